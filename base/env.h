@@ -463,7 +463,7 @@ static inline const char *env_sql_vfs(struct env *env)
     return env->ops->sql_vfs(env);
 }
 
-/* Readiness of a foreign descriptor (level-triggered), for net/http_admin.c alone. */
+/* Readiness of a foreign descriptor (level-triggered), for net/program/http_admin.c alone. */
 static inline void *env_poll_start(
     struct env *env, int descriptor, void (*on_ready)(void *context), void *context)
 {

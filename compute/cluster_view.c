@@ -11,7 +11,7 @@
 #include "base/hash.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 #include "net/proto/group_defaults.h"
 
 #define TIME_BACK_MS     30000      /* no answer is so late */

@@ -4,14 +4,14 @@
 #pragma once
 
 #include "base/env.h"
-#include "net/revoked.h"
-#include "net/witness_link.h"
-#include "compute/access.h"
+#include "net/rpc/revoked.h"
+#include "net/rpc/witness_link.h"
+#include "compute/broker/access.h"
 #include "compute/cluster_view.h"
-#include "compute/core/levels.h"
-#include "compute/receipt.h"
-#include "compute/arrivals.h"
-#include "compute/session.h"
+#include "compute/broker/core/levels.h"
+#include "compute/broker/receipt.h"
+#include "compute/broker/arrivals.h"
+#include "compute/broker/session.h"
 #include "compute/shard/shard.h"
 #include "compute/shard/shard_pace.h"
 
@@ -81,7 +81,7 @@ struct compute_node {
      * named in a client's configuration is asked for ever. */
     uint64_t used_ns;
 
-    /* private to gateway/receive.c and gateway/throttled.c */
+    /* private to receive.c and throttled.c */
     uint32_t poll_turns[COMPUTE_POLL_TURNS]; /* by group and topic */
     struct levels_absent absent;
     struct receive_op *parked;

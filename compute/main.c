@@ -2,7 +2,7 @@
  * drained, or is one too many, says so with its exit code. */
 #include "compute/compute_node.h"
 #include "compute/membership.h"
-#include "net/program.h"
+#include "net/program/program.h"
 
 #define DESCRIPTORS_KEPT 256u
 

@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "compute/ownership.h"
 #include "compute/reach.h"
-#include "compute/renewal.h"
+#include "compute/broker/renewal.h"
 #include "net/tls_context.h"
 
 #define RETRY_MS       100

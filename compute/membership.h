@@ -18,7 +18,7 @@
 
 #include "base/sm.h"
 #include "compute/compute_node.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 
 struct membership;
 

@@ -15,17 +15,17 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "compute/cache_share.h"
+#include "compute/quota/cache_share.h"
 #include "compute/compute_node.h"
 #include "compute/forget.h"
-#include "compute/group_metrics.h"
+#include "compute/monitoring/group_metrics.h"
 #include "compute/reach.h"
 #include "compute/router/forward.h"
 #include "compute/router/forward_service.h"
 #include "compute/shard/shard_meter.h"
 #include "compute/shard/shard_sleep.h"
 #include "compute/standbys.h"
-#include "compute/topic_metrics.h"
+#include "compute/monitoring/topic_metrics.h"
 
 #define OWNERSHIP_RETRY_MS    100
 #define OWNERSHIP_DOUBLINGS   5u     /* 3.2 s: a replica that comes back is not waited for longer */

@@ -12,8 +12,8 @@
 #include "compute/shard/log/storage_link.h"
 #include "compute/sleeping.h"
 #include "net/proto/probe.h"
-#include "net/rpc_peers.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_peers.h"
+#include "net/rpc/rpc_server.h"
 
 #define TICK_MS        500u
 #define SILENT_TICKS   5u /* a link, or the leader, has not answered for two seconds or more */

@@ -9,7 +9,7 @@
 #include "compute/ownership.h"
 #include "compute/router/router.h"
 #include "compute/shard/shard_sleep.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 
 #define MS         UINT64_C(1000000)
 #define CALL_MS    1000u

@@ -10,14 +10,14 @@ tide_test(billing_tests
 tide_fuzz(fuzz_bill SOURCES fuzz/fuzz_bill.c CORPUS fuzz/corpus_bill USES tide_billing)
 
 # Sealed secrets: tidectl seals and opens, too.
-tide_library(tide_seal SOURCES seal.c seal_row.c USES tide_net tide_proto)
-tide_test(seal_tests SOURCES tests/test_seal.c USES tide_seal)
+tide_library(tide_seal SOURCES security/seal.c security/seal_row.c USES tide_net tide_proto)
+tide_test(seal_tests SOURCES security/tests/test_seal.c USES tide_seal)
 tide_fuzz(fuzz_seal SOURCES fuzz/fuzz_seal.c CORPUS fuzz/corpus_seal USES tide_seal)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
-    SOURCES *.c replicas/*.c replicas/core/*.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller.c
-    EXCEPT main.c seal.c seal_row.c elastic/core/elastic.c
+    SOURCES *.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller.c
+    EXCEPT main.c security/seal.c security/seal_row.c elastic/core/elastic.c
     USES tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
 # The console. Its page and the chart library become part of the program.
@@ -40,19 +40,19 @@ tide_test(meta_sim_tests COST 2
     SOURCES state/tests/fsm_fixture.c tests/meta_cuts.c tests/meta_fixture.c tests/test_cluster_time.c tests/test_meta_cuts.c tests/test_meta_faults.c
         replicas/tests/test_replicator.c
         elastic/tests/test_sleep.c tests/test_propose.c tests/test_reconcile.c tests/test_service.c tests/test_metadata_node.c tests/test_watch.c tests/test_summary.c tests/test_upgrade.c tests/test_events_service.c
-        tests/test_recover.c tests/test_witnesses.c
+        voters/tests/test_recover.c voters/tests/test_witnesses.c
         ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_meta tide_env_uv tide_env_sim LABEL sim)
 tide_test(authority_tests
-    SOURCES tests/test_authority.c tests/meta_fixture.c USES tide_meta tide_env_sim LABEL sim)
+    SOURCES security/tests/test_authority.c tests/meta_fixture.c USES tide_meta tide_env_sim LABEL sim)
 # It puts a disk in memory in place of env_uv_store_*().
 tide_test(renewal_tests
-    SOURCES tests/test_certificate_renewal.c tests/meta_fixture.c USES tide_program tide_meta tide_env_sim LABEL sim)
+    SOURCES security/tests/test_certificate_renewal.c tests/meta_fixture.c USES tide_program tide_meta tide_env_sim LABEL sim)
 tide_test(voters_sim_tests COST 2
-    SOURCES tests/meta_fixture.c tests/test_leader.c tests/test_succession.c tests/test_voters.c tests/test_voters_bad.c tests/test_voters_change.c tests/voters_fixture.c tests/test_seal_keeper.c
+    SOURCES tests/meta_fixture.c tests/test_leader.c voters/tests/test_succession.c voters/tests/test_voters.c voters/tests/test_voters_bad.c voters/tests/test_voters_change.c tests/voters_fixture.c security/tests/test_seal_keeper.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
-    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_fitness.c tests/test_lease.c tests/test_space_rule.c tests/test_voters_rule.c
+    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_fitness.c tests/test_lease.c tests/test_space_rule.c voters/tests/test_voters_rule.c
     EXCEPT state/tests/test_fsm_bill.c elastic/tests/test_sleep.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

@@ -5,7 +5,7 @@
 
 #include "net/proto/events.h"
 #include "net/proto/meta_rpc.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 struct metadata_node;
 

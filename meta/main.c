@@ -2,14 +2,14 @@
  * leader hands over first. */
 #include "base/sql.h"
 #include "base/text.h"
-#include "meta/authority.h"
+#include "meta/security/authority.h"
 #include "meta/elastic/autoscaler.h"
 #include "meta/console/console.h"
 #include "meta/metadata_node.h"
-#include "meta/seal.h"
+#include "meta/security/seal.h"
 #include "meta/state/token.h"
 #include "meta/upgrade.h"
-#include "net/program.h"
+#include "net/program/program.h"
 #include "net/tls_certificate.h"
 
 #define PASSWORD_FILE_BYTES_MAX 4096

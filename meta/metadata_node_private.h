@@ -2,24 +2,24 @@
 #pragma once
 
 #include "base/sm.h"
-#include "meta/authority.h"
+#include "meta/security/authority.h"
 #include "meta/billing/biller.h"
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
 #include "meta/events_service.h"
-#include "meta/recover.h"
+#include "meta/voters/recover.h"
 #include "meta/replicas/replicator.h"
 #include "meta/space.h"
 #include "meta/state/store.h"
-#include "meta/succession.h"
+#include "meta/voters/succession.h"
 #include "meta/summary.h"
 #include "meta/metadata_node.h"
-#include "meta/voters.h"
+#include "meta/voters/voters.h"
 #include "meta/watch.h"
-#include "meta/witnesses.h"
-#include "net/meta_client.h"
-#include "net/node_identity.h"
-#include "net/revoked.h"
+#include "meta/voters/witnesses.h"
+#include "net/rpc/meta_client.h"
+#include "net/program/node_identity.h"
+#include "net/rpc/revoked.h"
 
 #define NODE_REASON_BYTES 1024
 #define NODE_DISK_LOW_BYTES  (64u << 20) /* free on the disk below it: no new things */

@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/metadata_node_private.h"
-#include "net/refusal.h"
+#include "net/program/refusal.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 100u

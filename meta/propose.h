@@ -4,7 +4,7 @@
 
 #include "base/metrics.h"
 #include "meta/cluster_time.h"
-#include "meta/seal_keeper.h"
+#include "meta/security/seal_keeper.h"
 #include "meta/state/command.h"
 #include "meta/state/fsm.h"
 #include "meta/raft/raft_node.h"

@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "meta/metadata_node_private.h"
 #include "meta/state/token.h"
-#include "net/probe_service.h"
+#include "net/rpc/probe_service.h"
 #include "net/proto/backup.h"
 
 #define STORAGE  (1u << TLS_ROLE_STORAGE)

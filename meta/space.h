@@ -7,7 +7,7 @@
 #include "meta/billing/core/tallies.h"
 #include "meta/reconcile.h"
 #include "net/proto/space.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 struct space;
 

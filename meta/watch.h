@@ -6,9 +6,9 @@
  * changes. Secrets go to compute nodes that ask. */
 #pragma once
 
-#include "meta/seal_row.h"
+#include "meta/security/seal_row.h"
 #include "meta/state/store.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 #define WATCH_WATCHERS_MAX 1024
 

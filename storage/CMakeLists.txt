@@ -1,6 +1,6 @@
 # tide_storage: the journal and what stands on it; no libuv, so that simulation runs the same objects.
 tide_library(tide_storage
-    SOURCES *.c core/*.c
+    SOURCES *.c core/*.c journal/*.c segments/*.c
     EXCEPT main.c
     USES tide_bill_link tide_witness_link tide_clients tide_proto tide_net)
 
@@ -12,7 +12,8 @@ tide_test(storage_cut_tests COST 3
     USES tide_storage tide_env_sim LABEL sim TIMEOUT 900)
 tide_program(storage_cuts SOURCES ${storage_cuts} tests/cut_main.c USES tide_storage tide_env_sim)
 tide_test(storage_tests COST 3
-    SOURCES tests/*_fixture.c tests/test_*.c core/tests/*.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
+    SOURCES tests/*_fixture.c tests/test_*.c core/tests/*.c journal/tests/*.c segments/tests/*.c
+        ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     EXCEPT tests/test_power_cut.c tests/test_repair.c tests/test_scrub.c
     USES tide_storage tide_env_uv tide_env_sim)
 # With the connections to other nodes replaced.

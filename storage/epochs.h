@@ -9,7 +9,7 @@
 #pragma once
 
 #include "net/proto/meta_rpc.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 #define EPOCHS_WAIT_MS    250u
 #define EPOCHS_SILENCE_MS 1500u /* a watch says something twice a second */

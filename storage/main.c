@@ -1,5 +1,5 @@
 /* tidemq-storage: one storage node. SIGTERM and SIGINT close it in order and exit 0. */
-#include "net/program.h"
+#include "net/program/program.h"
 #include "net/proto/meta_rpc.h"
 #include "storage/storage_node.h"
 

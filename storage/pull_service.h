@@ -2,8 +2,8 @@
  * answer would wait behind it on the link: so blocks leave in small items, evenly. */
 #pragma once
 
-#include "net/rpc_server.h"
-#include "storage/segment_store.h"
+#include "net/rpc/rpc_server.h"
+#include "storage/segments/segment_store.h"
 
 struct pull;
 

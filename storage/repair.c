@@ -13,7 +13,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/disk.h"
-#include "net/rpc_peers.h"
+#include "net/rpc/rpc_peers.h"
 #include "storage/core/pace.h"
 
 #define JOBS            4u

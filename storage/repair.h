@@ -4,7 +4,7 @@
 
 #include "net/proto/meta_rpc.h"
 #include "net/tls_context.h"
-#include "storage/segment_store.h"
+#include "storage/segments/segment_store.h"
 
 struct repair;
 

@@ -12,7 +12,7 @@
 
 #include "base/assert.h"
 #include "storage/scrub_file.h"
-#include "storage/segment_store_check.h"
+#include "storage/segments/segment_store_check.h"
 
 #define LOOK_MS     10000u /* at the wall clock, which may jump */
 #define AGAIN_MS    1000u

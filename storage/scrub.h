@@ -4,7 +4,7 @@
 #pragma once
 
 #include "net/proto/disk.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 #include "storage/repair.h"
 
 struct scrub;

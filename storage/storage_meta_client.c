@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "net/bill_link.h"
+#include "net/rpc/bill_link.h"
 #include "net/proto/space.h"
 #include "storage/repair.h"
 

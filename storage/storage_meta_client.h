@@ -3,9 +3,9 @@
  * lives, and reports what it holds. A metadata service that is silent later stops nothing here. */
 #pragma once
 
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 #include "net/tls_context.h"
-#include "storage/segment_store.h"
+#include "storage/segments/segment_store.h"
 #include "storage/witness_node.h"
 
 struct storage_meta_client;

@@ -9,9 +9,9 @@
 #include "base/text.h"
 #include "storage/pull_service.h"
 #include "storage/scrub.h"
-#include "net/probe_service.h"
-#include "net/refusal.h"
-#include "net/revoked.h"
+#include "net/rpc/probe_service.h"
+#include "net/program/refusal.h"
+#include "net/rpc/revoked.h"
 
 #define DISK_FAILED_NAME "disk.failed"
 #define FOREIGN_REMEDY                                                                             \

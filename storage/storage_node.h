@@ -7,8 +7,8 @@
  * A missing or damaged node.id is written after the journal is read, which names the disk. */
 #pragma once
 
-#include "net/node_identity.h"
-#include "net/rpc_server.h"
+#include "net/program/node_identity.h"
+#include "net/rpc/rpc_server.h"
 #include "storage/storage_meta_client.h"
 #include "storage/storage_service.h"
 

@@ -2,9 +2,9 @@
  * checked here and below; a request that lies is INVALID, never an assertion. */
 #pragma once
 
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 #include "storage/epochs.h"
-#include "storage/segment_store.h"
+#include "storage/segments/segment_store.h"
 #include "storage/witness_node.h"
 
 struct storage_service {

@@ -1,6 +1,6 @@
 /* A storage node's part in detecting stale metadata and recovering from it (net/proto/witness.h).
  *
- *  - It keeps its mark on disk (witness_file.h) and reports it to the voters (net/witness_link.h).
+ *  - It keeps its mark on disk (witness_file.h) and reports it to the voters (witness_link.h).
  *  - It starts only on rows that are current, because the rows tell it whether its own directory
  *    was restored. If the metadata is stale, it starts without that proof.
  *  - It refuses a fence that calls a segment the last one while it holds a later one. That proves
@@ -9,9 +9,9 @@
  *    segment until it has seen the recovered metadata, which could not name that segment. */
 #pragma once
 
-#include "net/rpc_server.h"
-#include "net/witness_link.h"
-#include "storage/segment_store.h"
+#include "net/rpc/rpc_server.h"
+#include "net/rpc/witness_link.h"
+#include "storage/segments/segment_store.h"
 #include "storage/witness_file.h"
 
 #define WITNESS_NODE_PAUSE_MS 60000u /* at most, in case the recovery never comes */

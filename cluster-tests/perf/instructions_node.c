@@ -8,9 +8,9 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "cluster-tests/sim/sim_operator.h"
-#include "compute/gateway/receive.h"
-#include "compute/gateway/send.h"
+#include "cluster-tests/sim/harness/sim_operator.h"
+#include "compute/gateway/grpc/receive.h"
+#include "compute/gateway/grpc/send.h"
 
 #define MESSAGE_COUNT  4096u /* `instructions` divides by it */
 #define BODY_BYTES     256u

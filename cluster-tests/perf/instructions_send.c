@@ -7,10 +7,10 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/harness/sim_client.h"
 #include "compute/compute_node.h"
 #include "net/hmac.h"
-#include "net/grpc.h"
+#include "net/grpc/grpc.h"
 
 #define MESSAGE_COUNT  2048u /* `instructions` divides by it */
 #define BODY_BYTES     1024u

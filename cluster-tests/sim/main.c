@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "cluster-tests/sim/sim_run.h"
+#include "cluster-tests/sim/harness/sim_run.h"
 
 #define JOBS_MAX    16
 #define SECONDS     30

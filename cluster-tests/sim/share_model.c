@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/admission.h"
+#include "compute/quota/admission.h"
 
 #define BEGIN_MS 1100u /* a second can be looked back on */
 

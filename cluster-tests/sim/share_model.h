@@ -1,10 +1,10 @@
 /* One quota without a cluster: the leader's shares, each node's throttle, and between them what
- * compute/admission*.c does (a queue of sends, the times of reports), in steps of a millisecond.
- * A second takes microseconds, so tests can try thousands of loads. */
+ * compute/quota/admission*.c does (a queue of sends, the times of reports), in steps of a
+ * millisecond. A second takes microseconds, so tests can try thousands of loads. */
 #pragma once
 
 #include "base/prng.h"
-#include "compute/core/throttle.h"
+#include "compute/quota/core/throttle.h"
 #include "meta/elastic/core/shares.h"
 
 #define MODEL_NODES_MAX   8u

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "cluster-tests/sim/sim_run.h"
+#include "cluster-tests/sim/harness/sim_run.h"
 
 static uint64_t from_environment(const char *name, uint64_t fallback)
 {

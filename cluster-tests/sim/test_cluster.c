@@ -5,7 +5,7 @@
  * seeds give equal runs. */
 #include <criterion/criterion.h>
 
-#include "cluster-tests/sim/sim_cluster.h"
+#include "cluster-tests/sim/harness/sim_cluster.h"
 
 static const struct shard_limits small = {
     .segment_bytes_max = 500u << 10, .checkpoint_bytes = 200u << 10, .cache_bytes_max = 1u << 20

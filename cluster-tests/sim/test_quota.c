@@ -7,11 +7,11 @@
 
 #include "base/text.h"
 #include "base/window.h"
-#include "cluster-tests/sim/sim_operator.h"
-#include "cluster-tests/sim/sim_threshold.h"
-#include "compute/gateway/receive.h"
+#include "cluster-tests/sim/harness/sim_operator.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_threshold.h"
+#include "compute/gateway/grpc/receive.h"
 #include "compute/ownership.h"
-#include "compute/gateway/send.h"
+#include "compute/gateway/grpc/send.h"
 
 #define MS          UINT64_C(1000000)
 #define SHARD_COUNT 16u

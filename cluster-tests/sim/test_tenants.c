@@ -4,7 +4,7 @@
  * the storage nodes. */
 #include <criterion/criterion.h>
 
-#include "cluster-tests/sim/sim_client.h"
+#include "cluster-tests/sim/harness/sim_client.h"
 #include "storage/core/segment.h"
 
 #define MS          UINT64_C(1000000)

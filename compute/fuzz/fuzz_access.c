@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/env_sim/env_sim.h"
 #include "base/text.h"
-#include "compute/access.h"
+#include "compute/broker/access.h"
 #include "compute/tests/fake_meta.h"
 #include "net/hmac.h"
 

@@ -5,8 +5,8 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/recall.h"
-#include "compute/receipt.h"
+#include "compute/broker/recall.h"
+#include "compute/broker/receipt.h"
 #include "net/hmac.h"
 
 #define MAC_BYTES 16

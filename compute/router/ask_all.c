@@ -10,7 +10,7 @@
 #include "base/checksum.h"
 #include "base/sm.h"
 #include "compute/compute_node.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 #include "net/proto/events.h"
 
 #define ASK_CORRECT_MS 1000u /* for the second record */

@@ -13,7 +13,7 @@
 #include "compute/compute_node.h"
 #include "compute/router/forward_codec.h"
 #include "compute/router/router.h"
-#include "net/rpc_peers.h"
+#include "net/rpc/rpc_peers.h"
 
 #define FORWARD_STALE_MS     200
 #define FORWARD_LOOK_MS      50

@@ -9,7 +9,7 @@
 
 #include "compute/cluster_view.h"
 #include "compute/shard/shard.h"
-#include "net/rpc_client.h"
+#include "net/rpc/rpc_client.h"
 
 struct compute_node;
 struct forwarder;

@@ -8,18 +8,18 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/ask_service.h"
+#include "compute/admin/ask_service.h"
 #include "compute/compute_node.h"
-#include "compute/committed.h"
-#include "compute/group_admin.h"
-#include "compute/metering.h"
+#include "compute/admin/committed.h"
+#include "compute/admin/group_admin.h"
+#include "compute/quota/metering.h"
 #include "compute/ownership.h"
 #include "compute/reach.h"
-#include "net/probe_service.h"
-#include "compute/renewal.h"
+#include "net/rpc/probe_service.h"
+#include "compute/broker/renewal.h"
 #include "compute/router/router.h"
 #include "compute/router/forward_codec.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 #define SEND_HOLD_MS            250u
 #define FORWARD_REQUESTS_MAX    65536

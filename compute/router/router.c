@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/admission.h"
+#include "compute/quota/admission.h"
 #include "compute/compute_node.h"
 #include "compute/ownership.h"
 #include "compute/sleeping.h"

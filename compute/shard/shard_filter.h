@@ -1,7 +1,7 @@
 /* A shard's part in its groups' filters, as its node sees it. */
 #pragma once
 
-#include "compute/shard/core/core_filter.h"
+#include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/shard.h"
 
 /* core_filter_sweep(), if the shard serves. It does not count as use, so the shard may sleep. */

@@ -1,7 +1,7 @@
 /* A shard's groups for one step of a scrape. */
 #pragma once
 
-#include "compute/shard/core/core_gauges.h"
+#include "compute/shard/core/admin/core_gauges.h"
 #include "compute/shard/shard.h"
 
 /* core_gauges_step() of a shard that serves. The shard does not count as used, so it may fall

@@ -1,8 +1,8 @@
 /* A shard's groups and the tallies of its topics, as its node sees them. */
 #pragma once
 
-#include "compute/shard/core/core_group.h"
-#include "compute/shard/core/core_tally.h"
+#include "compute/shard/core/admin/core_group.h"
+#include "compute/shard/core/admin/core_tally.h"
 #include "compute/shard/shard.h"
 
 /* core_group_each(), of what this owner knows: it may not be durable yet. Nothing unless it serves

@@ -11,8 +11,8 @@
 #pragma once
 
 #include "base/sm.h"
-#include "compute/shard/core/core_interest.h"
-#include "compute/shard/core/core_consume.h"
+#include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_consume.h"
 #include "compute/shard/log/log_command.h"
 #include "compute/shard/log/log_fence.h"
 #include "compute/shard/log/log_replay.h"

@@ -9,7 +9,7 @@
  * or opened because there are too many), meta is told first and the trim goes only as far as a
  * durable block has named a checkpoint. The record comes later then, from this owner or the next.
  *
- * Nor does it pass a block whose messages outlive retention: core/hold.h.
+ * Nor does it pass a block whose messages outlive retention: core/state/hold.h.
  *
  * A beginning of the log that holds only deleted topics goes without waiting for its age
  * (net/proto/space.h).
@@ -18,8 +18,8 @@
  * long as it is in few segments and blocks. */
 #include "compute/shard/shard_private.h"
 
-#include "compute/shard/core/core_footprint.h"
-#include "compute/shard/core/hold.h"
+#include "compute/shard/core/ops/core_footprint.h"
+#include "compute/shard/core/state/hold.h"
 
 #define LOOK_MS_MIN 1000u /* how often retention looks: an eighth of it, within these */
 #define LOOK_MS_MAX 60000u

@@ -2,8 +2,8 @@
  * log's time, when a receive comes. Timers do, and the leader wakes the shard for them. */
 #include "compute/shard/shard_sleep.h"
 
-#include "compute/shard/core/core_gauges.h"
-#include "compute/shard/core/core_transaction.h"
+#include "compute/shard/core/admin/core_gauges.h"
+#include "compute/shard/core/ops/core_transaction.h"
 #include "compute/shard/shard_private.h"
 
 /* Each time awake leaves a segment until retention takes it. */

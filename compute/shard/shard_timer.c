@@ -1,8 +1,8 @@
 /* See shard_timer.h. */
 #include "compute/shard/shard_timer.h"
 
-#include "compute/shard/core/core_due.h"
-#include "compute/shard/core/hold.h"
+#include "compute/shard/core/ops/core_due.h"
+#include "compute/shard/core/state/hold.h"
 #include "compute/shard/shard_private.h"
 
 #define WINDOW_BYTES KIB(512)

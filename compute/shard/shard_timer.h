@@ -1,5 +1,6 @@
-/* The owner's work for timers (core/core_timer.h, core/core_due.h): it loads blocks, makes messages
- * due and carries the others forward, a little in each turn. Also the scan of core/hold.h. */
+/* The owner's work for timers (core/ops/core_timer.h, core/ops/core_due.h): it loads blocks, makes
+ * messages due and carries the others forward, a little in each turn. Also the scan of
+ * core/state/hold.h. */
 #pragma once
 
 #include "compute/shard/shard_load.h"

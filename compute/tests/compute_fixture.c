@@ -7,7 +7,7 @@
 #include "base/env_sim/env_sim.h"
 #include "base/text.h"
 #include "net/hmac.h"
-#include "net/grpc.h"
+#include "net/grpc/grpc.h"
 
 extern const struct config_table compute_config_table;
 

@@ -13,7 +13,7 @@
 #include "compute/compute_node.h"
 #include "compute/tests/fake_meta.h"
 #include "compute/tests/fake_shard.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "net/tests/net_fixture.h"
 
 #define CR_FRAMES_MAX 64

@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "compute/shard/shard.h"
 #include "compute/shard/log/storage_link.h"
-#include "net/http_admin.h"
+#include "net/program/http_admin.h"
 
 #define ROWS_MAX  2048
 #define NODES_MAX 4

@@ -5,7 +5,7 @@
 
 #include "net/proto/events.h"
 #include "net/proto/quota.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 
 struct fake_meta_script {
     uint32_t share_percent;             /* of its limit that a claim gets */

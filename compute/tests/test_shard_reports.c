@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "compute/ownership.h"
 #include "compute/tests/compute_fixture.h"
-#include "net/rpc_client.h"
+#include "net/rpc/rpc_client.h"
 
 #define SHARD 12
 

@@ -3,8 +3,8 @@
  * the leader, who loses the first words. */
 #include <criterion/criterion.h>
 
-#include "compute/gateway/receive.h"
-#include "compute/gateway/send.h"
+#include "compute/gateway/grpc/receive.h"
+#include "compute/gateway/grpc/send.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;

@@ -7,7 +7,7 @@
 #include "meta/propose.h"
 #include "meta/reconcile.h"
 #include "meta/space.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 struct biller;
 

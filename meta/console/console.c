@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/seal_keeper.h"
+#include "meta/security/seal_keeper.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
 

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "meta/metadata_node.h"
-#include "net/http_admin.h"
+#include "net/program/http_admin.h"
 
 struct console;
 

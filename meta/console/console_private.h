@@ -5,7 +5,7 @@
 #include "meta/console/console.h"
 #include "meta/console/console_access.h"
 #include "meta/state/store.h"
-#include "net/rpc_peers.h"
+#include "net/rpc/rpc_peers.h"
 
 enum console_code {
     CONSOLE_OK = 200,

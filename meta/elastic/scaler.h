@@ -6,7 +6,7 @@
 
 #include "meta/propose.h"
 #include "meta/reconcile.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 struct meta_config;
 struct scaler;

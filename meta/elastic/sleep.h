@@ -8,7 +8,7 @@
 #include "meta/propose.h"
 #include "meta/reconcile.h"
 #include "net/proto/sleep.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 
 struct sleep;
 

@@ -1,7 +1,7 @@
 /* Any bytes as a key file, as sealed bytes and as an operator's entry: nothing crashes, what is
  * read is written the same, and nothing opens that was not sealed. */
 #include "base/assert.h"
-#include "meta/seal.h"
+#include "meta/security/seal.h"
 #include "net/proto/operators.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);

@@ -14,8 +14,8 @@
 
 #include "meta/raft/raft_codec.h"
 #include "meta/raft/raft_voters.h"
-#include "net/rpc_client.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_client.h"
+#include "net/rpc/rpc_server.h"
 
 #define RAFT_PEERS_INFLIGHT_MAX       512
 #define RAFT_PEERS_INFLIGHT_BYTES_MAX (16u << 20)

@@ -1,8 +1,8 @@
 /* Operators: who they are is kept in items (net/proto/operators.h). Who is revoked also stands in
- * the cluster's row, since every node has to know that (net/revoked.h). */
+ * the cluster's row, since every node has to know that (net/rpc/revoked.h). */
 #include "meta/state/fsm_call.h"
 #include "net/proto/operators.h"
-#include "net/revoked.h"
+#include "net/rpc/revoked.h"
 
 #define REVOKED_DAYS 370u /* no certificate that the cluster makes lasts so long */
 

@@ -1,7 +1,7 @@
 /* See fsm_seal.h. The leader seals; here sealed bytes are only moved, so no key is needed. */
 #include "meta/state/fsm_seal.h"
 
-#include "meta/seal.h"
+#include "meta/security/seal.h"
 #include "meta/state/fsm_call.h"
 
 #define ITEM_KEY   1

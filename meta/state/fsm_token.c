@@ -343,9 +343,10 @@ static bool former_visit(void *context, const struct meta_row *row)
     return row->table == META_TABLE_SHARD || former->count < FORMER_MAX;
 }
 
-/* Those that had the name lose their certificates (net/revoked.h). Each new container is another
- * node, so their rows must go. A row stays, as removed, while a shard names it: without it its
- * lives would be counted anew. And for ever if the node's certificate would be good without it. */
+/* Those that had the name lose their certificates (net/rpc/revoked.h). Each new container is
+ * another node, so their rows must go. A row stays, as removed, while a shard names it: without it
+ * its lives would be counted anew. And for ever if the node's certificate would be good without
+ * it. */
 static MUST_USE enum status former_drop(struct fsm_call *call, const struct enrol_member *successor)
 {
     struct former former = { .name = successor->name };

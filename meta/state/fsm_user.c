@@ -2,7 +2,7 @@
  * tenant comes from its credential alone. A command touches users of the instance that it names:
  * what another one has is not there. Secrets come inside the command: the leader draws them,
  * and from format 9 on it seals them. */
-#include "meta/seal.h"
+#include "meta/security/seal.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/name_rule.h"
 

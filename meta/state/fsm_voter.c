@@ -1,5 +1,6 @@
 /* What the state remembers of the members of the metadata service. Who votes is the word of Raft's
- * configuration alone; the leader writes down here what follows from it (meta/voters_change.c). */
+ * configuration alone; the leader writes down here what follows from it
+ * (meta/voters/voters_change.c). */
 #include "meta/state/fsm_call.h"
 
 /* A voter id was given to a disk: it is never given again. */

@@ -7,7 +7,7 @@
 #include "base/env_sim/env_sim.h"
 #include "base/sql.h"
 #include "meta/metadata_node.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 
 #define META_FIXTURE_DIR     "/meta"
 #define META_FIXTURE_WAIT_NS 60000000000ull

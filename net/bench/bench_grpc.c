@@ -7,9 +7,9 @@
 
 #include "base/assert.h"
 #include "base/env_uv/env_uv.h"
-#include "net/grpc_client.h"
-#include "net/grpc_server.h"
-#include "net/h2.h"
+#include "net/grpc/grpc_client.h"
+#include "net/grpc/grpc_server.h"
+#include "net/grpc/h2.h"
 #include "net/listener.h"
 #include "net/tests/h2_fixture.h"
 

@@ -5,8 +5,8 @@
 
 #include "base/assert.h"
 #include "base/env_uv/env_uv.h"
-#include "net/rpc_client.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_client.h"
+#include "net/rpc/rpc_server.h"
 #include "net/tls_context.h"
 
 #define BODY_BYTES   1024

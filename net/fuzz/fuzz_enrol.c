@@ -2,7 +2,7 @@
  * address. The first byte says which. What is accepted encodes to something that is accepted. */
 #include "base/assert.h"
 #include "net/address.h"
-#include "net/enrol_client.h"
+#include "net/rpc/enrol_client.h"
 #include "net/tls_certificate.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);

@@ -3,7 +3,7 @@
  * within their bytes; a frame that is accepted must encode to the bytes it came from. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "net/frame.h"
+#include "net/rpc/frame.h"
 #include "net/proxy_header.h"
 #include "net/sniff.h"
 

@@ -1,7 +1,7 @@
 /* gRPC's encodings: messages come out the same however the bytes are cut; gzip, timeouts and texts
  * never crash, and stay within their limits. */
 #include "base/assert.h"
-#include "net/grpc.h"
+#include "net/grpc/grpc.h"
 
 #define MESSAGE_BYTES_MAX 65536
 

@@ -5,7 +5,7 @@
 
 #include "apache/rocketmq/v2/service.pb-c.h"
 #include "base/assert.h"
-#include "net/grpc_packer.h"
+#include "net/grpc/grpc_packer.h"
 
 #define ARENA_BYTES (4 * 1024 * 1024)
 #define V2(name)    &apache__rocketmq__v2__##name##__descriptor

@@ -6,8 +6,8 @@
 #include "base/checksum.h"
 #include "base/env_sim/env_sim.h"
 #include "base/reader.h"
-#include "net/frame.h"
-#include "net/rpc_server.h"
+#include "net/rpc/frame.h"
+#include "net/rpc/rpc_server.h"
 
 #define HELD_MAX      64
 #define STEPS_MAX     64

@@ -16,7 +16,7 @@ endforeach()
 add_custom_command(OUTPUT ${sources} ${headers}
     COMMAND ${PROTOC_C} -I "${CMAKE_CURRENT_SOURCE_DIR}" "--c_out=${out}" ${inputs}
     DEPENDS ${inputs} VERBATIM)
-# The same schemas as descriptors, for server reflection (net/grpc_schemas.c).
+# The same schemas as descriptors, for server reflection (net/grpc/grpc_schemas.c).
 set(served ${inputs} "${CMAKE_CURRENT_SOURCE_DIR}/grpc/reflection/v1alpha/reflection.proto")
 list(REMOVE_ITEM served "${CMAKE_CURRENT_SOURCE_DIR}/tide/outline.proto")
 set(schemas "${out}/schemas.bin")

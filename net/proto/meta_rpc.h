@@ -30,7 +30,7 @@ enum meta_method {
     META_CERTIFY = 0x0122, /* a member's next certificates. Leader only */
     META_TOKENS = 0x0123,  /* the time u64, then each enrol_ticket. Leader only */
     META_ADOPT = 0x0124,   /* an operator hands over the CA's key. Leader only */
-    META_SEAL_KEY = 0x0128,  /* from voter to voter, see meta/seal_keeper.h */
+    META_SEAL_KEY = 0x0128,  /* from voter to voter, see meta/security/seal_keeper.h */
     META_OPERATORS = 0x0129, /* all of them, see operators.h. Leader only */
     META_COPIES = 0x0138,    /* how the segments' copies stand, see copies.h. Leader only */
 };
@@ -171,7 +171,7 @@ struct meta_instance {
     bool is_full;               /* it stores more than that: its sends are refused */
     bool is_asleep;             /* scaled to zero: so are all its shards */
     uint64_t asleep_at_ms;      /* the cluster's uptime when it fell asleep last; 0: never */
-    struct bytes sealed;        /* receipt_keys as stored, see meta/seal_row.h */
+    struct bytes sealed;        /* receipt_keys as stored, see meta/security/seal_row.h */
     /* A topic or group up to this id that has no row was deleted, and is not just new. */
     uint64_t deleted_topic_max, deleted_group_max;
     bool has_deletion; /* one was deleted during this sleep: the shards have to wake for it */
@@ -285,7 +285,7 @@ struct meta_user {
     struct bytes secret_key; /* only to compute nodes and to the command that made it */
     bool enabled;
     uint64_t created_ms;
-    struct bytes sealed; /* secret_key as stored, see meta/seal_row.h */
+    struct bytes sealed; /* secret_key as stored, see meta/security/seal_row.h */
     bool is_admin;       /* it may make and change topics and groups of its instance */
 };
 

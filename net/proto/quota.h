@@ -64,7 +64,7 @@ static inline uint32_t quota_repaying_part(uint32_t limit, uint32_t loan_units)
     return (uint32_t)u64_min(((uint64_t)limit * (100 - QUOTA_OVER_PERCENT) + 99) / 100, loan_units);
 }
 
-/* A node's loan, and its requests that wait for one (compute/core/loan.h). */
+/* A node's loan, and its requests that wait for one (compute/quota/core/loan.h). */
 struct quota_loan_claim {
     uint32_t units;     /* of its loan; 0: it has none, or has repaid it */
     uint32_t wait_ms;   /* until its loan allows another; 0: it does now */

@@ -80,7 +80,7 @@
  *   TIMER       queue index link, then a MESSAGE's body
  *               A send of a message that waits for its time, and goes to `queue` then. Its place is
  *               topic_timers(topic), the number of its page and its own: the index-th of that page
- *               (compute/shard/core/timer_page.h). link: 0 near; else far, and 2 + the position of
+ *               (see timer_page.h). link: 0 near; else far, and 2 + the position of
  *               the block before it in its chain, or 1.
  *   CARRY       as TIMER; it is written again, and is no send
  *   DUE         page number, then a MESSAGE's body
@@ -242,7 +242,8 @@ struct record_consume {
     uint64_t visible_at_ms;
     uint64_t client;         /* DELIVERY; 0: not renewed */
     uint64_t renew_until_ms; /* with a client */
-    uint64_t receive; /* with a client: the answer's number, see compute/arrivals.h; 0: none */
+    uint64_t
+        receive; /* with a client: the answer's number, see compute/broker/arrivals.h; 0: none */
     struct record_units units; /* DELIVERY; 0: not metered */
     uint32_t count;
     struct record_entry entries[RECORD_ENTRIES_MAX];

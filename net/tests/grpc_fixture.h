@@ -2,8 +2,8 @@
  * requests that no gRPC library would send. */
 #pragma once
 
-#include "net/grpc_private.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_private.h"
+#include "net/grpc/grpc_client.h"
 #include "net/tests/net_fixture.h"
 
 /* How calls of the service ended, by what the handler heard. */

@@ -1,9 +1,10 @@
 /* An env that has a clock by hand and memory, and nothing else: what a session without sockets
- * needs. Also two sessions joined back to back. For tests, benchmarks and fuzz targets of net/h2.
+ * needs. Also two sessions joined back to back. For tests, benchmarks and fuzz targets of
+ * net/grpc/h2.h.
  */
 #pragma once
 
-#include "net/h2.h"
+#include "net/grpc/h2.h"
 
 struct h2_fixture {
     struct env env;

@@ -1,8 +1,8 @@
 /* An rpc server and an rpc client for tests, with the handlers that the tests need. */
 #pragma once
 
-#include "net/rpc_client.h"
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_client.h"
+#include "net/rpc/rpc_server.h"
 #include "net/tests/net_fixture.h"
 
 #define RPC_HELD_MAX   2048

@@ -14,7 +14,7 @@
 #include "base/checksum.h"
 #include "base/env_uv/env_uv.h"
 #include "base/text.h"
-#include "storage/segment_store.h"
+#include "storage/segments/segment_store.h"
 
 #define DEPTH_MAX   128
 #define SAMPLES_MAX (1u << 21)

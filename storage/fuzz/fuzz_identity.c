@@ -1,7 +1,7 @@
 /* node.id and the scrub's file: what is accepted encodes to the bytes it came from. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "net/node_identity.h"
+#include "net/program/node_identity.h"
 #include "storage/scrub_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);

@@ -3,7 +3,7 @@
  * is read as an older one. Whatever comes, the table stays true to its invariants. */
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "storage/journal_scan.h"
+#include "storage/journal/journal_scan.h"
 
 #define VOLUME_BYTES JOURNAL_VOLUME_BYTES_MIN
 

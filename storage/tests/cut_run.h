@@ -4,7 +4,7 @@
  * the power is off. */
 #pragma once
 
-#include "storage/segment_store.h"
+#include "storage/segments/segment_store.h"
 
 struct cut_options {
     uint64_t seed;

@@ -4,7 +4,7 @@
 
 #include "base/env_sim/env_sim.h"
 #include "net/proto/storage_rpc.h"
-#include "net/rpc_peers.h"
+#include "net/rpc/rpc_peers.h"
 #include "storage/storage_node.h"
 
 #define FIXTURE_ROWS_MAX 16

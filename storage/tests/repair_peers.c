@@ -4,7 +4,7 @@
 #include <criterion/criterion.h>
 
 #include "net/proto/disk.h"
-#include "net/rpc_peers.h"
+#include "net/rpc/rpc_peers.h"
 
 #define ANSWER_BYTES_MAX KIB(16)
 #define PART_BYTES       200u

@@ -1,4 +1,5 @@
-/* Stands in for net/rpc_peers.c: the other replicas, 8 and 9, answer with blocks made by hand. */
+/* Stands in for net/rpc/rpc_peers.c: the other replicas, 8 and 9, answer with blocks made by
+ * hand. */
 #pragma once
 
 #include "storage/tests/segment_store_fixture.h"

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/env_sim/env_sim.h"
-#include "storage/segment_store.h"
+#include "storage/segments/segment_store.h"
 
 #define FIXTURE_BYTES_MAX  (600u << 10)
 #define FIXTURE_BLOCKS_MAX 4096u

@@ -6,7 +6,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "storage/segment_store_check.h"
+#include "storage/segments/segment_store_check.h"
 #include "storage/tests/repair_peers.h"
 
 #define PERIOD_MS 100000u

@@ -5,7 +5,7 @@
 
 #include "base/tests/event_spy.h"
 #include "net/proto/backup.h"
-#include "net/rpc_client.h"
+#include "net/rpc/rpc_client.h"
 #include "net/tests/net_fixture.h"
 #include "storage/storage_service.h"
 #include "storage/tests/segment_store_fixture.h"

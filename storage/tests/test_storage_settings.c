@@ -2,7 +2,7 @@
  * does. Method: values that all differ, read back from the store of a node that serves. */
 #include <criterion/criterion.h>
 
-#include "storage/segment_store.h"
+#include "storage/segments/segment_store.h"
 #include "storage/tests/node_fixture.h"
 
 Test(storage_settings, reach_the_store)

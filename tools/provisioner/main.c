@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "net/program.h"
+#include "net/program/program.h"
 #include "tools/provisioner/provisioner.h"
 
 #define CONFIG_NAME provisioner_config

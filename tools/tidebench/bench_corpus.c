@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/prng.h"
 #include "base/text.h"
-#include "net/grpc.h"
+#include "net/grpc/grpc.h"
 #include "tools/tidebench/bench_load.h"
 
 #define CORPUS_SEED 20251124u

@@ -3,9 +3,9 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "net/hmac.h"
-#include "net/grpc.h"
+#include "net/grpc/grpc.h"
 #include "tools/tidebench/bench_load.h"
 
 #define CALL_LIMIT_MS 20000

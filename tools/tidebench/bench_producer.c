@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "tools/tidebench/bench_load.h"
 
 #define ATTEMPT_MS    3000

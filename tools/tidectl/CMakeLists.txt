@@ -15,7 +15,7 @@ endforeach()
 tide_library(tide_json SOURCES ../../net/json.c USES tide_base PkgConfig::jansson)
 tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/corpus_json USES tide_json)
 tide_library(tide_ctl
-    SOURCES *.c backup/*.c backup/core/*.c core/*.c dev/*.c
+    SOURCES *.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
     EXCEPT main.c
     USES tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard)
 set_source_files_properties(main.c PROPERTIES COMPILE_DEFINITIONS
@@ -23,7 +23,7 @@ set_source_files_properties(main.c PROPERTIES COMPILE_DEFINITIONS
 tide_program(tidectl SOURCES main.c USES tide_ctl)
 
 tide_test(tidectl_tests
-    SOURCES tests/*.c core/tests/*.c dev/tests/*.c ../../net/tests/test_json.c
+    SOURCES tests/*.c cmd/*/tests/*.c core/tests/*.c dev/tests/*.c ../../net/tests/test_json.c
     USES tide_ctl)
 
 # Backups.

@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 #include "net/tls_context.h"
-#include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 #include "tools/tidectl/tool_limit.h"
 #include "tools/tidectl/tool_rules.h"

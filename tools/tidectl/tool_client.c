@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "net/hmac.h"
 #include "net/json.h"
-#include "net/grpc.h"
+#include "net/grpc/grpc.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/tool_context.h"
 #include "tools/tidectl/tool_limit.h"

@@ -2,7 +2,7 @@
  * calls. Calls end in callbacks (a load keeps many in flight); tool_client_call() waits for one. */
 #pragma once
 
-#include "net/grpc_client.h"
+#include "net/grpc/grpc_client.h"
 #include "tools/tidectl/tool.h"
 
 #define TOOL_MESSAGE_ID_BYTES 35

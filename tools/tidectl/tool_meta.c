@@ -2,7 +2,7 @@
 #include "tools/tidectl/tool_meta.h"
 
 #include "base/text.h"
-#include "net/rpc_client.h"
+#include "net/rpc/rpc_client.h"
 #include "net/tls_context.h"
 #include "tools/tidectl/tool_limit.h"
 #include "tools/tidectl/tool_operator.h"

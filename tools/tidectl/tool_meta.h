@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/arena.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 #include "tools/tidectl/tool_context.h"
 #include "tools/tidectl/tool_print.h"
 

@@ -2,7 +2,7 @@
  * config.toml, in a directory for each cluster, and tidectl keeps them fresh while it is used. */
 #pragma once
 
-#include "net/node_files.h"
+#include "net/program/node_files.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define TOOL_META_PORT 9701

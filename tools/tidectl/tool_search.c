@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "tools/tidectl/message_from.h"
+#include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/tool_ask.h"
 
 #define ARENA_BYTES_MAX (256u << 20)

@@ -1,9 +1,9 @@
-/* node.id: layout in net/node_identity.h. */
+/* node.id: layout in net/program/node_identity.h. */
 #include <errno.h>
 #include <string.h>
 
 #include "base/text.h"
-#include "net/node_identity.h"
+#include "net/program/node_identity.h"
 #include "net/proto/meta_rpc.h"
 #include "tools/tidedump/dump.h"
 

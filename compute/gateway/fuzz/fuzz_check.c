@@ -3,8 +3,8 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
-#include "compute/gateway/grpc_check.h"
-#include "net/grpc.h"
+#include "compute/gateway/grpc/grpc_check.h"
+#include "net/grpc/grpc.h"
 
 #define ARENA_BYTES (4 * 1024 * 1024)
 #define V2(name)    &apache__rocketmq__v2__##name##__descriptor

@@ -1,7 +1,7 @@
 /* A frame of the classic protocol: whatever is decoded has sorted fields, can be signed and read as
  * a wish, and gets an answer that decodes again, with its `opaque` and in its form. */
 #include "base/assert.h"
-#include "compute/gateway/remoting_wish.h"
+#include "compute/gateway/remoting/remoting_wish.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

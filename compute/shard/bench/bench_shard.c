@@ -10,8 +10,8 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "compute/shard/log/block_pack.h"
-#include "compute/shard/core/core_consume.h"
-#include "compute/shard/core/core_send.h"
+#include "compute/shard/core/ops/core_consume.h"
+#include "compute/shard/core/ops/core_send.h"
 
 #define BODY_BYTES 1024
 #define BODIES     64

@@ -2,8 +2,8 @@
  * length and records. Whatever the fold accepts is a state that an owner can go on from: its
  * checkpoint loads, and what is loaded equals it. */
 #include "base/assert.h"
-#include "compute/shard/core/checkpoint.h"
-#include "compute/shard/core/shard_state.h"
+#include "compute/shard/core/state/checkpoint.h"
+#include "compute/shard/core/state/shard_state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

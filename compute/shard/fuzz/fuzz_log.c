@@ -5,8 +5,8 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/shard/log/block_pack.h"
-#include "compute/shard/core/checkpoint.h"
-#include "compute/shard/core/shard_state.h"
+#include "compute/shard/core/state/checkpoint.h"
+#include "compute/shard/core/state/shard_state.h"
 #include "compute/shard/core/raw_block.h"
 
 #define INPUT_BYTES_MAX 65536

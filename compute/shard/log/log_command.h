@@ -11,7 +11,7 @@
 
 #include "base/env.h"
 #include "base/sm.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 
 struct log_command;
 typedef void (*log_command_cb)(struct log_command *op);

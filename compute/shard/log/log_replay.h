@@ -13,7 +13,7 @@
 #pragma once
 
 #include "compute/shard/log/log_reader.h"
-#include "compute/shard/core/shard_core.h"
+#include "compute/shard/core/ops/shard_core.h"
 
 #define LOG_REPLAY_LOSSES_MAX 16
 

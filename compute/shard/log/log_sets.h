@@ -5,7 +5,7 @@
  * watch has reached what the metadata leader knew after the question. */
 #pragma once
 
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 
 struct log_sets;
 

@@ -8,7 +8,7 @@
 #include "compute/shard/log/core/append_rounds.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/storage_rpc.h"
-#include "net/rpc_peers.h"
+#include "net/rpc/rpc_peers.h"
 
 struct log_sets;
 

@@ -5,9 +5,9 @@
 #pragma once
 
 #include "base/prng.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 #include "net/proto/storage_rpc.h"
-#include "net/rpc_peers.h"
+#include "net/rpc/rpc_peers.h"
 
 #define FAKE_SEGMENTS_MAX 256
 #define FAKE_BLOCKS_MAX   8192

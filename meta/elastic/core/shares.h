@@ -4,8 +4,8 @@
  * of its share and of what it admitted in the last second. A share grows out of what nobody holds,
  * and what is taken from a node is free only when that node has reported it. Volatile: a new leader
  * learns the holdings from the reports before it grants anything. The one exception is a single
- * large request: see may_exceed in struct quota_grant. A loan (compute/core/loan.h) is outside the
- * shares; while it is repaid, less than the limit is divided. */
+ * large request: see may_exceed in struct quota_grant. A loan (compute/quota/core/loan.h) is
+ * outside the shares; while it is repaid, less than the limit is divided. */
 #pragma once
 
 #include "base/mem.h"

@@ -1,5 +1,5 @@
 /* Goal: settings that cannot be are refused at the start. What the autoscaler does needs nodes
- * around it: cluster-tests/sim/sim_elastic.c. */
+ * around it: cluster-tests/sim/scenarios/tenants/sim_elastic.c. */
 #include "meta/elastic/autoscaler.h"
 
 #include <criterion/criterion.h>

@@ -1,6 +1,6 @@
 /* Goal: the leader puts an instance to sleep only on the word of all its present owners, wakes one
  * whose owners do not seal, and refuses what is no report. Method: a metadata node with the test as
- * its compute nodes. Whole clusters sleep in cluster-tests/sim/sim_sleep.c. */
+ * its compute nodes. Whole clusters sleep in cluster-tests/sim/scenarios/tenants/sim_sleep.c. */
 #include "meta/tests/meta_desk.h"
 #include "meta/metadata_node_private.h"
 #include "net/proto/bill.h"

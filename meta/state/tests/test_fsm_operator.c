@@ -3,7 +3,7 @@
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 #include "net/proto/operators.h"
-#include "net/revoked.h"
+#include "net/rpc/revoked.h"
 
 static struct fsm_fixture fixture;
 static struct fsm_heard heard;

@@ -2,7 +2,7 @@
  * the state machine, in orders that two leaders or a quick operator can bring about. */
 #include "meta/state/fsm_seal.h"
 
-#include "meta/seal.h"
+#include "meta/security/seal.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 

@@ -7,7 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/seal.h"
+#include "meta/security/seal.h"
 
 #define ENTRY_BYTES_MIN 9u
 

@@ -1,4 +1,5 @@
-/* Users' secrets in a catalog, sealed under a passphrase (meta/seal.h: scrypt, AES-256-GCM):
+/* Users' secrets in a catalog, sealed under a passphrase (meta/security/seal.h: scrypt,
+ * AES-256-GCM):
  *
  *   salt, then sealed for the purpose "backup/" and the cluster's uuid: (user id u64, blob)...
  *

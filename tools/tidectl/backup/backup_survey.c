@@ -7,8 +7,8 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/text.h"
-#include "compute/shard/core/hold.h"
-#include "compute/shard/core/timer_fold.h"
+#include "compute/shard/core/state/hold.h"
+#include "compute/shard/core/state/timer_fold.h"
 #include "tools/tidectl/backup/backup_manifest.h"
 
 #define LINES_MAX 20u /* of each list, for people */

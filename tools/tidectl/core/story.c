@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "compute/shard/core/order.h"
+#include "compute/shard/core/state/order.h"
 
 #define EVENTS_FIRST 16u
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "net/meta_client.h"
+#include "net/rpc/meta_client.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_check.h"
 #include "tools/tidectl/dev/dev_cluster.h"

@@ -3,8 +3,8 @@
 
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
-#include "tools/tidectl/cmd.h"
-#include "tools/tidectl/cmd_message.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/dev/dev_count.h"
 #include "tools/tidectl/dev/dev_supervisor.h"
 

@@ -1,7 +1,7 @@
 /* What a client of the public port signs and calls its messages. */
 #include <criterion/criterion.h>
 
-#include "tools/tidectl/cmd_message.h"
+#include "tools/tidectl/cmd/messages/cmd_message.h"
 
 /* Goal: the header as the SDKs send it; the MAC checked with openssl beside this code:
  * printf %s 20261125T040000Z | openssl dgst -sha1 -hmac sk */

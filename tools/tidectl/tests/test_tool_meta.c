@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 #include <unistd.h>
 
-#include "net/rpc_server.h"
+#include "net/rpc/rpc_server.h"
 #include "tools/tidectl/tool_meta.h"
 
 #define INDEX 7

@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_rules.h"
 
 static const struct tool_flag global_flags[] = {

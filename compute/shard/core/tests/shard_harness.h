@@ -2,10 +2,10 @@
  * what the cache lost is loaded from there, as a storage node would. */
 #pragma once
 
-#include "compute/shard/core/core_ask.h"
-#include "compute/shard/core/core_consume.h"
-#include "compute/shard/core/core_interest.h"
-#include "compute/shard/core/core_send.h"
+#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_consume.h"
+#include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_send.h"
 
 #define HARNESS_BLOCKS_MAX 65536u
 #define HARNESS_START_MS   1000000u

@@ -4,9 +4,9 @@
 
 #include <criterion/criterion.h>
 
-#include "compute/shard/core/core_due.h"
+#include "compute/shard/core/ops/core_due.h"
 #include "compute/shard/core/tests/shard_harness.h"
-#include "compute/shard/core/timer_fold.h"
+#include "compute/shard/core/state/timer_fold.h"
 
 #define TOPIC    7u
 #define QUEUE    3u

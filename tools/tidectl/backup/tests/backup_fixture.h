@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 
 #include "base/checksum.h"
-#include "compute/shard/core/shard_core.h"
+#include "compute/shard/core/ops/shard_core.h"
 #include "net/proto/record.h"
 #include "tools/tidectl/backup/core/catalog.h"
 #include "tools/tidectl/backup/core/walk.h"

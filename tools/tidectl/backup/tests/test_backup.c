@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "compute/shard/core/core_transaction.h"
+#include "compute/shard/core/ops/core_transaction.h"
 #include "tools/tidectl/backup/backup_manifest.h"
 #include "tools/tidectl/backup/backup_secrets.h"
 #include "tools/tidectl/backup/backup_survey.h"

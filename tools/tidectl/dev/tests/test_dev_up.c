@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "tools/tidectl/cmd.h"
+#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/dev/dev_cluster.h"
 #include "tools/tidectl/dev/dev_up.h"
 

@@ -1,0 +1,78 @@
+/* See ask_service.h. The server does not close before each request is answered. */
+#include "compute/admin/ask_service.h"
+
+#include "compute/router/ask_all.h"
+
+#define ASK_OPEN_MAX    64u /* of all operators, at this node */
+#define ASK_WAIT_MS_MAX UINT64_C(600000)
+
+struct service_call {
+    struct compute_node *node; /* borrowed */
+    struct rpc_request *request;
+    struct ask_all ask;
+};
+
+static void call_on_done(struct ask_all *ask)
+{
+    struct service_call *call = CONTAINER_OF(ask, struct service_call, ask);
+    struct mem *mem = call->node->env->mem;
+    size_t size_bytes = 1;
+
+    for (uint32_t i = 0; i < ask->answer_count; i++)
+        size_bytes += ask_answer_bytes(&ask->answers[i]);
+    struct writer out = writer_make(mem_realloc(mem, NULL, size_bytes), size_bytes);
+    for (uint32_t i = 0; i < ask->answer_count; i++)
+        ask_answer_encode(&out, &ask->answers[i]);
+    call->node->operator_ask_count--;
+    rpc_request_answer(call->request, ask->status, writer_slice(&out));
+    mem_free(mem, out.base);
+    mem_free(mem, call);
+}
+
+static void call_on_cancel(struct rpc_request *request)
+{
+    ask_all_cancel(&((struct service_call *)request->context)->ask);
+}
+
+/* A little before the caller gives up, so that it hears which shard did not answer. */
+static uint64_t until_ns(struct env *env, const struct rpc_request *request)
+{
+    uint64_t now_ns = env_now_ns(env), left_ns = ASK_WAIT_MS_MAX * 1000000u;
+
+    if (request->deadline_ns != 0)
+        left_ns = u64_min(left_ns, u64_max(request->deadline_ns, now_ns) - now_ns);
+    return now_ns + left_ns - left_ns / 8;
+}
+
+static void on_request(struct rpc_request *request, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+    struct ask_request asked;
+    enum status status = ask_request_decode(request->payload, &asked);
+
+    if (status == STATUS_OK && ask_manner(asked.verb) > ASK_QUESTION &&
+        asked.note.subject.size_bytes == 0)
+        status = STATUS_INVALID;
+    if (status == STATUS_OK && node->operator_ask_count >= ASK_OPEN_MAX)
+        status = STATUS_OVERLOAD;
+    if (status != STATUS_OK) {
+        rpc_request_answer(request, status, BYTES_NONE);
+        return;
+    }
+    struct service_call *call = (struct service_call *)mem_alloc(node->env->mem, sizeof(*call));
+    call->node = node;
+    call->request = request;
+    call->ask = (struct ask_all){
+        .request = asked, .until_ns = until_ns(node->env, request), .done = call_on_done
+    };
+    memcpy(call->ask.caller.bytes, request->peer.node_uuid, sizeof(call->ask.caller.bytes));
+    node->operator_ask_count++;
+    request->context = call;
+    request->on_cancel = call_on_cancel;
+    ask_all_submit(node, &call->ask);
+}
+
+void ask_service_serve(struct compute_node *node, struct rpc_server *server)
+{
+    rpc_server_handle(server, ASK_OPERATOR, 1u << TLS_ROLE_OPERATOR, on_request, node);
+}

@@ -1,0 +1,179 @@
+/* See group_admin.h. */
+#include "compute/admin/group_admin.h"
+
+#include "base/text.h"
+#include "compute/gateway/grpc/grpc_members.h"
+
+#define GROUP_ARENA_BYTES (128u << 20)
+#define GROUP_MEMBERS_MS  UINT64_C(2000)
+
+/* ---- lag, reset ------------------------------------------------------------------------------ */
+
+static void lag_on_done(struct ask_all *ask)
+{
+    struct group_admin_lag *op = CONTAINER_OF(ask, struct group_admin_lag, ask);
+    struct arena arena;
+
+    arena_init(&arena, op->node->env->mem, GROUP_ARENA_BYTES);
+    op->status = ask_all_status(ask);
+    if (op->status == STATUS_OK)
+        op->status =
+            group_lag_collect(op->group, ask->answers, ask->answer_count, &arena, &op->lag);
+    op->done(op);
+    arena_deinit(&arena);
+}
+
+void group_admin_lag_submit(struct compute_node *node, struct group_admin_lag *op)
+{
+    op->node = node;
+    op->ask = (struct ask_all){ .request = { .instance = op->instance,
+                                    .shard = ASK_EVERY_SHARD,
+                                    .verb = ASK_GROUP_LAG,
+                                    .bytes = bytes_make(&op->group, sizeof(op->group)) },
+        .until_ns = op->until_ns,
+        .done = lag_on_done };
+    ask_all_submit(node, &op->ask);
+}
+
+static void reset_on_done(struct ask_all *ask)
+{
+    struct group_admin_reset *op = CONTAINER_OF(ask, struct group_admin_reset, ask);
+
+    op->status = ask_all_status(ask);
+    op->done(op);
+}
+
+void group_admin_reset_submit(struct compute_node *node, struct group_admin_reset *op)
+{
+    const struct view_instance *instance = cluster_view_instance(node->view, op->group->instance);
+    const struct group_topic topic = { op->topic->id, op->topic->queue_count,
+        op->topic->shard_base };
+    const struct group_reset reset = { op->group->id, (uint8_t)op->to, op->time_ms,
+        instance == NULL ? 0 : instance->shard_count, bytes_make(&topic, sizeof(topic)) };
+    struct writer out = writer_make(op->request, sizeof(op->request));
+
+    group_reset_encode(&out, &reset);
+    group_reset_text(&reset, op->topic->name, op->detail, sizeof(op->detail));
+    (void)text_format(op->access_key, sizeof(op->access_key), "%s", op->user);
+    (void)text_format(op->subject, sizeof(op->subject), "%s", op->group->name);
+    op->ask = (struct ask_all){ .request = { .instance = op->group->instance,
+                                    .shard = ASK_EVERY_SHARD,
+                                    .verb = ASK_GROUP_RESET,
+                                    .note = { .subject = bytes_from_text(op->subject),
+                                        .detail = bytes_from_text(op->detail) },
+                                    .bytes = writer_slice(&out) },
+        .user = bytes_from_text(op->access_key),
+        .until_ns = op->until_ns,
+        .done = reset_on_done };
+    ask_all_submit(node, &op->ask);
+}
+
+/* ---- members --------------------------------------------------------------------------------- */
+
+struct members_call {
+    struct group_admin_members *op;
+    struct rpc_call rpc;
+};
+
+/* The answer of this node; its base is the caller's to free. */
+static struct writer members_here(
+    struct compute_node *node, struct instance_id instance, struct group_id group)
+{
+    struct writer out = writer_make(
+        mem_realloc(node->env->mem, NULL, GROUP_MEMBERS_BYTES_MAX), GROUP_MEMBERS_BYTES_MAX);
+
+    grpc_members_list(node, instance, group, &out);
+    return out;
+}
+
+static void members_take(struct group_admin_members *op, enum status status, struct bytes answer)
+{
+    if (status != STATUS_OK || group_members_add(&op->members, answer, &op->arena) != STATUS_OK)
+        op->silent_count++;
+    if (--op->open_count > 0)
+        return;
+    struct arena arena = op->arena;
+    if (op->keep_in != NULL) {
+        *op->keep_in = arena;
+        op->done(op);
+        return;
+    }
+    op->done(op);
+    arena_deinit(&arena);
+}
+
+static void members_on_answer(struct rpc_call *rpc)
+{
+    struct members_call *call = CONTAINER_OF(rpc, struct members_call, rpc);
+    struct mem *mem = call->op->node->env->mem;
+
+    members_take(call->op, rpc->status, rpc->answer);
+    mem_free(mem, call);
+}
+
+static void members_ask(const struct view_node *row, void *context)
+{
+    struct group_admin_members *op = (struct group_admin_members *)context;
+    struct compute_node *node = op->node;
+    const uint64_t request[] = { op->instance.value, op->group.value };
+
+    if (uuid_equal(row->uuid, node->uuid))
+        return;
+    if (!forward_is_up(node->forwarder, row->uuid) ||
+        *cluster_view_format(node->view) < ASK_FORMAT) {
+        op->silent_count++;
+        return;
+    }
+    struct members_call *call = (struct members_call *)mem_alloc(node->env->mem, sizeof(*call));
+    call->op = op;
+    call->rpc = (struct rpc_call){ .method = GROUP_MEMBERS,
+        .payload = bytes_make(request, sizeof(request)),
+        .deadline_ns = env_now_ns(node->env) + GROUP_MEMBERS_MS * 1000000u,
+        .done = members_on_answer };
+    op->open_count++;
+    forward_call_node(node->forwarder, row->uuid, &call->rpc);
+}
+
+static void members_on_begun(struct env_req *req)
+{
+    struct group_admin_members *op = CONTAINER_OF(req, struct group_admin_members, req);
+    struct mem *mem = op->node->env->mem;
+    struct writer here = members_here(op->node, op->instance, op->group);
+
+    cluster_view_each_compute(op->node->view, members_ask, op);
+    members_take(op, STATUS_OK, writer_slice(&here));
+    mem_free(mem, here.base);
+}
+
+void group_admin_members_submit(struct compute_node *node, struct group_admin_members *op)
+{
+    op->node = node;
+    op->members = (struct group_members){ 0 };
+    op->silent_count = 0;
+    op->open_count = 1; /* this node */
+    arena_init(&op->arena, node->env->mem, GROUP_ARENA_BYTES);
+    env_defer(node->env, &op->req, members_on_begun);
+}
+
+static void members_on_request(struct rpc_request *request, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+    struct reader in = { request->payload };
+    struct instance_id instance;
+    struct group_id group;
+
+    if (reader_u64_le(&in, &instance.value) != STATUS_OK ||
+        reader_u64_le(&in, &group.value) != STATUS_OK || group.value == 0) {
+        rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
+        return;
+    }
+    struct writer out = members_here(node, instance, group);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    mem_free(node->env->mem, out.base);
+}
+
+void group_admin_serve(struct compute_node *node, struct rpc_server *server)
+{
+    rpc_server_handle(server, GROUP_MEMBERS, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_COMPUTE,
+        members_on_request, node);
+}

@@ -1,0 +1,374 @@
+/* `MQv2-HMAC-SHA1 Credential=AK[/...], SignedHeaders=x-mq-date-time, Signature=hex`: the scheme is
+ * not checked, the access key ends at the first `/`, the hex may be of either case: SDKs differ in
+ * these. Keys are kept prepared per user; a changed user forgets them. */
+#define uthash_malloc(size)    mem_alloc(access->env->mem, size)
+#define uthash_free(ptr, size) mem_free(access->env->mem, ptr)
+
+#include "compute/broker/access.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/hash.h"
+#include "base/mem.h"
+#include "base/text.h"
+#include "net/hmac.h"
+
+#define PROOF_COUNT     64u
+#define PROOF_BYTES_MAX 320u
+
+#define CLEAR_TEXT                                                                                 \
+    "credentials in clear text are taken on loopback only: use TLS, or start the node with "       \
+    "--allow-clear"
+
+struct access_key {
+    uint64_t user;
+    struct hmac_key *key;
+    bool is_exposed; /* and that was logged */
+    UT_hash_handle hh;
+};
+
+/* A header that was right. SDKs sign whole seconds, so a client sends the same one many times. */
+struct access_proof {
+    uint64_t hash; /* 0: none */
+    uint16_t authorization_bytes, date_bytes;
+    uint8_t text[PROOF_BYTES_MAX]; /* one behind the other */
+    struct access_grant grant;
+};
+
+struct access {
+    struct env *env;
+    struct cluster_view *view; /* borrowed */
+    bool allow_clear, insecure;
+    struct access_key *keys;
+    uint64_t seed;
+    struct access_proof proofs[PROOF_COUNT]; /* by hash; all go when a user changes */
+};
+
+struct access *access_create(
+    struct env *env, struct cluster_view *view, bool allow_clear, bool insecure)
+{
+    struct access *access = (struct access *)mem_alloc(env->mem, sizeof(*access));
+
+    access->env = env;
+    access->view = view;
+    access->allow_clear = allow_clear;
+    access->insecure = insecure;
+    env_secret(env, &access->seed, sizeof(access->seed));
+    return access;
+}
+
+static void key_drop(struct access *access, struct access_key *entry)
+{
+    HASH_DELETE(hh, access->keys, entry);
+    hmac_key_destroy(entry->key);
+    mem_free(access->env->mem, entry);
+}
+
+void access_destroy(struct access *access)
+{
+    struct access_key *entry, *next;
+
+    HASH_ITER(hh, access->keys, entry, next)
+    {
+        key_drop(access, entry);
+    }
+    mem_free(access->env->mem, access);
+}
+
+void access_forget_user(struct access *access, struct user_id user)
+{
+    struct access_key *entry;
+
+    memset(access->proofs, 0, sizeof(access->proofs));
+    HASH_FIND(hh, access->keys, &user.value, sizeof(user.value), entry);
+    if (entry != NULL)
+        key_drop(access, entry);
+}
+
+static struct hmac_key *key_of(struct access *access, const struct view_user *user)
+{
+    struct access_key *entry;
+
+    HASH_FIND(hh, access->keys, &user->id.value, sizeof(user->id.value), entry);
+    if (entry == NULL) {
+        entry = (struct access_key *)mem_alloc(access->env->mem, sizeof(*entry));
+        entry->user = user->id.value;
+        entry->key =
+            hmac_key_create(access->env->mem, HMAC_SHA1, bytes_from_text(user->secret_key));
+        HASH_ADD(hh, access->keys, user, sizeof(entry->user), entry);
+    }
+    return entry->key;
+}
+
+/* ---- proofs ---------------------------------------------------------------------------------- */
+
+static uint64_t proof_hash(const struct access *access, const struct access_request *request)
+{
+    return 1 | checksum_xxh3_seeded(
+                   request->authorization, checksum_xxh3_seeded(request->date_time, access->seed));
+}
+
+static bool proof_is(const struct access_proof *proof, const struct access_request *request)
+{
+    return bytes_equal_evenly(
+               bytes_make(proof->text, proof->authorization_bytes), request->authorization) &&
+           bytes_equal_evenly(
+               bytes_make(proof->text + proof->authorization_bytes, proof->date_bytes),
+               request->date_time);
+}
+
+static void proof_keep(struct access_proof *proof, const struct access_request *request,
+    uint64_t hash, const struct access_grant *grant)
+{
+    struct bytes authorization = request->authorization, date = request->date_time;
+
+    if (authorization.size_bytes + date.size_bytes > sizeof(proof->text))
+        return;
+    proof->hash = hash;
+    proof->authorization_bytes = (uint16_t)authorization.size_bytes;
+    proof->date_bytes = (uint16_t)date.size_bytes;
+    memcpy(proof->text, authorization.base, authorization.size_bytes);
+    memcpy(proof->text + authorization.size_bytes, date.base, date.size_bytes);
+    proof->grant = *grant;
+}
+
+/* ---- headers --------------------------------------------------------------------------------- */
+
+static struct bytes trim(struct bytes text)
+{
+    while (text.size_bytes > 0 && text.base[0] == ' ')
+        text = bytes_make(text.base + 1, text.size_bytes - 1);
+    while (text.size_bytes > 0 && text.base[text.size_bytes - 1] == ' ')
+        text.size_bytes--;
+    return text;
+}
+
+/* Up to `mark` (not included), or all; the rest is behind it. */
+static struct bytes cut(struct bytes *text, char mark)
+{
+    const uint8_t *at =
+        text->size_bytes == 0 ? NULL : (const uint8_t *)memchr(text->base, mark, text->size_bytes);
+    struct bytes head = *text;
+
+    if (at == NULL) {
+        *text = BYTES_NONE;
+        return head;
+    }
+    head.size_bytes = (size_t)(at - text->base);
+    *text = bytes_make(at + 1, text->size_bytes - head.size_bytes - 1);
+    return head;
+}
+
+static enum status parse(struct bytes header, struct bytes *access_key, struct bytes *signature)
+{
+    struct bytes rest = trim(header);
+
+    *access_key = *signature = BYTES_NONE;
+    (void)cut(&rest, ' ');
+    while (rest.size_bytes > 0) {
+        struct bytes value = trim(cut(&rest, ','));
+        struct bytes name = cut(&value, '=');
+
+        if (bytes_equal_text(name, "Credential"))
+            *access_key = cut(&value, '/');
+        else if (bytes_equal_text(name, "Signature"))
+            *signature = value;
+    }
+    return access_key->size_bytes > 0 && signature->size_bytes == 2 * (size_t)HMAC_SHA1
+               ? STATUS_OK
+               : STATUS_INVALID;
+}
+
+static enum status refuse(char *text, const char *sentence)
+{
+    (void)text_format(text, ACCESS_TEXT_BYTES, "%s", sentence);
+    return STATUS_UNAUTHENTICATED;
+}
+
+static uint64_t secret_hash(const struct access *access, const struct view_user *user)
+{
+    return checksum_xxh3_seeded(bytes_from_text(user->secret_key), access->seed);
+}
+
+bool access_holds(const struct access *access, const struct access_grant *grant)
+{
+    if (grant->user.value == 0)
+        return true;
+    const struct view_user *user = cluster_view_user_by_id(access->view, grant->user);
+    return user != NULL && user->enabled && secret_hash(access, user) == grant->secret;
+}
+
+/* A header without an access key is what clients send that were given none. */
+static bool names_nobody(struct bytes header)
+{
+    struct bytes access_key, signature;
+    enum status status = parse(header, &access_key, &signature);
+
+    MAYBE(status != STATUS_OK);
+    return access_key.size_bytes == 0;
+}
+
+static enum status grant_default(struct access *access, struct access_grant *out, char *text)
+{
+    const struct view_instance *instance =
+        cluster_view_instance_by_name(access->view, BYTES_LITERAL("default"));
+
+    if (instance == NULL)
+        return refuse(text, "this cluster has no instance `default`");
+    *out = (struct access_grant){ .instance = instance->id };
+    return STATUS_OK;
+}
+
+/* Who has seen a signed header can use it until its secret changes, and this one has crossed the
+ * network. Said once for each secret; of a header that is wrong there is nothing to say. */
+static void note_exposed(
+    struct access *access, struct bytes access_key, struct bytes content, const uint8_t *theirs)
+{
+    uint8_t ours[HMAC_SHA1];
+    struct access_key *kept;
+    const struct view_user *user = cluster_view_user(access->view, access_key);
+
+    if (user == NULL)
+        return;
+    hmac_sign(key_of(access, user), content, ours);
+    HASH_FIND(hh, access->keys, &user->id.value, sizeof(user->id.value), kept);
+    ASSERT(kept != NULL);
+    if (kept->is_exposed || !hmac_equal(ours, theirs, sizeof(ours)))
+        return;
+    kept->is_exposed = true;
+    LOG_EVENT(access->env, LOG_WARN, "access.exposed", "access_key=%.*s instance=%llu",
+        (int)access_key.size_bytes, (const char *)access_key.base,
+        (unsigned long long)user->instance.value);
+}
+
+static MUST_USE enum status verify(struct access *access, struct bytes access_key,
+    struct bytes content, const uint8_t *theirs, struct access_grant *out, bool *unknown_user,
+    char *text)
+{
+    const struct view_user *user = cluster_view_user(access->view, access_key);
+    uint8_t ours[HMAC_SHA1];
+
+    if (user == NULL && access->insecure) /* made up: many programs have some */
+        return grant_default(access, out, text);
+    if (user == NULL) {
+        *unknown_user = true;
+        return refuse(text, "the access key or the signature is wrong");
+    }
+    hmac_sign(key_of(access, user), content, ours);
+    if (!hmac_equal(ours, theirs, sizeof(ours)) || !user->enabled)
+        return refuse(text, "the access key or the signature is wrong");
+    *out = (struct access_grant){
+        .instance = user->instance, .user = user->id, .secret = secret_hash(access, user)
+    };
+    return BUG(access->env, tenant_crossed) ? grant_default(access, out, text) : STATUS_OK;
+}
+
+enum status access_authenticate(struct access *access, const struct access_request *request,
+    struct access_grant *out, bool *unknown_user, char *text)
+{
+    struct bytes access_key, signature;
+    uint8_t theirs[HMAC_SHA1];
+
+    *unknown_user = false;
+    if (access->insecure && names_nobody(request->authorization))
+        return grant_default(access, out, text);
+    if (request->authorization.size_bytes == 0)
+        return refuse(text, "no credentials: set the access key and the secret key in the client");
+    if (!request->is_secure && !request->is_loopback && !access->allow_clear) {
+        if (parse(request->authorization, &access_key, &signature) == STATUS_OK &&
+            text_parse_hex(signature, theirs, sizeof(theirs)) == STATUS_OK)
+            note_exposed(access, access_key, request->date_time, theirs);
+        return refuse(text, CLEAR_TEXT);
+    }
+    if (request->date_time.size_bytes == 0)
+        return refuse(text, "the header x-mq-date-time is missing: nothing was signed");
+    uint64_t hash = proof_hash(access, request);
+    struct access_proof *proof = &access->proofs[hash / 2 % PROOF_COUNT];
+    if (proof->hash == hash && proof_is(proof, request)) {
+        *out = proof->grant;
+        return STATUS_OK;
+    }
+    if (parse(request->authorization, &access_key, &signature) != STATUS_OK ||
+        text_parse_hex(signature, theirs, sizeof(theirs)) != STATUS_OK)
+        return refuse(text,
+            "the authorization header is not of the form MQv2-HMAC-SHA1 Credential=..."
+            ", SignedHeaders=..., Signature=...");
+    TRY(verify(access, access_key, request->date_time, theirs, out, unknown_user, text));
+    if (out->user.value != 0)
+        proof_keep(proof, request, hash, out);
+    return STATUS_OK;
+}
+
+/* The standard alphabet, with one sign of padding. */
+static bool signature_decode(struct bytes text, uint8_t out[HMAC_SHA1])
+{
+    uint8_t url[27];
+    size_t out_bytes = HMAC_SHA1;
+
+    if (text.size_bytes != sizeof(url) + 1 || text.base[sizeof(url)] != '=')
+        return false;
+    for (size_t i = 0; i < sizeof(url); i++)
+        url[i] = text.base[i] == '+' ? '-' : text.base[i] == '/' ? '_' : text.base[i];
+    return text_parse_base64_url(bytes_make(url, sizeof(url)), out, &out_bytes) == STATUS_OK;
+}
+
+enum status access_authenticate_classic(struct access *access, const struct access_classic *request,
+    struct access_grant *out, bool *unknown_user, char *text)
+{
+    uint8_t theirs[HMAC_SHA1];
+    bool is_formed = signature_decode(request->signature, theirs);
+
+    *unknown_user = false;
+    if (request->access_key.size_bytes == 0 && access->insecure)
+        return grant_default(access, out, text);
+    if (request->access_key.size_bytes == 0)
+        return refuse(text, "no credentials: give the client an AclClientRPCHook with the access"
+                            " key and the secret key");
+    if (!request->is_secure && !request->is_loopback && !access->allow_clear) {
+        if (is_formed)
+            note_exposed(access, request->access_key, request->content, theirs);
+        return refuse(text, CLEAR_TEXT);
+    }
+    if (!is_formed)
+        return refuse(text, "the field Signature is not an HMAC-SHA1 in Base64");
+    return verify(access, request->access_key, request->content, theirs, out, unknown_user, text);
+}
+
+const struct view_user *access_admin(
+    const struct access *access, const struct access_grant *grant, char *text)
+{
+    const struct view_instance *instance = cluster_view_instance(access->view, grant->instance);
+    const struct view_user *user =
+        grant->user.value != 0 ? cluster_view_user_by_id(access->view, grant->user)
+                               : cluster_view_user(access->view, BYTES_LITERAL("anonymous"));
+
+    if (user != NULL && user->is_admin && user->instance.value == grant->instance.value &&
+        access_holds(access, grant))
+        return user;
+    if (grant->user.value == 0)
+        (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
+            "only admin users may do this; to let those who sign nothing do it here: "
+            "tidectl user create anonymous --admin");
+    else
+        (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
+            "only admin users may do this: tidectl user update %s --admin --instance %.64s",
+            user == NULL ? "ACCESS_KEY" : user->access_key,
+            instance == NULL ? "?" : instance->name);
+    return NULL;
+}
+
+enum status access_authorize(const struct access_grant *grant, enum access_action action,
+    const struct view_topic *topic, const struct view_group *group)
+{
+    if (topic != NULL && topic->instance.value != grant->instance.value)
+        return STATUS_DENIED;
+    if (group != NULL && group->instance.value != grant->instance.value)
+        return STATUS_DENIED;
+    if (topic == NULL)
+        return STATUS_OK;
+    if (action == ACCESS_PUBLISH && (topic->permission & META_PERM_WRITE) == 0)
+        return STATUS_DENIED;
+    if (action == ACCESS_SUBSCRIBE && (topic->permission & META_PERM_READ) == 0)
+        return STATUS_DENIED;
+    return STATUS_OK;
+}

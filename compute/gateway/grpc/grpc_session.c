@@ -1,0 +1,559 @@
+/* Telemetry, Heartbeat, NotifyClientTermination.
+ *
+ * A Telemetry stream is one grpc_op for as long as it is open:
+ *
+ *   on_open -> authenticate -> ready -> (settings -> group -> answer)* -> half-close, refusal, stop
+ *
+ * Settings that come while others are being looked at replace what waits: the last word counts. A
+ * Node.js client's first answer is sent again 1.5 s later: with two topics it may not have listened
+ * yet. Not to others: Rust logs an error for what it did not wait for. A
+ * client's newer stream does not end its older one, since two names of one node are two endpoints
+ * to a client; more than four of them do. */
+#include <apache/rocketmq/v2/service.pb-c.h>
+
+#include "base/assert.h"
+#include "base/list.h"
+#include "base/text.h"
+#include "compute/gateway/grpc/grpc_check.h"
+#include "compute/gateway/grpc/grpc_lite.h"
+#include "compute/gateway/grpc/grpc_ordered.h"
+#include "compute/gateway/grpc/grpc_private.h"
+#include "compute/gateway/grpc/grpc_settings.h"
+#include "compute/gateway/grpc/transaction.h"
+#include "compute/broker/group_filters.h"
+#include "compute/broker/renewal.h"
+#include "net/grpc/grpc.h"
+
+#define TELEMETRY_BYTES_MAX   (256u << 10) /* of one command: 900 topics with filters */
+#define TELEMETRY_AGAIN_MS    1500
+#define TELEMETRY_PROXIED_MS  25000 /* HTTP/2 proxies end a silent stream, often after a minute */
+#define TELEMETRY_STREAMS_MAX 4 /* of one client */
+
+struct telemetry {
+    struct grpc_op *op;
+    bool is_ready; /* authenticated */
+    bool is_busy;  /* settings are being looked at */
+    bool was_answered;
+    uint8_t *waiting; /* a command that came meanwhile */
+    size_t waiting_bytes;
+    uint8_t *answer; /* the last, packed */
+    size_t answer_bytes;
+    struct grpc_members_profile profile;
+    struct env_timer again;
+    PB(TelemetryCommand) * command;
+    uint64_t session_number;
+    struct transaction_producer *producer; /* NULL: it is no producer's stream */
+    struct telemetry *next; /* an older one of the same client */
+};
+
+static void telemetry_take(struct telemetry *telemetry, struct bytes message);
+
+/* ---- streams of a client --------------------------------------------------------------------- */
+
+static struct session *telemetry_session(const struct telemetry *telemetry)
+{
+    const struct grpc_op *op = telemetry->op;
+    struct session *session = grpc_op_find_session(op);
+
+    return session != NULL && session->number == telemetry->session_number ? session : NULL;
+}
+
+static void telemetry_leave(struct telemetry *telemetry)
+{
+    struct session *session = telemetry_session(telemetry);
+
+    if (session != NULL) {
+        struct telemetry *streams = (struct telemetry *)session->telemetry;
+
+        LL_DELETE(streams, telemetry);
+        session->telemetry = streams;
+    }
+    transaction_producer_end(&telemetry->producer);
+    telemetry->next = NULL;
+    telemetry->session_number = 0;
+}
+
+/* The newest is first; the one beyond the limit ends in order. */
+static void telemetry_join(struct telemetry *telemetry, struct session *session)
+{
+    struct telemetry *older;
+    uint32_t count = 1;
+
+    if (telemetry->session_number == session->number)
+        return;
+    telemetry_leave(telemetry);
+    telemetry->session_number = session->number;
+    telemetry->next = (struct telemetry *)session->telemetry;
+    session->telemetry = telemetry;
+    for (older = telemetry->next; older != NULL; older = older->next) {
+        if (++count > TELEMETRY_STREAMS_MAX)
+            grpc_op_finish(older->op, GRPC_OK, NULL);
+    }
+}
+
+const struct grpc_members_profile *grpc_session_profile(const struct session *session)
+{
+    return &((const struct telemetry *)session->telemetry)->profile;
+}
+
+/* Its streams stay, but stand for nobody: no later session has its number. */
+static void session_end(struct session_table *table, struct session *session)
+{
+    for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next)
+        transaction_producer_end(&at->producer);
+    receive_end_polls(session);
+    session_remove(table, session);
+}
+
+void grpc_session_publishes(struct grpc_op *op, struct bytes topic_name)
+{
+    struct session *session = grpc_op_session(op);
+
+    if (session == NULL)
+        return;
+    session->has_sent_half = true;
+    transaction_checks_start(op->gateway);
+    for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next) {
+        if (at->producer != NULL)
+            transaction_producer_add(at->producer, topic_name);
+    }
+}
+
+bool grpc_session_takes_checks(const struct session *session)
+{
+    const struct telemetry *at = (const struct telemetry *)session->telemetry;
+
+    while (at != NULL && (at->producer == NULL || !transaction_producer_is_ready(at->producer)))
+        at = at->next;
+    return at != NULL;
+}
+
+struct forgotten {
+    struct session_table *table;
+    struct instance_id instance;
+};
+
+static void forget_visit(struct session *session, void *context)
+{
+    const struct forgotten *forgotten = (const struct forgotten *)context;
+
+    if (session->instance.value == forgotten->instance.value)
+        session_end(forgotten->table, session);
+}
+
+void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance)
+{
+    struct forgotten forgotten = { gateway->node->sessions, instance };
+
+    session_each(forgotten.table, forget_visit, &forgotten);
+}
+
+void grpc_session_notify(const struct session *session, const struct ProtobufCMessage *command)
+{
+    const struct telemetry *telemetry = (const struct telemetry *)session->telemetry;
+
+    while (telemetry != NULL && (telemetry->op->call == NULL || telemetry->op->is_answered))
+        telemetry = telemetry->next;
+    if (telemetry == NULL || !grpc_call_is_writable(telemetry->op->call))
+        return;
+    struct mem *mem = telemetry->op->gateway->env->mem;
+    size_t size_bytes = grpc_packed_bytes(command);
+    uint8_t *packed = (uint8_t *)mem_alloc(mem, size_bytes);
+    grpc_pack(command, packed);
+    grpc_call_send(telemetry->op->call, bytes_make(packed, size_bytes));
+    mem_free(mem, packed);
+}
+
+/* ---- settings -------------------------------------------------------------------------------- */
+
+/* The command that came while none could be looked at. */
+static void telemetry_take_waiting(struct telemetry *telemetry)
+{
+    uint8_t *waiting = telemetry->waiting;
+
+    if (waiting == NULL)
+        return;
+    telemetry->waiting = NULL;
+    telemetry_take(telemetry, bytes_make(waiting, telemetry->waiting_bytes));
+    mem_free(telemetry->op->gateway->env->mem, waiting);
+}
+
+static void telemetry_on_again(struct env_timer *timer)
+{
+    struct telemetry *telemetry = CONTAINER_OF(timer, struct telemetry, again);
+    struct grpc_op *op = telemetry->op;
+
+    if (op->call == NULL || op->is_answered)
+        return;
+    if (grpc_call_is_proxied(op->call))
+        env_timer_after_ms(op->gateway->env, timer, TELEMETRY_PROXIED_MS, telemetry_on_again);
+    if (!telemetry->is_busy && grpc_call_is_writable(op->call))
+        grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
+}
+
+static void telemetry_answer(struct telemetry *telemetry)
+{
+    struct grpc_op *op = telemetry->op;
+    struct mem *mem = op->gateway->env->mem;
+    PB(TelemetryCommand) *command = telemetry->command;
+    PB(Status) ok = grpc_op_status(CODE_OK, "OK");
+
+    grpc_members_profile(&telemetry->profile, mem, command->settings);
+    command->status = &ok;
+    mem_free(mem, telemetry->answer);
+    telemetry->answer_bytes = grpc_packed_bytes(&command->base);
+    telemetry->answer = (uint8_t *)mem_alloc(mem, telemetry->answer_bytes);
+    grpc_pack(&command->base, telemetry->answer);
+    command->status = NULL;
+    if (!telemetry->was_answered && grpc_call_is_proxied(op->call))
+        env_timer_after_ms(
+            op->gateway->env, &telemetry->again, TELEMETRY_PROXIED_MS, telemetry_on_again);
+    grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
+    if (!telemetry->was_answered && grpc_settings_is_node_js(command->settings))
+        env_timer_after_ms(
+            op->gateway->env, &telemetry->again, TELEMETRY_AGAIN_MS, telemetry_on_again);
+    telemetry->was_answered = true;
+}
+
+static void telemetry_introduce(
+    struct telemetry *telemetry, struct session *session, const struct view_group *group)
+{
+    const PB(Settings) *settings = telemetry->command->settings;
+
+    session->kind = grpc_settings_kind(settings);
+    if (settings->has_client_type_case != 0)
+        session->lite =
+            grpc_lite_is_client(settings->client_type) ? SESSION_LITE : SESSION_NOT_LITE;
+    session->group = group == NULL ? (struct group_id){ 0 } : group->id;
+    session->is_told_concurrent |= group != NULL && !group->fifo && session->lite != SESSION_LITE;
+    if (grpc_check_duration_ms(settings->request_timeout) > 0)
+        session->request_timeout_ms =
+            u64_min(grpc_check_duration_ms(settings->request_timeout), 600000);
+    telemetry_join(telemetry, session);
+    grpc_members_subscribe(telemetry->op, session, settings, !telemetry->was_answered);
+    if (settings->pub_sub_case != PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING))
+        return;
+    if (telemetry->producer == NULL)
+        telemetry->producer = transaction_producer_begin(telemetry->op);
+    for (size_t i = 0; i < settings->publishing->n_topics; i++)
+        transaction_producer_add(
+            telemetry->producer, bytes_from_text(settings->publishing->topics[i]->name));
+}
+
+/* Refused settings end the start of most clients with the reason. C++ and older versions of Go,
+ * Java and Python never come back from such a start, C# goes on without a retry policy and keeps
+ * what failed for ever. They start, and log what refuses their assignments and their calls, until
+ * it is mended. Go called itself 5.0.1 up to its version 5.1.3. */
+static bool telemetry_can_fail(const struct grpc_op *op)
+{
+    switch (op->language) {
+    case CLIENT_CPP:
+    case CLIENT_DOTNET:
+        return false;
+    case CLIENT_GO:
+        return op->version >= CLIENT_VERSION(5, 1, 4);
+    case CLIENT_JAVA:
+        return op->version != CLIENT_VERSION(5, 0, 0);
+    case CLIENT_PYTHON:
+        return op->version >= CLIENT_VERSION(5, 1, 2);
+    case CLIENT_ANY:
+    case CLIENT_NODE_JS:
+    case CLIENT_RUST:
+    default:
+        return true;
+    }
+}
+
+/* `group` is the consumer's, when it is known. */
+static void telemetry_accept(struct telemetry *telemetry, const struct view_group *group)
+{
+    struct grpc_op *op = telemetry->op;
+    struct session *session = grpc_op_session(op);
+    const struct view_instance *instance = grpc_op_instance(op);
+
+    telemetry->is_busy = false;
+    op->on_refuse = NULL;
+    if (session != NULL) {
+        telemetry_introduce(telemetry, session, group);
+    } else if (telemetry_can_fail(op)) {
+        grpc_op_refuse_session(op);
+        return;
+    }
+    if (!grpc_settings_merge(telemetry->command->settings, group,
+            instance != NULL && capacity_mode(&instance->capacity) != CAPACITY_UNLIMITED,
+            &op->arena)) {
+        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "out of memory for these settings");
+        return;
+    }
+    telemetry_answer(telemetry);
+    if (!op->is_answered)
+        telemetry_take_waiting(telemetry);
+}
+
+/* The group that refused settings name, where it is known and the client's: one of its filters may
+ * be refused and others not, and what failed of those comes back as the group says. */
+static const struct view_group *telemetry_named_group(const struct telemetry *telemetry)
+{
+    struct grpc_op *op = telemetry->op;
+    const PB(Settings) *settings = telemetry->command->settings;
+
+    if (settings->pub_sub_case != PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION) ||
+        settings->subscription->group == NULL)
+        return NULL;
+    const struct view_group *group = cluster_view_group(
+        op->node->view, op->grant.instance, bytes_from_text(settings->subscription->group->name));
+    return group != NULL && access_authorize(&op->grant, ACCESS_SESSION, NULL, group) == STATUS_OK
+               ? group
+               : NULL;
+}
+
+static void telemetry_on_refuse(struct grpc_op *op, const struct refusal *refusal)
+{
+    struct telemetry *telemetry = (struct telemetry *)op->state;
+
+    (void)refusal;
+    telemetry_accept(telemetry, telemetry_named_group(telemetry));
+}
+
+static void telemetry_on_group(struct grpc_op *op, const struct view_group *group)
+{
+    struct telemetry *telemetry = (struct telemetry *)op->state;
+    bool is_push = grpc_settings_kind(telemetry->command->settings) == SESSION_PUSH;
+
+    if (access_authorize(&op->grant, ACCESS_SESSION, NULL, group) != STATUS_OK)
+        grpc_op_refuse_with(op, CODE_FORBIDDEN, "group \"%s\" is not yours", group->name);
+    else if (!is_push || !telemetry_can_fail(op) || grpc_ordered_may(op, group))
+        telemetry_accept(telemetry, group);
+}
+
+static void telemetry_settings(struct telemetry *telemetry)
+{
+    struct grpc_op *op = telemetry->op;
+    PB(Settings) *settings = telemetry->command->settings;
+    struct refusal refusal;
+
+    if (!grpc_check_client(settings, &refusal)) {
+        grpc_op_refuse(op, &refusal);
+        return;
+    }
+    if (!telemetry_can_fail(op))
+        op->on_refuse = telemetry_on_refuse;
+    if (!grpc_check_settings(settings, &op->arena, &refusal)) {
+        grpc_op_refuse(op, &refusal);
+        return;
+    }
+    telemetry->is_busy = true;
+    if (settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION))
+        grpc_op_group(op, bytes_from_text(settings->subscription->group->name), telemetry_on_group);
+    else
+        telemetry_accept(telemetry, NULL);
+}
+
+/* One command of the client. Results of commands that nobody sent are nobody's. */
+static void telemetry_take(struct telemetry *telemetry, struct bytes message)
+{
+    struct grpc_op *op = telemetry->op;
+    struct ProtobufCMessage *command;
+
+    arena_reset(&op->arena);
+    if (grpc_unpack(PB_DESCRIPTOR(telemetry_command), &op->arena, message, &command) != STATUS_OK) {
+        grpc_op_finish(op, GRPC_INVALID_ARGUMENT, "the command is not a valid protobuf message");
+        return;
+    }
+    telemetry->command = (PB(TelemetryCommand) *)command;
+    if (telemetry->command->command_case == PB_ENUM(TELEMETRY_COMMAND__COMMAND_SETTINGS))
+        telemetry_settings(telemetry);
+}
+
+/* ---- the stream ------------------------------------------------------------------------------ */
+
+/* It is made by whatever comes first: the client's first command, or its authentication. */
+static struct telemetry *telemetry_of(struct grpc_op *op)
+{
+    if (op->state == NULL) {
+        op->state = mem_alloc(op->gateway->env->mem, sizeof(struct telemetry));
+        ((struct telemetry *)op->state)->op = op;
+    }
+    return (struct telemetry *)op->state;
+}
+
+static void telemetry_run(struct grpc_op *op)
+{
+    struct telemetry *telemetry = telemetry_of(op);
+
+    telemetry->is_ready = true;
+    telemetry_take_waiting(telemetry);
+}
+
+static void telemetry_release(struct grpc_op *op)
+{
+    struct telemetry *telemetry = (struct telemetry *)op->state;
+    struct mem *mem = op->gateway->env->mem;
+
+    if (telemetry == NULL)
+        return;
+    if (telemetry->is_ready) {
+        struct session *session = telemetry_session(telemetry);
+
+        telemetry_leave(telemetry);
+        if (session != NULL && session->telemetry == NULL)
+            receive_end_polls(session);
+    }
+    env_timer_stop(op->gateway->env, &telemetry->again);
+    mem_free(mem, telemetry->waiting);
+    mem_free(mem, telemetry->answer);
+    mem_free(mem, telemetry->profile.memory);
+    mem_free(mem, telemetry);
+}
+
+static void telemetry_stop(struct grpc_op *op)
+{
+    grpc_op_finish(op, GRPC_OK, NULL);
+}
+
+const struct grpc_op_rpc grpc_session_telemetry_rpc = {
+    .run = telemetry_run, .stop = telemetry_stop, .release = telemetry_release, .is_preferred = true
+};
+
+static void telemetry_keep(struct telemetry *telemetry, struct bytes message)
+{
+    struct mem *mem = telemetry->op->gateway->env->mem;
+
+    mem_free(mem, telemetry->waiting);
+    telemetry->waiting = (uint8_t *)mem_alloc(mem, message.size_bytes + 1);
+    memcpy(telemetry->waiting, message.base, message.size_bytes);
+    telemetry->waiting_bytes = message.size_bytes;
+}
+
+void grpc_session_on_message(struct grpc_call *call, struct bytes message, void *context)
+{
+    struct grpc_op *op = (struct grpc_op *)call->context;
+
+    (void)context;
+    if (op == NULL || op->is_answered)
+        return; /* it was refused: its end is on the way */
+    if (message.size_bytes > TELEMETRY_BYTES_MAX) {
+        op->on_refuse = NULL;
+        grpc_op_refuse_with(
+            op, CODE_BAD_REQUEST, "a command may have %u bytes", TELEMETRY_BYTES_MAX);
+        return;
+    }
+    struct telemetry *telemetry = telemetry_of(op);
+    if (!telemetry->is_ready || telemetry->is_busy)
+        telemetry_keep(telemetry, message);
+    else
+        telemetry_take(telemetry, message);
+}
+
+void grpc_session_on_half_close(struct grpc_call *call, void *context)
+{
+    struct grpc_op *op = (struct grpc_op *)call->context;
+
+    (void)context;
+    if (op != NULL)
+        grpc_op_finish(op, GRPC_OK, NULL);
+}
+
+/* ---- Heartbeat, goodbye ---------------------------------------------------------------------- */
+
+static enum session_kind heartbeat_kind(Apache__Rocketmq__V2__ClientType type)
+{
+    if (type == PB_ENUM(CLIENT_TYPE__PRODUCER))
+        return SESSION_PRODUCER;
+    if (type == PB_ENUM(CLIENT_TYPE__PUSH_CONSUMER) ||
+        type == PB_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER))
+        return SESSION_PUSH;
+    if (type == PB_ENUM(CLIENT_TYPE__LITE_SIMPLE_CONSUMER))
+        return SESSION_SIMPLE;
+    return type == PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER) ? SESSION_SIMPLE : SESSION_UNKNOWN;
+}
+
+/* Older clients, such as Java 5.0.3, name their type in their settings only. Without these, a
+ * client that names no group is a producer. */
+static enum session_kind heartbeat_kind_of_untyped(const struct grpc_op *op, bool has_group)
+{
+    const struct session *session = grpc_op_find_session(op);
+
+    if (session != NULL && session->kind != SESSION_UNKNOWN)
+        return session->kind;
+    return has_group ? SESSION_UNKNOWN : SESSION_PRODUCER;
+}
+
+/* A push consumer pauses its polls while its cache is full. A simple consumer does so while it
+ * works on its messages, and polls several topics in turns. */
+static bool may_pause_polls(const struct session *session)
+{
+    return session->kind == SESSION_PUSH || session->seen_ns < session->busy_until_ns ||
+           session->filters.count > 1 ||
+           (session->telemetry != NULL && grpc_session_profile(session)->subscription_count > 1);
+}
+
+/* It says all that renewal has to know, so it is enough after a restart of this node. */
+static void heartbeat_run(struct grpc_op *op)
+{
+    const PB(HeartbeatRequest) *request = (const PB(HeartbeatRequest) *)op->request;
+    bool has_type = request->client_type != PB_ENUM(CLIENT_TYPE__CLIENT_TYPE_UNSPECIFIED);
+    bool has_group = request->group != NULL && request->group->name[0] != 0;
+    enum session_kind kind =
+        has_type ? heartbeat_kind(request->client_type) : heartbeat_kind_of_untyped(op, has_group);
+    const struct view_group *group = NULL;
+    struct refusal refusal;
+
+    if (has_type && kind == SESSION_UNKNOWN) {
+        grpc_op_refuse_with(op, CODE_UNRECOGNIZED_CLIENT_TYPE, "client type %d is not known",
+            (int)request->client_type);
+        return;
+    }
+    if (kind != SESSION_PRODUCER && (has_type || has_group)) {
+        if (!grpc_check_group(request->group, &refusal)) {
+            grpc_op_refuse(op, &refusal);
+            return;
+        }
+        group = cluster_view_group(
+            op->node->view, op->grant.instance, bytes_from_text(request->group->name));
+    }
+    struct session *session = grpc_op_session(op);
+    if (session == NULL) {
+        grpc_op_refuse_session(op);
+        return;
+    }
+    /* Before 5.1.4, Go's push consumer calls itself a simple consumer in its heartbeats. */
+    if (op->language != CLIENT_GO || session->kind != SESSION_PUSH || kind != SESSION_SIMPLE)
+        session->kind = kind;
+    if (has_type && session->telemetry == NULL) /* its settings know better */
+        session->lite =
+            grpc_lite_is_client(request->client_type) ? SESSION_LITE : SESSION_PERHAPS_LITE;
+    if (group != NULL)
+        session->group = group->id;
+    if (kind == SESSION_PRODUCER)
+        transaction_checks_start(op->gateway);
+    if (may_pause_polls(session))
+        group_filters_renew(op->node->filters, &session->filters);
+    grpc_op_answer_ok(op);
+}
+
+const struct grpc_op_rpc grpc_session_heartbeat_rpc = { .request = PB_DESCRIPTOR(heartbeat_request),
+    .run = heartbeat_run };
+
+/* Deliveries of a consumer that this node does not know any more may be its all the same. */
+static void goodbye_run(struct grpc_op *op)
+{
+    const PB(NotifyClientTerminationRequest) *request =
+        (const PB(NotifyClientTerminationRequest) *)op->request;
+    struct bytes client_id = bytes_from_text(op->client_id);
+    struct session *session = session_find(op->node->sessions, op->grant.instance, client_id);
+
+    /* The goodbye ends a push consumer's renewals, and a lite consumer's place as a subscriber. */
+    if (session == NULL ? request->group != NULL
+                        : session->kind == SESSION_PUSH || (session->kind == SESSION_SIMPLE &&
+                                                               session->lite != SESSION_NOT_LITE))
+        renewal_goodbye(op->node->renewal, op->grant.instance, client_id);
+    if (session != NULL)
+        session_end(op->node->sessions, session);
+    grpc_op_answer_ok(op);
+}
+
+const struct grpc_op_rpc grpc_session_goodbye_rpc = { .request = PB_DESCRIPTOR(
+                                                          notify_client_termination_request),
+    .run = goodbye_run,
+    .is_preferred = true };

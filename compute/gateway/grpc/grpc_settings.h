@@ -1,0 +1,21 @@
+/* The server's half of a client's settings: what the client reported, echoed, with
+ * the values that the server decides. */
+#pragma once
+
+#include "base/arena.h"
+#include "compute/cluster_view.h"
+#include "compute/gateway/grpc/grpc_answer.h"
+#include "compute/broker/session.h"
+
+PB(Settings);
+
+#define SETTINGS_POLL_MS 20000
+
+/* Changes `settings` in place (memory by `arena`); `group` is NULL for producers, and for consumers
+ * of a group that is not known: they get the values of a new one. `has_quota`: the client's
+ * instance has. False: no memory. */
+MUST_USE bool grpc_settings_merge(
+    PB(Settings) * settings, const struct view_group *group, bool has_quota, struct arena *arena);
+/* What kind of client these settings are of. */
+enum session_kind grpc_settings_kind(const PB(Settings) * settings);
+bool grpc_settings_is_node_js(const PB(Settings) * settings);

@@ -1,0 +1,229 @@
+/* See topic_metrics.h. The first family of a scrape fills the rows, and the last one drops those of
+ * instances. A topic's row stays as long as the topic: a counter must not fall.
+ *
+ * A scrape goes in steps (base/metrics.h). Only a scrape drops rows, so it can keep its place by a
+ * pointer. */
+#define uthash_malloc(size)    mem_alloc(metrics->node->env->mem, size)
+#define uthash_free(ptr, size) mem_free(metrics->node->env->mem, ptr)
+
+#include "compute/monitoring/topic_metrics.h"
+
+#include "base/hash.h"
+#include "base/metrics.h"
+#include "compute/monitoring/group_metrics.h"
+#include "compute/ownership.h"
+#include "compute/monitoring/sleep_gauges.h"
+
+#define PERMISSION_READ       4u /* as RocketMQ counts */
+#define PERMISSION_READ_WRITE 6u
+#define SMALL_STEPS_UNIT      8u /* so many visits of a tally or a name are one unit of work */
+
+/* How far a family has come. Only the first family has the stages before SERIES. */
+enum stage { STAGE_BEGIN, STAGE_SHARDS, STAGE_SERIES };
+
+enum instance_figure {
+    INSTANCE_LATE_MS = TALLY_FIGURES,
+    INSTANCE_TOPICS,
+    INSTANCE_GROUPS,
+    INSTANCE_PERMISSION,
+    ALL_FIGURES
+};
+
+struct topic_row {
+    uint64_t id; /* of a topic, or of an instance */
+    uint64_t figures[ALL_FIGURES];
+    UT_hash_handle hh;
+};
+
+struct topic_metrics {
+    struct compute_node *node; /* borrowed */
+    struct topic_row *topics, *instances;
+    struct sleep_gauges_shards shards; /* of the scrape */
+    const struct topic_row *next;      /* in the family that is being collected */
+    uint32_t visit_count;              /* that are not counted as work yet */
+};
+
+/* NULL: there are too many. */
+static struct topic_row *row_at(struct topic_metrics *metrics, struct topic_row **rows, uint64_t id)
+{
+    struct topic_row *row;
+
+    HASH_FIND(hh, *rows, &id, sizeof(id), row);
+    if (row != NULL || HASH_COUNT(*rows) == TOPIC_METRICS_ROWS_MAX)
+        return row;
+    row = (struct topic_row *)mem_alloc(metrics->node->env->mem, sizeof(*row));
+    row->id = id;
+    HASH_ADD(hh, *rows, id, sizeof(id), row);
+    return row;
+}
+
+static void row_drop(struct topic_metrics *metrics, struct topic_row **rows, struct topic_row *row)
+{
+    HASH_DELETE(hh, *rows, row);
+    mem_free(metrics->node->env->mem, row);
+}
+
+static void visit_tally(
+    struct topic_id topic, enum tally_figure figure, uint64_t count, void *context)
+{
+    struct topic_metrics *metrics = (struct topic_metrics *)context;
+    struct topic_row *row = row_at(metrics, &metrics->topics, topic.value);
+
+    metrics->visit_count++;
+    if (row != NULL)
+        row->figures[figure] += count;
+}
+
+static void add_shard(struct topic_metrics *metrics, struct shard_id id)
+{
+    struct compute_node *node = metrics->node;
+    struct shard *shard = ownership_serving(node->ownership, id);
+    const struct view_shard *view = cluster_view_shard(node->view, id);
+    const struct view_instance *instance =
+        view == NULL ? NULL : cluster_view_instance(node->view, view->row.instance);
+    struct shard_figures figures;
+
+    if (instance == NULL)
+        return;
+    if (shard != NULL) {
+        shard_group_tallies(shard, visit_tally, metrics);
+        shard_figures(shard, &figures);
+    } else {
+        sleep_gauges_topics(&view->row, visit_tally, metrics);
+        figures.timer_late_ms = sleep_gauges_late_ms(&view->row, cluster_view_time_ms(node->view));
+    }
+    struct topic_row *row = row_at(metrics, &metrics->instances, instance->id.value);
+    if (row == NULL)
+        return;
+    row->figures[INSTANCE_LATE_MS] = u64_max(row->figures[INSTANCE_LATE_MS], figures.timer_late_ms);
+    row->figures[INSTANCE_PERMISSION] = instance->is_full ? PERMISSION_READ : PERMISSION_READ_WRITE;
+}
+
+static void visit_name(struct instance_id instance, enum meta_table table, void *context)
+{
+    struct topic_metrics *metrics = (struct topic_metrics *)context;
+    struct topic_row *row;
+
+    metrics->visit_count++;
+    HASH_FIND(hh, metrics->instances, &instance.value, sizeof(instance.value), row);
+    if (row != NULL)
+        row->figures[table == META_TABLE_TOPIC ? INSTANCE_TOPICS : INSTANCE_GROUPS]++;
+}
+
+static void spend(struct topic_metrics *metrics, struct metrics_page *page)
+{
+    metrics_spend(page, 1 + metrics->visit_count / SMALL_STEPS_UNIT);
+    metrics->visit_count = 0;
+}
+
+static void rows_reset(struct topic_metrics *metrics)
+{
+    struct topic_row *row, *next;
+
+    HASH_ITER(hh, metrics->topics, row, next)
+    {
+        metrics->visit_count++;
+        row->figures[TALLY_HALVES] = row->figures[TALLY_TIMERS] = 0;
+        if (cluster_view_topic_by_id(metrics->node->view, (struct topic_id){ row->id }) == NULL)
+            row_drop(metrics, &metrics->topics, row);
+    }
+}
+
+/* False: it goes on in the next step. */
+static bool rows_fill(struct topic_metrics *metrics, struct metrics_page *page)
+{
+    struct sleep_gauges_shards *shards = &metrics->shards;
+    uint64_t *stage = metrics_cursor(page);
+
+    if (*stage == STAGE_BEGIN) {
+        rows_reset(metrics);
+        sleep_gauges_list(metrics->node, shards);
+        *stage = STAGE_SHARDS;
+    }
+    for (spend(metrics, page); !metrics_must_pause(page); spend(metrics, page)) {
+        if (shards->next == shards->count) {
+            sleep_gauges_list_free(metrics->node, shards);
+            cluster_view_each_name(metrics->node->view, visit_name, metrics);
+            spend(metrics, page);
+            return true;
+        }
+        add_shard(metrics, shards->ids[shards->next++]);
+    }
+    return false;
+}
+
+/* The gauges are left alone: a scrape that is under way may have counted them already. */
+static void visit_total(
+    struct topic_id topic, enum tally_figure figure, uint64_t count, void *context)
+{
+    visit_tally(topic, figure, figure < TALLY_HALVES ? count : 0, context);
+}
+
+void topic_metrics_shard_gone(struct topic_metrics *metrics, struct shard *shard)
+{
+    shard_group_tallies(shard, visit_total, metrics);
+}
+
+/* A topic has the figures of its type. */
+static bool labels_of(struct compute_node *node, uint64_t id, unsigned figure, char *out)
+{
+    const struct group_id none = { 0 };
+
+    if (figure >= TALLY_FIGURES)
+        return group_metrics_labels(
+            node, (struct instance_id){ id }, (struct topic_id){ 0 }, none, out);
+    const struct view_topic *topic = cluster_view_topic_by_id(node->view, (struct topic_id){ id });
+    bool is_of_timers =
+        figure == TALLY_TIMERS || figure == TALLY_TIMERS_SET || figure == TALLY_TIMERS_DUE;
+    return topic != NULL &&
+           topic->type == (is_of_timers ? META_TOPIC_DELAY : META_TOPIC_TRANSACTION) &&
+           group_metrics_labels(node, topic->instance, topic->id, none, out);
+}
+
+static void collect(const struct metrics_family *family, struct metrics_page *page)
+{
+    struct topic_metrics *metrics = (struct topic_metrics *)family->context;
+    char labels[METRICS_FAMILY_LABELS_BYTES_MAX];
+    unsigned figure = family->index;
+    uint64_t *stage = metrics_cursor(page);
+
+    if (*stage != STAGE_SERIES) {
+        if (figure == TALLY_HALVES && !rows_fill(metrics, page))
+            return;
+        *stage = STAGE_SERIES;
+        metrics->next = figure < TALLY_FIGURES ? metrics->topics : metrics->instances;
+    }
+    for (; metrics->next != NULL;
+         metrics->next = (const struct topic_row *)metrics->next->hh.next) {
+        if (metrics_must_pause(page))
+            return;
+        if (labels_of(metrics->node, metrics->next->id, figure, labels))
+            metrics_put(page, family, labels, metrics->next->figures[figure]);
+    }
+    while (figure == INSTANCE_PERMISSION && metrics->instances != NULL)
+        row_drop(metrics, &metrics->instances, metrics->instances);
+}
+
+struct topic_metrics *topic_metrics_create(struct compute_node *node)
+{
+    struct topic_metrics *metrics =
+        (struct topic_metrics *)mem_alloc(node->env->mem, sizeof(*metrics));
+
+    metrics->node = node;
+#define METRIC(type, figure, text, about)                                                          \
+    metrics_register_family(node->env->metrics,                                                    \
+        &(struct metrics_family){ text, about, METRIC_##type, collect, metrics, figure });
+#include "compute/monitoring/topic_metrics.def"
+#undef METRIC
+    return metrics;
+}
+
+void topic_metrics_destroy(struct topic_metrics *metrics)
+{
+    while (metrics->topics != NULL)
+        row_drop(metrics, &metrics->topics, metrics->topics);
+    while (metrics->instances != NULL)
+        row_drop(metrics, &metrics->instances, metrics->instances);
+    sleep_gauges_list_free(metrics->node, &metrics->shards);
+    mem_free(metrics->node->env->mem, metrics);
+}

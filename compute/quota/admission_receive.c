@@ -1,0 +1,117 @@
+/* Charges each message that a shard gives to a receive, a pull or a search. The group's cap and the
+ * instance's quota must both admit the message. */
+#include "compute/quota/admission_private.h"
+
+static void receive_count_throttled(
+    struct admission *admission, struct admission_quota *quota, uint32_t units)
+{
+    struct quota_second *second = admission_tenant_second(admission, quota->tenant);
+
+    count(&second->throttled_received, units);
+    if (quota == quota->tenant->receive)
+        count(&second->over_received, units);
+    admission->node->metrics.throttled_received_units += units;
+    observe(admission, ADMISSION_REFUSED, quota, units);
+}
+
+/* While a larger share is on its way nothing counts as throttled: it is a delay of milliseconds. */
+static void receive_block(
+    struct admission *admission, struct shard_op *op, struct admission_quota *quota, uint32_t units)
+{
+    uint64_t now_ms = admission_now_ms(admission);
+
+    bool is_full = throttle_block(&quota->throttle, units, now_ms);
+    op->refusal = throttle_refusal(&quota->throttle, units, now_ms);
+    if (!is_full)
+        return;
+    if (!throttle_is_over(&quota->throttle, now_ms))
+        admission_report_soon(admission);
+    else if (throttle_count_once(&quota->throttle))
+        receive_count_throttled(admission, quota, units);
+}
+
+/* The same while the permit for a loan is on its way. */
+static void receive_defer(struct admission *admission, struct shard_op *op,
+    struct admission_quota *quota, const struct throttle_request *message)
+{
+    uint64_t now_ms = admission_now_ms(admission);
+    bool is_new;
+
+    op->refusal = throttle_defer(&quota->throttle, message, now_ms, &is_new);
+    if (throttle_needs_permit(&quota->throttle, now_ms))
+        admission_report_soon(admission);
+    if (is_new)
+        receive_count_throttled(admission, quota, message->units);
+}
+
+/* True: the message is charged. Each group waits as one client, and so do all pulls together. */
+static bool receive_pass(struct admission *admission, struct shard_op *op,
+    struct admission_quota *quotas[2], uint32_t units)
+{
+    uint64_t group = op->allowance.group.value;
+    struct throttle_request message = { .units = units, .key = turns_key(group, 0, units) };
+    enum throttle_verdict verdicts[2] = { THROTTLE_ADMIT, THROTTLE_ADMIT };
+
+    message.key.shape = group << 8 | message.key.size_class;
+    for (unsigned i = 0; i < 2; i++) {
+        if (quotas[i] == NULL)
+            continue;
+        verdicts[i] =
+            throttle_judge_receive(&quotas[i]->throttle, &message, admission_now_ms(admission));
+        if (is_admitted(verdicts[i]))
+            continue;
+        if (verdicts[i] == THROTTLE_WAIT_FOR_LOAN)
+            receive_defer(admission, op, quotas[i], &message);
+        else
+            receive_block(admission, op, quotas[i], units);
+        return false;
+    }
+    admission_charge(admission, quotas, verdicts, &message);
+    return true;
+}
+
+static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
+{
+    const struct shard_allowance *allowance = &op->allowance;
+    struct admission *admission = (struct admission *)allowance->context;
+    struct admission_tenant *tenant = admission_tenant_find(admission, allowance->instance);
+    const struct quota_key cap = { QUOTA_GROUP_RECEIVE, allowance->group.value };
+    struct admission_quota *quotas[2];
+
+    if (tenant == NULL)
+        return true;
+    uint32_t units = units_of(&tenant->capacity, type, body_bytes);
+    if (!admission_find_quotas(admission, tenant, cap, allowance->group_tps, quotas)) {
+        op->refusal = (struct quota_refusal){ .kind = QUOTA_GROUP_RECEIVE, .retry_ms = WINDOW_MS };
+        return false;
+    }
+    if ((quotas[0] != NULL || quotas[1] != NULL) && !receive_pass(admission, op, quotas, units))
+        return false;
+    count(&admission_tenant_second(admission, tenant)->received, units);
+    admission->node->metrics.received_units += units;
+    return true;
+}
+
+void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op)
+{
+    const struct view_group *group =
+        op->kind != SHARD_OP_RECEIVE
+            ? NULL
+            : cluster_view_group_by_id(admission->node->view, ((struct shard_receive *)op)->group);
+
+    op->allowance = (struct shard_allowance){ .take = receive_take,
+        .context = admission,
+        .instance = group != NULL ? group->instance : admission_instance_of(admission, id),
+        .group = group != NULL ? group->id : (struct group_id){ 0 },
+        .group_tps = group != NULL ? group->max_receive_tps : 0 };
+}
+
+bool admission_found(struct admission *admission, struct instance_id instance,
+    const struct record_message *message, struct quota_refusal *refusal)
+{
+    struct shard_op op = { .allowance = { .context = admission, .instance = instance } };
+    bool is_taken = receive_take(&op, message->message_type, message->body.size_bytes);
+
+    *refusal = op.refusal;
+    return is_taken;
+}

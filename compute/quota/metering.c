@@ -1,0 +1,384 @@
+/* See metering.h. */
+#define uthash_malloc(size)    mem_alloc(metering->node->env->mem, size)
+#define uthash_free(ptr, size) mem_free(metering->node->env->mem, ptr)
+
+#include "compute/quota/metering.h"
+
+#include "base/checksum.h"
+#include "base/hash.h"
+#include "base/metrics.h"
+#include "base/text.h"
+#include "compute/networks.h"
+#include "compute/ownership.h"
+#include "compute/shard/shard_meter.h"
+#include "net/rpc/bill_link.h"
+#include "net/grpc/grpc_server.h"
+#include "net/rpc/rpc_server.h"
+
+#define CUTS_BYTES  (1u << 20) /* of a report; the rest is asked for again */
+#define PEERS_KNOWN 256u
+#define DELETED_MAX 1024u /* shards in one report; the others come later */
+
+#define GROUP_OF_SENDS UINT64_MAX
+
+enum traffic_figure { MESSAGES_IN, BYTES_IN, MESSAGES_OUT, BYTES_OUT };
+
+struct traffic_key {
+    uint64_t topic, group;
+};
+
+struct traffic_row {
+    struct traffic_key key;
+    uint64_t message_count, body_bytes;
+    UT_hash_handle hh;
+};
+
+struct outbound {
+    struct bill_tally tally; /* since the last report */
+    uint64_t told_bytes[2];  /* in `periods` */
+    UT_hash_handle hh;
+};
+
+struct metering {
+    struct compute_node *node; /* borrowed */
+    struct bill_link link;
+    struct networks internal;
+    enum status networks_status;
+    struct traffic_row *traffic;
+    struct traffic_row *scraped; /* the next row of the family that is being collected */
+    struct outbound *outbound; /* by instance */
+    uint64_t term;             /* of the leader that was told last */
+    uint64_t periods[2];       /* the last one that it was told in, and the one before */
+    struct {
+        uint64_t connection; /* 1 + its number */
+        bool is_internal;
+    } peers[PEERS_KNOWN];
+};
+
+/* ---- for metrics ----------------------------------------------------------------------------- */
+
+/* Ids are counted up by metadata: no client chooses them. */
+static unsigned key_hash(struct traffic_key key)
+{
+    return (unsigned)((key.topic * 0x9e3779b97f4a7c15u + key.group * 0xc2b2ae3d27d4eb4fu) >> 32);
+}
+
+static void count_at(struct metering *metering, struct traffic_key key,
+    const struct record_message *messages, uint32_t count)
+{
+    struct traffic_row *row = NULL;
+
+    HASH_FIND_BYHASHVALUE(hh, metering->traffic, &key, sizeof(key), key_hash(key), row);
+    if (row == NULL) {
+        if (HASH_COUNT(metering->traffic) >= TRAFFIC_ROWS_MAX)
+            return;
+        row = (struct traffic_row *)mem_alloc(metering->node->env->mem, sizeof(*row));
+        row->key = key;
+        HASH_ADD_BYHASHVALUE(hh, metering->traffic, key, sizeof(key), key_hash(key), row);
+    }
+    row->message_count += count;
+    for (uint32_t i = 0; i < count; i++)
+        row->body_bytes += messages[i].body.size_bytes;
+}
+
+void metering_sent(struct metering *metering, struct topic_id topic,
+    const struct record_message *messages, uint32_t count)
+{
+    count_at(metering, (struct traffic_key){ topic.value, GROUP_OF_SENDS }, messages, count);
+}
+
+void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
+    const struct record_message *messages, uint32_t count)
+{
+    count_at(metering, (struct traffic_key){ topic.value, group.value }, messages, count);
+}
+
+struct metering_totals metering_totals(struct metering *metering, struct instance_id instance)
+{
+    struct metering_totals totals = { 0, 0 };
+    struct traffic_row *row, *next;
+
+    HASH_ITER(hh, metering->traffic, row, next)
+    {
+        const struct view_topic *topic =
+            cluster_view_topic_by_id(metering->node->view, (struct topic_id){ row->key.topic });
+
+        if (topic == NULL || topic->instance.value != instance.value)
+            continue;
+        if (row->key.group == GROUP_OF_SENDS)
+            totals.sent_count += row->message_count;
+        else
+            totals.received_count += row->message_count;
+    }
+    return totals;
+}
+
+/* False: its topic or group is gone. Names have no character that a label would have to escape. */
+static bool labels_of(struct compute_node *node, struct traffic_key key, char *out)
+{
+    const char *const types[] = { "normal", "fifo", "delay", "transaction", "lite", "priority" };
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(node->view, (struct topic_id){ key.topic });
+    const struct view_group *group =
+        cluster_view_group_by_id(node->view, (struct group_id){ key.group });
+    const struct view_instance *instance =
+        topic == NULL ? NULL : cluster_view_instance(node->view, topic->instance);
+    bool is_in = key.group == GROUP_OF_SENDS;
+    char cluster[TEXT_UUID_BYTES];
+
+    if (instance == NULL || (group == NULL && !is_in && key.group != 0))
+        return false;
+    const char *last = group != NULL ? group->name : "";
+    if (is_in && topic->type >= 1 && topic->type <= ARRAY_COUNT(types))
+        last = types[topic->type - 1];
+    text_hex(node->cluster.bytes, sizeof(node->cluster.bytes), false, cluster);
+    const char *name = node->config->name; /* an operator's, and may have any character */
+    return text_format(out, METRICS_FAMILY_LABELS_BYTES_MAX,
+        "cluster=\"%s\",node_type=\"broker\",node_id=\"%.*s\",instance_id=\"%s\",topic=\"%s\",%s="
+        "\"%s\"",
+        cluster, (int)u64_min(strcspn(name, "\"\\\n"), NAME_BYTES_MAX), name, instance->name,
+        topic->name, is_in ? "message_type" : "consumer_group", last);
+}
+
+static void row_drop(struct metering *metering, struct traffic_row *row)
+{
+    HASH_DEL(metering->traffic, row);
+    mem_free(metering->node->env->mem, row);
+}
+
+/* A scrape drops the rows of what was deleted. Nothing else drops a row, so `scraped` stays valid
+ * between two steps. */
+static void collect(const struct metrics_family *family, struct metrics_page *page)
+{
+    struct metering *metering = (struct metering *)family->context;
+    bool is_in = family->index == MESSAGES_IN || family->index == BYTES_IN;
+    bool is_bytes = family->index == BYTES_IN || family->index == BYTES_OUT;
+    char labels[METRICS_FAMILY_LABELS_BYTES_MAX];
+
+    if ((*metrics_cursor(page))++ == 0)
+        metering->scraped = metering->traffic;
+    while (metering->scraped != NULL && !metrics_must_pause(page)) {
+        struct traffic_row *row = metering->scraped;
+
+        metering->scraped = (struct traffic_row *)row->hh.next;
+        if ((row->key.group == GROUP_OF_SENDS) != is_in)
+            continue;
+        if (labels_of(metering->node, row->key, labels)) {
+            metrics_put(page, family, labels, is_bytes ? row->body_bytes : row->message_count);
+        } else {
+            row_drop(metering, row);
+            metrics_spend(page, 1);
+        }
+    }
+}
+
+/* ---- for the bill ---------------------------------------------------------------------------- */
+
+void metering_answered(struct metering *metering, struct instance_id instance,
+    const struct grpc_call *call, uint64_t size_bytes)
+{
+    uint64_t connection = grpc_call_connection(call) + 1, slot = connection % PEERS_KNOWN;
+    struct outbound *entry;
+
+    if (metering->peers[slot].connection != connection) {
+        metering->peers[slot].connection = connection;
+        metering->peers[slot].is_internal = networks_has(&metering->internal, grpc_call_peer(call));
+    }
+    if (metering->peers[slot].is_internal || instance.value == 0 ||
+        *metering->link.format < BILL_FORMAT)
+        return;
+    HASH_FIND(hh, metering->outbound, &instance.value, sizeof(instance.value), entry);
+    if (entry == NULL) {
+        entry = (struct outbound *)mem_alloc(metering->node->env->mem, sizeof(*entry));
+        entry->tally.id = instance.value;
+        HASH_ADD(hh, metering->outbound, tally.id, sizeof(entry->tally.id), entry);
+    }
+    entry->tally.value += size_bytes;
+}
+
+static void outbound_drop(struct metering *metering, struct outbound *entry)
+{
+    HASH_DELETE(hh, metering->outbound, entry);
+    mem_free(metering->node->env->mem, entry);
+}
+
+/* The leader before may not have booked it. The ledger knows which periods it has. */
+static void outbound_resend(struct metering *metering, struct bill_buffer *out)
+{
+    struct outbound *entry, *next;
+
+    if (metering->term == metering->link.order.term)
+        return;
+    metering->term = metering->link.order.term;
+    HASH_ITER(hh, metering->outbound, entry, next)
+    {
+        for (size_t i = 0; i < ARRAY_COUNT(metering->periods); i++) {
+            struct bill_tally told = { entry->tally.id, metering->periods[i],
+                entry->told_bytes[i] };
+
+            if (told.value > 0)
+                BILL_PUT(out, BILL_RESENT, told);
+        }
+    }
+}
+
+static void outbound_tell(struct metering *metering, struct bill_buffer *out)
+{
+    bool is_new_period = metering->periods[0] != metering->link.order.period;
+    struct outbound *entry, *next;
+
+    if (is_new_period) {
+        metering->periods[1] = metering->periods[0];
+        metering->periods[0] = metering->link.order.period;
+    }
+    HASH_ITER(hh, metering->outbound, entry, next)
+    {
+        if (is_new_period) {
+            entry->told_bytes[1] = entry->told_bytes[0];
+            entry->told_bytes[0] = 0;
+        }
+        if (entry->tally.value > 0)
+            BILL_PUT(out, BILL_OUTBOUND, entry->tally);
+        if (*metering->link.format >= BILL_FORMAT_2)
+            entry->told_bytes[0] += entry->tally.value;
+        entry->tally.value = 0;
+        if (entry->told_bytes[0] == 0 && entry->told_bytes[1] == 0)
+            outbound_drop(metering, entry);
+    }
+}
+
+struct client_list {
+    struct bill_buffer *out;
+    uint32_t count;
+};
+
+/* By name, for a client talks to several nodes and counts once. */
+static void client_visit(struct session *session, void *context)
+{
+    struct client_list *list = (struct client_list *)context;
+    struct bill_tally tally = { session->instance.value,
+        checksum_xxh3(bytes_from_text(session->client_id)), 1 };
+
+    if (session_is_connected(session) && list->count++ < BILL_TALLIES_MAX)
+        BILL_PUT(list->out, BILL_CLIENT, tally);
+}
+
+static bool put_cut(struct metering *metering, const struct bill_ask *ask, struct bill_buffer *out)
+{
+    struct shard *shard =
+        ownership_serving(metering->node->ownership, (struct shard_id){ ask->shard });
+
+    if (shard != NULL)
+        shard_meter_cut(shard, ask, out);
+    return shard != NULL;
+}
+
+/* A leader of format 7 does not say which hours are closed. */
+static void settled_visit(struct shard *shard, void *context)
+{
+    const struct bill_link *link = (const struct bill_link *)context;
+
+    shard_meter_settled(
+        shard, *link->format < BILL_FORMAT_2 ? UINT64_MAX : link->order.unsettled_ms / 1000);
+}
+
+struct deleted_list {
+    struct compute_node *node;
+    struct bill_buffer *out;
+    uint32_t count;
+};
+
+static void deleted_visit(const struct view_shard *view, void *context)
+{
+    struct deleted_list *list = (struct deleted_list *)context;
+    struct shard *shard = uuid_equal(view->row.owner.node, list->node->uuid)
+                              ? ownership_serving(list->node->ownership, view->row.id)
+                              : NULL;
+    struct space_deleted deleted;
+
+    if (shard != NULL && shard_meter_deleted(shard, &view->row, &deleted) &&
+        list->count++ < DELETED_MAX)
+        BILL_PUT(list->out, BILL_DELETED, deleted);
+}
+
+static void fill(struct bill_link *link, struct reader asks, struct bill_buffer *out)
+{
+    struct metering *metering = (struct metering *)link->context;
+    struct client_list clients = { out, 0 };
+    struct bill_ask ask;
+
+    if (link->order.period != 0) {
+        outbound_resend(metering, out);
+        outbound_tell(metering, out);
+    }
+    if (*link->format < BILL_FORMAT_2 || link->order.unsettled_ms != 0)
+        ownership_each_serving(metering->node->ownership, settled_visit, link);
+    if (link->order.wants_lists != 0)
+        session_each(metering->node->sessions, client_visit, &clients);
+    cluster_view_shards(
+        metering->node->view, deleted_visit, &(struct deleted_list){ metering->node, out, 0 });
+    size_t end_bytes = out->used_bytes + CUTS_BYTES;
+    while (out->used_bytes < end_bytes && BILL_TAKE(&asks, BILL_ASK, ask) == STATUS_OK)
+        (void)put_cut(metering, &ask, out);
+}
+
+static void on_cut(struct rpc_request *request, void *context)
+{
+    struct metering *metering = (struct metering *)context;
+    struct bill_buffer out = { .mem = metering->node->env->mem };
+    struct reader in = { request->payload };
+    enum status status = STATUS_INVALID;
+    struct bill_ask ask;
+
+    if (BILL_TAKE(&in, BILL_ASK, ask) == STATUS_OK)
+        status = put_cut(metering, &ask, &out) ? STATUS_OK : STATUS_NOT_OWNER;
+    rpc_request_answer(request, status, bill_buffer_bytes(&out));
+    bill_buffer_free(&out);
+}
+
+void metering_serve(struct metering *metering, struct rpc_server *server)
+{
+    rpc_server_handle(
+        server, BILL_OWNER_CUT, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META, on_cut, metering);
+}
+
+struct metering *metering_create(struct compute_node *node)
+{
+    struct metering *metering = (struct metering *)mem_alloc(node->env->mem, sizeof(*metering));
+
+    metering->node = node;
+    metering->networks_status =
+        networks_parse(node->config->internal_networks, &metering->internal);
+    metering->link = (struct bill_link){ .env = node->env,
+        .meta = node->meta,
+        .node = node->uuid,
+        .format = cluster_view_format(node->view),
+        .fill = fill,
+        .context = metering };
+    bill_link_start(&metering->link);
+#define METRIC(type, figure, text, about)                                                          \
+    metrics_register_family(node->env->metrics,                                                    \
+        &(struct metrics_family){ text, about, METRIC_##type, collect, metering, figure });
+#include "compute/quota/traffic_metrics.def"
+#undef METRIC
+    return metering;
+}
+
+enum status metering_networks_status(const struct metering *metering)
+{
+    return metering->networks_status;
+}
+
+void metering_stop(struct metering *metering)
+{
+    bill_link_stop(&metering->link);
+}
+
+void metering_destroy(struct metering *metering)
+{
+    while (metering->traffic != NULL)
+        row_drop(metering, metering->traffic);
+    while (metering->outbound != NULL)
+        outbound_drop(metering, metering->outbound);
+    mem_free(metering->node->env->mem, metering);
+}

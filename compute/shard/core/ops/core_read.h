@@ -1,0 +1,40 @@
+/* Core. Reads that deliver nothing: where a queue begins and ends, where a group stands, messages
+ * by offset. What they find may not be durable yet and its owner may be one no more: they answer
+ * when a barrier behind it is durable. */
+#pragma once
+
+#include "compute/shard/core/ops/shard_core.h"
+
+struct pull_work {
+    struct shard_pull *op; /* borrowed */
+    uint64_t at;           /* offset to look at next */
+    uint64_t walk_position;
+    struct raw_block *blocks[RECEIVE_MESSAGES_MAX]; /* a reference each */
+    uint32_t indexes[RECEIVE_MESSAGES_MAX];
+    struct record_units units; /* of what was taken */
+    uint32_t taken_count;
+    uint32_t load_count; /* waited for since it passed over its first message */
+    uint64_t memo_end;   /* 1 + the offset of the message that the memo is of; 0: none */
+    struct filter_memo memo;
+    struct arena arena;
+    struct record_message messages[RECEIVE_MESSAGES_MAX];
+};
+
+/* All: AGAIN: wait.load_position has to be loaded first, if there is one; then the same call again
+ * (the walk goes on where it stopped), with wait.is_resting in a later turn of the loop.
+ * OVERLOAD: nothing happened. */
+
+/* OK: op->offset and wait.position are set. NOT_FOUND: the group has no offset; it waits too. */
+MUST_USE enum status core_read_query(struct shard_core *core, struct shard_query *op);
+/* OK: a record says so. INVALID. */
+MUST_USE enum status core_read_set(struct shard_core *core, struct shard_offset_set *op);
+
+void core_read_pull_init(struct pull_work *work, struct shard_pull *op, struct mem *mem);
+void core_read_pull_deinit(struct pull_work *work);
+/* OK: something is taken. NOT_FOUND: nothing up to work->at, which is behind op->offset if what is
+ * there is filtered. INVALID: outside; work->at is inside. CORRUPT, UNAVAILABLE. */
+MUST_USE enum status core_read_pull(struct shard_core *core, struct pull_work *work);
+/* There is something from work->at on. */
+bool core_read_pull_is_due(const struct shard_core *core, const struct pull_work *work);
+/* Fills op->messages; blocks are closed by now. */
+MUST_USE enum status core_read_pull_answer(struct pull_work *work);

@@ -1,0 +1,645 @@
+/* See core_transaction.h. A record may change a half_set: no pointer into one is used behind it. */
+#include "compute/shard/core/ops/core_transaction.h"
+
+#include "base/assert.h"
+#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_send.h"
+#include "compute/shard/core/admin/core_tally.h"
+
+#define CHECK_BYTES_MAX (1u << 20) /* of the messages in one answer; at least one */
+#define TRIES_MAX       64u        /* of one message within a minute, each rolled back */
+#define CARRY_MAX       64u        /* in one call */
+#define ARENA_BYTES_MAX (1u << 20) /* keys' and properties' slices */
+#define BACKOFF_INTERVALS 4u         /* check intervals: two minutes by default */
+#define REPORT_MS_MAX   1000u      /* between two reports of a gateway */
+
+/* ---- finding --------------------------------------------------------------------------------- */
+
+/* The next queue of half messages from *i on, of this topic or (0) of any. NULL: none. */
+static struct shard_queue *queue_next(
+    const struct shard_state *state, struct topic_id topic, uint32_t *i)
+{
+    *i = u32_max(*i, shard_state_queue_index(state, topic_half(topic), 0));
+    while (*i < state->queue_count && topic_is_half(state->queues[*i]->topic)) {
+        struct shard_queue *queue = state->queues[(*i)++];
+
+        if (topic.value != 0 && queue->topic.value != topic_half(topic).value)
+            break;
+        if (queue->halves != NULL)
+            return queue;
+    }
+    return NULL;
+}
+
+static struct transaction_id id_of(const struct shard_queue *queue, const struct half *half)
+{
+    return (struct transaction_id){ topic_of_half(queue->topic), queue->queue, half->number,
+        half->tag };
+}
+
+/* NULL: no such transaction ever began here. */
+static struct shard_queue *queue_of(const struct shard_core *core, const struct transaction_id *id)
+{
+    struct shard_queue *queue = shard_state_queue(&core->state, topic_half(id->topic), id->queue);
+
+    if (queue == NULL || queue->halves == NULL || id->number >= queue->next_offset)
+        return NULL;
+    const struct half *half = half_set_find(queue->halves, id->number);
+    return half == NULL || half->tag == id->tag ? queue : NULL;
+}
+
+/* AGAIN: its block has to be loaded. NOT_FOUND: that was lost, and given up. */
+static enum status message_find(struct shard_core *core, const struct shard_queue *queue,
+    const struct half *half, struct message_cursor *cursor)
+{
+    if (half->position < core->state.trim)
+        return STATUS_NOT_FOUND;
+    cursor->block = shard_core_block(core, half->position);
+    if (cursor->block == NULL) {
+        enum status status = shard_core_unreadable(core, half->position);
+
+        ASSERT(status != STATUS_OK);
+        return status;
+    }
+    int64_t found = raw_block_find(cursor->block, 0, queue->topic, queue->queue, half->offset);
+    if (found < 0 || cursor->block->messages[found].offset != half->offset)
+        return STATUS_NOT_FOUND;
+    cursor->message = (uint32_t)found;
+    return STATUS_OK;
+}
+
+static bool is_due(const struct shard_core *core, const struct half *half)
+{
+    return half->check_at_ms <= core->now_ms;
+}
+
+static bool has_checks_left(const struct shard_core *core, const struct half *half)
+{
+    return half->check_count < core->limits.transaction_check_count;
+}
+
+/* ---- senders --------------------------------------------------------------------------------- */
+
+/* Gateways report, and the owner looks at its transactions, at least this often. */
+static uint64_t report_period_ms(const struct shard_core *core)
+{
+    return u64_min(core->limits.transaction_check_ms / 4, REPORT_MS_MAX);
+}
+
+/* The owner is able to take reports now. A gap that is too short to make a connected sender look
+ * gone is ignored. */
+static void listen_on(const struct shard_core *core, struct half_set *set)
+{
+    uint64_t gap_ms_max = core->limits.transaction_check_ms / 2 + report_period_ms(core);
+    bool has_gap = core->now_ms < set->listened_ms || core->now_ms - set->listened_ms > gap_ms_max;
+
+    if ((has_gap || shard_core_format(core) < FORMAT_MESSAGING) &&
+        !BUG(core, new_owner_asks_anybody))
+        set->listening_ms = core->now_ms;
+    set->listened_ms = core->now_ms;
+}
+
+/* For how long since `time_ms` the owner has been listening. */
+static uint64_t silence_ms(
+    const struct shard_core *core, const struct half_set *set, uint64_t time_ms)
+{
+    return core->now_ms - u64_min(core->now_ms, u64_max(time_ms, set->listening_ms));
+}
+
+/* Clients reconnect with a backoff that grows during an outage, up to two minutes. A check that was
+ * overdue when the owner began to listen shows such an outage, so the sender gets as long again. */
+static uint64_t expected_back_ms(
+    const struct shard_core *core, const struct half_set *set, const struct half *half)
+{
+    uint64_t overdue_ms = set->listening_ms - u64_min(set->listening_ms, half->check_at_ms);
+
+    if (core->slept_to_ms != 0)
+        return 0;
+    return set->listening_ms +
+           u64_min(overdue_ms, BACKOFF_INTERVALS * core->limits.transaction_check_ms);
+}
+
+/* May `client` be asked? The sender may have left up to one period after its last report. */
+static bool may_ask(const struct shard_core *core, const struct half_set *set,
+    const struct half *half, uint64_t client)
+{
+    return shard_core_format(core) < FORMAT_MESSAGING || BUG(core, check_asks_anybody) ||
+           transaction_is_sender(client, half->sender.client) ||
+           silence_ms(
+               core, set, u64_max(half->sender.heard_ms, expected_back_ms(core, set, half))) >=
+               core->limits.transaction_check_ms + report_period_ms(core);
+}
+
+/* A checkpoint does not name senders, but the half message does. Statuses as of message_find(). */
+static enum status sender_learn(
+    struct shard_core *core, const struct shard_queue *queue, struct half *half)
+{
+    struct message_cursor cursor;
+    struct record_message message;
+
+    if (half->sender.is_known)
+        return STATUS_OK;
+    TRY(message_find(core, queue, half, &cursor));
+    TRY(record_message_peek(core_find_body(&cursor), &message));
+    half->sender = (struct half_sender){ true, message.client, core->now_ms, core->now_ms };
+    return STATUS_OK;
+}
+
+struct dues {
+    struct transaction_senders senders;
+    struct transaction_due list[TRANSACTION_DUES_MAX];
+    uint32_t count;
+    uint64_t load_from, load_position; /* as in struct offer */
+    bool is_open;                      /* a transaction of a sender that takes checks */
+};
+
+static void dues_add(struct dues *dues, struct transaction_due due)
+{
+    if (dues->count == TRANSACTION_DUES_MAX)
+        return;
+    for (uint32_t i = dues->count; i > 0; i--) {
+        if (dues->list[i - 1].client == due.client &&
+            dues->list[i - 1].topic.value == due.topic.value)
+            return;
+    }
+    dues->list[dues->count++] = due;
+}
+
+static void senders_hear(
+    struct shard_core *core, const struct shard_queue *queue, struct dues *dues)
+{
+    struct half_set *set = queue->halves;
+
+    listen_on(core, set);
+    for (uint32_t i = 0; i < set->count; i++) {
+        struct half *half = &set->open[i];
+        bool is_wanted = dues->senders.wants_dues && !core->is_full && is_due(core, half) &&
+                         has_checks_left(core, half);
+        struct transaction_sender sender;
+
+        if (is_wanted && sender_learn(core, queue, half) == STATUS_AGAIN &&
+            half->position >= dues->load_from)
+            dues->load_position = u64_min(dues->load_position, half->position);
+        if (!half->sender.is_known ||
+            !transaction_senders_find(&dues->senders, half->sender.client, &sender))
+            continue;
+        if (sender.takes_checks)
+            half->sender.stream_ms = core->now_ms;
+        if (silence_ms(core, set, half->sender.stream_ms) < dues->senders.wait_ms)
+            half->sender.heard_ms = core->now_ms;
+        dues->is_open |= sender.takes_checks;
+        if (is_wanted && sender.takes_checks)
+            dues_add(dues, (struct transaction_due){ topic_of_half(queue->topic), sender.client });
+    }
+}
+
+enum status core_ask_transaction_senders(struct shard_core *core, struct ask_work *work)
+{
+    uint64_t *load_from = (uint64_t *)core_ask_state(work, sizeof(*load_from));
+    struct dues dues = { .load_from = *load_from, .load_position = SHARD_NO_POSITION };
+    const struct shard_queue *queue;
+
+    TRY(transaction_senders_decode(work->request, &dues.senders));
+    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
+        senders_hear(core, queue, &dues);
+    for (uint32_t i = 0; i < dues.count; i++)
+        transaction_due_encode(core_ask_answer(work, sizeof(dues.list[i])), &dues.list[i]);
+    if (dues.count > 0)
+        return STATUS_OK;
+    if (dues.load_position != SHARD_NO_POSITION) {
+        *load_from = dues.load_position + 1;
+        return core_ask_load(core, work, dues.load_position);
+    }
+    return dues.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
+}
+
+/* ---- records --------------------------------------------------------------------------------- */
+
+static void write_rollback(struct shard_core *core, struct transaction_id id, uint32_t by)
+{
+    (void)shard_core_write(core,
+        &(struct record){ .type = RECORD_ROLLBACK,
+            .half = { .topic = id.topic, .queue = id.queue, .number = id.number, .by = by } });
+    core->transactions.rollback_count++;
+    if (by == TRANSACTION_BY_LOSS)
+        shard_state_lost_add(&core->lost_halves, id.topic, 1);
+    core_tally_add(core, id.topic, TALLY_ROLLBACKS);
+}
+
+static void write_check(
+    struct shard_core *core, struct transaction_id id, uint64_t check_at_ms, uint32_t check_count)
+{
+    (void)shard_core_write(core, &(struct record){ .type = RECORD_CHECK,
+                                     .half = { .topic = id.topic,
+                                         .queue = id.queue,
+                                         .number = id.number,
+                                         .check_at_ms = check_at_ms,
+                                         .check_count = check_count } });
+}
+
+/* `record` is a COMMIT or a HALF, and has the half message as it lies in the log. */
+static enum status write_at_end(struct shard_core *core, struct record *record)
+{
+    struct record_message *message = &record->message;
+    size_t size_bytes = record_bytes(record);
+
+    if (size_bytes > BLOCK_RAW_BYTES_MAX)
+        return STATUS_CORRUPT; /* no send takes such a message */
+    if (shard_core_is_overloaded(core, size_bytes, false))
+        return STATUS_OVERLOAD;
+    if (record->type != RECORD_HALF) {
+        message->topic = topic_of_half(message->topic);
+        message->delivery_time_ms = 0;
+    }
+    const struct shard_queue *to = shard_state_queue(&core->state, message->topic, message->queue);
+    message->offset = to == NULL ? 0 : to->next_offset;
+    message->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
+    (void)shard_core_write(core, record);
+    if (record->type != RECORD_HALF && core->interest_count > 0)
+        core_interest_on_message(core, message);
+    return STATUS_OK;
+}
+
+/* Writes the message under the cursor again, in `record`. */
+static enum status write_again(
+    struct shard_core *core, const struct message_cursor *cursor, struct record *record)
+{
+    struct arena arena;
+
+    if (core->is_full && record->type != RECORD_HALF) /* a trim waits for that */
+        return STATUS_FULL;
+    struct raw_block *block = raw_block_ref(cursor->block);
+    if (block == core->open)
+        shard_core_close(core); /* what is written below moves an open block's bytes */
+    arena_init(&arena, core->mem, ARENA_BYTES_MAX);
+    enum status status = record_message_decode(core_find_body(cursor), &arena, &record->message);
+    if (status == STATUS_OK)
+        status = write_at_end(core, record);
+    arena_deinit(&arena);
+    raw_block_unref(block);
+    return status == STATUS_INVALID ? STATUS_CORRUPT : status;
+}
+
+/* ---- begin and end --------------------------------------------------------------------------- */
+
+/* An application may try again with the message of a transaction that it has just rolled back, and
+ * in some clients that has one id for ever. Each such time counts as another client's. */
+static bool find_resend(const struct shard_core *core, struct record_message *message)
+{
+    uint64_t now_ms = u64_max(core->now_ms, core->state.time_ms);
+
+    for (uint32_t i = 0; i < TRIES_MAX; i++, message->client++) {
+        const struct sent_id *sent = sent_ids_find(&core->state.ids, sent_ids_key(message), now_ms);
+
+        if (sent == NULL)
+            return false;
+        const struct shard_queue *queue =
+            shard_state_queue(&core->state, message->topic, sent->queue);
+        if (queue == NULL || queue->halves == NULL || sent->offset >= queue->next_offset ||
+            half_set_find(queue->halves, sent->offset) != NULL ||
+            half_set_outcome(queue->halves, sent->offset, queue->next_offset) != HALF_ROLLED_BACK)
+            return true;
+    }
+    return sent_ids_find(&core->state.ids, sent_ids_key(message), now_ms) != NULL;
+}
+
+enum status core_transaction_send(struct shard_core *core, struct shard_send *op)
+{
+    struct record_message message = op->messages[0];
+    struct shard_send half = *op;
+
+    if (op->message_count != 1 || op->topic.value >= TOPIC_HALF_BIT)
+        return STATUS_INVALID;
+    if (shard_core_format(core) < FORMAT_TYPES)
+        return STATUS_UNAVAILABLE; /* the gateway's view is a moment ahead of this node's */
+    half.topic = message.topic = topic_half(op->topic);
+    half.messages = &message;
+    if (message.delivery_time_ms == 0)
+        message.delivery_time_ms = core->limits.transaction_first_ms;
+    bool is_resend = find_resend(core, &message);
+    const struct shard_queue *queue = shard_state_queue(&core->state, half.topic, op->queue);
+    if (!is_resend && queue != NULL && queue->halves != NULL &&
+        queue->halves->count >= core->limits.transaction_open_max)
+        return STATUS_IN_USE;
+    enum status status = core_send(core, &half);
+    half.topic = op->topic;
+    half.messages = op->messages;
+    *op = half;
+    core->transactions.half_count += status == STATUS_OK && !is_resend;
+    return status;
+}
+
+static enum status commit(struct shard_core *core, struct ask_work *work,
+    const struct shard_queue *queue, const struct half *half, uint32_t by)
+{
+    struct record record = { .type = RECORD_COMMIT, .half = { .number = half->number, .by = by } };
+    struct message_cursor cursor;
+    enum status status = message_find(core, queue, half, &cursor);
+
+    if (status == STATUS_AGAIN)
+        return core_ask_load(core, work, half->position);
+    if (status == STATUS_NOT_FOUND) {
+        write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+        return STATUS_CONFLICT;
+    }
+    TRY(status);
+    TRY(write_again(core, &cursor, &record));
+    core->transactions.commit_count++;
+    core_tally_add(core, record.message.topic, TALLY_COMMITS);
+    return STATUS_OK;
+}
+
+/* A planted bug. */
+static void commit_again(struct shard_core *core, const struct shard_queue *queue, uint64_t number)
+{
+    struct message_cursor cursor = core_find_from(queue, number);
+
+    if (core_find(core, queue, number, &cursor) == STATUS_OK)
+        (void)!write_again(core, &cursor, &(struct record){ .type = RECORD_MESSAGE });
+}
+
+enum status core_ask_transaction_end(struct shard_core *core, struct ask_work *work)
+{
+    struct transaction_end end;
+
+    TRY(transaction_end_decode(work->request, &end));
+    const struct shard_queue *queue = queue_of(core, &end.id);
+    if (queue == NULL)
+        return STATUS_NOT_FOUND;
+    const struct half *half = half_set_find(queue->halves, end.id.number);
+    if (half != NULL && end.is_commit)
+        return commit(core, work, queue, half, end.by);
+    if (half != NULL) {
+        write_rollback(core, end.id, end.by);
+        return STATUS_OK;
+    }
+    enum half_outcome outcome = half_set_outcome(queue->halves, end.id.number, queue->next_offset);
+    if (outcome == HALF_FORGOTTEN)
+        return STATUS_EXPIRED;
+    if (BUG(core, committed_twice) && end.is_commit && outcome == HALF_COMMITTED)
+        commit_again(core, queue, end.id.number);
+    if (BUG(core, any_end_is_ok))
+        return STATUS_OK;
+    return (outcome == HALF_COMMITTED) == end.is_commit ? STATUS_OK : STATUS_CONFLICT;
+}
+
+/* ---- checks ---------------------------------------------------------------------------------- */
+
+struct offer {
+    uint64_t client; /* that will get the checks; 0: not told */
+    uint32_t count, count_max;
+    uint64_t size_bytes;
+    uint64_t load_from;     /* this ask has tried the blocks below it */
+    uint64_t load_position; /* of the first behind them that is due, and not in memory */
+    bool is_open;           /* some transaction of the topic */
+};
+
+static bool offer_is_full(const struct offer *offer)
+{
+    return offer->count == offer->count_max || offer->size_bytes >= CHECK_BYTES_MAX;
+}
+
+static void offer_one(struct shard_core *core, struct ask_work *work, struct offer *offer,
+    struct transaction_check check)
+{
+    struct writer *out = core_ask_answer(work, transaction_check_bytes(&check));
+    uint64_t interval_ms = core->limits.transaction_check_ms;
+    uint32_t count = check.attempt - 1;
+
+    transaction_check_encode(out, &check);
+    offer->count++;
+    offer->size_bytes += check.message.size_bytes;
+    if (BUG(core, unheard_checks_count))
+        count++;
+    write_check(
+        core, check.id, core->now_ms + (BUG(core, checks_without_pause) ? 0 : interval_ms), count);
+}
+
+/* One whose block cannot be read holds up no other. */
+static void offer_queue(struct shard_core *core, struct ask_work *work,
+    const struct shard_queue *queue, struct offer *offer)
+{
+    offer->is_open |= queue->halves->count > 0;
+    listen_on(core, queue->halves);
+    for (uint32_t i = 0; i < queue->halves->count && !offer_is_full(offer); i++) {
+        struct half *half = &queue->halves->open[i];
+        struct message_cursor cursor;
+
+        if (!is_due(core, half) || !has_checks_left(core, half))
+            continue;
+        enum status status = sender_learn(core, queue, half);
+        if (status == STATUS_OK && !may_ask(core, queue->halves, half, offer->client))
+            continue;
+        if (status == STATUS_OK)
+            status = message_find(core, queue, half, &cursor);
+        if (status == STATUS_AGAIN && half->position >= offer->load_from)
+            offer->load_position = u64_min(offer->load_position, half->position);
+        else if (status == STATUS_NOT_FOUND) /* the next takes its index, and waits a round */
+            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+        else if (status == STATUS_OK)
+            offer_one(core, work, offer,
+                (struct transaction_check){
+                    id_of(queue, half), half->check_count + 1, core_find_body(&cursor) });
+    }
+}
+
+enum status core_ask_transaction_check(struct shard_core *core, struct ask_work *work)
+{
+    uint64_t *load_from = (uint64_t *)core_ask_state(work, sizeof(*load_from));
+    struct offer offer = { .load_from = *load_from, .load_position = SHARD_NO_POSITION };
+    struct reader in = { work->request };
+    const struct shard_queue *queue;
+    struct topic_id topic;
+
+    TRY(reader_u64_le(&in, &topic.value));
+    offer.count_max = TRANSACTION_CHECKS_MAX;
+    if (reader_left(&in) > 0)
+        TRY(reader_u32_le(&in, &offer.count_max));
+    if (reader_left(&in) > 0)
+        TRY(reader_u64_le(&in, &offer.client));
+    if (topic.value == 0 || reader_left(&in) != 0 || offer.count_max == 0 ||
+        offer.count_max > TRANSACTION_CHECKS_MAX)
+        return STATUS_INVALID;
+    if (core->is_full)
+        return STATUS_FULL; /* no commit would be taken: checks would be used up for nothing */
+    for (uint32_t i = 0; (queue = queue_next(&core->state, topic, &i)) != NULL;)
+        offer_queue(core, work, queue, &offer);
+    if (offer.count > 0)
+        return STATUS_OK;
+    if (offer.load_position != SHARD_NO_POSITION) {
+        *load_from = offer.load_position + 1; /* the core remembers one unreadable block only */
+        return core_ask_load(core, work, offer.load_position);
+    }
+    return offer.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
+}
+
+/* The last check has a whole interval for its answer, however long it was on its way. */
+enum status core_ask_transaction_checked(struct shard_core *core, struct ask_work *work)
+{
+    struct reader in = { work->request };
+
+    for (uint32_t i = 0; i < TRANSACTION_CHECKS_MAX && reader_left(&in) > 0; i++) {
+        struct transaction_check check;
+
+        TRY(transaction_check_decode(&in, &check));
+        const struct shard_queue *queue = queue_of(core, &check.id);
+        const struct half *half =
+            queue == NULL ? NULL : half_set_find(queue->halves, check.id.number);
+        if (half != NULL && check.attempt != half->check_count + 1)
+            continue; /* it was counted */
+        core->transactions.check_count++;
+        if (half == NULL)
+            continue;
+        bool is_last = check.attempt >= core->limits.transaction_check_count;
+        write_check(core, check.id,
+            is_last ? core->now_ms + core->limits.transaction_check_ms : half->check_at_ms,
+            check.attempt);
+    }
+    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static void answer_open(
+    struct ask_work *work, const struct shard_queue *queue, const struct half *half)
+{
+    transaction_open_encode(core_ask_answer(work, TRANSACTION_OPEN_BYTES_MAX),
+        &(struct transaction_open){ id_of(queue, half), half->stored_ms, half->check_at_ms,
+            half->check_count, bytes_make(half->id, half->id_bytes) });
+}
+
+static bool is_hopeless(const struct shard_core *core, const struct half *half)
+{
+    return is_due(core, half) && !has_checks_left(core, half) && !core->is_full;
+}
+
+enum status core_ask_transaction_give_up(struct shard_core *core, struct ask_work *work)
+{
+    const struct shard_queue *queue;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        for (uint32_t k = 0; k < queue->halves->count && count < TRANSACTION_LINES_MAX;) {
+            const struct half *half = &queue->halves->open[k];
+
+            if (!is_hopeless(core, half)) {
+                k++;
+                continue;
+            }
+            answer_open(work, queue, half);
+            write_rollback(core, id_of(queue, half), TRANSACTION_BY_CHECKS);
+            count++;
+        }
+    }
+    return count > 0 ? STATUS_OK : STATUS_NOT_FOUND;
+}
+
+/* ---- what is open ---------------------------------------------------------------------------- */
+
+enum status core_ask_transaction_list(struct shard_core *core, struct ask_work *work)
+{
+    const struct shard_queue *queue;
+    struct transaction_list list;
+    uint32_t count = 0;
+
+    TRY(transaction_list_decode(work->request, &list));
+    struct topic_id from = topic_half(list.from.topic);
+    for (uint32_t i = shard_state_queue_index(&core->state, from, list.from.queue);
+         (queue = queue_next(&core->state, list.topic, &i)) != NULL;) {
+        bool is_first = queue->topic.value == from.value && queue->queue == list.from.queue;
+
+        for (uint32_t k = is_first ? half_set_index(queue->halves, list.from.number) : 0;
+             k < queue->halves->count && count < TRANSACTION_LINES_MAX; k++) {
+            if (list.from.tag != 0 && queue->halves->open[k].tag != list.from.tag)
+                continue;
+            answer_open(work, queue, &queue->halves->open[k]);
+            count++;
+        }
+    }
+    return STATUS_OK;
+}
+
+bool core_transaction_is_used(const struct shard_state *state)
+{
+    return queue_next(state, (struct topic_id){ 0 }, &(uint32_t){ 0 }) != NULL;
+}
+
+void core_transaction_tally(struct shard_core *core, struct shard_transactions *sum)
+{
+    const struct shard_queue *queue;
+
+    sum->half_count += core->transactions.half_count;
+    sum->commit_count += core->transactions.commit_count;
+    sum->rollback_count += core->transactions.rollback_count;
+    sum->check_count += core->transactions.check_count;
+    core->transactions = (struct shard_transactions){ 0 };
+    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        if (!shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false)) /* it takes reports */
+            listen_on(core, queue->halves);
+        sum->open_count += queue->halves->count;
+        for (uint32_t k = 0; k < queue->halves->count; k++) {
+            const struct half *half = &queue->halves->open[k];
+
+            sum->hopeless_count += is_hopeless(core, half);
+            sum->oldest_ms =
+                u64_max(sum->oldest_ms, core->now_ms - u64_min(core->now_ms, half->stored_ms));
+        }
+    }
+}
+
+/* ---- retention ------------------------------------------------------------------------------- */
+
+uint64_t core_transaction_lowest(const struct shard_state *state)
+{
+    const struct shard_queue *queue;
+    uint64_t lowest = UINT64_MAX;
+
+    for (uint32_t i = 0; (queue = queue_next(state, (struct topic_id){ 0 }, &i)) != NULL;) {
+        for (uint32_t k = 0; k < queue->halves->count; k++)
+            lowest = u64_min(lowest, queue->halves->open[k].position);
+    }
+    return lowest;
+}
+
+/* Those that lie in one block, which is in memory or lost. */
+static enum status carry_queue(
+    struct shard_core *core, const struct shard_queue *queue, uint64_t position, uint32_t *left)
+{
+    for (uint32_t k = 0; k<queue->halves->count && * left> 0; k++) {
+        const struct half *half = &queue->halves->open[k];
+        struct message_cursor cursor;
+
+        if (half->position != position)
+            continue;
+        enum status status = message_find(core, queue, half, &cursor);
+        --*left;
+        if (status == STATUS_NOT_FOUND) {
+            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+            continue;
+        }
+        TRY(status);
+        TRY(write_again(core, &cursor,
+            &(struct record){ .type = RECORD_HALF, .half = { .number = half->number } }));
+    }
+    return STATUS_OK;
+}
+
+enum status core_transaction_carry(struct shard_core *core, uint64_t end, uint64_t *load_position)
+{
+    const struct shard_queue *queue;
+    uint64_t position;
+
+    *load_position = SHARD_NO_POSITION;
+    for (uint32_t left = CARRY_MAX; (position = core_transaction_lowest(&core->state)) < end;) {
+        if (left == 0)
+            return STATUS_AGAIN;
+        for (uint32_t i = 0;
+             (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+            enum status status = carry_queue(core, queue, position, &left);
+
+            if (status == STATUS_AGAIN)
+                *load_position = position;
+            TRY(status);
+        }
+    }
+    return STATUS_OK;
+}

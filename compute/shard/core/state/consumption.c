@@ -1,0 +1,551 @@
+/* Deliveries in a sorted array with holes, and in a heap by time. */
+#include "compute/shard/core/state/consumption.h"
+
+#include "base/assert.h"
+#include "compute/shard/core/state/aside.h"
+#include "compute/shard/core/state/order.h"
+
+#define CAPACITY_FIRST 8
+
+void consumption_init(struct consumption *consumption, struct mem *mem, struct group_id group)
+{
+    *consumption = (struct consumption){ .group = group };
+    heap_init(&consumption->by_time, mem);
+    heap_init(&consumption->ready, mem);
+}
+
+void consumption_deinit(struct consumption *consumption)
+{
+    struct mem *mem = consumption->by_time.mem;
+
+    if (consumption->order != NULL)
+        order_destroy(consumption->order);
+    aside_destroy(consumption->aside);
+    offset_set_clear(&consumption->waiting, mem);
+    heap_deinit(&consumption->by_time);
+    heap_deinit(&consumption->ready);
+    for (uint32_t i = 0; i < consumption->count; i++)
+        mem_free(mem, consumption->slots[consumption->first + i].entry);
+    mem_free(mem, consumption->slots);
+}
+
+/* Index (from `first`) of the first slot whose offset is >= `offset`. */
+static uint32_t slot_index(const struct consumption *consumption, uint64_t offset)
+{
+    const struct unacked_slot *slots = consumption->slots + consumption->first;
+    uint32_t low = 0, high = consumption->count;
+    uint64_t step = high == 0 ? 0 : offset - slots[0].offset;
+
+    if (step < high && slots[step].offset == offset) /* without a filter they have no gaps */
+        return (uint32_t)step;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (slots[middle].offset < offset)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct unacked *consumption_find(const struct consumption *consumption, uint64_t offset)
+{
+    if (consumption->count == 0)
+        return NULL;
+    uint32_t i = slot_index(consumption, offset);
+    const struct unacked_slot *slot = consumption->slots + consumption->first + i;
+    return i < consumption->count && slot->offset == offset ? slot->entry : NULL;
+}
+
+struct unacked *consumption_first_due(const struct consumption *consumption)
+{
+    struct heap_node *node = heap_first(&consumption->by_time);
+    struct heap_node *ready = heap_first(&consumption->ready);
+
+    if (node == NULL || (ready != NULL && ready->key < node->key))
+        node = ready;
+    return node == NULL ? NULL : CONTAINER_OF(node, struct unacked, by_time);
+}
+
+static struct heap *heap_of(struct consumption *consumption, const struct unacked *entry)
+{
+    return entry->is_ready ? &consumption->ready : &consumption->by_time;
+}
+
+/* Takes it out of the heap that it is in. */
+static void unlist(struct consumption *consumption, struct unacked *entry)
+{
+    if (entry->aside == NULL) {
+        heap_remove(heap_of(consumption, entry), &entry->by_time);
+        return;
+    }
+    heap_remove(&consumption->aside->entries, &entry->by_time);
+    aside_remove(consumption->aside, entry->aside);
+    entry->aside = NULL;
+}
+
+struct aside *consumption_aside(struct consumption *consumption)
+{
+    if (consumption->aside == NULL)
+        consumption->aside = aside_create(consumption->by_time.mem);
+    return consumption->aside;
+}
+
+void consumption_set_aside(struct consumption *consumption, struct unacked *entry)
+{
+    ASSERT(entry->lane == NULL);
+    if (entry->aside != NULL)
+        return;
+    unlist(consumption, entry);
+    entry->is_ready = true;
+    entry->aside = aside_add(consumption_aside(consumption), entry, NULL);
+    heap_insert(&consumption->aside->entries, &entry->by_time);
+}
+
+void consumption_put_back(struct consumption *consumption, struct unacked *entry)
+{
+    if (entry->aside == NULL)
+        return;
+    unlist(consumption, entry);
+    heap_insert(&consumption->ready, &entry->by_time);
+}
+
+uint32_t consumption_visible(const struct consumption *consumption, uint64_t *since_ms)
+{
+    const struct heap_node *first = heap_first(&consumption->ready);
+    const struct aside *aside = consumption->aside;
+
+    *since_ms = first == NULL ? UINT64_MAX : first->key;
+    if (aside == NULL || aside->entries.count == 0)
+        return consumption->ready.count;
+    *since_ms = u64_min(*since_ms, heap_first(&aside->entries)->key);
+    return consumption->ready.count + aside->entries.count;
+}
+
+uint32_t consumption_due(
+    struct consumption *consumption, uint64_t now_ms, struct unacked **out, uint32_t max)
+{
+    uint32_t count = 0;
+    struct unacked *first;
+
+    while (count < max && (first = consumption_first_due(consumption)) != NULL &&
+           first->by_time.key <= now_ms) {
+        heap_remove(heap_of(consumption, first), &first->by_time);
+        out[count++] = first;
+    }
+    for (uint32_t i = 0; i < count; i++)
+        heap_insert(heap_of(consumption, out[i]), &out[i]->by_time);
+    return count;
+}
+
+uint32_t consumption_announce(struct consumption *consumption, uint64_t now_ms)
+{
+    struct heap_node *first;
+    uint32_t count = 0;
+
+    while ((first = heap_first(&consumption->by_time)) != NULL && first->key <= now_ms) {
+        heap_remove(&consumption->by_time, first);
+        CONTAINER_OF(first, struct unacked, by_time)->is_ready = true;
+        heap_insert(&consumption->ready, first);
+        count++;
+    }
+    return count;
+}
+
+uint64_t consumption_wake_at_ms(const struct consumption *consumption)
+{
+    const struct heap_node *first = heap_first(&consumption->by_time);
+
+    return first == NULL ? UINT64_MAX : first->key;
+}
+
+/* Holes out, the rest down; grows only if more than half is in use. */
+static void reserve_one(struct consumption *consumption)
+{
+    if (consumption->first + consumption->count < consumption->capacity)
+        return;
+    if (consumption->unacked_count > consumption->capacity / 2 || consumption->capacity == 0) {
+        uint32_t capacity = consumption->capacity == 0 ? CAPACITY_FIRST : 2 * consumption->capacity;
+
+        consumption->slots = (struct unacked_slot *)mem_realloc(
+            consumption->by_time.mem, consumption->slots, capacity * sizeof(consumption->slots[0]));
+        consumption->capacity = capacity;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        struct unacked_slot slot = consumption->slots[consumption->first + i];
+
+        if (slot.entry != NULL)
+            consumption->slots[kept++] = slot;
+    }
+    ASSERT(kept == consumption->unacked_count);
+    consumption->first = 0;
+    consumption->count = kept;
+}
+
+enum status consumption_add(
+    struct consumption *consumption, uint64_t offset, uint32_t attempt, uint64_t visible_at_ms)
+{
+    if (consumption->unacked_count >= CONSUMPTION_UNACKED_MAX)
+        return STATUS_CORRUPT; /* no owner writes that */
+    reserve_one(consumption);
+    struct unacked_slot *slot = consumption->slots + consumption->first + consumption->count;
+    if (consumption->count > 0 && slot[-1].offset >= offset)
+        return STATUS_CORRUPT;
+    struct unacked *entry =
+        (struct unacked *)mem_alloc(consumption->by_time.mem, sizeof(struct unacked));
+    entry->offset = offset;
+    entry->attempt = attempt;
+    entry->by_time.key = visible_at_ms;
+    heap_insert(&consumption->by_time, &entry->by_time);
+    *slot = (struct unacked_slot){ offset, entry };
+    consumption->count++;
+    consumption->unacked_count++;
+    return STATUS_OK;
+}
+
+/* A hole beside its place takes it; else the slots up to the next hole move. */
+struct unacked *consumption_insert(struct consumption *consumption, uint64_t offset)
+{
+    ASSERT(consumption->unacked_count < CONSUMPTION_UNACKED_MAX);
+    reserve_one(consumption);
+    struct unacked_slot *slots = consumption->slots + consumption->first;
+    uint32_t i = slot_index(consumption, offset);
+    if (i > 0 && slots[i - 1].entry == NULL &&
+        (i == consumption->count || slots[i].offset > offset))
+        i--;
+    uint32_t hole = i;
+    while (hole < consumption->count && slots[hole].entry != NULL)
+        hole++;
+    consumption->count += hole == consumption->count;
+    memmove(slots + i + 1, slots + i, (hole - i) * sizeof(slots[0]));
+    struct unacked *entry =
+        (struct unacked *)mem_alloc(consumption->by_time.mem, sizeof(struct unacked));
+    entry->offset = offset;
+    entry->attempt = 1;
+    heap_insert(&consumption->by_time, &entry->by_time);
+    slots[i] = (struct unacked_slot){ offset, entry };
+    consumption->unacked_count++;
+    return entry;
+}
+
+void consumption_move(struct consumption *consumption, struct unacked *entry, uint32_t attempt,
+    uint64_t visible_at_ms)
+{
+    uint64_t before_ms = entry->by_time.key;
+
+    unlist(consumption, entry);
+    entry->is_ready = false;
+    entry->is_suspended = false;
+    entry->attempt = attempt;
+    entry->by_time.key = visible_at_ms;
+    heap_insert(&consumption->by_time, &entry->by_time);
+    if (entry->lane != NULL)
+        order_on_move(entry, before_ms);
+}
+
+void consumption_set_client(struct consumption *consumption, struct unacked *entry, uint64_t client,
+    uint64_t renew_until_ms, uint64_t receive)
+{
+    consumption->renewed_count += client != 0;
+    consumption->renewed_count -= entry->client != 0;
+    entry->client = client;
+    entry->renew_until_ms = client == 0 ? 0 : renew_until_ms;
+    consumption_arrived(consumption, entry);
+    entry->receive = client == 0 ? 0 : receive;
+    consumption->unsure_count += entry->receive != 0;
+}
+
+void consumption_arrived(struct consumption *consumption, struct unacked *entry)
+{
+    consumption->unsure_count -= entry->receive != 0;
+    entry->receive = 0;
+}
+
+uint32_t consumption_renewed(
+    const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max)
+{
+    uint32_t count = 0;
+
+    if (consumption->renewed_count == 0)
+        return 0;
+    for (uint32_t i = slot_index(consumption, from); i < consumption->count && count < max; i++) {
+        struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry != NULL && entry->client != 0)
+            out[count++] = entry;
+    }
+    return count;
+}
+
+uint32_t consumption_laneless(
+    const struct consumption *consumption, uint64_t from, struct unacked **out, uint32_t max)
+{
+    uint32_t count = 0;
+
+    if (consumption->count == 0)
+        return 0;
+    for (uint32_t i = slot_index(consumption, from); i < consumption->count && count < max; i++) {
+        struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry != NULL && entry->lane == NULL)
+            out[count++] = entry;
+    }
+    return count;
+}
+
+uint32_t consumption_oldest(
+    const struct consumption *consumption, struct unacked **out, uint32_t max)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < consumption->count && count < max; i++) {
+        if (consumption->slots[consumption->first + i].entry != NULL)
+            out[count++] = consumption->slots[consumption->first + i].entry;
+    }
+    return count;
+}
+
+static void drop_slot(struct consumption *consumption, struct unacked_slot *slot)
+{
+    if (slot->entry == NULL)
+        return;
+    unlist(consumption, slot->entry);
+    consumption_set_client(consumption, slot->entry, 0, 0, 0);
+    if (slot->entry->lane != NULL)
+        order_on_drop(slot->entry);
+    mem_free(consumption->by_time.mem, slot->entry);
+    slot->entry = NULL;
+    ASSERT(consumption->unacked_count > 0);
+    consumption->unacked_count--;
+}
+
+/* Holes at the front are no slots any more. */
+static void advance(struct consumption *consumption)
+{
+    while (consumption->count > 0 && consumption->slots[consumption->first].entry == NULL) {
+        consumption->first++;
+        consumption->count--;
+    }
+    if (consumption->count == 0)
+        consumption->first = 0;
+}
+
+void consumption_remove(struct consumption *consumption, uint64_t offset)
+{
+    if (consumption->count == 0)
+        return;
+    uint32_t i = slot_index(consumption, offset);
+    struct unacked_slot *slot = consumption->slots + consumption->first + i;
+    if (i < consumption->count && slot->offset == offset)
+        drop_slot(consumption, slot);
+    advance(consumption);
+}
+
+void consumption_trim(struct consumption *consumption, uint64_t offset)
+{
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        struct unacked_slot *slot = consumption->slots + consumption->first + i;
+
+        if (slot->offset >= offset)
+            break;
+        drop_slot(consumption, slot);
+    }
+    advance(consumption);
+    consumption->next = u64_max(consumption->next, offset);
+    offset_set_trim(&consumption->waiting, consumption->by_time.mem, offset);
+    if (consumption->order != NULL)
+        order_trim(consumption->order, offset);
+}
+
+void consumption_set_back(struct consumption *consumption, uint64_t back_ms)
+{
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry == NULL)
+            continue;
+        /* In place: all keys change alike, and heaps are ordered by what differs. */
+        entry->by_time.key -= u64_min(entry->by_time.key, back_ms);
+        entry->renew_until_ms -= u64_min(entry->renew_until_ms, back_ms);
+    }
+    if (consumption->order != NULL)
+        order_set_back(consumption->order, back_ms);
+}
+
+void consumption_reset(struct consumption *consumption, uint64_t offset)
+{
+    if (consumption->order != NULL)
+        order_clear(consumption->order);
+    for (uint32_t i = 0; i < consumption->count; i++)
+        drop_slot(consumption, consumption->slots + consumption->first + i);
+    advance(consumption);
+    offset_set_clear(&consumption->waiting, consumption->by_time.mem);
+    aside_destroy(consumption->aside);
+    consumption->aside = NULL;
+    consumption->next = offset;
+    consumption->read_offset = 0;
+    consumption->read_position = 0;
+    consumption->is_cold = false;
+}
+
+uint64_t consumption_committed(const struct consumption *consumption)
+{
+    uint64_t first = consumption->next;
+
+    if (consumption->count > 0)
+        first = consumption->slots[consumption->first].offset; /* advance(): never a hole */
+    return u64_min(first, consumption_first_waiting(consumption));
+}
+
+uint64_t consumption_waiting(const struct consumption *consumption)
+{
+    return consumption->order == NULL ? consumption->waiting.count
+                                      : consumption->order->waiting_count;
+}
+
+uint64_t consumption_first_waiting(const struct consumption *consumption)
+{
+    return consumption->order == NULL ? offset_set_next(&consumption->waiting, 0)
+                                      : order_first_waiting(consumption->order);
+}
+
+/* The record's bits whose offsets can have that change. */
+static uint64_t fitting_bits(const struct consumption *consumption, const struct record_wait *wait)
+{
+    uint64_t fitting = 0;
+
+    if (wait->kind != RECORD_WAIT_BEGIN)
+        return wait->bits & offset_set_bits(&consumption->waiting, wait->word);
+    for (uint64_t bits = wait->bits; bits != 0 && consumption->order == NULL; bits &= bits - 1) {
+        uint64_t offset = offset_set_lowest(wait->word, bits);
+
+        if (offset < consumption->next && consumption_find(consumption, offset) == NULL)
+            fitting |= offset_set_bit(offset);
+    }
+    return fitting;
+}
+
+enum status consumption_fold_wait(
+    struct consumption *consumption, const struct record_wait *wait, bool has_gap)
+{
+    struct mem *mem = consumption->by_time.mem;
+    uint64_t bits = fitting_bits(consumption, wait);
+    bool has_space = true;
+
+    if (bits != wait->bits && !has_gap)
+        return STATUS_CORRUPT;
+    if (wait->kind == RECORD_WAIT_BEGIN)
+        has_space = offset_set_add(&consumption->waiting, mem, wait->word, bits);
+    else if (wait->kind == RECORD_WAIT_TAKE)
+        has_space =
+            consumption->unacked_count + offset_set_bit_count(bits) <= CONSUMPTION_UNACKED_MAX;
+    if (!has_space && has_gap) /* the records that made space are lost: all is delivered again */
+        consumption_reset(consumption,
+            u64_min(consumption_committed(consumption), offset_set_lowest(wait->word, bits)));
+    if (!has_space)
+        return has_gap ? STATUS_OK : STATUS_CORRUPT;
+    if (wait->kind != RECORD_WAIT_BEGIN)
+        offset_set_remove(&consumption->waiting, mem, wait->word, bits);
+    for (; wait->kind == RECORD_WAIT_TAKE && bits != 0; bits &= bits - 1) {
+        uint64_t offset = offset_set_lowest(wait->word, bits);
+
+        if (consumption_find(consumption, offset) == NULL)
+            (void)consumption_insert(consumption, offset);
+    }
+    return STATUS_OK;
+}
+
+uint64_t consumption_first_hidden(const struct consumption *consumption)
+{
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        const struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry != NULL && !entry->is_ready)
+            return entry->offset;
+    }
+    return consumption->next;
+}
+
+size_t consumption_bytes(const struct consumption *consumption)
+{
+    return 30 + (size_t)consumption->unacked_count * CONSUMPTION_ENTRY_BYTES +
+           (size_t)consumption->waiting.word_count * OFFSET_SET_WORD_BYTES +
+           (consumption->order == NULL ? 0 : order_bytes(consumption->order));
+}
+
+enum consumption_form consumption_form(const struct consumption *consumption)
+{
+    if (consumption->renewed_count == 0)
+        return CONSUMPTION_PLAIN;
+    return consumption->unsure_count == 0 ? CONSUMPTION_CLIENTS : CONSUMPTION_RECEIVES;
+}
+
+void consumption_encode(
+    struct writer *out, const struct consumption *consumption, enum consumption_form form)
+{
+    uint64_t last_offset = 0;
+
+    writer_varint(out, consumption->next);
+    writer_varint(out, consumption->unacked_count);
+    for (uint32_t i = 0; i < consumption->count; i++) {
+        const struct unacked *entry = consumption->slots[consumption->first + i].entry;
+
+        if (entry == NULL)
+            continue;
+        writer_varint(out, entry->offset - last_offset);
+        writer_varint(out, entry->attempt);
+        writer_varint(out, entry->by_time.key);
+        if (form >= CONSUMPTION_CLIENTS)
+            writer_u64_le(out, entry->client);
+        if (form >= CONSUMPTION_CLIENTS && entry->client != 0)
+            writer_varint(out, entry->renew_until_ms);
+        if (form >= CONSUMPTION_RECEIVES && entry->client != 0)
+            writer_u64_le(out, entry->receive);
+        last_offset = entry->offset;
+    }
+}
+
+static enum status client_decode(
+    struct reader *in, struct consumption *consumption, enum consumption_form form)
+{
+    struct unacked *entry = consumption->slots[consumption->first + consumption->count - 1].entry;
+    uint64_t client, renew_until_ms = 0, receive = 0;
+
+    TRY(reader_u64_le(in, &client));
+    if (client != 0)
+        TRY(reader_varint(in, &renew_until_ms));
+    if (client != 0 && form >= CONSUMPTION_RECEIVES)
+        TRY(reader_u64_le(in, &receive));
+    consumption_set_client(consumption, entry, client, renew_until_ms, receive);
+    return STATUS_OK;
+}
+
+enum status consumption_decode(
+    struct reader *in, struct consumption *consumption, enum consumption_form form)
+{
+    uint64_t count, offset = 0;
+
+    ASSERT(consumption->count == 0);
+    TRY(reader_varint(in, &consumption->next));
+    TRY(reader_varint(in, &count));
+    if (count > CONSUMPTION_UNACKED_MAX || count > reader_left(in) / 3)
+        return STATUS_INVALID;
+    for (uint64_t i = 0; i < count; i++) {
+        uint64_t delta, attempt, visible_at_ms;
+
+        TRY(reader_varint(in, &delta));
+        TRY(reader_varint(in, &attempt));
+        TRY(reader_varint(in, &visible_at_ms));
+        if (delta > UINT64_MAX - offset || attempt == 0 || attempt > UINT32_MAX)
+            return STATUS_INVALID;
+        offset += delta;
+        if (offset >= consumption->next)
+            return STATUS_INVALID;
+        TRY(consumption_add(consumption, offset, (uint32_t)attempt, visible_at_ms));
+        if (form >= CONSUMPTION_CLIENTS)
+            TRY(client_decode(in, consumption, form));
+    }
+    return STATUS_OK;
+}

@@ -1,0 +1,339 @@
+/* Queues and their groups in sorted arrays of pointers. */
+#include "compute/shard/core/state/shard_state.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/prefetch.h"
+#include "compute/shard/core/state/checkpoint.h"
+#include "compute/shard/core/state/timer_fold.h"
+
+#define CAPACITY_FIRST       4
+#define PREFETCHED_BYTES_MAX 2048 /* of an index: in a longer one the CPU sees what comes */
+
+int shard_state_key_compare(struct state_key a, struct state_key b)
+{
+    if (a.topic != b.topic)
+        return a.topic < b.topic ? -1 : 1;
+    if (a.queue != b.queue)
+        return a.queue < b.queue ? -1 : 1;
+    if (a.group != b.group)
+        return a.group < b.group ? -1 : 1;
+    return 0;
+}
+
+void shard_state_init(struct shard_state *state, struct mem *mem, bool from_checkpoint)
+{
+    *state = (struct shard_state){ .mem = mem, .is_loading = from_checkpoint };
+    state->footprints.is_partial = from_checkpoint;
+    heap_init(&state->due, mem);
+    heap_init(&state->timers.due, mem);
+}
+
+static void consumption_destroy(struct shard_state *state, struct consumption *consumption)
+{
+    if (heap_contains(&consumption->due))
+        heap_remove(&state->due, &consumption->due);
+    lite_state_drop_group(state, consumption);
+    consumption_deinit(consumption);
+    mem_free(state->mem, consumption);
+}
+
+static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
+{
+    for (uint32_t i = 0; i < queue->group_count; i++)
+        consumption_destroy(state, queue->groups[i]);
+    mem_free(state->mem, queue->groups);
+    timer_fold_drop(state, queue);
+    half_set_destroy(queue->halves, state->mem);
+    lite_state_drop_queue(state, queue);
+    queue_index_deinit(&queue->index, state->mem);
+    if (state->table.count > 0) /* not when all go */
+        queue_table_remove(&state->table, queue);
+    mem_free(state->mem, queue);
+}
+
+void shard_state_deinit(struct shard_state *state)
+{
+    lite_state_drop_names(state, (struct topic_id){ 0 });
+    queue_table_deinit(&state->table, state->mem);
+    for (uint32_t i = 0; i < state->queue_count; i++)
+        queue_destroy(state, state->queues[i]);
+    mem_free(state->mem, state->queues);
+    lite_state_deinit(state);
+    filter_sets_deinit(&state->filters, state->mem);
+    sent_ids_deinit(&state->ids, state->mem);
+    meter_deinit(&state->meter, state->mem);
+    footprint_deinit(&state->footprints, state->mem);
+    log_index_deinit(&state->index, state->mem);
+    heap_deinit(&state->due);
+    heap_deinit(&state->timers.due);
+    *state = (struct shard_state){ .mem = state->mem };
+}
+
+void shard_state_prefetch_behind(const struct shard_state *state, uint32_t i)
+{
+    if (i + 2 >= state->queue_count)
+        return;
+    const struct queue_index *next = &state->queues[i + 1]->index;
+
+    prefetch(state->queues[i + 2], sizeof(*state->queues[0]));
+    prefetch(queue_index_first(next),
+        u64_min(next->count * sizeof(struct queue_index_entry), PREFETCHED_BYTES_MAX));
+}
+
+uint32_t shard_state_queue_index(
+    const struct shard_state *state, struct topic_id topic, uint32_t queue)
+{
+    uint32_t low = 0, high = state->queue_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        const struct shard_queue *at = state->queues[middle];
+
+        if (at->topic.value < topic.value || (at->topic.value == topic.value && at->queue < queue))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static uint32_t group_index(const struct shard_queue *queue, struct group_id group)
+{
+    uint32_t low = 0, high = queue->group_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (queue->groups[middle]->group.value < group.value)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct consumption *shard_state_group(const struct shard_queue *queue, struct group_id group)
+{
+    uint32_t i = group_index(queue, group);
+
+    if (i == queue->group_count || queue->groups[i]->group.value != group.value)
+        return NULL;
+    return queue->groups[i];
+}
+
+struct consumption *shard_state_consumption(
+    const struct shard_state *state, struct group_id group, struct topic_id topic, uint32_t queue)
+{
+    const struct shard_queue *found = shard_state_queue(state, topic, queue);
+
+    return found == NULL ? NULL : shard_state_group(found, group);
+}
+
+/* Space for one more pointer at `index` of a sorted array. */
+static void *insert_at(
+    struct mem *mem, void *array, uint32_t *count, uint32_t *capacity, uint32_t index)
+{
+    const size_t size_bytes = sizeof(void *);
+
+    if (*count == *capacity) {
+        *capacity = *capacity == 0 ? CAPACITY_FIRST : 2 * *capacity;
+        array = mem_realloc(mem, array, *capacity * size_bytes);
+    }
+    uint8_t *at = (uint8_t *)array + index * size_bytes;
+    memmove(at + size_bytes, at, (*count - index) * size_bytes);
+    (*count)++;
+    return array;
+}
+
+struct shard_queue *shard_state_queue_make(
+    struct shard_state *state, struct topic_id topic, uint32_t queue)
+{
+    struct shard_queue *found = shard_state_queue(state, topic, queue);
+
+    if (found != NULL)
+        return found;
+    uint32_t i = shard_state_queue_index(state, topic, queue);
+    found = (struct shard_queue *)mem_alloc(state->mem, sizeof(*found));
+    found->topic = topic;
+    found->queue = queue;
+    state->queues = (struct shard_queue **)insert_at(
+        state->mem, state->queues, &state->queue_count, &state->queue_capacity, i);
+    queue_table_add(&state->table, state->mem, found);
+    state->queues[i] = found;
+    return found;
+}
+
+void shard_state_queue_drop(struct shard_state *state, struct shard_queue *queue)
+{
+    uint32_t i = shard_state_queue_index(state, queue->topic, queue->queue);
+
+    queue_destroy(state, queue);
+    state->queue_count--;
+    memmove(state->queues + i, state->queues + i + 1,
+        (state->queue_count - i) * sizeof(state->queues[0]));
+}
+
+struct consumption *shard_state_consumption_make(
+    struct shard_state *state, struct shard_queue *queue, struct group_id group)
+{
+    struct consumption *found = shard_state_group(queue, group);
+
+    if (found != NULL)
+        return found;
+    uint32_t i = group_index(queue, group);
+    found = (struct consumption *)mem_alloc(state->mem, sizeof(*found));
+    consumption_init(found, state->mem, group);
+    found->queue = queue;
+    queue->groups = (struct consumption **)insert_at(
+        state->mem, queue->groups, &queue->group_count, &queue->group_capacity, i);
+    queue->groups[i] = found;
+    return found;
+}
+
+static void forget_group(
+    struct shard_state *state, struct shard_queue *queue, struct group_id group)
+{
+    uint32_t i = group_index(queue, group);
+
+    if (shard_state_group(queue, group) == NULL)
+        return;
+    consumption_destroy(state, queue->groups[i]);
+    queue->group_count--;
+    memmove(queue->groups + i, queue->groups + i + 1,
+        (queue->group_count - i) * sizeof(queue->groups[0]));
+}
+
+void shard_state_forget(struct shard_state *state, struct topic_id topic, struct group_id group)
+{
+    uint32_t kept = 0;
+
+    if (topic.value != 0)
+        lite_state_drop_names(state, topic);
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        struct shard_queue *queue = state->queues[i];
+
+        if (topic.value == 0 && queue_is_resent(queue->queue) &&
+            queue_is_for(queue->queue, group)) {
+            queue_destroy(state, queue);
+            continue;
+        }
+        if (topic.value != 0 && topic_of_timers(queue->topic).value == topic.value) {
+            queue_destroy(state, queue);
+            continue;
+        }
+        if (topic.value == 0)
+            forget_group(state, queue, group);
+        state->queues[kept++] = queue;
+    }
+    state->queue_count = kept;
+}
+
+void shard_state_schedule(struct shard_state *state, struct consumption *consumption)
+{
+    uint64_t at_ms = consumption_wake_at_ms(consumption);
+
+    if (heap_contains(&consumption->due)) {
+        if (consumption->due.key == at_ms)
+            return;
+        heap_remove(&state->due, &consumption->due);
+    }
+    if (at_ms == UINT64_MAX)
+        return;
+    consumption->due.key = at_ms;
+    heap_insert(&state->due, &consumption->due);
+}
+
+struct consumption *shard_state_announce(
+    struct shard_state *state, uint64_t now_ms, uint32_t *count)
+{
+    struct heap_node *first = heap_first(&state->due);
+
+    if (first == NULL || first->key > now_ms)
+        return NULL;
+    struct consumption *consumption = CONTAINER_OF(first, struct consumption, due);
+    *count = consumption_announce(consumption, now_ms);
+    shard_state_schedule(state, consumption);
+    return consumption;
+}
+
+uint64_t shard_state_hash(const struct shard_state *state)
+{
+    uint64_t head[] = { state->time_ms, state->raw_bytes, state->trim, state->message_count,
+        state->delivery_count, state->queue_count, state->checkpoint_raw_bytes,
+        state->checkpoint_bytes, state->checkpoint_ids_bytes };
+    uint64_t hash = checksum_xxh3(bytes_make(head, sizeof(head)));
+    size_t buffer_bytes = sent_ids_bytes(&state->ids) + meter_bytes(&state->meter);
+    uint8_t *buffer = (uint8_t *)mem_alloc(state->mem, buffer_bytes);
+    struct writer ids = writer_make(buffer, buffer_bytes);
+
+    sent_ids_encode(&ids, &state->ids);
+    if (state->meter.block != 0)
+        meter_encode(&ids, &state->meter);
+    ASSERT(!ids.failed);
+    hash = checksum_xxh3_seeded(writer_slice(&ids), hash);
+    hash = log_index_hash(&state->index, hash);
+
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct shard_queue *queue = state->queues[i];
+
+        for (uint32_t group = 0; group <= queue->group_count; group++) {
+            const struct consumption *consumption = group == 0 ? NULL : queue->groups[group - 1];
+            size_t need = checkpoint_object_bytes(queue, consumption);
+
+            if (need > buffer_bytes) {
+                buffer_bytes = 2 * need;
+                buffer = (uint8_t *)mem_realloc(state->mem, buffer, buffer_bytes);
+            }
+            struct writer out = writer_make(buffer, buffer_bytes);
+            checkpoint_object_encode(&out, queue, consumption);
+            ASSERT(!out.failed);
+            hash = checksum_xxh3_seeded(writer_slice(&out), hash);
+        }
+    }
+    mem_free(state->mem, buffer);
+    return hash;
+}
+
+/* By what is in use, not by the capacity of arrays: that does not fall when deliveries end. */
+uint64_t shard_state_memory(struct shard_state *state)
+{
+    const size_t delivery_bytes =
+        sizeof(struct unacked) + sizeof(struct unacked_slot) + sizeof(struct heap_node *);
+
+    if (state->memory_raw_bytes == state->raw_bytes)
+        return state->memory_bytes; /* only a record changes it */
+    state->memory_raw_bytes = state->raw_bytes;
+    state->memory_bytes = 0;
+    state->memory_bytes += lite_state_memory(state) + state->filters.memory_bytes;
+    state->memory_bytes += state->index.count * sizeof(uint32_t);
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct shard_queue *queue = state->queues[i];
+
+        state->memory_bytes +=
+            sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry);
+        if (queue->halves != NULL)
+            state->memory_bytes += half_set_memory(queue->halves);
+        if (queue->timers != NULL)
+            state->memory_bytes += timer_page_memory(queue->timers);
+        for (uint32_t k = 0; k < queue->group_count; k++) {
+            const struct consumption *group = queue->groups[k];
+
+            state->memory_bytes += sizeof(*group) + group->unacked_count * delivery_bytes +
+                                   group->waiting.word_count * sizeof(struct offset_word) +
+                                   (group->order == NULL ? 0 : order_memory(group->order));
+        }
+    }
+    return state->memory_bytes;
+}
+
+bool shard_state_has_messages(const struct shard_state *state, uint64_t position)
+{
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct queue_index_entry *first = queue_index_first(&state->queues[i]->index);
+
+        if (first != NULL && first->position < position)
+            return true;
+    }
+    return false;
+}

@@ -1,0 +1,62 @@
+/* The cluster as its own certificate authority. The CA's key is in the state, sealed, so that any
+ * voter can issue. net/proto/enrol.h has the calls, meta/state/fsm_token.c the commands.
+ *
+ *   authority.c         the CA, and what it issues
+ *   authority_service.c newcomers, renewals, the list of tokens
+ *   authority_duty.c    the leader's part: a new cluster's first things, the CA's own dates */
+#pragma once
+
+#include "meta/metadata_node.h"
+#include "meta/propose.h"
+#include "net/proto/enrol.h"
+#include "net/rpc/rpc_server.h"
+
+#define AUTHORITY_NONE                                                                             \
+    "this cluster does not hold the key of its CA, so it issues no certificates: hand the key "    \
+    "over with `tidectl cluster adopt-ca`"
+
+/* A part of the metadata node. */
+struct authority {
+    uint32_t inflight_count, duty_count; /* commands: of calls, and of the leader's own */
+    uint64_t second, second_count;       /* of the monotonic clock, and the enrolments in it */
+    uint64_t duty_at_ns;                 /* the leader looks at its duty again then */
+    bool is_founded;                     /* options.founding is dealt with */
+    uint64_t enrolled_count, refused_count, issued_count; /* metrics */
+};
+
+void authority_register(struct metadata_node *node, struct rpc_server *server);
+void authority_duty_look(struct metadata_node *node); /* now and then, while the node serves */
+
+/* Answers a META_CERTIFY of this voter itself from its own state, without a leader: it may be the
+ * end of their certificates that keeps the voters apart. It may ask in the role of an operator,
+ * too. Not OK: *why is a static sentence. */
+MUST_USE enum status authority_certify_own(
+    struct metadata_node *node, struct bytes request, struct writer *out, const char **why);
+
+/* ---- between the three files ----------------------------------------------------------------- */
+
+struct authority_order {
+    const struct enrol_request *request;
+    struct uuid node;
+    struct bytes key;  /* DER */
+    struct bytes name; /* of the answer */
+    bool is_forced;    /* new certificates, whatever it has */
+};
+
+/* Appends an enrol_grant. Not OK: *why. */
+MUST_USE enum status authority_grant(struct metadata_node *node,
+    const struct authority_order *order, struct writer *out, const char **why);
+/* The same for a member that shows the certificate that it has. */
+MUST_USE enum status authority_certify(struct metadata_node *node, const struct tls_peer *peer,
+    const struct enrol_request *request, struct writer *out, const char **why);
+/* The CA with its key; the caller destroys it. Not OK: *why. */
+MUST_USE enum status authority_open(
+    struct metadata_node *node, struct tls_ca **out, const char **why);
+/* Appends the payload of AUTHORITY_SET for a CA whose key is not sealed yet. Not OK: *why. */
+MUST_USE enum status authority_seal(struct metadata_node *node, const struct enrol_authority *clear,
+    struct writer *out, const char **why);
+/* What the nodes' clocks say, by which they will judge a certificate: their median where the leader
+ * knows it, else ours. Cluster time would not do: it may wait for a person, or for more nodes. */
+uint64_t authority_now_ms(struct metadata_node *node);
+/* It leads, and its state is the newest. Else NOT_LEADER or AGAIN. */
+MUST_USE enum status authority_leads(struct metadata_node *node);

@@ -1,0 +1,66 @@
+/* See seal_row.h. Receipt keys are sealed as they lie in the row: twice an id and its key. */
+#include "meta/security/seal_row.h"
+
+#include "base/assert.h"
+#include "base/text.h"
+
+#define PURPOSE_BYTES (32 + NAME_BYTES_MAX)
+
+_Static_assert(NAME_BYTES_MAX + SEAL_OVERHEAD_BYTES <= META_SEALED_BYTES_MAX, "any secret fits");
+
+/* By what a command knows of the row before it is applied, and what never changes afterwards. */
+static struct bytes purpose_of(const struct meta_row *row, uint8_t bytes[PURPOSE_BYTES])
+{
+    struct writer out = writer_make(bytes, PURPOSE_BYTES);
+
+    if (row->table == META_TABLE_USER) {
+        writer_bytes(&out, BYTES_LITERAL("user/"));
+        writer_u64_le(&out, row->user.instance.value);
+        writer_bytes(&out, row->user.access_key);
+    } else {
+        writer_bytes(&out, BYTES_LITERAL("receipts/"));
+        writer_bytes(&out, row->instance.name);
+    }
+    ASSERT(!out.failed);
+    return writer_slice(&out);
+}
+
+void seal_row_wrap(struct env *env, const struct seal_key *key, struct meta_row *row,
+    struct seal_row_scratch *scratch)
+{
+    struct writer out = writer_make(scratch->bytes, sizeof(scratch->bytes));
+    uint8_t purpose[PURPOSE_BYTES];
+
+    if (!meta_row_has_secrets(row))
+        return;
+    seal_wrap(env, key, purpose_of(row, purpose),
+        row->table == META_TABLE_USER
+            ? row->user.secret_key
+            : bytes_make(row->instance.receipt_keys, sizeof(row->instance.receipt_keys)),
+        &out);
+    ASSERT(!out.failed);
+    meta_row_set_sealed(row, writer_slice(&out));
+}
+
+enum status seal_row_unwrap(
+    const struct seal_file *file, struct meta_row *row, struct seal_row_scratch *scratch)
+{
+    struct writer out = writer_make(scratch->bytes, NAME_BYTES_MAX);
+    struct bytes sealed = meta_row_sealed(row);
+    uint8_t purpose[PURPOSE_BYTES];
+
+    if (sealed.size_bytes == 0)
+        return STATUS_OK;
+    const struct seal_key *key = seal_file_find(file, seal_fingerprint(sealed));
+    if (key == NULL)
+        return STATUS_DENIED;
+    if (seal_unwrap(key, purpose_of(row, purpose), sealed, &out) != STATUS_OK ||
+        (row->table == META_TABLE_INSTANCE && out.used_bytes != sizeof(row->instance.receipt_keys)))
+        return STATUS_CORRUPT;
+    meta_row_hide_secrets(row);
+    if (row->table == META_TABLE_USER)
+        row->user.secret_key = writer_slice(&out);
+    else
+        memcpy(row->instance.receipt_keys, out.base, out.used_bytes);
+    return STATUS_OK;
+}

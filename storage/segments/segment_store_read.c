@@ -1,0 +1,339 @@
+/* READ: the blocks of a segment from `index` on that one aligned read of one volume covers. Each is
+ * verified each time; one that fails twice is reported as damaged (unknown is not absent). */
+#include "storage/segments/segment_store_private.h"
+
+#include "base/assert.h"
+
+#define READ_SPAN_BYTES_MAX MIB(8)
+
+static void read_finish(struct segment_store_read *op, enum status status)
+{
+    struct segment_store *store = op->store;
+    uint8_t *answer = op->answer;
+
+    ASSERT(store->reading_count > 0);
+    store->reading_count--;
+    store->reading_bytes -= op->span_bytes;
+    mem_free(store->env->mem, op->buffer);
+    op->status = status;
+    if (status == STATUS_OK)
+        store->stats.read_bytes += op->result.blocks.size_bytes;
+    op->done(op); /* may free op */
+    mem_free(store->env->mem, answer);
+}
+
+static void read_on_refused(struct env_req *req)
+{
+    struct segment_store_read *op = CONTAINER_OF(req, struct segment_store_read, req);
+
+    op->store->reading_count--;
+    op->done(op);
+}
+
+static void read_refuse(struct segment_store_read *op, enum status status)
+{
+    op->status = status;
+    env_defer(op->store->env, &op->req, read_on_refused);
+}
+
+static void read_on_io(struct env_req *req);
+
+static void read_submit(struct segment_store_read *op)
+{
+    uint64_t from = op->position - op->position % JOURNAL_PAGE_BYTES;
+
+    env_file_read(
+        op->store->env, &op->req, op->volume->file, op->buffer, op->span_bytes, from, read_on_io);
+}
+
+/* Which blocks: as many as `bytes_max` allows, in one volume, not too far apart; at least one. */
+static void read_plan(struct segment_store_read *op, const struct segment *segment,
+    const struct segment_place *first, uint64_t length)
+{
+    uint64_t bytes = 0, end = first->row.position;
+
+    op->volume = first->volume;
+    op->position = first->row.position;
+    for (uint64_t index = op->request.index; index < length; index++) {
+        struct segment_place place;
+
+        if (segment_find(segment, index, &place) != STATUS_OK || place.volume != op->volume ||
+            place.row.position < end)
+            break;
+        uint64_t block_end = (uint64_t)place.row.position + place.row.bytes;
+        if (op->count > 0 && (bytes + place.row.bytes > op->request.bytes_max ||
+                                 block_end - op->position > READ_SPAN_BYTES_MAX))
+            break;
+        bytes += place.row.bytes;
+        end = block_end;
+        op->count++;
+    }
+    op->span_bytes =
+        u64_align_up(end, JOURNAL_PAGE_BYTES) - (op->position - op->position % JOURNAL_PAGE_BYTES);
+    op->answer = (uint8_t *)mem_realloc(op->store->env->mem, NULL, bytes);
+}
+
+static void read_on_opened(struct volume_open *open)
+{
+    struct segment_store_read *op = CONTAINER_OF(open, struct segment_store_read, open);
+
+    if (open->status == STATUS_OK) {
+        read_submit(op);
+        return;
+    }
+    volume_unpin(op->volume);
+    read_finish(op, open->status);
+}
+
+static void read_blocks(
+    struct segment_store_read *op, const struct segment *segment, const struct segment_place *first)
+{
+    struct segment_store *store = op->store;
+
+    read_plan(op, segment, first, op->result.durable_length);
+    if (store->reading_count > 1 &&
+        store->reading_bytes + op->span_bytes > store->options.read_bytes_limit) {
+        op->span_bytes = 0;
+        mem_free(store->env->mem, op->answer);
+        op->answer = NULL;
+        read_refuse(op, STATUS_OVERLOAD);
+        return;
+    }
+    store->reading_bytes += op->span_bytes;
+    volume_pin(op->volume);
+    volume_rows_touch(op->volume);
+    op->buffer =
+        (uint8_t *)mem_alloc_aligned_raw(store->env->mem, op->span_bytes, JOURNAL_PAGE_BYTES);
+    op->open = (struct volume_open){ .volume = op->volume, .done = read_on_opened };
+    if (volumes_file_open(&op->open))
+        read_submit(op);
+}
+
+static void read_begin(struct segment_store_read *op);
+
+static void read_on_rows(struct segment_store_rows *rows)
+{
+    struct segment_store_read *op = CONTAINER_OF(rows, struct segment_store_read, rows);
+
+    if (rows->status == STATUS_OK)
+        read_begin(op);
+    else
+        read_refuse(op, rows->status);
+}
+
+/* The first block that was asked for cannot be given. It alone: what is behind it can. */
+static void read_bad(struct segment_store_read *op, struct segment *segment)
+{
+    struct segment_store *store = op->store;
+    uint64_t index = op->request.index;
+
+    if (op->is_quiet)
+        return;
+    store->stats.reads_corrupt++;
+    LOG_EVENT(store->env, LOG_WARN, "segment.corrupt",
+        "shard=%llu epoch=%llu seq=%u index=%llu volume=%u position=%llu",
+        (unsigned long long)segment->id.shard.value, (unsigned long long)segment->id.epoch,
+        segment->id.seq, (unsigned long long)index, op->volume == NULL ? 0 : op->volume->number,
+        (unsigned long long)op->position);
+    if (BUG(store->env, corrupt_is_absent))
+        return;
+    if (segment->sealed_length != SEGMENT_OPEN) {
+        segment->has_bad = true;
+        segment->bad_at = index;
+    } else if (index < segment_valid_length(segment)) {
+        segment_mark_damaged(segment, index);
+        segment_settle_damage(segment);
+        segment_store_mark(store, segment);
+    }
+}
+
+static void read_begin(struct segment_store_read *op)
+{
+    struct segment_store *store = op->store;
+    struct segment *segment = segment_table_find(&store->table, op->request.segment);
+    uint64_t index = op->request.index;
+    struct segment_place place = { 0 };
+
+    if (store->state != SEGMENT_STORE_SERVING) {
+        read_refuse(op, STATUS_UNAVAILABLE);
+        return;
+    }
+    if (segment == NULL && store->table.is_unverified) {
+        read_refuse(op, STATUS_CORRUPT); /* unknown is not absent */
+        return;
+    }
+    if (segment == NULL || segment->is_deleted || index < segment->first) {
+        read_refuse(op, STATUS_NOT_FOUND);
+        return;
+    }
+    /* Each block is proven by itself, also behind one that is bad. */
+    uint64_t length = u64_min(segment->durable, segment->sealed_length);
+    op->result.durable_length = length;
+    if (index >= length) {
+        bool is_lost = index < segment->suspect_length && index < segment->sealed_length;
+        read_refuse(op, is_lost ? STATUS_CORRUPT : STATUS_AGAIN);
+        return;
+    }
+    enum status status = segment_find(segment, index, &place);
+    if (status == STATUS_AGAIN) {
+        op->rows.volume = place.volume;
+        op->rows.done = read_on_rows;
+        segment_store_rows_load(store, &op->rows);
+    } else if (status != STATUS_OK) {
+        op->volume = place.volume;
+        op->position = place.row.position;
+        read_bad(op, segment);
+        read_refuse(op, status);
+    } else {
+        read_blocks(op, segment, &place);
+    }
+}
+
+void segment_store_read(struct segment_store *store, struct segment_store_read *op)
+{
+    op->store = store;
+    op->result = (struct storage_read_result){ .count = 0 };
+    op->buffer = op->answer = NULL;
+    op->count = 0;
+    op->span_bytes = 0;
+    op->is_repeated = false;
+    store->stats.reads++;
+    store->reading_count++;
+    read_begin(op);
+}
+
+bool segment_store_read_is_block(const struct segment *segment, uint64_t index,
+    const struct volume_row *row, const uint8_t *bytes)
+{
+    struct block_header header;
+    size_t block_bytes;
+
+    return block_verify(bytes_make(bytes, row->bytes), &header, &block_bytes) == STATUS_OK &&
+           block_bytes == row->bytes && header.index == index &&
+           segment_equal(header.segment, segment->id) && header.chain == row->chain;
+}
+
+/* The blocks that are what the index says, copied one behind the other. */
+static void read_take(struct segment_store_read *op, const struct segment *segment)
+{
+    uint64_t from = op->position - op->position % JOURNAL_PAGE_BYTES;
+    size_t used = 0;
+
+    op->result.count = 0;
+    for (uint32_t i = 0; i < op->count; i++) {
+        uint64_t index = op->request.index + i;
+        struct segment_place place;
+
+        if (segment_find(segment, index, &place) != STATUS_OK || place.volume != op->volume ||
+            place.row.position < from ||
+            place.row.position - from + place.row.bytes > op->span_bytes)
+            break;
+        const uint8_t *block = op->buffer + (place.row.position - from);
+        if (!segment_store_read_is_block(segment, index, &place.row, block))
+            break;
+        memcpy(op->answer + used, block, place.row.bytes);
+        used += place.row.bytes;
+        op->result.count++;
+    }
+    op->result.blocks = bytes_make(op->answer, used);
+}
+
+/* It was moved, or written again, while it was read. */
+static void read_restart(struct segment_store_read *op)
+{
+    struct mem *mem = op->store->env->mem;
+
+    op->store->reading_bytes -= op->span_bytes;
+    op->span_bytes = op->count = 0;
+    mem_free(mem, op->buffer);
+    mem_free(mem, op->answer);
+    op->buffer = op->answer = NULL;
+    op->is_repeated = false;
+    read_begin(op);
+}
+
+/* Trimmed, cut or written again since it was asked for? */
+static enum status read_is_valid(const struct segment_store_read *op, const struct segment *segment)
+{
+    struct segment_place place;
+
+    if (segment == NULL || segment->is_deleted || op->request.index < segment->first ||
+        op->request.index + op->count > segment->durable)
+        return STATUS_NOT_FOUND;
+    if (segment_find(segment, op->request.index, &place) != STATUS_OK ||
+        place.volume != op->volume || place.row.position != op->position)
+        return STATUS_AGAIN;
+    return STATUS_OK;
+}
+
+/* A page that the disk does not give costs the blocks in it: so the first one is tried alone,
+ * twice. True: it is. */
+static bool read_alone(struct segment_store_read *op, const struct segment *segment)
+{
+    struct segment_place place;
+
+    if ((op->count == 1 && op->is_repeated) || read_is_valid(op, segment) != STATUS_OK ||
+        segment_find(segment, op->request.index, &place) != STATUS_OK)
+        return false;
+    uint64_t span_bytes = u64_align_up(place.row.position + place.row.bytes, JOURNAL_PAGE_BYTES) -
+                          (op->position - op->position % JOURNAL_PAGE_BYTES);
+    op->is_repeated = op->count == 1;
+    op->count = 1;
+    op->store->reading_bytes -= op->span_bytes - span_bytes;
+    op->span_bytes = span_bytes;
+    read_submit(op);
+    return true;
+}
+
+static void read_failed(struct segment_store_read *op, struct segment *segment)
+{
+    struct segment_store *store = op->store;
+    bool is_valid = read_is_valid(op, segment) == STATUS_OK;
+
+    store->stats.reads_failed++;
+    LOG_EVENT(store->env, LOG_WARN, "read.failed", "volume=%u position=%llu status=%s",
+        op->volume->number, (unsigned long long)op->position, status_name(op->req.status));
+    if (read_alone(op, segment))
+        return;
+    volume_unpin(op->volume);
+    if (!is_valid || segment->sealed_length == SEGMENT_OPEN) {
+        read_finish(op, STATUS_IO);
+        return;
+    }
+    read_bad(op, segment); /* a good copy comes from another replica */
+    read_finish(op, STATUS_CORRUPT);
+}
+
+static void read_on_io(struct env_req *req)
+{
+    struct segment_store_read *op = CONTAINER_OF(req, struct segment_store_read, req);
+    struct segment_store *store = op->store;
+    struct segment *segment = segment_table_find(&store->table, op->request.segment);
+
+    if (req->status != STATUS_OK) {
+        read_failed(op, segment);
+        return;
+    }
+    enum status status = read_is_valid(op, segment);
+    if (status != STATUS_OK) {
+        volume_unpin(op->volume);
+        if (status == STATUS_AGAIN)
+            read_restart(op);
+        else
+            read_finish(op, status);
+        return;
+    }
+    read_take(op, segment);
+    if (op->result.count == 0 && !op->is_repeated) {
+        op->is_repeated = true; /* the transfer, or the disk? */
+        read_submit(op);
+        return;
+    }
+    volume_unpin(op->volume);
+    if (op->result.count > 0) {
+        read_finish(op, STATUS_OK);
+        return;
+    }
+    read_bad(op, segment);
+    read_finish(op, BUG(store->env, corrupt_is_absent) ? STATUS_NOT_FOUND : STATUS_CORRUPT);
+}

@@ -1,0 +1,250 @@
+/* tidectl cluster backup: takes a cut of a running cluster, copies what the directory lacks of it,
+ * and makes that the backup. Or checks one. */
+#include "tools/tidectl/cmd/cluster/cmd_cluster_backup.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "meta/billing/core/ledger.h"
+#include "tools/tidectl/backup/backup_copy.h"
+#include "tools/tidectl/backup/backup_manifest.h"
+#include "tools/tidectl/backup/backup_secrets.h"
+#include "tools/tidectl/backup/backup_survey.h"
+#include "tools/tidectl/cmd/tenants/cmd_bill.h"
+
+#define CUTS_MAX 16u /* each copies only what the one before has not */
+
+const struct tool_flag cmd_cluster_backup_flags[] = {
+    { "verify", 0, TOOL_FLAG_BOOL, "", "read and check all of DIR; needs no cluster" },
+    { "with-secrets", 0, TOOL_FLAG_BOOL, "",
+        "keep secrets and recall keys, sealed by a passphrase" },
+    { "passphrase-file", 0, TOOL_FLAG_TEXT, "FILE", "its first line (default: ask)" },
+    { "rate", 0, TOOL_FLAG_SIZE, "SIZE", "bytes a second at most (default 64MiB; 0: no limit)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+#define COLUMNS                                                                                    \
+    { "INSTANCE", "instance", NULL }, { "TOPICS", "topics", NULL }, { "GROUPS", "groups", NULL },  \
+        { "USERS", "users", NULL },                                                                \
+    {                                                                                              \
+        "BYTES", "bytes", NULL                                                                     \
+    }
+
+static const struct tool_column columns[] = { COLUMNS, { 0 } };
+const struct tool_column cmd_cluster_backup_columns[] = { COLUMNS, { "MESSAGES", "messages", NULL },
+    { "REPLICAS", "replicas", NULL }, { 0 } };
+
+struct run {
+    struct tool_meta meta;
+    struct backup_dir dir;
+    struct backup_copy copy;
+    struct backup_cut cut;
+    struct backup_passphrase passphrase;
+    bool with_secrets;
+    struct bill_buffer secrets; /* in clear */
+    uint64_t dropped_bytes;
+};
+
+/* ---- --verify -------------------------------------------------------------------------------- */
+
+static int verify(struct tool *tool, const struct tool_args *args, const struct backup_dir *dir)
+{
+    struct backup_secrets secrets = { 0 };
+    struct backup_survey survey;
+    int code = TOOL_DONE;
+
+    if (tool_args_has(args, "passphrase-file") || tool_args_has(args, "with-secrets"))
+        code = dir->catalog.secrets.size_bytes == 0
+                   ? tool_fail(TOOL_CHECK_FAILED, dir->path, NULL, "this backup has no secrets")
+                   : backup_secrets_unlock(tool, args, &dir->catalog, &secrets);
+    backup_secrets_deinit(&secrets, tool->mem);
+    if (code != TOOL_DONE)
+        return code;
+    code = backup_survey_take(dir, &survey);
+    bool is_whole =
+        survey.damaged_file_count == 0 && survey.broken_count == 0 && survey.lacking_count == 0;
+    if (code == TOOL_DONE) {
+        struct json_value *report = backup_survey_json(dir, &survey);
+
+        json_put_bool(report, "whole", is_whole);
+        backup_survey_say(report);
+        if (tool->output != TOOL_JSON)
+            printf("backup of %s: %s\n", json_get_text(report, "taken", ""),
+                is_whole ? "whole" : "damaged");
+        (void)tool_print(tool, cmd_cluster_backup_columns, report, "instances");
+    }
+    backup_survey_deinit(&survey, tool->mem);
+    if (code != TOOL_DONE || is_whole)
+        return code;
+    return tool_fail(TOOL_CHECK_FAILED, dir->path,
+        "delete the damaged files and run the backup again: it copies them anew",
+        "the backup is damaged");
+}
+
+/* ---- what no watch tells --------------------------------------------------------------------- */
+
+static void secrets_add(struct bill_buffer *secrets, struct bytes more)
+{
+    secrets->space_bytes = secrets->used_bytes + more.size_bytes + 1;
+    secrets->base = (uint8_t *)mem_realloc(secrets->mem, secrets->base, secrets->space_bytes);
+    memcpy(secrets->base + secrets->used_bytes, more.base, more.size_bytes);
+    secrets->used_bytes += more.size_bytes;
+}
+
+/* Behind the cut, so that the counters cover its logs. A user that was deleted since has no secret
+ * here, and gets a new one. */
+static int ask_leader(struct run *run)
+{
+    struct backup_ask ask = { .with_secrets =
+                                  run->with_secrets ? BACKUP_ALL_SECRETS : BACKUP_NO_SECRETS };
+    struct tool_answer answer;
+    struct bytes secret;
+
+    run->secrets.used_bytes = 0;
+    for (bool has_more = true; has_more;) {
+        tool_meta_call(
+            &run->meta, BACKUP_META, BACKUP_BYTES(ask), tool_deadline_ns(run->meta.tool), &answer);
+        struct reader in = { answer.result };
+        if (answer.status == STATUS_UNSUPPORTED)
+            return tool_fail(TOOL_FAILED, "backup", "upgrade it first",
+                "the metadata leader runs a version that has no backups");
+        if (answer.status == STATUS_OK)
+            answer.status = BACKUP_TAKE(&in, run->cut.catalog.head.counters);
+        has_more = answer.status == STATUS_OK && reader_left(&in) > 0;
+        if (has_more)
+            secrets_add(&run->secrets, in.rest);
+        while (answer.status == STATUS_OK && reader_left(&in) > 0) {
+            uint64_t before = ask.after_user;
+
+            if (reader_u64_le(&in, &ask.after_user) != STATUS_OK || ask.after_user <= before ||
+                reader_blob(&in, NAME_BYTES_MAX, &secret) != STATUS_OK)
+                answer.status = STATUS_INVALID;
+        }
+        if (answer.status != STATUS_OK)
+            return tool_meta_report(answer.status, "backup", answer.text);
+    }
+    return TOOL_DONE;
+}
+
+/* The table for the next hour comes last. */
+static void prices_visit(void *context, UNUSED uint64_t key, struct bytes row)
+{
+    ((struct catalog *)context)->prices = row;
+}
+
+/* ---- the backup ------------------------------------------------------------------------------ */
+
+static int take_cut(struct run *run)
+{
+    const struct catalog *before = &run->dir.catalog;
+    struct catalog *catalog = &run->cut.catalog;
+
+    int code = backup_cut_take(&run->meta, &run->cut);
+    if (code != TOOL_DONE)
+        return code;
+    catalog->head.generation = before->head.generation + 1;
+    if (before->head.generation > 0 && !uuid_equal(before->cluster, catalog->cluster))
+        return tool_fail(TOOL_CONFLICT, run->dir.path, "name a new directory for this cluster",
+            "it holds the backup of another cluster");
+    if (catalog->head.index < before->head.index)
+        return tool_fail(TOOL_CONFLICT, run->dir.path, "keep it, and name a new directory",
+            "it is newer than the cluster's metadata: was that put back from a copy?");
+    code = ask_leader(run);
+    if (code != TOOL_DONE || catalog->head.format < BILL_FORMAT)
+        return code;
+    return cmd_bill_rows(&run->meta,
+        (struct bill_keys){ LEDGER_PRICES, LEDGER_PRICES_NOW, LEDGER_PRICES_NEXT + 1 },
+        prices_visit, catalog);
+}
+
+static int copy_all(struct run *run)
+{
+    for (uint32_t count = 0; count < CUTS_MAX; count++) {
+        int code = take_cut(run);
+
+        if (code == TOOL_DONE)
+            code = backup_copy_run(&run->copy, &run->cut);
+        if (code != TOOL_DONE || !run->copy.is_overtaken)
+            return code;
+        tool_say("the cluster has trimmed or deleted something meanwhile: catching up");
+    }
+    return tool_fail(TOOL_FAILED, "backup", "raise --rate; the last backup is whole",
+        "retention takes blocks faster than they are copied");
+}
+
+static int report(struct run *run)
+{
+    const struct catalog *catalog = &run->cut.catalog;
+    struct json_value *object = backup_manifest_json(catalog);
+    struct tool *tool = run->meta.tool;
+    uint32_t unconfirmed_count = 0;
+
+    for (uint32_t i = 0; i < catalog->shard_count; i++)
+        unconfirmed_count += catalog->shards[i].is_unconfirmed != 0;
+    json_put_u64(object, "copiedBytes", run->copy.pace.bytes);
+    json_put_u64(object, "droppedBytes", run->dropped_bytes);
+    if (tool->output != TOOL_JSON)
+        printf("backup of %s, %s secrets: %" PRIu64 " bytes copied, %" PRIu64 " dropped\n",
+            json_get_text(object, "taken", ""), run->with_secrets ? "with" : "without",
+            run->copy.pace.bytes, run->dropped_bytes);
+    (void)tool_print(tool, columns, object, "instances");
+    if (unconfirmed_count == 0)
+        return TOOL_DONE;
+    return tool_fail(TOOL_CHECK_FAILED, "backup",
+        "`tidectl shard list` shows them; run it again when they are served",
+        "it is made, but %u shards had no owner: their last records may be missing",
+        unconfirmed_count);
+}
+
+static int take(struct run *run, const struct tool_args *args)
+{
+    struct tool *tool = run->meta.tool;
+    struct catalog *catalog = &run->cut.catalog;
+
+    if (!run->with_secrets && run->dir.catalog.secrets.size_bytes > 0)
+        tool_say("note: this backup had secrets; without --with-secrets it has none from now on");
+    run->secrets.mem = tool->mem;
+    run->copy = (struct backup_copy){ .meta = &run->meta,
+        .dir = &run->dir,
+        .pace = { .tool = tool, .rate = tool_args_number(args, "rate", BACKUP_RATE_DEFAULT) } };
+    int code = copy_all(run);
+    struct bytes sealed = BYTES_NONE;
+    if (code == TOOL_DONE && run->with_secrets)
+        catalog->secrets = sealed = backup_secrets_seal(
+            tool->env, &run->passphrase, catalog->cluster, bill_buffer_bytes(&run->secrets));
+    if (code == TOOL_DONE)
+        code = backup_dir_commit(&run->dir, catalog, &run->dropped_bytes);
+    if (code == TOOL_DONE)
+        code = report(run);
+    mem_free(tool->mem, (void *)(uintptr_t)sealed.base);
+    bill_buffer_free(&run->secrets);
+    backup_copy_deinit(&run->copy);
+    backup_cut_deinit(&run->cut, tool->mem);
+    return code;
+}
+
+int cmd_cluster_backup(struct tool *tool, const struct tool_args *args)
+{
+    struct run *run = (struct run *)mem_alloc(tool->mem, sizeof(*run)); /* ends with the program */
+    bool is_verify = tool_args_has(args, "verify");
+    int code = TOOL_DONE;
+
+    run->with_secrets = tool_args_has(args, "with-secrets");
+    if (tool->is_dry_run && !is_verify)
+        return tool_fail(TOOL_USAGE, "--dry-run", "--verify only reads DIR",
+            "a backup changes nothing in the cluster, and has no dry run");
+    if (!is_verify && !run->with_secrets && tool_args_has(args, "passphrase-file"))
+        return tool_fail(TOOL_USAGE, "--passphrase-file", "say --with-secrets, too",
+            "it seals the secrets alone, and these are not asked for");
+    if (!is_verify && run->with_secrets)
+        code = backup_secrets_passphrase(tool, args, true, &run->passphrase);
+    if (code == TOOL_DONE && !is_verify)
+        code = tool_meta_begin(tool, &run->meta);
+    if (code != TOOL_DONE)
+        return code;
+    code = backup_dir_open(&run->dir, tool, args->words[0], !is_verify);
+    if (code == TOOL_DONE)
+        code = is_verify ? verify(tool, args, &run->dir) : take(run, args);
+    backup_dir_close(&run->dir);
+    return code;
+}

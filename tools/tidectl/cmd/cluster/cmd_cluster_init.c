@@ -1,0 +1,152 @@
+/* tidectl cluster init and adopt-ca: how a cluster comes to have a CA of its own. */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/tls_key.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/cluster/first_node.h"
+
+const struct tool_flag cmd_cluster_init_flags[] = {
+    FIRST_NODE_FLAGS,
+    { "region", 0, TOOL_FLAG_TEXT, "NAME", "the cluster's region (default: local)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_flag cmd_cluster_adopt_flags[] = {
+    { "ca-key", 0, TOOL_FLAG_TEXT, "FILE", "the key of the CA, PEM without a pass phrase" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+/* The node will judge it by its setting `regions`: this is that setting's default. */
+static int check_region(const char *region)
+{
+    static const char *const defaults[][2] = {
+#define CONFIG_U64(...)
+#define CONFIG_DURATION(...)
+#define CONFIG_BOOL(...)
+#define CONFIG_TEXT(field, name, value, help) { name, value },
+#include "meta/config.def"
+    };
+    const char *known = "";
+
+    for (size_t i = 0; i < ARRAY_COUNT(defaults); i++)
+        known = strcmp(defaults[i][0], "regions") == 0 ? defaults[i][1] : known;
+    for (const char *at = known; *at != 0; at += strspn(at, ",")) {
+        size_t size_bytes = strcspn(at, ",");
+
+        if (bytes_equal_text(bytes_make(at, size_bytes), region))
+            return TOOL_DONE;
+        at += size_bytes;
+    }
+    return tool_fail(TOOL_USAGE, "--region",
+        "for another one, set `regions` on the metadata nodes and use `tidectl cluster region`",
+        "%s is not one of %s", region, known);
+}
+
+int cmd_cluster_init(struct tool *tool, const struct tool_args *args)
+{
+    struct first_node first = first_node_from(args);
+    char id[TEXT_UUID_BYTES];
+
+    first.instance = "default";
+    first.region = tool_args_text(args, "region", NULL);
+    int code = first.region == NULL ? TOOL_DONE : check_region(first.region);
+    if (code == TOOL_DONE)
+        code = first_node_make(tool, &first);
+    if (code != TOOL_DONE)
+        return code;
+    text_hex(first.cluster.bytes, sizeof(first.cluster.bytes), false, id);
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "clusterId", tool->is_dry_run ? NULL : id);
+        json_put_text(object, "data", first.data);
+        json_put_text(object, "meta", tool->is_dry_run ? NULL : first.made.meta);
+        json_put_text(object, "context", first.made.tls[0] == 0 ? NULL : first.made.name);
+        return tool_print_json(tool, object);
+    }
+    if (tool->is_dry_run) {
+        printf("would make a cluster in %s\n", first.data);
+        return TOOL_DONE;
+    }
+    printf("cluster %s made in %s\n", id, first.data);
+    if (first.made.tls[0] != 0)
+        printf("context %s selected\n", first.made.name);
+    printf(
+        "\nrun it:      tidemq-meta --data %s\n"
+        "then invite: tidectl token create --role storage --uses 3\n"
+        "             tidectl token create --role compute\n\n"
+        "Instance default keeps three copies: it serves once three storage nodes and one compute\n"
+        "node have joined.\n",
+        first.data);
+    return TOOL_DONE;
+}
+
+void cmd_cluster_say_lacks(const struct tool_view *view)
+{
+    const struct meta_row *row = NULL;
+    unsigned storage_count = 0, compute_count = 0;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        storage_count +=
+            row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED;
+        compute_count += row->node.role == META_ROLE_COMPUTE;
+    }
+    (void)fflush(stdout);
+    while ((row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
+        if (storage_count < row->instance.replicas) {
+            tool_say("note: instance %.*s takes no messages: it has %u of %u storage nodes. Invite "
+                     "more: tidectl token create --role storage --uses %u",
+                (int)row->instance.name.size_bytes, (const char *)row->instance.name.base,
+                storage_count, row->instance.replicas, row->instance.replicas - storage_count);
+            break;
+        }
+    }
+    if (compute_count == 0)
+        tool_say(
+            "note: no compute node has joined. Invite one: tidectl token create --role compute");
+}
+
+static int adopt_print(struct tool *tool, const char *outcome)
+{
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "ca", outcome);
+        return tool_print_json(tool, object);
+    }
+    printf("CA %s\n", outcome);
+    return TOOL_DONE;
+}
+
+int cmd_cluster_adopt_ca(struct tool *tool, const struct tool_args *args)
+{
+    const char *path = tool_args_text(args, "ca-key", NULL);
+    char key[ENROL_PEM_BYTES_MAX];
+    uint8_t bytes[ENROL_BYTES_MAX];
+    struct writer request = writer_make(bytes, sizeof(bytes));
+    struct node_files files = { .has_public = false };
+    struct tool_answer answer;
+    struct tool_meta meta;
+
+    if (path == NULL)
+        return tool_fail(TOOL_USAGE, "--ca-key", tool->command->example, "it has to name a file");
+    enum status status = env_uv_store_read(path, key, sizeof(key));
+    if (status != STATUS_OK)
+        return tool_operator_fail(path, status);
+    int code = tool_meta_open(tool, &meta);
+    if (code != TOOL_DONE)
+        return code;
+    (void)text_format(files.directory, sizeof(files.directory), "%s", meta.context.tls);
+    status = node_files_load(&files);
+    if (status != STATUS_OK)
+        return tool_operator_fail(files.failed, status);
+    if (tool->is_dry_run)
+        return adopt_print(tool, "would be adopted");
+    enrol_authority_encode(&request,
+        &(struct enrol_authority){ bytes_from_text(files.ca), bytes_from_text(key), BYTES_NONE });
+    tool_meta_call(&meta, META_ADOPT, writer_slice(&request), tool_deadline_ns(tool), &answer);
+    if (answer.status != STATUS_OK && answer.status != STATUS_EXISTS)
+        return tool_meta_report(answer.status, "cluster adopt-ca", answer.text);
+    return adopt_print(tool, answer.status == STATUS_OK ? "adopted" : "unchanged");
+}

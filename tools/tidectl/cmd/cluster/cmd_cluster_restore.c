@@ -1,0 +1,295 @@
+/* tidectl cluster restore: all that can be refused is, before the first write. The report says what
+ * is there, and what is not. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/backup/backup_stale.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster_backup.h"
+
+#define MINUTE_MS 60000u
+
+const struct tool_flag cmd_cluster_restore_flags[] = {
+    { "passphrase-file", 0, TOOL_FLAG_TEXT, "FILE",
+        "its first line opens the secrets (default: ask)" },
+    { "new-secrets", 0, TOOL_FLAG_BOOL, "", "give all users new secrets, whatever the backup has" },
+    { "replicas", 0, TOOL_FLAG_NUMBER, "N", "copies of every instance (default: as it had)" },
+    { "retention", 0, TOOL_FLAG_DURATION, "TIME",
+        "of every instance, at least: keeps old messages" },
+    { "accept-loss", 0, TOOL_FLAG_BOOL, "", "go on without blocks that are damaged in the backup" },
+    { "rate", 0, TOOL_FLAG_SIZE, "SIZE", "bytes a second at most (default: no limit)" },
+    { "abort", 0, TOOL_FLAG_BOOL, "", "give up a restore that has not ended; needs no DIR" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const char *const not_restored[] = {
+    "the bill's hours: all usage in the backup is the old cluster's to bill",
+    "receipts: messages in flight come again after their invisible time",
+    "recalls after the backup: those delayed messages wait again, so repeat the recalls",
+    "raised thresholds and sleep: instances begin awake, at their lossless threshold",
+    "nodes, certificates, tokens, the region and the audit log: the new cluster has its own",
+    "the times at which users were created: they are those of the restore",
+};
+
+static const struct tool_column secret_columns[] = {
+    { "INSTANCE", "instance", NULL },
+    { "ACCESS KEY", "accessKey", NULL },
+    { "NEW SECRET KEY", "secretKey", NULL },
+    { 0 },
+};
+
+struct run {
+    struct tool_meta meta;
+    struct backup_dir dir;
+    struct backup_survey survey;
+    struct backup_secrets secrets;
+    struct backup_restore restore;
+    struct json_value *report;
+};
+
+/* ---- before the first write ------------------------------------------------------------------ */
+
+static int check_backup(const struct run *run, const struct tool_args *args)
+{
+    const struct backup_survey *survey = &run->survey;
+
+    if (survey->broken_count > 0)
+        return tool_fail(TOOL_CHECK_FAILED, run->dir.path, "take another backup",
+            "the logs of %" PRIu64 " shards do not replay", survey->broken_count);
+    if (survey->damaged_block_count > 0 && !tool_args_has(args, "accept-loss"))
+        return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
+            "take these files from another copy; --accept-loss restores all the rest",
+            "%" PRIu64 " blocks are damaged", survey->damaged_block_count);
+    if (survey->lacking_count > 0 && !tool_args_has(args, "accept-loss"))
+        return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
+            "take another backup; --accept-loss restores all the rest",
+            "%" PRIu64 " shards lack delayed or half messages", survey->lacking_count);
+    for (uint32_t i = 0; i < run->dir.catalog.shard_count; i++) {
+        if (survey->logs[i].run_count > RESTORE_SEGMENTS_MAX)
+            return tool_fail(TOOL_REFUSED, run->dir.path, NULL,
+                "a shard would have %u segments, and %u are the limit", survey->logs[i].run_count,
+                RESTORE_SEGMENTS_MAX);
+    }
+    return TOOL_DONE;
+}
+
+static int check_nodes(const struct run *run, const struct meta_instance *instance)
+{
+    const struct meta_row *row = NULL;
+    unsigned count = 0;
+
+    while ((row = tool_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL)
+        count += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE &&
+                 !meta_node_is_leaving(&row->node);
+    if (count >= instance->replicas)
+        return TOOL_DONE;
+    return tool_fail(TOOL_CONFLICT, "restore", "start more of them, or say --replicas N",
+        "instance %.*s has %u replicas, and %u storage nodes serve", (int)instance->name.size_bytes,
+        (const char *)instance->name.base, instance->replicas, count);
+}
+
+/* To retention the time since the backup is a pause, which it makes up for at twice the pace
+ * (compute/shard/core/ops/shard_core.c). Gives whether all messages are older than it. */
+static bool look_at_age(const struct run *run, const struct catalog_part *part,
+    const struct meta_instance *instance, struct json_value *entry)
+{
+    uint64_t now_ms = env_wall_ms(run->meta.tool->env), retention_ms = instance->retention_ms;
+    uint64_t oldest_ms = UINT64_MAX, newest_ms = 0;
+
+    for (uint32_t k = 0; k < instance->shard_count; k++) {
+        const struct backup_log *log = &run->survey.logs[part->first_shard + k];
+
+        if (log->message_count > 0)
+            oldest_ms = u64_min(oldest_ms, log->oldest_ms);
+        newest_ms = u64_max(newest_ms, log->newest_ms);
+    }
+    uint64_t age_ms = now_ms - u64_min(now_ms, oldest_ms);
+    json_put_bool(entry, "pastRetention", age_ms > retention_ms);
+    if (age_ms <= retention_ms)
+        return false;
+    uint64_t young_ms = now_ms - u64_min(now_ms, newest_ms);
+    uint64_t left_ms = u64_max(retention_ms / 2, retention_ms - u64_min(retention_ms, young_ms));
+    tool_say(
+        "warning: instance %.*s has messages past its retention. The oldest may go at once, and"
+        " all within about %" PRIu64 "m. --retention %" PRIu64 "m keeps them as long as new ones",
+        (int)instance->name.size_bytes, (const char *)instance->name.base, left_ms / MINUTE_MS + 1,
+        (age_ms + retention_ms) / MINUTE_MS + 1);
+    return young_ms > retention_ms;
+}
+
+static int check_instances(struct run *run, const struct tool_args *args)
+{
+    bool is_expired = false;
+    size_t at = 0;
+
+    for (struct catalog_part part = { 0 }; catalog_next_part(&run->dir.catalog, &part); at++) {
+        const struct meta_instance instance = backup_restore_instance(&run->restore, part.instance);
+        struct json_value *entry = json_at(json_get(run->report, "instances"), at);
+        int code = check_nodes(run, &instance);
+
+        if (code != TOOL_DONE)
+            return code;
+        json_put_u64(entry, "replicas", instance.replicas);
+        json_put_u64(entry, "retentionMs", instance.retention_ms);
+        is_expired |= look_at_age(run, &part, &instance, entry);
+    }
+    if (!is_expired || run->meta.tool->is_dry_run || tool_args_has(args, "yes"))
+        return TOOL_DONE;
+    return tool_fail(TOOL_CONFLICT, "restore", "--retention TIME keeps them; --yes lets them go",
+        "all messages of an instance are past its retention");
+}
+
+/* ---- the restore ----------------------------------------------------------------------------- */
+
+static void report_print(struct run *run, uint32_t unserved_count)
+{
+    struct json_value *report = run->report, *left = json_make_array();
+    struct tool *tool = run->meta.tool;
+
+    for (size_t i = 0; i < ARRAY_COUNT(not_restored); i++)
+        json_append_bytes(left, bytes_from_text(not_restored[i]));
+    json_put(report, "notRestored", left);
+    json_put_bool(report, "dryRun", tool->is_dry_run);
+    json_put_bool(report, "resumed", run->restore.is_resumed);
+    json_put_u64(report, "copiedBytes", run->restore.pace.bytes);
+    json_put_u64(report, "unservedShards", unserved_count);
+    backup_stale_json(&run->restore, report);
+    backup_stale_say(&run->restore, report);
+    if (tool->output == TOOL_JSON) {
+        (void)tool_print_json(tool, report);
+        run->report = NULL;
+        return;
+    }
+    printf("%s: the backup of %s\n", tool->is_dry_run ? "would be restored" : "restored",
+        json_get_text(report, "taken", ""));
+    tool_print_table(tool, cmd_cluster_backup_columns, json_get(report, "instances"));
+    for (size_t i = 0; i < ARRAY_COUNT(not_restored); i++)
+        printf("not restored: %s\n", not_restored[i]);
+    if (tool->is_dry_run && (run->secrets.plain == NULL || run->restore.has_new_secrets))
+        printf("not restored: secrets: each user gets a new one\n");
+    if (json_count(run->restore.new_secrets) == 0)
+        return;
+    printf("\nThese users have new secrets. They are shown only now:\n");
+    tool_print_table(tool, secret_columns, run->restore.new_secrets);
+}
+
+/* The report comes before the last command: a run that is killed in between is resumed, and shows
+ * secrets again. */
+static int write_all(struct run *run)
+{
+    struct backup_restore *restore = &run->restore;
+    int code = backup_restore_begin(restore);
+
+    if (code == TOOL_DONE && run->meta.tool->is_dry_run) {
+        report_print(run, 0);
+        return TOOL_DONE;
+    }
+    if (code == TOOL_DONE)
+        code = backup_restore_write(restore);
+    if (code != TOOL_DONE)
+        return code;
+    uint32_t unserved_count = backup_restore_wait(restore);
+    report_print(run, unserved_count);
+    if (fflush(stdout) != 0)
+        return tool_fail(TOOL_FAILED, "restore", "run it again", "the report cannot be written");
+    code = backup_restore_end(restore);
+    if (code != TOOL_DONE || unserved_count == 0)
+        return code;
+    return tool_fail(TOOL_CHECK_FAILED, "restore",
+        "does a compute node run? `tidectl shard list` shows them",
+        "it is done, but %u shards are not served yet", unserved_count);
+}
+
+static int restore_from(struct run *run, const struct tool_args *args)
+{
+    struct tool *tool = run->meta.tool;
+    int code = backup_restore_check(&run->meta, &run->dir.catalog);
+
+    if (code == TOOL_DONE && run->dir.catalog.secrets.size_bytes > 0 &&
+        (!tool_args_has(args, "new-secrets") || tool_args_has(args, "passphrase-file")))
+        code = backup_secrets_unlock(tool, args, &run->dir.catalog, &run->secrets);
+    if (code == TOOL_DONE)
+        code = backup_survey_take(&run->dir, &run->survey);
+    if (code != TOOL_DONE)
+        return code;
+    const struct meta_row *cluster = tool_view_next(&run->meta.view, META_TABLE_CLUSTER, NULL);
+    run->report = backup_survey_json(&run->dir, &run->survey);
+    run->restore = (struct backup_restore){ .meta = &run->meta,
+        .dir = &run->dir,
+        .survey = &run->survey,
+        .secrets = &run->secrets,
+        .pace = { .tool = tool, .rate = tool_args_number(args, "rate", 0) },
+        .replicas = (uint8_t)tool_args_number(args, "replicas", 0),
+        .retention_ms = tool_args_number(args, "retention", 0),
+        .has_new_secrets = tool_args_has(args, "new-secrets"),
+        .takes_keys = cluster != NULL && cluster->cluster.format >= FORMAT_MESSAGING,
+        .new_secrets = json_make_array() };
+    json_put(run->report, "newSecrets", run->restore.new_secrets);
+    backup_survey_say(run->report);
+    code = check_backup(run, args);
+    if (code == TOOL_DONE)
+        code = tool_meta_look(&run->meta, "restore"); /* the survey may have taken long */
+    if (code == TOOL_DONE)
+        code = check_instances(run, args);
+    return code == TOOL_DONE ? write_all(run) : code;
+}
+
+/* It takes nothing that the backup has not, so nobody is asked. */
+static int give_up(struct tool_meta *meta)
+{
+    const struct restore_size size = { .is_dry = 1 };
+    struct meta_command command = { .type = META_RESTORE_END, .position = RESTORE_ABORT };
+    struct tool *tool = meta->tool;
+    struct tool_answer answer;
+
+    if (tool->is_dry_run)
+        command =
+            (struct meta_command){ .type = META_RESTORE_BEGIN, .payload = BACKUP_BYTES(size) };
+    tool_meta_command(meta, &command, tool_deadline_ns(tool), &answer);
+    bool was_running = tool->is_dry_run ? answer.status == STATUS_CONFLICT
+                                        : answer.status == STATUS_OK && answer.text[0] == 0;
+    if (!was_running && answer.status != STATUS_OK && answer.status != STATUS_IN_USE)
+        return tool_meta_report(answer.status, "restore", answer.text);
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_bool(object, "aborted", was_running);
+        json_put_bool(object, "dryRun", tool->is_dry_run);
+        return tool_print_json(tool, object);
+    }
+    if (was_running)
+        printf("the restore %s given up; instances that are whole stay: tidectl instance list\n",
+            tool->is_dry_run ? "would be" : "is");
+    else
+        printf("no restore is under way\n");
+    return TOOL_DONE;
+}
+
+int cmd_cluster_restore(struct tool *tool, const struct tool_args *args)
+{
+    struct run *run = (struct run *)mem_alloc(tool->mem, sizeof(*run)); /* ends with the program */
+    uint64_t replicas = tool_args_number(args, "replicas", 1);
+    bool is_abort = tool_args_has(args, "abort");
+
+    if (args->word_count == 0 && !is_abort)
+        return tool_fail(TOOL_USAGE, "restore", "tidectl cluster restore DIR", "of which backup?");
+    if (replicas < 1 || replicas > REPLICAS_MAX)
+        return tool_fail(TOOL_USAGE, "--replicas", NULL, "it is 1 to %d", REPLICAS_MAX);
+    if (tool_args_number(args, "retention", 0) > RESTORE_NUMBER_MAX)
+        return tool_fail(TOOL_USAGE, "--retention", NULL, "it is too long");
+    if (is_abort) {
+        int code = tool_meta_begin(tool, &run->meta);
+
+        return code == TOOL_DONE ? give_up(&run->meta) : code;
+    }
+    int code = backup_dir_open(&run->dir, tool, args->words[0], false);
+    if (code == TOOL_DONE)
+        code = tool_meta_begin(tool, &run->meta);
+    if (code == TOOL_DONE)
+        code = restore_from(run, args);
+    json_release(run->report);
+    backup_survey_deinit(&run->survey, tool->mem);
+    backup_secrets_deinit(&run->secrets, tool->mem);
+    backup_dir_close(&run->dir);
+    return code;
+}

@@ -1,0 +1,274 @@
+/* tidectl compute: which nodes get shards, how many are wanted, and taking one out of service. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/tool_usable.h"
+
+#define LOOK_MS 5u /* between two looks at a node that drains */
+
+struct holding {
+    unsigned owned_count;
+    unsigned held_count; /* owned, or still to be owned */
+};
+
+static struct holding holding_of(const struct tool_view *view, struct uuid node)
+{
+    struct holding holding = { 0 };
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL) {
+        bool is_owned = uuid_equal(row->shard.owner.node, node);
+
+        holding.owned_count += is_owned;
+        holding.held_count += is_owned || uuid_equal(row->shard.desired, node);
+    }
+    return holding;
+}
+
+static const char *state_name(const struct meta_node *node, struct holding holding)
+{
+    switch ((enum meta_node_state)node->state) {
+    case META_NODE_JOINING:
+        return "joining";
+    case META_NODE_ACTIVE:
+        return node->mark == META_MARK_NONE ? "serving" : "cordoned";
+    case META_NODE_DRAINING:
+        return holding.held_count > 0 ? "draining" : API_JSON_FORWARDING;
+    case META_NODE_LOST:
+        if (node->surplus != META_SURPLUS_NONE)
+            return "stopped";
+        return node->mark == META_MARK_DRAIN ? "drained" : "lost";
+    case META_NODE_REMOVED:
+        return "removed";
+    }
+    return "unknown";
+}
+
+static struct json_value *node_json(const struct tool_view *view, const struct meta_row *row)
+{
+    const struct meta_node *node = &row->node;
+
+    if (node->role != META_ROLE_COMPUTE)
+        return NULL;
+    struct json_value *object = json_make_object();
+    struct holding holding = holding_of(view, node->uuid);
+    const struct meta_instance *owner = tool_view_instance(view, node->dedicated_to);
+    json_put_bytes(object, "name", node->name);
+    api_json_put_id(object, "id", node->id);
+    api_json_put_state(object, node, state_name(node, holding));
+    json_put_bool(object, "cordoned", node->mark != META_MARK_NONE);
+    json_put_bytes(object, "address", node->advertise);
+    json_put_bytes(object, "version", node->version);
+    json_put_u64(object, "shards", holding.owned_count);
+    if (owner != NULL && node->state == META_NODE_ACTIVE)
+        json_put_bytes(object, "dedicatedTo", owner->name);
+    else
+        json_put_text(object, "dedicatedTo", NULL);
+    return object;
+}
+
+static const struct tool_column columns[] = {
+    { "NODE", "name", NULL },
+    { "STATE", "state", NULL },
+    { "ADDRESS", "address", NULL },
+    { "SHARDS", "shards", NULL },
+    { "VERSION", "version", NULL },
+    { "DEDICATED TO", "dedicatedTo", NULL },
+    { 0 },
+};
+
+static const struct tool_kind nodes = { "node", META_TABLE_NODE, false, node_json, columns };
+
+/* ---- capacity -------------------------------------------------------------------------------- */
+
+static const struct tool_column pool_columns[] = {
+    { "PROVISIONER", "provisioner", NULL },
+    { "NODES", "nodes", NULL },
+    { "WANTED", "wanted", NULL },
+    { "MAXIMUM", "maxNodes", NULL },
+    { 0 },
+};
+
+static int capacity(struct tool *tool, const struct tool_args *args)
+{
+    const struct meta_row *row = NULL;
+    struct tool_meta *meta = tool->service;
+    char name[POOL_NAME_BYTES];
+    uint32_t serving_count = 0;
+
+    (void)args;
+    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
+        serving_count += api_json_is_serving(&row->node);
+    row = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    if (row == NULL)
+        return tool_fail(TOOL_NOT_FOUND, "compute", NULL, "there is no cluster yet");
+    struct json_value *object = api_json_pool(&row->cluster, serving_count);
+    struct json_value *desired = json_make_array();
+    for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
+        pool_name(ordinal, name);
+        if (pool_names_has(&row->cluster.nodes_desired, ordinal))
+            json_append_bytes(desired, bytes_from_text(name));
+    }
+    json_put(object, "desired", desired);
+    json_put(object, "history", api_json_pool_history(&row->cluster));
+    return capacity_text_print(tool, pool_columns, object);
+}
+
+/* ---- marks ----------------------------------------------------------------------------------- */
+
+/* Nodes choose their names, and rows of those that are gone stay: one that is there goes first. */
+static int find(const struct tool_view *view, const char *name, struct meta_node *out)
+{
+    const struct meta_row *row = NULL, *found = NULL;
+    unsigned live_count = 0;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.role != META_ROLE_COMPUTE || !bytes_equal_text(row->node.name, name))
+            continue;
+        bool is_removed = row->node.state == META_NODE_REMOVED;
+        bool is_live = row->node.state != META_NODE_LOST && !is_removed;
+        if (is_live || found == NULL || (live_count == 0 && !is_removed))
+            found = row;
+        live_count += is_live;
+    }
+    if (found == NULL)
+        return tool_fail(TOOL_NOT_FOUND, "compute", "tidectl compute list shows all",
+            "there is no compute node %s", name);
+    if (live_count > 1)
+        return tool_fail(TOOL_CONFLICT, "compute", "start each with a --name of its own",
+            "%u compute nodes are called %s", live_count, name);
+    *out = found->node;
+    return TOOL_DONE;
+}
+
+static int wait_handed_over(
+    struct tool_meta *meta, struct uuid node, const char *what, uint64_t deadline_ns)
+{
+    struct env *env = meta->tool->env;
+
+    for (;;) {
+        /* The watch keeps the view current; a barrier, which is an entry of the log, confirms. */
+        enum status status = holding_of(&meta->view, node).held_count > 0
+                                 ? STATUS_OK
+                                 : tool_meta_view(meta, deadline_ns);
+        unsigned count = holding_of(&meta->view, node).held_count;
+
+        if (status == STATUS_OK && count == 0)
+            return TOOL_DONE;
+        if (status != STATUS_OK || env_now_ns(env) >= deadline_ns)
+            return tool_fail(TOOL_UNCERTAIN, what,
+                "the drain goes on: the same command waits again, tidectl shard list tells more",
+                "it had %u shards left when the time was over", count);
+        (void)tool_wait(meta->tool, env_now_ns(env) + LOOK_MS * 1000000u);
+    }
+}
+
+static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mark, const char *done)
+{
+    struct meta_command command = { .type = META_NODE_MARK };
+    struct meta_node node = { 0 };
+    struct tool_meta meta;
+    struct tool_answer answer;
+    char what[NAME_BYTES_MAX + 16];
+    uint64_t deadline_ns = tool_deadline_ns(tool);
+    int code = tool_meta_begin(tool, &meta);
+
+    if (code == TOOL_DONE)
+        code = find(&meta.view, name, &node);
+    if (code != TOOL_DONE)
+        return code;
+    (void)text_format(what, sizeof(what), "node %s", name);
+    if (tool->is_dry_run)
+        return tool_print_dry_run(tool, what, done);
+    command.row = (struct meta_row){ .table = META_TABLE_NODE,
+        .node = {
+            .uuid = node.uuid, .role = node.role, .name = node.name, .mark = (uint8_t)mark } };
+    unsigned before_count = holding_of(&meta.view, node.uuid).held_count;
+    uint64_t asked_ms = env_now_ms(tool->env);
+    tool_meta_command(&meta, &command, deadline_ns, &answer);
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, what, answer.text);
+    if (answer.row.table == META_TABLE_NODE)
+        node = answer.row.node;
+    if (mark == META_MARK_DRAIN)
+        code = wait_handed_over(&meta, node.uuid, what, deadline_ns);
+    if (code != TOOL_DONE)
+        return code;
+    uint64_t took_ms = env_now_ms(tool->env) - asked_ms;
+    const char *outcome = answer.text[0] != 0 ? answer.text : done;
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = node_json(&meta.view, &(struct meta_row){ .node = node });
+
+        if (mark == META_MARK_DRAIN) {
+            json_put_u64(object, "shardsMoved", before_count);
+            json_put_u64(object, "handOverMs", took_ms);
+        }
+        json_put_text(object, "outcome", outcome);
+        return tool_print_json(tool, object);
+    }
+    if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0)
+        printf("%s drained: %u shards moved in %" PRIu64
+               " ms; it forwards for its clients, then stops\n",
+            what, before_count, took_ms);
+    else
+        printf("%s %s\n", what, outcome);
+    return TOOL_DONE;
+}
+
+static int cordon(struct tool *tool, const struct tool_args *args)
+{
+    return set_mark(tool, args->words[0], META_MARK_CORDON, "cordoned");
+}
+
+static int uncordon(struct tool *tool, const struct tool_args *args)
+{
+    return set_mark(tool, args->words[0], META_MARK_NONE, "uncordoned");
+}
+
+static int drain(struct tool *tool, const struct tool_args *args)
+{
+    return set_mark(tool, args->words[0], META_MARK_DRAIN, "drained");
+}
+
+static int remove_one(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_COMPUTE_REMOVE };
+    struct tool_meta *meta = tool->service;
+    struct meta_node node = { 0 };
+    int code = find(&meta->view, args->words[0], &node);
+
+    if (code == TOOL_DONE && !tool->is_dry_run && node.state != META_NODE_LOST &&
+        node.state != META_NODE_REMOVED)
+        code = tool_confirm(args, args->words[0], "tidectl compute drain first spares its clients",
+            "the node runs, and is shut out", "The node runs. Shut it out for ever?");
+    if (code != TOOL_DONE)
+        return code;
+    command.row.node =
+        (struct meta_node){ .uuid = node.uuid, .role = node.role, .name = node.name };
+    code = tool_kind_change(meta, &nodes, &command, args->words[0], "removed");
+    if (code == TOOL_DONE)
+        tool_usable_without(meta, &node);
+    return code;
+}
+
+const struct tool_command tool_cmd_compute[] = {
+    { "compute", "list", "", "Shows the compute nodes, their states and how many shards they own",
+        "tidectl compute list -o json", NULL, 0, 0, &nodes, tool_kind_list },
+    { "compute", "capacity", "",
+        "Shows how many compute nodes the traffic needs, and why that changed",
+        "tidectl compute capacity", NULL, 0, 0, &nodes, capacity },
+    { "compute", "cordon", "NODE", "Gives a node no further shards; it keeps those that it has",
+        "tidectl compute cordon compute-2", NULL, 1, 1, NULL, cordon },
+    { "compute", "uncordon", "NODE", "Lets a node have its part of the shards again",
+        "tidectl compute uncordon compute-2", NULL, 1, 1, NULL, uncordon },
+    { "compute", "drain", "NODE",
+        "Moves a node's shards to the others and waits for that; the node forwards, then stops",
+        "tidectl compute drain compute-2", NULL, 1, 1, NULL, drain },
+    { "compute", "remove", "NODE [--dry-run] [--yes]",
+        "Has every node refuse this one's certificate for ever; one that runs needs --yes",
+        "tidectl compute remove compute-2", NULL, 1, 1, &nodes, remove_one },
+    { 0 },
+};

@@ -1,0 +1,248 @@
+/* tidectl cluster events, and tidectl audit list: reads the rings (net/proto/events.h) and prints
+ * their records in order. Without a leader it shows what a voter has, and says so. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/config.h"
+#include "base/text.h"
+#include "net/proto/enrol.h"
+#include "net/proto/events.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/cluster/events_text.h"
+#include "tools/tidectl/cmd/messages/message_from.h"
+
+#define LIMIT_DEFAULT 100u
+#define LEADER_MS     3000u /* an election fits */
+#define FOLLOW_MS     500u
+#define RECORDS_MAX   65536u /* more than all rings hold */
+
+#define OPERATORS_MAX 2048u /* as many as have an event */
+
+struct operator_name {
+    struct uuid identity;
+    char name[ENROL_NAME_BYTES_MAX + 1];
+};
+
+struct reading {
+    struct tool_meta meta;
+    const char *what;
+    enum events_ring first, last;
+    uint64_t since_ms;
+    uint64_t after[EVENTS_RING_COUNT];
+    struct events_record *records; /* RECORDS_MAX; slices are in meta.arena */
+    uint32_t count;
+    bool is_leaderless;
+    struct operator_name operators[OPERATORS_MAX];
+    uint32_t operator_count;
+};
+
+const struct tool_flag cmd_events_flags[] = {
+    { "follow", 'f', TOOL_FLAG_BOOL, "", "go on with what comes; as JSON, one object a line" },
+    { "since", 0, TOOL_FLAG_TEXT, "TIME", "a while ago as -15m, or as 2026-12-18T04:42:00Z" },
+    { "limit", 0, TOOL_FLAG_NUMBER, "N", "the newest so many (default: 100; with --since all)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static int parse_since(struct tool *tool, const char *text, uint64_t *out)
+{
+    uint64_t wall_ms = env_wall_ms(tool->env), ago_ms;
+    struct message_from from;
+
+    if (message_from_parse(text, wall_ms, &from) == STATUS_OK && from.kind == MESSAGE_FROM_TIME)
+        *out = from.value;
+    else if (config_parse_duration_ms(text, &ago_ms) == STATUS_OK)
+        *out = wall_ms - u64_min(ago_ms, wall_ms);
+    else
+        return tool_fail(
+            TOOL_USAGE, "--since", "-15m, or 2026-12-18T04:42:00Z", "%s is no time", text);
+    return TOOL_DONE;
+}
+
+/* Records beyond `index` are left for the next turn: another ring may have older ones by then. */
+static MUST_USE enum status read_ring(
+    struct reading *reading, uint8_t ring, uint64_t since_ms, uint64_t index)
+{
+    uint8_t has_more = 1;
+
+    while (has_more != 0) {
+        const struct events_request request = { ring, reading->after[ring], since_ms, index };
+        uint8_t bytes[32];
+        struct writer out = writer_make(bytes, sizeof(bytes));
+        struct events_record record;
+        struct tool_answer answer;
+        enum status status;
+
+        events_request_encode(&out, &request);
+        tool_meta_call(&reading->meta, EVENTS_READ, writer_slice(&out),
+            tool_deadline_ns(reading->meta.tool), &answer);
+        TRY(answer.status);
+        struct reader page = { answer.result };
+        TRY(reader_u8(&page, &has_more));
+        while ((status = events_page_next(&page, &record)) == STATUS_OK) {
+            if (index != 0 && record.index > index)
+                return STATUS_OK;
+            if (record.key <= reading->after[ring] || reading->count == RECORDS_MAX)
+                return STATUS_INVALID;
+            reading->after[ring] = record.key;
+            reading->records[reading->count++] = record;
+        }
+        if (status != STATUS_END || (has_more != 0 && reading->after[ring] == request.after))
+            return STATUS_INVALID;
+    }
+    return STATUS_OK;
+}
+
+/* For the audit: the names of those who came by `tidectl login`. */
+static MUST_USE enum status read_operators(struct reading *reading, uint64_t index)
+{
+    enum status status = read_ring(reading, EVENTS_LASTING, 0, index);
+
+    for (uint32_t i = 0; i < reading->count && reading->operator_count < OPERATORS_MAX; i++) {
+        const struct events_record *record = &reading->records[i];
+        struct operator_name *known = &reading->operators[reading->operator_count];
+
+        if (record->type != EVENTS_OPERATOR_JOINED ||
+            record->detail.size_bytes != sizeof(struct uuid))
+            continue;
+        memcpy(known->identity.bytes, record->detail.base, sizeof(struct uuid));
+        (void)text_copy(known->name, sizeof(known->name), record->subject);
+        reading->operator_count++;
+    }
+    reading->count = 0;
+    return status;
+}
+
+static const char *operator_name(const struct reading *reading, struct uuid identity)
+{
+    for (uint32_t i = 0; i < reading->operator_count; i++) {
+        if (uuid_equal(reading->operators[i].identity, identity))
+            return reading->operators[i].name;
+    }
+    return NULL;
+}
+
+static int by_key(const void *a, const void *b)
+{
+    uint64_t of_a = ((const struct events_record *)a)->key;
+    uint64_t of_b = ((const struct events_record *)b)->key;
+
+    return (of_a > of_b) - (of_a < of_b);
+}
+
+/* What has come since the last call. */
+static MUST_USE enum status read_all(struct reading *reading)
+{
+    struct tool *tool = reading->meta.tool;
+    struct tool_answer barrier;
+    enum status status = STATUS_OK;
+
+    arena_reset(&reading->meta.arena);
+    reading->count = 0;
+    tool_meta_call(&reading->meta, META_BARRIER, BYTES_NONE,
+        u64_min(tool_deadline_ns(tool), env_now_ns(tool->env) + LEADER_MS * 1000000ull), &barrier);
+    bool is_leaderless = barrier.status != STATUS_OK;
+    uint64_t index = is_leaderless ? 0 : barrier.barrier_index;
+    if (reading->first == EVENTS_AUDIT)
+        status = read_operators(reading, index);
+    for (unsigned ring = reading->first; ring <= reading->last && status == STATUS_OK; ring++)
+        status = read_ring(reading, (uint8_t)ring, reading->since_ms, index);
+    if (reading->first == EVENTS_AUDIT && status == STATUS_OK) {
+        status = read_ring(reading, EVENTS_USERS, reading->since_ms, index);
+        if (status == STATUS_INVALID && reading->after[EVENTS_USERS] == 0)
+            status = STATUS_OK; /* a voter of a version that has no such ring */
+    }
+    qsort(reading->records, reading->count, sizeof(reading->records[0]), by_key);
+    if (status == STATUS_OK && is_leaderless && !reading->is_leaderless)
+        tool_say("no metadata leader answers: this is what one voter has, and may lack the newest");
+    reading->is_leaderless = is_leaderless;
+    return status;
+}
+
+static void print(struct reading *reading, uint64_t limit, bool follows)
+{
+    struct tool *tool = reading->meta.tool;
+    struct json_value *array = json_make_array();
+    char line[EVENTS_LINE_BYTES];
+
+    for (uint32_t i = reading->count - (uint32_t)u64_min(limit, reading->count); i < reading->count;
+         i++)
+        json_append(array, events_text_json(&reading->records[i],
+                               operator_name(reading, reading->records[i].caller)));
+    if (tool->output == TOOL_JSON && !follows) {
+        (void)tool_print_json(tool, array);
+        return;
+    }
+    for (size_t i = 0; i < json_count(array); i++) {
+        char *json = json_print(tool->mem, json_at(array, i), JSON_STYLE_LINE);
+
+        events_text_line(json_at(array, i), line);
+        printf("%s\n", tool->output == TOOL_JSON ? json : line);
+        mem_free(tool->mem, json);
+    }
+    json_release(array);
+}
+
+/* It outlasts elections and outages; it ends at --timeout, or when its output is closed. */
+static int follow(struct reading *reading)
+{
+    bool is_cut_off = false;
+
+    while (fflush(stdout) == 0 && tool_pause(reading->meta.tool, FOLLOW_MS, UINT64_MAX)) {
+        enum status status = read_all(reading);
+
+        print(reading, UINT64_MAX, true);
+        if (status_class(status) == STATUS_CLASS_FINAL)
+            return tool_meta_report(status, reading->what, NULL);
+        if (status != STATUS_OK && !is_cut_off)
+            tool_say("the metadata service is not reachable: trying on");
+        is_cut_off = status != STATUS_OK;
+    }
+    return TOOL_DONE;
+}
+
+static int list(
+    struct tool *tool, const struct tool_args *args, enum events_ring first, enum events_ring last)
+{
+    struct reading *reading = (struct reading *)mem_alloc(tool->mem, sizeof(*reading));
+    const char *since = tool_args_text(args, "since", NULL);
+    bool follows = tool_args_has(args, "follow");
+    int code = since == NULL ? TOOL_DONE : parse_since(tool, since, &reading->since_ms);
+
+    if (code == TOOL_DONE)
+        code = tool_meta_open(tool, &reading->meta);
+    if (code != TOOL_DONE)
+        return code;
+    reading->what = first == EVENTS_AUDIT ? "audit" : "events";
+    reading->first = first;
+    reading->last = last;
+    reading->records =
+        (struct events_record *)mem_alloc(tool->mem, RECORDS_MAX * sizeof(reading->records[0]));
+    enum status status = read_all(reading);
+    if (status == STATUS_UNSUPPORTED)
+        return tool_fail(TOOL_FAILED, reading->what, "tidectl cluster upgrade status",
+            "the metadata service is of a version that keeps none");
+    if (status != STATUS_OK)
+        return tool_meta_report(status, reading->what, NULL);
+    if (reading->count == 0 && since == NULL)
+        tool_say("nothing is recorded yet; an upgraded cluster begins with `upgrade finalize`");
+    print(reading, tool_args_number(args, "limit", since == NULL ? LIMIT_DEFAULT : UINT64_MAX),
+        follows);
+    return follows ? follow(reading) : TOOL_DONE;
+}
+
+int cmd_events(struct tool *tool, const struct tool_args *args)
+{
+    return list(tool, args, EVENTS_LASTING, EVENTS_SCALING);
+}
+
+static int audit_list(struct tool *tool, const struct tool_args *args)
+{
+    return list(tool, args, EVENTS_AUDIT, EVENTS_AUDIT);
+}
+
+const struct tool_command tool_cmd_audit[] = {
+    { "audit", "list", "[-f] [--since TIME] [--limit N]",
+        "Lists who changed what: operator or admin user, outcome, command and its object",
+        "tidectl audit list --since -24h", cmd_events_flags, 0, 0, NULL, audit_list },
+    { 0 },
+};

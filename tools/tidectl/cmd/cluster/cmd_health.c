@@ -1,0 +1,104 @@
+/* tidectl cluster health: gathers facts (health_gather.h), has them judged (core/health.h), and
+ * prints the findings. Exit 9: a person is needed. */
+#include <stdio.h>
+
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/cluster/health_gather.h"
+#include "tools/tidectl/tool_limit.h"
+
+#define AGAIN_MS 1500u /* a failover or an election fits */
+
+static const char *const severities[] = {
+    [HEALTH_INFO] = "info", [HEALTH_WARNING] = "warning", [HEALTH_CRITICAL] = "critical"
+};
+
+static const char *or_null(const char *text)
+{
+    return text[0] != 0 ? text : NULL;
+}
+
+static struct json_value *report_json(const struct health_report *report)
+{
+    struct json_value *object = json_make_object(), *findings = json_make_array();
+    enum health_severity worst = health_worst(report);
+
+    for (uint32_t i = 0; i < report->count; i++) {
+        const struct health_finding *finding = &report->findings[i];
+        const struct health_rule *rule = &health_rules[finding->kind];
+        struct json_value *one = json_make_object();
+
+        json_put_text(one, "id", rule->id);
+        json_put_text(one, "severity", severities[rule->severity]);
+        json_put_text(one, "subject", or_null(finding->subject));
+        json_put_text(one, "problem", finding->problem);
+        json_put_text(one, "advice", finding->advice);
+        json_put_text(one, "command", finding->command);
+        json_put_text(one, "host", or_null(finding->host));
+        json_put_text(one, "see", rule->runbook);
+        json_append(findings, one);
+    }
+    json_put_text(object, "status", worst == HEALTH_INFO ? "ok" : severities[worst]);
+    json_put(object, "findings", findings);
+    json_put_u64(object, "omitted", report->omitted_count);
+    return object;
+}
+
+static void report_print(const struct health_report *report)
+{
+    uint32_t counts[ARRAY_COUNT(severities)] = { 0 };
+
+    for (uint32_t i = 0; i < report->count; i++) {
+        const struct health_finding *finding = &report->findings[i];
+        const struct health_rule *rule = &health_rules[finding->kind];
+
+        counts[rule->severity]++;
+        printf("%-8s  %s%s%s\n          %s\n          %s\n          %s$ %s\n\n",
+            severities[rule->severity], rule->id, finding->subject[0] != 0 ? "  " : "",
+            finding->subject, finding->problem, finding->advice, finding->host, finding->command);
+    }
+    if (report->omitted_count > 0)
+        printf("and %u more, none of them more severe\n\n", report->omitted_count);
+    if (health_worst(report) == HEALTH_INFO)
+        printf("ok: nothing needs a person\n");
+    else
+        printf("a person is needed: %u critical, %u warning; see %s\n", counts[HEALTH_CRITICAL],
+            counts[HEALTH_WARNING], health_rules[report->findings[0].kind].runbook);
+}
+
+/* False: --timeout cut it short, so nodes that are well may have seemed silent. */
+static bool look(struct tool_meta *meta, struct health_facts *facts, struct health_report *out)
+{
+    health_gather(meta, facts);
+    health_judge(facts, out);
+    return !tool_limit_is_over(meta->tool);
+}
+
+int cmd_health(struct tool *tool, const struct tool_args *args)
+{
+    static struct health_report first, second;
+    const struct health_report *report = &first;
+    struct health_facts facts;
+    struct tool_meta meta;
+    int code = tool_meta_open(tool, &meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (tool_args_has(args, "timeout")) /* the wait for a leader must leave time for the others */
+        tool->timeout_ms /= 2;
+    bool is_whole = look(&meta, &facts, &first);
+    if (is_whole && facts.has_leader && health_may_pass(&first)) {
+        /* Without a leader there is no second look: the first one has waited for it. */
+        is_whole = tool_pause(tool, AGAIN_MS, UINT64_MAX) && look(&meta, &facts, &second);
+        if (is_whole) {
+            health_confirm(&first, &second);
+            report = &second;
+        }
+    }
+    if (!is_whole)
+        tool_say("note: --timeout was too short to confirm these findings");
+    if (tool->output == TOOL_JSON)
+        (void)tool_print_json(tool, report_json(report));
+    else
+        report_print(report);
+    return health_worst(report) == HEALTH_INFO ? TOOL_DONE : TOOL_CHECK_FAILED;
+}

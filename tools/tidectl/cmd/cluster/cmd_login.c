@@ -1,0 +1,149 @@
+/* tidectl login: an operator enrols as a node does, and gets a context on this host. */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/address.h"
+#include "net/tls_certificate.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_operator.h"
+
+#define TOKEN_FILE_BYTES 1024
+
+struct login {
+    struct tool *tool;
+    struct enrol_client client;
+    struct node_files files;
+    struct tool_context context;
+    bool is_over;
+};
+
+static int token_read(const struct tool_args *args, struct enrol_token *out)
+{
+    const char *token = tool_args_text(args, "token", NULL);
+    const char *path = tool_args_text(args, "token-file", NULL);
+    const char *hint = "tidectl token create --role operator makes one";
+    char text[TOKEN_FILE_BYTES] = "";
+
+    if (token == NULL && path != NULL) {
+        enum status status = env_uv_store_read(path, text, sizeof(text));
+
+        if (status != STATUS_OK)
+            return tool_operator_fail(path, status);
+    }
+    enum status status = enrol_token_parse(bytes_from_text(token != NULL ? token : text), out);
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--token", hint,
+            status == STATUS_CORRUPT ? "it is cut off or mistyped" : "a token is needed");
+    if (out->role != ENROL_OPERATOR)
+        return tool_fail(
+            TOOL_DENIED, "--token", hint, "it is for the role %s", enrol_role_name(out->role));
+    return TOOL_DONE;
+}
+
+static void on_enrolled(struct enrol_client *client)
+{
+    struct login *login = CONTAINER_OF(client, struct login, client);
+
+    login->is_over = true;
+    tool_wake(login->tool);
+}
+
+/* A key that is there from before is used again: so is the token, if the last run was cut off. */
+static int enrol(struct login *login)
+{
+    struct enrol_client *client = &login->client;
+    struct node_files *files = &login->files;
+    int lock = -1;
+
+    (void)text_format(files->directory, sizeof(files->directory), "%s", login->context.tls);
+    enum status status = env_uv_store_directory(files->directory);
+    if (status == STATUS_OK)
+        status = env_uv_store_lock(files->directory, &lock); /* until the run ends */
+    if (status != STATUS_OK)
+        return tool_operator_fail(files->directory, status);
+    status = node_files_prepare(files, login->tool->mem);
+    if (status != STATUS_OK)
+        return tool_operator_fail(files->failed, status);
+    client->env = login->tool->env;
+    client->holding = node_files_holding(files, "");
+    client->deadline_ns = tool_deadline_ns(login->tool);
+    client->done = on_enrolled;
+    enrol_client_start(client);
+    while (!login->is_over)
+        (void)tool_wait(login->tool, 0); /* it has a deadline of its own */
+    if (client->status != STATUS_OK)
+        return tool_fail(tool_exit_of(client->status), "login", NULL, "%s", client->why);
+    status = node_files_store(files, &client->grant);
+    return status == STATUS_OK ? TOOL_DONE : tool_operator_fail(files->failed, status);
+}
+
+static int login_print(const struct login *login)
+{
+    const struct enrol_client *client = &login->client;
+    char id[TEXT_UUID_BYTES];
+
+    text_hex(client->token.cluster.bytes, sizeof(struct uuid), false, id);
+    if (login->tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "clusterId", id);
+        json_put_text(object, "context", login->context.name);
+        json_put_text(object, "meta", login->context.meta);
+        json_put_bytes(object, "name", client->grant.name);
+        return tool_print_json(login->tool, object);
+    }
+    if (login->tool->is_dry_run)
+        printf("would log in to cluster %s\n", id);
+    else
+        printf("logged in to cluster %s as %.*s\ncontext %s selected\n", id,
+            (int)client->grant.name.size_bytes, (const char *)client->grant.name.base,
+            login->context.name);
+    return TOOL_DONE;
+}
+
+static int login_run(struct tool *tool, const struct tool_args *args)
+{
+    struct login login = { .tool = tool };
+    struct enrol_client *client = &login.client;
+    const char *name = tool_args_text(args, "name", NULL);
+    char *meta = login.context.meta;
+
+    if (address_parse_list(bytes_from_text(args->words[0]), TOOL_META_PORT, client->addresses,
+            META_CLIENT_ADDRESSES_MAX, &client->address_count) != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "login", "HOST[:PORT]", "%s is no address", args->words[0]);
+    int code = tool_operator_check_name(name);
+    if (code == TOOL_DONE)
+        code = token_read(args, &client->token);
+    if (code != TOOL_DONE)
+        return code;
+    if (!tool_operator_place(name, client->token.cluster, &login.context))
+        return tool_fail(TOOL_FAILED, "login", "set HOME, XDG_CONFIG_HOME or TIDEMQ_CONFIG",
+            "there is no place for a context");
+    for (size_t i = 0, used = 0; i < client->address_count && used + 2 < TOOL_PATH_BYTES; i++) {
+        if (i > 0)
+            meta[used++] = ',';
+        address_format(&client->addresses[i], meta + used, TOOL_PATH_BYTES - used);
+        used = strlen(meta);
+    }
+    if (tool->is_dry_run)
+        return login_print(&login);
+    code = enrol(&login);
+    if (code != TOOL_DONE)
+        return code;
+    code = tool_operator_select(tool, &login.context);
+    return code != TOOL_DONE ? code : login_print(&login);
+}
+
+static const struct tool_flag flags[] = {
+    { "token", 0, TOOL_FLAG_TEXT, "TOKEN", "from `tidectl token create --role operator`" },
+    { "token-file", 0, TOOL_FLAG_TEXT, "FILE", "the same in a file" },
+    { "name", 0, TOOL_FLAG_TEXT, "NAME", "name of the context on this host (default: default)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_login[] = {
+    { "login", "", "HOST[:PORT] --token TOKEN",
+        "Gets an operator's certificate from a metadata node, and selects a context for it",
+        "tidectl login a:9701 --token TOKEN", flags, 1, 1, NULL, login_run },
+    { 0 },
+};

@@ -1,0 +1,397 @@
+/* tidectl meta: the metadata nodes, and who of them votes and leads. The leader decides what is
+ * safe (meta/voters/voters_change.c); a command that was cut short is given again. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/tls_context.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_voters.h"
+
+#define LOOK_MS     100u
+#define WHAT_BYTES  (NAME_BYTES_MAX + 32)
+#define NAME(bytes) (int)(bytes).size_bytes, (const char *)(bytes).base
+
+struct run {
+    struct tool *tool;
+    struct tool_meta meta;
+    struct voters_list list;
+    uint64_t deadline_ns;
+    bool has_old_leader; /* the lead went to a version that knows none of these calls */
+};
+
+static int look(struct run *run)
+{
+    enum status status = tool_voters_get(&run->meta, run->deadline_ns, &run->list);
+
+    if (status == STATUS_UNSUPPORTED)
+        return tool_fail(TOOL_FAILED, "meta", "tidectl cluster status shows its nodes",
+            "the metadata service runs an earlier version: upgrade it first");
+    return tool_meta_report(status, "meta", tls_context_refusal(run->meta.tls));
+}
+
+static int begin(struct tool *tool, struct run *run)
+{
+    run->tool = tool;
+    run->has_old_leader = false;
+    run->deadline_ns = tool_deadline_ns(tool);
+    int code = tool_meta_open(tool, &run->meta);
+    return code != TOOL_DONE ? code : look(run);
+}
+
+/* By name, or else by voter id. NULL: there is none. */
+static const struct voters_member *find(const struct voters_list *list, const char *name)
+{
+    const struct voters_member *found = NULL;
+    uint64_t id = 0;
+    bool is_id = text_parse_u64(bytes_from_text(name), &id) == STATUS_OK && id != 0;
+
+    for (const struct voters_member *at = list->members; at < list->members + list->count; at++) {
+        if (bytes_equal_text(at->name, name))
+            return at;
+        if (is_id && at->id == id)
+            found = at;
+    }
+    return found;
+}
+
+/* Old clusters may have given one name to all. An enum tool_exit. */
+static int pick(const struct voters_list *list, const char *name, struct voters_member *out)
+{
+    const struct voters_member *found = find(list, name);
+    unsigned count = 0;
+
+    for (uint32_t i = 0; i < list->count; i++)
+        count += bytes_equal_text(list->members[i].name, name);
+    if (found == NULL)
+        return tool_fail(TOOL_NOT_FOUND, "meta", "tidectl meta list shows all",
+            "there is no metadata node %s", name);
+    if (count > 1)
+        return tool_fail(TOOL_CONFLICT, "meta", "say its number under VOTER in tidectl meta list",
+            "%u metadata nodes are called %s", count, name);
+    *out = *found;
+    return TOOL_DONE;
+}
+
+/* ---- list ------------------------------------------------------------------------------------ */
+
+static void alive_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%s", json_get_bool(row, key, false) ? "yes" : "no");
+}
+
+static const struct tool_column columns[] = {
+    { "NODE", "name", NULL },
+    { "VOTER", "voter", tool_cell_limit },
+    { "ROLE", "role", NULL },
+    { "ALIVE", "alive", alive_cell },
+    { "LAG", "lag", NULL },
+    { "STATE", "state", NULL },
+    { "ADDRESS", "address", NULL },
+    { "RAFT", "raftAddress", NULL },
+    { "ZONE", "zone", NULL },
+    { 0 },
+};
+
+static void say_standing(const struct voters_list *list)
+{
+    struct tool_voters_count count = tool_voters_count(list);
+
+    if (list->own_id != list->leader_id)
+        tool_say("note: no leader answers; this is what voter %" PRIu64 " sees", list->own_id);
+    if (count.voters == 1 && list->count == 2)
+        tool_say("note: two voters survive less than one, so the newcomer votes when a third node "
+                 "has joined");
+    else if (count.voters > 1 && count.spare == 0)
+        tool_say("note: %u of %u voters are alive, and %u are needed", count.alive, count.voters,
+            count.voters / 2 + 1);
+}
+
+static int list(struct tool *tool, const struct tool_args *args)
+{
+    struct run run;
+    int code = begin(tool, &run);
+
+    (void)args;
+    if (code != TOOL_DONE)
+        return code;
+    struct tool_voters_count count = tool_voters_count(&run.list);
+    struct json_value *object = json_make_object(), *nodes = json_make_array();
+    for (uint32_t i = 0; i < run.list.count; i++)
+        json_append(nodes, tool_voters_json(&run.list, &run.list.members[i]));
+    json_put_u64(object, "voters", count.voters);
+    json_put_u64(object, "mayFail", count.spare);
+    json_put_bool(object, "byLeader", run.list.own_id == run.list.leader_id);
+    json_put_u64(object, "term", run.list.term);
+    json_put_u64(object, "commitIndex", run.list.commit_index);
+    json_put_u64(object, "electionTimeoutMs", run.list.election_ms);
+    json_put(object, "nodes", nodes);
+    code = tool_print(tool, columns, object, "nodes");
+    if (tool->output != TOOL_JSON && fflush(stdout) == 0)
+        say_standing(&run.list);
+    return code;
+}
+
+/* ---- changes --------------------------------------------------------------------------------- */
+
+/* `role`: what it is now; NULL: as the list says. */
+static int print_outcome(
+    struct run *run, const struct voters_member *member, const char *role, const char *outcome)
+{
+    if (run->tool->output != TOOL_JSON) {
+        printf("%snode %.*s %s\n", run->tool->is_dry_run ? "would be: " : "", NAME(member->name),
+            outcome);
+        return TOOL_DONE;
+    }
+    struct json_value *object = tool_voters_json(&run->list, member);
+    if (role != NULL && !run->tool->is_dry_run)
+        json_put_text(object, "role", role);
+    json_put_text(object, "outcome", outcome);
+    json_put_bool(object, "dryRun", run->tool->is_dry_run);
+    return tool_print_json(run->tool, object);
+}
+
+static int report(const struct tool_answer *answer, const char *what)
+{
+    if (answer->status == STATUS_AGAIN || answer->status == STATUS_TIMEOUT)
+        return tool_fail(TOOL_UNCERTAIN, what, "the same command goes on with it",
+            "not done when the time was over%s%s", answer->text[0] != 0 ? ": " : "", answer->text);
+    if (answer->status == STATUS_NOT_LEADER)
+        return tool_fail(TOOL_UNREACHABLE, what, "start voters until most of them run",
+            "nobody leads, so nothing can be changed");
+    return tool_meta_report(answer->status, what, answer->text);
+}
+
+/* `only`: the address of who is to get it; empty: the leader. */
+static int ask(struct run *run, struct voters_change change, struct bytes only, struct bytes name)
+{
+    uint8_t bytes[VOTERS_CHANGE_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct tool_answer answer;
+    char what[WHAT_BYTES] = "meta";
+
+    if (name.size_bytes > 0)
+        (void)text_format(what, sizeof(what), "node %.*s", NAME(name));
+    change.is_dry_run = run->tool->is_dry_run;
+    voters_change_encode(&out, &change);
+    if (only.size_bytes > 0)
+        tool_meta_call_at(
+            &run->meta, only, VOTERS_CHANGE, writer_slice(&out), run->deadline_ns, &answer);
+    else
+        tool_meta_call(&run->meta, VOTERS_CHANGE, writer_slice(&out), run->deadline_ns, &answer);
+    run->has_old_leader = answer.status == STATUS_UNSUPPORTED && change.action == VOTERS_TRANSFER;
+    return run->has_old_leader ? TOOL_DONE : report(&answer, what);
+}
+
+static int change(struct run *run, enum voters_action action, const struct voters_member *member)
+{
+    const struct voters_change wanted = {
+        .action = (uint8_t)action, .id = member->id, .node = member->node, .index = run->list.term
+    };
+
+    return ask(run, wanted, BYTES_NONE, member->name);
+}
+
+static void say_even(uint32_t voter_count)
+{
+    if (voter_count % 2 == 0)
+        tool_say("note: %u voters survive no more failures than %u; go on to an odd number",
+            voter_count, voter_count - 1);
+}
+
+static int promote(struct tool *tool, const struct tool_args *args)
+{
+    struct run run;
+    struct voters_member member = { 0 };
+    int code = begin(tool, &run);
+
+    if (code == TOOL_DONE)
+        code = pick(&run.list, args->words[0], &member);
+    if (code == TOOL_DONE)
+        code = change(&run, VOTERS_PROMOTE, &member);
+    if (code != TOOL_DONE)
+        return code;
+    if (member.role == VOTERS_ROLE_VOTER)
+        return print_outcome(&run, &member, NULL, "unchanged");
+    say_even(tool_voters_count(&run.list).voters + 1);
+    return print_outcome(&run, &member, "voter", "promoted");
+}
+
+/* A removal that is done already is no failure. false: there never was such a node. */
+static bool find_removed(struct run *run, const char *name, struct voters_member *out)
+{
+    const struct meta_row *row = NULL;
+
+    if (find(&run->list, name) != NULL || tool_meta_view(&run->meta, run->deadline_ns) != STATUS_OK)
+        return false;
+    while ((row = tool_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.role == META_ROLE_META && bytes_equal_text(row->node.name, name)) {
+            *out = (struct voters_member){ .role = VOTERS_ROLE_JOINING, .name = row->node.name };
+            return true;
+        }
+    }
+    return false;
+}
+
+static int remove_one(struct tool *tool, const struct tool_args *args)
+{
+    struct run run;
+    struct voters_member member = { 0 };
+    int code = begin(tool, &run);
+
+    if (code == TOOL_DONE && find_removed(&run, args->words[0], &member))
+        return print_outcome(&run, &member, "removed", "unchanged");
+    if (code == TOOL_DONE)
+        code = pick(&run.list, args->words[0], &member);
+    if (code == TOOL_DONE && !tool->is_dry_run) /* the context learns the others while it can */
+        (void)(tool_meta_view(&run.meta, run.deadline_ns) == STATUS_OK);
+    if (code == TOOL_DONE)
+        code = change(&run, VOTERS_REMOVE, &member);
+    if (code != TOOL_DONE)
+        return code;
+    if (member.role == VOTERS_ROLE_VOTER)
+        say_even(tool_voters_count(&run.list).voters - 1);
+    return print_outcome(&run, &member, "removed", "removed");
+}
+
+static int transfer(struct tool *tool, const struct tool_args *args)
+{
+    struct run run;
+    struct voters_member member = { 0 };
+    int code = begin(tool, &run);
+
+    if (code == TOOL_DONE && args->word_count > 0)
+        code = pick(&run.list, args->words[0], &member);
+    if (code == TOOL_DONE)
+        code = change(&run, VOTERS_TRANSFER, &member);
+    if (code != TOOL_DONE)
+        return code;
+    uint64_t before = run.list.leader_id;
+    for (uint32_t i = 0; run.has_old_leader && i < run.list.count; i++) {
+        if (run.list.members[i].id == before)
+            return print_outcome(
+                &run, &run.list.members[i], "voter", "has handed the lead to an earlier version");
+    }
+    if (tool->is_dry_run && member.id != 0)
+        return print_outcome(&run, &member, NULL, member.id == before ? "unchanged" : "leads");
+    code = tool->is_dry_run ? TOOL_DONE : look(&run);
+    for (uint32_t i = 0; code == TOOL_DONE && i < run.list.count; i++) {
+        const struct voters_member *leader = &run.list.members[i];
+
+        if (leader->id == run.list.leader_id && leader->id != 0)
+            return print_outcome(&run, leader, NULL,
+                tool->is_dry_run       ? "hands the lead over"
+                : leader->id == before ? "unchanged"
+                                       : "leads");
+    }
+    return code != TOOL_DONE ? code : tool_meta_report(STATUS_UNAVAILABLE, "meta", "nobody leads");
+}
+
+static int snapshot(struct tool *tool, const struct tool_args *args)
+{
+    struct run run;
+    struct voters_member member = { 0 };
+    int code = begin(tool, &run);
+
+    if (code == TOOL_DONE && args->word_count > 0)
+        code = pick(&run.list, args->words[0], &member);
+    if (code != TOOL_DONE)
+        return code;
+    struct voters_change wanted = { .action = VOTERS_SNAPSHOT, .index = run.list.commit_index };
+    struct json_value *object = json_make_object(), *names = json_make_array();
+    for (uint32_t i = 0; code == TOOL_DONE && i < run.list.count; i++) {
+        const struct voters_member *one = &run.list.members[i];
+
+        if (args->word_count > 0 ? !uuid_equal(one->node, member.node) : !one->is_caught_up)
+            continue;
+        wanted.id = one->id;
+        wanted.node = one->node;
+        code = ask(&run, wanted, one->rpc, one->name);
+        json_append_bytes(names, one->name);
+        if (code == TOOL_DONE && tool->output != TOOL_JSON)
+            printf("%snode %.*s has a snapshot up to index %" PRIu64 "\n",
+                tool->is_dry_run ? "would be: " : "", NAME(one->name), wanted.index);
+    }
+    json_put_u64(object, "index", wanted.index);
+    json_put(object, "nodes", names);
+    json_put_bool(object, "dryRun", tool->is_dry_run);
+    if (code == TOOL_DONE && tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    json_release(object);
+    return code;
+}
+
+/* ---- join ------------------------------------------------------------------------------------ */
+
+static int join_explain(struct run *run)
+{
+    char addresses[META_CLIENT_TEXT_BYTES] = "", line[META_CLIENT_TEXT_BYTES + 128];
+
+    for (uint32_t i = 0; i < run->list.count; i++) {
+        const struct voters_member *member = &run->list.members[i];
+        size_t used = strlen(addresses);
+
+        if (member->role == VOTERS_ROLE_VOTER && member->is_alive && member->rpc.size_bytes > 0 &&
+            !text_format(addresses + used, sizeof(addresses) - used, "%s%.*s", used > 0 ? "," : "",
+                NAME(member->rpc)))
+            addresses[used] = 0;
+    }
+    (void)text_format(line, sizeof(line),
+        "tidemq-meta --join %s --token TOKEN --data DIR --advertise HOST", addresses);
+    if (run->tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "join", addresses);
+        json_put_text(object, "command", line);
+        return tool_print_json(run->tool, object);
+    }
+    tool_say("on the new host, with a TOKEN of `tidectl token create --role meta`:");
+    printf("%s\n", line);
+    return TOOL_DONE;
+}
+
+static int join(struct tool *tool, const struct tool_args *args)
+{
+    struct run run;
+    int code = begin(tool, &run);
+
+    if (code == TOOL_DONE && args->word_count == 0)
+        return join_explain(&run);
+    while (code == TOOL_DONE) {
+        const struct voters_member *member = find(&run.list, args->words[0]);
+
+        if (member != NULL && member->is_caught_up)
+            return print_outcome(&run, member, NULL, "joined");
+        if (!tool_pause(tool, LOOK_MS, run.deadline_ns - 2 * LOOK_MS * 1000000u))
+            return tool_fail(member == NULL ? TOOL_NOT_FOUND : TOOL_UNCERTAIN, args->words[0],
+                "its log says what it waits for; tidectl meta remove gives a join up", "%s",
+                member == NULL     ? "no metadata node of this name has asked to join"
+                : member->is_alive ? "it has not caught up yet"
+                                   : "it began to join, and does not answer");
+        code = look(&run);
+    }
+    return code;
+}
+
+const struct tool_command tool_cmd_meta[] = {
+    { "meta", "list", "", "Shows the metadata nodes: role, liveness, lag, and whether states agree",
+        "tidectl meta list -o json", NULL, 0, 0, NULL, list },
+    { "meta", "join", "[NODE]",
+        "Prints how a new metadata node is started; with NODE, waits until that one has caught up",
+        "tidectl meta join meta-4 --timeout 5m", NULL, 0, 1, NULL, join },
+    { "meta", "promote", "NODE",
+        "Gives a non-voter a vote; up to three voters get it by themselves",
+        "tidectl meta promote meta-4", NULL, 1, 1, NULL, promote },
+    { "meta", "remove", "NODE",
+        "Takes a metadata node out for ever, running or not, if the others keep their majority",
+        "tidectl meta remove meta-2 --dry-run", NULL, 1, 1, NULL, remove_one },
+    { "meta", "transfer", "[NODE]", "Hands the lead to that voter, or to any other",
+        "tidectl meta transfer meta-3", NULL, 0, 1, NULL, transfer },
+    { "meta", "snapshot", "[NODE]",
+        "Makes the state durable and trims the Raft log, on that node or on all that are well",
+        "tidectl meta snapshot", NULL, 0, 1, NULL, snapshot },
+    { "meta", "recover", "",
+        "Recovers stale metadata from the storage nodes, and reports what is gone",
+        "tidectl meta recover --dry-run", cmd_meta_recover_flags, 0, 0, NULL, cmd_meta_recover },
+    { 0 },
+};

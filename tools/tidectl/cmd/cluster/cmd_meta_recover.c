@@ -1,0 +1,335 @@
+/* tidectl meta recover: goes on with stale metadata when the voter that has the missing commands
+ * will not return. The tool only carries what the storage nodes hold to one voter, which does the
+ * work (meta/voters/recover.h). */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/rpc/frame.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_voters.h"
+
+#define WHAT        "meta recover"
+#define NODE_MS     5000u
+#define RECOVER_MS  60000u
+#define ASKED_MAX   4096u
+#define BUSY_MS     100u
+#define TEXT(bytes) (int)(bytes).size_bytes, (const char *)(bytes).base
+
+const struct tool_flag cmd_meta_recover_flags[] = {
+    { "keep", 0, TOOL_FLAG_TEXT, "NODE",
+        "the voter whose state is kept; default: the one that lacks least" },
+    { "storage", 0, TOOL_FLAG_LIST, "HOST:PORT",
+        "a storage node that neither the voters nor the other storage nodes know; may be "
+        "repeated" },
+    { "force", 0, TOOL_FLAG_BOOL, "",
+        "go on without storage nodes that do not answer: what only they have is lost" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+struct recovery {
+    struct tool *tool;
+    const struct tool_args *args;
+    struct tool_meta meta;
+    struct voters_list list;
+    struct witness_answer standings[VOTERS_LISTED_MAX];
+    struct witness_order order;
+    struct writer holdings;
+    struct uuid asked[ASKED_MAX]; /* storage nodes */
+    uint32_t asked_count;
+    const struct voters_member *kept;
+    struct witness_outcome outcome;
+};
+
+/* ---- storage nodes --------------------------------------------------------------------------- */
+
+static bool is_asked(const struct recovery *run, struct uuid node)
+{
+    for (uint32_t i = 0; i < run->asked_count; i++) {
+        if (uuid_equal(run->asked[i], node))
+            return true;
+    }
+    return run->asked_count == ASKED_MAX;
+}
+
+static void note_asked(struct recovery *run, struct uuid node)
+{
+    if (!is_asked(run, node))
+        run->asked[run->asked_count++] = node;
+}
+
+/* A node that does not answer is left out. The voter notices that, and names it. */
+static void holdings_add(struct recovery *run, const struct meta_node *node, bool pauses)
+{
+    const uint8_t flag = pauses;
+    struct witness_holdings holdings;
+    struct bytes answer;
+
+    note_asked(run, node->uuid);
+    if (tool_meta_call_node(&run->meta, node, WITNESS_HOLDINGS, bytes_make(&flag, 1), NODE_MS,
+            &answer) == STATUS_OK &&
+        witness_holdings_decode(answer, &holdings) == STATUS_OK) {
+        writer_blob(&run->holdings, answer);
+        note_asked(run, holdings.node);
+    } else {
+        tool_say("%.*s does not answer", TEXT(node->rpc));
+    }
+}
+
+/* Asks the storage nodes that only other storage nodes know. Their answers may name more. */
+static void holdings_add_peers(struct recovery *run, bool pauses)
+{
+    struct witness_holdings holdings;
+    struct witness_peer peer;
+    struct bytes one;
+
+    for (size_t at = 0; at < run->holdings.used_bytes;) {
+        struct reader in = { bytes_after(writer_slice(&run->holdings), at) };
+
+        if (reader_blob(&in, reader_left(&in), &one) != STATUS_OK ||
+            witness_holdings_decode(one, &holdings) != STATUS_OK)
+            return;
+        at = run->holdings.used_bytes - reader_left(&in);
+        for (in.rest = holdings.peers;
+             reader_left(&in) > 0 && witness_peer_decode(&in, &peer) == STATUS_OK;) {
+            struct meta_node node = { .role = META_ROLE_STORAGE, .uuid = peer.node };
+
+            if (is_asked(run, peer.node))
+                continue;
+            node.rpc = arena_copy(&run->meta.arena, peer.rpc); /* the connection keeps it */
+            holdings_add(run, &node, pauses);
+        }
+    }
+}
+
+static int holdings_gather(struct recovery *run, bool pauses)
+{
+    const struct tool_flag_value *named = tool_args_value(run->args, "storage");
+
+    run->holdings.used_bytes = run->asked_count = 0;
+    for (unsigned i = 0; i < run->meta.view.count; i++) {
+        const struct meta_row row = run->meta.view.rows[i]; /* the view may move during a call */
+
+        if (row.table == META_TABLE_NODE && row.node.role == META_ROLE_STORAGE &&
+            row.node.state != META_NODE_REMOVED)
+            holdings_add(run, &row.node, pauses);
+    }
+    for (unsigned i = 0; named != NULL && i < named->list_count; i++)
+        holdings_add(run,
+            &(struct meta_node){
+                .role = META_ROLE_STORAGE, .rpc = bytes_from_text(named->list[i]) },
+            pauses);
+    holdings_add_peers(run, pauses);
+    run->order.holdings = writer_slice(&run->holdings);
+    if (run->holdings.failed)
+        return tool_fail(TOOL_REFUSED, WHAT, "restore a backup into a new cluster",
+            "the lists of the storage nodes' segments are larger than %u MiB",
+            FRAME_PAYLOAD_BYTES_MAX >> 20);
+    return TOOL_DONE;
+}
+
+/* ---- the voter that is kept ------------------------------------------------------------------ */
+
+static int order_give(struct recovery *run, const struct voters_member *member, bool is_dry_run)
+{
+    const struct meta_node voter = {
+        .role = META_ROLE_META, .uuid = member->node, .rpc = member->rpc
+    };
+    size_t size_bytes = WITNESS_ORDER_BYTES + run->order.holdings.size_bytes;
+    struct writer out = writer_make(mem_alloc(run->tool->mem, size_bytes), size_bytes);
+    uint64_t deadline_ns = tool_deadline_ns(run->tool);
+    struct meta_answer refusal = { .text = BYTES_NONE };
+    char sentence[META_TEXT_BYTES_MAX + 1] = "";
+    struct bytes answer = BYTES_NONE;
+    enum status status;
+
+    run->order.is_dry_run = is_dry_run;
+    witness_order_encode(&out, &run->order);
+    do
+        status = tool_meta_call_node(
+            &run->meta, &voter, WITNESS_RECOVER, writer_slice(&out), RECOVER_MS, &answer);
+    while (status == STATUS_OVERLOAD && tool_pause(run->tool, BUSY_MS, deadline_ns));
+    mem_free(run->tool->mem, out.base);
+    if (status == STATUS_OK) /* the next call reuses the memory of the answer */
+        status = witness_outcome_decode(arena_copy(&run->meta.arena, answer), &run->outcome);
+    else if (meta_answer_decode(answer, &refusal) == STATUS_OK)
+        (void)text_copy(sentence, sizeof(sentence), refusal.text);
+    return tool_meta_report(status, WHAT, sentence);
+}
+
+/* Of logs that share one history, the longest lacks least. Forked logs cannot be compared, so
+ * each voter is asked how much of what the storage nodes hold it does not know. */
+static int choose(struct recovery *run)
+{
+    const char *wanted = tool_args_text(run->args, "keep", NULL);
+    const struct witness_standing *best = NULL;
+    uint64_t best_missing = 0;
+    bool is_forked = false;
+
+    for (uint32_t i = 0; i < run->list.count; i++)
+        is_forked |= run->standings[i].has_answered && run->standings[i].told.is_forked;
+    for (uint32_t i = 0; i < run->list.count; i++) {
+        const struct voters_member *member = &run->list.members[i];
+        const struct witness_standing *told = &run->standings[i].told;
+        int code = TOOL_DONE;
+
+        if (!run->standings[i].has_answered || member->role != VOTERS_ROLE_VOTER ||
+            witness_vouches(told) || (wanted != NULL && !bytes_equal_text(member->name, wanted)))
+            continue;
+        if (is_forked)
+            code = order_give(run, member, true);
+        if (code != TOOL_DONE)
+            return code;
+        uint64_t missing = is_forked ? run->outcome.missing_count : 0;
+        if (best != NULL && (missing != best_missing ? missing > best_missing
+                                                     : !witness_is_before(best->last, told->last)))
+            continue;
+        best = told;
+        best_missing = missing;
+        run->kept = member;
+    }
+    if (run->kept == NULL)
+        return tool_fail(TOOL_NOT_FOUND, WHAT, "tidectl cluster health names the stale voters",
+            "no stale voter of the name %s answers", wanted == NULL ? "given" : wanted);
+    return order_give(run, run->kept, true);
+}
+
+/* False: the voters can elect a leader that lacks nothing, so there is nothing to recover. */
+static bool is_needed(struct recovery *run)
+{
+    uint32_t troubled_count = 0, current_count = 0;
+
+    tool_voters_standings(&run->meta, &run->list, run->standings);
+    for (uint32_t i = 0; i < run->list.count; i++) {
+        const struct voters_member *member = &run->list.members[i];
+        const struct witness_standing *told = &run->standings[i].told;
+
+        if (member->role != VOTERS_ROLE_VOTER || !run->standings[i].has_answered)
+            continue;
+        run->order.term = u64_max(run->order.term, told->term);
+        troubled_count += !witness_vouches(told);
+        current_count += witness_vouches(told);
+    }
+    return troubled_count > 0 && current_count == 0;
+}
+
+/* ---- output ---------------------------------------------------------------------------------- */
+
+static const char *const kinds[] = {
+    [WITNESS_RECOVERED] = "recovered", [WITNESS_GONE] = "gone", [WITNESS_NOTE] = "note"
+};
+
+static int print_json(const struct recovery *run, const char *outcome)
+{
+    struct json_value *object = json_make_object(), *items = json_make_array();
+    struct reader in = { run->outcome.items };
+    struct witness_item item;
+
+    while (reader_left(&in) > 0 && witness_item_decode(&in, &item) == STATUS_OK) {
+        struct json_value *one = json_make_object();
+
+        json_put_text(one, "outcome", kinds[item.kind]);
+        json_put_bytes(one, "subject", item.subject);
+        json_put_bytes(one, "text", item.text);
+        json_append(items, one);
+    }
+    json_put_text(object, "outcome", outcome);
+    if (run->kept != NULL)
+        json_put_bytes(object, "kept", run->kept->name);
+    else
+        json_put_text(object, "kept", NULL);
+    json_put(object, "items", items);
+    json_put_u64(object, "omitted", run->outcome.omitted_count);
+    return tool_print_json(run->tool, object);
+}
+
+static void print_items(const struct recovery *run, FILE *out)
+{
+    struct witness_item item;
+
+    for (int kind = WITNESS_RECOVERED; kind <= WITNESS_NOTE; kind++) {
+        struct reader in = { run->outcome.items };
+
+        while (reader_left(&in) > 0 && witness_item_decode(&in, &item) == STATUS_OK) {
+            if (item.kind == kind)
+                (void)fprintf(
+                    out, "%-10s %.*s: %.*s\n", kinds[kind], TEXT(item.subject), TEXT(item.text));
+        }
+    }
+    if (run->outcome.omitted_count > 0)
+        (void)fprintf(out, "and %llu more\n", (unsigned long long)run->outcome.omitted_count);
+}
+
+static int print_outcome(const struct recovery *run, const char *outcome)
+{
+    if (run->tool->output == TOOL_JSON)
+        return print_json(run, outcome);
+    print_items(run, stdout);
+    if (run->kept == NULL)
+        printf("%s: a voter has every command, or none is known to be stale. See `tidectl cluster "
+               "health`.\n",
+            outcome);
+    else
+        printf("%s: the cluster goes on with the state of %.*s\n", outcome, TEXT(run->kept->name));
+    return TOOL_DONE;
+}
+
+static void say_absent(const struct recovery *run)
+{
+    for (uint32_t i = 0; i < run->list.count; i++) {
+        if (run->list.members[i].role == VOTERS_ROLE_VOTER && !run->standings[i].has_answered)
+            tool_say(
+                "%.*s does not answer. If it can be started, start it instead: it may have every"
+                " command. After a recovery its state is overwritten.",
+                TEXT(run->list.members[i].name));
+    }
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+static int recover(struct recovery *run)
+{
+    struct tool_answer barrier;
+
+    if (!tool_args_has(run->args, "yes"))
+        print_items(run, stderr);
+    int code = tool_confirm(run->args, WHAT, "--dry-run shows what is gone",
+        "the forgotten commands are given up", "give up the forgotten commands");
+    if (code == TOOL_DONE)
+        code = holdings_gather(run, true);
+    if (code == TOOL_DONE)
+        code = order_give(run, run->kept, false);
+    if (code != TOOL_DONE)
+        return code;
+    tool_meta_call(&run->meta, META_BARRIER, BYTES_NONE, tool_deadline_ns(run->tool), &barrier);
+    if (barrier.status != STATUS_OK)
+        tool_say("no leader has been elected yet: a majority of the voters has to run");
+    return print_outcome(run, "recovered");
+}
+
+int cmd_meta_recover(struct tool *tool, const struct tool_args *args)
+{
+    static struct recovery run;
+    const size_t holdings_bytes = FRAME_PAYLOAD_BYTES_MAX - WITNESS_ORDER_BYTES;
+
+    run = (struct recovery){
+        .tool = tool, .args = args, .order.is_forced = tool_args_has(args, "force")
+    };
+    int code = tool_meta_open(tool, &run.meta);
+    if (code == TOOL_DONE)
+        code = tool_meta_report(
+            tool_voters_get(&run.meta, tool_deadline_ns(tool), &run.list), WHAT, "");
+    if (code != TOOL_DONE)
+        return code;
+    if (!is_needed(&run))
+        return print_outcome(&run, "unchanged");
+    say_absent(&run);
+    run.holdings = writer_make(mem_alloc(tool->mem, holdings_bytes), holdings_bytes);
+    code = tool_meta_report(tool_meta_view_any(&run.meta, tool_deadline_ns(tool)), WHAT, "");
+    if (code == TOOL_DONE)
+        code = holdings_gather(&run, false);
+    if (code == TOOL_DONE)
+        code = choose(&run);
+    if (code != TOOL_DONE)
+        return code;
+    return tool->is_dry_run ? print_outcome(&run, "would be recovered") : recover(&run);
+}

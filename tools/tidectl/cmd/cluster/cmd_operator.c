@@ -1,0 +1,160 @@
+/* tidectl operator: who may command the cluster, and taking that away. */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/proto/operators.h"
+#include "net/tls_context.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_kind.h"
+
+#define PREFIX_DIGITS_MIN 8
+
+static const struct tool_column columns[] = {
+    { "OPERATOR", "name", NULL },
+    { "ID", "id", NULL },
+    { "STATE", "state", NULL },
+    { "SINCE", "since", NULL },
+    { "LAST SEEN", "lastSeen", NULL },
+    { 0 },
+};
+
+static const struct tool_kind operators = { "operator", META_TABLE_CLUSTER, false, NULL, columns };
+
+static bool is_self(const struct tool_meta *meta, struct uuid uuid)
+{
+    struct tls_peer self;
+
+    return meta->tls != NULL && tls_context_self(meta->tls, &self) &&
+           memcmp(self.node_uuid, uuid.bytes, sizeof(uuid.bytes)) == 0;
+}
+
+static struct json_value *entry_json(
+    const struct tool_meta *meta, const struct operators_entry *entry)
+{
+    struct json_value *object = json_make_object();
+    char id[TEXT_UUID_BYTES];
+
+    text_hex(entry->uuid.bytes, sizeof(entry->uuid.bytes), false, id);
+    if (entry->name.size_bytes > 0)
+        json_put_bytes(object, "name", entry->name);
+    else
+        json_put_text(object, "name", NULL);
+    json_put_text(object, "id", id);
+    json_put_text(object, "state",
+        entry->revoked_ms != 0       ? "revoked"
+        : is_self(meta, entry->uuid) ? "you"
+                                     : "valid");
+    api_json_put_time(object, "since", entry->first_ms);
+    if (entry->seen_ms != 0)
+        api_json_put_time(object, "lastSeen", entry->seen_ms);
+    else
+        json_put_text(object, "lastSeen", NULL);
+    return object;
+}
+
+/* All of *out can be decoded. An enum tool_exit. */
+static int fetch(struct tool_meta *meta, struct reader *out)
+{
+    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    struct operators_entry entry;
+    struct tool_answer answer;
+
+    if (cluster == NULL || cluster->cluster.format < OPERATORS_FORMAT)
+        return tool_fail(TOOL_CONFLICT, "operator", "tidectl upgrade status",
+            "operators are known from format %u on", OPERATORS_FORMAT);
+    tool_meta_call(meta, META_OPERATORS, BYTES_NONE, tool_deadline_ns(meta->tool), &answer);
+    for (struct reader in = { answer.result }; answer.status == STATUS_OK && reader_left(&in) > 0;)
+        answer.status = operators_decode(&in, &entry);
+    out->rest = answer.result;
+    return tool_meta_report(answer.status, "operator", answer.text);
+}
+
+static int list(struct tool *tool, UNUSED const struct tool_args *args)
+{
+    struct operators_entry entry;
+    struct reader in = { BYTES_NONE };
+    int code = fetch(tool->service, &in);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *array = json_make_array();
+    while (operators_decode(&in, &entry) == STATUS_OK)
+        json_append(array, entry_json(tool->service, &entry));
+    return tool_print(tool, columns, array, NULL);
+}
+
+/* By name or by the beginning of the id. A whole id may be of one that was never seen. */
+static int find(struct reader in, const char *word, struct operators_entry *out)
+{
+    struct operators_entry entry;
+    char id[TEXT_UUID_BYTES];
+    unsigned count = 0, valid_count = 0;
+
+    while (operators_decode(&in, &entry) == STATUS_OK) {
+        text_hex(entry.uuid.bytes, sizeof(entry.uuid.bytes), false, id);
+        if ((word[0] == 0 || !bytes_equal_text(entry.name, word)) &&
+            (strlen(word) < PREFIX_DIGITS_MIN || strncmp(id, word, strlen(word)) != 0))
+            continue;
+        if (valid_count == 0)
+            *out = entry;
+        count++;
+        valid_count += entry.revoked_ms == 0;
+    }
+    if (valid_count > 1)
+        return tool_fail(TOOL_CONFLICT, "operator", "name it by its id: tidectl operator list",
+            "%u operators are called %s", valid_count, word);
+    if (count > 0 ||
+        text_parse_hex(bytes_from_text(word), out->uuid.bytes, sizeof(out->uuid)) == STATUS_OK)
+        return TOOL_DONE;
+    return tool_meta_unknown("operator", word);
+}
+
+static int revoke_one(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta *meta = tool->service;
+    struct operators_entry entry = { .first_ms = env_wall_ms(tool->env) };
+    struct reader in = { BYTES_NONE };
+    struct tool_answer answer;
+    uint8_t payload[sizeof(struct uuid) + 1];
+    char what[NAME_BYTES_MAX + 16];
+    int code = fetch(meta, &in);
+
+    if (code == TOOL_DONE)
+        code = find(in, args->words[0], &entry);
+    if (code != TOOL_DONE)
+        return code;
+    (void)text_format(what, sizeof(what), "operator %s", args->words[0]);
+    if (tool->is_dry_run)
+        return tool_print_dry_run(
+            tool, what, is_self(meta, entry.uuid) ? "revoked: that is you" : "revoked");
+    memcpy(payload, entry.uuid.bytes, sizeof(struct uuid));
+    payload[sizeof(struct uuid)] = tool_args_has(args, "yes");
+    const struct meta_command command = { .type = META_OPERATOR_REVOKE,
+        .payload = bytes_make(payload, sizeof(payload)) };
+    tool_meta_command(meta, &command, tool_deadline_ns(tool), &answer);
+    if (answer.status == STATUS_UNAUTHENTICATED && is_self(meta, entry.uuid))
+        answer = (struct tool_answer){ .status = STATUS_OK }; /* it took effect before its answer */
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, what, answer.text);
+    if (is_self(meta, entry.uuid))
+        tool_say("note: that was your own certificate, so this context no longer works. Another "
+                 "operator can make a token for `tidectl login`");
+    const char *outcome = answer.text[0] != 0 ? answer.text : "revoked";
+    if (tool->output != TOOL_JSON) {
+        printf("%s %s\n", what, outcome);
+        return TOOL_DONE;
+    }
+    entry.revoked_ms = 1;
+    struct json_value *object = entry_json(meta, &entry);
+    json_put_text(object, "outcome", outcome);
+    return tool_print_json(tool, object);
+}
+
+const struct tool_command tool_cmd_operator[] = {
+    { "operator", "list", "", "Shows who has logged in, or has used an operator's certificate",
+        "tidectl operator list -o json", NULL, 0, 0, &operators, list },
+    { "operator", "revoke", "NAME|ID [--dry-run] [--yes]",
+        "Has every node refuse an operator's certificate for ever; the last one needs --yes",
+        "tidectl operator revoke operator-2", NULL, 1, 1, &operators, revoke_one },
+    { 0 },
+};

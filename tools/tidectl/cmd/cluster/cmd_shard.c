@@ -1,0 +1,166 @@
+/* tidectl shard: who owns what, where it is going, and where its segments lie. */
+#include <inttypes.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_kind.h"
+
+void cmd_shard_name(
+    const struct tool_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES])
+{
+    const struct meta_instance *instance = tool_view_instance(view, shard->shard.instance);
+    struct bytes of = instance == NULL ? BYTES_LITERAL("?") : instance->name;
+
+    (void)text_format(name, SHARD_NAME_BYTES, "%.*s-s%u", (int)of.size_bytes, (const char *)of.base,
+        shard->shard.number);
+}
+
+static const char *shard_state(const struct meta_shard *shard)
+{
+    if (uuid_is_zero(shard->owner.node))
+        return "idle";
+    /* As metadata knows it: an owner that is still recovering is said to serve. */
+    return uuid_equal(shard->owner.node, shard->desired) ? "serving" : "moving";
+}
+
+static struct json_value *segment_json(
+    const struct tool_view *view, const struct meta_segment *segment)
+{
+    struct json_value *object = json_make_object();
+    struct json_value *replicas = json_make_array();
+
+    json_put_u64(object, "seq", segment->id.seq);
+    json_put_u64(object, "epoch", segment->id.epoch);
+    json_put_text(object, "state", segment->state == META_SEGMENT_OPEN ? "open" : "sealed");
+    json_put_u64(object, "base", segment->base);
+    json_put_u64(object, "entries", segment->length);
+    for (uint8_t i = 0; i < segment->replica_count; i++)
+        json_append_bytes(replicas, tool_view_node_name(view, segment->replicas[i]));
+    json_put(object, "replicas", replicas);
+    return object;
+}
+
+static struct json_value *shard_json(const struct tool_view *view, const struct meta_row *shard)
+{
+    struct json_value *object = json_make_object();
+    struct json_value *segments = json_make_array();
+    const struct meta_row *row = NULL;
+    char name[SHARD_NAME_BYTES];
+
+    cmd_shard_name(view, shard, name);
+    json_put_text(object, "shard", name);
+    api_json_put_id(object, "id", shard->shard.id.value);
+    json_put_text(object, "state", shard_state(&shard->shard));
+    json_put_u64(object, "epoch", shard->shard.epoch);
+    json_put_bytes(object, "owner", tool_view_node_name(view, shard->shard.owner.node));
+    json_put_bytes(object, "desired", tool_view_node_name(view, shard->shard.desired));
+    json_put_u64(object, "trim", shard->shard.trim);
+    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+        if (row->segment.id.shard.value == shard->shard.id.value)
+            json_append(segments, segment_json(view, &row->segment));
+    }
+    json_put(object, "segments", segments);
+    return object;
+}
+
+static void names_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *names = json_get(row, key);
+    char text[REPLICAS_MAX * NAME_BYTES_MAX] = "";
+
+    for (size_t i = 0, used = 0; i < json_count(names); i++, used = strlen(text))
+        (void)text_format(text + used, sizeof(text) - used, "%s%s", i == 0 ? "" : ",",
+            json_at_text(names, i, ""));
+    tool_table_cell(table, "%s", text);
+}
+
+static void count_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%zu", json_count(json_get(row, key)));
+}
+
+/* The replicas of the newest segment. */
+static void newest_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *segments = json_get(row, key), *newest = json_at(segments, 0);
+
+    for (size_t i = 1; i < json_count(segments); i++) {
+        if (json_get_u64(newest, "seq", 0) < json_get_u64(json_at(segments, i), "seq", 0))
+            newest = json_at(segments, i);
+    }
+    names_cell(table, newest, "replicas");
+}
+
+/* That of an open segment is not known to metadata. */
+static void length_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    bool is_open = strcmp(json_get_text(row, "state", ""), "open") == 0;
+
+    tool_table_cell(table, is_open ? "-" : "%" PRIu64, json_get_u64(row, key, 0));
+}
+
+static const struct tool_column columns[] = {
+    { "SHARD", "shard", NULL },
+    { "ID", "id", NULL },
+    { "STATE", "state", NULL },
+    { "EPOCH", "epoch", NULL },
+    { "OWNER", "owner", NULL },
+    { "DESIRED", "desired", NULL },
+    { "SEGMENTS", "segments", count_cell },
+    { "NEWEST ON", "segments", newest_cell },
+    { 0 },
+};
+
+static const struct tool_column segment_columns[] = {
+    { "SEGMENT", "seq", NULL },
+    { "EPOCH", "epoch", NULL },
+    { "STATE", "state", NULL },
+    { "BASE", "base", NULL },
+    { "LENGTH", "entries", length_cell },
+    { "REPLICAS", "replicas", names_cell },
+    { 0 },
+};
+
+static const struct tool_kind shards = { "shard", META_TABLE_SHARD, false, shard_json, columns };
+
+const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted)
+{
+    const struct meta_row *row = NULL;
+    char name[SHARD_NAME_BYTES], id[24];
+
+    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL) {
+        cmd_shard_name(view, row, name);
+        (void)text_format(id, sizeof(id), "%" PRIu64, row->shard.id.value);
+        if (strcmp(name, wanted) == 0 || strcmp(id, wanted) == 0)
+            return row;
+    }
+    return NULL;
+}
+
+static int show(struct tool *tool, const struct tool_args *args)
+{
+    const struct tool_view *view = &tool->service->view;
+    const struct meta_row *shard = cmd_shard_find(view, args->words[0]);
+
+    if (shard == NULL)
+        return tool_meta_unknown("shard", args->words[0]);
+    return tool_print(tool, segment_columns, shard_json(view, shard), "segments");
+}
+
+static const struct tool_flag loss_flags[] = {
+    { "force", 0, TOOL_FLAG_BOOL, "",
+        "do not wait for a storage node that is only down: what it alone has is lost" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_shard[] = {
+    { "shard", "list", "", "Lists the shards: owner, where it should be, replicas",
+        "tidectl shard list", NULL, 0, 0, &shards, tool_kind_list },
+    { "shard", "show", "NAME|ID", "Shows the segments of one shard",
+        "tidectl shard show default-s0 -o json", NULL, 1, 1, &shards, show },
+    { "shard", "accept-loss", "NAME|ID [--dry-run] [--force] [--yes]",
+        "Gives up records which no replica has any more, so that a shard opens or a drain ends",
+        "tidectl shard accept-loss default-s0 --dry-run", loss_flags, 1, 1, &shards,
+        cmd_shard_accept_loss },
+    { 0 },
+};

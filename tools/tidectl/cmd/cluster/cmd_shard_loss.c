@@ -1,0 +1,400 @@
+/* tidectl shard accept-loss: the shard's owner says what it misses and on which replica it looked;
+ * a person says to go on without it. What is accepted is what was shown: metadata keeps it for the
+ * next opening, and a larger loss is not covered by it. Where the owner misses nothing, the
+ * storage nodes are asked. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/proto/shard_report.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/cluster/lost_blocks.h"
+
+#define AGAIN_MS   300u
+#define LOOK_MS    2000u /* an owner that has just begun has not heard all replicas yet */
+#define CALL_MS    2000u
+
+struct look {
+    struct tool *tool;
+    struct tool_meta *meta;
+    const char *wanted; /* as it was typed */
+    char name[SHARD_NAME_BYTES];
+    struct shard_report report;
+    /* Store times of what is left around each loss; 0: not known. */
+    uint64_t after_ms[SHARD_REPORT_LOSSES_MAX], before_ms[SHARD_REPORT_LOSSES_MAX];
+    bool is_forced;
+    bool is_served; /* its owner does not miss what `report` names */
+};
+
+static const char *const state_names[] = { [SHARD_REPORT_SERVES] = "serves",
+    [SHARD_REPORT_OPENS] = "opens",
+    [SHARD_REPORT_WAITS] = "waits",
+    [SHARD_REPORT_LOST] = "lost",
+    [SHARD_REPORT_DIFFERS] = "differs" };
+
+/* ---- looking ------------------------------------------------------------------------- */
+
+/* One question to the owner as metadata names it now. */
+static enum status ask(struct look *look)
+{
+    uint8_t bytes[sizeof(uint64_t)];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct bytes answer;
+
+    TRY(tool_meta_view(look->meta, tool_deadline_ns(look->tool)));
+    const struct meta_row *shard = cmd_shard_find(&look->meta->view, look->wanted);
+    if (shard == NULL)
+        return STATUS_NOT_FOUND;
+    cmd_shard_name(&look->meta->view, shard, look->name);
+    const struct meta_node *owner = tool_view_node(&look->meta->view, shard->shard.desired);
+    if (shard->shard.is_asleep) { /* only an owner finds out what is lost */
+        struct tool_answer woken;
+
+        tool_meta_call_id(
+            look->meta, META_WAKE, shard->shard.id.value, tool_deadline_ns(look->tool), &woken);
+    }
+    if (owner == NULL)
+        return STATUS_NOT_OWNER;
+    writer_u64_le(&out, shard->shard.id.value);
+    TRY(tool_meta_call_node(look->meta, owner, SHARD_REPORT, writer_slice(&out), CALL_MS, &answer));
+    return shard_report_decode(answer, &look->report);
+}
+
+/* Until there is a finding that further answers of replicas will not change. */
+static int look_at(struct look *look)
+{
+    uint64_t deadline_ns = tool_deadline_ns(look->tool);
+    uint64_t sure_ns = env_now_ns(look->tool->env) + LOOK_MS * 1000000u;
+
+    for (;;) {
+        enum status status = ask(look);
+        uint64_t now_ns = env_now_ns(look->tool->env);
+        uint8_t state = look->report.state;
+
+        if (status == STATUS_NOT_FOUND)
+            return tool_meta_unknown("shard", look->wanted);
+        if (status == STATUS_OK &&
+            (now_ns >= sure_ns || (state != SHARD_REPORT_OPENS && state != SHARD_REPORT_WAITS)))
+            return TOOL_DONE;
+        if (!tool_pause(look->tool, AGAIN_MS, deadline_ns))
+            return tool_fail(TOOL_UNREACHABLE, "shard",
+                "`tidectl cluster status` shows who is there",
+                "the compute node that should own %s does not answer", look->wanted);
+    }
+}
+
+/* Blocks that nobody reads any more. What is surely lost comes first. */
+static void look_at_storage(struct look *look)
+{
+    struct lost_blocks search = { .shard = look->report.shard };
+
+    lost_blocks_find(look->meta, &search);
+    if (search.lost.loss_count + search.awaited.loss_count == 0)
+        return;
+    look->is_served = true;
+    look->report = search.lost.loss_count > 0 ? search.lost : search.awaited;
+    look->report.state = search.lost.loss_count > 0 ? SHARD_REPORT_LOST : SHARD_REPORT_WAITS;
+}
+
+/* The header of a block, from a replica that has it. */
+static bool read_header(struct look *look, const struct shard_report_loss *loss, uint64_t index,
+    struct block_header *header)
+{
+    struct storage_read_request request = {
+        .segment = loss->segment, .index = index, .bytes_max = 1
+    };
+    uint8_t bytes[64];
+    bool is_read = false;
+
+    for (uint8_t i = 0; i < loss->replica_count && !is_read; i++) {
+        const struct meta_node *node = tool_view_node(&look->meta->view, loss->replicas[i].node);
+        struct writer out = writer_make(bytes, sizeof(bytes));
+        struct storage_read_result result;
+        struct bytes answer;
+
+        if (node == NULL || !loss->replicas[i].is_there)
+            continue;
+        storage_read_encode(&out, &request);
+        if (tool_meta_call_node(
+                look->meta, node, STORAGE_READ, writer_slice(&out), CALL_MS, &answer) != STATUS_OK)
+            continue;
+        struct reader in = { answer };
+        is_read = storage_read_result_decode(&in, &result) == STATUS_OK &&
+                  block_header_decode(result.blocks, header) == STATUS_OK;
+    }
+    return is_read;
+}
+
+/* When what is lost was stored, by what stands before and behind it in its segment. */
+static void look_at_times(struct look *look)
+{
+    for (uint8_t i = 0; i < look->report.loss_count; i++) {
+        const struct shard_report_loss *loss = &look->report.losses[i];
+        struct block_header header;
+
+        if (loss->first > 0 && read_header(look, loss, loss->first - 1, &header))
+            look->after_ms[i] = header.last_time_ms;
+        if (!loss->is_open && read_header(look, loss, loss->end, &header))
+            look->before_ms[i] = header.first_time_ms;
+    }
+}
+
+/* ---- words --------------------------------------------------------------------------- */
+
+/* Null for 0. */
+static void put_time(struct json_value *object, const char *key, uint64_t time_ms)
+{
+    if (time_ms == 0)
+        json_put_text(object, key, NULL);
+    else
+        api_json_put_time(object, key, time_ms);
+}
+
+static const char *replica_state(
+    const struct shard_report_loss *loss, const struct shard_report_replica *replica)
+{
+    if (replica->is_removed)
+        return "removed";
+    if (!replica->is_there)
+        return "down";
+    return loss->is_open && replica->health == STORAGE_CLEAN ? "whole" : "damaged";
+}
+
+static struct json_value *loss_json(const struct look *look, uint8_t number)
+{
+    const struct shard_report_loss *loss = &look->report.losses[number];
+    struct json_value *object = json_make_object();
+    struct json_value *replicas = json_make_array();
+
+    json_put_u64(object, "segment", loss->segment.seq);
+    json_put_u64(object, "epoch", loss->segment.epoch);
+    json_put_bool(object, "open", loss->is_open);
+    json_put_u64(object, "position", loss->base + loss->first);
+    json_put_u64(object, "knownLost", loss->end - loss->first);
+    put_time(object, "storedAfter", look->after_ms[number]);
+    put_time(object, "storedBefore", look->before_ms[number]);
+    for (uint8_t i = 0; i < loss->replica_count; i++) {
+        const struct shard_report_replica *replica = &loss->replicas[i];
+        struct json_value *one = json_make_object();
+
+        json_put_bytes(one, "node", tool_view_node_name(&look->meta->view, replica->node));
+        json_put_text(one, "state", replica_state(loss, replica));
+        json_put_u64(one, "entries", replica->length);
+        json_append(replicas, one);
+    }
+    json_put(object, "replicas", replicas);
+    return object;
+}
+
+static int print_json(const struct look *look, const char *outcome)
+{
+    struct json_value *object = json_make_object();
+    struct json_value *losses = json_make_array();
+
+    json_put_text(object, "shard", look->name);
+    json_put_text(object, "state", state_names[look->report.state]);
+    for (uint8_t i = 0; i < look->report.loss_count; i++)
+        json_append(losses, loss_json(look, i));
+    json_put(object, "losses", losses);
+    json_put_text(object, "outcome", outcome);
+    return tool_print_json(look->tool, object);
+}
+
+static const struct tool_column replica_columns[] = {
+    { "REPLICA", "node", NULL },
+    { "STATE", "state", NULL },
+    { "ENTRIES", "entries", NULL },
+    { 0 },
+};
+
+static void print_loss(const struct look *look, uint8_t number)
+{
+    const struct shard_report_loss *loss = &look->report.losses[number];
+    struct json_value *object = loss_json(look, number);
+    const char *after = json_get_text(object, "storedAfter", NULL);
+    const char *before = json_get_text(object, "storedBefore", NULL);
+    uint64_t from = loss->base + loss->first, count = loss->end - loss->first;
+
+    printf("segment %u, from entry %" PRIu64 " on: ", loss->segment.seq, from);
+    if (!loss->is_open)
+        printf("%" PRIu64 " entries are on no replica\n", count);
+    else if (count > 0)
+        printf("%" PRIu64 " entries were acknowledged and are missing\n", count);
+    else
+        printf("nothing is known to be missing, but nodes that are gone may have had more\n");
+    if (loss->is_open && after != NULL)
+        printf("all that was stored up to %s is kept\n", after);
+    else if (after != NULL && before != NULL)
+        printf("they were stored between %s and %s\n", after, before);
+    for (uint8_t i = 0; i < loss->replica_count; i++) {
+        if (!loss->replicas[i].is_there || !loss->is_open)
+            json_put_text(json_at(json_get(object, "replicas"), i), "entries", NULL);
+    }
+    (void)tool_print(look->tool, replica_columns, object, "replicas");
+}
+
+/* Without enough storage nodes for a new segment no shard opens, whatever is accepted. */
+static void print_need(const struct look *look)
+{
+    const struct tool_view *view = &look->meta->view;
+    const struct meta_row *row = NULL, *shard = cmd_shard_find(view, look->wanted);
+    const struct meta_instance *instance =
+        shard == NULL ? NULL : tool_view_instance(view, shard->shard.instance);
+    unsigned live = 0, wanted = instance == NULL ? 0 : instance->ack_quorum;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
+        live += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE;
+    if (live < wanted)
+        printf("%u storage nodes serve and a shard needs %u to open: add new ones\n", live, wanted);
+}
+
+static void print_losses(const struct look *look)
+{
+    for (uint8_t i = 0; i < look->report.loss_count; i++)
+        print_loss(look, i);
+    if (look->report.has_more)
+        printf("and more of this kind\n");
+    if (look->report.loss_count > 0)
+        print_need(look);
+}
+
+/* The replicas that are waited for: "storage-1, storage-3". */
+static void away_text(const struct look *look, char *out, size_t out_bytes)
+{
+    const struct shard_report_loss *loss = &look->report.losses[0];
+    size_t used = 0;
+
+    out[0] = 0;
+    for (uint8_t i = 0; i < loss->replica_count; i++) {
+        struct bytes name = tool_view_node_name(&look->meta->view, loss->replicas[i].node);
+
+        if (loss->replicas[i].is_there || loss->replicas[i].is_removed)
+            continue;
+        (void)text_format(out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : ", ",
+            (int)name.size_bytes, (const char *)name.base);
+        used = strlen(out);
+    }
+}
+
+/* Nothing is to be accepted, or not yet. DONE: there is. */
+static int refuse(const struct look *look)
+{
+    char away[3 * NAME_BYTES_MAX];
+
+    away_text(look, away, sizeof(away));
+    switch ((enum shard_report_state)look->report.state) {
+    case SHARD_REPORT_SERVES:
+        return tool_fail(TOOL_CONFLICT, look->name, NULL, "nothing to accept: the shard is served");
+    case SHARD_REPORT_OPENS:
+        return tool_fail(TOOL_CONFLICT, look->name, "`tidectl cluster status` shows who is there",
+            "nothing to accept: the shard is opening, and nothing is known to be missing");
+    case SHARD_REPORT_DIFFERS:
+        return tool_fail(TOOL_CONFLICT, look->name,
+            "stop the node whose disk is wrong, then `tidectl storage remove NODE`",
+            "replicas hold different records at the same place");
+    case SHARD_REPORT_WAITS:
+        if (look->is_forced)
+            break;
+        return tool_fail(TOOL_CONFLICT, look->name,
+            "start it; if its disk is lost, `tidectl storage remove NODE`; --force gives up what "
+            "it has",
+            "down, and may have all that is missing: %s", away);
+    case SHARD_REPORT_LOST:
+        break;
+    }
+    return TOOL_DONE;
+}
+
+/* ---- deciding ------------------------------------------------------------------------ */
+
+static int accept_each(struct look *look)
+{
+    for (uint8_t i = 0; i < look->report.loss_count; i++) {
+        const struct shard_report_loss *loss = &look->report.losses[i];
+        struct meta_command command = { .type = META_SHARD_ACCEPT_LOSS };
+
+        command.row.table = META_TABLE_SEGMENT;
+        command.row.segment = (struct meta_segment){ .id = loss->segment,
+            .lost_first = loss->first,
+            .lost_end = loss->is_open ? META_LOST_ALL : loss->end };
+        for (uint8_t k = 0; k < loss->replica_count && look->is_forced; k++) {
+            if (!loss->replicas[k].is_there && !loss->replicas[k].is_removed)
+                command.row.segment.lost_without |= (uint8_t)(1u << k);
+        }
+        int code = tool_meta_submit(look->meta, &command, tool_deadline_ns(look->tool), look->name);
+        if (code != TOOL_DONE)
+            return code;
+    }
+    return TOOL_DONE;
+}
+
+static bool is_same(const struct shard_report *a, const struct shard_report *b)
+{
+    bool is_same = a->loss_count == b->loss_count;
+
+    for (uint8_t i = 0; i < a->loss_count && is_same; i++)
+        is_same = segment_equal(a->losses[i].segment, b->losses[i].segment) &&
+                  a->losses[i].first == b->losses[i].first && a->losses[i].end == b->losses[i].end;
+    return is_same;
+}
+
+static const char *wait_until_served(struct look *look)
+{
+    uint64_t deadline_ns = tool_deadline_ns(look->tool);
+    struct shard_report accepted = look->report;
+
+    while (tool_pause(look->tool, AGAIN_MS, deadline_ns)) {
+        if (ask(look) != STATUS_OK)
+            continue;
+        if (look->report.state == SHARD_REPORT_SERVES)
+            return "accepted, the shard is served";
+        if (look->report.state == SHARD_REPORT_LOST && !is_same(&look->report, &accepted))
+            return "accepted, and then more was found missing: look again";
+    }
+    return "accepted, the shard is opening";
+}
+
+int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
+{
+    struct look look = { .tool = tool,
+        .meta = tool->service,
+        .wanted = args->words[0],
+        .is_forced = tool_args_has(args, "force") };
+    int code = look_at(&look);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (look.report.state == SHARD_REPORT_SERVES)
+        look_at_storage(&look);
+    look_at_times(&look);
+    if (tool->output != TOOL_JSON)
+        print_losses(&look);
+    if (tool->is_dry_run) {
+        bool has_loss = look.report.state == SHARD_REPORT_LOST ||
+                        (look.report.state == SHARD_REPORT_WAITS && look.is_forced);
+
+        if (tool->output == TOOL_JSON)
+            return print_json(&look, has_loss ? "would be accepted" : "nothing to accept");
+        if (has_loss)
+            printf("would be: shard %s %s without what is missing\n", look.name,
+                look.is_served ? "served on, and its segments copied," : "opened");
+        else
+            (void)refuse(&look);
+        return TOOL_DONE;
+    }
+    code = refuse(&look);
+    if (code == TOOL_DONE)
+        code = tool_confirm(args, look.name, "--dry-run shows what is lost", "records are given up",
+            "go on without what is missing");
+    if (code == TOOL_DONE)
+        code = accept_each(&look);
+    if (code != TOOL_DONE)
+        return code;
+    struct shard_report shown = look.report;
+    const char *outcome = wait_until_served(&look);
+    look.report = shown;
+    if (tool->output == TOOL_JSON)
+        return print_json(&look, outcome);
+    printf("shard %s: %s\n", look.name, outcome);
+    return TOOL_DONE;
+}

@@ -1,0 +1,339 @@
+/* tidectl storage drain, undrain, replace, rebalance. Each is one command to the metadata service,
+ * whose leader does the work. The tool only watches: it may be stopped and run again. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/cluster/cmd_storage.h"
+#include "tools/tidectl/cmd/cluster/lost_blocks.h"
+
+#define LOOK_MS  250u
+#define TELL_MS  2000u  /* between two lines of progress */
+#define BLOCKED_MS 10000u /* between two questions whether anything can still move */
+#define STILL_MS 30000u /* ... that say the same */
+#define SEARCH_MS  1000u  /* until lost blocks are looked for; it doubles up to BLOCKED_MS */
+#define STUCK_MS   150000u /* nothing has moved: the leader has tried anew by then */
+
+struct progress {
+    struct tool_meta *meta;
+    const char *what;
+    uint64_t deadline_ns; /* UINT64_MAX: none */
+    uint64_t begun_ms, told_ms, told_count;
+    uint64_t moved_bytes; /* of all nodes, when it began */
+    uint64_t still_ms, still_count, still_bytes; /* since then these have not changed */
+    uint64_t search_ms;                          /* when lost blocks are looked for next */
+    struct uuid node;                            /* that is emptied; zero: none */
+};
+
+static uint64_t moved_bytes(const struct tool_view *view)
+{
+    const struct meta_row *row = NULL;
+    uint64_t sum_bytes = 0;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
+        sum_bytes += row->node.moved_bytes;
+    return sum_bytes;
+}
+
+static struct progress progress_begin(
+    struct tool *tool, const struct tool_args *args, const char *what)
+{
+    return (struct progress){ .meta = tool->service,
+        .what = what,
+        .deadline_ns = tool_args_has(args, "timeout") ? tool_deadline_ns(tool) : UINT64_MAX,
+        .begun_ms = env_now_ms(tool->env),
+        .told_ms = env_now_ms(tool->env),
+        .still_ms = env_now_ms(tool->env),
+        .search_ms = env_now_ms(tool->env) + SEARCH_MS,
+        .moved_bytes = moved_bytes(&tool->service->view) };
+}
+
+/* A copy never ends while it lacks a block that nobody gave up. An enum tool_exit. */
+static int look_for_losses(const struct progress *progress)
+{
+    const struct tool_view *view = &progress->meta->view;
+    struct lost_blocks search = { .replica = progress->node,
+        .is_moving = uuid_is_zero(progress->node) };
+    char id[24], name[SHARD_NAME_BYTES], hint[SHARD_NAME_BYTES + 128];
+
+    lost_blocks_find(progress->meta, &search);
+    if (search.lost.loss_count + search.awaited.loss_count == 0)
+        return TOOL_DONE;
+    const struct shard_report_loss *loss =
+        search.lost.loss_count > 0 ? search.lost.losses : search.awaited.losses;
+    (void)text_format(id, sizeof(id), "%" PRIu64, loss->segment.shard.value);
+    const struct meta_row *shard = cmd_shard_find(view, id);
+    if (shard == NULL)
+        return TOOL_DONE;
+    cmd_shard_name(view, shard, name);
+    if (search.lost.loss_count == 0) {
+        tool_say("%s: segment %u of shard %s waits for a replica that is down: `tidectl shard"
+                 " accept-loss %s --dry-run` names it",
+            progress->what, loss->segment.seq, name, name);
+        return TOOL_DONE;
+    }
+    (void)text_format(hint, sizeof(hint),
+        "all else goes on; `tidectl shard accept-loss %s --dry-run` shows what is lost, and without"
+        " --dry-run gives it up",
+        name);
+    return tool_fail(TOOL_CONFLICT, progress->what, hint,
+        "segment %u of shard %s cannot move: no replica has one of its blocks", loss->segment.seq,
+        name);
+}
+
+static void tell_if_stuck(struct progress *progress, uint64_t count, uint64_t now_ms)
+{
+    uint64_t sum_bytes = moved_bytes(&progress->meta->view);
+
+    if (count != progress->still_count || sum_bytes != progress->still_bytes)
+        progress->still_ms = now_ms;
+    progress->still_count = count;
+    progress->still_bytes = sum_bytes;
+    if (now_ms >= progress->still_ms + STUCK_MS)
+        tool_say("%s: nothing has moved for %" PRIu64 " s: see `tidectl cluster health`, and"
+                 " repair.stalled in the metadata leader's log",
+            progress->what, (now_ms - progress->still_ms) / 1000);
+}
+
+/* Tells how it stands, and pauses. An enum tool_exit. */
+static int progress_step(struct progress *progress, uint64_t count, const char *state)
+{
+    struct tool *tool = progress->meta->tool;
+    uint64_t now_ms = env_now_ms(tool->env);
+
+    if (now_ms >= progress->search_ms) {
+        int code = look_for_losses(progress);
+
+        if (code != TOOL_DONE)
+            return code;
+        progress->search_ms =
+            env_now_ms(tool->env) + u64_min(now_ms - progress->begun_ms, BLOCKED_MS);
+    }
+    if (progress->meta->view.is_whole &&
+        now_ms >= progress->told_ms + (count == progress->told_count ? STILL_MS : TELL_MS)) {
+        tool_say("%s: %" PRIu64 " segments %s; %.1f MiB copied in %" PRIu64 " s", progress->what,
+            count, state,
+            (double)(moved_bytes(&progress->meta->view) - progress->moved_bytes) / (double)MIB(1),
+            (now_ms - progress->begun_ms) / 1000);
+        tell_if_stuck(progress, count, now_ms);
+        progress->told_ms = now_ms;
+        progress->told_count = count;
+    }
+    if (tool_pause(tool, LOOK_MS, progress->deadline_ns))
+        return TOOL_DONE;
+    return tool_fail(TOOL_UNCERTAIN, progress->what, "it goes on: the same command waits again",
+        "%" PRIu64 " segments %s when the time was over", count, state);
+}
+
+static int refuse_blocked(const char *what, uint64_t count)
+{
+    return tool_fail(TOOL_REFUSED, what,
+        "it goes on when one is added, started or has space: tidectl storage list",
+        "no storage node can take a copy of %" PRIu64 " segments", count);
+}
+
+/* ---- emptying a node ------------------------------------------------------------------------- */
+
+static int refuse_last_copies(const char *what, uint64_t count)
+{
+    return tool_fail(TOOL_CONFLICT, what,
+        "start the storage nodes that are down; if its disk is lost, `tidectl storage remove` gives"
+        " up what only it had",
+        "it is down, and no other node that serves has %" PRIu64 " of its segments", count);
+}
+
+/* What it waits for. Segments that are lost with a removed node never go. */
+static uint64_t left_count(const struct meta_node *node, struct cmd_storage_holding holding)
+{
+    return holding.count + holding.incoming_count -
+           (node->state == META_NODE_REMOVED ? holding.only_count : 0);
+}
+
+static const char *left_words(const struct meta_node *node, struct cmd_storage_holding holding)
+{
+    if (node->state == META_NODE_LOST && holding.alone_count > 0)
+        return "are left, some of them on no node that serves";
+    return holding.open_count > 0 ? "are left, some of them still open" : "are left";
+}
+
+/* The watch keeps the view current, but it may lag or begin again: a barrier confirms the end. */
+static int wait_empty(struct progress *progress, struct uuid uuid)
+{
+    struct tool_meta *meta = progress->meta;
+    uint64_t ask_ms = progress->begun_ms + BLOCKED_MS, count = 0;
+    int code = TOOL_DONE;
+
+    while (code == TOOL_DONE) {
+        bool is_confirmed = count == 0 || !meta->view.is_whole || meta->view_status != STATUS_OK;
+        struct copies copies;
+
+        if (is_confirmed && (code = tool_meta_look(meta, progress->what)) != TOOL_DONE)
+            break;
+        const struct meta_node *node = tool_view_node(&meta->view, uuid);
+        bool is_leaving = node != NULL && meta_node_is_leaving(node);
+        if (!is_leaving && is_confirmed)
+            return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody took the drain back");
+        struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, uuid);
+        count = is_leaving ? left_count(node, holding) : 0;
+        if (count == 0 && !is_confirmed)
+            continue;
+        if (count == 0 && (node->state == META_NODE_REMOVED || uuid_is_zero(node->replaced_by)))
+            break;
+        const char *words = left_words(node, holding);
+        if (env_now_ms(meta->tool->env) >= ask_ms) {
+            ask_ms += BLOCKED_MS;
+            if (cmd_storage_copies(meta, &copies) && copies.is_settled && copies.blocked_count > 0)
+                return refuse_blocked(progress->what, copies.blocked_count);
+        }
+        code = progress_step(progress, count, words);
+    }
+    return code;
+}
+
+static int tell_outcome(
+    const struct progress *progress, struct uuid uuid, uint64_t count, const char *outcome)
+{
+    struct tool_meta *meta = progress->meta;
+    const struct meta_node *node = tool_view_node(&meta->view, uuid);
+
+    if (meta->tool->output != TOOL_JSON || node == NULL) {
+        printf("%s %s (%" PRIu64 " segments)\n", progress->what, outcome, count);
+        return TOOL_DONE;
+    }
+    struct json_value *object = cmd_storage_json(&meta->view, node);
+    json_put_u64(object, "segmentsBefore", count);
+    json_put_u64(object, "tookMs", env_now_ms(meta->tool->env) - progress->begun_ms);
+    json_put_text(object, "outcome", outcome);
+    return tool_print_json(meta->tool, object);
+}
+
+/* The outcome's words: of a dry run, of one that has begun, of one that is done. */
+struct words {
+    const char *would, *begun, *done;
+};
+
+static int set_mark(struct tool *tool, const struct tool_args *args, struct meta_node node,
+    const struct words *words)
+{
+    struct tool_meta *meta = tool->service;
+    struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, node.uuid);
+    const struct meta_command command = { .type = META_STORAGE_DRAIN,
+        .epoch = tool->is_dry_run,
+        .row = { .table = META_TABLE_NODE,
+            .node = { .uuid = node.uuid,
+                .role = node.role,
+                .name = node.name,
+                .mark = node.mark,
+                .replaced_by = node.replaced_by } } };
+    bool drains = node.mark == META_MARK_DRAIN;
+    char what[NAME_BYTES_MAX + 16];
+
+    (void)text_format(what, sizeof(what), "node %s", args->words[0]);
+    struct progress progress = progress_begin(tool, args, what);
+    progress.node = node.uuid;
+    if (drains && node.state == META_NODE_LOST && holding.alone_count > 0)
+        return refuse_last_copies(what, holding.alone_count);
+    int code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return tell_outcome(&progress, node.uuid, holding.count, words->would);
+    bool waits = drains && !tool_args_has(args, "no-wait");
+    code = waits ? wait_empty(&progress, node.uuid) : tool_meta_look(meta, what);
+    if (code != TOOL_DONE)
+        return code;
+    if (waits && uuid_is_zero(node.replaced_by))
+        tool_say("it holds nothing now: `tidectl storage remove %s` takes it out for ever",
+            args->words[0]);
+    return tell_outcome(&progress, node.uuid, holding.count, waits ? words->done : words->begun);
+}
+
+int cmd_storage_drain(struct tool *tool, const struct tool_args *args)
+{
+    static const struct words words = { "would be drained", "draining", "drained" };
+    struct meta_node node = { 0 };
+    int code = cmd_storage_find(&tool->service->view, args->words[0], true, &node);
+
+    node.mark = META_MARK_DRAIN; /* a replacement that is under way stays one */
+    return code != TOOL_DONE ? code : set_mark(tool, args, node, &words);
+}
+
+int cmd_storage_undrain(struct tool *tool, const struct tool_args *args)
+{
+    static const struct words words = { "would stay", "stays", "stays" };
+    struct meta_node node = { 0 };
+    int code = cmd_storage_find(&tool->service->view, args->words[0], true, &node);
+
+    node.mark = META_MARK_NONE;
+    return code != TOOL_DONE ? code : set_mark(tool, args, node, &words);
+}
+
+int cmd_storage_replace(struct tool *tool, const struct tool_args *args)
+{
+    static const struct words words = { "would be replaced", "replacing", "replaced" };
+    struct meta_node old = { 0 }, successor = { 0 };
+    int code = cmd_storage_find(&tool->service->view, args->words[0], false, &old);
+
+    if (code == TOOL_DONE)
+        code = cmd_storage_find(&tool->service->view, args->words[1], true, &successor);
+    if (code != TOOL_DONE)
+        return code;
+    old.mark = META_MARK_DRAIN;
+    old.replaced_by = successor.uuid;
+    return set_mark(tool, args, old, &words);
+}
+
+/* ---- rebalance ------------------------------------------------------------------------------- */
+
+static int wait_even(struct progress *progress)
+{
+    struct tool_meta *meta = progress->meta;
+    struct copies copies = { 0 };
+    int code = TOOL_DONE;
+
+    while (code == TOOL_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled))
+        code = progress_step(progress, cmd_storage_repairing(&meta->view), "are on their way");
+    if (code == TOOL_DONE)
+        code = tool_meta_look(meta, progress->what);
+    if (code == TOOL_DONE && copies.blocked_count > 0)
+        return refuse_blocked(progress->what, copies.blocked_count);
+    if (code == TOOL_DONE && !copies.rebalances)
+        return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody switched it off");
+    for (const struct meta_row *row = NULL;
+         code == TOOL_DONE && (row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
+        if (row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
+            !cmd_storage_is_there(&row->node))
+            return tool_fail(TOOL_CONFLICT, progress->what,
+                "start, replace or remove it: it goes on then", "it waits while %.*s is down",
+                (int)row->node.name.size_bytes, (const char *)row->node.name.base);
+    }
+    return code;
+}
+
+int cmd_storage_rebalance(struct tool *tool, const struct tool_args *args)
+{
+    bool is_on = !tool_args_has(args, "off");
+    bool waits = is_on && !tool->is_dry_run && !tool_args_has(args, "no-wait");
+    const struct meta_command command = { .type = META_STORAGE_REBALANCE, .position = is_on };
+    struct progress progress = progress_begin(tool, args, "rebalance");
+    const char *outcome = is_on ? "on" : "off";
+    int code = TOOL_DONE;
+
+    if (tool->is_dry_run)
+        outcome = is_on ? "would be on" : "would be off";
+    else
+        code = tool_meta_submit(tool->service, &command, tool_deadline_ns(tool), progress.what);
+    if (code == TOOL_DONE && waits)
+        code = wait_even(&progress);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->output != TOOL_JSON) {
+        printf("rebalance %s%s\n", outcome, waits ? ": nothing more is worth moving" : "");
+        return TOOL_DONE;
+    }
+    struct json_value *object = json_make_object();
+    json_put_text(object, "outcome", waits ? "even" : outcome);
+    json_put_u64(object, "tookMs", env_now_ms(tool->env) - progress.begun_ms);
+    return tool_print_json(tool, object);
+}

@@ -1,0 +1,349 @@
+/* tidectl storage scrub: storage nodes check all their blocks now. The nodes do the work, so a
+ * command that is interrupted stops nothing, and the same one again waits for the same scrub. */
+#include "tools/tidectl/cmd/cluster/cmd_storage_scrub.h"
+
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/cluster/cmd_storage.h"
+
+#define CALL_MS         3000u
+#define POLL_MS         200u
+#define SAY_MS          2000u
+#define INJECT_SEGMENTS 64u /* that are looked at for a block to damage */
+#define INJECT_REPLICAS 3u
+
+const struct tool_flag cmd_storage_scrub_flags[] = {
+    { "all", 0, TOOL_FLAG_BOOL, "", "every storage node, at the same time" },
+    { "no-wait", 0, TOOL_FLAG_BOOL, "", "start it, and show how it stands" },
+    { "inject", 0, TOOL_FLAG_BOOL, "",
+        "first damage one block that two other nodes have, to see it found and mended" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+struct target {
+    struct meta_node node;
+    char name[NAME_BYTES_MAX + 1];
+    enum status status; /* of its last answer */
+    uint64_t heard_ns;
+    uint64_t number; /* of the scrub that is waited for; 0: none has begun */
+    struct disk_state state;
+};
+
+struct run {
+    struct tool *tool;
+    struct target targets[TOOL_META_NODES_MAX];
+    uint32_t count;
+    struct disk_scrub injected; /* action 0: nothing */
+};
+
+static MUST_USE enum status ask(struct tool_meta *meta, const struct meta_node *node,
+    const struct disk_scrub *scrub, struct disk_state *out)
+{
+    uint8_t bytes[DISK_REQUEST_BYTES];
+    struct writer request = writer_make(bytes, sizeof(bytes));
+    struct bytes answer;
+
+    if (node->format < DISK_FORMAT)
+        return STATUS_VERSION;
+    disk_scrub_encode(&request, scrub);
+    TRY(tool_meta_call_node(meta, node, DISK_SCRUB, writer_slice(&request), CALL_MS, &answer));
+    return disk_state_decode(answer, out);
+}
+
+enum status cmd_storage_state(
+    struct tool_meta *meta, const struct meta_node *node, struct disk_state *out)
+{
+    return ask(meta, node, &(struct disk_scrub){ .action = DISK_LOOK }, out);
+}
+
+static bool is_done(const struct target *target)
+{
+    return target->number != 0 && target->state.last.number >= target->number;
+}
+
+static const struct disk_pass *pass_of(const struct target *target)
+{
+    return is_done(target) ? &target->state.last : &target->state.running;
+}
+
+/* ---- a block to damage ----------------------------------------------------------------------- */
+
+/* Every replica gives it, and all give the same. */
+static bool is_everywhere(
+    struct tool_meta *meta, const struct meta_segment *segment, uint64_t index)
+{
+    uint8_t bytes[DISK_REQUEST_BYTES];
+    struct writer request = writer_make(bytes, sizeof(bytes));
+    uint32_t chain = 0;
+
+    storage_read_encode(&request, &(struct storage_read_request){ segment->id, index, 1 });
+    for (uint8_t i = 0; i < segment->replica_count; i++) {
+        const struct meta_node *node = tool_view_node(&meta->view, segment->replicas[i]);
+        struct storage_read_result result;
+        struct block_header header;
+        struct reader answer;
+        size_t block_bytes;
+
+        if (node == NULL || node->state == META_NODE_LOST || node->state == META_NODE_REMOVED ||
+            tool_meta_call_node(meta, node, STORAGE_READ, writer_slice(&request), CALL_MS,
+                &answer.rest) != STATUS_OK ||
+            storage_read_result_decode(&answer, &result) != STATUS_OK ||
+            block_verify(result.blocks, &header, &block_bytes) != STATUS_OK ||
+            (i > 0 && header.chain != chain))
+            return false;
+        chain = header.chain;
+    }
+    return true;
+}
+
+static uint64_t first_kept(const struct tool_view *view, const struct meta_segment *segment)
+{
+    for (const struct meta_row *row = tool_view_next(view, META_TABLE_SHARD, NULL); row != NULL;
+         row = tool_view_next(view, META_TABLE_SHARD, row)) {
+        if (row->shard.id.value == segment->id.shard.value)
+            return row->shard.trim - u64_min(row->shard.trim, segment->base);
+    }
+    return 0;
+}
+
+/* An old one: the scrub comes to it early. */
+static bool choose_block(struct tool_meta *meta, struct uuid node, struct disk_scrub *out)
+{
+    const struct tool_view *view = &meta->view;
+    uint32_t tried = 0;
+
+    for (unsigned i = 0; i < view->count && tried < INJECT_SEGMENTS; i++) {
+        if (view->rows[i].table != META_TABLE_SEGMENT)
+            continue;
+        const struct meta_segment segment = view->rows[i].segment; /* a call may change the view */
+        if (segment.replica_count < INJECT_REPLICAS || meta_segment_place(&segment, node) < 0 ||
+            !uuid_is_zero(segment.incoming))
+            continue;
+        tried++;
+        *out = (struct disk_scrub){ DISK_INJECT, segment.id, first_kept(view, &segment) };
+        if (is_everywhere(meta, &segment, out->index))
+            return true;
+    }
+    return false;
+}
+
+static int inject(struct run *run, const struct tool_args *args)
+{
+    struct tool *tool = run->tool;
+    struct target *target = &run->targets[0];
+    const struct disk_scrub *block = &run->injected;
+    uint64_t deadline_ns = tool_deadline_ns(tool);
+
+    if (!choose_block(tool->service, target->node.uuid, &run->injected))
+        return tool_fail(TOOL_CONFLICT, target->name,
+            "tidectl cluster status shows whether all nodes serve",
+            "it has no block of which two other nodes give a healthy copy");
+    tool_say("%s block %llu of segment %u of shard %llu on %s; two other nodes have it",
+        tool->is_dry_run ? "would damage" : "damages", (unsigned long long)block->index,
+        block->segment.seq, (unsigned long long)block->segment.shard.value, target->name);
+    if (tool->is_dry_run)
+        return TOOL_DONE;
+    int code = tool_confirm(args, target->name, "add --yes",
+        "one copy of a block is damaged on its disk", "Damage this copy?");
+    if (code != TOOL_DONE)
+        return code;
+    do
+        target->status = ask(tool->service, &target->node, block, &target->state);
+    while (target->status == STATUS_AGAIN && tool_pause(tool, POLL_MS, deadline_ns));
+    target->number = target->state.running.number;
+    if (target->status == STATUS_IN_USE || target->status == STATUS_CONFLICT)
+        return tool_fail(TOOL_CONFLICT, target->name,
+            "tidectl storage scrub NODE waits for a scrub, and mends",
+            "a scrub is under way there, or the copy is damaged already");
+    if (target->status == STATUS_FULL)
+        return tool_fail(TOOL_REFUSED, target->name, NULL,
+            "its disk is nearly full or has failed: it could not mend the block");
+    if (target->status != STATUS_OK)
+        return tool_fail(tool_exit_of(target->status), target->name,
+            "tidectl storage scrub NODE mends the block, should it be damaged", "%s",
+            status_text(target->status));
+    return TOOL_DONE;
+}
+
+/* ---- waiting --------------------------------------------------------------------------------- */
+
+/* A node that has restarted and forgotten the scrub is asked again. */
+static void poll_target(struct run *run, struct target *target)
+{
+    bool is_running = target->number != 0 && target->state.running.number >= target->number;
+    bool starts = !is_running && !run->tool->is_dry_run;
+    struct tool_meta *meta = run->tool->service;
+
+    target->status = starts ? ask(meta, &target->node, &(struct disk_scrub){ .action = DISK_START },
+                                  &target->state)
+                            : cmd_storage_state(meta, &target->node, &target->state);
+    if (target->status != STATUS_OK)
+        return;
+    target->heard_ns = env_now_ns(run->tool->env);
+    if (starts)
+        target->number = target->state.running.number;
+}
+
+static bool is_given_up(const struct run *run, const struct target *target)
+{
+    return target->status == STATUS_VERSION ||
+           (target->status != STATUS_OK &&
+               env_now_ns(run->tool->env) - target->heard_ns > run->tool->timeout_ms * 1000000u);
+}
+
+static void wait_for_all(struct run *run, bool waits, uint64_t deadline_ns)
+{
+    uint64_t say_ms = env_now_ms(run->tool->env) + SAY_MS;
+    bool is_waiting = true;
+
+    while (is_waiting) {
+        bool says = env_now_ms(run->tool->env) >= say_ms;
+
+        is_waiting = false;
+        say_ms += says ? SAY_MS : 0;
+        for (struct target *target = run->targets; target < run->targets + run->count; target++) {
+            if (is_done(target) || is_given_up(run, target))
+                continue;
+            poll_target(run, target);
+            is_waiting |= target->status == STATUS_AGAIN || (waits && !is_done(target));
+            if (says && target->status == STATUS_OK)
+                tool_say("%s: %llu of %llu MiB, %llu bad blocks", target->name,
+                    (unsigned long long)pass_of(target)->checked_bytes >> 20,
+                    (unsigned long long)pass_of(target)->total_bytes >> 20,
+                    (unsigned long long)pass_of(target)->bad_blocks);
+        }
+        is_waiting = is_waiting && tool_pause(run->tool, POLL_MS, deadline_ns);
+    }
+}
+
+/* ---- the result ------------------------------------------------------------------------------ */
+
+static const struct tool_column columns[] = { { "NODE", "node", NULL }, { "STATE", "state", NULL },
+    { "CHECKED", "checkedBytes", NULL }, { "OF", "totalBytes", NULL }, { "BAD", "badBlocks", NULL },
+    { "MENDED", "mendedBlocks", NULL }, { "LOST", "lostBlocks", NULL }, { NULL, NULL, NULL } };
+
+static bool is_damaged(const struct target *target)
+{
+    return is_done(target) && (target->state.last.mended_blocks < target->state.last.bad_blocks ||
+                                  target->state.bad_segments > 0);
+}
+
+static const char *state_of(const struct run *run, const struct target *target)
+{
+    if (target->status != STATUS_OK)
+        return target->status == STATUS_VERSION ? "too old" : "unreachable";
+    if (run->tool->is_dry_run)
+        return "would be scrubbed";
+    if (!is_done(target))
+        return "running";
+    return is_damaged(target) ? "damaged" : "clean";
+}
+
+static struct json_value *result_json(const struct run *run)
+{
+    struct json_value *result = json_make_object(), *nodes = json_make_array();
+
+    for (const struct target *target = run->targets; target < run->targets + run->count; target++) {
+        const struct disk_pass *pass = pass_of(target);
+        struct json_value *node = json_make_object();
+
+        json_put_text(node, "node", target->name);
+        json_put_text(node, "state", state_of(run, target));
+        json_put_u64(node, "checkedBytes", pass->checked_bytes);
+        json_put_u64(node, "totalBytes", pass->total_bytes);
+        json_put_u64(node, "badBlocks", pass->bad_blocks);
+        json_put_u64(node, "mendedBlocks", pass->mended_blocks);
+        json_put_u64(node, "lostBlocks", pass->lost_blocks);
+        json_put_u64(node, "badSegments", target->state.bad_segments);
+        json_append(nodes, node);
+    }
+    json_put(result, "nodes", nodes);
+    if (run->injected.action == DISK_INJECT) {
+        struct json_value *block = json_make_object();
+
+        api_json_put_id(block, "shard", run->injected.segment.shard.value);
+        json_put_u64(block, "segment", run->injected.segment.seq);
+        json_put_u64(block, "index", run->injected.index);
+        json_put(result, "injected", block);
+    }
+    return result;
+}
+
+static int judge(const struct target *target, bool waits)
+{
+    if (target->status == STATUS_VERSION)
+        return tool_fail(TOOL_CONFLICT, target->name, "upgrade it", "its version cannot scrub");
+    if (target->status != STATUS_OK)
+        return tool_fail(
+            TOOL_UNREACHABLE, target->name, "tidectl cluster status", "it does not answer");
+    if (waits && !is_done(target))
+        return tool_fail(TOOL_UNCERTAIN, target->name, "the same command waits for it again",
+            "the time is over; the scrub goes on");
+    if (is_damaged(target) && target->state.last.lost_blocks > 0)
+        return tool_fail(TOOL_CHECK_FAILED, target->name, "its log names them: scrub.lost",
+            "%llu blocks are damaged, and no other node has them",
+            (unsigned long long)target->state.last.lost_blocks);
+    if (is_damaged(target))
+        return tool_fail(TOOL_CHECK_FAILED, target->name,
+            "it fetches them when their segments are sealed and the other nodes are up",
+            "it has damaged blocks that could not be mended yet");
+    return TOOL_DONE;
+}
+
+static int find_targets(struct run *run, const char *name)
+{
+    const struct tool_view *view = &run->tool->service->view;
+    struct meta_node named = { 0 };
+    int code = name == NULL ? TOOL_DONE : cmd_storage_find(view, name, true, &named);
+
+    if (code != TOOL_DONE)
+        return code;
+    for (const struct meta_row *row = tool_view_next(view, META_TABLE_NODE, NULL);
+         row != NULL && run->count < TOOL_META_NODES_MAX;
+         row = tool_view_next(view, META_TABLE_NODE, row)) {
+        if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED ||
+            (name != NULL && !uuid_equal(row->node.uuid, named.uuid)))
+            continue;
+        struct target *target = &run->targets[run->count++];
+        target->node = row->node;
+        target->heard_ns = env_now_ns(run->tool->env);
+        (void)text_copy(target->name, sizeof(target->name), row->node.name);
+    }
+    if (run->count > 0)
+        return TOOL_DONE;
+    return tool_fail(TOOL_NOT_FOUND, "storage scrub", "tidectl cluster status shows all",
+        "there is no storage node %s", name == NULL ? "at all" : name);
+}
+
+int cmd_storage_scrub(struct tool *tool, const struct tool_args *args)
+{
+    bool is_all = tool_args_has(args, "all"), injects = tool_args_has(args, "inject");
+    bool waits = !tool_args_has(args, "no-wait") && !tool->is_dry_run;
+
+    if (is_all == (args->word_count == 1))
+        return tool_fail(TOOL_USAGE, "storage scrub", "tidectl storage scrub --all",
+            "name one node, or say --all");
+    if (is_all && injects)
+        return tool_fail(TOOL_USAGE, "storage scrub", "name one node",
+            "--inject damages one copy, never all of them");
+    struct run *run = (struct run *)mem_alloc(tool->mem, sizeof(*run));
+    run->tool = tool;
+    int code = find_targets(run, is_all ? NULL : args->words[0]);
+    if (code == TOOL_DONE && injects)
+        code = inject(run, args);
+    if (code == TOOL_DONE) {
+        /* It may take hours: only a time that was said ends the wait. */
+        wait_for_all(run, waits,
+            waits && !tool_args_has(args, "timeout") ? UINT64_MAX : tool_deadline_ns(tool));
+        (void)tool_print(tool, columns, result_json(run), "nodes");
+        (void)fflush(stdout);
+        for (uint32_t i = 0; i < run->count; i++) {
+            int own = judge(&run->targets[i], waits);
+
+            code = code == TOOL_DONE || own == TOOL_CHECK_FAILED ? own : code;
+        }
+    }
+    mem_free(tool->mem, run);
+    return code;
+}

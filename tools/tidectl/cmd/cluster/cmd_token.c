@@ -1,0 +1,195 @@
+/* tidectl token: invitations to join. The secret is drawn here and shown once; the cluster gets its
+ * hash alone. */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/proto/enrol.h"
+#include "net/tls_certificate.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/tool_token.h"
+
+#define TTL_MS_DEFAULT 900000u
+#define ID_BYTES       17
+
+static const struct tool_column columns[] = { { "ID", "id", NULL }, { "ROLE", "role", NULL },
+    { "STATE", "state", NULL }, { "USED", "used", NULL }, { "USES", "uses", NULL },
+    { "EXPIRES", "expires", NULL }, { NULL, NULL, NULL } };
+
+static struct json_value *ticket_json(const struct enrol_ticket *ticket)
+{
+    struct json_value *object = json_make_object();
+    char id[ID_BYTES], date[TEXT_TIME_BYTES];
+
+    (void)text_format(id, sizeof(id), "%016llx", (unsigned long long)enrol_id(ticket->hash));
+    json_put_text(object, "id", id);
+    json_put_text(object, "role", enrol_role_name(ticket->role));
+    json_put_text(object, "state", ticket->used_count < ticket->uses ? "valid" : "used");
+    json_put_u64(object, "uses", ticket->uses);
+    json_put_u64(object, "used", ticket->used_count);
+    text_time(ticket->created_ms, date);
+    json_put_text(object, "created", date);
+    text_time(ticket->expires_ms, date);
+    json_put_text(object, "expires", date);
+    return object;
+}
+
+static int list(struct tool *tool, UNUSED const struct tool_args *args)
+{
+    struct enrol_ticket ticket;
+    struct tool_meta meta;
+    struct reader tickets;
+    uint64_t now_ms = 0;
+    int code = tool_meta_open(tool, &meta);
+
+    if (code == TOOL_DONE)
+        code = tool_token_list(&meta, &now_ms, &tickets);
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *array = json_make_array();
+    while (enrol_ticket_decode(&tickets, &ticket) == STATUS_OK) {
+        if (!ticket.is_revoked && now_ms < ticket.expires_ms)
+            json_append(array, ticket_json(&ticket));
+    }
+    return tool_print(tool, columns, array, NULL);
+}
+
+/* ---- create ---------------------------------------------------------------------------------- */
+
+static int wish_read(const struct tool_args *args, const char *role, struct enrol_ticket *out)
+{
+    uint64_t uses = tool_args_number(args, "uses", 1);
+
+    *out = (struct enrol_ticket){ .role = enrol_role_parse(bytes_from_text(role)),
+        .uses = (uint32_t)uses,
+        .expires_ms = tool_args_number(args, "ttl", TTL_MS_DEFAULT) };
+    if (out->role == 0)
+        return tool_fail(TOOL_USAGE, "--role", "compute, storage, meta or operator",
+            "it has to say who may join with the token");
+    if (uses == 0 || uses > ENROL_USES_MAX)
+        return tool_fail(TOOL_USAGE, "--uses", NULL, "it takes 1 to %u", ENROL_USES_MAX);
+    if (out->expires_ms == 0 || out->expires_ms > ENROL_TTL_MS_MAX)
+        return tool_fail(TOOL_USAGE, "--ttl", NULL, "it takes 1ms to 366d");
+    return TOOL_DONE;
+}
+
+static int created_print(
+    struct tool_meta *meta, const struct enrol_token *token, const struct enrol_ticket *ticket)
+{
+    struct json_value *object = ticket_json(ticket);
+    const char *role = enrol_role_name(token->role);
+    char text[ENROL_TOKEN_TEXT_BYTES];
+
+    enrol_token_format(token, text);
+    json_put_text(object, "token", text);
+    if (meta->tool->output == TOOL_JSON)
+        return tool_print_json(meta->tool, object);
+    printf("%s\n", text);
+    (void)fflush(stdout);
+    tool_say("token %s: %u use%s until %s. It is not shown again. On the new host:",
+        json_get_text(object, "id", ""), ticket->uses, ticket->uses == 1 ? "" : "s",
+        json_get_text(object, "expires", ""));
+    if (token->role == ENROL_OPERATOR)
+        tool_say("  tidectl login %s --token TOKEN", meta->context.meta);
+    else
+        tool_say("  tidemq-%s --join %s --token TOKEN --data DIR --advertise HOST", role,
+            meta->context.meta);
+    json_release(object);
+    return TOOL_DONE;
+}
+
+static int outcome_print(struct tool *tool, const char *key, const char *value, const char *what)
+{
+    if (tool->output != TOOL_JSON) {
+        printf("token %s %s\n", value, what);
+        return TOOL_DONE;
+    }
+    struct json_value *object = json_make_object();
+    json_put_text(object, key, value);
+    json_put_text(object, "state", what);
+    return tool_print_json(tool, object);
+}
+
+int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role)
+{
+    struct enrol_ticket wish;
+    struct enrol_token token;
+    struct tool_meta meta;
+    int code = wish_read(args, role, &wish);
+
+    if (code == TOOL_DONE)
+        code = tool_meta_open(tool, &meta);
+    if (code == TOOL_DONE)
+        code = tool_token_create(&meta, &wish, &token);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return outcome_print(tool, "role", enrol_role_name(wish.role), "would be created");
+    return created_print(&meta, &token, &wish);
+}
+
+static int create(struct tool *tool, const struct tool_args *args)
+{
+    return cmd_token_create(tool, args, tool_args_text(args, "role", ""));
+}
+
+/* ---- revoke ---------------------------------------------------------------------------------- */
+
+static bool id_parse(const char *word, uint64_t *out)
+{
+    uint8_t hash[ENROL_DIGEST_BYTES];
+    struct enrol_token token;
+
+    if (enrol_token_parse(bytes_from_text(word), &token) == STATUS_OK) {
+        tls_digest(bytes_make(token.secret, sizeof(token.secret)), hash);
+        *out = enrol_id(hash);
+        return true;
+    }
+    struct reader in = { bytes_make(hash, sizeof(*out)) };
+    return text_parse_hex(bytes_from_text(word), hash, sizeof(*out)) == STATUS_OK &&
+           reader_u64_be(&in, out) == STATUS_OK;
+}
+
+static int revoke_one(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_TOKEN_REVOKE };
+    struct tool_answer answer;
+    struct tool_meta meta;
+    char id[ID_BYTES];
+
+    if (!id_parse(args->words[0], &command.position))
+        return tool_fail(TOOL_USAGE, "token revoke", "tidectl token list shows the ids",
+            "this is neither a token nor the id of one");
+    (void)text_format(id, sizeof(id), "%016llx", (unsigned long long)command.position);
+    int code = tool_meta_open(tool, &meta);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return outcome_print(tool, "id", id, "would be revoked");
+    tool_meta_command(&meta, &command, tool_deadline_ns(tool), &answer);
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, "token revoke", answer.text);
+    return outcome_print(tool, "id", id, "revoked");
+}
+
+static const struct tool_flag create_flags[] = {
+    { "role", 0, TOOL_FLAG_TEXT, "ROLE", "compute, storage, meta or operator" },
+    { "ttl", 0, TOOL_FLAG_DURATION, "TIME", "how long it is good (default 15m)" },
+    { "uses", 0, TOOL_FLAG_NUMBER, "N", "how many may join with it (default 1)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_token[] = {
+    { "token", "create", "--role ROLE [--ttl TIME] [--uses N]",
+        "Makes a token with which a node joins, or an operator logs in",
+        "tidectl token create --role storage --uses 3", create_flags, 0, 0, NULL, create },
+    { "token", "keep", "--tokens DIR [--secret NAME --kubernetes HOST:PORT --account DIR]",
+        "Keeps a good token for each role of node in a directory, until it is stopped",
+        "tidectl token keep --tokens /var/lib/tidemq-tokens", cmd_container_keep_flags, 0, 0, NULL,
+        cmd_container_keep },
+    { "token", "list", "", "Lists the tokens that have not expired, without their secrets",
+        "tidectl token list", NULL, 0, 0, NULL, list },
+    { "token", "revoke", "ID|TOKEN", "Ends a token; who has joined with it stays",
+        "tidectl token revoke 1f0c9a2e7b3d4c55", NULL, 1, 1, NULL, revoke_one },
+    { 0 },
+};

@@ -1,0 +1,250 @@
+/* tidectl token keep: sees to it that a directory has a good token for each role of node, so that a
+ * container that is made at any time can join. It writes the files, or the Secret of Kubernetes
+ * that is mounted there. It remembers nothing, so several may run, and any may be restarted. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "net/program/node_files.h"
+#include "net/tls_certificate.h"
+#include "net/tls_context.h"
+#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/cmd/cluster/kubernetes.h"
+#include "tools/tidectl/tool_token.h"
+
+#define TTL_MS_DEFAULT   (6 * 3600000u)
+#define TTL_MS_MIN       60000u
+#define USES             1000u
+#define LOOK_MS          10000u
+#define AGAIN_MS         1000u   /* after a failure; it doubles up to LOOK_MS */
+#define MOUNT_MS         120000u /* until a changed Secret shows in its mounts */
+#define TOKEN_FILE_BYTES 1024
+
+/* That of metadata nodes comes last: `cluster prepare` takes it for a sign that all are there. */
+static const uint8_t roles[] = { ENROL_STORAGE, ENROL_COMPUTE, ENROL_META };
+
+struct keeper {
+    struct tool *tool;
+    struct tool_meta meta;
+    const char *directory, *secret;
+    struct kubernetes_server server;
+    uint64_t ttl_ms;
+    char certificate[ENROL_PEM_BYTES_MAX]; /* the operator's that is in use */
+    /* The last that were made: one that did not reach its place is offered again. */
+    char made[ARRAY_COUNT(roles)][ENROL_TOKEN_TEXT_BYTES];
+    uint64_t shows_ns[ARRAY_COUNT(roles)]; /* until then the mount may still have the one before */
+};
+
+const struct tool_flag cmd_container_keep_flags[] = {
+    { "tokens", 0, TOOL_FLAG_TEXT, "DIR", "gets the files meta, storage and compute" },
+    { "ttl", 0, TOOL_FLAG_DURATION, "TIME",
+        "life of a token (default 6h); the next comes at half" },
+    { "secret", 0, TOOL_FLAG_TEXT, "NAME", "write this Secret, which is mounted at --tokens" },
+    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "the API server that has it" },
+    { "account", 0, TOOL_FLAG_TEXT, "DIR", "a service account's token, ca.crt and namespace" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static void on_signal(void *context, int signal)
+{
+    if (signal != SIGHUP)
+        exit(*(const int *)context);
+}
+
+void cmd_container_end_on_signal(struct tool *tool, enum tool_exit code)
+{
+    int *kept = (int *)mem_alloc(tool->mem, sizeof(*kept)); /* until the run ends */
+
+    *kept = (int)code;
+    env_uv_on_signal(tool->env, on_signal, kept);
+}
+
+/* ---- one round ------------------------------------------------------------------------------- */
+
+/* `cluster prepare` may still be at work. */
+static int context_find(struct keeper *keeper)
+{
+    int code = tool_context_find(keeper->tool, &keeper->meta.context);
+
+    if (code == TOOL_DONE && keeper->meta.context.tls[0] == 0)
+        return tool_fail(TOOL_USAGE, "token keep", "`tidectl cluster prepare` selects a context",
+            "which cluster?");
+    return code;
+}
+
+/* The voter beside us makes the operator's certificate when it has joined, and renews it. */
+static int operator_load(struct keeper *keeper, const struct tool_context *context)
+{
+    struct node_files files = { .has_public = false };
+    char error[256];
+    int code = TOOL_DONE;
+
+    (void)text_format(files.directory, sizeof(files.directory), "%s", context->tls);
+    const bool is_there = node_files_load(&files) == STATUS_OK && files.certificate[0] != 0;
+    const struct tls_context_options options = { .key_pem = bytes_from_text(files.key),
+        .certificate_pem = bytes_from_text(files.certificate),
+        .ca_pem = bytes_from_text(files.ca) };
+    if (!is_there)
+        code = tool_fail(TOOL_FAILED, context->tls, NULL, "no operator's certificate is there yet");
+    else if (keeper->meta.client == NULL)
+        code = tool_meta_open(keeper->tool, &keeper->meta);
+    else if (strcmp(files.certificate, keeper->certificate) != 0 &&
+             tls_context_reload(keeper->meta.tls, &options, error) != STATUS_OK)
+        code = tool_fail(TOOL_FAILED, context->tls, NULL, "%s", error);
+    if (code == TOOL_DONE)
+        memcpy(keeper->certificate, files.certificate, sizeof(keeper->certificate));
+    node_files_wipe(&files);
+    return code;
+}
+
+static bool is_good(const struct keeper *keeper, const char *text, uint8_t role,
+    struct reader tickets, uint64_t now_ms)
+{
+    uint8_t hash[ENROL_DIGEST_BYTES];
+    struct enrol_ticket ticket;
+    struct enrol_token token;
+
+    if (enrol_token_parse(bytes_from_text(text), &token) != STATUS_OK || token.role != role)
+        return false;
+    tls_digest(bytes_make(token.secret, sizeof(token.secret)), hash);
+    while (enrol_ticket_decode(&tickets, &ticket) == STATUS_OK) {
+        if (memcmp(ticket.hash, hash, sizeof(hash)) == 0)
+            return !ticket.is_revoked && ticket.used_count < ticket.uses &&
+                   ticket.expires_ms > now_ms + keeper->ttl_ms / 2;
+    }
+    return false;
+}
+
+/* Two clusters that took turns in one directory would each get some of the nodes. */
+static bool is_foreign(const struct keeper *keeper, const char *text)
+{
+    struct enrol_token token;
+    struct tls_peer self;
+
+    return enrol_token_parse(bytes_from_text(text), &token) == STATUS_OK &&
+           tls_context_self(keeper->meta.tls, &self) &&
+           memcmp(token.cluster.bytes, self.cluster_uuid, sizeof(self.cluster_uuid)) != 0;
+}
+
+static int publish(struct keeper *keeper, const char *role, const char *path, const char *token)
+{
+    if (keeper->secret != NULL) {
+        struct json_value *texts = json_make_object();
+
+        json_put_text(texts, role, token);
+        return kubernetes_secret_patch(keeper->tool, &keeper->server, keeper->secret, texts);
+    }
+    enum status status = env_uv_store_replace(path, bytes_from_text(token));
+    return status == STATUS_OK
+               ? TOOL_DONE
+               : tool_fail(tool_exit_of(status), path, NULL, "%s", status_text(status));
+}
+
+static void outcome_print(const struct tool *tool, const char *role, const char *state)
+{
+    if (tool->output == TOOL_JSON)
+        printf("{\"role\": \"%s\", \"state\": \"%s\"}\n", role, state);
+    else
+        printf("token for %s %s\n", role, state);
+    (void)fflush(stdout);
+}
+
+static int role_keep(struct keeper *keeper, size_t index, struct reader tickets, uint64_t now_ms)
+{
+    struct enrol_ticket wish = { .role = roles[index], .uses = USES, .expires_ms = keeper->ttl_ms };
+    const char *role = enrol_role_name(wish.role);
+    char path[2 * TOOL_PATH_BYTES], text[TOKEN_FILE_BYTES];
+    struct env *env = keeper->tool->env;
+    struct enrol_token token;
+    int code = TOOL_DONE;
+
+    (void)text_format(path, sizeof(path), "%s/%s", keeper->directory, role);
+    if (env_uv_store_read(path, text, sizeof(text)) != STATUS_OK)
+        text[0] = 0;
+    if (is_good(keeper, text, wish.role, tickets, now_ms))
+        return TOOL_DONE;
+    if (is_foreign(keeper, text))
+        return tool_fail(TOOL_CONFLICT, path, "remove it, if that cluster is gone for good",
+            "this is a token of another cluster");
+    if (keeper->tool->is_dry_run) {
+        outcome_print(keeper->tool, role, "would be renewed");
+        return TOOL_DONE;
+    }
+    if (!is_good(keeper, keeper->made[index], wish.role, tickets, now_ms)) {
+        code = tool_token_create(&keeper->meta, &wish, &token);
+        if (code != TOOL_DONE)
+            return code;
+        enrol_token_format(&token, keeper->made[index]);
+    } else if (env_now_ns(env) < keeper->shows_ns[index]) {
+        return TOOL_DONE;
+    }
+    keeper->shows_ns[index] = 0;
+    code = publish(keeper, role, path, keeper->made[index]);
+    if (code != TOOL_DONE)
+        return code;
+    if (keeper->secret != NULL)
+        keeper->shows_ns[index] = env_now_ns(env) + MOUNT_MS * UINT64_C(1000000);
+    outcome_print(keeper->tool, role, "renewed");
+    return TOOL_DONE;
+}
+
+static int round_run(struct keeper *keeper)
+{
+    struct reader tickets;
+    uint64_t now_ms = 0;
+    int code = keeper->meta.client != NULL ? TOOL_DONE : context_find(keeper);
+
+    if (code == TOOL_DONE)
+        code = operator_load(keeper, &keeper->meta.context);
+    if (code != TOOL_DONE)
+        return code;
+    arena_reset(&keeper->meta.arena);
+    code = tool_token_list(&keeper->meta, &now_ms, &tickets);
+    for (size_t i = 0; code == TOOL_DONE && i < ARRAY_COUNT(roles); i++)
+        code = role_keep(keeper, i, tickets, now_ms);
+    return code;
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+static int keeper_check(const struct keeper *keeper)
+{
+    const bool has_secret = keeper->secret != NULL;
+
+    if (keeper->directory == NULL || !env_uv_store_exists(keeper->directory))
+        return tool_fail(TOOL_USAGE, "--tokens", NULL, "it has to name a directory that is there");
+    if (keeper->ttl_ms < TTL_MS_MIN || keeper->ttl_ms > ENROL_TTL_MS_MAX)
+        return tool_fail(TOOL_USAGE, "--ttl", NULL, "it takes 1m to 366d");
+    if (has_secret != (keeper->server.address != NULL) ||
+        has_secret != (keeper->server.account != NULL))
+        return tool_fail(TOOL_USAGE, "--secret", NULL, "it goes with --kubernetes and --account");
+    if (has_secret && !kubernetes_name_is_good(bytes_from_text(keeper->secret)))
+        return tool_fail(TOOL_USAGE, "--secret", NULL, "this is no name of a Secret");
+    return TOOL_DONE;
+}
+
+int cmd_container_keep(struct tool *tool, const struct tool_args *args)
+{
+    struct keeper keeper = { .tool = tool,
+        .directory = tool_args_text(args, "tokens", NULL),
+        .secret = tool_args_text(args, "secret", NULL),
+        .server = { tool_args_text(args, "kubernetes", NULL),
+            tool_args_text(args, "account", NULL) },
+        .ttl_ms = tool_args_number(args, "ttl", TTL_MS_DEFAULT) };
+    uint64_t pause_ms = AGAIN_MS;
+    int code = keeper_check(&keeper);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return round_run(&keeper);
+    cmd_container_end_on_signal(tool, TOOL_DONE);
+    /* It outlasts every failure: in a pod its end would take the voter out of service. */
+    for (;;) {
+        code = round_run(&keeper);
+        pause_ms = code == TOOL_DONE ? LOOK_MS : pause_ms;
+        if (!tool_pause(tool, pause_ms, UINT64_MAX))
+            return code; /* --timeout leaves no time for another round */
+        pause_ms = u64_min(2 * pause_ms, LOOK_MS);
+    }
+}

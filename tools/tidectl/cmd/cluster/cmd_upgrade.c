@@ -1,0 +1,230 @@
+/* tidectl cluster upgrade, or tidectl upgrade: which node is next (core/rollout.h), and the word
+ * that ends an upgrade (meta/upgrade.h). `status` works with a leader of any version. */
+#include <stdio.h>
+
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/cmd/cluster/cmd_storage_scrub.h"
+#include "tools/tidectl/core/rollout.h"
+
+#define VOTER_MS   2000u
+#define BEHIND_MAX 64u /* entries: a follower hears of a commit a little later */
+#define WHAT       "upgrade"
+
+static const char *const steps[] = { [ROLLOUT_DONE] = "done",
+    [ROLLOUT_RESTART] = "restart",
+    [ROLLOUT_PAUSE] = "restart-with-pause",
+    [ROLLOUT_WAIT] = "wait",
+    [ROLLOUT_FINALIZE] = "finalize" };
+
+static void ask_voters(struct tool_meta *meta, struct rollout_facts *facts)
+{
+    uint64_t index = meta->view.index;
+
+    for (unsigned i = 0; i < meta->view.count; i++) {
+        const struct meta_row row = meta->view.rows[i]; /* the view changes during a call */
+        struct tool_answer answer;
+
+        if (row.table != META_TABLE_NODE || row.node.role != META_ROLE_META ||
+            row.node.state != META_NODE_ACTIVE)
+            continue;
+        tool_meta_status_of(
+            meta, row.node.rpc, env_now_ns(meta->tool->env) + VOTER_MS * 1000000ull, &answer);
+        if (answer.status != STATUS_OK || answer.meta.applied_index + BEHIND_MAX < index)
+            facts->behind_id = row.node.id;
+        else if (answer.meta.leader_id == row.node.id)
+            facts->leader_id = row.node.id;
+    }
+}
+
+/* One that has just come back fetches what was sealed without it: until then a copy is missing. */
+static void ask_storage(struct tool_meta *meta, struct rollout_facts *facts)
+{
+    for (unsigned i = 0; i < meta->view.count; i++) {
+        const struct meta_row row = meta->view.rows[i];
+        struct disk_state state;
+
+        if (row.table == META_TABLE_NODE && row.node.role == META_ROLE_STORAGE &&
+            row.node.state == META_NODE_ACTIVE &&
+            cmd_storage_state(meta, &row.node, &state) == STATUS_OK && state.short_segments > 0)
+            facts->behind_id = row.node.id;
+    }
+}
+
+static int plan(struct tool *tool, struct tool_meta *meta, struct rollout *out, uint32_t *leader_id)
+{
+    struct rollout_facts facts = { .version = BYTES_LITERAL(TIDE_VERSION) };
+    int code = tool_meta_begin(tool, meta);
+
+    if (code != TOOL_DONE)
+        return code;
+    ask_storage(meta, &facts);
+    ask_voters(meta, &facts);
+    facts.rows = meta->view.rows;
+    facts.row_count = meta->view.count;
+    rollout_plan(&facts, out);
+    *leader_id = facts.leader_id;
+    return TOOL_DONE;
+}
+
+/* ---- status ---------------------------------------------------------------------------------- */
+
+static struct json_value *status_json(
+    const struct tool_view *view, const struct rollout *rollout, uint32_t leader_id)
+{
+    struct json_value *object = json_make_object(), *nodes = json_make_array();
+    const struct meta_row *row = NULL;
+
+    json_put_bytes(object, "version", rollout->version);
+    json_put_u64(object, "format", rollout->format);
+    json_put_u64(object, "newestFormat", rollout->newest_format);
+    json_put_text(object, "step", steps[rollout->step]);
+    if (rollout->node != NULL)
+        json_put_bytes(object, "next", rollout->node->name);
+    else
+        json_put_text(object, "next", NULL);
+    json_put_bool(object, "safe", rollout->step != ROLLOUT_WAIT && rollout->step != ROLLOUT_PAUSE);
+    json_put_text(object, "reason", rollout->why[0] != 0 ? rollout->why : NULL);
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        if (!rollout_counts(&row->node))
+            continue;
+        struct json_value *node = json_make_object();
+
+        json_put_bytes(node, "name", row->node.name);
+        json_put_text(node, "role", api_json_role(&row->node));
+        api_json_put_state(node, &row->node, NULL);
+        json_put_bytes(node, "address", row->node.rpc);
+        json_put_bytes(node, "version", row->node.version);
+        json_put_u64(node, "format", rollout_format_of(&row->node));
+        json_put_bool(node, "leader", row->node.id == leader_id);
+        json_append(nodes, node);
+    }
+    json_put(object, "nodes", nodes);
+    return object;
+}
+
+static void step_print(const struct rollout *rollout, const struct json_value *status)
+{
+    const char *next = json_get_text(status, "next", "");
+    const char *version = json_get_text(status, "version", "");
+
+    printf("\nThe cluster has format %u.", rollout->format);
+    if (rollout->format < rollout->newest_format)
+        printf(" Until finalize, any node can go back to the version before.");
+    printf("\n");
+    if (rollout->step == ROLLOUT_DONE)
+        printf("All nodes run %s: there is nothing to do.\n", version);
+    else if (rollout->step == ROLLOUT_FINALIZE)
+        printf("All nodes run %s. Next: tidectl cluster upgrade finalize\n", version);
+    else if (rollout->node == NULL)
+        printf("Next: finalize. Not now: %s.\n", rollout->why);
+    else if (rollout->step == ROLLOUT_RESTART)
+        printf("Next: restart %s with %s. That is safe now.\n", next, version);
+    else
+        printf("Next: restart %s with %s. %s: %s.\n", next, version,
+            rollout->step == ROLLOUT_WAIT ? "Not now" : "Nothing is lost, but there is a pause",
+            rollout->why);
+}
+
+static void leader_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%s%s", json_get_text(row, key, ""),
+        json_get_bool(row, "leader", false) ? ", leads" : "");
+}
+
+static const struct tool_column columns[] = {
+    { "NODE", "name", NULL },
+    { "ROLE", "role", NULL },
+    { "STATE", "state", leader_cell },
+    { "ADDRESS", "address", NULL },
+    { "VERSION", "version", NULL },
+    { "READS FORMAT", "format", NULL },
+    { 0 },
+};
+
+static int status(struct tool *tool, UNUSED const struct tool_args *args)
+{
+    struct tool_meta meta;
+    struct rollout rollout;
+    uint32_t leader_id;
+    int code = plan(tool, &meta, &rollout, &leader_id);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *object = status_json(&meta.view, &rollout, leader_id);
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    tool_print_table(tool, columns, json_get(object, "nodes"));
+    step_print(&rollout, object);
+    json_release(object);
+    return TOOL_DONE;
+}
+
+/* ---- finalize -------------------------------------------------------------------------------- */
+
+static int finalize_print(struct tool *tool, uint32_t from, uint32_t to)
+{
+    const char *done = tool->is_dry_run ? "would be finalized" : "finalized";
+
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_u64(object, "from", from);
+        json_put_u64(object, "format", to);
+        json_put_text(object, "outcome", from == to ? "unchanged" : done);
+        return tool_print_json(tool, object);
+    }
+    if (from == to)
+        printf("upgrade unchanged: the cluster has format %u, and no node reads a later one\n", to);
+    else
+        printf(
+            "upgrade %s: format %u to %u, after which no earlier version starts\n", done, from, to);
+    return TOOL_DONE;
+}
+
+/* The leader checks the nodes again. But one of an earlier version could not say what is wrong. */
+static int finalize(struct tool *tool, UNUSED const struct tool_args *args)
+{
+    const struct meta_command command = { .type = META_CLUSTER_FINALIZE,
+        .row = { .table = META_TABLE_CLUSTER } };
+    struct tool_answer answer;
+    struct tool_meta meta;
+    struct rollout rollout;
+    uint32_t leader_id;
+    int code = plan(tool, &meta, &rollout, &leader_id);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (rollout.refusal[0] != 0)
+        return tool_fail(TOOL_CONFLICT, WHAT, "tidectl cluster upgrade status names the next step",
+            "%s", rollout.refusal);
+    if (tool->is_dry_run || rollout.format == rollout.newest_format)
+        return finalize_print(tool, rollout.format, rollout.newest_format);
+    tool_meta_command(&meta, &command, tool_deadline_ns(tool), &answer);
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, WHAT, answer.text);
+    return finalize_print(tool, rollout.format, answer.row.cluster.format);
+}
+
+int cmd_upgrade(struct tool *tool, const struct tool_args *args)
+{
+    if (strcmp(args->words[0], "status") == 0)
+        return status(tool, args);
+    if (strcmp(args->words[0], "finalize") == 0)
+        return finalize(tool, args);
+    return tool_fail(TOOL_USAGE, "cluster upgrade", "tidectl cluster upgrade status|finalize",
+        "%s is not a word here", args->words[0]);
+}
+
+const struct tool_command tool_cmd_upgrade[] = {
+    { "upgrade", "status", "", "Shows versions, the next node to restart, and whether that is safe",
+        "tidectl upgrade status -o json", NULL, 0, 0, NULL, status },
+    { "upgrade", "finalize", "[--dry-run]",
+        "Raises the cluster's format once all nodes are upgraded; there is no way back",
+        "tidectl upgrade finalize --dry-run", NULL, 0, 0, NULL, finalize },
+    { "upgrade", "pods", "--statefulset NAME... --kubernetes HOST:PORT --account DIR",
+        "In Kubernetes: restarts outdated pods one at a time, and never takes a quorum down",
+        "tidectl upgrade pods --statefulset mq-meta --kubernetes api:443 --account /account",
+        cmd_container_upgrade_flags, 0, 0, NULL, cmd_container_upgrade },
+    { 0 },
+};

@@ -1,0 +1,257 @@
+/* tidectl upgrade pods: the Job of the Helm chart. It looks at the StatefulSets and their pods,
+ * takes the step that core/pod_upgrade.h decides, and repeats that until all pods are up to date.
+ * It stores nothing, so it may be killed at any time, and two of them may run at once. */
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/cmd/cluster/kubernetes.h"
+#include "tools/tidectl/cmd/cluster/pod_json.h"
+
+#define LOOK_MS    2000u
+#define PATH_BYTES ((TOOL_REPEAT_MAX + 1) * (size_t)POD_NAME_BYTES)
+#define LINE_BYTES 1024
+
+struct upgrade {
+    struct tool *tool;
+    struct kubernetes_server server;
+    const struct tool_flag_value *set_names;
+    struct pod_view view;     /* the last look that succeeded */
+    char printed[LINE_BYTES]; /* the last line, which is not repeated */
+};
+
+const struct tool_flag cmd_container_upgrade_flags[] = {
+    { "statefulset", 0, TOOL_FLAG_LIST, "NAME", "repeat it for each one of the installation" },
+    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "the API server" },
+    { "account", 0, TOOL_FLAG_TEXT, "DIR", "a service account's token, ca.crt and namespace" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static int refusal_report(const char *what, uint64_t http_status, const struct json_value *answer)
+{
+    enum tool_exit code = http_status == 404 ? TOOL_NOT_FOUND : TOOL_FAILED;
+
+    if (http_status == 401 || http_status == 403)
+        code = TOOL_DENIED;
+    return tool_fail(code, what, NULL, "Kubernetes answers %u: %s", (unsigned)http_status,
+        json_get_text(answer, "message", "no reason is given"));
+}
+
+/* ---- one look -------------------------------------------------------------------------------- */
+
+/* `out` is the caller's to release, also after a failure. */
+static int get(struct upgrade *upgrade, const char *what, const char *api, const char *path,
+    struct json_value **out)
+{
+    const struct kubernetes_request request = { "GET", api, path, NULL };
+    uint64_t http_status = 0;
+    int code = kubernetes_call(upgrade->tool, &upgrade->server, &request, &http_status, out);
+
+    return code != TOOL_DONE || http_status == 200 ? code : refusal_report(what, http_status, *out);
+}
+
+static int set_read(struct upgrade *upgrade, const char *name, struct pod_set *out)
+{
+    struct json_value *json = NULL;
+    char path[2 * POD_NAME_BYTES];
+
+    (void)text_format(path, sizeof(path), "statefulsets/%s", name);
+    int code = get(upgrade, name, "apis/apps/v1", path, &json);
+    if (code == TOOL_DONE && !pod_json_read_set(json, name, out))
+        code = tool_fail(TOOL_USAGE, name, NULL, "this is not a StatefulSet of the TideMQ chart");
+    json_release(json);
+    return code;
+}
+
+/* One request lists all pods, so their states are those of one moment. */
+static int pods_read(struct upgrade *upgrade, struct pod_view *view)
+{
+    char path[PATH_BYTES] = "pods?labelSelector=" POD_SET_LABEL "+in+(";
+    struct json_value *json = NULL;
+
+    for (unsigned i = 0; i < view->set_count; i++) {
+        size_t used_bytes = strlen(path);
+
+        (void)text_format(path + used_bytes, sizeof(path) - used_bytes, "%s%c", view->sets[i].name,
+            i + 1 < view->set_count ? ',' : ')');
+    }
+    int code = get(upgrade, "pods", "api/v1", path, &json);
+    const struct json_value *items = json_get(json, "items");
+
+    view->pods =
+        (struct pod *)mem_alloc(upgrade->tool->mem, (json_count(items) + 1) * sizeof(*view->pods));
+    for (size_t i = 0; i < json_count(items); i++) {
+        if (pod_json_read_pod(json_at(items, i), view, &view->pods[view->pod_count]))
+            view->pod_count++;
+    }
+    json_release(json);
+    return code;
+}
+
+static void view_free(struct mem *mem, struct pod_view *view)
+{
+    mem_free(mem, view->sets);
+    mem_free(mem, view->pods);
+}
+
+static int look(struct upgrade *upgrade)
+{
+    struct tool *tool = upgrade->tool;
+    struct pod_view view = { .set_count = upgrade->set_names->list_count };
+    int code = TOOL_DONE;
+
+    view.sets = (struct pod_set *)mem_alloc(tool->mem, view.set_count * sizeof(*view.sets));
+    for (unsigned i = 0; code == TOOL_DONE && i < view.set_count; i++)
+        code = set_read(upgrade, upgrade->set_names->list[i], &view.sets[i]);
+    if (code == TOOL_DONE)
+        code = pods_read(upgrade, &view);
+    if (code != TOOL_DONE) {
+        view_free(tool->mem, &view);
+        return code;
+    }
+    view.now_ms = env_now_ns(tool->env) / 1000000;
+    pod_upgrade_track(&upgrade->view, &view);
+    view_free(tool->mem, &upgrade->view);
+    upgrade->view = view;
+    return TOOL_DONE;
+}
+
+/* ---- one step -------------------------------------------------------------------------------- */
+
+static void step_print(struct upgrade *upgrade, const struct pod_step *step)
+{
+    static const char *const actions[] = {
+        [POD_DONE] = "done", [POD_WAIT] = "wait", [POD_EVICT] = "evict", [POD_DELETE] = "delete"
+    };
+    const char *action = actions[step->action];
+    char line[LINE_BYTES];
+
+    if (upgrade->tool->output == TOOL_JSON)
+        (void)text_format(line, sizeof(line),
+            "{\"action\": \"%s\", \"name\": \"%s\", \"reason\": \"%s\"}", action, step->name,
+            step->reason);
+    else
+        (void)text_format(line, sizeof(line), "%s: %s %s", action, step->name, step->reason);
+    if (strcmp(line, upgrade->printed) == 0)
+        return;
+    memcpy(upgrade->printed, line, sizeof(line));
+    printf("%s\n", line);
+    (void)fflush(stdout);
+}
+
+/* The preconditions keep the request from hitting a successor of the pod, or a pod that has become
+ * ready since the look. */
+static struct json_value *restart_body_make(const struct pod_step *step)
+{
+    struct json_value *options = json_make_object(), *preconditions = json_make_object();
+
+    json_put_text(preconditions, "uid", step->pod->uid);
+    if (step->action == POD_DELETE)
+        json_put_text(preconditions, "resourceVersion", step->pod->resource_version);
+    json_put(options, "preconditions", preconditions);
+    if (step->action == POD_DELETE)
+        return options;
+
+    struct json_value *eviction = json_make_object(), *metadata = json_make_object();
+
+    json_put_text(eviction, "apiVersion", "policy/v1");
+    json_put_text(eviction, "kind", "Eviction");
+    json_put_text(metadata, "name", step->pod->name);
+    json_put(eviction, "metadata", metadata);
+    json_put(eviction, "deleteOptions", options);
+    return eviction;
+}
+
+/* A pod that is not ready is deleted, because its eviction is refused while a second pod is down,
+ * and that is when an upgrade is needed most. */
+static int restart(struct upgrade *upgrade, struct pod_step *step)
+{
+    const bool is_eviction = step->action == POD_EVICT;
+    struct json_value *body = restart_body_make(step), *answer = NULL;
+    char path[2 * POD_NAME_BYTES];
+    const struct kubernetes_request request = { is_eviction ? "POST" : "DELETE", "api/v1", path,
+        body };
+    uint64_t http_status = 0;
+
+    (void)text_format(path, sizeof(path), "pods/%s%s", step->name, is_eviction ? "/eviction" : "");
+    int code = kubernetes_call(upgrade->tool, &upgrade->server, &request, &http_status, &answer);
+    if (code == TOOL_DONE && (http_status == 404 || http_status == 409 || http_status == 429)) {
+        step->action = POD_WAIT;
+        step->reason = http_status == 429 ? "may not be evicted now: see its disruption budget"
+                                          : "has just changed";
+    } else if (code == TOOL_DONE && http_status >= 300) {
+        code = refusal_report(step->name, http_status, answer);
+    }
+    json_release(body);
+    json_release(answer);
+    return code;
+}
+
+static int round_run(struct upgrade *upgrade, bool *is_done)
+{
+    int code = look(upgrade);
+
+    if (code != TOOL_DONE)
+        return code;
+    /* A single look cannot observe a pause, so a dry run shows the step that follows it. */
+    if (upgrade->tool->is_dry_run)
+        upgrade->view.now_ms = UINT64_MAX;
+    struct pod_step step = pod_upgrade_plan(&upgrade->view);
+    if (step.pod != NULL && !upgrade->tool->is_dry_run)
+        code = restart(upgrade, &step);
+    if (code == TOOL_DONE)
+        step_print(upgrade, &step);
+    *is_done = step.action == POD_DONE;
+    return code;
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+static int flags_check(const struct upgrade *upgrade)
+{
+    const struct tool_flag_value *names = upgrade->set_names;
+
+    if (names->list_count == 0 || upgrade->server.address == NULL ||
+        upgrade->server.account == NULL)
+        return tool_fail(TOOL_USAGE, "upgrade pods", "-h shows what it takes",
+            "it needs --statefulset, --kubernetes and --account");
+    for (unsigned i = 0; i < names->list_count; i++) {
+        if (!kubernetes_name_is_good(bytes_from_text(names->list[i])))
+            return tool_fail(
+                TOOL_USAGE, "--statefulset", NULL, "%s is not a valid name", names->list[i]);
+        for (unsigned k = 0; k < i; k++) {
+            if (strcmp(names->list[k], names->list[i]) == 0)
+                return tool_fail(
+                    TOOL_USAGE, "--statefulset", NULL, "%s is named twice", names->list[i]);
+        }
+    }
+    return TOOL_DONE;
+}
+
+int cmd_container_upgrade(struct tool *tool, const struct tool_args *args)
+{
+    struct upgrade upgrade = { .tool = tool,
+        .server = { tool_args_text(args, "kubernetes", NULL),
+            tool_args_text(args, "account", NULL) },
+        .set_names = tool_args_value(args, "statefulset") };
+    bool is_done = false;
+    int code = flags_check(&upgrade);
+
+    if (code != TOOL_DONE)
+        return code;
+    /* With exit 0, Kubernetes would take the Job for complete, and start no other pod for it. */
+    cmd_container_end_on_signal(tool, TOOL_FAILED);
+    for (;;) {
+        code = round_run(&upgrade, &is_done);
+        if (is_done || tool->is_dry_run || code == TOOL_USAGE)
+            break;
+        if (!tool_pause(tool, LOOK_MS, UINT64_MAX)) {
+            if (code == TOOL_DONE)
+                code = tool_fail(TOOL_FAILED, "upgrade pods", "run it again to continue",
+                    "--timeout is over, and not all pods are up to date and ready");
+            break;
+        }
+    }
+    view_free(tool->mem, &upgrade.view);
+    return code;
+}

@@ -1,0 +1,197 @@
+/* See events_text.h. */
+#include "tools/tidectl/cmd/cluster/events_text.h"
+
+#include <inttypes.h>
+
+#include "base/text.h"
+#include "meta/console/api_json.h"
+#include "net/proto/ask.h"
+#include "net/proto/enrol.h"
+
+#define TEXT(slice) (int)(slice).size_bytes, (const char *)(slice).base
+#define SAY(...)    (void)text_format(out, out_bytes, __VA_ARGS__)
+#define IDENTITY_DIGITS 12 /* in a line; JSON has all */
+#define TEXT_BYTES  1024
+
+static void sentence(const struct events_record *record, char *out, size_t out_bytes)
+{
+    static const char *const plain[] = {
+        [EVENTS_NODE_LOST] = "the leader hears nothing of it",
+        [EVENTS_NODE_REMOVED] = "it is never let in again",
+        [EVENTS_NODE_DRAINS] = "it is given nothing new",
+        [EVENTS_NODE_TAKES_AGAIN] = "it is given work again",
+        [EVENTS_NODE_CORDONED] = "it is kept from new work",
+        [EVENTS_NODE_UNCORDONED] = "it is not kept from new work any more",
+        [EVENTS_NODE_DRAIN_ASKED] = "an operator has it drained",
+        [EVENTS_NODE_STOPPED] = "it was not needed, and has ended",
+        [EVENTS_NODE_SURPLUS] = "it is not needed, and hands its shards over",
+        [EVENTS_LOSS_ACCEPTED] = "an operator gave up blocks that no replica has",
+        [EVENTS_INSTANCE_FULL] = "it stores more than it may: sends are refused",
+        [EVENTS_INSTANCE_NOT_FULL] = "sends are taken again",
+    };
+    uint16_t type = record->type;
+    char identity[TEXT_UUID_BYTES];
+
+    text_hex(record->detail.base, u64_min(record->detail.size_bytes, sizeof(struct uuid)), false,
+        identity);
+    if (type == EVENTS_NODE_JOINED || type == EVENTS_NODE_BACK || type == EVENTS_NODE_RESTARTED)
+        SAY("with version %.*s", TEXT(record->detail));
+    else if (type == EVENTS_NODE_VERSION)
+        SAY("from %.*s", TEXT(record->detail));
+    else if (type == EVENTS_OPERATOR_JOINED)
+        SAY("as %s, by token %016" PRIx64, identity, record->from);
+    else if (type == EVENTS_TOKEN_CREATED)
+        SAY("for one compute node, by operator %s", identity);
+    else if (type == EVENTS_TRANSACTION_GIVEN_UP)
+        SAY("%" PRIu64 " rolled back after the last check, such as message %.*s", record->to,
+            TEXT(record->detail));
+    else if (type == EVENTS_GROUP_FILTERS_DIFFER)
+        SAY("its members poll topic %.*s with %" PRIu64 " different filters", TEXT(record->detail),
+            record->to);
+    else if (type == EVENTS_LEADER_CHANGED)
+        SAY("it leads in term %" PRIu64, record->to);
+    else if (type == EVENTS_CLUSTER_FORMAT)
+        SAY("from format %" PRIu64 " to %" PRIu64, record->from, record->to);
+    else if (type == EVENTS_COMPUTE_SCALED)
+        SAY("from %" PRIu64 " to %" PRIu64 " compute nodes", record->from, record->to);
+    else if (type == EVENTS_INSTANCE_SCALED)
+        SAY("its threshold from %" PRIu64 " to %" PRIu64 " TPS", record->from, record->to);
+    else
+        SAY("%s", type < ARRAY_COUNT(plain) && plain[type] != NULL ? plain[type] : "");
+}
+
+/* What names the object, or is the leader's addition, is not what the operator asked for. */
+static bool is_asked(struct bytes pair)
+{
+    static const char *const left_out[] = { "id=", "uuid=", "name=", "instance=", "access_key=",
+        "role=", "key_", "created_ms=", "history=", "node_history=" };
+    const uint8_t *value = (const uint8_t *)memchr(pair.base, '=', pair.size_bytes);
+    bool is_zero = true;
+
+    if (value == NULL || (value + 1 < pair.base + pair.size_bytes && value[1] == '('))
+        return false;
+    for (size_t i = 0; i < ARRAY_COUNT(left_out); i++) {
+        size_t size_bytes = strlen(left_out[i]);
+
+        if (pair.size_bytes >= size_bytes && memcmp(pair.base, left_out[i], size_bytes) == 0)
+            return false;
+    }
+    for (value++; value < pair.base + pair.size_bytes; value++)
+        is_zero = is_zero && *value == '0';
+    return !is_zero;
+}
+
+/* "retention_ms=86400000 max_tps=500": the fields of the command's row that are set. */
+static void arguments(const struct events_record *record, char *out, size_t out_bytes)
+{
+    static const char *const marks[] = { "uncordon", "cordon", "drain" };
+    struct reader in = { record->detail };
+    char text[2 * META_ROW_BYTES_MAX];
+    struct meta_row row;
+
+    out[0] = 0;
+    if (record->type > ASK_AUDIT_BASE) {
+        SAY("%.*s", TEXT(record->detail));
+        return;
+    }
+    if (record->type == META_STORAGE_REBALANCE)
+        SAY("%s", record->to != 0 ? "on" : "off");
+    if (record->type == META_TOKEN_CREATE && enrol_role_name((uint8_t)record->from) != NULL)
+        SAY("role=%s uses=%" PRIu64, enrol_role_name((uint8_t)record->from), record->to);
+    if (meta_row_decode(&in, &row) != STATUS_OK)
+        return;
+    if (record->type == META_USER_UPDATE && row.table == META_TABLE_USER) {
+        SAY("admin=%d", row.user.is_admin);
+        return;
+    }
+    if (record->type == META_NODE_MARK && row.table == META_TABLE_NODE) {
+        SAY("%s", api_json_word(marks, ARRAY_COUNT(marks), row.node.mark));
+        return;
+    }
+    if (record->type == META_STORAGE_DRAIN && row.table == META_TABLE_NODE) {
+        SAY("%s", !uuid_is_zero(row.node.replaced_by) ? "replace"
+                  : row.node.mark != 0                ? "drain"
+                                                      : "undrain");
+        return;
+    }
+    meta_row_text(&row, text, sizeof(text));
+    for (const char *at = text; *at != 0; at += strspn(at, " ")) {
+        struct bytes pair = bytes_make(at, strcspn(at, " "));
+        size_t used = strlen(out);
+
+        if (is_asked(pair))
+            (void)text_format(
+                out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : " ", TEXT(pair));
+        at += pair.size_bytes;
+    }
+}
+
+static void put_name(struct json_value *object, const char *key, struct bytes name)
+{
+    if (name.size_bytes > 0)
+        json_put_bytes(object, key, name);
+    else
+        json_put_text(object, key, NULL);
+}
+
+struct json_value *events_text_json(const struct events_record *record, const char *name)
+{
+    struct json_value *object = json_make_object();
+    char text[TEXT_BYTES];
+
+    api_json_put_id(object, "id", record->key);
+    api_json_put_time(object, "at", record->time_ms);
+    json_put_u64(object, "index", record->index);
+    if (uuid_is_zero(record->caller) && record->user.size_bytes == 0) {
+        json_put_text(object, "event", events_name(record->type));
+        put_name(object, "subject", record->subject);
+        sentence(record, text, sizeof(text));
+        json_put_text(object, "message", text);
+        return object;
+    }
+    text_hex(record->caller.bytes, sizeof(record->caller.bytes), false, text);
+    json_put_text(object, "operator", uuid_is_zero(record->caller) ? NULL : text);
+    json_put_text(object, "operatorName", name);
+    put_name(object, "user", record->user);
+    json_put_text(object, "command", events_command_name(record->type));
+    put_name(object, "object", record->subject);
+    put_name(object, "instance", record->instance);
+    arguments(record, text, sizeof(text));
+    json_put_text(object, "arguments", text);
+    json_put_text(object, "outcome",
+        record->is_unchanged ? "UNCHANGED" : status_name(status_from_u32(record->status)));
+    return object;
+}
+
+void events_text_line(const struct json_value *record, char out[EVENTS_LINE_BYTES])
+{
+    const size_t out_bytes = EVENTS_LINE_BYTES;
+    const char *at = json_get_text(record, "at", "-");
+    const char *object = json_get_text(record, "object", "-");
+    const char *instance = json_get_text(record, "instance", object);
+    const char *name = json_get_text(record, "operatorName", NULL);
+    const char *user = json_get_text(record, "user", NULL);
+    bool is_within = strcmp(instance, object) != 0;
+    char user_name[NAME_BYTES_MAX + 8];
+
+    if (user != NULL) {
+        (void)text_format(user_name, sizeof(user_name), "user:%s", user);
+        name = user_name;
+    }
+    if (json_get(record, "event") != NULL)
+        SAY("%s  %-17s  %-12s  %s", at, json_get_text(record, "event", ""),
+            json_get_text(record, "subject", "-"), json_get_text(record, "message", ""));
+    else
+        SAY("%s  %-12.*s  %-9s  %s %s%s%s  %s", at, name != NULL ? NAME_BYTES_MAX : IDENTITY_DIGITS,
+            name != NULL ? name : json_get_text(record, "operator", ""),
+            json_get_text(record, "outcome", ""), json_get_text(record, "command", ""),
+            is_within ? instance : "", is_within ? "/" : "", object,
+            json_get_text(record, "arguments", ""));
+    size_t end = strlen(out);
+    for (; end > 0 && out[end - 1] == ' '; end--)
+        out[end - 1] = 0;
+    for (size_t i = 0; i < end; i++) {
+        if ((unsigned char)out[i] < ' ' || (unsigned char)out[i] > '~')
+            out[i] = '?';
+    }
+}

@@ -1,0 +1,51 @@
+/* The directory of a new cluster's first metadata node, and an operator's context on this host:
+ * what `cluster init` and `cluster restore` both begin with. net/program/node_files.h lists the
+ * files.
+ *
+ * node.conf is written last, and no node starts without it. So a run that was cut off has made
+ * nothing that counts, and the next one begins again. When `tidemq-meta --data DIR` first leads, it
+ * makes the instance and names the region, puts the CA into its state in place of any other, and
+ * removes DIR/tls/ca.key. */
+#pragma once
+
+#include "tools/tidectl/tool_operator.h"
+
+/* The flags that first_node_from() reads, for a command's table. */
+#define FIRST_NODE_FLAGS                                                                           \
+    { "data", 0, TOOL_FLAG_TEXT, "DIR",                                                            \
+        "directory of the first metadata node: empty, or not there" },                             \
+        { "advertise", 0, TOOL_FLAG_TEXT, "HOST[:PORT]",                                           \
+            "where others reach it (default port 9701)" },                                         \
+        { "name", 0, TOOL_FLAG_TEXT, "NAME",                                                       \
+            "name of the context on this host (default: default)" },                               \
+        { "zone", 0, TOOL_FLAG_TEXT, "ZONE",                                                       \
+            "what fails together with the node (default: its host)" },                             \
+        { "listen", 0, TOOL_FLAG_TEXT, "IP:PORT", "its rpc port, if not as --advertise implies" }, \
+        { "raft", 0, TOOL_FLAG_TEXT, "IP:PORT",                                                    \
+            "its port for other voters (default: one below)" },                                    \
+        { "http", 0, TOOL_FLAG_TEXT, "IP:PORT",                                                    \
+            "its metrics and console (default 127.0.0.1:9702)" },                                  \
+    {                                                                                              \
+        "certificate-life", 0, TOOL_FLAG_DURATION, "TIME", "life of certificates (default 720h)"   \
+    }
+
+/* Texts are borrowed; NULL is "not said". */
+struct first_node {
+    const char *data, *advertise;
+    const char *context, *zone, *listen, *raft, *http;
+    uint64_t life_ms;
+    const char *node_name;         /* NULL: meta-1 */
+    const char *instance, *region; /* NULL: none is made, none is named */
+    struct uuid cluster, node;     /* zero: drawn */
+    /* May be NULL: puts more into `data` just before node.conf. An enum tool_exit. */
+    int (*fill)(struct tool *tool, struct first_node *first);
+    const char *const *own_names; /* what `fill` puts there, closed by NULL: no reason to refuse */
+    void *fill_context;
+
+    struct tool_context made; /* out: the context, with the address of the node */
+};
+
+struct first_node first_node_from(const struct tool_args *args);
+/* An enum tool_exit; what is wrong was said. 5: the directory is in use. With --dry-run it only
+ * checks. */
+int first_node_make(struct tool *tool, struct first_node *first);

@@ -1,0 +1,678 @@
+/* tidectl message: by the public gRPC port, as any client. Here: send, and what all verbs need. */
+#include "tools/tidectl/cmd/messages/cmd_message.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_kind.h"
+
+#include <apache/rocketmq/v2/service.pb-c.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "net/proto/limits.h"
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+#include "tools/tidectl/cmd/messages/message_body.h"
+#include "tools/tidectl/tool_limit.h"
+
+#define SEND_WINDOW     64
+#define SEND_COUNT_MAX  10000000u
+#define RECEIPTS_SHOWN  1000
+#define PROPERTIES_MAX  TOOL_REPEAT_MAX
+#define SENTENCE_BYTES  512 /* a refusal by a quota ends with when to try again */
+
+typedef Apache__Rocketmq__V2__Message pb_message;
+typedef Apache__Rocketmq__V2__Message__UserPropertiesEntry pb_property;
+
+struct slot {
+    struct tool_client_call call;
+    struct sending *sending;
+    uint64_t started_ns;
+    int code;
+    char text[SENTENCE_BYTES];
+    char id[TOOL_MESSAGE_ID_BYTES];
+    bool is_busy;
+    int64_t offset;
+    char handle[SENTENCE_BYTES]; /* to recall it by; empty: none */
+};
+
+struct sending {
+    struct tool *tool;
+    struct tool_client *client;
+    const struct tool_args *args;
+    const char *topic;
+    struct bytes body;
+    uint64_t count, rate;
+    uint64_t started, sent, failed, uncertain;
+    uint64_t begun_ns;
+    uint32_t *latencies_us; /* of what was sent */
+    struct json_value *receipts;
+    enum tool_exit worst;
+    char first_failure[SENTENCE_BYTES];
+    bool is_stopped; /* the connection is gone or the time is over: the rest is not tried */
+    struct env_timer timer;
+    struct slot slots[SEND_WINDOW];
+};
+
+enum tool_exit cmd_message_exit(int code)
+{
+    if (code == CODE_OK)
+        return TOOL_DONE;
+    if (code / 100 == 401 || code / 100 == 403 || code / 100 == 402)
+        return TOOL_DENIED;
+    if (code / 100 == 404)
+        return TOOL_NOT_FOUND;
+    if (code / 100 == 429)
+        return TOOL_REFUSED;
+    if (code / 100 == 504 || code == 40800 || code == 50002)
+        return TOOL_UNCERTAIN;
+    if (code / 10000 == 4)
+        return TOOL_USAGE;
+    return TOOL_FAILED;
+}
+
+/* ---- how a message is shown ------------------------------------------------------------------ */
+
+void cmd_message_body(const Apache__Rocketmq__V2__Message *message, char *out, size_t out_bytes)
+{
+    struct bytes body = bytes_make(message->body.data, message->body.len);
+
+    if (!text_is_utf8(body)) {
+        (void)text_format(out, out_bytes, "(%zu bytes)", body.size_bytes);
+        return;
+    }
+    if (!text_copy(out, out_bytes, body))
+        (void)text_format(
+            out, out_bytes, "%.60s... (%zu bytes)", (const char *)body.base, body.size_bytes);
+    for (char *at = out; *at != 0; at++) {
+        if ((unsigned char)*at < 0x20)
+            *at = ' ';
+    }
+}
+
+static void put_body(
+    struct mem *mem, struct json_value *object, const Apache__Rocketmq__V2__Message *message)
+{
+    struct bytes body = bytes_make(message->body.data, message->body.len);
+
+    if (text_is_utf8(body) && memchr(body.base, 0, body.size_bytes) == NULL) {
+        json_put_bytes(object, "body", body);
+        return;
+    }
+    size_t text_bytes = body.size_bytes / 3 * 4 + 8;
+    char *text = (char *)mem_alloc(mem, text_bytes);
+    if (text_base64_url(body, text, text_bytes) == STATUS_OK)
+        json_put_text(object, "bodyBase64Url", text);
+    mem_free(mem, text);
+}
+
+struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2__Message *message)
+{
+    const Apache__Rocketmq__V2__SystemProperties *system = message->system_properties;
+    struct json_value *object = json_make_object();
+    struct json_value *keys = json_make_array();
+    struct json_value *properties = json_make_object();
+    bool has_tag = system->has_tag_case == APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
+
+    for (size_t i = 0; i < system->n_keys; i++)
+        json_append_bytes(keys, bytes_from_text(system->keys[i]));
+    for (size_t i = 0; i < message->n_user_properties; i++)
+        json_put_text(
+            properties, message->user_properties[i]->key, message->user_properties[i]->value);
+    json_put_text(object, "messageId", system->message_id);
+    json_put_i64(object, "queue", system->queue_id);
+    json_put_i64(object, "offset", system->has_queue_offset_case == 0 ? -1 : system->queue_offset);
+    json_put_i64(
+        object, "attempt", system->has_delivery_attempt_case == 0 ? 1 : system->delivery_attempt);
+    if (system->store_timestamp != NULL)
+        api_json_put_time(object, "stored",
+            (uint64_t)system->store_timestamp->seconds * 1000u +
+                (uint64_t)system->store_timestamp->nanos / 1000000u);
+    if (system->delivery_timestamp != NULL)
+        api_json_put_time(object, "deliverAt",
+            (uint64_t)system->delivery_timestamp->seconds * 1000u +
+                (uint64_t)system->delivery_timestamp->nanos / 1000000u);
+    json_put_text(object, "tag", has_tag ? system->tag : NULL);
+    if (system->has_message_group_case != 0)
+        json_put_text(object, "messageGroup", system->message_group);
+    if (system->has_priority_case != 0)
+        json_put_i64(object, "priority", system->priority);
+    if (system->has_lite_topic_case != 0)
+        json_put_text(object, "liteTopic", system->lite_topic);
+    json_put(object, "keys", keys);
+    json_put(object, "properties", properties);
+    put_body(mem, object, message);
+    return object;
+}
+
+/* ---- route ----------------------------------------------------------------------------------- */
+
+struct routing {
+    int code;
+    cmd_message_queue_cb on_queue;
+    void *context;
+    char *text;
+};
+
+static void on_route(void *context, const void *message)
+{
+    struct routing *routing = (struct routing *)context;
+    const Apache__Rocketmq__V2__QueryRouteResponse *answer =
+        (const Apache__Rocketmq__V2__QueryRouteResponse *)message;
+
+    if (answer->status == NULL)
+        return;
+    routing->code = (int)answer->status->code;
+    (void)text_copy(routing->text, 256, bytes_from_text(answer->status->message));
+    for (size_t i = 0; routing->on_queue != NULL && i < answer->n_message_queues; i++)
+        routing->on_queue(routing->context, answer->message_queues[i]);
+}
+
+enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, uint64_t timeout_ms,
+    cmd_message_queue_cb on_queue, void *context, char *text)
+{
+    Apache__Rocketmq__V2__QueryRouteRequest request =
+        APACHE__ROCKETMQ__V2__QUERY_ROUTE_REQUEST__INIT;
+    Apache__Rocketmq__V2__Resource resource = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    Apache__Rocketmq__V2__Endpoints endpoints = APACHE__ROCKETMQ__V2__ENDPOINTS__INIT;
+    Apache__Rocketmq__V2__Address address = APACHE__ROCKETMQ__V2__ADDRESS__INIT;
+    Apache__Rocketmq__V2__Address *addresses[] = { &address };
+    struct routing routing = { .on_queue = on_queue, .context = context, .text = text };
+    struct tool_client_call call = { .method = "QueryRoute",
+        .request = &request.base,
+        .timeout_ms = timeout_ms,
+        .answer = &apache__rocketmq__v2__query_route_response__descriptor,
+        .on_message = on_route,
+        .context = &routing };
+    char host[] = "127.0.0.1";
+
+    resource.name = (char *)(uintptr_t)topic;
+    address.host = host;
+    address.port = 80;
+    endpoints.scheme = APACHE__ROCKETMQ__V2__ADDRESS_SCHEME__IPv4;
+    endpoints.n_addresses = 1;
+    endpoints.addresses = addresses;
+    request.topic = &resource;
+    request.endpoints = &endpoints;
+    text[0] = 0;
+    tool_client_run(client, &call);
+    if (call.status != STATUS_OK || routing.code == 0) {
+        (void)text_format(text, 256, "%s", call.text[0] != 0 ? call.text : "no answer");
+        return TOOL_UNREACHABLE;
+    }
+    return cmd_message_exit(routing.code);
+}
+
+bool cmd_message_is_lite(const Apache__Rocketmq__V2__MessageQueue *queue)
+{
+    return queue->n_accept_message_types == 1 &&
+           queue->accept_message_types[0] == APACHE__ROCKETMQ__V2__MESSAGE_TYPE__LITE;
+}
+
+/* ---- send ------------------------------------------------------------------------------------ */
+
+static void send_more(struct sending *sending);
+
+static void on_send_answer(void *context, const void *message)
+{
+    struct slot *slot = (struct slot *)context;
+    const Apache__Rocketmq__V2__SendMessageResponse *answer =
+        (const Apache__Rocketmq__V2__SendMessageResponse *)message;
+
+    if (answer->status == NULL)
+        return;
+    slot->code = (int)answer->status->code;
+    (void)text_copy(slot->text, sizeof(slot->text), bytes_from_text(answer->status->message));
+    if (answer->n_entries == 0)
+        return;
+    slot->offset = answer->entries[0]->offset;
+    (void)text_copy(
+        slot->handle, sizeof(slot->handle), bytes_from_text(answer->entries[0]->recall_handle));
+}
+
+static void note_failure(struct sending *sending, enum tool_exit kind, const char *text)
+{
+    if (kind == TOOL_UNCERTAIN)
+        sending->uncertain++;
+    else
+        sending->failed++;
+    if (sending->worst == TOOL_DONE)
+        (void)text_copy(
+            sending->first_failure, sizeof(sending->first_failure), bytes_from_text(text));
+    if (sending->worst == TOOL_DONE || kind == TOOL_UNCERTAIN)
+        sending->worst = kind;
+}
+
+static void on_send_end(struct tool_client_call *call)
+{
+    struct slot *slot = (struct slot *)call->context;
+    struct sending *sending = slot->sending;
+    uint64_t took_ns = env_now_ns(sending->tool->env) - slot->started_ns;
+
+    slot->is_busy = false;
+    if (call->status != STATUS_OK) {
+        note_failure(sending, tool_exit_of(call->status), call->text);
+        sending->is_stopped = sending->is_stopped || call->status == STATUS_DISCONNECTED;
+    } else if (slot->code == 0) {
+        note_failure(sending, TOOL_UNCERTAIN, "the answer cannot be read");
+    } else if (slot->code != CODE_OK) {
+        note_failure(sending, cmd_message_exit(slot->code), slot->text);
+    } else {
+        sending->latencies_us[sending->sent++] = (uint32_t)u64_min(took_ns / 1000, UINT32_MAX);
+        if (sending->sent <= RECEIPTS_SHOWN) {
+            struct json_value *receipt = json_make_object();
+
+            json_put_text(receipt, "messageId", slot->id);
+            json_put_i64(receipt, "queue", -1); /* the protocol's answer does not say it */
+            json_put_i64(receipt, "offset", slot->offset);
+            if (slot->handle[0] != 0)
+                json_put_text(receipt, "recallHandle", slot->handle);
+            json_append(sending->receipts, receipt);
+        }
+    }
+    send_more(sending);
+}
+
+static void properties_fill(const struct tool_args *args, pb_message *message, pb_property *entries,
+    pb_property **list, char (*keys)[PROPERTIES_BYTES_MAX / 64])
+{
+    const struct tool_flag_value *pairs = tool_args_value(args, "property");
+
+    for (unsigned i = 0; i < pairs->list_count; i++) {
+        const char *equals = strchr(pairs->list[i], '=');
+
+        (void)text_copy(keys[i], sizeof(keys[i]),
+            bytes_make(pairs->list[i], (size_t)(equals - pairs->list[i])));
+        apache__rocketmq__v2__message__user_properties_entry__init(&entries[i]);
+        entries[i].key = keys[i];
+        entries[i].value = (char *)(uintptr_t)(equals + 1);
+        list[i] = &entries[i];
+    }
+    message->n_user_properties = pairs->list_count;
+    message->user_properties = list;
+}
+
+/* A lite topic, a priority or a message group gives it its type. */
+static void type_fill(const struct tool_args *args, Apache__Rocketmq__V2__SystemProperties *system)
+{
+    const char *group = tool_args_text(args, "message-group", NULL);
+    const char *lite = tool_args_text(args, "lite", NULL);
+
+    if (lite != NULL) {
+        system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__LITE;
+        system->has_lite_topic_case =
+            APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC;
+        system->lite_topic = (char *)(uintptr_t)lite;
+    }
+    if (tool_args_has(args, "priority")) {
+        system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__PRIORITY;
+        system->has_priority_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY;
+        system->priority = (int32_t)tool_args_number(args, "priority", 0);
+    }
+    if (group == NULL)
+        return;
+    system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__FIFO;
+    system->has_message_group_case =
+        APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP;
+    system->message_group = (char *)(uintptr_t)group;
+}
+
+/* `due` lives as long as `system`. The flags were checked. */
+static void due_fill(const struct sending *sending, Apache__Rocketmq__V2__SystemProperties *system,
+    Google__Protobuf__Timestamp *due)
+{
+    uint64_t due_ms;
+
+    (void)cmd_message_due(sending->args, env_wall_ms(sending->tool->env), &due_ms);
+    if (due_ms == 0)
+        return;
+    due->seconds = (int64_t)(due_ms / 1000);
+    due->nanos = (int32_t)(due_ms % 1000) * 1000000;
+    system->delivery_timestamp = due;
+    system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__DELAY;
+}
+
+static void send_one(struct sending *sending, struct slot *slot)
+{
+    const struct tool_flag_value *keys = tool_args_value(sending->args, "key");
+    const char *tag = tool_args_text(sending->args, "tag", NULL);
+    uint64_t wall_ms = env_wall_ms(sending->tool->env);
+    Apache__Rocketmq__V2__SendMessageRequest request =
+        APACHE__ROCKETMQ__V2__SEND_MESSAGE_REQUEST__INIT;
+    pb_message message = APACHE__ROCKETMQ__V2__MESSAGE__INIT;
+    pb_message *messages[] = { &message };
+    Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    Apache__Rocketmq__V2__SystemProperties system = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__INIT;
+    Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT, due = born;
+    pb_property entries[PROPERTIES_MAX], *list[PROPERTIES_MAX];
+    char names[PROPERTIES_MAX][PROPERTIES_BYTES_MAX / 64];
+
+    tool_client_message_id(sending->client, slot->id);
+    topic.name = (char *)(uintptr_t)sending->topic;
+    born.seconds = (int64_t)(wall_ms / 1000);
+    born.nanos = (int32_t)(wall_ms % 1000) * 1000000;
+    system.message_id = slot->id;
+    system.message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__NORMAL;
+    system.body_encoding = APACHE__ROCKETMQ__V2__ENCODING__IDENTITY;
+    system.born_timestamp = &born;
+    system.n_keys = keys->list_count;
+    system.keys = (char **)(uintptr_t)keys->list;
+    if (tag != NULL) {
+        system.has_tag_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
+        system.tag = (char *)(uintptr_t)tag;
+    }
+    type_fill(sending->args, &system);
+    due_fill(sending, &system, &due);
+    message.topic = &topic;
+    message.system_properties = &system;
+    message.body.data = (uint8_t *)(uintptr_t)sending->body.base;
+    message.body.len = sending->body.size_bytes;
+    properties_fill(sending->args, &message, entries, list, names);
+    request.n_messages = 1;
+    request.messages = messages;
+    slot->sending = sending;
+    slot->code = 0;
+    slot->started_ns = env_now_ns(sending->tool->env);
+    slot->call = (struct tool_client_call){ .method = "SendMessage",
+        .request = &request.base,
+        .timeout_ms = sending->tool->timeout_ms,
+        .answer = &apache__rocketmq__v2__send_message_response__descriptor,
+        .on_message = on_send_answer,
+        .on_end = on_send_end,
+        .context = slot };
+    slot->is_busy = tool_client_start(sending->client, &slot->call);
+    if (!slot->is_busy) {
+        note_failure(sending, TOOL_UNREACHABLE, "the connection is gone");
+        sending->is_stopped = true;
+    }
+}
+
+static void on_rate(struct env_timer *timer)
+{
+    send_more(CONTAINER_OF(timer, struct sending, timer));
+}
+
+static uint64_t busy_count(const struct sending *sending)
+{
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < SEND_WINDOW; i++)
+        count += sending->slots[i].is_busy;
+    return count;
+}
+
+/* Fills the window, unless the rate says: not yet. */
+static void send_more(struct sending *sending)
+{
+    struct env *env = sending->tool->env;
+
+    sending->is_stopped = sending->is_stopped || tool_limit_is_over(sending->tool);
+    for (unsigned i = 0; i < SEND_WINDOW && sending->started < sending->count; i++) {
+        if (sending->slots[i].is_busy || sending->is_stopped)
+            continue;
+        if (sending->rate > 0) {
+            uint64_t due_ns =
+                sending->begun_ns + sending->started * 1000000u / sending->rate * 1000u;
+
+            if (due_ns > env_now_ns(env)) {
+                env_timer_start(env, &sending->timer,
+                    u64_min(due_ns, tool_limit_end_ns(sending->tool)), on_rate);
+                return;
+            }
+        }
+        sending->started++;
+        send_one(sending, &sending->slots[i]);
+    }
+    if (busy_count(sending) == 0 && (sending->is_stopped || sending->started == sending->count))
+        tool_wake(sending->tool);
+}
+
+static int latency_compare(const void *left, const void *right)
+{
+    uint32_t a = *(const uint32_t *)left, b = *(const uint32_t *)right;
+
+    return (a > b) - (a < b);
+}
+
+static double latency_ms(const struct sending *sending, unsigned percent)
+{
+    if (sending->sent == 0)
+        return 0;
+    return sending->latencies_us[(sending->sent - 1) * percent / 100] / 1000.0;
+}
+
+/* To thousandths: more digits would only look exact. */
+static double rounded(double value)
+{
+    return (double)(uint64_t)(value * 1000 + 0.5) / 1000;
+}
+
+static int send_report(struct sending *sending, uint64_t took_ns)
+{
+    double seconds = (double)took_ns / 1e9;
+    double rate = seconds > 0 ? (double)sending->sent / seconds : 0;
+
+    qsort(sending->latencies_us, sending->sent, sizeof(uint32_t), latency_compare);
+    if (sending->tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_u64(object, "sent", sending->sent);
+        json_put_u64(object, "failed", sending->failed);
+        json_put_u64(object, "uncertain", sending->uncertain);
+        json_put_u64(object, "inDoubt", sending->uncertain); /* its former name */
+        json_put_real(object, "seconds", rounded(seconds));
+        json_put_real(object, "perSecond", rounded(rate));
+        json_put_real(object, "p50Ms", latency_ms(sending, 50));
+        json_put_real(object, "p99Ms", latency_ms(sending, 99));
+        json_put(object, "receipts", sending->receipts);
+        (void)tool_print_json(sending->tool, object);
+    } else {
+        if (sending->count == 1 && sending->sent == 1)
+            printf("%s\n", json_get_text(json_at(sending->receipts, 0), "messageId", ""));
+        if (sending->count == 1 && sending->slots[0].handle[0] != 0)
+            printf("recall handle: %s\n", sending->slots[0].handle);
+        printf("sent %" PRIu64 ", failed %" PRIu64 ", in doubt %" PRIu64
+               " in %.3f s (%.0f/s, p50 %.2f ms, p99 %.2f ms)\n",
+            sending->sent, sending->failed, sending->uncertain, seconds, rate,
+            latency_ms(sending, 50), latency_ms(sending, 99));
+    }
+    if (sending->worst == TOOL_DONE && sending->sent < sending->count)
+        return tool_fail(TOOL_FAILED, sending->topic, "the others were not sent",
+            "--timeout was over when %" PRIu64 " of the %" PRIu64 " messages were stored",
+            sending->sent, sending->count);
+    if (sending->worst == TOOL_DONE)
+        return TOOL_DONE;
+    /* A refusal says "nothing was stored", of its own message. */
+    char hint[128];
+    (void)text_format(hint, sizeof(hint),
+        "that was the first failure; %s%" PRIu64 " of the %" PRIu64 " messages were stored",
+        sending->uncertain > 0 ? "at least " : "", sending->sent, sending->count);
+    return tool_fail(sending->worst, sending->topic, sending->sent > 0 ? hint : NULL, "%s",
+        sending->first_failure);
+}
+
+static int properties_check(const struct tool_args *args)
+{
+    const struct tool_flag_value *pairs = tool_args_value(args, "property");
+
+    for (unsigned i = 0; i < pairs->list_count; i++) {
+        const char *equals = strchr(pairs->list[i], '=');
+
+        if (equals == NULL || equals == pairs->list[i] ||
+            equals - pairs->list[i] >= PROPERTIES_BYTES_MAX / 64)
+            return tool_fail(
+                TOOL_USAGE, "--property", "--property color=red", "%s is no k=v", pairs->list[i]);
+        size_t key_bytes = (size_t)(equals - pairs->list[i]);
+        for (unsigned k = 0; k < i; k++) {
+            if (strncmp(pairs->list[k], pairs->list[i], key_bytes + 1) == 0)
+                return tool_fail(TOOL_USAGE, "--property", "a property has one value",
+                    "%.*s is given twice", (int)key_bytes, pairs->list[i]);
+        }
+    }
+    return TOOL_DONE;
+}
+
+static int type_check(const struct tool_args *args, bool is_delayed)
+{
+    unsigned count = is_delayed;
+
+    count += tool_args_has(args, "message-group");
+    count += tool_args_has(args, "priority");
+    count += tool_args_has(args, "lite");
+    if (count > 1)
+        return tool_fail(TOOL_USAGE, "message send",
+            "one of --message-group, --delay, --deliver-at, --priority and --lite",
+            "a message has one type");
+    if (tool_args_number(args, "priority", 0) > INT32_MAX)
+        return tool_fail(TOOL_USAGE, "--priority", NULL, "0 to %d", INT32_MAX);
+    return TOOL_DONE;
+}
+
+static int send_dry_run(const struct sending *sending)
+{
+    char what[NAME_BYTES_MAX + 96];
+
+    (void)text_format(what, sizeof(what), "%" PRIu64 " message%s of %zu bytes to topic %s",
+        sending->count, sending->count == 1 ? "" : "s", sending->body.size_bytes, sending->topic);
+    return tool_print_dry_run(sending->tool, what, "sent");
+}
+
+static int send(struct tool *tool, const struct tool_args *args)
+{
+    struct sending *sending = (struct sending *)mem_alloc(tool->mem, sizeof(*sending));
+    struct tool_client_config config;
+    uint64_t due_ms;
+    int code = cmd_message_due(args, env_wall_ms(tool->env), &due_ms);
+
+    sending->tool = tool;
+    sending->args = args;
+    sending->topic = args->words[0];
+    sending->count = tool_args_number(args, "count", 1);
+    sending->rate = tool_args_number(args, "rate", 0);
+    if (code == TOOL_DONE && (sending->count < 1 || sending->count > SEND_COUNT_MAX))
+        code = tool_fail(TOOL_USAGE, "--count", NULL, "1 to %u", SEND_COUNT_MAX);
+    if (code == TOOL_DONE)
+        code = type_check(args, due_ms != 0);
+    if (code == TOOL_DONE)
+        code = properties_check(args);
+    if (code == TOOL_DONE)
+        code = message_body_get(tool, args, STDIN_FILENO, &sending->body);
+    if (code == TOOL_DONE)
+        code = tool_client_load(tool, tool_args_text(args, "client", NULL), &config);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return send_dry_run(sending);
+    code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &sending->client);
+    if (code != TOOL_DONE)
+        return code;
+    sending->receipts = json_make_array();
+    sending->latencies_us =
+        (uint32_t *)mem_alloc(tool->mem, sending->count * sizeof(*sending->latencies_us));
+    sending->begun_ns = env_now_ns(tool->env);
+    send_more(sending);
+    while (busy_count(sending) > 0 || (!sending->is_stopped && sending->started < sending->count))
+        (void)tool_wait(tool, 0);
+    return send_report(sending, env_now_ns(tool->env) - sending->begun_ns);
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+#define CLIENT_FLAG                                                                                \
+    {                                                                                              \
+        "client", 0, TOOL_FLAG_TEXT, "FILE", "client.json with endpoint and credentials"           \
+    }
+
+static const struct tool_flag send_flags[] = {
+    { "key", 0, TOOL_FLAG_LIST, "K", "a key to find the message by; may be repeated" },
+    { "tag", 0, TOOL_FLAG_TEXT, "T", "the tag that consumers filter by" },
+    { "message-group", 0, TOOL_FLAG_TEXT, "G",
+        "a FIFO message: those of one group keep their order" },
+    { "property", 0, TOOL_FLAG_LIST, "K=V", "a property; may be repeated" },
+    { "delay", 0, TOOL_FLAG_DURATION, "TIME", "a DELAY message, due after so long" },
+    { "deliver-at", 0, TOOL_FLAG_TEXT, "TIME", "a DELAY message, due at 2027-01-31T09:00:00Z" },
+    { "priority", 0, TOOL_FLAG_NUMBER, "N", "a PRIORITY message: higher ones go first" },
+    { "lite", 0, TOOL_FLAG_TEXT, "NAME", "a LITE message, to this lite topic" },
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "how many (1)" },
+    { "size", 0, TOOL_FLAG_SIZE, "SIZE", "a body of that size instead of BODY" },
+    { "file", 0, TOOL_FLAG_TEXT, "PATH",
+        "the body is this file, byte for byte; -: standard input" },
+    { "rate", 0, TOOL_FLAG_NUMBER, "N", "at most N a second (0: no limit)" },
+    CLIENT_FLAG,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag receive_flags[] = {
+    { "group", 0, TOOL_FLAG_TEXT, "G", "consumer group (default: the one of client.json)" },
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "stop after N messages (1)" },
+    { "ack", 0, TOOL_FLAG_BOOL, "", "acknowledge what was received" },
+    { "wait", 0, TOOL_FLAG_DURATION, "TIME", "stop when nothing came for so long (10s)" },
+    { "invisible", 0, TOOL_FLAG_DURATION, "TIME", "when it comes again without an ack (30s)" },
+    { "tag", 0, TOOL_FLAG_TEXT, "EXPR", "only messages with this tag, or tags as a || b" },
+    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages for which this SQL92 expression is true" },
+    CLIENT_FLAG,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag recall_flags[] = {
+    CLIENT_FLAG,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag tail_flags[] = {
+    { "from", 0, TOOL_FLAG_TEXT, "WHERE",
+        "latest (default), earliest, -10 (the last ten of each queue), -15m, a time, an offset" },
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "stop after N messages (0: never, the default)" },
+    { "wait", 0, TOOL_FLAG_DURATION, "TIME", "stop when nothing came for so long (never)" },
+    { "tag", 0, TOOL_FLAG_TEXT, "EXPR", "only messages with this tag, or tags as a || b" },
+    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages for which this SQL92 expression is true" },
+    CLIENT_FLAG,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag transactions_flags[] = {
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "show the oldest N (100)" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag resolve_flags[] = {
+    { "commit", 0, TOOL_FLAG_BOOL, "", "the message is delivered" },
+    { "rollback", 0, TOOL_FLAG_BOOL, "", "it never is" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_message[] = {
+    { "message", "send", "TOPIC [BODY|-] [--file PATH] [--count N --size N --rate N]",
+        "Sends messages through the public gRPC port; the body may come from a pipe",
+        "tidectl message send demo hello --tag greeting --property lang=en", send_flags, 1, 2, NULL,
+        send },
+    { "message", "receive", "TOPIC --group G [--count N] [--ack]",
+        "Receives messages through the public gRPC port",
+        "tidectl message receive demo --group demo-group --count 10 --ack", receive_flags, 1, 1,
+        NULL, cmd_message_receive },
+    { "message", "recall", "TOPIC HANDLE", "Takes back a DELAY message that is not due yet",
+        "tidectl message recall reminders HANDLE", recall_flags, 2, 2, NULL, cmd_message_recall },
+    { "message", "tail", "TOPIC [--from WHERE] [--count N]",
+        "Follows all queues of a topic, without a consumer group",
+        "tidectl message tail demo --from -15m --tag greeting", tail_flags, 1, 1, NULL,
+        cmd_message_tail },
+    { "message", "transactions", "[TOPIC] [--count N]", "Lists open transactions, oldest first",
+        "tidectl message transactions payments", transactions_flags, 0, 1, NULL,
+        cmd_message_transactions },
+    { "message", "resolve", "ID --commit|--rollback",
+        "Ends an open transaction, by its message id or transaction id",
+        "tidectl message resolve 01AABBCCDDEEFF00010000002A00000001 --commit", resolve_flags, 1, 1,
+        NULL, cmd_message_resolve },
+    { "message", "show", "ID", "Shows a message, and its dead letters, by its id",
+        "tidectl message show 0156F7E71C361B21BC024CCDBE00000000", cmd_message_id_flags, 1, 1,
+        &tool_search_kind, cmd_message_show },
+    { "message", "query", "[TOPIC] [--key K] [--time FROM[..TO]]",
+        "Finds messages by a key, or those of a topic by their time",
+        "tidectl message query orders --key order-7 --time -2h", cmd_message_query_flags, 0, 1,
+        &tool_search_kind, cmd_message_query },
+    { "message", "story", "ID", "Tells each event of a message's life, and where groups stand",
+        "tidectl message story 0156F7E71C361B21BC024CCDBE00000000", cmd_message_id_flags, 1, 1,
+        &tool_search_kind, cmd_message_story },
+    { "message", "dlq", "list GROUP | resend GROUP ID... | resend GROUP --all",
+        "Lists a group's dead letters, or gives them to that group again",
+        "tidectl message dlq resend billing --all --time -2h", cmd_message_dlq_flags, 2,
+        TOOL_WORDS_MAX, &tool_search_kind, cmd_message_dlq },
+    { 0 },
+};

@@ -1,0 +1,379 @@
+/* tidectl message show and query. */
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/checksum.h"
+#include "base/text.h"
+#include "net/proto/ask.h"
+#include "net/proto/lite.h"
+
+#define COPIES_MAX     64u      /* of one id in one shard, for `show` */
+#define SENT_AGAIN_MS  3600000u /* a producer repeats a send within it, perhaps to another shard */
+#define ID_SHOWN_BYTES 100
+
+/* ---- lists ----------------------------------------------------------------------------------- */
+
+/* `row` is a timer or a half message, and `other` a later record of it. */
+static bool is_outdated(const struct message_row *row, const struct message_row *other)
+{
+    if (row->is_readable || row->id_hash != other->id_hash || row->shard != other->shard)
+        return false;
+    return row->position != other->position ? row->position < other->position
+                                            : row->number < other->number;
+}
+
+struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
+    uint32_t shard, const struct search_hit *hit, const struct record *record)
+{
+    const struct record_message *message = &record->message;
+    const struct message_row row = { tool_search_message(search->meta, shard, hit, message),
+        message->store_time_ms, hit->position, checksum_xxh3(message->message_id), shard,
+        hit->number, search_is_readable(message->topic), search_named_place(record), false };
+
+    list->has_waiting |= !row.is_readable;
+    if (!row.is_readable && tool_search_is_deleted(search->meta, message->topic))
+        json_put_text(row.json, "state", "topic-deleted");
+    else if (topic_is_timers(message->topic) &&
+             message->delivery_time_ms > env_wall_ms(search->meta->tool->env))
+        json_put_text(row.json, "state", "waiting");
+    for (uint32_t i = list->count; list->has_waiting && i-- > 0;) {
+        struct message_row *known = &list->rows[i];
+
+        if (is_outdated(&row, known)) {
+            json_release(row.json);
+            return known->json;
+        }
+        if (is_outdated(known, &row)) {
+            json_release(known->json);
+            *known = row;
+            return known->json;
+        }
+    }
+    if (list->count == list->capacity) {
+        list->capacity = 2 * list->capacity + MESSAGE_LIMIT_DEFAULT;
+        list->rows = (struct message_row *)mem_realloc(
+            list->mem, list->rows, list->capacity * sizeof(*list->rows));
+    }
+    list->shard_counts[shard]++;
+    list->rows[list->count] = row;
+    return list->rows[list->count++].json;
+}
+
+static int row_compare(const void *left, const void *right)
+{
+    const struct message_row *a = (const struct message_row *)left;
+    const struct message_row *b = (const struct message_row *)right;
+    const uint64_t keys[][2] = { { a->time_ms, b->time_ms }, { a->shard, b->shard },
+        { a->position, b->position }, { a->number, b->number } };
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        if (keys[i][0] != keys[i][1])
+            return keys[i][0] < keys[i][1] ? -1 : 1;
+    }
+    return 0;
+}
+
+struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limit)
+{
+    struct json_value *object = json_make_object(), *messages = json_make_array();
+    bool has_more = list->count > limit;
+
+    if (list->count > 0)
+        qsort(list->rows, list->count, sizeof(*list->rows), row_compare);
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (i < limit)
+            json_append(messages, list->rows[i].json);
+        else
+            json_release(list->rows[i].json);
+    }
+    mem_free(list->mem, list->rows);
+    json_put(object, "messages", messages);
+    json_put_bool(object, "more", has_more);
+    return object;
+}
+
+static bool on_end(struct tool_search *search, uint32_t shard, UNUSED const struct search_hit *hit,
+    const struct record *record)
+{
+    const struct message_list *list = (const struct message_list *)search->context;
+    struct search_place named[SEARCH_NAMED_MAX];
+
+    if ((record->type != RECORD_RECALL && record->type != RECORD_ROLLBACK) ||
+        search_named(record, named) != 1)
+        return true;
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (list->rows[i].shard == shard && search_place_equal(list->rows[i].place, named[0]))
+            json_put_text(list->rows[i].json, "state",
+                record->type == RECORD_RECALL ? "recalled" : "rolled-back");
+    }
+    return true;
+}
+
+/* A timer or a half message stays in the log after its recall or rollback, which is a record of its
+ * own. This finds those records, and gives the rows their "state". The search's query is used up. */
+static int ends_find(struct tool_search *search, struct message_list *list)
+{
+    struct search_query *query = &search->query;
+    int code = TOOL_DONE;
+
+    search->on_hit = on_end;
+    search->context = list;
+    for (uint32_t first = 0; code == TOOL_DONE && first < list->count; first++) {
+        if (list->rows[first].is_readable || list->rows[first].is_followed)
+            continue;
+        search->shard = list->rows[first].shard;
+        *query = (struct search_query){
+            .by = SEARCH_BY_PLACE, .floor = UINT64_MAX, .hit_max = SEARCH_HITS_MAX
+        };
+        for (uint32_t i = first; i < list->count && query->place_count < SEARCH_PLACES_MAX; i++) {
+            struct message_row *row = &list->rows[i];
+
+            if (row->is_readable || row->is_followed || row->shard != search->shard)
+                continue;
+            row->is_followed = true;
+            query->floor = u64_min(query->floor, row->position);
+            query->places[query->place_count++] = row->place;
+        }
+        code = tool_search_run(search);
+    }
+    return code;
+}
+
+/* Without printing it. */
+static int list_drop(struct message_list *list, int code)
+{
+    json_release(cmd_message_list_end(list, 0));
+    return code;
+}
+
+int cmd_message_limit(const struct tool_args *args, uint32_t *out)
+{
+    uint64_t limit = tool_args_number(args, "limit", MESSAGE_LIMIT_DEFAULT);
+
+    *out = (uint32_t)limit;
+    if (limit < 1 || limit > MESSAGE_LIMIT_MAX)
+        return tool_fail(TOOL_USAGE, "--limit", NULL, "1 to %u", MESSAGE_LIMIT_MAX);
+    return TOOL_DONE;
+}
+
+/* ---- by id ----------------------------------------------------------------------------------- */
+
+int cmd_message_by_id(
+    struct tool *tool, const struct tool_args *args, char *what, struct tool_search *out)
+{
+    (void)text_format(what, 128, "message %.*s", ID_SHOWN_BYTES, args->words[0]);
+    *out = (struct tool_search){ .meta = tool->service,
+        .what = what,
+        .shard = ASK_EVERY_SHARD,
+        .query = { .by = SEARCH_BY_ID,
+            .text = bytes_from_text(args->words[0]),
+            .hit_max = COPIES_MAX },
+        .may_lack_shards = true };
+    return tool_search_time(tool, args, &out->query);
+}
+
+void cmd_message_narrow(struct tool_search *search, const struct record *record)
+{
+    uint64_t time_ms = record->message.store_time_ms;
+
+    if ((record->type == RECORD_MESSAGE || record->type == RECORD_TIMER) && time_ms > SENT_AGAIN_MS)
+        search->query.from_ms = u64_max(search->query.from_ms, time_ms - SENT_AGAIN_MS);
+}
+
+int cmd_message_no_id(const struct tool_search *search)
+{
+    bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
+
+    return tool_search_none(search,
+        is_timed ? "no message of that time has this id" : "no message has this id",
+        "an older one has expired; another instance needs --instance");
+}
+
+static bool show_on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
+{
+    struct message_list *list = (struct message_list *)search->context;
+
+    cmd_message_narrow(search, record);
+    if (record->type != RECORD_RESEND)
+        (void)cmd_message_list_add(list, search, shard, hit, record);
+    return list->shard_counts[shard] <= COPIES_MAX;
+}
+
+static void show_print(struct tool *tool, const struct json_value *message)
+{
+    static const char *const keys[] = { "messageId", "topic", "queue", "offset", "shard",
+        "position", "type", "state", "stored", "born", "bornHost", "tag", "messageGroup",
+        "originTopic", "deliveryTime", "priority", "liteTopic", "keys", "properties", "bodyBytes",
+        "bodyEncoding", "body", "bodyBase64Url" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        const struct json_value *value = json_get(message, keys[i]);
+        char *printed = value == NULL ? NULL : json_print(tool->mem, value, JSON_STYLE_LINE);
+
+        if (printed != NULL && strcmp(printed, "null") != 0) {
+            printf("%-14s ", keys[i]);
+            tool_search_print_text(json_get_text(message, keys[i], printed));
+            printf("\n");
+        }
+        mem_free(tool->mem, printed);
+    }
+}
+
+int cmd_message_show(struct tool *tool, const struct tool_args *args)
+{
+    struct message_list list = { .mem = tool->mem };
+    struct tool_search search;
+    char what[128];
+    int code = cmd_message_by_id(tool, args, what, &search);
+
+    search.query.body_bytes_max = UINT32_MAX;
+    search.on_hit = show_on_hit;
+    search.context = &list;
+    if (code == TOOL_DONE)
+        code = tool_search_run(&search);
+    if (code == TOOL_DONE)
+        code = ends_find(&search, &list);
+    if (code != TOOL_DONE)
+        return list_drop(&list, code);
+    if (list.count == 0)
+        return cmd_message_no_id(&search);
+    struct json_value *found = cmd_message_list_end(&list, COPIES_MAX);
+    const struct json_value *messages = json_get(found, "messages");
+    if (json_get_bool(found, "more", false))
+        tool_say("note: it has more than %u copies; the rest is left out", COPIES_MAX);
+    if (tool->output == TOOL_JSON)
+        return tool_search_check(&search, tool_print_json(tool, found));
+    for (size_t i = 0; i < json_count(messages); i++) {
+        printf("%s", i > 0 ? "\n" : "");
+        show_print(tool, json_at(messages, i));
+    }
+    json_release(found);
+    return tool_search_check(&search, TOOL_DONE);
+}
+
+/* ---- by key and time ------------------------------------------------------------------------- */
+
+struct querying {
+    struct message_list list;
+    uint32_t limit;
+};
+
+/* Each shard gives one more than the limit: then it is known whether there are more. */
+static bool query_on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
+{
+    struct querying *querying = (struct querying *)search->context;
+
+    if (record->type != RECORD_RESEND)
+        (void)cmd_message_list_add(&querying->list, search, shard, hit, record);
+    return querying->list.shard_counts[shard] <= querying->limit;
+}
+
+/* A message that is in no queue has no offset: the cell says why. */
+static void cell_offset(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    uint64_t offset = json_get_u64(row, key, UINT64_MAX);
+
+    if (offset != UINT64_MAX)
+        tool_table_cell(table, "%" PRIu64, offset);
+    else
+        tool_table_cell(table, "%s", json_get_text(row, "state", "-"));
+}
+
+/* The number of a lite topic's queue is internal, so the cell has its name. */
+static void cell_queue(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    uint64_t queue = json_get_u64(row, key, UINT64_MAX);
+
+    if (queue == UINT64_MAX)
+        tool_table_cell(table, "-");
+    else if (queue >= LITE_QUEUE_FIRST)
+        tool_table_cell(table, "lite:%s", json_get_text(row, "liteTopic", ""));
+    else
+        tool_table_cell(table, "%" PRIu64, queue);
+}
+
+static const struct tool_column query_columns[] = {
+    { "MESSAGE", "messageId", tool_search_cell_text },
+    { "STORED", "stored", NULL },
+    { "TOPIC", "topic", NULL },
+    { "QUEUE", "queue", cell_queue },
+    { "OFFSET", "offset", cell_offset },
+    { "TAG", "tag", tool_search_cell_text },
+    { "KEY", "keys", tool_search_cell_keys },
+    { "BODY", "body", tool_search_cell_body },
+    { 0 },
+};
+
+static int query_print(struct tool *tool, struct tool_search *search, struct querying *querying)
+{
+    bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
+    char none[96];
+
+    if (querying->list.count == 0) {
+        (void)text_format(none, sizeof(none), "no message%s%s%s",
+            search->query.topic.value != 0 ? " of this topic" : "",
+            search->query.by == SEARCH_BY_KEY ? " with this key" : "",
+            is_timed ? " is of that time" : " is there");
+        return tool_search_none(search, none, "an older one has expired");
+    }
+    struct json_value *found = cmd_message_list_end(&querying->list, querying->limit);
+    bool has_more = json_get_bool(found, "more", false);
+    int code = tool_print(tool, query_columns, found, "messages");
+    if (has_more)
+        tool_say("note: there are more: raise --limit, or narrow --time");
+    return tool_search_check(search, code);
+}
+
+int cmd_message_query(struct tool *tool, const struct tool_args *args)
+{
+    const char *topic = args->word_count > 0 ? args->words[0] : NULL;
+    const char *key = tool_args_text(args, "key", NULL);
+    struct querying querying = { .list = { .mem = tool->mem } };
+    char what[128];
+    struct tool_search search = { .meta = tool->service,
+        .what = what,
+        .shard = ASK_EVERY_SHARD,
+        .query = { .by = key != NULL ? SEARCH_BY_KEY : SEARCH_BY_TIME,
+            .text = bytes_from_text(key),
+            .body_bytes_max = MESSAGE_LISTED_BYTES },
+        .on_hit = query_on_hit,
+        .context = &querying,
+        .may_lack_shards = true };
+
+    if (key == NULL && (topic == NULL || !tool_args_has(args, "time")))
+        return tool_fail(TOOL_USAGE, "message query", "tidectl message query orders --time -15m",
+            "it needs --key, or a topic and --time");
+    (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
+        key != NULL ? key : topic);
+    int code = cmd_message_limit(args, &querying.limit);
+    if (code == TOOL_DONE)
+        code = tool_search_time(tool, args, &search.query);
+    if (code == TOOL_DONE)
+        code = tool_search_topic(tool->service, topic, &search.query.topic);
+    search.query.hit_max = (uint32_t)u64_min(querying.limit + 1, SEARCH_HITS_MAX);
+    if (code == TOOL_DONE)
+        code = tool_search_run(&search);
+    if (code == TOOL_DONE && key != NULL) /* a search by time finds none that has ended */
+        code = ends_find(&search, &querying.list);
+    return code == TOOL_DONE ? query_print(tool, &search, &querying)
+                             : list_drop(&querying.list, code);
+}
+
+const struct tool_flag cmd_message_id_flags[] = {
+    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]", "it was stored then, as -2h: less is searched" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_flag cmd_message_query_flags[] = {
+    { "key", 0, TOOL_FLAG_TEXT, "K", "one of the keys that it was sent with" },
+    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]", "stored then: -15m, earliest, or RFC 3339 times" },
+    { "limit", 0, TOOL_FLAG_NUMBER, "N", "at most so many (32)" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};

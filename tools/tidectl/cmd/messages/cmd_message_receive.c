@@ -1,0 +1,281 @@
+/* tidectl message receive: polls, prints, acknowledges. Whatever queue a poll names, it covers all
+ * queues of the topic, so one poll at a time is enough. */
+#include <apache/rocketmq/v2/service.pb-c.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/proto/limits.h"
+#include "tools/tidectl/cmd/messages/cmd_message.h"
+#include "tools/tidectl/tool_limit.h"
+
+#define POLL_MS_MAX    20000u
+#define GRACE_MS       3000u /* a poll's deadline behind its await time, as the SDKs have it */
+#define ACK_TIMEOUT_MS 5000u
+#define ROUTE_TIMEOUT_MS 1000u
+
+struct receiving {
+    struct tool *tool;
+    struct tool_client *client;
+    const char *topic, *group, *expression;
+    bool is_sql;
+    uint64_t count, wait_ms, invisible_ms;
+    bool is_acking;
+    bool is_lite; /* the topic has turned out to be of type LITE */
+    uint64_t received, acked, ack_failed;
+    struct json_value *messages;
+    struct tool_table table;
+    /* of the poll in flight */
+    int code;
+    char text[256];
+    unsigned batch;
+    char ids[RECEIVE_MESSAGES_MAX][256];
+    char handles[RECEIVE_MESSAGES_MAX][1024];
+};
+
+static const struct tool_column heads[] = { { .head = "MESSAGE" }, { .head = "TAG" },
+    { .head = "KEY" }, { .head = "BODY" }, { 0 } };
+
+static void keep(struct receiving *receiving, const Apache__Rocketmq__V2__Message *message)
+{
+    const Apache__Rocketmq__V2__SystemProperties *system = message->system_properties;
+    bool has_tag = system->has_tag_case == APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
+    char body[80];
+
+    json_append(receiving->messages, cmd_message_json(receiving->tool->mem, message));
+    cmd_message_body(message, body, sizeof(body));
+    tool_table_cell(&receiving->table, "%s", system->message_id);
+    tool_table_cell(&receiving->table, "%s", has_tag ? system->tag : "");
+    tool_table_cell(&receiving->table, "%s", system->n_keys > 0 ? system->keys[0] : "");
+    tool_table_cell(&receiving->table, "%s", body);
+    receiving->received++;
+    if (receiving->batch < RECEIVE_MESSAGES_MAX &&
+        text_copy(receiving->ids[receiving->batch], sizeof(receiving->ids[0]),
+            bytes_from_text(system->message_id)) &&
+        system->has_receipt_handle_case != 0 &&
+        text_copy(receiving->handles[receiving->batch], sizeof(receiving->handles[0]),
+            bytes_from_text(system->receipt_handle)))
+        receiving->batch++;
+}
+
+static void on_poll_message(void *context, const void *message)
+{
+    struct receiving *receiving = (struct receiving *)context;
+    const Apache__Rocketmq__V2__ReceiveMessageResponse *answer =
+        (const Apache__Rocketmq__V2__ReceiveMessageResponse *)message;
+
+    if (answer->content_case == APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_STATUS) {
+        receiving->code = (int)answer->status->code;
+        (void)text_copy(
+            receiving->text, sizeof(receiving->text), bytes_from_text(answer->status->message));
+    } else if (answer->content_case ==
+                   APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE &&
+               answer->message->system_properties != NULL) {
+        keep(receiving, answer->message);
+    }
+}
+
+static void duration_set(Google__Protobuf__Duration *duration, uint64_t ms)
+{
+    duration->seconds = (int64_t)(ms / 1000);
+    duration->nanos = (int32_t)(ms % 1000) * 1000000;
+}
+
+/* One poll. An enum tool_exit; receiving->text says why not. */
+static enum tool_exit poll_once(struct receiving *receiving, uint64_t wait_ms)
+{
+    Apache__Rocketmq__V2__ReceiveMessageRequest request =
+        APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_REQUEST__INIT;
+    Apache__Rocketmq__V2__Resource group = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    Apache__Rocketmq__V2__MessageQueue queue = APACHE__ROCKETMQ__V2__MESSAGE_QUEUE__INIT;
+    Apache__Rocketmq__V2__FilterExpression filter = APACHE__ROCKETMQ__V2__FILTER_EXPRESSION__INIT;
+    Google__Protobuf__Duration invisible = GOOGLE__PROTOBUF__DURATION__INIT;
+    Google__Protobuf__Duration polling = GOOGLE__PROTOBUF__DURATION__INIT;
+    struct tool_client_call call = { .method = "ReceiveMessage",
+        .request = &request.base,
+        .timeout_ms = wait_ms + GRACE_MS,
+        .answer = &apache__rocketmq__v2__receive_message_response__descriptor,
+        .on_message = on_poll_message,
+        .context = receiving };
+
+    group.name = (char *)(uintptr_t)receiving->group;
+    topic.name = (char *)(uintptr_t)receiving->topic;
+    queue.topic = &topic;
+    queue.id = -1;
+    filter.type = receiving->is_sql ? APACHE__ROCKETMQ__V2__FILTER_TYPE__SQL
+                                    : APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
+    filter.expression = (char *)(uintptr_t)receiving->expression;
+    duration_set(&invisible, receiving->invisible_ms);
+    duration_set(&polling, wait_ms);
+    request.group = &group;
+    request.message_queue = &queue;
+    request.filter_expression = &filter;
+    request.batch_size =
+        (int32_t)u64_min(receiving->count - receiving->received, RECEIVE_MESSAGES_MAX);
+    request.invisible_duration = &invisible;
+    request.long_polling_timeout = &polling;
+    receiving->code = 0;
+    receiving->batch = 0;
+    tool_client_run(receiving->client, &call);
+    if (call.status != STATUS_OK) {
+        (void)text_copy(receiving->text, sizeof(receiving->text), bytes_from_text(call.text));
+        return call.status == STATUS_UNSUPPORTED ? TOOL_FAILED : TOOL_UNREACHABLE;
+    }
+    return receiving->code == CODE_NOTHING || (receiving->code == 0 && receiving->batch > 0)
+               ? TOOL_DONE
+               : cmd_message_exit(receiving->code);
+}
+
+static void on_ack_message(void *context, const void *message)
+{
+    struct receiving *receiving = (struct receiving *)context;
+    const Apache__Rocketmq__V2__AckMessageResponse *answer =
+        (const Apache__Rocketmq__V2__AckMessageResponse *)message;
+
+    if (answer->status != NULL && (int)answer->status->code != CODE_OK)
+        (void)text_copy(
+            receiving->text, sizeof(receiving->text), bytes_from_text(answer->status->message));
+    for (size_t i = 0; i < answer->n_entries; i++)
+        receiving->acked +=
+            answer->entries[i]->status != NULL && (int)answer->entries[i]->status->code == CODE_OK;
+}
+
+static void ack_batch(struct receiving *receiving)
+{
+    Apache__Rocketmq__V2__AckMessageRequest request =
+        APACHE__ROCKETMQ__V2__ACK_MESSAGE_REQUEST__INIT;
+    Apache__Rocketmq__V2__Resource group = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    Apache__Rocketmq__V2__AckMessageEntry entries[RECEIVE_MESSAGES_MAX];
+    Apache__Rocketmq__V2__AckMessageEntry *list[RECEIVE_MESSAGES_MAX];
+    struct tool_client_call call = { .method = "AckMessage",
+        .request = &request.base,
+        .timeout_ms = ACK_TIMEOUT_MS,
+        .answer = &apache__rocketmq__v2__ack_message_response__descriptor,
+        .on_message = on_ack_message,
+        .context = receiving };
+
+    for (unsigned i = 0; i < receiving->batch; i++) {
+        apache__rocketmq__v2__ack_message_entry__init(&entries[i]);
+        entries[i].message_id = receiving->ids[i];
+        entries[i].receipt_handle = receiving->handles[i];
+        list[i] = &entries[i];
+    }
+    group.name = (char *)(uintptr_t)receiving->group;
+    topic.name = (char *)(uintptr_t)receiving->topic;
+    request.group = &group;
+    request.topic = &topic;
+    request.n_entries = receiving->batch;
+    request.entries = list;
+    tool_client_run(receiving->client, &call);
+    if (call.status != STATUS_OK)
+        (void)text_copy(receiving->text, sizeof(receiving->text), bytes_from_text(call.text));
+}
+
+static void on_queue(void *context, const Apache__Rocketmq__V2__MessageQueue *queue)
+{
+    ((struct receiving *)context)->is_lite = cmd_message_is_lite(queue);
+}
+
+/* A node takes a client that has sent no settings for a lite consumer without subscriptions, and
+ * gives it nothing. Only the route tells that such a poll can never succeed. */
+static bool is_lite_topic(struct receiving *receiving)
+{
+    char text[sizeof(receiving->text)];
+
+    if (!tool_limit_is_over(receiving->tool))
+        (void)cmd_message_route(
+            receiving->client, receiving->topic, ROUTE_TIMEOUT_MS, on_queue, receiving, text);
+    return receiving->is_lite;
+}
+
+/* It polls at least once, so that `--wait 0s` gets the messages that are ready. */
+static enum tool_exit poll_all(struct receiving *receiving)
+{
+    struct tool *tool = receiving->tool;
+    uint64_t quiet_until_ns = env_now_ns(tool->env) + receiving->wait_ms * 1000000u;
+    enum tool_exit outcome = TOOL_DONE;
+
+    for (bool is_first = true; outcome == TOOL_DONE && receiving->received < receiving->count;
+         is_first = false) {
+        uint64_t until_ns = u64_min(quiet_until_ns, tool_limit_end_ns(tool));
+        uint64_t left_ns = until_ns - u64_min(env_now_ns(tool->env), until_ns);
+
+        if (!is_first && (tool_limit_is_over(tool) || (left_ns == 0 && receiving->batch == 0)))
+            break;
+        outcome = poll_once(receiving, u64_min(left_ns / 1000000u + 1, POLL_MS_MAX));
+        if (is_first && outcome == TOOL_DONE && receiving->received == 0 &&
+            is_lite_topic(receiving))
+            break;
+        if (receiving->batch > 0) {
+            quiet_until_ns = env_now_ns(tool->env) + receiving->wait_ms * 1000000u;
+            if (receiving->is_acking)
+                ack_batch(receiving);
+        }
+    }
+    return outcome;
+}
+
+static int report(struct receiving *receiving, enum tool_exit code)
+{
+    if (receiving->tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_u64(object, "received", receiving->received);
+        json_put_u64(object, "acked", receiving->acked);
+        json_put(object, "messages", receiving->messages);
+        (void)tool_print_json(receiving->tool, object);
+    } else {
+        tool_table_print(&receiving->table);
+        printf("received %" PRIu64 ", acknowledged %" PRIu64 "\n", receiving->received,
+            receiving->acked);
+    }
+    if (code != TOOL_DONE)
+        return tool_fail(code, receiving->topic, NULL, "%s",
+            receiving->text[0] != 0 ? receiving->text : "the answer cannot be read");
+    if (receiving->is_lite)
+        return tool_fail(TOOL_NOT_FOUND, receiving->topic,
+            "`tidectl message query TOPIC --time -15m` shows its messages",
+            "the topic is of type LITE, and only a lite consumer can receive from it");
+    if (receiving->is_acking && receiving->acked < receiving->received)
+        return tool_fail(TOOL_UNCERTAIN, receiving->topic, "what is not acknowledged comes again",
+            "%" PRIu64 " of %" PRIu64 " acknowledged: %s", receiving->acked, receiving->received,
+            receiving->text);
+    if (receiving->received < receiving->count && tool_limit_is_over(receiving->tool))
+        return tool_fail(TOOL_NOT_FOUND, receiving->topic, NULL,
+            "%" PRIu64 " of %" PRIu64 " came before --timeout was over", receiving->received,
+            receiving->count);
+    if (receiving->received < receiving->count)
+        return tool_fail(TOOL_NOT_FOUND, receiving->topic, NULL,
+            "%" PRIu64 " of %" PRIu64 " came, then nothing for %" PRIu64 " ms", receiving->received,
+            receiving->count, receiving->wait_ms);
+    return TOOL_DONE;
+}
+
+int cmd_message_receive(struct tool *tool, const struct tool_args *args)
+{
+    struct receiving *receiving = (struct receiving *)mem_alloc(tool->mem, sizeof(*receiving));
+    struct tool_client_config config;
+    int code = tool_client_load(tool, tool_args_text(args, "client", NULL), &config);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (tool_args_has(args, "sql") && tool_args_has(args, "tag"))
+        return tool_fail(TOOL_USAGE, "--sql", "TAGS = 'a' AND ...", "it does not go with --tag");
+    receiving->tool = tool;
+    receiving->topic = args->words[0];
+    receiving->group = tool_args_text(args, "group", config.group);
+    receiving->is_sql = tool_args_has(args, "sql");
+    receiving->expression = tool_args_text(args, receiving->is_sql ? "sql" : "tag", "*");
+    receiving->count = tool_args_number(args, "count", 1);
+    receiving->wait_ms = tool_args_number(args, "wait", 10000);
+    receiving->invisible_ms = tool_args_number(args, "invisible", 30000);
+    receiving->is_acking = tool_args_has(args, "ack");
+    receiving->messages = json_make_array();
+    tool_table_init(&receiving->table, tool, heads);
+    code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &receiving->client);
+    if (code != TOOL_DONE)
+        return code;
+    return report(receiving, poll_all(receiving));
+}

@@ -1,0 +1,347 @@
+/* tidectl message story: searches until core/story.h has all, and words it. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "net/proto/transaction.h"
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+#include "tools/tidectl/core/story.h"
+
+#define DETAIL_BYTES 512
+
+struct shard_standing {
+    uint32_t shard;
+    struct search_standing standing;
+};
+
+struct telling {
+    struct tool *tool;
+    struct story story;
+    struct shard_standing *standings;
+    uint32_t standing_count;
+    uint64_t
+        to_ms; /* the end of --time; 0: none. It picks the message, and does not cut its life */
+    bool is_in_time; /* a record with the message is */
+};
+
+static bool on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
+{
+    struct telling *telling = (struct telling *)search->context;
+
+    if (search->query.by == SEARCH_BY_ID &&
+        (telling->to_ms == 0 || record->message.store_time_ms <= telling->to_ms)) {
+        telling->is_in_time = true;
+        cmd_message_narrow(search, record);
+    }
+    story_add(&telling->story, shard, hit, record);
+    return !telling->story.is_cut;
+}
+
+static void on_standing(
+    struct tool_search *search, uint32_t shard, const struct search_standing *standing)
+{
+    struct telling *telling = (struct telling *)search->context;
+
+    if (telling->standing_count < SEARCH_STANDINGS_MAX)
+        telling->standings[telling->standing_count++] = (struct shard_standing){ shard, *standing };
+}
+
+/* ---- words ----------------------------------------------------------------------------------- */
+
+/* A resent copy has no queue or offset that users could name. */
+static void place_put(const struct telling *telling, struct json_value *object, uint32_t shard,
+    struct search_place place)
+{
+    if (story_is_resent(&telling->story, shard, place))
+        place.queue = QUEUE_RESENT_FIRST;
+    tool_search_put_place(telling->tool->service, object, place);
+}
+
+/* Of an object with place_put(). */
+static void place_text(
+    const struct story *story, const struct json_value *object, char *out, size_t out_bytes)
+{
+    const char *topic = json_get_text(object, "topic", "");
+    uint64_t queue = json_get_u64(object, "queue", UINT64_MAX);
+
+    if (queue == UINT64_MAX)
+        (void)text_format(out, out_bytes, "%s", topic);
+    else if (queue >= LITE_QUEUE_FIRST)
+        (void)text_format(out, out_bytes, "%s, lite topic %s, offset %" PRIu64, topic,
+            story->lite_topic, json_get_u64(object, "offset", 0));
+    else
+        (void)text_format(out, out_bytes, "%s, queue %" PRIu64 ", offset %" PRIu64, topic, queue,
+            json_get_u64(object, "offset", 0));
+}
+
+/* Of what happens before a group can get it. */
+static void early_text(
+    const struct story_event *event, const char *place, const char *until, char *out)
+{
+    static const char *const deciders[] = { [TRANSACTION_BY_PRODUCER] = "a producer",
+        [TRANSACTION_BY_OPERATOR] = "an operator",
+        [TRANSACTION_BY_CHECKS] = "the server, after the last check",
+        [TRANSACTION_BY_LOSS] = "the server, since its block was lost" };
+    const char *by = api_json_word(deciders, ARRAY_COUNT(deciders), event->by);
+
+    if (event->kind == STORY_WAITING)
+        (void)text_format(out, DETAIL_BYTES, "sent to %s, to be delivered at %s", place, until);
+    else if (event->kind == STORY_CARRIED)
+        (void)text_format(out, DETAIL_BYTES, "it still waits, and was written again");
+    else if (event->kind == STORY_RECALLED)
+        (void)text_format(out, DETAIL_BYTES, "it is never delivered");
+    else if (event->kind == STORY_DUE)
+        (void)text_format(out, DETAIL_BYTES, "now in %s", place);
+    else if (event->kind == STORY_HALF)
+        (void)text_format(out, DETAIL_BYTES, "sent to %s, in a transaction", place);
+    else if (event->kind == STORY_CHECKED)
+        (void)text_format(out, DETAIL_BYTES, "%u known to have reached a producer; the next at %s",
+            event->count, until);
+    else if (event->kind == STORY_COMMITTED)
+        (void)text_format(out, DETAIL_BYTES, "by %s; now in %s", by, place);
+    else
+        (void)text_format(out, DETAIL_BYTES, "by %s", by);
+}
+
+static void detail_text(const struct story_event *event, const char *place, char *out)
+{
+    char until[TEXT_TIME_BYTES];
+
+    text_time(event->until_ms, until);
+    switch ((int)event->kind) {
+    case STORY_SENT:
+        (void)text_format(out, DETAIL_BYTES, "to %s", place);
+        return;
+    case STORY_DELIVERED:
+        (void)text_format(out, DETAIL_BYTES, "attempt %u, invisible until %s%s%s", event->attempt,
+            until, topic_is_dead(event->place.topic) ? ", from " : "",
+            topic_is_dead(event->place.topic) ? place : "");
+        return;
+    case STORY_RENEWED:
+        (void)text_format(out, DETAIL_BYTES, "attempt %u, renewal %u, invisible until %s",
+            event->attempt, event->count, until);
+        return;
+    case STORY_NACKED:
+        (void)text_format(
+            out, DETAIL_BYTES, "attempt %u, visible again at %s", event->attempt, until);
+        return;
+    case STORY_ACKNOWLEDGED:
+        (void)text_format(out, DETAIL_BYTES, "attempt %u", event->attempt);
+        return;
+    case STORY_DEAD:
+        (void)text_format(out, DETAIL_BYTES, "after attempt %u, to %s", event->attempt, place);
+        return;
+    case STORY_RESENT:
+        (void)text_format(out, DETAIL_BYTES, "to %s, for this group alone", place);
+        return;
+    case STORY_RESET:
+        (void)text_format(out, DETAIL_BYTES, "to offset %" PRIu64 ", %s", event->from.offset,
+            event->from.offset > event->place.offset ? "behind it" : "so it is to come");
+        return;
+    case STORY_MOVED:
+        (void)text_format(out, DETAIL_BYTES, "its shard came from %s, epoch %" PRIu64,
+            event->before[0] != 0 ? event->before : "an owner that the log does not name",
+            event->owner.epoch);
+        return;
+    case STORY_REOPENED:
+        (void)text_format(
+            out, DETAIL_BYTES, "its shard was opened again, epoch %" PRIu64, event->owner.epoch);
+        return;
+    default:
+        early_text(event, place, until, out);
+    }
+}
+
+static struct json_value *event_json(const struct telling *telling, const struct story_event *event)
+{
+    const struct tool_meta *meta = telling->tool->service;
+    struct json_value *object = json_make_object();
+    char place[DETAIL_BYTES], detail[DETAIL_BYTES] = "";
+
+    api_json_put_time(object, "at", event->time_ms);
+    json_put_text(object, "event", story_word(event->kind));
+    json_put_text(object, "node", event->owner.name[0] == 0 ? NULL : event->owner.name);
+    json_put_u64(object, "epoch", event->owner.epoch);
+    tool_search_put_position(meta, object, event->shard, event->position);
+    tool_search_put_group(meta, object, event->group);
+    place_put(telling, object, event->shard, event->place);
+    if (event->attempt != 0)
+        json_put_u64(object, "attempt", event->attempt);
+    if (event->until_ms != 0)
+        api_json_put_time(object, "until", event->until_ms);
+    if (event->kind == STORY_MOVED)
+        json_put_text(object, "from", event->before[0] == 0 ? NULL : event->before);
+    place_text(&telling->story, object, place, sizeof(place));
+    if (event->kind == STORY_RESET && story_is_resent(&telling->story, event->shard, event->place))
+        (void)text_format(detail, sizeof(detail), "%s the resent copy",
+            event->from.offset > event->place.offset ? "behind" : "before");
+    else
+        detail_text(event, place, detail);
+    if ((event->kind == STORY_WAITING || event->kind == STORY_CARRIED ||
+            event->kind == STORY_HALF) &&
+        tool_search_is_deleted(meta, event->place.topic))
+        (void)text_format(detail + strlen(detail), sizeof(detail) - strlen(detail),
+            "; its topic was deleted later");
+    json_put_text(object, "detail", detail);
+    return object;
+}
+
+/* Returns the state's word. */
+static const char *standing_text(
+    const struct story *story, const struct shard_standing *at, char *detail)
+{
+    const struct search_standing *standing = &at->standing;
+    const struct story_event *end = story_end_of(story, at->shard, standing);
+    char time[TEXT_TIME_BYTES];
+
+    text_time(standing->visible_at_ms, time);
+    switch (standing->state) {
+    case SEARCH_READY:
+        (void)text_format(detail, DETAIL_BYTES, "the group has not come to it");
+        return "ready";
+    case SEARCH_IN_FLIGHT:
+        (void)text_format(
+            detail, DETAIL_BYTES, "attempt %u, invisible until %s", standing->attempt, time);
+        return "inflight";
+    case SEARCH_DUE:
+        (void)text_format(
+            detail, DETAIL_BYTES, "after attempt %u, visible since %s", standing->attempt, time);
+        return "ready";
+    case SEARCH_HELD:
+        (void)text_format(detail, DETAIL_BYTES, "behind an earlier message of its message group");
+        return "waiting";
+    case SEARCH_DONE:
+        break;
+    }
+    if (end != NULL)
+        return story_word(end->kind);
+    (void)text_format(detail, DETAIL_BYTES,
+        "its filter left it out, it had expired, or the group began or was set behind it");
+    return "passed";
+}
+
+static struct json_value *standing_json(
+    const struct telling *telling, const struct shard_standing *at)
+{
+    struct json_value *object = json_make_object();
+    char detail[DETAIL_BYTES] = "";
+
+    tool_search_put_group(telling->tool->service, object, at->standing.group);
+    place_put(telling, object, at->shard, at->standing.place);
+    json_put_text(object, "state", standing_text(&telling->story, at, detail));
+    json_put_text(object, "detail", detail);
+    return object;
+}
+
+static bool is_past(const struct telling *telling, const struct shard_standing *at)
+{
+    for (uint32_t i = 0; i < telling->standing_count; i++) {
+        const struct shard_standing *other = &telling->standings[i];
+
+        if (other != at && other->shard == at->shard &&
+            story_is_superseded(&telling->story, at->shard, &at->standing, &other->standing))
+            return true;
+    }
+    return false;
+}
+
+/* Says why no group has a standing. */
+static const char *no_standing_text(const struct telling *telling)
+{
+    const struct story *story = &telling->story;
+    bool was_delivered = false;
+
+    for (uint32_t i = 0; i < story->event_count; i++) {
+        if (tool_search_is_deleted(telling->tool->service, story->events[i].place.topic))
+            return "Its topic was deleted, so no group will get it from now on.";
+        was_delivered |= story->events[i].kind == STORY_DELIVERED;
+    }
+    if (!was_delivered)
+        return "It is in no queue that a group has begun to read.";
+    return story->lite_topic[0] != 0
+               ? "Its lite topic has expired, or the groups that received it were deleted."
+               : "The groups that received it were deleted.";
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+static const struct tool_column event_columns[] = {
+    { "TIME", "at", NULL },
+    { "EVENT", "event", NULL },
+    { "GROUP", "group", NULL },
+    { "NODE", "node", tool_search_cell_text },
+    { "SHARD", "shard", NULL },
+    { "POSITION", "position", NULL },
+    { "DETAIL", "detail", tool_search_cell_text },
+    { 0 },
+};
+
+static const struct tool_column standing_columns[] = {
+    { "GROUP", "group", NULL },
+    { "TOPIC", "topic", NULL },
+    { "NOW", "state", NULL },
+    { "DETAIL", "detail", NULL },
+    { 0 },
+};
+
+static int print(const struct telling *telling)
+{
+    struct tool *tool = telling->tool;
+    struct json_value *object = json_make_object();
+    struct json_value *events = json_make_array(), *groups = json_make_array();
+
+    for (uint32_t i = 0; i < telling->story.event_count; i++)
+        json_append(events, event_json(telling, &telling->story.events[i]));
+    for (uint32_t i = 0; i < telling->standing_count; i++) {
+        if (!is_past(telling, &telling->standings[i]))
+            json_append(groups, standing_json(telling, &telling->standings[i]));
+    }
+    json_put_bytes(object, "messageId", telling->story.id);
+    json_put(object, "events", events);
+    json_put(object, "groups", groups);
+    json_put_bool(object, "more", telling->story.is_cut);
+    if (telling->story.is_cut)
+        tool_say("note: it has more than %u events or %u copies; the rest is left out",
+            STORY_EVENTS_MAX, STORY_COPIES_MAX);
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    tool_print_table(tool, event_columns, events);
+    printf("\n");
+    if (telling->standing_count > 0)
+        tool_print_table(tool, standing_columns, groups);
+    else
+        printf("%s\n", no_standing_text(telling));
+    json_release(object);
+    return TOOL_DONE;
+}
+
+int cmd_message_story(struct tool *tool, const struct tool_args *args)
+{
+    struct telling telling = { .tool = tool };
+    struct tool_search search;
+    char what[128];
+    int code = cmd_message_by_id(tool, args, what, &search);
+
+    search.on_hit = on_hit;
+    search.on_standing = on_standing;
+    search.context = &telling;
+    story_init(&telling.story, tool->mem, search.query.text);
+    telling.standings = (struct shard_standing *)mem_alloc(
+        tool->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
+    telling.to_ms = search.query.to_ms;
+    search.query.to_ms = 0;
+    if (code == TOOL_DONE)
+        code = tool_search_run(&search);
+    search.query.to_ms = telling.to_ms;
+    if (code == TOOL_DONE && !telling.is_in_time)
+        code = cmd_message_no_id(&search);
+    while (code == TOOL_DONE && story_next(&telling.story, &search.shard, &search.query))
+        code = tool_search_run(&search);
+    story_finish(&telling.story);
+    if (code == TOOL_DONE)
+        code = tool_search_check(&search, print(&telling));
+    story_deinit(&telling.story);
+    mem_free(tool->mem, telling.standings);
+    return code;
+}

@@ -1,0 +1,306 @@
+/* Goal: `message show`, `query` and `story` tell what the shards have, and say exactly when that is
+ * not all. Method: a compute node of our own in clear, whose shards answer from a list. */
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/text.h"
+#include "net/proto/ask.h"
+#include "net/proto/lite.h"
+#include "net/rpc/rpc_server.h"
+
+#define SHARDS     2u
+#define HOUR_MS    UINT64_C(3600000)
+#define STORED_MAX 80u
+
+static struct tool tool;
+static struct tool_meta meta;
+static struct meta_row rows[4];
+static struct rpc_server *server;
+static char address[32], said[1 << 16];
+
+static struct stored {
+    uint32_t shard;
+    uint64_t position;
+    struct record record;
+} stored[STORED_MAX];
+static uint32_t stored_count;
+static enum status statuses[SHARDS];
+
+/* A search finds them in the order of these calls. */
+static void store(uint32_t shard, uint64_t hour, enum record_type type, const char *id)
+{
+    const struct topic_id topic = { 5 };
+
+    cr_assert_lt(stored_count, STORED_MAX);
+    stored[stored_count++] = (struct stored){ shard, hour,
+        { .type = type,
+            .time_ms = hour * HOUR_MS,
+            .message = { .message_id = bytes_from_text(id),
+                .topic = type == RECORD_TIMER ? topic_timers(topic) : topic,
+                .offset = hour,
+                .store_time_ms = hour * HOUR_MS,
+                .delivery_time_ms = 100 * HOUR_MS,
+                .body = BYTES_LITERAL("x") } } };
+}
+
+static void page_write(struct writer *page, uint32_t shard, const struct search_query *query)
+{
+    for (uint32_t i = 0; i < stored_count; i++) {
+        uint64_t time_ms = stored[i].record.message.store_time_ms;
+        uint8_t bytes[256];
+        struct writer record = writer_make(bytes, sizeof(bytes));
+
+        if (record_has_message(stored[i].record.type) == (query->by == SEARCH_BY_PLACE))
+            continue;
+        if (stored[i].shard != shard || time_ms < query->from_ms ||
+            (query->to_ms != 0 && time_ms > query->to_ms))
+            continue;
+        record_encode(&record, &stored[i].record);
+        search_hit_encode(page,
+            &(struct search_hit){
+                .position = stored[i].position, .body_bytes = 1, .record = writer_slice(&record) });
+    }
+    search_end_encode(page, &(struct search_effort){ 0 }, NULL);
+}
+
+static void on_ask(struct rpc_request *request, UNUSED void *context)
+{
+    static uint8_t all[1 << 16], one[1 << 15];
+    struct writer out = writer_make(all, sizeof(all));
+    struct ask_request asked;
+    struct search_query query;
+
+    cr_assert_eq(ask_request_decode(request->payload, &asked), STATUS_OK);
+    cr_assert_eq(search_query_decode(asked.bytes, &query), STATUS_OK);
+    for (uint32_t shard = 0; shard < SHARDS; shard++) {
+        struct writer page = writer_make(one, sizeof(one));
+
+        if (statuses[shard] == STATUS_OK)
+            page_write(&page, shard, &query);
+        if (asked.shard == shard || asked.shard == ASK_EVERY_SHARD)
+            ask_answer_encode(
+                &out, &(struct ask_answer){ shard, statuses[shard], writer_slice(&page) });
+    }
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+}
+
+static void set_up(void)
+{
+    struct env_address at;
+    uint32_t pid;
+
+    tool.timeout_ms = 600000;
+    cr_assert_eq(
+        env_uv_create(&(struct env_uv_options){ .log_level = LOG_ERROR }, &tool.env), STATUS_OK);
+    tool.mem = tool.env->mem;
+    tool.service = &meta;
+    const struct rpc_server_options options = { .env = tool.env,
+        .address = { .host = "127.0.0.1" } };
+    cr_assert_eq(rpc_server_open(&options, &server, &pid), STATUS_OK);
+    rpc_server_handle(server, ASK_OPERATOR, UINT32_MAX, on_ask, NULL);
+    rpc_server_address(server, &at);
+    cr_assert(text_format(address, sizeof(address), "127.0.0.1:%u", at.port));
+    rows[0] = (struct meta_row){ .table = META_TABLE_CLUSTER, .cluster = { .format = ASK_FORMAT } };
+    rows[1] = (struct meta_row){ .table = META_TABLE_NODE,
+        .node = { .role = META_ROLE_COMPUTE,
+            .state = META_NODE_ACTIVE,
+            .rpc = bytes_from_text(address) } };
+    rows[2] = (struct meta_row){ .table = META_TABLE_TOPIC,
+        .topic = { .id = { 5 }, .instance = { 1 }, .name = BYTES_LITERAL("orders") } };
+    rows[3] = (struct meta_row){ .table = META_TABLE_GROUP,
+        .group = { .id = { 7 }, .instance = { 1 }, .name = BYTES_LITERAL("billing") } };
+    meta = (struct tool_meta){ .tool = &tool,
+        .view = { .rows = rows, .count = ARRAY_COUNT(rows) },
+        .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } };
+}
+
+static void on_closed(UNUSED void *context)
+{
+    tool_wake(&tool);
+}
+
+static void tear_down(void)
+{
+    for (uint32_t i = 0; i < meta.peer_count; i++) {
+        rpc_client_close(meta.peers[i].client, on_closed, NULL);
+        (void)tool_wait(&tool, 0);
+    }
+    rpc_server_close(server, on_closed, NULL);
+    (void)tool_wait(&tool, 0);
+    mem_free(tool.mem, meta.peer_answer);
+    env_uv_destroy(tool.env); /* asserts that no memory is left */
+}
+
+TestSuite(message_find, .init = set_up, .fini = tear_down);
+
+/* What it prints and says is in `said`. */
+static int run(int (*command)(struct tool *tool, const struct tool_args *args), const char *line)
+{
+    static struct tool_args args;
+    char words[128], *argv[8], *rest, error[TOOL_ERROR_BYTES];
+    int argc = 0, out = dup(STDOUT_FILENO), err = dup(STDERR_FILENO);
+    FILE *file = tmpfile();
+
+    cr_assert(text_copy(words, sizeof(words), bytes_from_text(line)));
+    for (char *word = strtok_r(words, " ", &rest); word; word = strtok_r(NULL, " ", &rest))
+        argv[argc++] = word;
+    cr_assert_eq(tool_args_parse(&args,
+                     command == cmd_message_query ? cmd_message_query_flags
+                     : command == cmd_message_dlq ? cmd_message_dlq_flags
+                                                  : cmd_message_id_flags,
+                     NULL, argc, argv, error),
+        STATUS_OK);
+    cr_assert(dup2(fileno(file), STDOUT_FILENO) >= 0 && dup2(fileno(file), STDERR_FILENO) >= 0);
+    int code = command(&tool, &args);
+    cr_assert_eq(fflush(stdout), 0);
+    cr_assert(dup2(out, STDOUT_FILENO) >= 0 && dup2(err, STDERR_FILENO) >= 0);
+    ssize_t got = pread(fileno(file), said, sizeof(said) - 1, 0);
+    said[got > 0 ? got : 0] = 0;
+    cr_assert(fclose(file) == 0 && close(out) == 0 && close(err) == 0);
+    return code;
+}
+
+#define SAYS(text)  cr_expect_not_null(strstr(said, text), "%s", said)
+#define LACKS(text) cr_expect_null(strstr(said, text), "%s", said)
+
+Test(message_find, a_shard_that_does_not_answer_hides_only_its_own)
+{
+    store(1, 1, RECORD_MESSAGE, "ID1");
+    statuses[0] = STATUS_UNAVAILABLE;
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_UNREACHABLE);
+    SAYS("default-s1");
+    SAYS("default-s0 did not answer in time, so something may be missing");
+    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_UNREACHABLE);
+    SAYS("to orders, queue 0, offset 1");
+    cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_UNREACHABLE);
+    SAYS("ID1");
+
+    statuses[1] = STATUS_TIMEOUT;
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_UNREACHABLE);
+    SAYS("2 shards");
+    LACKS("no message has this id");
+    statuses[0] = STATUS_CORRUPT;
+    cr_expect_eq(run(cmd_message_show, "ID1"), (int)tool_exit_of(STATUS_CORRUPT));
+}
+
+/* A resend that did not know what was resent before would do it twice. */
+Test(message_find, other_searches_need_every_shard)
+{
+    struct tool_search search = { .meta = &meta,
+        .what = "group g",
+        .shard = ASK_EVERY_SHARD,
+        .query = { .by = SEARCH_BY_TIME, .topic = { 5 }, .hit_max = 1 } };
+
+    statuses[1] = STATUS_UNAVAILABLE;
+    cr_expect_eq(tool_search_run(&search), TOOL_UNREACHABLE);
+}
+
+Test(message_find, a_limit_counts_messages_and_not_their_records)
+{
+    store(0, 1, RECORD_TIMER, "ID1");
+    store(0, 3, RECORD_DUE, "ID1");
+    store(0, 4, RECORD_DUE, "ID2");
+    store(0, 2, RECORD_TIMER, "ID2");
+    store(0, 5, RECORD_TIMER, "ID3");
+    cr_expect_eq(run(cmd_message_query, "--key k --limit 3"), TOOL_DONE);
+    SAYS("ID1      1970-01-01T03");
+    SAYS("ID2      1970-01-01T04");
+    SAYS("ID3      1970-01-01T05");
+    LACKS("there are more");
+    cr_expect_eq(run(cmd_message_query, "--key k --limit 2"), TOOL_DONE);
+    LACKS("ID3");
+    SAYS("there are more");
+}
+
+Test(message_find, a_timer_is_shown_as_waiting_or_recalled)
+{
+    store(0, 1, RECORD_TIMER, "ID1");
+    stored[0].record.message.delivery_time_ms = env_wall_ms(tool.env) + 100 * HOUR_MS;
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    SAYS("state          waiting");
+    store(0, 2, RECORD_RECALL, "");
+    stored[1].record.timer_end = (struct record_timer_end){ .topic = { 5 }, .number = 1 };
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    SAYS("state          recalled");
+    cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_DONE);
+    SAYS("recalled");
+}
+
+Test(message_find, a_timer_of_a_deleted_topic_does_not_wait)
+{
+    store(0, 1, RECORD_TIMER, "ID1");
+    stored[0].record.message.delivery_time_ms = env_wall_ms(tool.env) + 100 * HOUR_MS;
+    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    LACKS("deleted");
+    rows[2].topic.id.value = 6; /* a new topic has the name */
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    SAYS("state          topic-deleted");
+    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    SAYS("its topic was deleted later");
+    SAYS("no group will get it");
+}
+
+/* The shards give no standing, as after the lite topic's TTL. */
+Test(message_find, a_lite_topic_is_named_and_may_have_expired)
+{
+    store(0, 1, RECORD_MESSAGE, "ID1");
+    stored[0].record.message.message_type = META_TOPIC_LITE;
+    stored[0].record.message.queue = LITE_QUEUE_FIRST;
+    stored[0].record.message.lite_topic = BYTES_LITERAL("chat-1");
+    cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_DONE);
+    SAYS(" lite:chat-1 ");
+    stored[stored_count++] = (struct stored){ 0, 2,
+        { .type = RECORD_DELIVERY,
+            .consume = { .group = { 7 },
+                .topic = { 5 },
+                .queue = LITE_QUEUE_FIRST,
+                .count = 1,
+                .entries = { { 1, 1 } } } } };
+    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    SAYS("delivered");
+    SAYS("Its lite topic has expired");
+}
+
+/* The first two are one message, which died again after a reset. The third only shares its id. */
+Test(message_find, a_message_with_two_dead_letters_is_resent_once)
+{
+    const struct group_id group = { 7 };
+
+    for (uint64_t i = 0; i < 3; i++) {
+        store(0, 1 + i, RECORD_MOVE, "ID1");
+        stored[i].record.message.topic = topic_dead(group);
+        stored[i].record.move = (struct record_receipt){ group, { 5 }, 0, 0, 1 };
+    }
+    stored[2].record.message.body = BYTES_LITERAL("y");
+    tool.is_dry_run = true;
+    cr_expect_eq(run(cmd_message_dlq, "resend billing --all"), TOOL_DONE);
+    SAYS("would resend 2 dead letters");
+    SAYS("1 were left out");
+}
+
+Test(message_find, show_says_when_it_leaves_copies_out)
+{
+    for (uint64_t hour = 1; hour <= 64; hour++)
+        store(0, hour, RECORD_DUE, "ID1");
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    LACKS("left out");
+    store(0, 65, RECORD_DUE, "ID1");
+    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    SAYS("left out");
+}
+
+Test(message_find, a_story_goes_on_behind_the_time_of_its_send)
+{
+    store(0, 100, RECORD_DUE, "ID1");
+    store(0, 2, RECORD_TIMER, "ID1");
+    cr_expect_eq(
+        run(cmd_message_story, "ID1 --time 1970-01-01T01:00:00Z..1970-01-01T03:00:00Z"), TOOL_DONE);
+    SAYS("to be delivered at");
+    SAYS("now in orders");
+    SAYS("in no queue that a group has begun to read");
+    cr_expect_eq(run(cmd_message_story, "ID1 --time ..1970-01-01T01:00:00Z"), TOOL_NOT_FOUND);
+    SAYS("no message of that time has this id");
+}

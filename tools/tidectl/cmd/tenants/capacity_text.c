@@ -1,0 +1,158 @@
+/* See capacity_text.h. */
+#include "tools/tidectl/cmd/tenants/capacity_text.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+
+static uint8_t mode_of(const char *name)
+{
+    for (unsigned mode = CAPACITY_UNLIMITED; mode <= CAPACITY_DEDICATED; mode++) {
+        if (strcmp(name, capacity_mode_name((enum capacity_mode)mode)) == 0)
+            return (uint8_t)mode;
+    }
+    return 0;
+}
+
+static uint8_t policy_of(const char *name)
+{
+    for (unsigned policy = CAPACITY_INSTANT; policy <= CAPACITY_STANDARD; policy++) {
+        if (strcmp(name, capacity_policy_name((enum capacity_policy)policy)) == 0)
+            return (uint8_t)policy;
+    }
+    return 0;
+}
+
+enum status capacity_text_parse_ratio(const char *text, uint32_t *out)
+{
+    uint32_t thousandths = 0, weight = 100;
+
+    text += *text == '0';
+    if (*text != '.' && *text != ',')
+        return STATUS_INVALID;
+    for (text++; *text != 0; text++, weight /= 10) {
+        if (*text < '0' || *text > '9' || (weight == 0 && *text != '0'))
+            return STATUS_INVALID;
+        thousandths += (uint32_t)(*text - '0') * weight;
+    }
+    if (thousandths < CAPACITY_RATIO_MIN || thousandths > CAPACITY_RATIO_MAX)
+        return STATUS_INVALID;
+    *out = thousandths;
+    return STATUS_OK;
+}
+
+/* ---- flags ----------------------------------------------------------------------------------- */
+
+int capacity_text_cap(
+    const struct tool_args *args, const char *flag, uint32_t no_cap, uint32_t *out)
+{
+    uint64_t tps = tool_args_number(args, flag, 0);
+    char what[32];
+
+    (void)text_format(what, sizeof(what), "--%s", flag);
+    if (tps > CAPACITY_TPS_MAX)
+        return tool_fail(
+            TOOL_USAGE, what, NULL, "%" PRIu64 " is too large: %u at most", tps, CAPACITY_TPS_MAX);
+    if (tool_args_has(args, flag))
+        *out = tps == 0 ? no_cap : (uint32_t)tps;
+    return TOOL_DONE;
+}
+
+bool capacity_text_is_asked(const struct tool_args *args)
+{
+    return tool_args_has(args, "mode") || tool_args_has(args, "policy") ||
+           tool_args_has(args, "reserved") || tool_args_has(args, "ratio") ||
+           tool_args_has(args, "max-tps");
+}
+
+/* The service reads 0 as "as it is", so what would arrive as 0 has to be refused here. */
+int capacity_text_wanted(const struct tool_args *args, uint32_t no_bound, struct capacity *out)
+{
+    const char *mode = tool_args_text(args, "mode", "");
+    const char *policy = tool_args_text(args, "policy", "");
+    const char *ratio = tool_args_text(args, "ratio", NULL);
+    struct capacity wanted = { .mode = mode_of(mode), .policy = policy_of(policy) };
+
+    if (tool_args_has(args, "mode") && wanted.mode == 0)
+        return tool_fail(TOOL_USAGE, "--mode", "unlimited, cumulative, reserved or dedicated",
+            "\"%s\" is no mode", mode);
+    if (tool_args_has(args, "policy") && wanted.policy == 0)
+        return tool_fail(
+            TOOL_USAGE, "--policy", "instant or standard", "\"%s\" is no policy", policy);
+    if (ratio != NULL && capacity_text_parse_ratio(ratio, &wanted.ratio) != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--ratio", "0.8 gives sends 80 % of the threshold",
+            "\"%s\" is not 0.05 to 0.95 with three decimals at most", ratio);
+    if (tool_args_number(args, "reserved", 1) == 0)
+        return tool_fail(TOOL_USAGE, "--reserved", "--mode cumulative has no reservation",
+            "a reservation is 1 TPS or more");
+    int code = capacity_text_cap(args, "reserved", 0, &wanted.reserved);
+    if (code == TOOL_DONE)
+        code = capacity_text_cap(args, "max-tps", no_bound, &wanted.max_tps);
+    if (code == TOOL_DONE)
+        *out = wanted;
+    return code;
+}
+
+/* ---- JSON ------------------------------------------------------------------------------------ */
+
+/* 0: it is none. The reader knows integers only, so this goes by the value's text. */
+static uint32_t ratio_of(struct mem *mem, const struct json_value *value)
+{
+    char *text = json_print(mem, value, JSON_STYLE_WIRE);
+    double thousandths = strtod(text, NULL) * 1000 + 0.5;
+
+    mem_free(mem, text);
+    if (thousandths < CAPACITY_RATIO_MIN || thousandths >= CAPACITY_RATIO_MAX + 1)
+        return 0;
+    return (uint32_t)thousandths;
+}
+
+enum status capacity_text_get(
+    struct mem *mem, const struct json_value *object, struct capacity *out, const char **bad)
+{
+    const struct json_value *ratio = json_get(object, "ratio");
+    const struct capacity found = { .mode = mode_of(json_get_text(object, "mode", "")),
+        .policy = policy_of(json_get_text(object, "policy", "")),
+        .ratio = ratio == NULL ? 0 : ratio_of(mem, ratio),
+        .reserved = (uint32_t)json_get_u64(object, "reserved", 0),
+        .max_tps = (uint32_t)json_get_u64(object, "maxTps", 0) };
+    const struct {
+        const char *key;
+        bool is_good;
+    } members[] = {
+        { "mode", found.mode != 0 },
+        { "policy", found.policy != 0 },
+        { "ratio", found.ratio != 0 },
+        { "reserved", json_get_u64(object, "reserved", UINT64_MAX) <= CAPACITY_TPS_MAX },
+        { "maxTps", json_get_u64(object, "maxTps", UINT64_MAX) <= CAPACITY_TPS_MAX },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(members); i++) {
+        if (!members[i].is_good && json_get(object, members[i].key) != NULL) {
+            *bad = members[i].key;
+            return STATUS_INVALID;
+        }
+    }
+    *out = found;
+    return STATUS_OK;
+}
+
+static const struct tool_column history_columns[] = {
+    { "AT", "at", NULL },
+    { "FROM", "from", NULL },
+    { "TO", "to", NULL },
+    { "REASON", "reason", NULL },
+    { 0 },
+};
+
+int capacity_text_print(
+    struct tool *tool, const struct tool_column *columns, struct json_value *object)
+{
+    if (tool->output == TOOL_JSON || json_count(json_get(object, "history")) == 0)
+        return tool_print(tool, columns, object, NULL);
+    tool_print_table(tool, columns, object);
+    printf("\n");
+    return tool_print(tool, history_columns, object, "history");
+}

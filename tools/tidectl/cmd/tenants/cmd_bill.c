@@ -1,0 +1,461 @@
+/* tidectl bill: an instance's hours as the ledger has them, and as the logs give them again;
+ * and the prices. */
+#include "tools/tidectl/cmd/tenants/cmd_bill.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "meta/billing/price_file.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/tidectl/tool_kind.h"
+
+/* ---- which hour ------------------------------------------------------------------------------ */
+
+/* "2026-12-18T04" and "2026-12-18T12:00+08:00" are filled up to a whole time, by default in UTC. */
+static bool time_parse(struct tool *tool, const char *text, uint64_t *out)
+{
+    static const char whole[] = "0000-00-00T00:00:00";
+    const size_t date_bytes = strlen("0000-00-00T");
+    size_t stem_bytes =
+        strlen(text) > date_bytes ? date_bytes + strspn(text + date_bytes, "0123456789:") : 0;
+    struct message_from from;
+    char filled[64];
+
+    if (text[0] != '-' && (stem_bytes == 13 || stem_bytes == 16 || stem_bytes == 19) &&
+        text_format(filled, sizeof(filled), "%.*s%s%s", (int)stem_bytes, text, whole + stem_bytes,
+            text[stem_bytes] == 0 ? "Z" : text + stem_bytes))
+        text = filled;
+    if (message_from_parse(text, env_wall_ms(tool->env), &from) != STATUS_OK ||
+        from.kind != MESSAGE_FROM_TIME)
+        return false;
+    *out = from.value;
+    return true;
+}
+
+/* Opens the books and says which hour is meant. Without --hour the last one. A
+ * time that was set back may be in several: the latest is meant. */
+static int choose(
+    struct tool *tool, const struct tool_args *args, struct cmd_bill **out, uint32_t *index)
+{
+    const char *text = tool_args_text(args, "hour", NULL);
+    bool is_last = text != NULL && strcmp(text, "last") == 0;
+    uint64_t time_ms = 0;
+
+    if (text != NULL && !is_last && !time_parse(tool, text, &time_ms))
+        return tool_fail(
+            TOOL_USAGE, "--hour", "2026-12-18T04:00:00Z, -2h, or last", "%s is not a time", text);
+    int code = cmd_bill_open(tool, args, out);
+    if (code != TOOL_DONE)
+        return code;
+    struct cmd_bill *bill = *out;
+    const struct ledger_hour *hour = &bill->hour;
+    for (*index = bill->hour_count; (*index)-- > 0;) {
+        enum status status = ledger_hour_decode(bill->hours[*index], &bill->hour);
+
+        if (status != STATUS_OK)
+            return cmd_bill_unreadable(status);
+        if (text == NULL ||
+            (is_last ? hour->head.seq < bill->account.head.unsettled_seq
+                     : time_ms >= hour->head.start_ms && time_ms < hour->head.end_ms))
+            return TOOL_DONE;
+    }
+    char first[TEXT_TIME_BYTES];
+    text_time(hour->head.start_ms, first);
+    return tool_fail(TOOL_NOT_FOUND, "bill", "without --hour it is the running one",
+        "there is no %s%s; the oldest that is kept began at %s",
+        is_last ? "closed hour yet" : "billed hour at ", is_last ? "" : text, first);
+}
+
+/* ---- printing -------------------------------------------------------------------------------- */
+
+static const char *shard_name(const struct cmd_bill *bill, uint64_t id, char name[SHARD_NAME_BYTES])
+{
+    (void)text_format(name, SHARD_NAME_BYTES, "%" PRIu64, id);
+    const struct meta_row *row = cmd_shard_find(&bill->meta.view, name);
+    if (row != NULL)
+        cmd_shard_name(&bill->meta.view, row, name);
+    return name;
+}
+
+static bool is_from_log(const struct rate_line *line)
+{
+    return line->item == RATE_MESSAGES || line->item == RATE_ELASTIC;
+}
+
+static struct json_value *ranges_json(const struct cmd_bill *bill, const struct rate_line *line)
+{
+    struct json_value *array = json_make_array();
+    char name[SHARD_NAME_BYTES];
+
+    for (uint32_t i = 0; i < bill->hour.range_count && is_from_log(line); i++) {
+        const struct ledger_range *range = &bill->hour.ranges[i];
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "shard", shard_name(bill, range->shard, name));
+        json_put_u64(object, "epoch", range->epoch);
+        json_put_u64(object, "from", line->item == RATE_ELASTIC ? range->peak_from : range->from);
+        json_put_u64(object, "to", range->to);
+        json_append(array, object);
+    }
+    return array;
+}
+
+/* What the console shows, and what it was counted from. */
+static struct json_value *bill_json(const struct cmd_bill *bill, const struct rate_bill *lines)
+{
+    const struct rate_samples *samples = &bill->hour.head.samples;
+    struct json_value *object =
+        api_json_bill(&bill->account, &bill->hour, lines, bill->is_closed, bill->silent_count);
+    struct json_value *usage = json_get(object, "usage");
+
+    for (uint32_t i = 0; i < lines->line_count; i++)
+        json_put(
+            json_at(json_get(object, "lines"), i), "ranges", ranges_json(bill, &lines->lines[i]));
+    json_put_u64(usage, "reserved", samples->reserved);
+    json_put_u64(usage, "topicsAndGroups", samples->resources);
+    json_put_u64(usage, "clients", samples->clients);
+    json_put_u64(usage, "outboundBytes", samples->outbound_bytes);
+    json_put_u64(usage, "storedBytes", samples->stored_bytes);
+    return object;
+}
+
+static void ranges_print(struct cmd_bill *bill, const struct rate_bill *lines)
+{
+    static const struct tool_column heads[] = { { .head = "ITEM" }, { .head = "SHARD" },
+        { .head = "EPOCH" }, { .head = "FROM" }, { .head = "TO" }, { 0 } };
+    char name[SHARD_NAME_BYTES];
+    struct tool_table table;
+
+    printf("\n");
+    tool_table_init(&table, bill->meta.tool, heads);
+    for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
+         line++) {
+        if (!is_from_log(line) || (line > lines->lines && line[-1].item == line->item))
+            continue;
+        for (uint32_t i = 0; i < bill->hour.range_count; i++) {
+            const struct ledger_range *range = &bill->hour.ranges[i];
+
+            tool_table_cell(&table, "%s", rate_kind(line->item)->name);
+            tool_table_cell(&table, "%s", shard_name(bill, range->shard, name));
+            tool_table_cell(&table, "%" PRIu64, range->epoch);
+            tool_table_cell(
+                &table, "%" PRIu64, line->item == RATE_ELASTIC ? range->peak_from : range->from);
+            tool_table_cell(&table, "%" PRIu64, range->to);
+        }
+    }
+    tool_table_print(&table);
+}
+
+const char *cmd_bill_money(uint64_t billionths, char *out)
+{
+    (void)text_format(out, BILL_MONEY_BYTES, "%" PRIu64 ".%09" PRIu64, billionths / RATE_MONEY,
+        billionths % RATE_MONEY);
+    size_t end = strlen(out);
+    while (out[end - 1] == '0' && out[end - 3] != '.')
+        out[--end] = 0;
+    return out;
+}
+
+void cmd_bill_money_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    char money[BILL_MONEY_BYTES];
+
+    tool_table_cell(table, "%s", cmd_bill_money(json_get_u64(row, key, 0), money));
+}
+
+static const struct tool_column columns[] = {
+    { "ITEM", "item", NULL },
+    { "QUANTITY", "quantity", NULL },
+    { "UNIT", "unit", NULL },
+    { "PRICE", "unitPrice", cmd_bill_money_cell },
+    { "PER", "per", NULL },
+    { "AMOUNT", "amount", cmd_bill_money_cell },
+    { 0 },
+};
+
+static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool with_ranges)
+{
+    struct json_value *object = bill_json(bill, lines);
+    struct tool *tool = bill->meta.tool;
+    char money[BILL_MONEY_BYTES];
+
+    if (bill->silent_count > 0)
+        tool_say("%u shards do not answer now: their usage is missing here, and is billed later",
+            bill->silent_count);
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    printf("instance %s, hour from %s, %s\n", json_get_text(object, "instance", ""),
+        json_get_text(object, "hour", ""), bill->is_closed ? "closed" : "not closed yet");
+    printf("%" PRIu64 " units sent, %" PRIu64 " received, highest second %" PRIu64 " TPS\n\n",
+        lines->usage.sent, lines->usage.delivered, lines->usage.peak);
+    tool_print_table(tool, columns, json_get(object, "lines"));
+    printf("\ntotal %s %s%s\n", cmd_bill_money(rate_total(lines), money),
+        json_get_text(object, "currency", ""),
+        bill->hour.prices.head.is_example != 0 ? ", by example prices (tidectl bill prices)" : "");
+    if (with_ranges)
+        ranges_print(bill, lines);
+    json_release(object);
+    return TOOL_DONE;
+}
+
+/* ---- verbs ----------------------------------------------------------------------------------- */
+
+static int not_retained(void)
+{
+    return tool_fail(TOOL_NOT_FOUND, "bill", "tidectl bill show has it from the ledger",
+        "the logs of this hour are gone: replay reaches as far back as retention");
+}
+
+static int show(struct tool *tool, const struct tool_args *args)
+{
+    bool is_replay = strcmp(tool->command->verb, "replay") == 0;
+    struct cmd_bill *bill = NULL;
+    struct rate_bill lines;
+    uint32_t index = 0;
+    int code = choose(tool, args, &bill, &index);
+
+    if (code == TOOL_DONE)
+        code = cmd_bill_look(bill, index);
+    if (code == TOOL_DONE && is_replay)
+        code = cmd_bill_is_retained(bill) ? cmd_bill_replay(bill, &lines) : not_retained();
+    else if (code == TOOL_DONE)
+        code = cmd_bill_booked(bill, &lines);
+    return code != TOOL_DONE ? code
+                             : bill_print(bill, &lines, strcmp(tool->command->verb, "lines") == 0);
+}
+
+/* Adds the hour to `differences` if the logs give something else. */
+static int compare(struct cmd_bill *bill, struct json_value *differences)
+{
+    struct rate_bill booked, again;
+    char start[TEXT_TIME_BYTES];
+    int code = cmd_bill_booked(bill, &booked);
+
+    if (code == TOOL_DONE)
+        code = cmd_bill_replay(bill, &again);
+    if (code != TOOL_DONE || rate_is_same(&booked, &again))
+        return code;
+    struct json_value *object = json_make_object();
+    json_put(object, "ledger", bill_json(bill, &booked));
+    json_put(object, "replay", bill_json(bill, &again));
+    json_append(differences, object);
+    text_time(bill->hour.head.start_ms, start);
+    tool_say("hour from %s, ledger/logs: sent %" PRIu64 "/%" PRIu64 ", received %" PRIu64
+             "/%" PRIu64 ", peak %" PRIu64 "/%" PRIu64 ", total %" PRIu64 "/%" PRIu64,
+        start, booked.usage.sent, again.usage.sent, booked.usage.delivered, again.usage.delivered,
+        booked.usage.peak, again.usage.peak, rate_total(&booked), rate_total(&again));
+    return TOOL_DONE;
+}
+
+static int verify(struct tool *tool, const struct tool_args *args)
+{
+    bool is_one = tool_args_has(args, "hour");
+    uint32_t last = 0, compared_count = 0, gone_count = 0;
+    struct cmd_bill *bill = NULL;
+    int code = choose(tool, args, &bill, &last);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *object = json_make_object(), *differences = json_make_array();
+    json_put_bytes(object, "instance", bill->account.name);
+    json_put(object, "differences", differences);
+    for (uint32_t i = is_one ? last : 0; i <= last && code == TOOL_DONE; i++) {
+        code = cmd_bill_look(bill, i);
+        if (code == TOOL_DONE && !cmd_bill_is_retained(bill)) {
+            gone_count++;
+            code = is_one ? not_retained() : TOOL_DONE;
+        } else if (code == TOOL_DONE) {
+            compared_count++;
+            code = compare(bill, differences);
+        }
+    }
+    size_t different_count = json_count(differences);
+    json_put_u64(object, "compared", compared_count);
+    json_put_u64(object, "beyondRetention", gone_count);
+    if (code == TOOL_DONE && tool->output == TOOL_JSON)
+        code = tool_print_json(tool, object);
+    else if (code == TOOL_DONE && different_count == 0)
+        printf("ledger and logs agree: hours compared %u, beyond retention %u\n", compared_count,
+            gone_count);
+    if (code != TOOL_DONE || different_count == 0)
+        return code;
+    return tool_fail(TOOL_CHECK_FAILED, "bill",
+        "tidectl bill show and bill replay, with --hour, show both",
+        "ledger and logs differ in %zu of %u hours", different_count, compared_count);
+}
+
+/* ---- prices ---------------------------------------------------------------------------------- */
+
+/* 0: it is the item's last. */
+static uint64_t tier_end(const struct rate_prices *prices, uint32_t index)
+{
+    return index + 1 < prices->tier_count ? prices->tiers[index + 1].from : 0;
+}
+
+static struct json_value *prices_json(const struct rate_prices *prices)
+{
+    struct json_value *object = json_make_object(), *tiers = json_make_array();
+    char currency[4], time[TEXT_TIME_BYTES];
+
+    rate_currency(prices, currency);
+    text_time(prices->head.set_ms, time);
+    json_put_text(object, "currency", currency);
+    json_put_bool(object, "example", prices->head.is_example != 0);
+    json_put_text(object, "setAt", prices->head.set_ms == 0 ? NULL : time);
+    for (uint32_t i = 0; i < prices->tier_count; i++) {
+        const struct rate_tier *tier = &prices->tiers[i];
+        struct json_value *entry = json_make_object();
+
+        json_put_text(entry, "item", rate_kind(tier->item)->name);
+        json_put_u64(entry, "from", tier->from);
+        if (tier_end(prices, i) != 0)
+            json_put_u64(entry, "to", tier_end(prices, i));
+        json_put_u64(entry, "unitPrice", tier->price);
+        json_put_u64(entry, "per", rate_kind(tier->item)->per);
+        json_put_text(entry, "unit", rate_kind(tier->item)->unit);
+        json_put_u64(entry, "free", tier->free);
+        json_append(tiers, entry);
+    }
+    json_put(object, "prices", tiers);
+    return object;
+}
+
+/* As a file that --set reads. */
+static void prices_print(const struct rate_prices *prices)
+{
+    char currency[4], money[BILL_MONEY_BYTES];
+
+    rate_currency(prices, currency);
+    printf("item,from,to,price,free,currency,per\n");
+    for (uint32_t i = 0; i < prices->tier_count; i++) {
+        const struct rate_tier *tier = &prices->tiers[i];
+        const struct rate_kind *kind = rate_kind(tier->item);
+
+        printf("%s,%" PRIu64 ",", kind->name, tier->from);
+        if (tier_end(prices, i) != 0)
+            printf("%" PRIu64, tier_end(prices, i));
+        printf(",%s,%" PRIu64 ",%s,%" PRIu64 " %s\n", cmd_bill_money(tier->price, money),
+            tier->free, currency, kind->per, kind->unit);
+    }
+}
+
+int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out)
+{
+    char why[PRICE_FILE_WHY_BYTES], *text;
+    size_t size_bytes;
+    enum status status = tool_file_load(tool, path, &text, &size_bytes);
+
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_USAGE, path, NULL, "it cannot be read: %s", status_text(status));
+    bool is_read = price_file_read(tool->mem, bytes_make(text, size_bytes), out, why);
+    mem_free(tool->mem, text);
+    return is_read ? TOOL_DONE
+                   : tool_fail(TOOL_USAGE, path,
+                         "`tidectl bill prices` prints a file to begin with", "%s", why);
+}
+
+static int prices_set(struct tool *tool, const char *path, struct tool_meta *meta)
+{
+    struct bill_buffer groups = { .mem = tool->mem };
+    struct rate_prices prices = { 0 };
+    int code = cmd_bill_prices_read(tool, path, &prices);
+
+    if (code == TOOL_DONE && !tool->is_dry_run)
+        code = tool_meta_open(tool, meta);
+    if (code == TOOL_DONE && !tool->is_dry_run) {
+        rate_prices_encode(&groups, &prices);
+        struct meta_command command = { .type = META_BILL_PRICES,
+            .payload = bill_buffer_bytes(&groups) };
+        code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), "prices");
+        bill_buffer_free(&groups);
+    }
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, prices_json(&prices));
+    printf("# %svalid from the next hour\n", tool->is_dry_run ? "would be: " : "");
+    prices_print(&prices);
+    return TOOL_DONE;
+}
+
+struct tables {
+    struct rate_prices prices[2]; /* by key; no tier: there is none */
+    enum status status;
+};
+
+static void table_visit(void *context, uint64_t key, struct bytes row)
+{
+    struct tables *tables = (struct tables *)context;
+
+    if (tables->status == STATUS_OK)
+        tables->status = rate_prices_decode(&(struct reader){ row }, &tables->prices[key]);
+}
+
+static int prices_show(struct tool *tool, const struct tool_args *args)
+{
+    struct tables tables = { .status = STATUS_OK };
+    struct rate_prices *now = &tables.prices[LEDGER_PRICES_NOW],
+                       *next = &tables.prices[LEDGER_PRICES_NEXT];
+    struct tool_meta meta;
+
+    if (tool_args_has(args, "set"))
+        return prices_set(tool, tool_args_text(args, "set", ""), &meta);
+    rate_example(now);
+    int code = tool_meta_open(tool, &meta);
+    if (code == TOOL_DONE)
+        code = tool_meta_look(&meta, "prices");
+    if (code == TOOL_DONE)
+        code =
+            cmd_bill_rows(&meta, (struct bill_keys){ LEDGER_PRICES, 0, ARRAY_COUNT(tables.prices) },
+                table_visit, &tables);
+    if (code != TOOL_DONE || tables.status != STATUS_OK)
+        return code != TOOL_DONE ? code : cmd_bill_unreadable(tables.status);
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = prices_json(now);
+
+        if (next->tier_count > 0)
+            json_put(object, "next", prices_json(next));
+        return tool_print_json(tool, object);
+    }
+    if (now->head.is_example != 0)
+        printf("# an example, nobody's real prices: set yours with --set FILE.csv\n");
+    prices_print(now);
+    if (next->tier_count > 0)
+        tool_say("another table is valid from the next hour: -o json shows it as \"next\"");
+    return TOOL_DONE;
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+static const struct tool_flag hour_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { "hour", 0, TOOL_FLAG_TEXT, "T",
+        "a time in it (2026-12-18T04:00:00Z, -2h), or last: the last closed one" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag price_flags[] = {
+    { "set", 0, TOOL_FLAG_TEXT, "FILE.csv", "a new table, valid from the next hour" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_bill[] = {
+    { "bill", "show", "[--instance NAME] [--hour T]",
+        "Shows an hour's bill; without --hour the running one", "tidectl bill show --hour last",
+        hour_flags, 0, 0, NULL, show },
+    { "bill", "lines", "[--instance NAME] [--hour T]",
+        "Shows it with the log positions that it was counted from", "tidectl bill lines --hour -2h",
+        hour_flags, 0, 0, NULL, show },
+    { "bill", "replay", "[--instance NAME] [--hour T]",
+        "Computes it anew from the shards' logs and the hour's samples",
+        "tidectl bill replay --hour last", hour_flags, 0, 0, NULL, show },
+    { "bill", "verify", "[--instance NAME] [--hour T]",
+        "Compares ledger and replay, without --hour for all hours within retention; exit 9 if they "
+        "differ",
+        "tidectl bill verify", hour_flags, 0, 0, NULL, verify },
+    { "bill", "prices", "[--set FILE.csv]", "Shows the price table as CSV, or sets the next one",
+        "tidectl bill prices --set prices.csv", price_flags, 0, 0, NULL, prices_show },
+    { 0 },
+};

@@ -1,0 +1,376 @@
+/* Reads an instance's books from the metadata leader. An hour that is not closed is settled here,
+ * on a copy, with what the shards' owners say now. A replay counts an hour once more, from the
+ * blocks that storage nodes hold. */
+#include <inttypes.h>
+
+#include "base/compress.h"
+#include "meta/billing/core/recount.h"
+#include "meta/billing/core/tallies.h"
+#include "net/proto/sleep.h"
+#include "net/proto/storage_rpc.h"
+#include "tools/tidectl/cmd/tenants/cmd_bill.h"
+#include "tools/tidectl/cmd/cmd.h"
+
+#define CALL_MS  3000u
+#define AGAIN_MS 200u
+#define READ_BYTES (1u << 20)
+#define TRIES_MAX  3u /* rounds over all replicas, with a newer view each */
+
+int cmd_bill_unreadable(enum status status)
+{
+    if (status == STATUS_VERSION)
+        return tool_fail(TOOL_FAILED, "bill", "take the tidectl of that version",
+            "a later version wrote the ledger");
+    return tool_fail(
+        TOOL_FAILED, "bill", NULL, "the ledger cannot be read: %s", status_text(status));
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
+    void (*visit)(void *context, uint64_t key, struct bytes row), void *context)
+{
+    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+
+    if (cluster != NULL && cluster->cluster.format < BILL_FORMAT)
+        return tool_fail(TOOL_FAILED, "bill",
+            "it rises by itself when every node runs this version",
+            "billing needs format %u and the cluster is at %u", BILL_FORMAT,
+            cluster->cluster.format);
+    while (keys.first < keys.end) {
+        struct bill_buffer request = { .mem = meta->tool->mem };
+        struct tool_answer answer;
+        struct bill_keys found;
+        struct bytes row;
+
+        BILL_PUT(&request, BILL_KEYS, keys);
+        tool_meta_call(
+            meta, META_LEDGER, bill_buffer_bytes(&request), tool_deadline_ns(meta->tool), &answer);
+        bill_buffer_free(&request);
+        if (answer.status != STATUS_OK || answer.result.size_bytes == 0)
+            return tool_meta_report(answer.status, "bill", "");
+        for (struct reader in = { answer.result }; reader_left(&in) > 0;
+             keys.first = found.first + 1) {
+            if (BILL_TAKE(&in, BILL_KEYS, found) != STATUS_OK || found.first < keys.first ||
+                found.first >= keys.end ||
+                bill_take_text(&in, BILL_ROW_BYTES_MAX, &row) != STATUS_OK)
+                return cmd_bill_unreadable(STATUS_INVALID);
+            visit(context, found.first, row);
+        }
+    }
+    return TOOL_DONE;
+}
+
+/* Nobody waits for a node that is known to be gone. */
+static MUST_USE enum status node_call(struct cmd_bill *bill, struct uuid uuid, uint16_t method,
+    struct bytes payload, struct bytes *answer)
+{
+    const struct meta_node *node = tool_view_node(&bill->meta.view, uuid);
+
+    if (node == NULL || node->state >= META_NODE_LOST)
+        return STATUS_UNAVAILABLE;
+    return tool_meta_call_node(&bill->meta, node, method, payload, CALL_MS, answer);
+}
+
+/* ---- the books ------------------------------------------------------------------------------- */
+
+struct search {
+    struct cmd_bill *bill;
+    const char *name;
+    struct bytes row;
+};
+
+/* The last one of that name. */
+static void account_visit(void *context, uint64_t key, struct bytes row)
+{
+    struct search *search = (struct search *)context;
+
+    if (ledger_account_decode(row, &search->bill->account) == STATUS_OK &&
+        !bytes_equal_text(search->bill->account.name, search->name))
+        return;
+    search->bill->instance = key;
+    search->row = row;
+}
+
+/* Hours that began after the account was read are left out. */
+static void hour_visit(void *context, uint64_t key, struct bytes row)
+{
+    struct cmd_bill *bill = (struct cmd_bill *)context;
+
+    (void)key;
+    if (bill->hour_count < ARRAY_COUNT(bill->hours))
+        bill->hours[bill->hour_count++] = row;
+}
+
+/* A new instance gets its account within a moment. */
+static int account_find(struct cmd_bill *bill, const char *name)
+{
+    struct tool *tool = bill->meta.tool;
+    const struct meta_row *live =
+        tool_view_find(&bill->meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, name);
+    struct bill_keys keys = { LEDGER_ACCOUNT, 0, UINT64_MAX };
+    struct search search = { bill, name, BYTES_NONE };
+    uint64_t until_ns = tool_deadline_ns(tool);
+    bool is_live = live != NULL;
+
+    if (is_live)
+        keys = (struct bill_keys){ LEDGER_ACCOUNT, live->instance.id.value,
+            live->instance.id.value + 1 };
+    for (;;) {
+        int code = cmd_bill_rows(&bill->meta, keys, account_visit, &search);
+
+        if (code != TOOL_DONE)
+            return code;
+        if (search.row.size_bytes > 0)
+            break;
+        if (!is_live)
+            return tool_meta_unknown("instance", name);
+        if (!tool_pause(tool, AGAIN_MS, until_ns))
+            return tool_fail(TOOL_NOT_FOUND, "bill",
+                "it begins when a compute node runs: tidectl cluster status",
+                "the bill of instance %s has not begun", name);
+    }
+    enum status status = ledger_account_decode(search.row, &bill->account);
+    return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
+}
+
+int cmd_bill_open(struct tool *tool, const struct tool_args *args, struct cmd_bill **out)
+{
+    struct cmd_bill *bill = (struct cmd_bill *)mem_alloc(tool->mem, sizeof(*bill));
+    const struct ledger_head *head = &bill->account.head;
+    int code = tool_meta_begin(tool, &bill->meta);
+
+    *out = bill;
+    if (code == TOOL_DONE)
+        code = account_find(bill, tool_args_text(args, "instance", "default"));
+    if (code != TOOL_DONE)
+        return code;
+    uint64_t end = head->open_seq + 1;
+    struct bill_keys keys = { LEDGER_HOUR,
+        ledger_key(bill->instance, end - u64_min(end, ARRAY_COUNT(bill->hours))),
+        ledger_key(bill->instance, end) };
+    code = cmd_bill_rows(&bill->meta, keys, hour_visit, bill);
+    return code == TOOL_DONE && bill->hour_count == 0 ? cmd_bill_unreadable(STATUS_NOT_FOUND)
+                                                      : code;
+}
+
+static enum status ask_owner(struct cmd_bill *bill, const struct meta_shard *shard,
+    struct ledger_account *account, struct tallies *seconds)
+{
+    struct bill_ask ask = ledger_ask(account, &bill->hour, shard->id.value);
+    struct bill_buffer request = { .mem = bill->meta.tool->mem };
+    struct reader in;
+
+    BILL_PUT(&request, BILL_ASK, ask);
+    enum status status =
+        node_call(bill, shard->owner.node, BILL_OWNER_CUT, bill_buffer_bytes(&request), &in.rest);
+    bill_buffer_free(&request);
+    TRY(status);
+    TRY(BILL_TAKE(&in, BILL_CUT, account->cuts[account->cut_count]));
+    account->cut_count++;
+    return tallies_take(seconds, &in, BILL_SECOND);
+}
+
+/* Of the instance, and it may have usage that is not settled. */
+static bool is_asked(
+    const struct cmd_bill *bill, const struct ledger_account *account, const struct meta_row *row)
+{
+    return row->table == META_TABLE_SHARD && row->shard.instance.value == bill->instance &&
+           row->shard.epoch != 0 &&
+           sleep_metered(&row->shard) > ledger_ask(account, &bill->hour, row->shard.id.value).from;
+}
+
+/* One that does not wake in time has silent shards. */
+static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *account)
+{
+    uint64_t deadline_ns = env_now_ns(bill->meta.tool->env) + CALL_MS * UINT64_C(1000000);
+    const struct meta_row *row = NULL;
+
+    do
+        row = tool_view_next(&bill->meta.view, META_TABLE_SHARD, row);
+    while (row != NULL && !(row->shard.is_asleep && is_asked(bill, account, row)));
+    if (row != NULL &&
+        cmd_instance_wake_up(&bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
+        tool_say("the instance sleeps, and did not wake in time");
+}
+
+static void draft(struct cmd_bill *bill, struct ledger_account *account)
+{
+    struct tallies seconds = { .mem = bill->meta.tool->mem, .is_sum = true };
+
+    wake_if_asked(bill, account);
+    account->cut_count = bill->silent_count = 0;
+    for (unsigned i = 0; i < bill->meta.view.count && account->cut_count < SHARDS_PER_INSTANCE_MAX;
+         i++) {
+        const struct meta_row row = bill->meta.view.rows[i];
+
+        if (is_asked(bill, account, &row))
+            bill->silent_count += ask_owner(bill, &row.shard, account, &seconds) != STATUS_OK;
+    }
+    ledger_settle(account, &bill->hour, tallies_highest(&seconds), &bill->draft);
+    tallies_clear(&seconds);
+}
+
+int cmd_bill_look(struct cmd_bill *bill, uint32_t index)
+{
+    struct ledger_account account = bill->account;
+    enum status status = ledger_hour_decode(bill->hours[index], &bill->hour);
+
+    bill->is_closed = bill->hour.head.seq < account.head.unsettled_seq;
+    bill->silent_count = 0;
+    if (status != STATUS_OK || bill->is_closed)
+        return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
+    /* Those before it that have ended take their part first. */
+    for (uint32_t i =
+             index - (uint32_t)u64_min(index, bill->hour.head.seq - account.head.unsettled_seq);
+         i <= index; i++) {
+        status = ledger_hour_decode(bill->hours[i], &bill->hour);
+        if (status != STATUS_OK)
+            return cmd_bill_unreadable(status);
+        draft(bill, &account);
+    }
+    return TOOL_DONE;
+}
+
+static void keep_visit(void *context, uint64_t key, struct bytes row)
+{
+    (void)key;
+    *(struct bytes *)context = row;
+}
+
+int cmd_bill_booked(struct cmd_bill *bill, struct rate_bill *out)
+{
+    uint64_t key = ledger_key(bill->instance, bill->hour.head.seq);
+    struct bytes row = BYTES_NONE;
+
+    if (!bill->is_closed) {
+        *out = bill->draft;
+        return TOOL_DONE;
+    }
+    int code = cmd_bill_rows(
+        &bill->meta, (struct bill_keys){ LEDGER_BILL, key, key + 1 }, keep_visit, &row);
+    if (code != TOOL_DONE)
+        return code;
+    enum status status = ledger_bill_decode(row, out);
+    return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
+}
+
+/* ---- replay ---------------------------------------------------------------------------------- */
+
+bool cmd_bill_is_retained(const struct cmd_bill *bill)
+{
+    for (uint32_t i = 0; i < bill->hour.range_count; i++) {
+        const struct ledger_range *range = &bill->hour.ranges[i];
+        const struct meta_row *row = NULL;
+
+        do
+            row = tool_view_next(&bill->meta.view, META_TABLE_SHARD, row);
+        while (row != NULL && row->shard.id.value != range->shard);
+        if (row == NULL || row->shard.trim > range->from)
+            return false;
+    }
+    return true;
+}
+
+static bool segment_at(
+    const struct tool_view *view, uint64_t shard, uint64_t position, struct meta_segment *out)
+{
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+        *out = row->segment;
+        if (out->id.shard.value == shard && position >= out->base &&
+            (out->state == META_SEGMENT_OPEN || position - out->base < out->length))
+            return true;
+    }
+    return false;
+}
+
+static enum status count_block(struct cmd_bill *bill, const struct block_header *header,
+    struct bytes block, struct recount_block *out)
+{
+    struct mem *mem = bill->meta.tool->mem;
+    struct bytes payload = bytes_make(block.base + BLOCK_HEADER_BYTES, header->payload_bytes);
+
+    if (header->codec == BLOCK_CODEC_NONE)
+        return recount_block(payload, out);
+    if (bill->compress == NULL)
+        bill->compress = compress_create(mem);
+    uint8_t *raw = (uint8_t *)mem_alloc(mem, header->raw_bytes + 1);
+    enum status status = compress_decode(bill->compress, payload, raw, header->raw_bytes);
+    if (status == STATUS_OK)
+        status = recount_block(bytes_make(raw, header->raw_bytes), out);
+    mem_free(mem, raw);
+    return status;
+}
+
+/* One answer of a replica; *position moves over what was counted. */
+static enum status read_some(struct cmd_bill *bill, struct recount *recount,
+    const struct ledger_range *range, const struct meta_segment *segment, uint8_t replica,
+    uint64_t *position)
+{
+    struct storage_read_request request = { segment->id, *position - segment->base, READ_BYTES };
+    uint64_t end = segment->state == META_SEGMENT_OPEN
+                       ? range->to
+                       : u64_min(range->to, segment->base + segment->length);
+    uint8_t payload[64];
+    struct writer out = writer_make(payload, sizeof(payload));
+    struct storage_read_result result;
+    struct reader in;
+
+    storage_read_encode(&out, &request);
+    TRY(node_call(bill, segment->replicas[replica], STORAGE_READ, writer_slice(&out), &in.rest));
+    TRY(storage_read_result_decode(&in, &result));
+    for (uint32_t i = 0; i < result.count && *position < end; i++) {
+        struct block_header header;
+        struct recount_block block;
+        size_t block_bytes;
+
+        TRY(block_verify(result.blocks, &header, &block_bytes));
+        if (!segment_equal(header.segment, segment->id) || header.base + header.index != *position)
+            return STATUS_CORRUPT;
+        TRY(count_block(bill, &header, result.blocks, &block));
+        recount_add(recount, range, (*position)++, &block);
+        result.blocks =
+            bytes_make(result.blocks.base + block_bytes, result.blocks.size_bytes - block_bytes);
+    }
+    return result.count > 0 ? STATUS_OK : STATUS_CORRUPT;
+}
+
+static int replay_range(
+    struct cmd_bill *bill, struct recount *recount, const struct ledger_range *range)
+{
+    uint64_t position = range->from;
+    uint32_t try_count = 0;
+
+    while (position < range->to) {
+        enum status status = STATUS_NOT_FOUND;
+        struct meta_segment segment;
+        bool has_segment = segment_at(&bill->meta.view, range->shard, position, &segment);
+
+        for (uint8_t i = 0; has_segment && i < segment.replica_count && status != STATUS_OK; i++)
+            status = read_some(bill, recount, range, &segment, i, &position);
+        try_count = status == STATUS_OK ? 0 : try_count + 1;
+        if (try_count == TRIES_MAX)
+            return tool_fail(TOOL_UNREACHABLE, "bill", "tidectl cluster status shows who is there",
+                "no storage node gives block %" PRIu64 " of shard %" PRIu64 ": %s", position,
+                range->shard, status_text(status));
+        int code = status == STATUS_OK ? TOOL_DONE : tool_meta_look(&bill->meta, "bill");
+        if (code != TOOL_DONE)
+            return code;
+    }
+    return TOOL_DONE;
+}
+
+int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out)
+{
+    struct recount recount;
+    /* A view that is newer than the ranges: an open segment may hold blocks behind its seal. */
+    int code = bill->hour.range_count == 0 ? TOOL_DONE : tool_meta_look(&bill->meta, "bill");
+
+    recount_begin(&recount, bill->meta.tool->mem, &bill->hour);
+    for (uint32_t i = 0; i < bill->hour.range_count && code == TOOL_DONE; i++)
+        code = replay_range(bill, &recount, &bill->hour.ranges[i]);
+    recount_end(&recount, out);
+    return code;
+}

@@ -1,0 +1,257 @@
+/* tidectl group: create, list, show, update, reset, delete. */
+#include <inttypes.h>
+
+#include "base/config.h"
+#include "base/text.h"
+#include "net/proto/group_defaults.h"
+#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/tidectl/cmd/tenants/cmd_group.h"
+#include "tools/tidectl/tool_kind.h"
+
+/* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
+ * So a group that asks for 15 minutes stores one millisecond more. */
+#define RENEW_MS_15_MINUTES (GROUP_RENEW_MS_BEFORE + 1)
+
+/* `fixed` is where a text with a time is made. */
+static const char *retry_text(const struct meta_group *group, char *fixed, size_t fixed_bytes)
+{
+    bool is_seconds = group->retry_fixed_ms % 1000 == 0;
+
+    switch ((enum meta_retry)group->retry) {
+    case META_RETRY_LADDER:
+        return "ladder";
+    case META_RETRY_EXPONENTIAL:
+        return "exponential";
+    case META_RETRY_FIXED:
+        (void)text_format(fixed, fixed_bytes, "fixed:%" PRIu64 "%s",
+            group->retry_fixed_ms / (is_seconds ? 1000 : 1), is_seconds ? "s" : "ms");
+        return fixed;
+    }
+    return "unknown";
+}
+
+static struct json_value *group_json(const struct tool_view *view, const struct meta_row *row)
+{
+    struct json_value *object = json_make_object();
+    uint64_t renew_ms = group_renew_ms(row->group.max_renew_ms);
+    char fixed[48];
+
+    (void)view;
+    json_put_bytes(object, "group", row->group.name);
+    api_json_put_id(object, "id", row->group.id.value);
+    json_put_text(object, "order", row->group.fifo ? "fifo" : "concurrent");
+    json_put_u64(object, "maxAttempts", row->group.max_attempts);
+    json_put_text(object, "retry", retry_text(&row->group, fixed, sizeof(fixed)));
+    if (row->group.fifo)
+        json_put_u64(object, "orderedRetryMs", group_retry_fixed_ms(&row->group));
+    json_put_u64(
+        object, "maxRenewMs", renew_ms == RENEW_MS_15_MINUTES ? GROUP_RENEW_MS_BEFORE : renew_ms);
+    api_json_put_time(object, "created", row->group.created_ms);
+    json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
+    json_put_text(object, "lite", row->group.is_lite_exclusive ? "exclusive" : "shared");
+    return object;
+}
+
+static void retry_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    uint64_t ordered_ms = json_get_u64(row, "orderedRetryMs", 0);
+    const struct meta_group ordered = { .retry = META_RETRY_FIXED, .retry_fixed_ms = ordered_ms };
+    char fixed[48];
+
+    tool_table_cell(table, "%s",
+        ordered_ms == 0 ? json_get_text(row, key, "") : retry_text(&ordered, fixed, sizeof(fixed)));
+}
+
+static const struct tool_column columns[] = {
+    { "GROUP", "group", NULL },
+    { "ORDER", "order", NULL },
+    { "ATTEMPTS", "maxAttempts", NULL },
+    { "RETRY", "retry", retry_cell },
+    { 0 },
+};
+
+static const struct tool_kind groups = { "group", META_TABLE_GROUP, true, group_json, columns };
+
+static int wanted_settings(const struct tool_args *args, struct meta_group *group)
+{
+    const char *order = tool_args_text(args, "order", NULL);
+    const char *retry = tool_args_text(args, "retry", NULL);
+    const char *lite = tool_args_text(args, "lite", NULL);
+    int code = capacity_text_cap(args, "max-receive-tps", 0, &group->max_receive_tps);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (lite != NULL && strcmp(lite, "shared") != 0 && strcmp(lite, "exclusive") != 0)
+        return tool_fail(TOOL_USAGE, "--lite", "shared or exclusive", "%s is none", lite);
+    if (lite != NULL)
+        group->is_lite_exclusive = strcmp(lite, "exclusive") == 0;
+    if (order != NULL && strcmp(order, "fifo") != 0 && strcmp(order, "concurrent") != 0)
+        return tool_fail(TOOL_USAGE, "--order", "concurrent or fifo", "%s is none", order);
+    if (order != NULL)
+        group->fifo = strcmp(order, "fifo") == 0;
+    group->max_attempts =
+        (uint32_t)u64_min(tool_args_number(args, "max-attempts", group->max_attempts), UINT32_MAX);
+    group->max_renew_ms = tool_args_number(args, "max-renew", group->max_renew_ms);
+    if (tool_args_has(args, "max-renew") && group->max_renew_ms == GROUP_RENEW_MS_BEFORE)
+        group->max_renew_ms = RENEW_MS_15_MINUTES;
+    if (retry == NULL)
+        return TOOL_DONE;
+    group->retry_fixed_ms = 0;
+    if (strcmp(retry, "ladder") == 0)
+        group->retry = META_RETRY_LADDER;
+    else if (strcmp(retry, "exponential") == 0)
+        group->retry = META_RETRY_EXPONENTIAL;
+    else if (strncmp(retry, "fixed:", 6) == 0 &&
+             config_parse_duration_ms(retry + 6, &group->retry_fixed_ms) == STATUS_OK)
+        group->retry = META_RETRY_FIXED;
+    else
+        return tool_fail(
+            TOOL_USAGE, "--retry", "ladder, exponential or fixed:10s", "%s is none", retry);
+    return TOOL_DONE;
+}
+
+/* This is not an error, because earlier versions accepted any policy for an ordered group. */
+static void say_if_retry_differs(const struct meta_group *group)
+{
+    const struct meta_group used = { .retry = group_retry(group),
+        .retry_fixed_ms = group_retry_fixed_ms(group) };
+    char used_text[48], stored_text[48];
+
+    if (used.retry != group->retry || used.retry_fixed_ms != group->retry_fixed_ms)
+        tool_say("note: an ordered group retries at a fixed interval of 1 to 600 s, so this group "
+                 "uses %s instead of %s while it is ordered",
+            retry_text(&used, used_text, sizeof(used_text)),
+            retry_text(group, stored_text, sizeof(stored_text)));
+}
+
+/* Earlier versions read `--max-renew 15m` as three hours. Repeating the command that created such a
+ * group has to stay a success, not become a conflict. */
+static void keep_former_renewal(
+    const struct tool_meta *meta, const char *name, struct meta_group *wanted)
+{
+    const struct meta_row *found =
+        tool_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, name);
+
+    if (wanted->max_renew_ms != RENEW_MS_15_MINUTES || found == NULL ||
+        group_renew_ms(found->group.max_renew_ms) != GROUP_RENEW_MS_DEFAULT)
+        return;
+    wanted->max_renew_ms = GROUP_RENEW_MS_DEFAULT;
+    tool_say("note: group %s exists and keeps its renewal of 3h; `tidectl group update %s "
+             "--max-renew 15m` changes it",
+        name, name);
+}
+
+static bool has_setting(const struct tool_args *args)
+{
+    return tool_args_has(args, "order") || tool_args_has(args, "max-attempts") ||
+           tool_args_has(args, "retry") || tool_args_has(args, "max-renew") ||
+           tool_args_has(args, "lite") || tool_args_has(args, "max-receive-tps");
+}
+
+static int create(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_GROUP_CREATE };
+
+    command.row.group.name = bytes_from_text(args->words[0]);
+    command.row.group.max_attempts = GROUP_ATTEMPTS_DEFAULT;
+    command.row.group.max_renew_ms = GROUP_RENEW_MS_DEFAULT;
+    int code = wanted_settings(args, &command.row.group);
+    if (code == TOOL_DONE)
+        code = tool_kind_begin(tool, args, &groups);
+    if (code != TOOL_DONE)
+        return code;
+    command.row.group.instance = tool->service->instance.id;
+    keep_former_renewal(tool->service, args->words[0], &command.row.group);
+    code = tool_kind_change(tool->service, &groups, &command, args->words[0], "created");
+    if (code == TOOL_DONE && tool_args_has(args, "retry"))
+        say_if_retry_differs(&command.row.group);
+    return code;
+}
+
+/* update and delete: both send the row that is there. */
+static int change(struct tool *tool, const struct tool_args *args)
+{
+    bool is_update = strcmp(tool->command->verb, "update") == 0;
+    struct meta_command command = { .type = is_update ? META_GROUP_UPDATE : META_GROUP_DELETE };
+    int code = tool_kind_find(tool, args, &command.row);
+    bool was_ordered = command.row.group.fifo;
+
+    if (code == TOOL_DONE && is_update)
+        code = wanted_settings(args, &command.row.group);
+    if (code != TOOL_DONE)
+        return code;
+    const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);
+    bool is_reordered = command.row.group.fifo != was_ordered;
+    if (is_reordered && cluster != NULL && cluster->cluster.format < FORMAT_MESSAGING)
+        tool_say("note: a group's order can be changed after `tidectl cluster upgrade finalize`");
+    const char *done = is_update ? "updated" : "deleted";
+    if (is_update && !has_setting(args)) { /* no error: earlier versions accepted it */
+        tool_say("note: no setting was given; `tidectl group update -h` lists them");
+        done = "unchanged";
+    }
+    code = tool_kind_change(tool->service, &groups, &command, args->words[0], done);
+    if (code == TOOL_DONE && is_update && (is_reordered || tool_args_has(args, "retry")))
+        say_if_retry_differs(&command.row.group);
+    if (code == TOOL_DONE && is_reordered)
+        tool_say("note: restart the group's push consumers; they choose between ordered and "
+                 "concurrent work when they start");
+    return code;
+}
+
+static int show(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_row row;
+    int code = tool_kind_find(tool, args, &row);
+
+    return code != TOOL_DONE ? code
+                             : cmd_group_show(tool, args, &row.group, columns,
+                                   group_json(&tool->service->view, &row));
+}
+
+static const struct tool_flag create_flags[] = {
+    { "order", 0, TOOL_FLAG_TEXT, "ORDER", "concurrent (default) or fifo" },
+    { "max-attempts", 0, TOOL_FLAG_NUMBER, "N", "deliveries before the dead letter queue (17)" },
+    { "retry", 0, TOOL_FLAG_TEXT, "HOW",
+        "ladder (default), exponential, fixed:10s; fifo: fixed:3s" },
+    { "max-renew", 0, TOOL_FLAG_DURATION, "TIME", "longest a push delivery is renewed (3h)" },
+    { "lite", 0, TOOL_FLAG_TEXT, "HOW",
+        "shared (default), or exclusive: a lite topic has one subscriber" },
+    { "max-receive-tps", 0, TOOL_FLAG_NUMBER, "N", "cap in units a second; 0: none" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag show_flags[] = {
+    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "this topic alone, with a line for each queue" },
+    { "settings", 0, TOOL_FLAG_BOOL, "", "the settings alone: no shard is asked" },
+    { "lag", 0, TOOL_FLAG_BOOL, "", "wake an instance that sleeps; fail if a shard is silent" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag reset_flags[] = {
+    { "to", 0, TOOL_FLAG_TEXT, "WHERE", "earliest, latest, 2026-12-18T12:00:00Z, or -15m" },
+    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "this topic alone (default: all that it has read)" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_group[] = {
+    { "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
+        "Makes a consumer group; an equal one is left alone",
+        "tidectl group create billing --retry fixed:10s", create_flags, 1, 1, NULL, create },
+    { "group", "list", "", "Lists the consumer groups of an instance", "tidectl group list",
+        tool_kind_flags, 0, 0, &groups, tool_kind_list },
+    { "group", "show", "NAME [--topic T]", "Shows a group's settings, its lag and its members",
+        "tidectl group show billing --topic orders", show_flags, 1, 1, &groups, show },
+    { "group", "reset", "NAME --to earliest|latest|TIME [--topic T]",
+        "Lets a group go on from elsewhere, also while its consumers run",
+        "tidectl group reset billing --to -2h --dry-run", reset_flags, 1, 1, &groups,
+        cmd_group_reset },
+    { "group", "update", "NAME [--order O] [--max-attempts N] [--retry HOW]",
+        "Changes a group's settings", "tidectl group update billing --max-attempts 5", create_flags,
+        1, 1, &groups, change },
+    { "group", "delete", "NAME", "Deletes a group and where it stands",
+        "tidectl group delete billing", tool_kind_flags, 1, 1, &groups, change },
+    { 0 },
+};

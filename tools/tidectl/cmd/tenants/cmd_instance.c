@@ -1,0 +1,646 @@
+/* tidectl instance: a tenant's life, its capacity and usage, and where its clients reach it. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/config.h"
+#include "base/text.h"
+#include "net/proto/space.h"
+#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/tool_usable.h"
+
+#define STORED_NS           1500000000u /* storage nodes report each second */
+#define WAKE_AGAIN_MS       20u
+#define FORMER_SHARDS       4u
+#define FORMER_REPLICAS     3u
+#define FORMER_RETENTION_MS (72ull * 3600 * 1000)
+
+/* Null unless `is_there`. */
+static void put_if(struct json_value *object, const char *key, uint64_t number, bool is_there)
+{
+    if (is_there)
+        json_put_u64(object, key, number);
+    else
+        json_put_text(object, key, NULL);
+}
+
+static struct json_value *instance_json(const struct tool_view *view, const struct meta_row *row)
+{
+    struct json_value *object = json_make_object();
+    const struct meta_instance *instance = &row->instance;
+
+    (void)view;
+    json_put_bytes(object, "instance", instance->name);
+    api_json_put_id(object, "id", instance->id.value);
+    json_put_u64(object, "shards", instance->shard_count);
+    json_put_u64(object, "replicas", instance->replicas);
+    json_put_u64(object, "ackQuorum", instance->ack_quorum);
+    json_put_text(
+        object, "route", instance->route == META_ROUTE_DIRECT ? "direct" : "access-point");
+    json_put_u64(object, "retentionMs", instance->retention_ms);
+    json_put_u64(object, "maxDelayMs",
+        instance->max_delay_ms != 0 ? instance->max_delay_ms : INSTANCE_DELAY_MS_DEFAULT);
+    api_json_put_time(object, "created", instance->created_ms);
+    json_put_text(object, "state", instance->is_asleep ? "asleep" : "awake");
+    api_json_put_wanted(object, &instance->capacity);
+    put_if(
+        object, "maxStorageBytes", instance->max_storage_bytes, instance->max_storage_bytes != 0);
+    json_put_bool(object, "storageFull", instance->is_full);
+    return object;
+}
+
+static void replicas_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%" PRIu64 " (quorum %" PRIu64 ")", json_get_u64(row, key, 0),
+        json_get_u64(row, "ackQuorum", 0));
+}
+
+static void duration_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    char text[CONFIG_NUMBER_BYTES];
+
+    config_format_duration_ms(json_get_u64(row, key, 0), text);
+    tool_table_cell(table, "%s", text);
+}
+
+static const struct tool_column columns[] = {
+    { "INSTANCE", "instance", NULL },
+    { "SHARDS", "shards", NULL },
+    { "REPLICAS", "replicas", replicas_cell },
+    { "ROUTE", "route", NULL },
+    { "RETENTION", "retentionMs", duration_cell },
+    { "MODE", "mode", NULL },
+    { "POLICY", "policy", NULL },
+    { "RESERVED", "reserved", tool_cell_limit },
+    { "RATIO", "ratio", NULL },
+    { "MAX-TPS", "maxTps", tool_cell_limit },
+    { "STATE", "state", NULL },
+    { 0 },
+};
+
+static const struct tool_kind instances = { "instance", META_TABLE_INSTANCE, false, instance_json,
+    columns };
+
+/* ---- create, update, list, show -------------------------------------------------------------- */
+
+/* 0 would be read as "as it is": it becomes a time that is refused. */
+static uint64_t max_delay_ms(const struct tool_args *args)
+{
+    return tool_args_number(args, "max-delay", 1) == 0 ? 1 : tool_args_number(args, "max-delay", 0);
+}
+
+/* Fields that are 0 get the leader's settings. But tidectl 0.12 ignored those settings, so the
+ * command that made an instance with its built-in values has to stay a repeat, not a conflict. */
+static void keep_former_defaults(const struct meta_instance *found, struct meta_instance *wanted)
+{
+    if (wanted->shard_count == 0 && found->shard_count == FORMER_SHARDS &&
+        capacity_mode(&wanted->capacity) == CAPACITY_UNLIMITED)
+        wanted->shard_count = FORMER_SHARDS;
+    if (wanted->replicas == 0 && found->replicas == FORMER_REPLICAS) {
+        wanted->replicas = FORMER_REPLICAS;
+        wanted->ack_quorum = found->ack_quorum;
+    }
+    if (wanted->retention_ms == 0 && found->retention_ms == FORMER_RETENTION_MS)
+        wanted->retention_ms = FORMER_RETENTION_MS;
+}
+
+/* This is not an error, because the values are stored for a later change of the mode. */
+static void say_if_unused(const struct tool_args *args, const struct meta_instance *instance)
+{
+    bool has_policy = tool_args_has(args, "policy"), has_ratio = tool_args_has(args, "ratio");
+
+    if ((has_policy || has_ratio) && capacity_mode(&instance->capacity) == CAPACITY_UNLIMITED)
+        tool_say("note: mode unlimited is never throttled, so %s no effect until the instance "
+                 "gets another --mode",
+            !has_ratio   ? "--policy has"
+            : has_policy ? "--policy and --ratio have"
+                         : "--ratio has");
+}
+
+static int create(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_INSTANCE_CREATE };
+    struct meta_instance *instance = &command.row.instance;
+    const char *route = tool_args_text(args, "route", "direct");
+    uint64_t replicas = tool_args_number(args, "replicas", 0);
+    struct tool_meta meta;
+
+    if (strcmp(route, "direct") != 0 && strcmp(route, "access-point") != 0)
+        return tool_fail(TOOL_USAGE, "--route", "direct or access-point", "%s is none", route);
+    if (tool_args_has(args, "replicas") && (replicas < 1 || replicas > REPLICAS_MAX))
+        return tool_fail(TOOL_USAGE, "--replicas", "1 to 3", "%" PRIu64 " is none", replicas);
+    int code = capacity_text_wanted(args, 0, &instance->capacity);
+    if (code == TOOL_DONE)
+        code = tool_meta_begin(tool, &meta);
+    if (code != TOOL_DONE)
+        return code;
+    instance->name = bytes_from_text(args->words[0]);
+    instance->shard_count = (uint32_t)u64_min(tool_args_number(args, "shards", 0), UINT32_MAX);
+    instance->replicas = (uint8_t)replicas;
+    instance->ack_quorum = replicas == 0 ? 0 : (uint8_t)(replicas / 2 + 1);
+    instance->route = strcmp(route, "direct") == 0 ? META_ROUTE_DIRECT : META_ROUTE_ACCESS_POINT;
+    instance->retention_ms = tool_args_number(args, "retention", 0);
+    instance->max_storage_bytes = tool_args_number(args, "max-storage", 0);
+    instance->max_delay_ms = max_delay_ms(args);
+    const struct meta_row *found =
+        tool_view_find(&meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, args->words[0]);
+    if (found != NULL)
+        keep_former_defaults(&found->instance, instance);
+    code = tool_kind_change(&meta, &instances, &command, args->words[0], "created");
+    if (code != TOOL_DONE)
+        return code;
+    tool_usable_instance(&meta, instance);
+    say_if_unused(args, instance);
+    return TOOL_DONE;
+}
+
+struct stored {
+    bool is_known; /* not just after a change of the leader; the rest is worth showing without it */
+    uint64_t bytes, limit_bytes; /* limit 0: none */
+    uint64_t deleted_bytes;      /* of deleted topics, and still on disk */
+};
+
+static struct stored stored_ask(struct tool_meta *meta, struct instance_id instance)
+{
+    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    uint64_t until_ns =
+        u64_min(tool_deadline_ns(meta->tool), env_now_ns(meta->tool->env) + STORED_NS);
+    struct stored stored = { 0 };
+    struct tool_answer answer;
+
+    if (cluster == NULL || cluster->cluster.format < SPACE_FORMAT)
+        return stored;
+    tool_meta_call_id(meta, META_STORED, instance.value, until_ns, &answer);
+    struct reader in = { answer.result };
+    stored.is_known = reader_u64_le(&in, &stored.bytes) == STATUS_OK &&
+                      reader_u64_le(&in, &stored.limit_bytes) == STATUS_OK;
+    if (reader_u64_le(&in, &stored.deleted_bytes) != STATUS_OK)
+        stored.deleted_bytes = 0; /* a leader of an earlier version */
+    return stored;
+}
+
+/* A limit below what is stored closes the instance for sends within seconds. */
+static void say_if_full(struct tool_meta *meta, const struct meta_instance *instance)
+{
+    if (tool_meta_view(meta, tool_deadline_ns(meta->tool)) != STATUS_OK)
+        return;
+    struct stored stored = stored_ask(meta, instance->id);
+    if (stored.is_known && stored.bytes > instance->max_storage_bytes)
+        tool_say("note: the instance stores %.1f MiB, which is above this limit, so its sends are "
+                 "refused. Raise --max-storage, shorten --retention, or delete topics",
+            (double)stored.bytes / (double)MIB(1));
+}
+
+/* The topic's share is known only seconds later, so the note cannot say whether it suffices. */
+void cmd_instance_say_after_deletion(struct tool_meta *meta)
+{
+    const struct bytes name = meta->instance.name;
+
+    if (!meta->instance.is_full)
+        return;
+    struct stored stored = stored_ask(meta, meta->instance.id);
+    (void)fflush(stdout);
+    tool_say("note: the instance is full, so its sends are refused. A deleted topic stops counting "
+             "after about ten seconds. If `tidectl instance show %.*s` still says full then, raise "
+             "--max-storage or shorten --retention",
+        (int)name.size_bytes, (const char *)name.base);
+    if (stored.deleted_bytes > 0)
+        tool_say("note: %.1f MiB of topics that were deleted earlier are still on disk. Deleted "
+                 "bytes beyond %s count until retention removes them",
+            (double)stored.deleted_bytes / (double)MIB(1),
+            meta->instance.max_storage_bytes != 0 ? "one storage limit" : "half a storage limit");
+}
+
+static int update(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_INSTANCE_UPDATE };
+    struct tool_meta meta;
+
+    command.row.instance.retention_ms = tool_args_number(args, "retention", 0);
+    command.row.instance.max_storage_bytes = tool_args_number(args, "max-storage", 0);
+    command.row.instance.max_delay_ms = max_delay_ms(args);
+    if (tool_args_number(args, "max-storage", 1) == 0)
+        command.row.instance.max_storage_bytes = SPACE_LIMIT_DEFAULT;
+    if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
+        return tool_fail(TOOL_USAGE, "--retention", NULL, "a retention is one minute or more");
+    if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
+        command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args))
+        return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
+            "there is nothing to change");
+    int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
+    command.row.instance.name = bytes_from_text(args->words[0]);
+    if (code == TOOL_DONE)
+        code = tool_meta_open(tool, &meta);
+    if (code == TOOL_DONE)
+        code = tool_kind_change(&meta, &instances, &command, args->words[0], "updated");
+    if (code != TOOL_DONE || tool->is_dry_run)
+        return code;
+    say_if_unused(args, &command.row.instance);
+    if (tool_args_number(args, "max-storage", 0) != 0)
+        say_if_full(&meta, &command.row.instance);
+    return TOOL_DONE;
+}
+
+static void stored_print(const struct meta_instance *instance, struct stored stored)
+{
+    char limit[CONFIG_NUMBER_BYTES];
+
+    config_format_size(instance->max_storage_bytes, limit);
+    if (stored.is_known)
+        printf("storage: %.1f MiB", (double)stored.bytes / (double)MIB(1));
+    else
+        printf("storage: an unknown amount");
+    if (instance->max_storage_bytes != 0)
+        printf(" of %s", limit);
+    else if (stored.is_known && stored.limit_bytes != 0)
+        printf(" of %.1f MiB, half of the space", (double)stored.limit_bytes / (double)MIB(1));
+    else if (!instance->has_default_limit)
+        printf(", without a limit");
+    else if (stored.is_known)
+        printf(", without a limit while no other instance stores anything");
+    if (stored.deleted_bytes > 0)
+        printf("; %.1f MiB of deleted topics are still on disk",
+            (double)stored.deleted_bytes / (double)MIB(1));
+    printf("%s\n", instance->is_full ? "; full: sends are refused until there is space" : "");
+}
+
+static int show(struct tool *tool, const struct tool_args *args)
+{
+    const struct meta_row row = { .instance = tool->service->instance };
+    struct stored stored = stored_ask(tool->service, row.instance.id);
+    struct json_value *object = instance_json(&tool->service->view, &row);
+
+    (void)args;
+    put_if(object, "storedBytes", stored.bytes, stored.is_known);
+    put_if(object, "storageLimitBytes", stored.limit_bytes, stored.limit_bytes != 0);
+    put_if(object, "deletedBytes", stored.deleted_bytes, stored.is_known);
+    int code = tool_print(tool, columns, object, NULL);
+    if (tool->output != TOOL_JSON)
+        stored_print(&row.instance, stored);
+    return code;
+}
+
+/* ---- capacity and usage ---------------------------------------------------------------------- */
+
+static bool owns_a_shard(const struct tool_meta *meta, struct uuid node)
+{
+    const struct meta_row *row = NULL;
+
+    do
+        row = tool_view_next_of(&meta->view, META_TABLE_SHARD, meta->instance.id, row);
+    while (row != NULL && !uuid_equal(row->shard.owner.node, node));
+    return row != NULL;
+}
+
+static void nodes_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(table, "%" PRIu64 " of %" PRIu64, json_get_u64(row, key, 0),
+        json_get_u64(row, "maxNodes", 0));
+}
+
+static void scaling_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const char *state = json_get_text(row, key, ""), *ready = json_get_text(row, "readyAt", NULL);
+    const char *stopped_by = json_get_text(row, "stoppedBy", NULL);
+    uint64_t target = json_get_u64(row, "target", 0);
+
+    if (ready == NULL)
+        tool_table_cell(table, "%s", state);
+    else if (stopped_by != NULL)
+        tool_table_cell(table, "%s to %" PRIu64 ", stopped by %s", state, target, stopped_by);
+    else
+        tool_table_cell(table, "%s to %" PRIu64 " at %s", state, target, ready);
+}
+
+static const struct tool_column capacity_columns[] = {
+    { "MODE", "mode", NULL },
+    { "POLICY", "policy", NULL },
+    { "RESERVED", "reserved", tool_cell_limit },
+    { "LOSSLESS", "lossless", tool_cell_limit },
+    { "MAXIMUM", "maximum", tool_cell_limit },
+    { "CURRENT", "current", tool_cell_limit },
+    { "SEND", "sendTps", tool_cell_limit },
+    { "RECEIVE", "receiveTps", tool_cell_limit },
+    { "NODES", "nodes", nodes_cell },
+    { "STATE", "state", scaling_cell },
+    { 0 },
+};
+
+static int capacity(struct tool *tool, const struct tool_args *args)
+{
+    const struct meta_row *row = NULL;
+    struct tool_meta *meta = tool->service;
+    uint32_t node_count = 0;
+
+    (void)args;
+    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
+        node_count += api_json_is_running(&row->node) && owns_a_shard(meta, row->node.uuid);
+    return capacity_text_print(
+        tool, capacity_columns, api_json_capacity(&meta->instance, node_count));
+}
+
+static const struct tool_column usage_columns[] = {
+    { "AT", "at", NULL },
+    { "SENT", "sent", NULL },
+    { "RECEIVED", "received", NULL },
+    { "THROTTLED-SENT", "throttledSent", NULL },
+    { "THROTTLED-RECEIVED", "throttledReceived", NULL },
+    { 0 },
+};
+
+/* --since is either a number of seconds, or a time. The one that it is not is 0. */
+static int since_parse(const char *text, uint64_t *out_seconds, uint64_t *out_time_ms)
+{
+    struct message_from from;
+    uint64_t duration_ms;
+
+    if (config_parse_duration_ms(text + (text[0] == '-'), &duration_ms) == STATUS_OK) {
+        *out_seconds = duration_ms / 1000;
+        return *out_seconds > 0 ? TOOL_DONE
+                                : tool_fail(TOOL_USAGE, "--since", "--since 5m",
+                                      "usage is counted in whole seconds");
+    }
+    if (message_from_parse(text, 0, &from) != STATUS_OK || from.kind != MESSAGE_FROM_TIME)
+        return tool_fail(TOOL_USAGE, "--since", "5m, or 2026-12-18T04:42:00Z",
+            "%s is not a duration or a time", text);
+    *out_time_ms = from.value;
+    return TOOL_DONE;
+}
+
+static int usage(struct tool *tool, const struct tool_args *args)
+{
+    uint64_t wanted = 0, since_ms = 0;
+    uint8_t request[2 * sizeof(uint64_t)];
+    struct writer out = writer_make(request, sizeof(request));
+    struct tool_answer answer;
+    struct quota_usage usage = { 0 };
+
+    int code = since_parse(tool_args_text(args, "since", "1h"), &wanted, &since_ms);
+    if (code == TOOL_DONE)
+        code = tool_kind_begin(tool, args, &instances);
+    if (code != TOOL_DONE)
+        return code;
+    struct tool_meta *meta = tool->service;
+    writer_u64_le(&out, meta->instance.id.value);
+    writer_u64_le(&out, 0); /* the first second: our clock is not the cluster's */
+    tool_meta_call(meta, META_USAGE, writer_slice(&out), tool_deadline_ns(tool), &answer);
+    if (answer.status == STATUS_OK &&
+        quota_usage_decode(answer.result, &meta->arena, &usage) != STATUS_OK)
+        answer.status = STATUS_VERSION;
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, "instance usage", answer.text);
+    if (wanted == 0)
+        wanted = usage.end_second - u64_min(since_ms / 1000, usage.end_second);
+    struct json_value *object = api_json_usage(&meta->instance);
+    struct json_value *seconds = api_json_seconds(&usage, u64_min(wanted, QUOTA_SECONDS_MAX));
+    if (json_count(seconds) < wanted)
+        tool_say("note: only the last %zu s are known: the metadata leader keeps usage in "
+                 "its memory, for an hour at most and since it began to lead",
+            json_count(seconds));
+    json_put(object, "seconds", seconds);
+    return tool_print(tool, usage_columns, object, "seconds");
+}
+
+/* ---- wake ------------------------------------------------------------------------------------ */
+
+static bool has_open_segment(const struct tool_view *view, const struct meta_shard *shard)
+{
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+        if (row->segment.id.shard.value == shard->id.value &&
+            row->segment.id.epoch == shard->epoch && row->segment.state == META_SEGMENT_OPEN)
+            return true;
+    }
+    return false;
+}
+
+static const struct meta_shard *first_unserved(
+    const struct tool_view *view, struct instance_id instance)
+{
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next_of(view, META_TABLE_SHARD, instance, row)) != NULL) {
+        if (row->shard.is_asleep || !has_open_segment(view, &row->shard))
+            return &row->shard;
+    }
+    return NULL;
+}
+
+enum status cmd_instance_wake_up(
+    struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns)
+{
+    const struct meta_shard *shard;
+
+    while ((shard = first_unserved(&meta->view, instance)) != NULL) {
+        uint64_t again_ns = env_now_ns(meta->tool->env) + WAKE_AGAIN_MS * 1000000u;
+        struct tool_answer answer = { .status = STATUS_OK };
+
+        if (again_ns >= deadline_ns)
+            return STATUS_UNAVAILABLE;
+        if (shard->is_asleep)
+            tool_meta_call_id(meta, META_WAKE, shard->id.value, deadline_ns, &answer);
+        TRY(answer.status);
+        (void)tool_wait(meta->tool, again_ns);
+        TRY(tool_meta_view(meta, deadline_ns));
+    }
+    return STATUS_OK;
+}
+
+static int wake(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta *meta = tool->service;
+
+    const char *outcome = !meta->instance.is_asleep ? "unchanged"
+                          : tool->is_dry_run        ? "would be woken"
+                                                    : "woken";
+    enum status status = meta->instance.is_asleep && !tool->is_dry_run
+                             ? cmd_instance_wake_up(meta, meta->instance.id, tool_deadline_ns(tool))
+                             : STATUS_OK;
+    if (status == STATUS_UNAVAILABLE)
+        return tool_fail(TOOL_UNREACHABLE, "instance", "`tidectl shard list` shows which are not",
+            "not all shards of %s are served yet", args->words[0]);
+    if (status != STATUS_OK)
+        return tool_meta_report(status, "instance", "");
+    if (tool->output != TOOL_JSON) {
+        (void)printf("instance %s %s\n", args->words[0], outcome);
+        return TOOL_DONE;
+    }
+    struct json_value *object = json_make_object();
+    json_put_text(object, "instance", args->words[0]);
+    json_put_text(object, "outcome", outcome);
+    return tool_print_json(tool, object);
+}
+
+/* ---- delete ---------------------------------------------------------------------------------- */
+
+/* Puts the number of the instance's rows of a table into `object`, and gives it. */
+static unsigned count_put(
+    const struct tool_meta *meta, enum meta_table table, struct json_value *object, const char *key)
+{
+    const struct meta_row *row = NULL;
+    unsigned count = 0;
+
+    while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
+        count++;
+    json_put_u64(object, key, count);
+    return count;
+}
+
+static int delete_submit(
+    struct tool_meta *meta, const struct meta_command *command, const char *what)
+{
+    const struct meta_row *user = tool_usable_client_user(meta);
+    bool has_client = user != NULL && user->user.instance.value == meta->instance.id.value;
+    int code = tool_meta_submit(meta, command, tool_deadline_ns(meta->tool), what);
+
+    if (code == TOOL_DONE && has_client)
+        tool_usable_say_client(meta, true);
+    return code;
+}
+
+/* Says what would go, asks, and deletes the instance that it has shown: the command has its id. */
+static int remove_one(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_INSTANCE_DELETE,
+        .row = { .table = META_TABLE_INSTANCE } };
+    struct tool_meta *meta = tool->service;
+    char what[NAME_BYTES_MAX + 16], contents[128], question[sizeof(what) + sizeof(contents) + 48];
+
+    struct json_value *object = json_make_object();
+    json_put_bytes(object, "instance", meta->instance.name);
+    api_json_put_id(object, "id", meta->instance.id.value);
+    unsigned users = count_put(meta, META_TABLE_USER, object, "users");
+    unsigned topics = count_put(meta, META_TABLE_TOPIC, object, "topics");
+    unsigned groups = count_put(meta, META_TABLE_GROUP, object, "groups");
+    unsigned shards = count_put(meta, META_TABLE_SHARD, object, "shards");
+    json_put_text(object, "outcome", tool->is_dry_run ? "would be deleted" : "deleted");
+    (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
+    (void)text_format(contents, sizeof(contents), "users: %u, topics: %u, groups: %u, shards: %u",
+        users, topics, groups, shards);
+    (void)text_format(
+        question, sizeof(question), "delete %s with all its messages (%s)", what, contents);
+    command.row.instance =
+        (struct meta_instance){ .id = meta->instance.id, .name = meta->instance.name };
+    int code = tool->is_dry_run ? TOOL_DONE
+                                : tool_confirm(args, what, "--dry-run shows what goes",
+                                      "its messages are deleted", question);
+    if (!tool->is_dry_run && code == TOOL_DONE)
+        code = delete_submit(meta, &command, what);
+    if (code == TOOL_DONE && tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    if (code == TOOL_DONE)
+        printf("%s%s deleted (%s)\n", tool->is_dry_run ? "would be: " : "", what, contents);
+    json_release(object);
+    return code;
+}
+
+/* ---- endpoints ------------------------------------------------------------------------------- */
+
+/* Any compute node takes any instance's requests, so these are the addresses of all that serve.
+ * Nodes behind one access point advertise the same one. */
+static struct json_value *endpoints_json(const struct tool_view *view)
+{
+    struct json_value *array = json_make_array();
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+        bool is_new = row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE;
+
+        for (size_t i = 0; i < json_count(array) && is_new; i++)
+            is_new = !bytes_equal_text(row->node.advertise, json_at_text(array, i, ""));
+        if (is_new)
+            json_append_bytes(array, row->node.advertise);
+    }
+    return array;
+}
+
+/* What a client needs beside its credential. */
+static int endpoints(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta *meta = tool->service;
+    char ca_path[TOOL_PATH_BYTES + 16], *ca;
+    size_t ca_bytes;
+
+    struct json_value *object = json_make_object(), *array = endpoints_json(&meta->view);
+    json_put_text(object, "instance", args->words[0]);
+    json_put_bytes(object, "region", tool_view_region(&meta->view));
+    json_put(object, "endpoints", array);
+    if (json_count(array) == 0)
+        tool_say("note: no compute node serves now");
+    (void)text_format(ca_path, sizeof(ca_path), "%s/ca.pem", meta->context.tls);
+    if (tool->output != TOOL_JSON) {
+        printf("instance  %s\nregion    %s\n", args->words[0], json_get_text(object, "region", ""));
+        for (size_t i = 0; i < json_count(array); i++)
+            printf("endpoint  %s\n", json_at_text(array, i, ""));
+        printf("ca        %s\n", ca_path);
+        cmd_cluster_say_lacks(&meta->view);
+        return TOOL_DONE;
+    }
+    enum status status = tool_file_load(tool, ca_path, &ca, &ca_bytes);
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_FAILED, ca_path, NULL, "%s", status_text(status));
+    json_put_bytes(object, "ca", bytes_make(ca, ca_bytes));
+    mem_free(tool->mem, ca);
+    return tool_print_json(tool, object);
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+static const struct tool_flag usage_flags[] = {
+    { "since", 0, TOOL_FLAG_TEXT, "TIME",
+        "a time, or how far back (1h, which is all that is kept)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag flags[] = {
+    { "shards", 0, TOOL_FLAG_NUMBER, "N",
+        "logs that the queues are spread over (default-shards: 4; with a quota 4 to 16)" },
+    { "replicas", 0, TOOL_FLAG_NUMBER, "N", "copies of each log, 1 to 3 (default-replicas: 3)" },
+    { "route", 0, TOOL_FLAG_TEXT, "KIND", "direct (default) or access-point" },
+    { "retention", 0, TOOL_FLAG_DURATION, "TIME",
+        "how long messages are kept (default-retention: 72h)" },
+    { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
+        "above it sends are refused (0: half of the space beside other instances)" },
+    { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
+        "how far ahead a DELAY message may be due (40d)" },
+    CAPACITY_TEXT_FLAGS,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag update_flags[] = {
+    { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept, from now on" },
+    { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
+        "above it sends are refused (0: half of the space beside other instances)" },
+    { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
+        "how far ahead a DELAY message may be due (40d)" },
+    CAPACITY_TEXT_FLAGS,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_instance[] = {
+    { "instance", "create", "NAME [--mode M] [--shards N] [--replicas N]",
+        "Makes a tenant with its logs", "tidectl instance create shop --replicas 1", flags, 1, 1,
+        NULL, create },
+    { "instance", "update", "NAME [--retention TIME] [--mode M] [--reserved TPS]",
+        "Changes its capacity, its storage, or how long messages are kept",
+        "tidectl instance update shop --retention 24h", update_flags, 1, 1, NULL, update },
+    { "instance", "capacity", "NAME", "Shows its thresholds, and why they changed",
+        "tidectl instance capacity shop", NULL, 1, 1, &instances, capacity },
+    { "instance", "usage", "NAME [--since TIME]", "Shows its traffic in units, second by second",
+        "tidectl instance usage shop --since 5m", usage_flags, 1, 1, NULL, usage },
+    { "instance", "list", "", "Lists the instances", "tidectl instance list", NULL, 0, 0,
+        &instances, tool_kind_list },
+    { "instance", "show", "NAME", "Shows one instance", "tidectl instance show default -o json",
+        NULL, 1, 1, &instances, show },
+    { "instance", "wake", "NAME", "Wakes one that sleeps, as its first request would",
+        "tidectl instance wake shop", NULL, 1, 1, &instances, wake },
+    { "instance", "delete", "NAME [--dry-run] [--yes]",
+        "Deletes a tenant with its users, topics, groups and messages",
+        "tidectl instance delete shop --dry-run", NULL, 1, 1, &instances, remove_one },
+    { "instance", "endpoints", "NAME", "Shows where clients reach an instance, and the CA to trust",
+        "tidectl instance endpoints default -o json", NULL, 1, 1, &instances, endpoints },
+    { 0 },
+};

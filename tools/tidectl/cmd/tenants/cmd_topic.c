@@ -1,0 +1,269 @@
+/* tidectl topic: create, list, show, update, delete. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/tool_usable.h"
+
+#define FORMER_QUEUES 8u
+
+static const char *const type_names[] = { [META_TOPIC_NORMAL] = "normal",
+    [META_TOPIC_FIFO] = "fifo",
+    [META_TOPIC_DELAY] = "delay",
+    [META_TOPIC_TRANSACTION] = "transaction",
+    [META_TOPIC_LITE] = "lite",
+    [META_TOPIC_PRIORITY] = "priority" };
+static const char *const permission_names[] = {
+    [META_PERM_READ] = "read", [META_PERM_WRITE] = "write", [META_PERM_READ_WRITE] = "read-write"
+};
+
+/* 0: no such word. */
+static uint8_t value_of(const char *const *names, unsigned count, const char *word)
+{
+    for (unsigned i = 1; i < count; i++) {
+        if (names[i] != NULL && strcmp(names[i], word) == 0)
+            return (uint8_t)i;
+    }
+    return 0;
+}
+
+static struct json_value *topic_json(const struct tool_view *view, const struct meta_row *row)
+{
+    struct json_value *object = json_make_object();
+
+    (void)view;
+    json_put_bytes(object, "topic", row->topic.name);
+    api_json_put_id(object, "id", row->topic.id.value);
+    json_put_text(
+        object, "type", api_json_word(type_names, ARRAY_COUNT(type_names), row->topic.type));
+    json_put_u64(object, "queues", row->topic.queue_count);
+    json_put_text(object, "permission",
+        api_json_word(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
+    api_json_put_time(object, "created", row->topic.created_ms);
+    json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
+    if (row->topic.type == META_TOPIC_LITE)
+        json_put_u64(object, "liteTtlMs", row->topic.lite_ttl_ms);
+    if (row->topic.ordered_queue_count != 0)
+        json_put_u64(object, "orderedQueues", row->topic.ordered_queue_count);
+    return object;
+}
+
+static const struct tool_column columns[] = {
+    { "TOPIC", "topic", NULL },
+    { "TYPE", "type", NULL },
+    { "QUEUES", "queues", NULL },
+    { "PERMISSION", "permission", NULL },
+    { 0 },
+};
+
+static const struct tool_kind topics = { "topic", META_TABLE_TOPIC, true, topic_json, columns };
+
+/* `no_cap` stands for --max-send-tps 0. */
+static int wanted_settings(const struct tool_args *args, uint32_t no_cap, struct meta_topic *topic)
+{
+    const char *permission = tool_args_text(args, "permission", NULL);
+    uint64_t queues = tool_args_number(args, "queues", topic->queue_count);
+    int code = capacity_text_cap(args, "max-send-tps", no_cap, &topic->max_send_tps);
+
+    topic->queue_count = (uint32_t)u64_min(queues, UINT32_MAX);
+    topic->lite_ttl_ms = tool_args_number(args, "lite-ttl", 0);
+    if (code != TOOL_DONE || permission == NULL)
+        return code;
+    topic->permission = value_of(permission_names, ARRAY_COUNT(permission_names), permission);
+    if (topic->permission == 0)
+        return tool_fail(
+            TOOL_USAGE, "--permission", "read, write or read-write", "%s is none", permission);
+    return TOOL_DONE;
+}
+
+/* A count of 0 gets the leader's setting. But tidectl 0.12 ignored that setting, so the command
+ * that made a topic with its built-in count has to stay a repeat, not a conflict. */
+static void keep_former_default(
+    const struct tool_meta *meta, const char *name, struct meta_topic *wanted)
+{
+    const struct meta_row *found =
+        tool_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
+
+    if (found != NULL && found->topic.queue_count == FORMER_QUEUES)
+        wanted->queue_count = FORMER_QUEUES;
+}
+
+/* A message stays in the queue that it got at its send. Returns how many levels a PRIORITY topic
+ * has before this update adds some, or else 0. */
+static uint32_t levels_before_growth(
+    const struct tool_meta *meta, const char *name, const struct meta_command *command)
+{
+    const struct meta_row *found =
+        tool_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
+
+    if (command->type != META_TOPIC_UPDATE || found == NULL ||
+        found->topic.type != META_TOPIC_PRIORITY ||
+        command->row.topic.queue_count <= found->topic.queue_count)
+        return 0;
+    return found->topic.queue_count;
+}
+
+static int change(
+    struct tool *tool, const struct tool_args *args, struct meta_command *command, const char *done)
+{
+    int code = tool_kind_begin(tool, args, &topics);
+
+    if (code != TOOL_DONE)
+        return code;
+    command->row.topic.name = bytes_from_text(args->words[0]);
+    command->row.topic.instance = tool->service->instance.id;
+    if (command->type == META_TOPIC_CREATE && command->row.topic.queue_count == 0)
+        keep_former_default(tool->service, args->words[0], &command->row.topic);
+    uint32_t level_count = levels_before_growth(tool->service, args->words[0], command);
+    code = tool_kind_change(tool->service, &topics, command, args->words[0], done);
+    if (code == TOOL_DONE && level_count > 0)
+        tool_say("note: stored messages with a priority above %u stay at level %u, so new messages "
+                 "of the added levels go before them",
+            level_count - 1, level_count - 1);
+    return code;
+}
+
+static int create(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_TOPIC_CREATE };
+    const char *type = tool_args_text(args, "type", "normal");
+
+    command.row.topic.permission = META_PERM_READ_WRITE;
+    command.row.topic.type = value_of(type_names, ARRAY_COUNT(type_names), type);
+    if (command.row.topic.type == 0)
+        return tool_fail(TOOL_USAGE, "--type", "normal, fifo, delay, transaction, priority or lite",
+            "%s is none", type);
+    int code = wanted_settings(args, 0, &command.row.topic);
+    if (code == TOOL_DONE)
+        code = change(tool, args, &command, "created");
+    if (code == TOOL_DONE)
+        tool_usable_instance(tool->service, &tool->service->instance);
+    return code;
+}
+
+static int update(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_TOPIC_UPDATE }; /* zero: as it is */
+
+    if (!tool_args_has(args, "queues") && !tool_args_has(args, "permission") &&
+        !tool_args_has(args, "max-send-tps") && !tool_args_has(args, "lite-ttl"))
+        return tool_fail(TOOL_USAGE, "topic update",
+            "--queues N, --permission P, --max-send-tps N or --lite-ttl TIME",
+            "nothing is to be changed");
+    int code = wanted_settings(args, CAPACITY_TPS_NONE, &command.row.topic);
+    if (tool_args_has(args, "lite-ttl") && command.row.topic.lite_ttl_ms == 0)
+        command.row.topic.lite_ttl_ms = META_LITE_TTL_NONE;
+    return code != TOOL_DONE ? code : change(tool, args, &command, "updated");
+}
+
+static int remove_one(struct tool *tool, const struct tool_args *args)
+{
+    struct meta_command command = { .type = META_TOPIC_DELETE };
+    int code = change(tool, args, &command, "deleted");
+
+    if (code == TOOL_DONE)
+        cmd_instance_say_after_deletion(tool->service);
+    return code;
+}
+
+static struct json_value *queue_json(
+    const struct tool_meta *meta, const struct meta_topic *topic, uint32_t queue)
+{
+    const struct meta_instance *instance = &meta->instance;
+    uint32_t number = (topic->shard_base + queue) % instance->shard_count;
+    struct json_value *object = json_make_object();
+    const struct meta_row *row = NULL;
+    char broker[NAME_BYTES_MAX + 24];
+
+    do
+        row = tool_view_next_of(&meta->view, META_TABLE_SHARD, instance->id, row);
+    while (row != NULL && row->shard.number != number);
+    (void)text_format(broker, sizeof(broker), "%.*s-s%u", (int)instance->name.size_bytes,
+        (const char *)instance->name.base, number);
+    json_put_u64(object, "queue", queue);
+    json_put_text(object, "broker", broker);
+    json_put_u64(object, "brokerQueue", queue / instance->shard_count);
+    json_put_bytes(object, "owner",
+        row == NULL ? BYTES_LITERAL("-") : tool_view_node_name(&meta->view, row->shard.owner.node));
+    return object;
+}
+
+static void broker_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    tool_table_cell(
+        table, "%s/%" PRIu64, json_get_text(row, key, ""), json_get_u64(row, "brokerQueue", 0));
+}
+
+static const struct tool_column queue_columns[] = {
+    { "QUEUE", "queue", NULL },
+    { "BROKER", "broker", broker_cell },
+    { "OWNER", "owner", NULL },
+    { 0 },
+};
+
+static int show(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta *meta = tool->service;
+    struct meta_row row;
+    int code = tool_kind_find(tool, args, &row);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *object = topic_json(&meta->view, &row), *queues = json_make_array();
+    for (uint32_t i = 0; i < row.topic.queue_count; i++)
+        json_append(queues, queue_json(meta, &row.topic, i));
+    json_put(object, "owners", queues);
+    if (tool->output != TOOL_JSON) {
+        printf("topic %s: %s, %u queues, %s", args->words[0], json_get_text(object, "type", ""),
+            row.topic.queue_count, json_get_text(object, "permission", ""));
+        if (row.topic.max_send_tps != 0)
+            printf(", sends capped at %u TPS", row.topic.max_send_tps);
+        if (row.topic.lite_ttl_ms != 0)
+            printf(", lite topics expire after %" PRIu64 " s", row.topic.lite_ttl_ms / 1000);
+        if (row.topic.ordered_queue_count != 0)
+            printf(", message groups stay in the first %u queues", row.topic.ordered_queue_count);
+        printf("\n");
+    }
+    return tool_print(tool, queue_columns, object, "owners");
+}
+
+static const struct tool_flag create_flags[] = {
+    { "type", 0, TOOL_FLAG_TEXT, "TYPE",
+        "normal (default), fifo, delay, transaction, priority, lite" },
+    { "queues", 0, TOOL_FLAG_NUMBER, "N", "queues (default-queues: 8)" },
+    { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write (default)" },
+    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second (none)" },
+    { "lite-ttl", 0, TOOL_FLAG_DURATION, "TIME",
+        "a lite topic without a message for so long expires; 0s: never" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+static const struct tool_flag update_flags[] = {
+    { "queues", 0, TOOL_FLAG_NUMBER, "N",
+        "more queues than now; message groups stay where they are" },
+    { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write" },
+    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second; 0: none" },
+    { "lite-ttl", 0, TOOL_FLAG_DURATION, "TIME",
+        "a lite topic without a message for so long expires; 0s: never" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_topic[] = {
+    { "topic", "create", "NAME [--type T] [--queues N]",
+        "Makes a topic; an equal one is left alone", "tidectl topic create orders --queues 16",
+        create_flags, 1, 1, NULL, create },
+    { "topic", "list", "", "Lists the topics of an instance", "tidectl topic list -o json",
+        tool_kind_flags, 0, 0, &topics, tool_kind_list },
+    { "topic", "show", "NAME", "Shows a topic's queues and who owns them",
+        "tidectl topic show orders", tool_kind_flags, 1, 1, &topics, show },
+    { "topic", "update", "NAME [--queues N] [--permission P]",
+        "Adds queues, opens or closes a topic", "tidectl topic update orders --permission read",
+        update_flags, 1, 1, NULL, update },
+    { "topic", "delete", "NAME", "Deletes a topic with its messages", "tidectl topic delete orders",
+        tool_kind_flags, 1, 1, NULL, remove_one },
+    { 0 },
+};

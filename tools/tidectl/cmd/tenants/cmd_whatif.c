@@ -1,0 +1,192 @@
+/* tidectl whatif: run. It needs no cluster. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/tidectl/cmd/tenants/cmd_bill.h"
+#include "tools/tidectl/cmd/tenants/whatif.h"
+
+#define FILE_BYTES_MAX (64u << 20)
+#define FILE_HINT      "tidectl instance usage NAME -o json >usage.json"
+
+struct outcome {
+    uint64_t sent, received, throttled_sent, throttled_received;
+    uint64_t second_count, throttled_count; /* of seconds */
+    uint32_t highest;
+    struct json_value *seconds, *history, *bill_json;
+    struct whatif_bill bill;
+};
+
+static void outcome_add(
+    struct outcome *outcome, const struct quota_second *second, uint32_t threshold)
+{
+    struct json_value *object = json_make_object();
+
+    outcome->sent += second->sent;
+    outcome->received += second->received;
+    outcome->throttled_sent += second->throttled_sent;
+    outcome->throttled_received += second->throttled_received;
+    outcome->throttled_count += second->throttled_sent > 0 || second->throttled_received > 0;
+    api_json_put_time(object, "at", second->second * 1000);
+    json_put_u64(object, "threshold", threshold);
+    json_put_u64(object, "sent", second->sent);
+    json_put_u64(object, "received", second->received);
+    json_put_u64(object, "throttledSent", second->throttled_sent);
+    json_put_u64(object, "throttledReceived", second->throttled_received);
+    json_append(outcome->seconds, object);
+}
+
+/* Seconds that the file leaves out had no traffic: windows pass in them too. */
+static void replay(const struct whatif_load *load, struct capacity *capacity, struct outcome *out)
+{
+    uint64_t now = load->seconds[0].second;
+
+    out->highest = capacity->threshold;
+    for (size_t next = 0; next < load->count; now++) {
+        const struct whatif_second idle = { .second = now };
+        bool is_recorded = load->seconds[next].second == now;
+        uint32_t threshold = capacity->threshold;
+        struct capacity_change change;
+        struct quota_second second =
+            whatif_step(capacity, is_recorded ? &load->seconds[next++] : &idle, &change);
+
+        if (is_recorded)
+            outcome_add(out, &second, threshold);
+        whatif_bill_add(&out->bill, capacity, &second);
+        if (change.reason != 0)
+            json_append(out->history, api_json_change(&change));
+        out->highest = u32_max(out->highest, capacity->threshold);
+        out->second_count++;
+    }
+    out->bill_json = whatif_bill_end(&out->bill);
+}
+
+static struct json_value *outcome_json(
+    const struct capacity *capacity, const struct outcome *outcome)
+{
+    struct json_value *object = json_make_object();
+
+    api_json_put_wanted(object, capacity);
+    json_put_u64(object, "lossless", capacity->lossless);
+    json_put_u64(object, "maximum", capacity->maximum);
+    json_put_u64(object, "highest", outcome->highest);
+    json_put_u64(object, "last", capacity->threshold);
+    json_put_u64(object, "sent", outcome->sent);
+    json_put_u64(object, "received", outcome->received);
+    json_put_u64(object, "throttledSent", outcome->throttled_sent);
+    json_put_u64(object, "throttledReceived", outcome->throttled_received);
+    json_put_u64(object, "throttledSeconds", outcome->throttled_count);
+    json_put(object, "bill", outcome->bill_json);
+    json_put(object, "history", outcome->history);
+    json_put(object, "seconds", outcome->seconds);
+    return object;
+}
+
+static const struct tool_column columns[] = {
+    { "MODE", "mode", NULL },
+    { "POLICY", "policy", NULL },
+    { "RESERVED", "reserved", tool_cell_limit },
+    { "LOSSLESS", "lossless", tool_cell_limit },
+    { "MAXIMUM", "maximum", tool_cell_limit },
+    { "HIGHEST", "highest", tool_cell_limit },
+    { "LAST", "last", tool_cell_limit },
+    { 0 },
+};
+
+static const struct tool_column sum_columns[] = {
+    { "ITEM", "item", NULL },
+    { "QUANTITY", "quantity", NULL },
+    { "UNIT", "unit", NULL },
+    { "AMOUNT", "amount", cmd_bill_money_cell },
+    { 0 },
+};
+
+/* What follows the tables of the threshold. */
+static void print_sums(struct tool *tool, const struct outcome *outcome)
+{
+    const struct whatif_bill *bill = &outcome->bill;
+    struct json_value *sums = json_make_array();
+    char money[BILL_MONEY_BYTES], currency[4];
+
+    printf("\nsends: %" PRIu64 " units admitted, %" PRIu64 " throttled\n", outcome->sent,
+        outcome->throttled_sent);
+    printf("receives: %" PRIu64 " units admitted, %" PRIu64 " throttled\n", outcome->received,
+        outcome->throttled_received);
+    printf("throttled in %" PRIu64 " of %" PRIu64 " seconds\n\n", outcome->throttled_count,
+        outcome->second_count);
+    for (uint64_t item = 0; item < RATE_ITEM_COUNT; item++) {
+        if (bill->has_item[item])
+            json_append(sums, api_json_line(&bill->sums[item]));
+    }
+    (void)tool_print(tool, sum_columns, sums, NULL);
+    rate_currency(&bill->prices, currency);
+    printf("\nbill of the traffic: %s %s for %" PRIu64 " h%s\n", cmd_bill_money(bill->total, money),
+        currency, bill->hour_count,
+        bill->prices.head.is_example != 0 ? ", by example prices (--prices FILE.csv)" : "");
+}
+
+static int load_file(struct tool *tool, const char *path, struct whatif_load *out)
+{
+    char error[WHATIF_ERROR_BYTES];
+    char *text;
+    size_t text_bytes;
+    enum status status = env_uv_load_file(tool->env, path, FILE_BYTES_MAX, &text, &text_bytes);
+
+    if (status == STATUS_NOT_FOUND)
+        return tool_fail(TOOL_NOT_FOUND, path, FILE_HINT, "there is no such file");
+    if (status == STATUS_TOO_LARGE)
+        return tool_fail(TOOL_USAGE, path, NULL, "it has more than %u MiB", FILE_BYTES_MAX >> 20);
+    if (status != STATUS_OK)
+        return tool_fail(
+            tool_exit_of(status), path, FILE_HINT, "it cannot be read: %s", status_text(status));
+    status = whatif_parse(tool->mem, bytes_make(text, text_bytes), out, error);
+    mem_free(tool->mem, text);
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_USAGE, path, FILE_HINT, "%s", error);
+    return TOOL_DONE;
+}
+
+static int run(struct tool *tool, const struct tool_args *args)
+{
+    static const struct capacity_rules rules = CAPACITY_RULES_PUBLISHED;
+    struct whatif_load load = { 0 };
+    struct rate_prices prices;
+    struct capacity wanted;
+    char why[ELASTIC_WHY_BYTES];
+    int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &wanted);
+
+    rate_example(&prices);
+    if (code == TOOL_DONE && tool_args_has(args, "prices"))
+        code = cmd_bill_prices_read(tool, tool_args_text(args, "prices", ""), &prices);
+    if (code == TOOL_DONE)
+        code = load_file(tool, args->words[0], &load);
+    if (code != TOOL_DONE)
+        return code;
+    struct capacity capacity = load.recorded; /* no threshold yet: it begins at the lossless one */
+    if (!elastic_specify(&rules, &wanted, &capacity, why))
+        return tool_fail(TOOL_USAGE, "whatif run", NULL, "%s", why);
+    if (capacity.threshold == 0)
+        tool_say("note: mode unlimited throttles nothing; --mode tries another one");
+    struct outcome outcome = {
+        .seconds = json_make_array(), .history = json_make_array(), .bill.prices = prices
+    };
+    replay(&load, &capacity, &outcome);
+    code = capacity_text_print(tool, columns, outcome_json(&capacity, &outcome));
+    if (tool->output != TOOL_JSON)
+        print_sums(tool, &outcome);
+    return code;
+}
+
+static const struct tool_flag flags[] = {
+    CAPACITY_TEXT_FLAGS,
+    { "prices", 0, TOOL_FLAG_TEXT, "FILE.csv", "as `bill prices` prints it (the example table)" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_whatif[] = {
+    { "whatif", "run", "USAGE.json [--policy P] [--mode M] [--reserved TPS] [--ratio R]",
+        "Shows what another specification makes of a recorded load, and its bill",
+        "tidectl whatif run usage.json --mode reserved --reserved 5000 --policy standard", flags, 1,
+        1, NULL, run },
+    { 0 },
+};
