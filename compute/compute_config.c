@@ -1,5 +1,5 @@
 /* The table of config.def's knobs. */
-#include "compute/compute_node.h"
+#include "compute/compute_config.h"
 
 #define CONFIG_IMPLEMENT
 #define CONFIG_NAME compute_config

@@ -33,6 +33,7 @@
 #include "net/program/refusal.h"
 #include "net/program/http_admin.h"
 #include "net/rpc/meta_client.h"
+#include "net/rpc/probe_service.h"
 #include "net/rpc/rpc_peers.h"
 #include "net/tls_context.h"
 
@@ -118,11 +119,11 @@ static void compute_on_released(void *context)
     grpc_gateway_stop(node->gateway, COMPUTE_LINGER_MS, compute_on_gateway_stopped, node);
 }
 
-void compute_node_stop_for(struct compute_node *node, enum status reason, const char *text)
+static void compute_node_stop_for(struct compute_node *node, enum status reason, const char *text)
 {
-    if (node->is_stopping)
+    if (node->self.is_stopping)
         return;
-    node->is_stopping = true;
+    node->self.is_stopping = true;
     node->stop_reason = reason;
     if (text != node->stop_text) /* a start that failed has put it there */
         (void)text_format(node->stop_text, sizeof(node->stop_text), "%s", text);
@@ -136,19 +137,16 @@ void compute_node_stop_for(struct compute_node *node, enum status reason, const 
     group_filters_stop(node->filters);
     metering_stop(node->metering);
     sleeping_stop(node->sleeping);
-    router_wake(node, STATUS_CANCELLED);
+    router_wake(node->router, STATUS_CANCELLED);
     ownership_stop(node->ownership, compute_on_released, node);
-}
-
-static void compute_on_left(struct compute_node *node)
-{
-    compute_node_stop_for(node, STATUS_OK, "");
 }
 
 void compute_node_stop(struct compute_node *node)
 {
-    if (!node->is_stopping)
-        membership_leave(node->membership, compute_on_left);
+    if (node->self.is_stopping)
+        return;
+    renewal_tell(node->renewal);
+    membership_leave(node->membership);
 }
 
 void compute_node_destroy(struct compute_node *node)
@@ -157,7 +155,6 @@ void compute_node_destroy(struct compute_node *node)
 
     ASSERT(node->meta == NULL);
     ASSERT(node->storage == NULL);
-    ASSERT(node->waits == NULL);
     ASSERT(node->parked == NULL);
     grpc_gateway_destroy(node->gateway);
     admission_destroy(node->admission);
@@ -170,6 +167,7 @@ void compute_node_destroy(struct compute_node *node)
     group_metrics_destroy(node->group_metrics);
     topic_metrics_destroy(node->topic_metrics);
     group_start_destroy(node->starts);
+    router_destroy(node->router);
     forward_destroy(node->forwarder);
     reach_destroy(node->reach);
     ownership_destroy(node->ownership);
@@ -189,11 +187,11 @@ void compute_node_destroy(struct compute_node *node)
 
 void compute_node_shard_serving(struct compute_node *node)
 {
-    if (node->is_registered && !node->is_announced && node->on_serving != NULL) {
+    if (node->self.is_registered && !node->is_announced && node->on_serving != NULL) {
         node->is_announced = true;
         node->on_serving(node);
     }
-    router_wake(node, STATUS_OK);
+    router_wake(node->router, STATUS_OK);
     forget_soon(node->forget);
     receive_look_again(node, (struct topic_id){ 0 });
 }
@@ -202,10 +200,10 @@ static void compute_on_shard(const struct view_shard *shard, void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
-    if (node->is_registered && membership_has_time(node->membership))
+    if (node->self.is_registered && membership_has_time(node->membership))
         ownership_on_shard(node->ownership, shard);
     forward_on_shard(node->forwarder, shard);
-    router_wake_soon(node);
+    router_wake_soon(node->router);
 }
 
 static void compute_on_node(const struct view_node *row, void *context)
@@ -216,7 +214,7 @@ static void compute_on_node(const struct view_node *row, void *context)
     forward_on_node(node->forwarder, row);
     reach_on_node(node->reach, row);
     if (row->role == META_ROLE_COMPUTE)
-        router_wake_soon(node);
+        router_wake_soon(node->router);
     if (row->role != META_ROLE_STORAGE || node->storage == NULL)
         return;
     if (text_parse_address(bytes_from_text(row->rpc), address.host, sizeof(address.host),
@@ -246,7 +244,7 @@ static void compute_on_shard_gone(const struct view_shard *shard, void *context)
     const struct view_shard unwanted = { .row = { .id = shard->row.id } };
 
     ownership_on_shard(node->ownership, &unwanted);
-    router_wake_soon(node);
+    router_wake_soon(node->router);
 }
 
 static void compute_on_instance_gone(const struct view_instance *instance, void *context)
@@ -270,12 +268,19 @@ static void compute_on_queues(struct topic_id topic, void *context)
     receive_look_again((struct compute_node *)context, topic);
 }
 
+/* Makes the internal port refuse revoked certificates. */
+static void compute_screen(struct compute_node *node)
+{
+    if (node->service != NULL && !BUG(node->env, compute_lets_removed_in))
+        revoked_screen(&node->revoked, forward_service_server(node->service));
+}
+
 static void compute_on_row(const struct meta_row *row, void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
-    if (revoked_on_row(&node->revoked, row) && node->service != NULL)
-        forward_service_screen(node->service);
+    if (revoked_on_row(&node->revoked, row))
+        compute_screen(node);
     membership_on_row(node->membership, row);
 }
 
@@ -290,8 +295,8 @@ static void compute_on_snapshot(bool is_end, void *context)
 
     if (!is_end)
         revoked_snapshot_begin(&node->revoked);
-    else if (revoked_snapshot_end(&node->revoked) && node->service != NULL)
-        forward_service_screen(node->service);
+    else if (revoked_snapshot_end(&node->revoked))
+        compute_screen(node);
 }
 
 static void compute_on_revoked(struct bytes why, void *context)
@@ -308,15 +313,88 @@ static void compute_on_ready(void *context)
     membership_start(((struct compute_node *)context)->membership);
 }
 
+/* ---- callbacks of the parts ------------------------------------------------------------------ */
+
+static void compute_on_serving(void *context)
+{
+    compute_node_shard_serving((struct compute_node *)context);
+}
+
+static void compute_on_shard_closing(struct shard *shard, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    forward_interest_shard_gone(node->forwarder, shard);
+    if (node->service != NULL)
+        forward_service_shard_gone(node->service, shard);
+    group_metrics_shard_gone(node->group_metrics, shard);
+    topic_metrics_shard_gone(node->topic_metrics, shard);
+}
+
+static bool compute_has_deleted(struct shard *shard, void *context)
+{
+    return forget_is_due(((struct compute_node *)context)->view, shard);
+}
+
+static bool compute_is_cut(struct uuid other, void *context)
+{
+    return reach_is_cut(((struct compute_node *)context)->reach, other);
+}
+
+static struct router_target compute_find(struct shard_id id, void *context)
+{
+    return router_find(((struct compute_node *)context)->router, id);
+}
+
+static void compute_on_peer(void *context)
+{
+    router_wake_soon(((struct compute_node *)context)->router);
+}
+
+static void compute_on_asleep(const struct meta_shard *shard, void *context)
+{
+    sleeping_wake(((struct compute_node *)context)->sleeping, shard);
+}
+
+static bool compute_awaits_leader(void *context)
+{
+    return sleeping_awaits_leader(((struct compute_node *)context)->sleeping);
+}
+
+static void compute_on_refusing(void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    if (node->port != NULL)
+        port_drop_clients(node->port);
+}
+
 static void compute_each_shard(const struct view_shard *shard, void *context)
 {
     ownership_on_shard(((struct compute_node *)context)->ownership, shard);
 }
 
-void compute_node_registered(struct compute_node *node)
+static void compute_on_registered(void *context)
 {
-    node->is_registered = true;
+    struct compute_node *node = (struct compute_node *)context;
+
+    node->self.is_registered = true;
     cluster_view_shards(node->view, compute_each_shard, node);
+}
+
+static void compute_on_refused(enum status reason, const char *text, void *context)
+{
+    compute_node_stop_for((struct compute_node *)context, reason, text);
+}
+
+static void compute_on_drained(void *context)
+{
+    compute_node_stop((struct compute_node *)context);
+}
+
+static void compute_on_left(void *context)
+{
+    compute_node_stop_for((struct compute_node *)context, STATUS_OK, "");
 }
 
 /* ---- start ----------------------------------------------------------------------------------- */
@@ -334,13 +412,13 @@ const char *compute_node_not_ready(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
-    if (node->is_stopping)
+    if (node->self.is_stopping)
         return "stopping";
     if (membership_is_leaving(node->membership))
         return "leaving";
     if (!cluster_view_is_ready(node->view))
         return "the metadata service has not answered yet";
-    if (!node->is_registered)
+    if (!node->self.is_registered)
         return "not registered yet";
     if (reach_is_isolated(node->reach))
         return "isolated: it cannot reach the nodes that serve the shards";
@@ -367,7 +445,7 @@ void compute_node_on_scrape(void *context)
     node->metrics.timer_count = node->metrics.timer_late_ms = node->metrics.retention_held_s = 0;
     ownership_each_serving(node->ownership, count_timers, &node->metrics);
     transactions_show(node->transactions);
-    sleep_gauges_add_totals(node);
+    sleep_gauges_add_totals(&node->monitoring, &node->metrics);
     node->metrics.paced_count = node->pace.paced_count;
     node->metrics.shard_count = ownership_count(node->ownership);
     node->metrics.shard_closed_count = ownership_closed_count(node->ownership);
@@ -398,7 +476,7 @@ static void compute_on_start_failed(struct env_req *req)
 {
     struct compute_node *node = CONTAINER_OF(req, struct compute_node, deferred);
 
-    node->is_stopping = false;
+    node->self.is_stopping = false;
     compute_node_stop_for(node, node->stop_reason, node->stop_text);
 }
 
@@ -408,7 +486,7 @@ static void compute_fail(struct compute_node *node, enum status reason, const ch
     bool is_port = strchr(what, ' ') == NULL && strcmp(what, "--meta") != 0;
 
     node->stop_reason = reason;
-    node->is_stopping = true; /* until the deferred stop */
+    node->self.is_stopping = true; /* until the deferred stop */
     if (reason == STATUS_IN_USE && holder_pid != 0)
         (void)text_format(node->stop_text, sizeof(node->stop_text),
             "%s %s is in use by process %u. " REFUSAL_PORT_IN_USE, what, address, holder_pid);
@@ -479,7 +557,7 @@ static bool compute_open_port(struct compute_node *node)
     }
     port_address(node->port, &address);
     compute_say_address(
-        node->config->advertise, &address, node->advertise, sizeof(node->advertise));
+        node->config->advertise, &address, node->self.advertise, sizeof(node->self.advertise));
     return true;
 }
 
@@ -505,8 +583,45 @@ static bool compute_open_further_ports(struct compute_node *node)
     return status == STATUS_OK;
 }
 
+static void compute_put_cuts(struct writer *out, void *context)
+{
+    const struct compute_node *node = (const struct compute_node *)context;
+
+    witness_link_put_cuts(&node->witness, out);
+    reach_put_cuts(node->reach, out);
+}
+
+static void compute_on_gauges(struct rpc_request *request, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    compute_node_on_scrape(node);
+    probe_service_answer(node->env, request, compute_put_cuts, node);
+}
+
+/* Adds the methods of the other parts to the internal port. */
+static void compute_serve(struct compute_node *node, struct rpc_server *server)
+{
+    rpc_server_handle(server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META,
+        compute_on_gauges, node);
+    renewal_serve(node->renewal, server);
+    ask_service_serve(&node->ask_service, server);
+    group_admin_serve(&node->group_admin, server);
+    metering_serve(node->metering, server);
+    committed_serve(&node->committed, server);
+    reach_serve(node->reach, server);
+    compute_screen(node);
+}
+
 static bool compute_open_service(struct compute_node *node)
 {
+    const struct forward_service_options options = { .env = node->env,
+        .self = &node->self,
+        .metrics = &node->metrics,
+        .tls = node->tls_internal,
+        .view = node->view,
+        .ownership = node->ownership,
+        .router = node->router };
     const char *advertise = node->config->rpc_advertise;
     struct env_address address;
     uint32_t holder_pid = 0;
@@ -519,13 +634,14 @@ static bool compute_open_service(struct compute_node *node)
         return false;
     }
     if (status == STATUS_OK)
-        status = forward_service_open(node, &address, &node->service, &holder_pid);
+        status = forward_service_open(&options, &address, &node->service, &holder_pid);
     if (status != STATUS_OK) {
         compute_fail(node, status, "--rpc", node->config->rpc, holder_pid);
         return false;
     }
-    forward_service_address(node->service, &address);
-    compute_say_address(advertise, &address, node->rpc, sizeof(node->rpc));
+    compute_serve(node, forward_service_server(node->service));
+    rpc_server_address(forward_service_server(node->service), &address);
+    compute_say_address(advertise, &address, node->self.rpc, sizeof(node->self.rpc));
     return true;
 }
 
@@ -550,29 +666,23 @@ static bool compute_open_http(struct compute_node *node)
     return status == STATUS_OK;
 }
 
-static void compute_make_parts(struct compute_node *node, const struct meta_client_options *meta)
+/* Creates the clients of the metadata service and of the storage nodes, and the view. */
+static void compute_make_clients(struct compute_node *node, const struct meta_client_options *meta)
 {
     const struct rpc_peers_options storage = { .env = node->env,
         .role = TLS_ROLE_STORAGE,
         .tls = node->tls_internal,
-        .cluster = node->cluster };
+        .cluster = node->self.cluster };
 
     node->meta = meta_client_create(meta);
     node->witness = (struct witness_link){ .env = node->env,
         .meta = node->meta,
-        .report = { .node = node->uuid, .role = META_ROLE_COMPUTE },
+        .report = { .node = node->self.uuid, .role = META_ROLE_COMPUTE },
         .period_ms = WITNESS_LINK_COMPUTE_MS };
     witness_link_start(&node->witness);
     node->storage = rpc_peers_create(&storage);
     node->link = storage_link_create(node->env, node->storage);
     node->link->sets = log_sets_create(node->env, node->meta);
-    node->membership = membership_create(node);
-    node->ownership = ownership_create(node);
-    node->forwarder = forward_create(node);
-    node->reach = reach_create(node);
-    node->admission = admission_create(node);
-    node->sessions = session_table_create(node->env, (uint32_t)node->config->client_limit);
-    node->gateway = grpc_gateway_create(node);
     node->revoked.mem = node->env->mem;
     node->handlers = (struct cluster_view_handlers){ .on_ready = compute_on_ready,
         .on_shard = compute_on_shard,
@@ -589,18 +699,194 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
         .segments = log_sets_handlers(node->link->sets),
         .context = node };
     node->view = cluster_view_create(node->env, node->meta, &node->handlers);
+}
+
+/* Creates the parts that bring an operation to its shard. */
+static void compute_make_routing(struct compute_node *node)
+{
+    const struct ownership_options ownership = { .env = node->env,
+        .config = node->config,
+        .self = &node->self,
+        .metrics = &node->metrics,
+        .meta = node->meta,
+        .view = node->view,
+        .link = node->link,
+        .pace = &node->pace,
+        .on_serving = compute_on_serving,
+        .on_closing = compute_on_shard_closing,
+        .has_deleted = compute_has_deleted,
+        .is_cut = compute_is_cut,
+        .context = node };
+    node->ownership = ownership_create(&ownership);
+
+    const struct forward_options forwarder = { .env = node->env,
+        .self = &node->self,
+        .metrics = &node->metrics,
+        .tls = node->tls_internal,
+        .view = node->view,
+        .find = compute_find,
+        .on_peer = compute_on_peer,
+        .context = node };
+    node->forwarder = forward_create(&forwarder);
+
+    const struct admission_options admission = { .env = node->env,
+        .self = &node->self,
+        .metrics = &node->metrics,
+        .meta = node->meta,
+        .view = node->view,
+        .ownership = node->ownership };
+    node->admission = admission_create(&admission);
+
+    const struct router_options router = { .env = node->env,
+        .self = &node->self,
+        .view = node->view,
+        .ownership = node->ownership,
+        .admission = node->admission,
+        .forwarder = node->forwarder,
+        .on_asleep = compute_on_asleep,
+        .context = node };
+    node->router = router_create(&router);
+    node->asker = (struct asker){ .env = node->env,
+        .self = &node->self,
+        .meta = node->meta,
+        .view = node->view,
+        .router = node->router };
+}
+
+/* Creates the parts that report this node's health to the cluster. */
+static void compute_make_membership(struct compute_node *node)
+{
+    const struct reach_options reach = { .env = node->env,
+        .self = &node->self,
+        .metrics = &node->metrics,
+        .tls = node->tls_internal,
+        .view = node->view,
+        .link = node->link,
+        .ownership = node->ownership,
+        .forwarder = node->forwarder,
+        .awaits_leader = compute_awaits_leader,
+        .on_refusing = compute_on_refusing,
+        .context = node };
+    node->reach = reach_create(&reach);
+
+    const struct membership_options membership = { .env = node->env,
+        .config = node->config,
+        .self = &node->self,
+        .metrics = &node->metrics,
+        .tls = node->tls_internal,
+        .meta = node->meta,
+        .view = node->view,
+        .ownership = node->ownership,
+        .reach = node->reach,
+        .sessions = node->sessions,
+        .on_registered = compute_on_registered,
+        .on_refused = compute_on_refused,
+        .on_drained = compute_on_drained,
+        .on_left = compute_on_left,
+        .context = node };
+    node->membership = membership_create(&membership);
+}
+
+/* Creates the parts that keep the state of clients, groups and transactions. */
+static void compute_make_messaging(struct compute_node *node)
+{
     node->access =
         access_create(node->env, node->view, node->config->allow_clear, node->config->insecure);
-    node->renewal = renewal_create(node);
-    node->forget = forget_create(node);
-    node->transactions = transactions_create(node);
-    node->filters = group_filters_create(node);
+
+    const struct renewal_options renewal = { .env = node->env,
+        .config = node->config,
+        .self = &node->self,
+        .view = node->view,
+        .ownership = node->ownership,
+        .reach = node->reach,
+        .forwarder = node->forwarder,
+        .sessions = node->sessions,
+        .arrivals = &node->arrivals };
+    node->renewal = renewal_create(&renewal);
+
+    const struct forget_options forget = {
+        .env = node->env, .view = node->view, .ownership = node->ownership
+    };
+    node->forget = forget_create(&forget);
+
+    const struct transactions_options transactions = { .env = node->env,
+        .config = node->config,
+        .metrics = &node->metrics,
+        .meta = node->meta,
+        .view = node->view,
+        .ownership = node->ownership };
+    node->transactions = transactions_create(&transactions);
+
+    const struct group_filters_options filters = { .env = node->env,
+        .self = &node->self,
+        .meta = node->meta,
+        .view = node->view,
+        .ownership = node->ownership,
+        .asker = &node->asker };
+    node->filters = group_filters_create(&filters);
+
+    const struct group_start_options starts = {
+        .env = node->env, .self = &node->self, .view = node->view, .router = node->router
+    };
+    node->starts = group_start_create(&starts);
+}
+
+/* Creates the parts for billing, scale to zero, monitoring and administration. */
+static void compute_make_operations(struct compute_node *node)
+{
     compute_metrics_register(node);
-    node->metering = metering_create(node);
-    node->sleeping = sleeping_create(node);
-    node->group_metrics = group_metrics_create(node);
-    node->topic_metrics = topic_metrics_create(node);
-    node->starts = group_start_create(node);
+
+    const struct metering_options metering = { .env = node->env,
+        .config = node->config,
+        .self = &node->self,
+        .meta = node->meta,
+        .view = node->view,
+        .ownership = node->ownership,
+        .sessions = node->sessions };
+    node->metering = metering_create(&metering);
+
+    const struct sleeping_options sleeping = { .env = node->env,
+        .self = &node->self,
+        .meta = node->meta,
+        .view = node->view,
+        .ownership = node->ownership,
+        .router = node->router };
+    node->sleeping = sleeping_create(&sleeping);
+
+    node->monitoring = (struct monitoring_sources){ .env = node->env,
+        .config = node->config,
+        .self = &node->self,
+        .view = node->view,
+        .ownership = node->ownership,
+        .sessions = node->sessions };
+    node->group_metrics = group_metrics_create(&node->monitoring);
+    node->topic_metrics = topic_metrics_create(&node->monitoring);
+
+    node->ask_service = (struct ask_service){ .env = node->env, .asker = &node->asker };
+    node->committed = (struct committed_service){ .env = node->env, .ownership = node->ownership };
+    node->group_admin = (struct group_admin){ .env = node->env,
+        .self = &node->self,
+        .view = node->view,
+        .forwarder = node->forwarder,
+        .asker = &node->asker,
+        .node = node };
+    node->searcher = (struct message_searcher){ .env = node->env,
+        .self = &node->self,
+        .view = node->view,
+        .admission = node->admission,
+        .asker = &node->asker,
+        .node = node };
+}
+
+static void compute_make_parts(struct compute_node *node, const struct meta_client_options *meta)
+{
+    compute_make_clients(node, meta);
+    compute_make_routing(node);
+    node->sessions = session_table_create(node->env, (uint32_t)node->config->client_limit);
+    compute_make_membership(node);
+    node->gateway = grpc_gateway_create(node);
+    compute_make_messaging(node);
+    compute_make_operations(node);
     compute_sweep(&node->sweep_timer);
 }
 
@@ -617,8 +903,8 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
     node->env = env;
     node->config = options->config;
     node->pace.rate = options->config->catch_up_rate;
-    node->cluster = options->cluster;
-    node->uuid = options->uuid;
+    node->self.cluster = options->cluster;
+    node->self.uuid = options->uuid;
     node->tls_internal = options->tls_internal;
     node->tls_public = options->tls_public;
     node->on_serving = options->on_serving;
@@ -626,8 +912,8 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
     for (uint32_t i = 0; i < COMPUTE_POLL_TURNS; i++)
         node->poll_turns[i] = (uint32_t)env_random(env);
     arrivals_init(&node->arrivals, env);
-    (void)text_format(node->http_address, sizeof(node->http_address), "%.*s", ENV_HOST_BYTES_MAX,
-        node->config->http);
+    (void)text_format(node->self.http_address, sizeof(node->self.http_address), "%.*s",
+        ENV_HOST_BYTES_MAX, node->config->http);
     bool is_good = meta_client_parse(node->config->meta, &meta) == STATUS_OK;
     compute_make_parts(node, &meta);
     if (!is_good)

@@ -1,49 +1,35 @@
 /* One compute node: registers at meta, follows Watch, owns the shards it is asked to own, serves
- * clients. Parts are created in the order below and closed in the reverse one. The gateway reaches
- * everything through this struct. */
+ * clients. The node creates its parts and connects them. A part gets what it uses in its options,
+ * and calls back for anything above it, so no part includes this header. */
 #pragma once
 
 #include "base/env.h"
 #include "net/rpc/revoked.h"
 #include "net/rpc/witness_link.h"
+#include "compute/admin/ask_service.h"
+#include "compute/admin/committed.h"
+#include "compute/admin/group_admin.h"
+#include "compute/admin/message_search.h"
 #include "compute/broker/access.h"
 #include "compute/cluster_view.h"
+#include "compute/compute_config.h"
+#include "compute/compute_metrics.h"
+#include "compute/compute_self.h"
+#include "compute/compute_tenants.h"
 #include "compute/broker/core/levels.h"
 #include "compute/broker/receipt.h"
 #include "compute/broker/arrivals.h"
 #include "compute/broker/session.h"
+#include "compute/monitoring/monitoring_sources.h"
 #include "compute/shard/shard.h"
 #include "compute/shard/shard_pace.h"
 
-/* An instance's producers take turns at the loop among themselves, and so do its other clients:
- * neither waits behind the other, and storage's answers behind nobody. For conn_read_group(). */
-static inline uint64_t compute_read_group(struct instance_id instance, bool is_producer)
-{
-    return 2 * instance.value + is_producer;
-}
-
 #define COMPUTE_POLL_TURNS 64u
-/* Counts that only have to keep tenants apart are kept by instance id modulo this. */
-#define COMPUTE_TENANT_SLOTS 1024u
-
-#define CONFIG_NAME compute_config
-#define CONFIG_DEF  "compute/config.def"
-#include "base/config_table.h"
-
-struct compute_metrics {
-#define METRIC_COUNTER_TYPE             uint64_t
-#define METRIC_GAUGE_TYPE               uint64_t
-#define METRIC_HISTOGRAM_TYPE           struct metric_histogram
-#define METRIC(kind, field, name, help) METRIC_##kind##_TYPE field;
-#include "compute/metrics.def"
-#undef METRIC
-};
 
 struct compute_node {
     struct env *env;
     const struct compute_config *config;
-    struct uuid cluster, uuid;
-    uint64_t incarnation;             /* given by meta at registration */
+    struct compute_self self;
     struct tls_context *tls_internal; /* node certificate */
     struct tls_context *tls_public;   /* public port's certificate */
     struct meta_client *meta;
@@ -59,6 +45,12 @@ struct compute_node {
     struct revoked revoked;
     struct forward_service *service; /* from them; NULL: not open */
     struct admission *admission;
+    struct router *router;
+    struct asker asker;
+    struct ask_service ask_service;
+    struct committed_service committed;
+    struct group_admin group_admin;
+    struct message_searcher searcher;
     struct renewal *renewal;
     struct forget *forget;
     struct transactions *transactions;
@@ -67,6 +59,7 @@ struct compute_node {
     struct sleeping *sleeping;
     struct arrivals arrivals; /* of push consumers, through this node */
     struct group_start *starts;
+    struct monitoring_sources monitoring;
     struct group_metrics *group_metrics;
     struct topic_metrics *topic_metrics;
     struct access *access;
@@ -75,11 +68,6 @@ struct compute_node {
     struct port *port;
     struct http_admin *http;
     struct compute_metrics metrics;
-    char advertise[ENV_HOST_BYTES_MAX + 8]; /* "host:port" in routes */
-    /* When a client last sent, received or acknowledged, or another node did here: a node that
-     * leaves lingers by it. Heartbeats and questions for routes keep nobody, for a node that is
-     * named in a client's configuration is asked for ever. */
-    uint64_t used_ns;
 
     /* private to receive.c and throttled.c */
     uint32_t poll_turns[COMPUTE_POLL_TURNS]; /* by group and topic */
@@ -87,28 +75,15 @@ struct compute_node {
     struct receive_op *parked;
     uint32_t backoff_counts[COMPUTE_TENANT_SLOTS];
 
-    /* private to ask_service.c and router/ask_all.c */
-    uint32_t operator_ask_count;
-    uint64_t noted_order; /* hash of the last record that it wrote into the audit */
-
-    /* private to message_search.c */
-    struct message_search_run *searches;
-
-    /* private to router.c */
-    struct router_wait *waits;
-    struct env_req wake;
-    bool is_waking;
-
     /* private to compute_node.c */
     struct cluster_view_handlers handlers;
     void (*on_serving)(struct compute_node *node);
     void (*on_stopped)(struct compute_node *node, enum status reason, const char *text);
     struct env_timer sweep_timer;
     struct env_req deferred;
-    bool is_registered, is_announced, is_stopping;
+    bool is_announced;
     enum status stop_reason;
     char stop_text[256];
-    char rpc[ENV_HOST_BYTES_MAX + 8], http_address[ENV_HOST_BYTES_MAX + 8];
 };
 
 struct compute_node_options {
@@ -129,9 +104,6 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
 /* Orderly: out of routes, shards handed over, a forwarder for a while, then clients get GOAWAY;
  * on_stopped(OK) last. Called again it does not linger. */
 void compute_node_stop(struct compute_node *node);
-/* At once, for a reason; private to the parts of the node. */
-void compute_node_stop_for(struct compute_node *node, enum status reason, const char *text);
-void compute_node_registered(struct compute_node *node); /* membership.c: shards may come */
 /* After on_stopped returned. */
 void compute_node_destroy(struct compute_node *node);
 

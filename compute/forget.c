@@ -2,7 +2,6 @@
 #include "compute/forget.h"
 
 #include "base/mem.h"
-#include "compute/ownership.h"
 
 #define LOOK_MS   600000u
 #define SOON_MS   1000u
@@ -16,7 +15,7 @@ struct gone {
 
 /* Goes round: look, wait, ask the leader, forget each that is still unknown. */
 struct pass {
-    struct compute_node *node; /* borrowed */
+    struct forget_options options;
     bool is_quick;             /* only for ids that the instance's row proves to be deleted */
     bool is_running;           /* the quick pass ends with a look that finds nothing */
     struct env_timer timer;
@@ -29,7 +28,7 @@ struct pass {
 };
 
 struct forget {
-    struct compute_node *node; /* borrowed */
+    struct forget_options options;
     struct pass slow, quick;
 };
 
@@ -67,17 +66,17 @@ static void look(struct topic_id topic, struct group_id group, void *context)
     struct pass *pass = (struct pass *)context;
 
     if (pass->count < GONE_MAX && (!pass->is_quick || is_old(pass->instance, topic, group)) &&
-        !is_there(pass->node->view, topic, group) && !is_listed(pass, topic, group))
+        !is_there(pass->options.view, topic, group) && !is_listed(pass, topic, group))
         pass->list[pass->count++] = (struct gone){ topic, group };
 }
 
 static void look_at_shard(const struct view_shard *view, void *context)
 {
     struct pass *pass = (struct pass *)context;
-    struct shard *shard = ownership_serving(pass->node->ownership, view->row.id);
+    struct shard *shard = ownership_serving(pass->options.ownership, view->row.id);
 
     pass->instance =
-        shard == NULL ? NULL : cluster_view_instance(pass->node->view, view->row.instance);
+        shard == NULL ? NULL : cluster_view_instance(pass->options.view, view->row.instance);
     if (pass->instance != NULL && (!pass->is_quick || pass->instance->deleted_topic_max != 0 ||
                                       pass->instance->deleted_group_max != 0))
         shard_each_known(shard, look, pass);
@@ -94,13 +93,14 @@ static void on_time(struct env_timer *timer);
 
 static void go_on_later(struct pass *pass)
 {
-    env_timer_after_ms(pass->node->env, &pass->timer, pass->is_quick ? SOON_MS : LOOK_MS, on_time);
+    env_timer_after_ms(
+        pass->options.env, &pass->timer, pass->is_quick ? SOON_MS : LOOK_MS, on_time);
 }
 
 static void look_at_shards(struct pass *pass)
 {
     pass->count = pass->next = 0;
-    cluster_view_shards(pass->node->view, look_at_shard, pass);
+    cluster_view_shards(pass->options.view, look_at_shard, pass);
     pass->is_running = !pass->is_quick || pass->count > 0;
     if (pass->is_running)
         go_on_later(pass);
@@ -109,16 +109,16 @@ static void look_at_shards(struct pass *pass)
 static void forget_next(struct env_timer *timer)
 {
     struct pass *pass = CONTAINER_OF(timer, struct pass, timer);
-    struct compute_node *node = pass->node;
+    const struct forget_options *options = &pass->options;
 
     if (pass->next == pass->count) {
         look_at_shards(pass); /* there may be more than fit */
         return;
     }
     struct gone *gone = &pass->list[pass->next++];
-    if (!is_there(node->view, gone->topic, gone->group))
-        ownership_each_serving(node->ownership, forget_in_shard, gone);
-    env_timer_after_ms(node->env, &pass->timer, FORGET_MS, forget_next);
+    if (!is_there(options->view, gone->topic, gone->group))
+        ownership_each_serving(options->ownership, forget_in_shard, gone);
+    env_timer_after_ms(options->env, &pass->timer, FORGET_MS, forget_next);
 }
 
 static void on_confirmed(struct cluster_view_confirm *confirm)
@@ -127,13 +127,13 @@ static void on_confirmed(struct cluster_view_confirm *confirm)
 
     pass->is_asking = false;
     if (confirm->status == STATUS_OK && !pass->is_stopped)
-        env_timer_after_ms(pass->node->env, &pass->timer, FORGET_MS, forget_next);
+        env_timer_after_ms(pass->options.env, &pass->timer, FORGET_MS, forget_next);
 }
 
 static void on_time(struct env_timer *timer)
 {
     struct pass *pass = CONTAINER_OF(timer, struct pass, timer);
-    bool may_act = !pass->is_asking && cluster_view_is_ready(pass->node->view);
+    bool may_act = !pass->is_asking && cluster_view_is_ready(pass->options.view);
 
     if (may_act && pass->count == 0) {
         look_at_shards(pass);
@@ -144,7 +144,7 @@ static void on_time(struct env_timer *timer)
         return;
     pass->is_asking = true;
     pass->confirm = (struct cluster_view_confirm){ .done = on_confirmed, .context = pass };
-    cluster_view_confirm_submit(pass->node->view, &pass->confirm);
+    cluster_view_confirm_submit(pass->options.view, &pass->confirm);
 }
 
 void forget_soon(struct forget *forget)
@@ -167,19 +167,19 @@ static void search_visit(struct topic_id topic, struct group_id group, void *con
     search->is_found = search->is_found || !is_there(search->view, topic, group);
 }
 
-bool forget_is_due(struct forget *forget, struct shard *shard)
+bool forget_is_due(struct cluster_view *view, struct shard *shard)
 {
-    struct search search = { .view = forget->node->view };
+    struct search search = { .view = view };
 
     shard_each_known(shard, search_visit, &search);
     return search.is_found;
 }
 
-struct forget *forget_create(struct compute_node *node)
+struct forget *forget_create(const struct forget_options *options)
 {
-    struct forget *forget = (struct forget *)mem_alloc(node->env->mem, sizeof(*forget));
+    struct forget *forget = (struct forget *)mem_alloc(options->env->mem, sizeof(*forget));
 
-    forget->node = forget->slow.node = forget->quick.node = node;
+    forget->options = forget->slow.options = forget->quick.options = *options;
     forget->quick.is_quick = true;
     go_on_later(&forget->slow);
     return forget;
@@ -188,11 +188,11 @@ struct forget *forget_create(struct compute_node *node)
 void forget_stop(struct forget *forget)
 {
     forget->slow.is_stopped = forget->quick.is_stopped = true;
-    env_timer_stop(forget->node->env, &forget->slow.timer);
-    env_timer_stop(forget->node->env, &forget->quick.timer);
+    env_timer_stop(forget->options.env, &forget->slow.timer);
+    env_timer_stop(forget->options.env, &forget->quick.timer);
 }
 
 void forget_destroy(struct forget *forget)
 {
-    mem_free(forget->node->env->mem, forget);
+    mem_free(forget->options.env->mem, forget);
 }

@@ -6,14 +6,21 @@
  * the instance's row shows that an id at least as high was deleted, they come within seconds. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/ownership.h"
 
 struct forget;
 
-struct forget *forget_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct forget_options {
+    struct env *env;
+    struct cluster_view *view;
+    struct ownership *ownership;
+};
+
+struct forget *forget_create(const struct forget_options *options);
 /* Something was deleted, or a shard has begun to serve that may not have heard of a deletion. */
 void forget_soon(struct forget *forget);
 /* The shard knows something that seems deleted. */
-bool forget_is_due(struct forget *forget, struct shard *shard);
+bool forget_is_due(struct cluster_view *view, struct shard *shard);
 void forget_stop(struct forget *forget);
 void forget_destroy(struct forget *forget);

@@ -16,7 +16,7 @@ static const char *waits_for(struct program *program)
 {
     const struct compute_node *node = CONTAINER_OF(program, struct compute_main, program)->node;
 
-    return node->is_registered ? NULL : "waiting for the metadata service";
+    return node->self.is_registered ? NULL : "waiting for the metadata service";
 }
 
 static void stop(struct program *program)

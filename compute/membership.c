@@ -4,9 +4,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/ownership.h"
-#include "compute/reach.h"
-#include "compute/broker/renewal.h"
 #include "net/tls_context.h"
 
 #define RETRY_MS       100
@@ -33,7 +30,7 @@ static const struct sm_state membership_states[] = {
 };
 
 struct membership {
-    struct compute_node *node;
+    struct membership_options options;
     struct env *env;
     struct sm sm;
     struct meta_client_call call, leave_call;
@@ -49,20 +46,19 @@ struct membership {
     uint64_t given_ms;   /* until when simple consumers may acknowledge what they got here */
     uint32_t late_count, eager_count;
     uint32_t refused_count; /* REGISTER in a row that may succeed later */
-    void (*gone)(struct compute_node *node);
 };
 
 static void membership_register(struct membership *membership);
 static void look_for_drain(struct membership *membership);
 
-struct membership *membership_create(struct compute_node *node)
+struct membership *membership_create(const struct membership_options *options)
 {
     struct membership *membership =
-        (struct membership *)mem_alloc(node->env->mem, sizeof(*membership));
+        (struct membership *)mem_alloc(options->env->mem, sizeof(*membership));
 
-    membership->node = node;
-    membership->env = node->env;
-    membership->started_ns = env_now_ns(node->env);
+    membership->options = *options;
+    membership->env = options->env;
+    membership->started_ns = env_now_ns(options->env);
     sm_init(&membership->sm, membership_states, ARRAY_COUNT(membership_states), REGISTERING);
     return membership;
 }
@@ -81,7 +77,7 @@ void membership_stop(struct membership *membership)
 
 void membership_gave(struct membership *membership, uint64_t invisible_ms)
 {
-    uint64_t most_ms = u64_min(invisible_ms, membership->node->config->linger_max_ms);
+    uint64_t most_ms = u64_min(invisible_ms, membership->options.config->linger_max_ms);
 
     membership->given_ms =
         u64_max(membership->given_ms, env_turn_ns(membership->env) / 1000000u + most_ms);
@@ -113,39 +109,40 @@ static void on_renewed(struct meta_client_call *call);
 
 static void renew_call(struct membership *membership)
 {
-    struct compute_node *node = membership->node;
+    const struct membership_options *options = &membership->options;
 
     if (membership->renew_inflight)
         return;
     membership->renew_inflight = true;
     membership->is_view_new = false;
-    membership->renewed_ns = env_now_ns(node->env);
+    membership->renewed_ns = env_now_ns(options->env);
     membership->call = (struct meta_client_call){
         .method = META_RENEW,
-        .renew = { .node = { node->uuid, node->incarnation },
-            .watch_index = meta_client_watch_index(node->meta),
+        .renew = { .node = { options->self->uuid, options->self->incarnation },
+            .watch_index = meta_client_watch_index(options->meta),
             .state = membership_is_leaving(membership) ? META_NODE_DRAINING : META_NODE_ACTIVE,
-            .rss_bytes = node->env->mem->used_bytes,
-            .wall_ms = env_wall_ms(node->env),
-            .format = FORMAT_READ(node->env),
-            .time_ms = cluster_view_told_ms(node->view),
+            .rss_bytes = options->env->mem->used_bytes,
+            .wall_ms = env_wall_ms(options->env),
+            .format = FORMAT_READ(options->env),
+            .time_ms = cluster_view_told_ms(options->view),
             .tps = membership->tps,
-            .links = *reach_links(node->reach) },
-        .deadline_ns = env_now_ns(node->env) + RENEW_LIMIT_MS * 1000000u,
+            .links = *reach_links(options->reach) },
+        .deadline_ns = env_now_ns(options->env) + RENEW_LIMIT_MS * 1000000u,
         .done = on_renewed,
         .context = membership,
     };
-    meta_client_call(node->meta, &membership->call);
+    meta_client_call(options->meta, &membership->call);
 }
 
 static void renew(struct env_timer *timer)
 {
     struct membership *membership = CONTAINER_OF(timer, struct membership, timer);
-    struct compute_node *node = membership->node;
-    uint64_t operations = node->metrics.send_message_count + node->metrics.receive_message_count;
+    const struct membership_options *options = &membership->options;
+    uint64_t operations =
+        options->metrics->send_message_count + options->metrics->receive_message_count;
 
-    env_timer_after_ms(node->env, &membership->timer, node->config->renew_ms, renew);
-    membership->tps = (operations - membership->operations) * 1000u / node->config->renew_ms;
+    env_timer_after_ms(options->env, &membership->timer, options->config->renew_ms, renew);
+    membership->tps = (operations - membership->operations) * 1000u / options->config->renew_ms;
     membership->operations = operations;
     look_for_drain(membership);
     renew_call(membership);
@@ -169,7 +166,7 @@ void membership_on_row(struct membership *membership, const struct meta_row *row
 static void on_forgotten(struct membership *membership)
 {
     LOG_EVENT(membership->env, LOG_WARN, "node.lost", "incarnation=%llu",
-        (unsigned long long)membership->node->incarnation);
+        (unsigned long long)membership->options.self->incarnation);
     env_timer_stop(membership->env, &membership->timer);
     if (membership->sm.now != MEMBER)
         return; /* it leaves, and still lets go of what the rows give to others */
@@ -183,20 +180,20 @@ static void on_forgotten(struct membership *membership)
 
 static void hear_time(struct membership *membership, uint64_t time_ms)
 {
-    struct compute_node *node = membership->node;
+    const struct membership_options *options = &membership->options;
 
-    cluster_view_time_set(node->view, time_ms);
-    if (node->tls_internal != NULL)
-        tls_context_set_time(node->tls_internal, time_ms);
+    cluster_view_time_set(options->view, time_ms);
+    if (options->tls != NULL)
+        tls_context_set_time(options->tls, time_ms);
     if (membership->has_time)
         return;
     /* An answer that took long is late by as much: perhaps the next one does not. */
-    if (env_now_ns(node->env) - membership->renewed_ns > TIME_NS_MAX &&
+    if (env_now_ns(options->env) - membership->renewed_ns > TIME_NS_MAX &&
         ++membership->late_count < TIME_TRIES_MAX)
         return;
     membership->has_time = true;
-    if (membership->sm.now == MEMBER || node->is_registered) /* it may leave by now */
-        compute_node_registered(node);
+    if (membership->sm.now == MEMBER || options->self->is_registered) /* it may leave by now */
+        options->on_registered(options->context);
 }
 
 static void on_renewed(struct meta_client_call *call)
@@ -206,7 +203,7 @@ static void on_renewed(struct meta_client_call *call)
     membership->renew_inflight = false;
     if (membership->is_stopped || call->status != STATUS_OK)
         return; /* a silent meta stops nothing here */
-    reach_on_renewed(membership->node->reach, &call->renew_result);
+    reach_on_renewed(membership->options.reach, &call->renew_result);
     if (!call->renew_result.is_known) {
         on_forgotten(membership);
         return;
@@ -225,27 +222,27 @@ static void command(struct membership *membership, struct meta_client_call *call
     enum meta_command_type type, enum meta_node_state state, uint64_t limit_ms,
     void (*done)(struct meta_client_call *call))
 {
-    struct compute_node *node = membership->node;
+    const struct membership_options *options = &membership->options;
 
     *call = (struct meta_client_call){
         .method = META_COMMAND,
         .command = { .type = type,
             .row = { .table = META_TABLE_NODE,
-                .node = { .uuid = node->uuid,
+                .node = { .uuid = options->self->uuid,
                     .role = META_ROLE_COMPUTE,
                     .state = (uint8_t)state,
-                    .incarnation = node->incarnation,
-                    .name = bytes_from_text(node->config->name),
-                    .rpc = bytes_from_text(node->rpc),
-                    .advertise = bytes_from_text(node->advertise),
-                    .http = bytes_from_text(node->http_address),
+                    .incarnation = options->self->incarnation,
+                    .name = bytes_from_text(options->config->name),
+                    .rpc = bytes_from_text(options->self->rpc),
+                    .advertise = bytes_from_text(options->self->advertise),
+                    .http = bytes_from_text(options->self->http_address),
                     .version = bytes_from_text(TIDE_VERSION),
-                    .format = FORMAT_READ(node->env) } } },
-        .deadline_ns = env_now_ns(node->env) + limit_ms * 1000000u,
+                    .format = FORMAT_READ(options->env) } } },
+        .deadline_ns = env_now_ns(options->env) + limit_ms * 1000000u,
         .done = done,
         .context = membership,
     };
-    meta_client_call(node->meta, call);
+    meta_client_call(options->meta, call);
 }
 
 static void on_retry(struct env_timer *timer)
@@ -256,7 +253,7 @@ static void on_retry(struct env_timer *timer)
 static void on_activated(struct meta_client_call *call)
 {
     struct membership *membership = (struct membership *)call->context;
-    struct compute_node *node = membership->node;
+    const struct membership_options *options = &membership->options;
 
     if (membership->is_stopped || membership->sm.now != ACTIVATING)
         return;
@@ -267,33 +264,34 @@ static void on_activated(struct meta_client_call *call)
     }
     sm_move(&membership->sm, MEMBER);
     LOG_EVENT(membership->env, LOG_INFO, "node.serving",
-        "advertise=%s incarnation=%llu start_us=%llu", node->advertise,
-        (unsigned long long)node->incarnation,
+        "advertise=%s incarnation=%llu start_us=%llu", options->self->advertise,
+        (unsigned long long)options->self->incarnation,
         (unsigned long long)(env_now_ns(membership->env) - membership->started_ns) / 1000u);
     renew(&membership->timer);
     if (membership->has_time)
-        compute_node_registered(node); /* else shards wait for the time: on_renewed() */
+        options->on_registered(options->context); /* else shards wait for the time: on_renewed() */
 }
 
 static void on_registered(struct meta_client_call *call)
 {
     struct membership *membership = (struct membership *)call->context;
-    struct compute_node *node = membership->node;
+    const struct membership_options *options = &membership->options;
     struct meta_row row;
 
     if (membership->is_stopped || membership->sm.now != REGISTERING)
         return;
     if (call->status == STATUS_FENCED) {
-        compute_node_stop_for(node, STATUS_CONFLICT,
-            "another process has registered with this node's certificate: one of the two must go");
+        options->on_refused(STATUS_CONFLICT,
+            "another process has registered with this node's certificate: one of the two must go",
+            options->context);
         return;
     }
     if (call->status != STATUS_OK && status_class(call->status) != STATUS_CLASS_FINAL) {
         membership->refused_count++; /* some refusals come at once: a line for each doubling */
         if ((membership->refused_count & (membership->refused_count - 1)) == 0)
             LOG_EVENT(
-                node->env, LOG_WARN, "meta.unreachable", "status=%s", status_name(call->status));
-        env_timer_after_ms(node->env, &membership->timer, RETRY_MS, on_retry);
+                options->env, LOG_WARN, "meta.unreachable", "status=%s", status_name(call->status));
+        env_timer_after_ms(options->env, &membership->timer, RETRY_MS, on_retry);
         return;
     }
     if (call->status != STATUS_OK || call->answer.row_count == 0 ||
@@ -302,10 +300,10 @@ static void on_registered(struct meta_client_call *call)
 
         (void)text_format(text, sizeof(text), "meta refused this node: %.*s",
             (int)call->answer.text.size_bytes, (const char *)call->answer.text.base);
-        compute_node_stop_for(node, STATUS_DENIED, text);
+        options->on_refused(STATUS_DENIED, text, options->context);
         return;
     }
-    node->incarnation = row.node.incarnation;
+    options->self->incarnation = row.node.incarnation;
     membership->refused_count = 0;
     sm_move(&membership->sm, ACTIVATING);
     command(membership, &membership->call, META_NODE_ACTIVATE, META_NODE_ACTIVE, REGISTER_MS,
@@ -330,7 +328,7 @@ static void on_gone(struct env_req *req)
 {
     struct membership *membership = CONTAINER_OF(req, struct membership, deferred);
 
-    membership->gone(membership->node);
+    membership->options.on_left(membership->options.context);
 }
 
 static void leave_end(struct membership *membership)
@@ -345,16 +343,17 @@ static void leave_end(struct membership *membership)
 /* A node that shards can go to, and clients. */
 static bool somebody_stays(const struct membership *membership)
 {
-    return cluster_view_live_compute(membership->node->view, membership->node->uuid) != NULL;
+    return cluster_view_live_compute(membership->options.view, membership->options.self->uuid) !=
+           NULL;
 }
 
 static bool linger_is_over(const struct membership *membership)
 {
-    const struct compute_config *config = membership->node->config;
+    const struct compute_config *config = membership->options.config;
     uint64_t now_ns = env_now_ns(membership->env);
     uint64_t from_ns = membership->surplus_ns != 0 ? membership->surplus_ns : membership->left_ns;
     uint64_t left_ms = (now_ns - from_ns) / 1000000u;
-    uint64_t used_ns = u64_max(membership->node->used_ns, from_ns);
+    uint64_t used_ns = u64_max(membership->options.self->used_ns, from_ns);
 
     return left_ms >= config->linger_max_ms ||
            (left_ms >= config->linger_min_ms &&
@@ -364,7 +363,7 @@ static bool linger_is_over(const struct membership *membership)
 static void leave_tick(struct env_timer *timer)
 {
     struct membership *membership = CONTAINER_OF(timer, struct membership, leave_timer);
-    uint32_t owned = ownership_count(membership->node->ownership);
+    uint32_t owned = ownership_count(membership->options.ownership);
     /* Nobody waits for the end of a drained node: it serves on while its shards cannot go. */
     bool is_needed = membership->is_drained && membership->sm.now == HANDING && owned > 0 &&
                      !somebody_stays(membership);
@@ -401,17 +400,15 @@ static void on_told(struct meta_client_call *call)
     leave_tick(&membership->leave_timer);
 }
 
-void membership_leave(struct membership *membership, void (*gone)(struct compute_node *node))
+void membership_leave(struct membership *membership)
 {
-    membership->gone = gone;
     membership->left_ns = env_now_ns(membership->env);
-    renewal_tell(membership->node->renewal);
     if (membership->sm.now != MEMBER || !somebody_stays(membership)) {
         leave_end(membership);
         return;
     }
     LOG_EVENT(membership->env, LOG_INFO, "node.leaving", "owned=%u drained=%u",
-        ownership_count(membership->node->ownership), membership->is_drained);
+        ownership_count(membership->options.ownership), membership->is_drained);
     if (membership->is_drained) { /* meta knows */
         sm_move(&membership->sm, HANDING);
         leave_tick(&membership->leave_timer);
@@ -436,28 +433,28 @@ static bool surplus_is_over(const struct membership *membership)
     if (membership->surplus_ns == 0 || !linger_is_over(membership))
         return false;
     if (!is_held)
-        session_each(membership->node->sessions, held_visit, &is_held);
+        session_each(membership->options.sessions, held_visit, &is_held);
     return !is_held ||
-           now_ms - membership->surplus_ns / 1000000u >= membership->node->config->linger_max_ms;
+           now_ms - membership->surplus_ns / 1000000u >= membership->options.config->linger_max_ms;
 }
 
 /* The row of this life says that it drains, and this node has not said so: an operator has, or the
  * autoscaler. */
 static void look_for_drain(struct membership *membership)
 {
-    struct compute_node *node = membership->node;
-    const struct view_node *row = cluster_view_node(node->view, node->uuid);
+    const struct membership_options *options = &membership->options;
+    const struct view_node *row = cluster_view_node(options->view, options->self->uuid);
 
     if (membership->sm.now != MEMBER)
         return;
     bool drains = row != NULL && row->state == META_NODE_DRAINING &&
-                  row->incarnation == node->incarnation && somebody_stays(membership);
+                  row->incarnation == options->self->incarnation && somebody_stays(membership);
     bool is_surplus = drains && row->surplus != META_SURPLUS_NONE;
-    if (!is_surplus || ownership_count(node->ownership) > 0)
+    if (!is_surplus || ownership_count(options->ownership) > 0)
         membership->surplus_ns = 0;
     else if (membership->surplus_ns == 0)
         membership->surplus_ns = env_now_ns(membership->env);
     membership->is_drained = drains && !is_surplus;
     if (membership->is_drained || surplus_is_over(membership))
-        compute_node_stop(node);
+        options->on_drained(options->context);
 }

@@ -17,17 +17,40 @@
 #pragma once
 
 #include "base/sm.h"
-#include "compute/compute_node.h"
+#include "compute/broker/session.h"
+#include "compute/reach.h"
 #include "net/rpc/meta_client.h"
 
 struct membership;
 
-struct membership *membership_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct membership_options {
+    struct env *env;
+    const struct compute_config *config;
+    struct compute_self *self;
+    struct compute_metrics *metrics;
+    struct tls_context *tls;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct ownership *ownership;
+    struct reach *reach;
+    struct session_table *sessions;
+    /* The node is a member and knows the cluster's time, so it may open shards. */
+    void (*on_registered)(void *context);
+    /* The metadata service has refused the node, which must stop at once. */
+    void (*on_refused)(enum status reason, const char *text, void *context);
+    /* An operator or the autoscaler has drained the node. The callee calls membership_leave(). */
+    void (*on_drained)(void *context);
+    /* Called once, from the event loop. The callee releases the shards that are still here. */
+    void (*on_left)(void *context);
+    void *context;
+};
+
+struct membership *membership_create(const struct membership_options *options);
 /* The view is complete: registers. */
 void membership_start(struct membership *membership);
-/* `gone` once, from the loop: shards that are still here are the caller's to release. Called again,
- * it comes at once. */
-void membership_leave(struct membership *membership, void (*gone)(struct compute_node *node));
+/* Begins a graceful shutdown, which ends with on_left. A second call ends it at once. */
+void membership_leave(struct membership *membership);
 /* What the view hears. `topic create` and its like are answered when each node's renewal says that
  * it has their rows: so one leaves at once. */
 void membership_on_row(struct membership *membership, const struct meta_row *row);

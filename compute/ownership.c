@@ -8,24 +8,17 @@
  * acquired again under the next epoch; each time that it did not serve for a while, twice as long:
  * an epoch is a command to meta and a fence on its storage nodes. A shard that opens takes what its
  * standby has read, if this node has one (standbys.h). */
-#define uthash_malloc(size)    mem_alloc(ownership->node->env->mem, size)
-#define uthash_free(ptr, size) mem_free(ownership->node->env->mem, ptr)
+#define uthash_malloc(size)    mem_alloc(ownership->options.env->mem, size)
+#define uthash_free(ptr, size) mem_free(ownership->options.env->mem, ptr)
 
 #include "compute/ownership.h"
 
 #include "base/assert.h"
 #include "base/hash.h"
 #include "compute/quota/cache_share.h"
-#include "compute/compute_node.h"
-#include "compute/forget.h"
-#include "compute/monitoring/group_metrics.h"
-#include "compute/reach.h"
-#include "compute/router/forward.h"
-#include "compute/router/forward_service.h"
 #include "compute/shard/shard_meter.h"
 #include "compute/shard/shard_sleep.h"
 #include "compute/standbys.h"
-#include "compute/monitoring/topic_metrics.h"
 
 #define OWNERSHIP_RETRY_MS    100
 #define OWNERSHIP_DOUBLINGS   5u     /* 3.2 s: a replica that comes back is not waited for longer */
@@ -60,7 +53,7 @@ struct owned_shard {
 };
 
 struct ownership {
-    struct compute_node *node;
+    struct ownership_options options;
     struct owned_shard *shards;
     bool is_stopping;
     void (*done)(void *context);
@@ -72,12 +65,25 @@ struct ownership {
     bool is_sharing, is_announcing, is_weighing;
 };
 
-struct ownership *ownership_create(struct compute_node *node)
+static uint32_t ownership_count_for_standbys(void *context)
 {
-    struct ownership *ownership = (struct ownership *)mem_alloc(node->env->mem, sizeof(*ownership));
+    return ownership_count((const struct ownership *)context);
+}
 
-    ownership->node = node;
-    ownership->standbys = standbys_create(node);
+struct ownership *ownership_create(const struct ownership_options *options)
+{
+    struct ownership *ownership =
+        (struct ownership *)mem_alloc(options->env->mem, sizeof(*ownership));
+    const struct standbys_options standbys = { .env = options->env,
+        .config = options->config,
+        .self = options->self,
+        .meta = options->meta,
+        .link = options->link,
+        .owned_count = ownership_count_for_standbys,
+        .context = ownership };
+
+    ownership->options = *options;
+    ownership->standbys = standbys_create(&standbys);
     ownership->has_standbys = true;
     return ownership;
 }
@@ -86,7 +92,7 @@ void ownership_destroy(struct ownership *ownership)
 {
     ASSERT(ownership->shards == NULL);
     standbys_destroy(ownership->standbys);
-    mem_free(ownership->node->env->mem, ownership);
+    mem_free(ownership->options.env->mem, ownership);
 }
 
 static void ownership_open(struct owned_shard *owned);
@@ -101,7 +107,7 @@ static void ownership_on_stopped(struct env_req *req)
 /* For a moment after it came, as if all shards were of one instance. */
 static uint64_t owned_cache_bytes(const struct owned_shard *owned)
 {
-    const struct compute_config *config = owned->ownership->node->config;
+    const struct compute_config *config = owned->ownership->options.config;
     uint32_t count = u32_max(HASH_COUNT(owned->ownership->shards), 1);
 
     if (owned->cache_bytes != 0)
@@ -112,7 +118,7 @@ static uint64_t owned_cache_bytes(const struct owned_shard *owned)
 static void ownership_on_weigh(struct env_timer *timer)
 {
     struct ownership *ownership = CONTAINER_OF(timer, struct ownership, weigh);
-    struct compute_node *node = ownership->node;
+    const struct ownership_options *options = &ownership->options;
     enum shard_restriction before[COMPUTE_TENANT_SLOTS] = { SHARD_UNRESTRICTED };
     struct state_share share = { 0 };
     struct owned_shard *owned, *next;
@@ -127,11 +133,12 @@ static void ownership_on_weigh(struct env_timer *timer)
     }
     HASH_ITER(hh, ownership->shards, owned, next)
     {
-        enum shard_restriction now = cache_share_restriction(&share, node->config->node_state_bytes,
-            owned->instance, before[cache_share_state_slot(&share, owned->instance)]);
+        enum shard_restriction now =
+            cache_share_restriction(&share, options->config->node_state_bytes, owned->instance,
+                before[cache_share_state_slot(&share, owned->instance)]);
 
         if (now != owned->restriction)
-            LOG_EVENT(node->env, now == SHARD_UNRESTRICTED ? LOG_INFO : LOG_WARN,
+            LOG_EVENT(options->env, now == SHARD_UNRESTRICTED ? LOG_INFO : LOG_WARN,
                 now == SHARD_UNRESTRICTED ? "shard.unrestricted" : "shard.restricted",
                 "shard=%llu instance=%llu level=%d", (unsigned long long)owned->id,
                 (unsigned long long)owned->instance.value, (int)now);
@@ -139,16 +146,16 @@ static void ownership_on_weigh(struct env_timer *timer)
         if (owned->shard != NULL)
             shard_restrict(owned->shard, now);
     }
-    node->metrics.state_bytes = share.total_bytes;
+    options->metrics->state_bytes = share.total_bytes;
     ownership->is_weighing = ownership->shards != NULL;
     if (ownership->is_weighing)
-        env_timer_after_ms(node->env, timer, OWNERSHIP_STATE_MS, ownership_on_weigh);
+        env_timer_after_ms(options->env, timer, OWNERSHIP_STATE_MS, ownership_on_weigh);
 }
 
 static void ownership_on_share(struct env_timer *timer)
 {
     struct ownership *ownership = CONTAINER_OF(timer, struct ownership, share);
-    const struct compute_config *config = ownership->node->config;
+    const struct compute_config *config = ownership->options.config;
     struct cache_share share = { 0 };
     struct owned_shard *owned, *next;
 
@@ -175,23 +182,23 @@ static void share_cache(struct ownership *ownership)
         return;
     ownership->is_sharing = true;
     env_timer_after_ms(
-        ownership->node->env, &ownership->share, OWNERSHIP_SHARE_MS, ownership_on_share);
+        ownership->options.env, &ownership->share, OWNERSHIP_SHARE_MS, ownership_on_share);
 }
 
 static void end_if_stopped(struct ownership *ownership)
 {
     if (!ownership->has_standbys && ownership->shards == NULL)
-        env_defer(ownership->node->env, &ownership->deferred, ownership_on_stopped);
+        env_defer(ownership->options.env, &ownership->deferred, ownership_on_stopped);
 }
 
 static void owned_drop(struct owned_shard *owned)
 {
     struct ownership *ownership = owned->ownership;
 
-    env_timer_stop(ownership->node->env, &owned->retry);
+    env_timer_stop(ownership->options.env, &owned->retry);
     HASH_DELETE(hh, ownership->shards, owned);
     share_cache(ownership);
-    mem_free(ownership->node->env->mem, owned);
+    mem_free(ownership->options.env->mem, owned);
     end_if_stopped(ownership);
 }
 
@@ -206,7 +213,7 @@ static void owned_on_retry(struct env_timer *timer)
 static void owned_on_closed(void *context)
 {
     struct owned_shard *owned = (struct owned_shard *)context;
-    struct env *env = owned->ownership->node->env;
+    struct env *env = owned->ownership->options.env;
     uint64_t now_ns = env_now_ns(env);
     bool is_vain =
         owned->serving_ns == 0 || now_ns - owned->serving_ns < OWNERSHIP_SERVED_MS * 1000000ull;
@@ -237,11 +244,7 @@ static void owned_close(struct owned_shard *owned, bool release)
     owned->is_closing = true;
     shard_loss_report(owned->shard, &owned->report);
     owned->alike_count = owned->report.state == state ? owned->alike_count + 1 : 0;
-    forward_interest_shard_gone(owned->ownership->node->forwarder, owned->shard);
-    if (owned->ownership->node->service != NULL)
-        forward_service_shard_gone(owned->ownership->node->service, owned->shard);
-    group_metrics_shard_gone(owned->ownership->node->group_metrics, owned->shard);
-    topic_metrics_shard_gone(owned->ownership->node->topic_metrics, owned->shard);
+    owned->ownership->options.on_closing(owned->shard, owned->ownership->options.context);
     shard_close(owned->shard, release, owned_on_closed, owned);
 }
 
@@ -251,7 +254,7 @@ static void ownership_on_announce(struct env_timer *timer)
     struct ownership *ownership = CONTAINER_OF(timer, struct ownership, announce);
 
     ownership->is_announcing = false;
-    compute_node_shard_serving(ownership->node);
+    ownership->options.on_serving(ownership->options.context);
 }
 
 static void owned_on_serving(struct shard *shard, void *context)
@@ -260,14 +263,14 @@ static void owned_on_serving(struct shard *shard, void *context)
     struct ownership *ownership = owned->ownership;
 
     (void)shard;
-    owned->serving_ns = env_now_ns(ownership->node->env);
+    owned->serving_ns = env_now_ns(ownership->options.env);
     owned->still_count = 0;
     owned->is_stalled = owned->is_full = false;
     owned->report = (struct shard_report){ 0 };
     if (ownership->is_announcing || ownership->is_stopping)
         return;
     ownership->is_announcing = true;
-    env_timer_after_ms(ownership->node->env, &ownership->announce, 0, ownership_on_announce);
+    env_timer_after_ms(ownership->options.env, &ownership->announce, 0, ownership_on_announce);
 }
 
 static void owned_on_deposed(struct shard *shard, enum status reason, void *context)
@@ -276,7 +279,7 @@ static void owned_on_deposed(struct shard *shard, enum status reason, void *cont
 
     (void)shard;
     if (owned->serving_ns != 0 || shard_is_told(owned->alike_count))
-        LOG_EVENT(owned->ownership->node->env, LOG_WARN, "shard.deposed", "shard=%llu reason=%s",
+        LOG_EVENT(owned->ownership->options.env, LOG_WARN, "shard.deposed", "shard=%llu reason=%s",
             (unsigned long long)owned->id, status_name(reason));
     owned_close(owned, false);
 }
@@ -284,11 +287,11 @@ static void owned_on_deposed(struct shard *shard, enum status reason, void *cont
 /* Another node serves it, or is on its way out of it. */
 static bool owned_is_elsewhere(const struct owned_shard *owned, const struct meta_shard *row)
 {
-    const struct compute_node *node = owned->ownership->node;
-    const struct view_node *owner = cluster_view_node(node->view, row->owner.node);
-    uint64_t waited_ns = env_now_ns(node->env) - owned->since_ns;
+    const struct ownership_options *options = &owned->ownership->options;
+    const struct view_node *owner = cluster_view_node(options->view, row->owner.node);
+    uint64_t waited_ns = env_now_ns(options->env) - owned->since_ns;
 
-    return owner != NULL && !uuid_equal(row->owner.node, node->uuid) &&
+    return owner != NULL && !uuid_equal(row->owner.node, options->self->uuid) &&
            (owner->state == META_NODE_ACTIVE || owner->state == META_NODE_DRAINING) &&
            owner->incarnation == row->owner.incarnation &&
            waited_ns < OWNERSHIP_HANDOVER_MS * 1000000ull;
@@ -299,7 +302,7 @@ static bool owned_replace(
 {
     const struct owned_shard *owned = (const struct owned_shard *)context;
 
-    return cluster_view_replace(owned->ownership->node->view, segment->replicas,
+    return cluster_view_replace(owned->ownership->options.view, segment->replicas,
         segment->replica_count, leave, owned->id, out);
 }
 
@@ -310,7 +313,7 @@ static uint64_t owned_lives(const struct meta_segment *segment, void *context)
 
     for (uint8_t i = 0; i < segment->replica_count; i++) {
         const struct view_node *node =
-            cluster_view_node(owned->ownership->node->view, segment->replicas[i]);
+            cluster_view_node(owned->ownership->options.view, segment->replicas[i]);
         sum += node == NULL ? 0 : node->incarnation;
     }
     return sum;
@@ -319,7 +322,7 @@ static uint64_t owned_lives(const struct meta_segment *segment, void *context)
 static uint64_t owned_lite_ttl_ms(struct topic_id id, void *context)
 {
     const struct owned_shard *owned = (const struct owned_shard *)context;
-    const struct view_topic *topic = cluster_view_topic_by_id(owned->ownership->node->view, id);
+    const struct view_topic *topic = cluster_view_topic_by_id(owned->ownership->options.view, id);
 
     return topic == NULL ? 0 : topic->lite_ttl_ms;
 }
@@ -331,7 +334,7 @@ static uint32_t owned_leaving(const struct meta_segment *segment, void *context)
 
     for (uint8_t i = 0; i < segment->replica_count; i++) {
         const struct view_node *node =
-            cluster_view_node(owned->ownership->node->view, segment->replicas[i]);
+            cluster_view_node(owned->ownership->options.view, segment->replicas[i]);
         leaving |= (uint32_t)(node != NULL && node->is_leaving) << i;
     }
     return leaving;
@@ -342,58 +345,59 @@ static uint32_t owned_misplaced(const struct meta_segment *segment, void *contex
     const struct owned_shard *owned = (const struct owned_shard *)context;
 
     return cluster_view_misplaced(
-        owned->ownership->node->view, segment->replicas, segment->replica_count, owned->id);
+        owned->ownership->options.view, segment->replicas, segment->replica_count, owned->id);
 }
 
 static void ownership_open(struct owned_shard *owned)
 {
-    struct compute_node *node = owned->ownership->node;
-    const struct view_shard *row = cluster_view_shard(node->view, (struct shard_id){ owned->id });
+    const struct ownership_options *options = &owned->ownership->options;
+    const struct view_shard *row =
+        cluster_view_shard(options->view, (struct shard_id){ owned->id });
     const struct view_instance *instance =
-        row == NULL ? NULL : cluster_view_instance(node->view, row->row.instance);
+        row == NULL ? NULL : cluster_view_instance(options->view, row->row.instance);
 
     ASSERT(owned->shard == NULL);
-    env_timer_stop(node->env, &owned->retry);
+    env_timer_stop(options->env, &owned->retry);
     /* Its instance's row comes later, or it was deleted; or the release's row will bring us back.
      */
     owned->is_handed_over = instance != NULL && owned_is_elsewhere(owned, &row->row);
     if (instance == NULL || owned->is_handed_over) {
-        env_timer_after_ms(node->env, &owned->retry, OWNERSHIP_RETRY_MS, owned_on_retry);
+        env_timer_after_ms(options->env, &owned->retry, OWNERSHIP_RETRY_MS, owned_on_retry);
         return;
     }
-    const struct shard_options options = {
-        .env = node->env,
+    const struct shard_options shard = {
+        .env = options->env,
         .id = row->row.id,
-        .owner = { node->uuid, node->incarnation },
-        .owner_name = node->config->name,
+        .owner = { options->self->uuid, options->self->incarnation },
+        .owner_name = options->config->name,
         .replica_count = instance->replicas,
         .ack_quorum = instance->ack_quorum,
         .retention_ms = instance->retention_ms,
-        .meta = node->meta,
-        .link = node->link,
-        .pace = &node->pace,
+        .meta = options->meta,
+        .link = options->link,
+        .pace = options->pace,
         .time = cluster_view_clock,
-        .time_context = node->view,
-        .drift_ms = cluster_view_drift_ms(node->view),
-        .lost_count = &node->metrics.waiting_lost_count,
-        .format = cluster_view_format(node->view),
-        .limits = { .pending_bytes_max = node->config->pending_bytes,
+        .time_context = options->view,
+        .drift_ms = cluster_view_drift_ms(options->view),
+        .lost_count = &options->metrics->waiting_lost_count,
+        .format = cluster_view_format(options->view),
+        .limits = { .pending_bytes_max = options->config->pending_bytes,
             .cache_bytes_max = owned_cache_bytes(owned),
-            .segment_bytes_max = node->config->segment_bytes,
-            .lite_topics_max = (uint32_t)node->config->lite_topics_max,
-            .lite_subscriptions_max = (uint32_t)node->config->lite_subscriptions_max,
-            .trouble_ms_max = (uint32_t)node->config->trouble_ms,
-            .transaction_first_ms = node->config->transaction_first_ms,
-            .transaction_check_ms = node->config->transaction_check_ms,
-            .transaction_check_count = (uint32_t)node->config->transaction_check_count,
-            .transaction_open_max = (uint32_t)node->config->transaction_limit,
-            .checkpoint_bytes = node->config->checkpoint_bytes /
-                                (cluster_view_is_elastic(node->view) ? ELASTIC_CHECKPOINTS : 1),
-            .index_entries = node->config->index_entries,
-            .timer_near_ms = node->config->timer_near_ms,
+            .segment_bytes_max = options->config->segment_bytes,
+            .lite_topics_max = (uint32_t)options->config->lite_topics_max,
+            .lite_subscriptions_max = (uint32_t)options->config->lite_subscriptions_max,
+            .trouble_ms_max = (uint32_t)options->config->trouble_ms,
+            .transaction_first_ms = options->config->transaction_first_ms,
+            .transaction_check_ms = options->config->transaction_check_ms,
+            .transaction_check_count = (uint32_t)options->config->transaction_check_count,
+            .transaction_open_max = (uint32_t)options->config->transaction_limit,
+            .checkpoint_bytes = options->config->checkpoint_bytes /
+                                (cluster_view_is_elastic(options->view) ? ELASTIC_CHECKPOINTS : 1),
+            .index_entries = options->config->index_entries,
+            .timer_near_ms = options->config->timer_near_ms,
             .restored_ms = instance->restored_ms,
             .age_segments_max =
-                u32_max(AGE_SEGMENTS / u32_max(cluster_view_shard_count(node->view), 1), 16) },
+                u32_max(AGE_SEGMENTS / u32_max(cluster_view_shard_count(options->view), 1), 16) },
         .on_serving = owned_on_serving,
         .on_deposed = owned_on_deposed,
         .replace = owned_replace,
@@ -405,8 +409,8 @@ static void ownership_open(struct owned_shard *owned)
         .alike_count = owned->alike_count,
         .standby = standbys_find(owned->ownership->standbys, row->row.id),
     };
-    owned->shard = shard_create(&options);
-    standbys_drop(owned->ownership->standbys, options.id);
+    owned->shard = shard_create(&shard);
+    standbys_drop(owned->ownership->standbys, shard.id);
     shard_meter_rules(owned->shard, &instance->capacity);
     shard_restrict(owned->shard, owned->restriction);
 }
@@ -418,12 +422,12 @@ void ownership_on_instance(struct ownership *ownership, const struct view_instan
     HASH_ITER(hh, ownership->shards, owned, next)
     {
         const struct view_shard *row =
-            cluster_view_shard(ownership->node->view, (struct shard_id){ owned->id });
+            cluster_view_shard(ownership->options.view, (struct shard_id){ owned->id });
 
         if (owned->shard == NULL || row == NULL || row->row.instance.value != instance->id.value)
             continue;
         shard_meter_rules(owned->shard, &instance->capacity);
-        if (!BUG(ownership->node->env, retention_not_told))
+        if (!BUG(ownership->options.env, retention_not_told))
             shard_retain(owned->shard, instance->retention_ms);
     }
 }
@@ -468,7 +472,7 @@ static void owned_look_at_epoch(struct owned_shard *owned, const struct meta_sha
 
 void ownership_on_shard(struct ownership *ownership, const struct view_shard *row)
 {
-    bool is_desired = uuid_equal(row->row.desired, ownership->node->uuid);
+    bool is_desired = uuid_equal(row->row.desired, ownership->options.self->uuid);
     struct owned_shard *owned;
 
     HASH_FIND(hh, ownership->shards, &row->row.id.value, sizeof(row->row.id.value), owned);
@@ -478,19 +482,19 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
     if (owned == NULL && !is_desired)
         return;
     if (owned == NULL) {
-        owned = (struct owned_shard *)mem_alloc(ownership->node->env->mem, sizeof(*owned));
+        owned = (struct owned_shard *)mem_alloc(ownership->options.env->mem, sizeof(*owned));
         owned->id = row->row.id.value;
         owned->instance = row->row.instance;
         owned->ownership = ownership;
         owned->is_desired = true;
-        owned->since_ns = env_now_ns(ownership->node->env);
+        owned->since_ns = env_now_ns(ownership->options.env);
         HASH_ADD(hh, ownership->shards, id, sizeof(owned->id), owned);
         share_cache(ownership);
         ownership_open(owned);
         return;
     }
     if (is_desired && !owned->is_desired)
-        owned->since_ns = env_now_ns(ownership->node->env);
+        owned->since_ns = env_now_ns(ownership->options.env);
     owned->is_desired = is_desired;
     if (is_desired) {
         if (owned->shard == NULL && owned->is_handed_over)
@@ -501,7 +505,7 @@ void ownership_on_shard(struct ownership *ownership, const struct view_shard *ro
     }
     /* After a deletion since its last report it is only released, and the leader wakes it. */
     if (owned->shard != NULL && row->row.is_asleep &&
-        !forget_is_due(ownership->node->forget, owned->shard))
+        !ownership->options.has_deleted(owned->shard, ownership->options.context))
         shard_sleep_begin(owned->shard);
     if (owned->shard != NULL && owned->is_stalled)
         shard_abandon(owned->shard);
@@ -606,14 +610,14 @@ void ownership_each_serving(
 static bool owned_reaches_quorum(
     const struct owned_shard *owned, const struct meta_segment *segment)
 {
-    struct compute_node *node = owned->ownership->node;
-    const struct view_instance *instance = cluster_view_instance(node->view, owned->instance);
+    const struct ownership_options *options = &owned->ownership->options;
+    const struct view_instance *instance = cluster_view_instance(options->view, owned->instance);
     uint32_t reached_count = 0;
 
     if (segment == NULL || instance == NULL)
         return true;
     for (uint8_t i = 0; i < segment->replica_count; i++)
-        reached_count += !reach_is_cut(node->reach, segment->replicas[i]);
+        reached_count += !options->is_cut(segment->replicas[i], options->context);
     return reached_count >= instance->ack_quorum;
 }
 
@@ -675,9 +679,9 @@ void ownership_stop(struct ownership *ownership, void (*done)(void *context), vo
     ownership->is_stopping = true;
     ownership->done = done;
     ownership->context = context;
-    env_timer_stop(ownership->node->env, &ownership->share);
-    env_timer_stop(ownership->node->env, &ownership->announce);
-    env_timer_stop(ownership->node->env, &ownership->weigh);
+    env_timer_stop(ownership->options.env, &ownership->share);
+    env_timer_stop(ownership->options.env, &ownership->announce);
+    env_timer_stop(ownership->options.env, &ownership->weigh);
     standbys_stop(ownership->standbys, ownership_on_standbys_stopped, ownership);
     HASH_ITER(hh, ownership->shards, owned, next)
     {

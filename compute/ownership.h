@@ -4,12 +4,35 @@
 #pragma once
 
 #include "compute/cluster_view.h"
+#include "compute/compute_config.h"
+#include "compute/compute_metrics.h"
+#include "compute/compute_self.h"
 #include "compute/shard/shard.h"
 
-struct compute_node;
 struct ownership;
 
-struct ownership *ownership_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct ownership_options {
+    struct env *env;
+    const struct compute_config *config;
+    const struct compute_self *self;
+    struct compute_metrics *metrics;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct storage_link *link;
+    struct shard_pace *pace;
+    /* Called once for all shards that began to serve in one iteration of the event loop. */
+    void (*on_serving)(void *context);
+    /* Called before a shard closes. The callee must drop its references to the shard. */
+    void (*on_closing)(struct shard *shard, void *context);
+    /* Returns true if the shard still has state of deleted topics or groups (forget.h). */
+    bool (*has_deleted)(struct shard *shard, void *context);
+    /* Returns true if the storage node does not answer this node's probes (reach.h). */
+    bool (*is_cut)(struct uuid node, void *context);
+    void *context;
+};
+
+struct ownership *ownership_create(const struct ownership_options *options);
 /* Each row that comes by Watch. Before the node is registered rows are only remembered by the view.
  */
 void ownership_on_shard(struct ownership *ownership, const struct view_shard *row);

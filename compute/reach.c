@@ -4,13 +4,8 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "compute/compute_node.h"
-#include "compute/gateway/port.h"
-#include "compute/ownership.h"
-#include "compute/router/forward.h"
 #include "compute/router/forward_codec.h"
 #include "compute/shard/log/storage_link.h"
-#include "compute/sleeping.h"
 #include "net/proto/probe.h"
 #include "net/rpc/rpc_peers.h"
 #include "net/rpc/rpc_server.h"
@@ -41,7 +36,7 @@ struct link {
 };
 
 struct reach {
-    struct compute_node *node; /* borrowed */
+    struct reach_options options;
     struct rpc_peers *peers;
     struct link *links;
     struct env_timer timer;
@@ -85,7 +80,7 @@ static void answer_add_shard(struct shard_id id, uint64_t epoch, void *context)
 static void on_probe(struct rpc_request *request, void *context)
 {
     struct reach *reach = (struct reach *)context;
-    struct compute_node *node = reach->node;
+    const struct reach_options *options = &reach->options;
     struct reader in = { request->payload };
     uint8_t wants_shards;
 
@@ -93,18 +88,18 @@ static void on_probe(struct rpc_request *request, void *context)
         rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
         return;
     }
-    uint32_t count = wants_shards != 0 ? ownership_each_working(node->ownership, NULL, NULL) : 0;
+    uint32_t count = wants_shards != 0 ? ownership_each_working(options->ownership, NULL, NULL) : 0;
     size_t size_bytes = 2 + sizeof(count) + count * SHARD_BYTES + reader_left(&in);
-    uint8_t *bytes = (uint8_t *)mem_alloc(node->env->mem, size_bytes);
+    uint8_t *bytes = (uint8_t *)mem_alloc(options->env->mem, size_bytes);
     struct writer out = writer_make(bytes, size_bytes);
     writer_u8(&out, hears_leader(reach));
     writer_u32_le(&out, count);
     if (count > 0)
-        (void)ownership_each_working(node->ownership, answer_add_shard, &out);
+        (void)ownership_each_working(options->ownership, answer_add_shard, &out);
     writer_u8(&out, reach->refuses_clients);
     ASSERT(!out.failed);
     rpc_request_answer(request, STATUS_OK, bytes_make(bytes, size_bytes));
-    mem_free(node->env->mem, bytes);
+    mem_free(options->env->mem, bytes);
 }
 
 void reach_serve(struct reach *reach, struct rpc_server *server)
@@ -114,7 +109,7 @@ void reach_serve(struct reach *reach, struct rpc_server *server)
 
 static MUST_USE enum status link_read_answer(struct link *link, struct bytes answer)
 {
-    struct compute_node *node = link->reach->node;
+    const struct reach_options *options = &link->reach->options;
     const struct owner_id owner = { link->node, link->incarnation };
     struct reader in = { answer };
     uint8_t has_leader, refuses_clients = 0;
@@ -130,8 +125,8 @@ static MUST_USE enum status link_read_answer(struct link *link, struct bytes ans
 
         TRY(reader_u64_le(&in, &id.value));
         TRY(reader_u64_le(&in, &epoch));
-        if (!BUG(node->env, stale_owner_kept))
-            link->working_count += cluster_view_adopt(node->view, id, epoch, owner);
+        if (!BUG(options->env, stale_owner_kept))
+            link->working_count += cluster_view_adopt(options->view, id, epoch, owner);
     }
     if (reader_left(&in) > 0) /* version 0.12.0 has only padding here, which is zero */
         TRY(reader_u8(&in, &refuses_clients));
@@ -161,7 +156,7 @@ static void link_ask(struct link *link, const struct view_node *row)
 
     if (link->is_asking)
         return;
-    if (BUG(reach->node->env, probes_are_small))
+    if (BUG(reach->options.env, probes_are_small))
         size_bytes = 1;
     memset(payload, 0, size_bytes);
     payload[0] = !hears_leader(reach);
@@ -169,7 +164,7 @@ static void link_ask(struct link *link, const struct view_node *row)
     link->call = (struct rpc_call){
         .method = row->role == META_ROLE_COMPUTE ? FORWARD_PROBE : RPC_SERVER_ECHO,
         .payload = bytes_make(payload, size_bytes),
-        .deadline_ns = env_now_ns(reach->node->env) + DEADLINE_MS * UINT64_C(1000000),
+        .deadline_ns = env_now_ns(reach->options.env) + DEADLINE_MS * UINT64_C(1000000),
         .done = link_on_answer,
     };
     rpc_peers_call(reach->peers, link->node, &link->call);
@@ -181,7 +176,7 @@ static void link_ask(struct link *link, const struct view_node *row)
 static bool can_probe(const struct reach *reach, const struct view_node *row)
 {
     return row != NULL && row->role != META_ROLE_META && row->state != META_NODE_REMOVED &&
-           row->format >= FORMAT_PARTITIONS && !uuid_equal(row->uuid, reach->node->uuid);
+           row->format >= FORMAT_PARTITIONS && !uuid_equal(row->uuid, reach->options.self->uuid);
 }
 
 /* Compute nodes come and go, and the rows of those that went stay. */
@@ -202,7 +197,7 @@ static struct link *link_follow(struct reach *reach, const struct view_node *row
             &address.port) != STATUS_OK)
         return link;
     if (link == NULL) {
-        link = (struct link *)mem_alloc(reach->node->env->mem, sizeof(*link));
+        link = (struct link *)mem_alloc(reach->options.env->mem, sizeof(*link));
         link->reach = reach;
         link->node = row->uuid;
         DL_APPEND(reach->links, link);
@@ -222,7 +217,7 @@ static void link_drop(struct reach *reach, struct link *link)
         rpc_peers_cancel(reach->peers, &link->call);
     rpc_peers_forget(reach->peers, link->node);
     DL_DELETE(reach->links, link);
-    mem_free(reach->node->env->mem, link);
+    mem_free(reach->options.env->mem, link);
 }
 
 void reach_on_node(struct reach *reach, const struct view_node *row)
@@ -239,7 +234,7 @@ static void link_tell(struct link *link, const struct view_node *row)
     if (is_cut == link->is_told || (is_cut && row->state == META_NODE_LOST))
         return;
     link->is_told = is_cut;
-    LOG_EVENT(link->reach->node->env, is_cut ? LOG_WARN : LOG_INFO,
+    LOG_EVENT(link->reach->options.env, is_cut ? LOG_WARN : LOG_INFO,
         is_cut ? "link.cut" : "link.restored", "peer=%s address=%s", row->name, row->rpc);
 }
 
@@ -264,7 +259,7 @@ static void look_at_links(struct reach *reach)
     reach->cut_count = 0;
     DL_FOREACH_SAFE(reach->links, link, next)
     {
-        const struct view_node *row = cluster_view_node(reach->node->view, link->node);
+        const struct view_node *row = cluster_view_node(reach->options.view, link->node);
 
         if (!can_probe(reach, row) || !(is_member(row) || link->is_owner)) {
             link_drop(reach, link);
@@ -278,7 +273,7 @@ static void look_at_links(struct reach *reach)
         if (row->role == META_ROLE_STORAGE) {
             /* Its connection may look alive, so a read there would wait for seconds. */
             if (link_is_cut(link) && row->state != META_NODE_LOST)
-                storage_link_note_silent(reach->node->link, link->node);
+                storage_link_note_silent(reach->options.link, link->node);
             report.storage_count++;
             report.storage_cut_count = (uint16_t)(report.storage_cut_count + link_is_cut(link));
         } else if (link_is_cut(link)) {
@@ -301,11 +296,11 @@ static void census_visit(const struct view_shard *shard, void *context)
 {
     struct census *census = (struct census *)context;
     struct reach *reach = census->reach;
-    const struct view_node *owner = cluster_view_node(reach->node->view, shard->row.owner.node);
+    const struct view_node *owner = cluster_view_node(reach->options.view, shard->row.owner.node);
 
     census->awake_count += !shard->row.is_asleep;
     if (!can_probe(reach, owner)) {
-        census->working_count += forward_is_up(reach->node->forwarder, shard->row.owner.node);
+        census->working_count += forward_is_up(reach->options.forwarder, shard->row.owner.node);
         return;
     }
     struct link *link = is_member(owner) ? NULL : link_follow(reach, owner);
@@ -315,19 +310,19 @@ static void census_visit(const struct view_shard *shard, void *context)
 
 static void set_isolation(struct reach *reach, bool is_isolated, bool others_may_serve)
 {
-    struct compute_node *node = reach->node;
-    bool refuses_clients = is_isolated && others_may_serve && !BUG(node->env, clients_are_held);
+    const struct reach_options *options = &reach->options;
+    bool refuses_clients = is_isolated && others_may_serve && !BUG(options->env, clients_are_held);
 
     if (is_isolated != reach->is_isolated)
-        LOG_EVENT(node->env, is_isolated ? LOG_WARN : LOG_INFO,
+        LOG_EVENT(options->env, is_isolated ? LOG_WARN : LOG_INFO,
             is_isolated ? "node.isolated" : "node.reconnected",
             "hears_leader=%d unreachable_storage=%u unreachable_compute=%u", hears_leader(reach),
             reach->report.storage_cut_count, reach->report.peer_cut_count);
-    if (refuses_clients && !reach->refuses_clients && node->port != NULL)
-        port_drop_clients(node->port);
+    if (refuses_clients && !reach->refuses_clients)
+        options->on_refusing(options->context);
     reach->is_isolated = is_isolated;
     reach->refuses_clients = refuses_clients;
-    node->metrics.is_isolated = is_isolated;
+    options->metrics->is_isolated = is_isolated;
 }
 
 static void judge_without_leader(struct reach *reach, struct census *census)
@@ -335,7 +330,7 @@ static void judge_without_leader(struct reach *reach, struct census *census)
     const struct link *link;
     bool has_leader = false;
 
-    census->working_count += ownership_each_working(reach->node->ownership, NULL, NULL);
+    census->working_count += ownership_each_working(reach->options.ownership, NULL, NULL);
     DL_FOREACH(reach->links, link)
     {
         if (link_is_cut(link))
@@ -344,7 +339,7 @@ static void judge_without_leader(struct reach *reach, struct census *census)
         has_leader |= link->hears_leader;
     }
     bool lacks_shards = census->working_count < census->awake_count ||
-                        sleeping_awaits_leader(reach->node->sleeping);
+                        reach->options.awaits_leader(reach->options.context);
     bool looks_isolated =
         (reach->cut_count > 0 && census->working_count == 0) || (has_leader && lacks_shards);
     reach->isolated_count = looks_isolated ? reach->isolated_count + 1 : 0;
@@ -363,45 +358,47 @@ void reach_on_renewed(struct reach *reach, const struct meta_renew_result *resul
 static void on_tick(struct env_timer *timer)
 {
     struct reach *reach = CONTAINER_OF(timer, struct reach, timer);
-    struct compute_node *node = reach->node;
+    const struct reach_options *options = &reach->options;
     struct census census = { .reach = reach };
 
-    env_timer_after_ms(node->env, timer, TICK_MS, on_tick);
+    env_timer_after_ms(options->env, timer, TICK_MS, on_tick);
     reach->leaderless_count += hears_leader(reach);
-    bool is_alone = node->is_registered && !hears_leader(reach);
+    bool is_alone = options->self->is_registered && !hears_leader(reach);
     if (is_alone)
-        cluster_view_shards(node->view, census_visit, &census);
+        cluster_view_shards(options->view, census_visit, &census);
     look_at_links(reach);
-    node->metrics.shard_stalled_count = ownership_look_for_stalls(node->ownership, STALLED_TICKS);
+    options->metrics->shard_stalled_count =
+        ownership_look_for_stalls(options->ownership, STALLED_TICKS);
     reach->report.is_stalled =
-        node->metrics.shard_stalled_count > 0 && !BUG(node->env, stalled_owner_stays);
-    node->metrics.storage_cut_count = reach->report.storage_cut_count;
-    node->metrics.peer_cut_count = reach->report.peer_cut_count;
+        options->metrics->shard_stalled_count > 0 && !BUG(options->env, stalled_owner_stays);
+    options->metrics->storage_cut_count = reach->report.storage_cut_count;
+    options->metrics->peer_cut_count = reach->report.peer_cut_count;
     if (is_alone)
         judge_without_leader(reach, &census);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-struct reach *reach_create(struct compute_node *node)
+struct reach *reach_create(const struct reach_options *options)
 {
-    struct reach *reach = (struct reach *)mem_alloc(node->env->mem, sizeof(*reach));
+    struct reach *reach = (struct reach *)mem_alloc(options->env->mem, sizeof(*reach));
     /* Of two roles: each certificate still has to be that of the node. */
-    const struct rpc_peers_options options = {
-        .env = node->env, .tls = node->tls_internal, .role = TLS_ROLE_NONE, .cluster = node->cluster
-    };
+    const struct rpc_peers_options peers = { .env = options->env,
+        .tls = options->tls,
+        .role = TLS_ROLE_NONE,
+        .cluster = options->self->cluster };
 
-    reach->node = node;
-    reach->peers = rpc_peers_create(&options);
+    reach->options = *options;
+    reach->peers = rpc_peers_create(&peers);
     reach->leaderless_count = SILENT_TICKS;
-    env_timer_after_ms(node->env, &reach->timer, TICK_MS, on_tick);
+    env_timer_after_ms(options->env, &reach->timer, TICK_MS, on_tick);
     return reach;
 }
 
 void reach_stop(struct reach *reach)
 {
     reach->is_stopped = true;
-    env_timer_stop(reach->node->env, &reach->timer);
+    env_timer_stop(reach->options.env, &reach->timer);
     while (reach->links != NULL)
         link_drop(reach, reach->links);
 }
@@ -416,7 +413,7 @@ void reach_close(struct reach *reach, void (*closed)(void *context), void *conte
 void reach_destroy(struct reach *reach)
 {
     ASSERT(reach->peers == NULL);
-    mem_free(reach->node->env->mem, reach);
+    mem_free(reach->options.env->mem, reach);
 }
 
 const struct meta_links *reach_links(const struct reach *reach)

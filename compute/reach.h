@@ -25,13 +25,30 @@
  *                    refuses_clients u8, as much padding */
 #pragma once
 
-#include "compute/cluster_view.h"
+#include "compute/ownership.h"
+#include "compute/router/forward.h"
 
-struct compute_node;
 struct reach;
 struct rpc_server;
 
-struct reach *reach_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct reach_options {
+    struct env *env;
+    const struct compute_self *self;
+    struct compute_metrics *metrics;
+    struct tls_context *tls;
+    struct cluster_view *view;
+    struct storage_link *link;
+    struct ownership *ownership;
+    struct forwarder *forwarder;
+    /* Returns true if a request waits for the leader to wake its instance (sleeping.h). */
+    bool (*awaits_leader)(void *context);
+    /* The node has begun to refuse clients. The callee closes their connections. */
+    void (*on_refusing)(void *context);
+    void *context;
+};
+
+struct reach *reach_create(const struct reach_options *options);
 /* Answers the probes of other compute nodes. */
 void reach_serve(struct reach *reach, struct rpc_server *server);
 /* No probe and no verdict follows. */

@@ -2,9 +2,21 @@
  * its shards are idle, and asks it to wake the instances that requests wait for. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/router/router.h"
 
-struct sleeping *sleeping_create(struct compute_node *node);
+struct sleeping;
+
+/* All pointers are borrowed. */
+struct sleeping_options {
+    struct env *env;
+    const struct compute_self *self;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct ownership *ownership;
+    struct router *router;
+};
+
+struct sleeping *sleeping_create(const struct sleeping_options *options);
 void sleeping_stop(struct sleeping *sleeping);
 void sleeping_destroy(struct sleeping *sleeping); /* after the client was closed */
 

@@ -1,14 +1,12 @@
 /* See standbys.h. An entry waits (in `waiting`), reads, or has read. */
-#define uthash_malloc(size)    mem_alloc(standbys->node->env->mem, size)
-#define uthash_free(ptr, size) mem_free(standbys->node->env->mem, ptr)
+#define uthash_malloc(size)    mem_alloc(standbys->options.env->mem, size)
+#define uthash_free(ptr, size) mem_free(standbys->options.env->mem, ptr)
 
 #include "compute/standbys.h"
 
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/list.h"
-#include "compute/compute_node.h"
-#include "compute/ownership.h"
 
 struct entry {
     uint64_t id;
@@ -21,7 +19,7 @@ struct entry {
 };
 
 struct standbys {
-    struct compute_node *node; /* borrowed */
+    struct standbys_options options;
     struct entry *entries;
     struct entry *waiting;
     uint32_t reading_count, closing_count;
@@ -30,11 +28,11 @@ struct standbys {
     void *context;
 };
 
-struct standbys *standbys_create(struct compute_node *node)
+struct standbys *standbys_create(const struct standbys_options *options)
 {
-    struct standbys *standbys = (struct standbys *)mem_alloc(node->env->mem, sizeof(*standbys));
+    struct standbys *standbys = (struct standbys *)mem_alloc(options->env->mem, sizeof(*standbys));
 
-    standbys->node = node;
+    standbys->options = *options;
     return standbys;
 }
 
@@ -42,7 +40,7 @@ void standbys_destroy(struct standbys *standbys)
 {
     ASSERT(standbys->entries == NULL);
     ASSERT(standbys->closing_count == 0);
-    mem_free(standbys->node->env->mem, standbys);
+    mem_free(standbys->options.env->mem, standbys);
 }
 
 static void standbys_on_timer(struct env_timer *timer);
@@ -50,7 +48,7 @@ static void standbys_on_timer(struct env_timer *timer);
 /* Not at once: the rows of a batch are all counted before the cache is shared among them. */
 static void step_soon(struct standbys *standbys)
 {
-    env_timer_after_ms(standbys->node->env, &standbys->timer, 0, standbys_on_timer);
+    env_timer_after_ms(standbys->options.env, &standbys->timer, 0, standbys_on_timer);
 }
 
 static void entry_on_read(void *context)
@@ -65,22 +63,23 @@ static void entry_on_read(void *context)
 static void entry_start(struct entry *entry)
 {
     struct standbys *standbys = entry->standbys;
-    struct compute_node *node = standbys->node;
-    uint64_t count = (uint64_t)HASH_COUNT(standbys->entries) + ownership_count(node->ownership);
-    const struct standby_options options = { .env = node->env,
+    const struct standbys_options *options = &standbys->options;
+    uint64_t count =
+        (uint64_t)HASH_COUNT(standbys->entries) + options->owned_count(options->context);
+    const struct standby_options standby = { .env = options->env,
         .id = { entry->id },
-        .owner = { node->uuid, node->incarnation },
-        .meta = node->meta,
-        .link = node->link,
-        .cache_bytes_max =
-            u64_min(node->config->cache_bytes, node->config->node_cache_bytes / u64_max(count, 1)),
+        .owner = { options->self->uuid, options->self->incarnation },
+        .meta = options->meta,
+        .link = options->link,
+        .cache_bytes_max = u64_min(
+            options->config->cache_bytes, options->config->node_cache_bytes / u64_max(count, 1)),
         .on_read = entry_on_read,
         .context = entry };
 
     DL_DELETE(standbys->waiting, entry);
     entry->is_reading = true;
     standbys->reading_count++;
-    entry->standby = standby_create(&options);
+    entry->standby = standby_create(&standby);
 }
 
 static void standbys_on_timer(struct env_timer *timer)
@@ -105,7 +104,7 @@ static void entry_drop(struct entry *entry)
 {
     struct standbys *standbys = entry->standbys;
 
-    env_timer_stop(standbys->node->env, &entry->expiry);
+    env_timer_stop(standbys->options.env, &entry->expiry);
     HASH_DELETE(hh, standbys->entries, entry);
     standbys->reading_count -= entry->is_reading;
     if (entry->standby == NULL) {
@@ -114,7 +113,7 @@ static void entry_drop(struct entry *entry)
         standbys->closing_count++;
         standby_close(entry->standby, standbys_on_closed, standbys);
     }
-    mem_free(standbys->node->env->mem, entry);
+    mem_free(standbys->options.env->mem, entry);
 }
 
 static void entry_on_expiry(struct env_timer *timer)
@@ -132,23 +131,23 @@ static struct entry *entry_find(struct standbys *standbys, struct shard_id id)
 
 void standbys_on_shard(struct standbys *standbys, const struct meta_shard *row)
 {
-    struct compute_node *node = standbys->node;
+    const struct standbys_options *options = &standbys->options;
     struct entry *entry = entry_find(standbys, row->id);
-    bool is_standby = uuid_equal(row->standby, node->uuid);
+    bool is_standby = uuid_equal(row->standby, options->self->uuid);
 
     ASSERT(standbys->done == NULL);
     /* One that has not begun when the shard is desired here comes too late. */
     if (entry != NULL && !is_standby &&
-        (entry->standby == NULL || !uuid_equal(row->desired, node->uuid)))
+        (entry->standby == NULL || !uuid_equal(row->desired, options->self->uuid)))
         entry_drop(entry);
     if (entry != NULL || !is_standby)
         return;
-    entry = (struct entry *)mem_alloc(node->env->mem, sizeof(*entry));
+    entry = (struct entry *)mem_alloc(options->env->mem, sizeof(*entry));
     entry->id = row->id.value;
     entry->standbys = standbys;
     HASH_ADD(hh, standbys->entries, id, sizeof(entry->id), entry);
     DL_APPEND(standbys->waiting, entry);
-    env_timer_after_ms(node->env, &entry->expiry, STANDBYS_KEPT_MS, entry_on_expiry);
+    env_timer_after_ms(options->env, &entry->expiry, STANDBYS_KEPT_MS, entry_on_expiry);
     step_soon(standbys);
 }
 

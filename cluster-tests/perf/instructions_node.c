@@ -111,7 +111,7 @@ static void consumer_on_messages(struct receive_op *consume)
     consumer->open_count = consume->message_count;
     for (uint32_t i = 0; i < consume->message_count; i++) {
         const struct record_message *message = &consume->messages[i];
-        struct router_target target = router_find(bench->node, consume->shard);
+        struct router_target target = router_find(bench->node->router, consume->shard);
 
         ASSERT(message->attempt == 1);
         consumer->acks[i] = (struct shard_ack){
@@ -122,8 +122,8 @@ static void consumer_on_messages(struct receive_op *consume)
             .offset = message->offset,
             .attempt = message->attempt
         };
-        router_submit(
-            bench->node, &target, &consumer->calls[i], &consumer->acks[i].head, deadline_ns(bench));
+        router_submit(bench->node->router, &target, &consumer->calls[i], &consumer->acks[i].head,
+            deadline_ns(bench));
     }
 }
 

@@ -1,13 +1,11 @@
 /* See ask_service.h. The server does not close before each request is answered. */
 #include "compute/admin/ask_service.h"
 
-#include "compute/router/ask_all.h"
-
 #define ASK_OPEN_MAX    64u /* of all operators, at this node */
 #define ASK_WAIT_MS_MAX UINT64_C(600000)
 
 struct service_call {
-    struct compute_node *node; /* borrowed */
+    struct ask_service *service; /* borrowed */
     struct rpc_request *request;
     struct ask_all ask;
 };
@@ -15,7 +13,7 @@ struct service_call {
 static void call_on_done(struct ask_all *ask)
 {
     struct service_call *call = CONTAINER_OF(ask, struct service_call, ask);
-    struct mem *mem = call->node->env->mem;
+    struct mem *mem = call->service->env->mem;
     size_t size_bytes = 1;
 
     for (uint32_t i = 0; i < ask->answer_count; i++)
@@ -23,7 +21,7 @@ static void call_on_done(struct ask_all *ask)
     struct writer out = writer_make(mem_realloc(mem, NULL, size_bytes), size_bytes);
     for (uint32_t i = 0; i < ask->answer_count; i++)
         ask_answer_encode(&out, &ask->answers[i]);
-    call->node->operator_ask_count--;
+    call->service->open_count--;
     rpc_request_answer(call->request, ask->status, writer_slice(&out));
     mem_free(mem, out.base);
     mem_free(mem, call);
@@ -46,33 +44,33 @@ static uint64_t until_ns(struct env *env, const struct rpc_request *request)
 
 static void on_request(struct rpc_request *request, void *context)
 {
-    struct compute_node *node = (struct compute_node *)context;
+    struct ask_service *service = (struct ask_service *)context;
     struct ask_request asked;
     enum status status = ask_request_decode(request->payload, &asked);
 
     if (status == STATUS_OK && ask_manner(asked.verb) > ASK_QUESTION &&
         asked.note.subject.size_bytes == 0)
         status = STATUS_INVALID;
-    if (status == STATUS_OK && node->operator_ask_count >= ASK_OPEN_MAX)
+    if (status == STATUS_OK && service->open_count >= ASK_OPEN_MAX)
         status = STATUS_OVERLOAD;
     if (status != STATUS_OK) {
         rpc_request_answer(request, status, BYTES_NONE);
         return;
     }
-    struct service_call *call = (struct service_call *)mem_alloc(node->env->mem, sizeof(*call));
-    call->node = node;
+    struct service_call *call = (struct service_call *)mem_alloc(service->env->mem, sizeof(*call));
+    call->service = service;
     call->request = request;
     call->ask = (struct ask_all){
-        .request = asked, .until_ns = until_ns(node->env, request), .done = call_on_done
+        .request = asked, .until_ns = until_ns(service->env, request), .done = call_on_done
     };
     memcpy(call->ask.caller.bytes, request->peer.node_uuid, sizeof(call->ask.caller.bytes));
-    node->operator_ask_count++;
+    service->open_count++;
     request->context = call;
     request->on_cancel = call_on_cancel;
-    ask_all_submit(node, &call->ask);
+    ask_all_submit(service->asker, &call->ask);
 }
 
-void ask_service_serve(struct compute_node *node, struct rpc_server *server)
+void ask_service_serve(struct ask_service *service, struct rpc_server *server)
 {
-    rpc_server_handle(server, ASK_OPERATOR, 1u << TLS_ROLE_OPERATOR, on_request, node);
+    rpc_server_handle(server, ASK_OPERATOR, 1u << TLS_ROLE_OPERATOR, on_request, service);
 }

@@ -2,7 +2,16 @@
  * Any compute node takes it. An order goes into the audit under the operator's certificate. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/router/ask_all.h"
 #include "net/rpc/rpc_server.h"
 
-void ask_service_serve(struct compute_node *node, struct rpc_server *server);
+/* The caller fills in the pointers, which are borrowed, and zeroes the rest. */
+struct ask_service {
+    struct env *env;
+    struct asker *asker;
+
+    /* private */
+    uint32_t open_count;
+};
+
+void ask_service_serve(struct ask_service *service, struct rpc_server *server);

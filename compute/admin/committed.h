@@ -2,7 +2,13 @@
  * replica may hold blocks that a seal will cut off. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/ownership.h"
 #include "net/rpc/rpc_server.h"
 
-void committed_serve(struct compute_node *node, struct rpc_server *server);
+/* All pointers are borrowed. */
+struct committed_service {
+    struct env *env;
+    struct ownership *ownership;
+};
+
+void committed_serve(struct committed_service *service, struct rpc_server *server);

@@ -14,7 +14,7 @@ static void lag_on_done(struct ask_all *ask)
     struct group_admin_lag *op = CONTAINER_OF(ask, struct group_admin_lag, ask);
     struct arena arena;
 
-    arena_init(&arena, op->node->env->mem, GROUP_ARENA_BYTES);
+    arena_init(&arena, op->admin->env->mem, GROUP_ARENA_BYTES);
     op->status = ask_all_status(ask);
     if (op->status == STATUS_OK)
         op->status =
@@ -23,16 +23,16 @@ static void lag_on_done(struct ask_all *ask)
     arena_deinit(&arena);
 }
 
-void group_admin_lag_submit(struct compute_node *node, struct group_admin_lag *op)
+void group_admin_lag_submit(struct group_admin *admin, struct group_admin_lag *op)
 {
-    op->node = node;
+    op->admin = admin;
     op->ask = (struct ask_all){ .request = { .instance = op->instance,
                                     .shard = ASK_EVERY_SHARD,
                                     .verb = ASK_GROUP_LAG,
                                     .bytes = bytes_make(&op->group, sizeof(op->group)) },
         .until_ns = op->until_ns,
         .done = lag_on_done };
-    ask_all_submit(node, &op->ask);
+    ask_all_submit(admin->asker, &op->ask);
 }
 
 static void reset_on_done(struct ask_all *ask)
@@ -43,9 +43,9 @@ static void reset_on_done(struct ask_all *ask)
     op->done(op);
 }
 
-void group_admin_reset_submit(struct compute_node *node, struct group_admin_reset *op)
+void group_admin_reset_submit(struct group_admin *admin, struct group_admin_reset *op)
 {
-    const struct view_instance *instance = cluster_view_instance(node->view, op->group->instance);
+    const struct view_instance *instance = cluster_view_instance(admin->view, op->group->instance);
     const struct group_topic topic = { op->topic->id, op->topic->queue_count,
         op->topic->shard_base };
     const struct group_reset reset = { op->group->id, (uint8_t)op->to, op->time_ms,
@@ -65,7 +65,7 @@ void group_admin_reset_submit(struct compute_node *node, struct group_admin_rese
         .user = bytes_from_text(op->access_key),
         .until_ns = op->until_ns,
         .done = reset_on_done };
-    ask_all_submit(node, &op->ask);
+    ask_all_submit(admin->asker, &op->ask);
 }
 
 /* ---- members --------------------------------------------------------------------------------- */
@@ -77,12 +77,12 @@ struct members_call {
 
 /* The answer of this node; its base is the caller's to free. */
 static struct writer members_here(
-    struct compute_node *node, struct instance_id instance, struct group_id group)
+    struct group_admin *admin, struct instance_id instance, struct group_id group)
 {
     struct writer out = writer_make(
-        mem_realloc(node->env->mem, NULL, GROUP_MEMBERS_BYTES_MAX), GROUP_MEMBERS_BYTES_MAX);
+        mem_realloc(admin->env->mem, NULL, GROUP_MEMBERS_BYTES_MAX), GROUP_MEMBERS_BYTES_MAX);
 
-    grpc_members_list(node, instance, group, &out);
+    grpc_members_list(admin->node, instance, group, &out);
     return out;
 }
 
@@ -105,7 +105,7 @@ static void members_take(struct group_admin_members *op, enum status status, str
 static void members_on_answer(struct rpc_call *rpc)
 {
     struct members_call *call = CONTAINER_OF(rpc, struct members_call, rpc);
-    struct mem *mem = call->op->node->env->mem;
+    struct mem *mem = call->op->admin->env->mem;
 
     members_take(call->op, rpc->status, rpc->answer);
     mem_free(mem, call);
@@ -114,50 +114,50 @@ static void members_on_answer(struct rpc_call *rpc)
 static void members_ask(const struct view_node *row, void *context)
 {
     struct group_admin_members *op = (struct group_admin_members *)context;
-    struct compute_node *node = op->node;
+    struct group_admin *admin = op->admin;
     const uint64_t request[] = { op->instance.value, op->group.value };
 
-    if (uuid_equal(row->uuid, node->uuid))
+    if (uuid_equal(row->uuid, admin->self->uuid))
         return;
-    if (!forward_is_up(node->forwarder, row->uuid) ||
-        *cluster_view_format(node->view) < ASK_FORMAT) {
+    if (!forward_is_up(admin->forwarder, row->uuid) ||
+        *cluster_view_format(admin->view) < ASK_FORMAT) {
         op->silent_count++;
         return;
     }
-    struct members_call *call = (struct members_call *)mem_alloc(node->env->mem, sizeof(*call));
+    struct members_call *call = (struct members_call *)mem_alloc(admin->env->mem, sizeof(*call));
     call->op = op;
     call->rpc = (struct rpc_call){ .method = GROUP_MEMBERS,
         .payload = bytes_make(request, sizeof(request)),
-        .deadline_ns = env_now_ns(node->env) + GROUP_MEMBERS_MS * 1000000u,
+        .deadline_ns = env_now_ns(admin->env) + GROUP_MEMBERS_MS * 1000000u,
         .done = members_on_answer };
     op->open_count++;
-    forward_call_node(node->forwarder, row->uuid, &call->rpc);
+    forward_call_node(admin->forwarder, row->uuid, &call->rpc);
 }
 
 static void members_on_begun(struct env_req *req)
 {
     struct group_admin_members *op = CONTAINER_OF(req, struct group_admin_members, req);
-    struct mem *mem = op->node->env->mem;
-    struct writer here = members_here(op->node, op->instance, op->group);
+    struct mem *mem = op->admin->env->mem;
+    struct writer here = members_here(op->admin, op->instance, op->group);
 
-    cluster_view_each_compute(op->node->view, members_ask, op);
+    cluster_view_each_compute(op->admin->view, members_ask, op);
     members_take(op, STATUS_OK, writer_slice(&here));
     mem_free(mem, here.base);
 }
 
-void group_admin_members_submit(struct compute_node *node, struct group_admin_members *op)
+void group_admin_members_submit(struct group_admin *admin, struct group_admin_members *op)
 {
-    op->node = node;
+    op->admin = admin;
     op->members = (struct group_members){ 0 };
     op->silent_count = 0;
     op->open_count = 1; /* this node */
-    arena_init(&op->arena, node->env->mem, GROUP_ARENA_BYTES);
-    env_defer(node->env, &op->req, members_on_begun);
+    arena_init(&op->arena, admin->env->mem, GROUP_ARENA_BYTES);
+    env_defer(admin->env, &op->req, members_on_begun);
 }
 
 static void members_on_request(struct rpc_request *request, void *context)
 {
-    struct compute_node *node = (struct compute_node *)context;
+    struct group_admin *admin = (struct group_admin *)context;
     struct reader in = { request->payload };
     struct instance_id instance;
     struct group_id group;
@@ -167,13 +167,13 @@ static void members_on_request(struct rpc_request *request, void *context)
         rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
         return;
     }
-    struct writer out = members_here(node, instance, group);
+    struct writer out = members_here(admin, instance, group);
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
-    mem_free(node->env->mem, out.base);
+    mem_free(admin->env->mem, out.base);
 }
 
-void group_admin_serve(struct compute_node *node, struct rpc_server *server)
+void group_admin_serve(struct group_admin *admin, struct rpc_server *server)
 {
     rpc_server_handle(server, GROUP_MEMBERS, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_COMPUTE,
-        members_on_request, node);
+        members_on_request, admin);
 }

@@ -8,6 +8,16 @@
 #include "net/proto/group.h"
 #include "net/rpc/rpc_server.h"
 
+/* All pointers are borrowed. */
+struct group_admin {
+    struct env *env;
+    const struct compute_self *self;
+    struct cluster_view *view;
+    struct forwarder *forwarder;
+    struct asker *asker;
+    struct compute_node *node; /* only for grpc_members_list() */
+};
+
 struct group_admin_lag {
     struct instance_id instance;              /* in */
     struct group_id group;                    /* in */
@@ -18,9 +28,9 @@ struct group_admin_lag {
     struct group_lag lag;                     /* out, with OK */
 
     struct ask_all ask; /* for ask_all_cancel() */
-    struct compute_node *node;
+    struct group_admin *admin;
 };
-void group_admin_lag_submit(struct compute_node *node, struct group_admin_lag *op);
+void group_admin_lag_submit(struct group_admin *admin, struct group_admin_lag *op);
 
 /* It goes into the audit as the order of `user`. */
 struct group_admin_reset {
@@ -38,7 +48,7 @@ struct group_admin_reset {
     uint8_t request[GROUP_RESET_HEAD_BYTES + sizeof(struct group_topic)];
     char access_key[NAME_BYTES_MAX + 1], subject[NAME_BYTES_MAX + 1], detail[ASK_DETAIL_BYTES_MAX];
 };
-void group_admin_reset_submit(struct compute_node *node, struct group_admin_reset *op);
+void group_admin_reset_submit(struct group_admin *admin, struct group_admin_reset *op);
 
 /* Of all compute nodes that clients can reach. It takes two seconds at most. */
 struct group_admin_members {
@@ -51,12 +61,12 @@ struct group_admin_members {
     uint32_t silent_count;                        /* out: nodes that did not answer */
 
     /* private */
-    struct compute_node *node;
+    struct group_admin *admin;
     struct arena arena;
     struct env_req req;
     uint32_t open_count;
 };
-void group_admin_members_submit(struct compute_node *node, struct group_admin_members *op);
+void group_admin_members_submit(struct group_admin *admin, struct group_admin_members *op);
 
 /* GROUP_MEMBERS, for operators and for other compute nodes. */
-void group_admin_serve(struct compute_node *node, struct rpc_server *server);
+void group_admin_serve(struct group_admin *admin, struct rpc_server *server);

@@ -6,16 +6,14 @@
 #include "base/checksum.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "compute/quota/admission.h"
 #include "compute/gateway/grpc/throttled.h"
-#include "compute/router/ask_all.h"
 
 #define SCROLL_HEAD_BYTES 8u
 #define PAGE_BYTES        (1u << 20) /* no further step above it */
 #define ARENA_BYTES_MAX   (64u << 20)
 
 struct message_search_run {
-    struct compute_node *node; /* borrowed */
+    struct message_searcher *searcher; /* borrowed */
     struct message_search *op; /* borrowed */
     struct env_req req;
     struct ask_all ask;
@@ -86,14 +84,14 @@ static void run_end(struct message_search_run *run, enum status status)
     struct message_search *op = run->op;
 
     if (run->prev != NULL)
-        DL_DELETE(run->node->searches, run);
+        DL_DELETE(run->searcher->searches, run);
     op->status = status;
     op->messages = run->messages;
     op->message_count = status == STATUS_OK ? run->count : 0;
     op->run = NULL;
     op->done(op);
     arena_deinit(&run->arena);
-    mem_free(run->node->env->mem, run);
+    mem_free(run->searcher->env->mem, run);
 }
 
 /* A timer that waits for long is written again, so a search can find several records of it. */
@@ -164,18 +162,18 @@ static void run_on_timer(struct env_timer *timer)
 static bool run_charge(struct message_search_run *run)
 {
     struct message_search *op = run->op;
-    struct compute_node *node = run->node;
+    struct message_searcher *searcher = run->searcher;
 
     for (; run->charged_count < run->count; run->charged_count++) {
-        if (admission_found(
-                node->admission, op->instance, &run->messages[run->charged_count], &op->refusal))
+        if (admission_found(searcher->admission, op->instance, &run->messages[run->charged_count],
+                &op->refusal))
             continue;
-        uint64_t at_ns = throttled_backoff_begin(
-            &run->backoff, node, op->instance, &op->refusal, 0, op->until_ns, op->until_ns);
+        uint64_t at_ns = throttled_backoff_begin(&run->backoff, searcher->node, op->instance,
+            &op->refusal, 0, op->until_ns, op->until_ns);
         if (at_ns == 0)
             run_end(run, STATUS_THROTTLED);
         else
-            env_timer_start(node->env, &run->timer, at_ns, run_on_timer);
+            env_timer_start(searcher->env, &run->timer, at_ns, run_on_timer);
         return false;
     }
     return true;
@@ -185,9 +183,9 @@ static bool run_charge(struct message_search_run *run)
 static void run_step(struct message_search_run *run)
 {
     const struct view_instance *instance =
-        cluster_view_instance(run->node->view, run->op->instance);
+        cluster_view_instance(run->searcher->view, run->op->instance);
 
-    if (run->is_cancelled || run->node->is_stopping) {
+    if (run->is_cancelled || run->searcher->self->is_stopping) {
         run_end(run, run->is_cancelled ? STATUS_CANCELLED : STATUS_UNAVAILABLE);
         return;
     }
@@ -196,7 +194,7 @@ static void run_step(struct message_search_run *run)
     if (instance == NULL || run->shard >= instance->shard_count) {
         run_end(run, STATUS_OK);
     } else if (run->count == run->count_max || run->page_bytes >= PAGE_BYTES ||
-               env_now_ns(run->node->env) >= run->last_step_ns) {
+               env_now_ns(run->searcher->env) >= run->last_step_ns) {
         scroll_encode(run);
         run_end(run, STATUS_OK);
     } else {
@@ -245,7 +243,7 @@ static void run_ask(struct message_search_run *run)
         .until_ns = op->until_ns,
         .done = run_on_asked,
         .context = run };
-    ask_all_submit(run->node, &run->ask);
+    ask_all_submit(run->searcher->asker, &run->ask);
 }
 
 /* A step may read much and find nothing, which no quota counts. */
@@ -253,12 +251,12 @@ static bool run_enter(struct message_search_run *run)
 {
     uint32_t count = 0;
 
-    for (const struct message_search_run *other = run->node->searches; other != NULL;
+    for (const struct message_search_run *other = run->searcher->searches; other != NULL;
          other = other->next)
         count += other->op->instance.value == run->op->instance.value;
     if (count == MESSAGE_SEARCH_OPEN_MAX)
         return false;
-    DL_APPEND(run->node->searches, run);
+    DL_APPEND(run->searcher->searches, run);
     return true;
 }
 
@@ -278,22 +276,22 @@ static void run_on_begun(struct env_req *req)
         run_ask(run);
 }
 
-void message_search_submit(struct compute_node *node, struct message_search *op)
+void message_search_submit(struct message_searcher *searcher, struct message_search *op)
 {
     struct message_search_run *run =
-        (struct message_search_run *)mem_alloc(node->env->mem, sizeof(*run));
-    uint64_t now_ns = env_now_ns(node->env);
+        (struct message_search_run *)mem_alloc(searcher->env->mem, sizeof(*run));
+    uint64_t now_ns = env_now_ns(searcher->env);
 
     ASSERT(op->by != SEARCH_BY_PLACE);
-    run->node = node;
+    run->searcher = searcher;
     run->op = op;
-    run->only_waiting = *cluster_view_format(node->view) >= FORMAT_MESSAGING;
+    run->only_waiting = *cluster_view_format(searcher->view) >= FORMAT_MESSAGING;
     run->count_max = (uint32_t)u64_min(op->message_max, MESSAGE_SEARCH_PAGE_MAX);
     run->last_step_ns = now_ns + (u64_max(op->until_ns, now_ns) - now_ns) / 2;
     op->run = run;
     op->next[0] = 0;
-    arena_init(&run->arena, node->env->mem, ARENA_BYTES_MAX);
-    env_defer(node->env, &run->req, run_on_begun);
+    arena_init(&run->arena, searcher->env->mem, ARENA_BYTES_MAX);
+    env_defer(searcher->env, &run->req, run_on_begun);
 }
 
 void message_search_cancel(struct message_search *op)

@@ -4,7 +4,7 @@
  * instance's receive quota at this node, and waits for it as a pull does. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/router/ask_all.h"
 #include "net/proto/search.h"
 
 #define MESSAGE_SEARCH_PAGE_MAX     256u
@@ -12,6 +12,19 @@
 #define MESSAGE_SEARCH_SCROLL_BYTES ((SEARCH_CURSOR_BYTES_MAX + 16) * 4 / 3 + 4)
 
 struct message_search_run;
+
+/* The caller fills in the pointers, which are borrowed, and zeroes the rest. */
+struct message_searcher {
+    struct env *env;
+    const struct compute_self *self;
+    struct cluster_view *view;
+    struct admission *admission;
+    struct asker *asker;
+    struct compute_node *node; /* only for throttled_backoff_begin() */
+
+    /* private */
+    struct message_search_run *searches;
+};
 
 struct message_search {
     struct instance_id instance; /* in */
@@ -40,6 +53,6 @@ struct message_search {
 };
 
 /* Who submits keeps the node from being destroyed until done. */
-void message_search_submit(struct compute_node *node, struct message_search *op);
+void message_search_submit(struct message_searcher *searcher, struct message_search *op);
 /* Nobody waits for it any more. Done still comes. */
 void message_search_cancel(struct message_search *op);

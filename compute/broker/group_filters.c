@@ -3,8 +3,6 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "compute/ownership.h"
-#include "compute/router/ask_all.h"
 #include "compute/shard/shard_filter.h"
 #include "net/rpc/meta_client.h"
 #include "net/proto/events.h"
@@ -40,7 +38,7 @@ struct report {
 };
 
 struct group_filters {
-    struct compute_node *node; /* borrowed */
+    struct group_filters_options options;
     struct env_timer timer;
     struct told *told; /* NULL before the first poll */
     uint32_t telling_count;
@@ -57,7 +55,7 @@ static struct told *told_slot(struct group_filters *filters, uint64_t key)
 {
     if (filters->told == NULL)
         filters->told =
-            (struct told *)mem_alloc(filters->node->env->mem, TOLD_SLOTS * sizeof(struct told));
+            (struct told *)mem_alloc(filters->options.env->mem, TOLD_SLOTS * sizeof(struct told));
     struct told *slots = &filters->told[key % (TOLD_SLOTS / TOLD_WAYS) * TOLD_WAYS];
     struct told *oldest = slots;
     for (uint32_t i = 0; i < TOLD_WAYS; i++) {
@@ -74,15 +72,15 @@ static void telling_on_done(struct ask_all *ask)
     struct telling *telling = CONTAINER_OF(ask, struct telling, ask);
 
     telling->filters->telling_count--;
-    mem_free(telling->filters->node->env->mem, telling);
+    mem_free(telling->filters->options.env->mem, telling);
 }
 
 static void tell(struct group_filters *filters, struct filter_live_poll poll)
 {
-    struct compute_node *node = filters->node;
-    const struct view_topic *topic = cluster_view_topic_by_id(node->view, poll.topic);
+    const struct group_filters_options *options = &filters->options;
+    const struct view_topic *topic = cluster_view_topic_by_id(options->view, poll.topic);
     const struct view_instance *instance =
-        topic == NULL ? NULL : cluster_view_instance(node->view, topic->instance);
+        topic == NULL ? NULL : cluster_view_instance(options->view, topic->instance);
 
     if (instance == NULL)
         return;
@@ -91,7 +89,7 @@ static void tell(struct group_filters *filters, struct filter_live_poll poll)
     poll.queue_count = topic->type == META_TOPIC_LITE ? poll.shard_count : topic->queue_count;
     size_t size_bytes = filter_live_poll_bytes(&poll);
     struct telling *telling =
-        (struct telling *)mem_alloc(node->env->mem, sizeof(*telling) + size_bytes);
+        (struct telling *)mem_alloc(options->env->mem, sizeof(*telling) + size_bytes);
     struct writer out = writer_make(telling->request, size_bytes);
     filter_live_poll_encode(&out, &poll);
     ASSERT(!out.failed);
@@ -100,23 +98,23 @@ static void tell(struct group_filters *filters, struct filter_live_poll poll)
                                          .shard = ASK_EVERY_SHARD,
                                          .verb = ASK_GROUP_POLLED,
                                          .bytes = writer_slice(&out) },
-        .until_ns = env_turn_ns(node->env) + TELL_WAIT_MS * MS,
+        .until_ns = env_turn_ns(options->env) + TELL_WAIT_MS * MS,
         .done = telling_on_done };
     filters->telling_count++;
-    ask_all_submit(node, &telling->ask);
+    ask_all_submit(options->asker, &telling->ask);
 }
 
 void group_filters_polled(struct group_filters *filters, struct group_id group,
     struct topic_id topic, const struct filter *filter)
 {
-    struct compute_node *node = filters->node;
+    const struct group_filters_options *options = &filters->options;
     const uint64_t names[] = { group.value, topic.value, filter_id(filter) };
 
-    if (*cluster_view_format(node->view) < FORMAT_MESSAGING || node->is_stopping ||
+    if (*cluster_view_format(options->view) < FORMAT_MESSAGING || options->self->is_stopping ||
         filters->telling_count == TELLING_MAX)
         return;
     uint64_t key = checksum_xxh3(bytes_make(names, sizeof(names)));
-    uint64_t now_ns = env_turn_ns(node->env);
+    uint64_t now_ns = env_turn_ns(options->env);
     struct told *told = told_slot(filters, key);
     if (told->key == key && now_ns < told->again_ns)
         return;
@@ -128,10 +126,10 @@ static void renew_one(
     struct group_id group_id, struct topic_id topic, const struct filter *filter, void *context)
 {
     struct group_filters *filters = (struct group_filters *)context;
-    const struct view_group *group = cluster_view_group_by_id(filters->node->view, group_id);
+    const struct view_group *group = cluster_view_group_by_id(filters->options.view, group_id);
     const struct view_shard *shard =
         group == NULL ? NULL
-                      : cluster_view_shard_by_number(filters->node->view, group->instance, 0);
+                      : cluster_view_shard_by_number(filters->options.view, group->instance, 0);
 
     if (shard != NULL && !shard->row.is_asleep)
         group_filters_polled(filters, group_id, topic, filter);
@@ -139,7 +137,7 @@ static void renew_one(
 
 void group_filters_renew(struct group_filters *filters, const struct session_filters *of_consumer)
 {
-    struct env *env = filters->node->env;
+    struct env *env = filters->options.env;
 
     session_filters_each_paused(of_consumer, env->mem, env_turn_ns(env) / MS, renew_one, filters);
 }
@@ -151,10 +149,10 @@ static void on_differ(
     struct topic_id topic_id, struct group_id group_id, uint32_t count, void *context)
 {
     struct group_filters *filters = (struct group_filters *)context;
-    struct compute_node *node = filters->node;
-    const struct view_topic *topic = cluster_view_topic_by_id(node->view, topic_id);
-    const struct view_group *group = cluster_view_group_by_id(node->view, group_id);
-    uint64_t now_ns = env_now_ns(node->env);
+    const struct group_filters_options *options = &filters->options;
+    const struct view_topic *topic = cluster_view_topic_by_id(options->view, topic_id);
+    const struct view_group *group = cluster_view_group_by_id(options->view, group_id);
+    uint64_t now_ns = env_now_ns(options->env);
     struct report *place = NULL;
 
     if (topic == NULL || group == NULL)
@@ -167,7 +165,7 @@ static void on_differ(
         else if (report->topic.value == topic_id.value && report->group.value == group_id.value)
             return;
     }
-    LOG_EVENT(node->env, LOG_WARN, "group.filters_differ",
+    LOG_EVENT(options->env, LOG_WARN, "group.filters_differ",
         "instance=%llu group=%s topic=%s filters=%u", (unsigned long long)group->instance.value,
         group->name, topic->name, count);
     if (place != NULL)
@@ -185,11 +183,11 @@ static void on_noted(struct meta_client_call *call)
 
 static void note(struct group_filters *filters, struct report *report)
 {
-    struct compute_node *node = filters->node;
-    const struct view_topic *topic = cluster_view_topic_by_id(node->view, report->topic);
-    const struct view_group *group = cluster_view_group_by_id(node->view, report->group);
+    const struct group_filters_options *options = &filters->options;
+    const struct view_topic *topic = cluster_view_topic_by_id(options->view, report->topic);
+    const struct view_group *group = cluster_view_group_by_id(options->view, report->group);
     const struct view_instance *instance =
-        group == NULL ? NULL : cluster_view_instance(node->view, group->instance);
+        group == NULL ? NULL : cluster_view_instance(options->view, group->instance);
     struct writer out = writer_make(filters->record, sizeof(filters->record));
 
     if (topic == NULL || instance == NULL) {
@@ -205,10 +203,10 @@ static void note(struct group_filters *filters, struct report *report)
     filters->noting = report;
     filters->note = (struct meta_client_call){ .method = META_COMMAND,
         .command = { .type = META_GROUP_NOTE, .payload = writer_slice(&out) },
-        .deadline_ns = env_now_ns(node->env) + NOTE_MS * MS,
+        .deadline_ns = env_now_ns(options->env) + NOTE_MS * MS,
         .done = on_noted,
         .context = filters };
-    meta_client_call(node->meta, &filters->note);
+    meta_client_call(options->meta, &filters->note);
 }
 
 /* ---- the sweep ------------------------------------------------------------------------------- */
@@ -216,7 +214,7 @@ static void note(struct group_filters *filters, struct report *report)
 static bool is_concurrent(struct group_id id, void *context)
 {
     const struct group_filters *filters = (const struct group_filters *)context;
-    const struct view_group *group = cluster_view_group_by_id(filters->node->view, id);
+    const struct view_group *group = cluster_view_group_by_id(filters->options.view, id);
 
     return group != NULL && !group->fifo;
 }
@@ -230,32 +228,32 @@ static void on_time(struct env_timer *timer)
 {
     struct group_filters *filters = CONTAINER_OF(timer, struct group_filters, timer);
 
-    env_timer_after_ms(filters->node->env, timer, CORE_FILTER_SWEEP_MS, on_time);
-    ownership_each_serving(filters->node->ownership, sweep_shard, filters);
+    env_timer_after_ms(filters->options.env, timer, CORE_FILTER_SWEEP_MS, on_time);
+    ownership_each_serving(filters->options.ownership, sweep_shard, filters);
     for (uint32_t i = 0; i < REPORTS_MAX && filters->noting == NULL; i++) {
         if (filters->reports[i].is_due)
             note(filters, &filters->reports[i]);
     }
 }
 
-struct group_filters *group_filters_create(struct compute_node *node)
+struct group_filters *group_filters_create(const struct group_filters_options *options)
 {
     struct group_filters *filters =
-        (struct group_filters *)mem_alloc(node->env->mem, sizeof(*filters));
+        (struct group_filters *)mem_alloc(options->env->mem, sizeof(*filters));
 
-    filters->node = node;
-    env_timer_after_ms(node->env, &filters->timer, CORE_FILTER_SWEEP_MS, on_time);
+    filters->options = *options;
+    env_timer_after_ms(options->env, &filters->timer, CORE_FILTER_SWEEP_MS, on_time);
     return filters;
 }
 
 void group_filters_stop(struct group_filters *filters)
 {
-    env_timer_stop(filters->node->env, &filters->timer);
+    env_timer_stop(filters->options.env, &filters->timer);
 }
 
 void group_filters_destroy(struct group_filters *filters)
 {
-    struct mem *mem = filters->node->env->mem;
+    struct mem *mem = filters->options.env->mem;
 
     ASSERT(filters->telling_count == 0);
     mem_free(mem, filters->told);

@@ -7,13 +7,23 @@
  * log and to the cluster's events. */
 #pragma once
 
-#include "compute/compute_node.h"
 #include "compute/broker/session_filters.h"
+#include "compute/router/ask_all.h"
 
 /* A poll that stayed empty for so long has reached every shard, also across a failover. */
 #define GROUP_FILTERS_LONG_POLL_MS 15000u
 
-struct group_filters *group_filters_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct group_filters_options {
+    struct env *env;
+    const struct compute_self *self;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct ownership *ownership;
+    struct asker *asker;
+};
+
+struct group_filters *group_filters_create(const struct group_filters_options *options);
 void group_filters_stop(struct group_filters *filters);
 /* After the shards, the forwarder and the client of metadata were closed. */
 void group_filters_destroy(struct group_filters *filters);

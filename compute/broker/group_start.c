@@ -11,15 +11,14 @@
  * is asked again for some seconds, as long as a shard takes to find an owner. Either way the next
  * poll looks again, and a queue that was left out begins where the others did: by itself it would
  * begin at the group's creation, with days of history. */
-#define uthash_malloc(size)    mem_alloc(starts->node->env->mem, size)
-#define uthash_free(ptr, size) mem_free(starts->node->env->mem, ptr)
+#define uthash_malloc(size)    mem_alloc(starts->options.env->mem, size)
+#define uthash_free(ptr, size) mem_free(starts->options.env->mem, ptr)
 
 #include "compute/broker/group_start.h"
 
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "compute/router/router.h"
 
 #define START_BEFORE_MS (10u * 60 * 1000)
 #define START_AHEAD_MS  60000u /* more than nodes differ by in time */
@@ -65,7 +64,7 @@ struct start_entry {
 };
 
 struct group_start {
-    struct compute_node *node; /* borrowed */
+    struct group_start_options options;
     struct start_entry *entries;
 };
 
@@ -74,14 +73,15 @@ static void run_step(struct start_entry *entry);
 /* 0: it is of clocks that were wrong together, and are right again. */
 static uint64_t past_ms(const struct group_start *starts, uint64_t time_ms)
 {
-    return time_ms > cluster_view_time_ms(starts->node->view) + START_AHEAD_MS ? 0 : time_ms;
+    return time_ms > cluster_view_time_ms(starts->options.view) + START_AHEAD_MS ? 0 : time_ms;
 }
 
-struct group_start *group_start_create(struct compute_node *node)
+struct group_start *group_start_create(const struct group_start_options *options)
 {
-    struct group_start *starts = (struct group_start *)mem_alloc(node->env->mem, sizeof(*starts));
+    struct group_start *starts =
+        (struct group_start *)mem_alloc(options->env->mem, sizeof(*starts));
 
-    starts->node = node;
+    starts->options = *options;
     return starts;
 }
 
@@ -94,7 +94,7 @@ static void forget(struct group_start *starts)
         if (entry->run != NULL)
             continue;
         HASH_DELETE(hh, starts->entries, entry);
-        mem_free(starts->node->env->mem, entry);
+        mem_free(starts->options.env->mem, entry);
     }
 }
 
@@ -102,7 +102,7 @@ void group_start_destroy(struct group_start *starts)
 {
     forget(starts);
     ASSERT(starts->entries == NULL);
-    mem_free(starts->node->env->mem, starts);
+    mem_free(starts->options.env->mem, starts);
 }
 
 static struct start_entry *entry_of(
@@ -126,9 +126,9 @@ static void run_end(struct start_entry *entry)
     entry->time_ms = u64_max(past_ms(starts, entry->time_ms), run->time_ms);
     if (run->has_failed) {
         HASH_DELETE(hh, starts->entries, entry);
-        mem_free(starts->node->env->mem, entry);
+        mem_free(starts->options.env->mem, entry);
     }
-    mem_free(starts->node->env->mem, run);
+    mem_free(starts->options.env->mem, run);
     while (wait != NULL) {
         struct group_start_wait *next = wait->next;
 
@@ -157,14 +157,14 @@ static void run_on_answer(struct shard_op *head)
 static void run_ask(struct start_entry *entry, const struct view_topic *topic, uint32_t shard_count)
 {
     struct start_run *run = entry->run;
-    struct compute_node *node = run->starts->node;
+    const struct group_start_options *options = &run->starts->options;
     const struct view_shard *row = cluster_view_shard_by_number(
-        node->view, topic->instance, cluster_view_shard_number(topic, shard_count, run->queue));
+        options->view, topic->instance, cluster_view_shard_number(topic, shard_count, run->queue));
     struct router_target target = { .place = ROUTER_NOWHERE };
     uint32_t i = 0;
 
     if (row != NULL)
-        target = router_find(node, row->row.id);
+        target = router_find(options->router, row->row.id);
     if (target.place == ROUTER_NOWHERE) {
         run->queue++;
         run->failed_count++;
@@ -183,8 +183,8 @@ static void run_ask(struct start_entry *entry, const struct view_topic *topic, u
             .time_ms = run->time_ms,
             .group = { entry->key.group } } };
     run->open_count++;
-    router_submit(node, &target, &call->call, &call->query.head,
-        env_now_ns(node->env) + START_CALL_MS * UINT64_C(1000000));
+    router_submit(options->router, &target, &call->call, &call->query.head,
+        env_now_ns(options->env) + START_CALL_MS * UINT64_C(1000000));
 }
 
 static void run_on_again(struct env_timer *timer)
@@ -199,14 +199,14 @@ static void run_on_again(struct env_timer *timer)
 static void run_later(struct start_run *run, uint64_t wait_ms)
 {
     run->is_waiting = true;
-    env_timer_after_ms(run->starts->node->env, &run->again, wait_ms, run_on_again);
+    env_timer_after_ms(run->starts->options.env, &run->again, wait_ms, run_on_again);
 }
 
 /* All queues were asked. True: they are asked again. */
 static bool run_goes_on(const struct start_entry *entry, const struct view_group *group)
 {
     struct start_run *run = entry->run;
-    struct compute_node *node = run->starts->node;
+    const struct group_start_options *options = &run->starts->options;
     bool is_new = run->found_count == 0;
     bool is_begun = run->missing_count == 0 || run->time_ms != 0;
     bool has_failures = run->failed_count > 0;
@@ -215,7 +215,7 @@ static bool run_goes_on(const struct start_entry *entry, const struct view_group
     if (is_begun && (!has_failures || run->time_ms == 0))
         return false;
     run->queue = run->found_count = run->missing_count = run->failed_count = 0;
-    if (has_failures && env_now_ns(node->env) < run->until_ns) {
+    if (has_failures && env_now_ns(options->env) < run->until_ns) {
         run_later(run, START_TRY_MS);
         return true;
     }
@@ -232,22 +232,22 @@ static bool run_goes_on(const struct start_entry *entry, const struct view_group
     }
     run->time_ms = u64_max(past_ms(run->starts, group->created_ms), 1);
     if (is_new)
-        run->time_ms = u64_max(run->time_ms, cluster_view_time_ms(node->view) - START_BEFORE_MS);
+        run->time_ms = u64_max(run->time_ms, cluster_view_time_ms(options->view) - START_BEFORE_MS);
     return true;
 }
 
 static void run_step(struct start_entry *entry)
 {
     struct start_run *run = entry->run;
-    struct compute_node *node = run->starts->node;
+    const struct group_start_options *options = &run->starts->options;
     const struct view_topic *topic =
-        cluster_view_topic_by_id(node->view, (struct topic_id){ entry->key.topic });
+        cluster_view_topic_by_id(options->view, (struct topic_id){ entry->key.topic });
     const struct view_group *group =
-        cluster_view_group_by_id(node->view, (struct group_id){ entry->key.group });
+        cluster_view_group_by_id(options->view, (struct group_id){ entry->key.group });
     const struct view_instance *instance =
-        topic == NULL ? NULL : cluster_view_instance(node->view, topic->instance);
+        topic == NULL ? NULL : cluster_view_instance(options->view, topic->instance);
 
-    if (instance == NULL || group == NULL || node->is_stopping)
+    if (instance == NULL || group == NULL || options->self->is_stopping)
         run->has_failed = true;
     for (;;) {
         while (!run->has_failed && run->queue < topic->queue_count && run->open_count < START_CALLS)
@@ -267,7 +267,7 @@ bool group_start_submit(struct group_start *starts, struct group_id group, struc
     struct group_start_wait *wait)
 {
     struct start_entry *entry = entry_of(starts, group, topic);
-    struct mem *mem = starts->node->env->mem;
+    struct mem *mem = starts->options.env->mem;
 
     if (entry != NULL && entry->is_known)
         return false;
@@ -281,10 +281,10 @@ bool group_start_submit(struct group_start *starts, struct group_id group, struc
     if (entry->run == NULL) {
         entry->run = (struct start_run *)mem_alloc(mem, sizeof(*entry->run));
         entry->run->starts = starts;
-        entry->run->until_ns = env_now_ns(starts->node->env) + START_TRIES_MS * UINT64_C(1000000);
+        entry->run->until_ns = env_now_ns(starts->options.env) + START_TRIES_MS * UINT64_C(1000000);
         entry->run->calls[0].query.group = group;
         entry->run->calls[0].query.topic = topic;
-        env_timer_after_ms(starts->node->env, &entry->run->again, 0, run_on_again);
+        env_timer_after_ms(starts->options.env, &entry->run->again, 0, run_on_again);
     }
     wait->next = entry->run->waits;
     entry->run->waits = wait;

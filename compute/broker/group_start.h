@@ -5,7 +5,7 @@
  * topic at this node begins in all queues at once. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/router/router.h"
 
 struct group_start;
 
@@ -15,7 +15,15 @@ struct group_start_wait {
     struct group_start_wait *next; /* private */
 };
 
-struct group_start *group_start_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct group_start_options {
+    struct env *env;
+    const struct compute_self *self;
+    struct cluster_view *view;
+    struct router *router;
+};
+
+struct group_start *group_start_create(const struct group_start_options *options);
 void group_start_destroy(struct group_start *starts);
 /* False: the group stands somewhere in all queues, as far as this node knows; nobody is called. */
 MUST_USE bool group_start_submit(struct group_start *starts, struct group_id group,

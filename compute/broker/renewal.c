@@ -5,11 +5,10 @@
 
 #include "base/checksum.h"
 #include "base/mem.h"
-#include "compute/ownership.h"
-#include "compute/reach.h"
-#include "compute/router/forward.h"
 #include "compute/shard/core/ops/core_renew.h"
+#include "net/rpc/rpc_server.h"
 
+#define ARENA_BYTES      (64u << 20)
 #define PLACES_MAX       1024u
 #define PLACED_NS        1000000000u /* they are looked up so often at most */
 #define INSTANCES_FORMAT 7u          /* from which other nodes are told whose the clients are */
@@ -21,7 +20,7 @@ struct heard {
 };
 
 struct renewal {
-    struct compute_node *node; /* borrowed */
+    struct renewal_options options;
     struct env_timer timer;
     /* Of one tick; `capacity` of each. */
     struct heard *heard;
@@ -39,10 +38,11 @@ static uint64_t place_number(const struct view_node *node)
 }
 
 uint64_t renewal_receiver(
-    struct compute_node *node, struct instance_id instance, struct bytes client_id)
+    const struct renewal *renewal, struct instance_id instance, struct bytes client_id)
 {
-    const struct view_instance *row = cluster_view_instance(node->view, instance);
-    const struct view_node *self = cluster_view_node(node->view, node->uuid);
+    const struct renewal_options *options = &renewal->options;
+    const struct view_instance *row = cluster_view_instance(options->view, instance);
+    const struct view_node *self = cluster_view_node(options->view, options->self->uuid);
     uint64_t client = renewal_client(instance, client_id);
 
     if (row == NULL || row->route == META_ROUTE_ACCESS_POINT || self == NULL ||
@@ -56,7 +56,7 @@ uint64_t renewal_receiver(
 static void add_place(const struct view_node *node, void *context)
 {
     struct renewal *renewal = (struct renewal *)context;
-    const struct reach *reach = renewal->node->reach;
+    const struct reach *reach = renewal->options.reach;
 
     if (renewal->place_count < PLACES_MAX && !reach_is_cut(reach, node->uuid) &&
         !reach_is_refusing(reach, node->uuid))
@@ -65,17 +65,17 @@ static void add_place(const struct view_node *node, void *context)
 
 static void find_places(struct renewal *renewal)
 {
-    uint64_t now_ns = env_now_ns(renewal->node->env);
+    uint64_t now_ns = env_now_ns(renewal->options.env);
 
     if (renewal->place_count > 0 && now_ns - renewal->placed_ns < PLACED_NS)
         return;
     renewal->placed_ns = now_ns;
     renewal->place_count = 0;
-    cluster_view_each_compute(renewal->node->view, add_place, renewal);
+    cluster_view_each_compute(renewal->options.view, add_place, renewal);
 }
 
 struct taking {
-    struct compute_node *node;
+    const struct renewal *renewal;
     const struct forward_clients *clients;
 };
 
@@ -102,42 +102,61 @@ static struct shard_clients told_of(
 static void take_one(const struct view_shard *row, void *context)
 {
     const struct taking *taking = (const struct taking *)context;
-    struct shard *shard = ownership_serving(taking->node->ownership, row->row.id);
+    struct shard *shard = ownership_serving(taking->renewal->options.ownership, row->row.id);
 
     if (shard == NULL)
         return;
     struct shard_clients told = told_of(taking->clients, row->row.instance);
-    told.places = taking->node->renewal->places;
-    told.place_count = taking->node->renewal->place_count;
+    told.places = taking->renewal->places;
+    told.place_count = taking->renewal->place_count;
     if (!taking->clients->is_gone)
         shard_clients_seen(shard, &told);
     else if (told.count == 1)
         shard_client_gone(shard, &told);
 }
 
-void renewal_take(struct compute_node *node, const struct forward_clients *clients)
+static void renewal_take(struct renewal *renewal, const struct forward_clients *clients)
 {
-    struct taking taking = { node, clients };
+    struct taking taking = { renewal, clients };
 
-    find_places(node->renewal);
-    cluster_view_shards(node->view, take_one, &taking);
+    find_places(renewal);
+    cluster_view_shards(renewal->options.view, take_one, &taking);
+}
+
+static void on_clients(struct rpc_request *request, void *context)
+{
+    struct renewal *renewal = (struct renewal *)context;
+    struct forward_clients clients;
+    struct arena arena;
+
+    arena_init(&arena, renewal->options.env->mem, ARENA_BYTES);
+    enum status status = forward_codec_clients_decode(request->payload, &arena, &clients);
+    if (status == STATUS_OK)
+        renewal_take(renewal, &clients);
+    arena_deinit(&arena);
+    rpc_request_answer(request, status, BYTES_NONE);
+}
+
+void renewal_serve(struct renewal *renewal, struct rpc_server *server)
+{
+    rpc_server_handle(server, FORWARD_CLIENTS, 1u << TLS_ROLE_COMPUTE, on_clients, renewal);
 }
 
 static void tell_all(struct renewal *renewal, const struct forward_clients *clients)
 {
     struct forward_clients sent = *clients;
 
-    renewal_take(renewal->node, clients);
-    sent.has_instances = *cluster_view_format(renewal->node->view) >= INSTANCES_FORMAT;
-    forward_tell_clients(renewal->node->forwarder, &sent);
+    renewal_take(renewal, clients);
+    sent.has_instances = *cluster_view_format(renewal->options.view) >= INSTANCES_FORMAT;
+    forward_tell_clients(renewal->options.forwarder, &sent);
 }
 
 /* Streams and polls end with their connection: a client that has neither may be gone, and has to
  * say something each ten seconds, as its heartbeats do. */
 static bool is_alive(const struct renewal *renewal, const struct session *session)
 {
-    uint64_t period_ms = renewal->node->config->invisible_push_ms;
-    uint64_t silent_ms = (env_now_ns(renewal->node->env) - session->seen_ns) / 1000000u;
+    uint64_t period_ms = renewal->options.config->invisible_push_ms;
+    uint64_t silent_ms = (env_now_ns(renewal->options.env) - session->seen_ns) / 1000000u;
     bool is_connected = session->telemetry != NULL || session->poll_count > 0;
 
     return silent_ms <= (is_connected ? period_ms / 3 * 2 : period_ms / 4);
@@ -145,7 +164,7 @@ static bool is_alive(const struct renewal *renewal, const struct session *sessio
 
 static void add_number(struct renewal *renewal, struct instance_id instance, uint64_t number)
 {
-    struct env *env = renewal->node->env;
+    struct env *env = renewal->options.env;
 
     if (renewal->count == FORWARD_CLIENTS_MAX)
         return;
@@ -210,56 +229,56 @@ static void add_receiver(struct session *session, void *context)
     struct bytes client_id = bytes_from_text(session->client_id);
 
     if (session->kind == SESSION_PUSH && is_alive(renewal, session))
-        add_number(renewal, session->instance,
-            renewal_receiver(renewal->node, session->instance, client_id));
+        add_number(
+            renewal, session->instance, renewal_receiver(renewal, session->instance, client_id));
 }
 
 void renewal_tell(struct renewal *renewal)
 {
-    struct compute_node *node = renewal->node;
-    struct forward_clients clients = { .has_receives = *cluster_view_format(node->view) >= 4 };
+    const struct renewal_options *options = &renewal->options;
+    struct forward_clients clients = { .has_receives = *cluster_view_format(options->view) >= 4 };
 
     renewal->count = 0;
-    session_each(node->sessions, add_session, renewal);
-    session_each(node->sessions, add_receiver, renewal); /* as many as fit */
+    session_each(options->sessions, add_session, renewal);
+    session_each(options->sessions, add_receiver, renewal); /* as many as fit */
     list_clients(renewal, &clients);
-    clients.told.period_ms = node->config->invisible_push_ms;
-    bool is_due = arrivals_tell(&node->arrivals, node->env, &clients.told);
-    if ((renewal->count > 0 || (is_due && clients.has_receives)) && node->is_registered)
+    clients.told.period_ms = options->config->invisible_push_ms;
+    bool is_due = arrivals_tell(options->arrivals, options->env, &clients.told);
+    if ((renewal->count > 0 || (is_due && clients.has_receives)) && options->self->is_registered)
         tell_all(renewal, &clients);
 }
 
 static void renewal_tick(struct env_timer *timer)
 {
     struct renewal *renewal = CONTAINER_OF(timer, struct renewal, timer);
-    struct compute_node *node = renewal->node;
+    const struct renewal_options *options = &renewal->options;
 
     renewal_tell(renewal);
-    env_timer_after_ms(node->env, &renewal->timer,
-        node->config->invisible_push_ms / CORE_RENEW_TICKS, renewal_tick);
+    env_timer_after_ms(options->env, &renewal->timer,
+        options->config->invisible_push_ms / CORE_RENEW_TICKS, renewal_tick);
 }
 
-struct renewal *renewal_create(struct compute_node *node)
+struct renewal *renewal_create(const struct renewal_options *options)
 {
-    struct renewal *renewal = (struct renewal *)mem_alloc(node->env->mem, sizeof(*renewal));
+    struct renewal *renewal = (struct renewal *)mem_alloc(options->env->mem, sizeof(*renewal));
 
-    renewal->node = node;
-    env_timer_after_ms(node->env, &renewal->timer,
-        node->config->invisible_push_ms / CORE_RENEW_TICKS, renewal_tick);
+    renewal->options = *options;
+    env_timer_after_ms(options->env, &renewal->timer,
+        options->config->invisible_push_ms / CORE_RENEW_TICKS, renewal_tick);
     return renewal;
 }
 
 void renewal_stop(struct renewal *renewal)
 {
-    env_timer_stop(renewal->node->env, &renewal->timer);
+    env_timer_stop(renewal->options.env, &renewal->timer);
 }
 
 void renewal_destroy(struct renewal *renewal)
 {
-    mem_free(renewal->node->env->mem, renewal->heard);
-    mem_free(renewal->node->env->mem, renewal->clients);
-    mem_free(renewal->node->env->mem, renewal->instances);
-    mem_free(renewal->node->env->mem, renewal);
+    mem_free(renewal->options.env->mem, renewal->heard);
+    mem_free(renewal->options.env->mem, renewal->clients);
+    mem_free(renewal->options.env->mem, renewal->instances);
+    mem_free(renewal->options.env->mem, renewal);
 }
 
 void renewal_goodbye(struct renewal *renewal, struct instance_id instance, struct bytes client_id)
@@ -272,6 +291,6 @@ void renewal_goodbye(struct renewal *renewal, struct instance_id instance, struc
         .instances = &own,
         .told = { .ids = &id, .count = 1 } };
 
-    if (renewal->node->is_registered && !renewal->node->is_stopping)
+    if (renewal->options.self->is_registered && !renewal->options.self->is_stopping)
         tell_all(renewal, &clients);
 }

@@ -6,12 +6,27 @@
 #pragma once
 
 #include "base/checksum.h"
-#include "compute/compute_node.h"
+#include "compute/broker/arrivals.h"
+#include "compute/broker/session.h"
+#include "compute/reach.h"
 #include "compute/router/forward_codec.h"
 
 struct renewal;
 
-struct renewal *renewal_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct renewal_options {
+    struct env *env;
+    const struct compute_config *config;
+    const struct compute_self *self;
+    struct cluster_view *view;
+    struct ownership *ownership;
+    const struct reach *reach;
+    struct forwarder *forwarder;
+    struct session_table *sessions;
+    struct arrivals *arrivals;
+};
+
+struct renewal *renewal_create(const struct renewal_options *options);
 void renewal_stop(struct renewal *renewal);
 void renewal_destroy(struct renewal *renewal);
 /* The number by which shards know a client; never 0. */
@@ -23,9 +38,9 @@ static inline uint64_t renewal_client(struct instance_id instance, struct bytes 
 /* As deliveries name it: XOR the number of this node's address, where the client has to acknowledge
  * what it got from here. Behind an access point any node will do. */
 uint64_t renewal_receiver(
-    struct compute_node *node, struct instance_id instance, struct bytes client_id);
+    const struct renewal *renewal, struct instance_id instance, struct bytes client_id);
 /* At once, before this node goes: what it gave is renewed after it. */
 void renewal_tell(struct renewal *renewal);
 void renewal_goodbye(struct renewal *renewal, struct instance_id instance, struct bytes client_id);
-/* What another node heard, for the shards here. */
-void renewal_take(struct compute_node *node, const struct forward_clients *clients);
+/* Serves FORWARD_CLIENTS, by which other nodes report their clients to the shards here. */
+void renewal_serve(struct renewal *renewal, struct rpc_server *server);

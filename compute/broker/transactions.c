@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/ownership.h"
 #include "net/rpc/meta_client.h"
 #include "net/proto/ask.h"
 #include "net/proto/events.h"
@@ -22,7 +21,7 @@ struct news {
 };
 
 struct transactions {
-    struct compute_node *node; /* borrowed */
+    struct transactions_options options;
     struct env_timer timer;
     struct shard_transactions sum; /* of the look that is being taken */
     struct news news[NEWS_MAX];
@@ -79,10 +78,10 @@ static void news_on_noted(struct meta_client_call *call)
 
 static void news_tell(struct transactions *transactions)
 {
-    struct compute_node *node = transactions->node;
+    const struct transactions_options *options = &transactions->options;
     struct writer out = writer_make(transactions->record, sizeof(transactions->record));
     const struct news *news = &transactions->news[0];
-    uint64_t now_ns = env_now_ns(node->env);
+    uint64_t now_ns = env_now_ns(options->env);
 
     if (transactions->news_count == 0 || transactions->noted_count != 0)
         return;
@@ -92,9 +91,9 @@ static void news_tell(struct transactions *transactions)
         transactions->telling_count = transactions->news_count;
         transactions->quiet_until_ns = now_ns + QUIET_MS * MS;
     }
-    const struct view_topic *topic = cluster_view_topic_by_id(node->view, news->topic);
+    const struct view_topic *topic = cluster_view_topic_by_id(options->view, news->topic);
     const struct view_instance *instance =
-        topic == NULL ? NULL : cluster_view_instance(node->view, topic->instance);
+        topic == NULL ? NULL : cluster_view_instance(options->view, topic->instance);
     if (instance == NULL) {
         news_drop_first(transactions, news->count);
         return;
@@ -111,15 +110,15 @@ static void news_tell(struct transactions *transactions)
         .deadline_ns = now_ns + NOTE_MS * MS,
         .done = news_on_noted,
         .context = transactions };
-    meta_client_call(node->meta, &transactions->note);
+    meta_client_call(options->meta, &transactions->note);
 }
 
 /* ---- giving up ------------------------------------------------------------------------------- */
 
 static void tell_given_up(struct transactions *transactions, const struct transaction_open *open)
 {
-    struct compute_node *node = transactions->node;
-    const struct view_topic *topic = cluster_view_topic_by_id(node->view, open->id.topic);
+    const struct transactions_options *options = &transactions->options;
+    const struct view_topic *topic = cluster_view_topic_by_id(options->view, open->id.topic);
     char id[TRANSACTION_MESSAGE_ID_BYTES + 1] = { 0 };
 
     for (size_t i = 0; i < open->message_id.size_bytes; i++) { /* a client chose these bytes */
@@ -127,8 +126,8 @@ static void tell_given_up(struct transactions *transactions, const struct transa
 
         id[i] = (char)(byte > ' ' && byte <= '~' && byte != '"' ? byte : '?');
     }
-    node->metrics.transaction_given_up_count++;
-    LOG_EVENT(node->env, LOG_WARN, "transaction.given_up",
+    options->metrics->transaction_given_up_count++;
+    LOG_EVENT(options->env, LOG_WARN, "transaction.given_up",
         "instance=%llu topic=%s message_id=%s checks=%u",
         (unsigned long long)(topic == NULL ? 0 : topic->instance.value),
         topic == NULL ? "?" : topic->name, id, open->check_count);
@@ -143,7 +142,7 @@ static void give_up_on_done(struct shard_op *head)
 
     while (transaction_open_decode(&in, &open) == STATUS_OK)
         tell_given_up(op->transactions, &open);
-    mem_free(op->transactions->node->env->mem, op);
+    mem_free(op->transactions->options.env->mem, op);
 }
 
 static void look_at_shard(struct shard *shard, void *context)
@@ -154,7 +153,7 @@ static void look_at_shard(struct shard *shard, void *context)
     shard_transactions(shard, &transactions->sum);
     if (transactions->sum.hopeless_count == before)
         return;
-    struct give_up *op = (struct give_up *)mem_alloc(transactions->node->env->mem, sizeof(*op));
+    struct give_up *op = (struct give_up *)mem_alloc(transactions->options.env->mem, sizeof(*op));
     op->transactions = transactions;
     op->ask.head = (struct shard_op){ .kind = SHARD_OP_ASK, .done = give_up_on_done };
     op->ask.verb = ASK_TRANSACTION_GIVE_UP;
@@ -163,44 +162,44 @@ static void look_at_shard(struct shard *shard, void *context)
 
 void transactions_show(struct transactions *transactions)
 {
-    transactions->node->metrics.transaction_open_count = transactions->sum.open_count;
-    transactions->node->metrics.transaction_oldest_s = transactions->sum.oldest_ms / 1000;
+    transactions->options.metrics->transaction_open_count = transactions->sum.open_count;
+    transactions->options.metrics->transaction_oldest_s = transactions->sum.oldest_ms / 1000;
 }
 
 static void on_look(struct env_timer *timer)
 {
     struct transactions *transactions = CONTAINER_OF(timer, struct transactions, timer);
-    struct compute_node *node = transactions->node;
+    const struct transactions_options *options = &transactions->options;
     struct shard_transactions *sum = &transactions->sum;
 
-    env_timer_after_ms(node->env, timer, transactions_period_ms(node->config), on_look);
+    env_timer_after_ms(options->env, timer, transactions_period_ms(options->config), on_look);
     *sum = (struct shard_transactions){ 0 };
-    ownership_each_serving(node->ownership, look_at_shard, transactions);
-    node->metrics.transaction_begun_count += sum->half_count;
-    node->metrics.transaction_commit_count += sum->commit_count;
-    node->metrics.transaction_rollback_count += sum->rollback_count;
-    node->metrics.transaction_check_count += sum->check_count;
+    ownership_each_serving(options->ownership, look_at_shard, transactions);
+    options->metrics->transaction_begun_count += sum->half_count;
+    options->metrics->transaction_commit_count += sum->commit_count;
+    options->metrics->transaction_rollback_count += sum->rollback_count;
+    options->metrics->transaction_check_count += sum->check_count;
     transactions_show(transactions);
     news_tell(transactions);
 }
 
-struct transactions *transactions_create(struct compute_node *node)
+struct transactions *transactions_create(const struct transactions_options *options)
 {
     struct transactions *transactions =
-        (struct transactions *)mem_alloc(node->env->mem, sizeof(*transactions));
+        (struct transactions *)mem_alloc(options->env->mem, sizeof(*transactions));
 
-    transactions->node = node;
+    transactions->options = *options;
     env_timer_after_ms(
-        node->env, &transactions->timer, transactions_period_ms(node->config), on_look);
+        options->env, &transactions->timer, transactions_period_ms(options->config), on_look);
     return transactions;
 }
 
 void transactions_stop(struct transactions *transactions)
 {
-    env_timer_stop(transactions->node->env, &transactions->timer);
+    env_timer_stop(transactions->options.env, &transactions->timer);
 }
 
 void transactions_destroy(struct transactions *transactions)
 {
-    mem_free(transactions->node->env->mem, transactions);
+    mem_free(transactions->options.env->mem, transactions);
 }

@@ -3,9 +3,19 @@
  * the cluster's events get one record a minute from each node for each topic. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/ownership.h"
 
-struct transactions *transactions_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct transactions_options {
+    struct env *env;
+    const struct compute_config *config;
+    struct compute_metrics *metrics;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct ownership *ownership;
+};
+
+struct transactions *transactions_create(const struct transactions_options *options);
 /* Sets the node's gauges of open transactions to those of the last look. */
 void transactions_show(struct transactions *transactions);
 void transactions_stop(struct transactions *transactions);

@@ -3,8 +3,8 @@
  *
  * All of that goes in steps (base/metrics.h). While a scrape is under way nothing else drops a row,
  * so it can keep its place by a pointer. */
-#define uthash_malloc(size)    mem_alloc(metrics->node->env->mem, size)
-#define uthash_free(ptr, size) mem_free(metrics->node->env->mem, ptr)
+#define uthash_malloc(size)    mem_alloc(metrics->sources->env->mem, size)
+#define uthash_free(ptr, size) mem_free(metrics->sources->env->mem, ptr)
 
 #include "compute/monitoring/group_metrics.h"
 
@@ -12,7 +12,6 @@
 #include "base/heap.h"
 #include "base/metrics.h"
 #include "base/text.h"
-#include "compute/ownership.h"
 #include "compute/shard/shard_gauges.h"
 #include "compute/monitoring/sleep_gauges.h"
 
@@ -44,7 +43,7 @@ struct group_row {
 };
 
 struct group_metrics {
-    struct compute_node *node; /* borrowed */
+    const struct monitoring_sources *sources; /* borrowed */
     struct group_row *rows, *clients;
     uint32_t position_count; /* of rows */
 
@@ -64,7 +63,7 @@ static struct group_row *row_at(
     HASH_FIND(hh, *rows, &key, sizeof(key), row);
     if (row != NULL)
         return row;
-    row = (struct group_row *)mem_alloc(metrics->node->env->mem, sizeof(*row));
+    row = (struct group_row *)mem_alloc(metrics->sources->env->mem, sizeof(*row));
     row->key = key;
     HASH_ADD(hh, *rows, key, sizeof(key), row);
     return row;
@@ -73,7 +72,7 @@ static struct group_row *row_at(
 static void row_drop(struct group_metrics *metrics, struct group_row **rows, struct group_row *row)
 {
     HASH_DELETE(hh, *rows, row);
-    mem_free(metrics->node->env->mem, row);
+    mem_free(metrics->sources->env->mem, row);
 }
 
 static void visit_queue(
@@ -103,7 +102,7 @@ static void visit_session(struct session *session, void *context)
 /* After a scrape a row stays only for its dead letters. */
 static void row_reset(struct group_metrics *metrics, struct group_row *row)
 {
-    struct cluster_view *view = metrics->node->view;
+    struct cluster_view *view = metrics->sources->view;
 
     if (heap_contains(&row->shown))
         heap_remove(&metrics->shown, &row->shown);
@@ -138,19 +137,19 @@ void group_metrics_shard_gone(struct group_metrics *metrics, struct shard *shard
 }
 
 /* False: something of it was deleted. Names have no character that a label would have to escape. */
-static bool labels_of(struct compute_node *node, struct row_key key, char *out)
+static bool labels_of(const struct monitoring_sources *sources, struct row_key key, char *out)
 {
-    const struct view_topic *topic = cluster_view_topic_by_id(node->view, key.topic);
-    const struct view_group *group = cluster_view_group_by_id(node->view, key.group);
+    const struct view_topic *topic = cluster_view_topic_by_id(sources->view, key.topic);
+    const struct view_group *group = cluster_view_group_by_id(sources->view, key.group);
     const struct view_instance *instance = cluster_view_instance(
-        node->view, group != NULL ? group->instance : (struct instance_id){ key.instance });
-    const char *name = node->config->name; /* an operator's, and may have any character */
+        sources->view, group != NULL ? group->instance : (struct instance_id){ key.instance });
+    const char *name = sources->config->name; /* an operator's, and may have any character */
     char cluster[TEXT_UUID_BYTES];
 
     if (instance == NULL || (topic == NULL) != (key.topic.value == 0) ||
         (group == NULL) != (key.group.value == 0))
         return false;
-    text_hex(node->cluster.bytes, sizeof(node->cluster.bytes), false, cluster);
+    text_hex(sources->self->cluster.bytes, sizeof(sources->self->cluster.bytes), false, cluster);
     return text_format(out, METRICS_FAMILY_LABELS_BYTES_MAX,
         "cluster=\"%s\",node_type=\"broker\",node_id=\"%.*s\",instance_id=\"%s%s%s%s%s\"", cluster,
         (int)u64_min(strcspn(name, "\"\\\n"), NAME_BYTES_MAX), name, instance->name,
@@ -158,10 +157,10 @@ static bool labels_of(struct compute_node *node, struct row_key key, char *out)
         group == NULL ? "" : "\",consumer_group=\"", group == NULL ? "" : group->name);
 }
 
-bool group_metrics_labels(struct compute_node *node, struct instance_id instance,
+bool group_metrics_labels(const struct monitoring_sources *sources, struct instance_id instance,
     struct topic_id topic, struct group_id group, char *out)
 {
-    return labels_of(node, (struct row_key){ instance.value, topic, group }, out);
+    return labels_of(sources, (struct row_key){ instance.value, topic, group }, out);
 }
 
 static uint64_t figure_of(const struct group_row *row, enum group_figure figure)
@@ -199,16 +198,16 @@ static struct group_row *row_next(struct group_metrics *metrics, struct metrics_
 
 static bool add_shard(struct group_metrics *metrics, struct metrics_page *page, struct shard_id id)
 {
-    struct compute_node *node = metrics->node;
-    struct shard *shard = ownership_serving(node->ownership, id);
-    const struct view_shard *view = cluster_view_shard(node->view, id);
+    const struct monitoring_sources *sources = metrics->sources;
+    struct shard *shard = ownership_serving(sources->ownership, id);
+    const struct view_shard *view = cluster_view_shard(sources->view, id);
     bool has_begun = metrics->at.topic != 0;
     uint32_t left = POSITIONS_STEP;
 
     metrics_spend(page, 1);
     if (shard == NULL) {
         if (view != NULL && !has_begun)
-            metrics_spend(page, sleep_gauges_groups(&view->row, cluster_view_time_ms(node->view),
+            metrics_spend(page, sleep_gauges_groups(&view->row, cluster_view_time_ms(sources->view),
                                     visit_queue, metrics));
         return true;
     }
@@ -229,7 +228,7 @@ static bool add_shards(struct group_metrics *metrics, struct metrics_page *page)
         shards->next++;
         metrics->at = (struct state_key){ 0 };
     }
-    sleep_gauges_list_free(metrics->node, shards);
+    sleep_gauges_list_free(metrics->sources, shards);
     return true;
 }
 
@@ -237,8 +236,8 @@ static bool add_clients(struct group_metrics *metrics, struct metrics_page *page
 {
     if (metrics_must_pause(page))
         return false;
-    session_each(metrics->node->sessions, visit_session, metrics);
-    metrics_spend(page, session_count(metrics->node->sessions) / SESSIONS_UNIT);
+    session_each(metrics->sources->sessions, visit_session, metrics);
+    metrics_spend(page, session_count(metrics->sources->sessions) / SESSIONS_UNIT);
     return true;
 }
 
@@ -267,7 +266,7 @@ static bool fill_rows(struct group_metrics *metrics, struct metrics_page *page)
 
     if (*stage == STAGE_BEGIN) {
         metrics->is_scraping = true;
-        sleep_gauges_list(metrics->node, &metrics->shards);
+        sleep_gauges_list(metrics->sources, &metrics->shards);
         *stage = STAGE_SHARDS;
     }
     if (*stage == STAGE_SHARDS && add_shards(metrics, page))
@@ -322,7 +321,7 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
         return;
     }
     while (metrics->series_left > 0 && (row = row_next(metrics, page)) != NULL) {
-        if (!is_shown(row, figure) || !labels_of(metrics->node, row->key, labels))
+        if (!is_shown(row, figure) || !labels_of(metrics->sources, row->key, labels))
             continue;
         metrics_put(page, family, labels, figure_of(row, figure));
         metrics->series_left--;
@@ -331,15 +330,15 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-struct group_metrics *group_metrics_create(struct compute_node *node)
+struct group_metrics *group_metrics_create(const struct monitoring_sources *sources)
 {
     struct group_metrics *metrics =
-        (struct group_metrics *)mem_alloc(node->env->mem, sizeof(*metrics));
+        (struct group_metrics *)mem_alloc(sources->env->mem, sizeof(*metrics));
 
-    metrics->node = node;
-    heap_init(&metrics->shown, node->env->mem);
+    metrics->sources = sources;
+    heap_init(&metrics->shown, sources->env->mem);
 #define METRIC(type, figure, text, about)                                                          \
-    metrics_register_family(node->env->metrics,                                                    \
+    metrics_register_family(sources->env->metrics,                                                 \
         &(struct metrics_family){ text, about, METRIC_##type, collect, metrics, figure });
 #include "compute/monitoring/group_metrics.def"
 #undef METRIC
@@ -355,6 +354,6 @@ void group_metrics_destroy(struct group_metrics *metrics)
         row_drop(metrics, &metrics->rows, metrics->rows);
     while (metrics->clients != NULL)
         row_drop(metrics, &metrics->clients, metrics->clients);
-    sleep_gauges_list_free(metrics->node, &metrics->shards);
-    mem_free(metrics->node->env->mem, metrics);
+    sleep_gauges_list_free(metrics->sources, &metrics->shards);
+    mem_free(metrics->sources->env->mem, metrics);
 }

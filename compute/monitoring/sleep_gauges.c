@@ -1,14 +1,13 @@
 /* See sleep_gauges.h. A snapshot comes from another node: it is read as far as it is valid. */
 #include "compute/monitoring/sleep_gauges.h"
 
-#include "compute/ownership.h"
 #include "net/proto/sleep.h"
 #include "net/proto/space.h"
 
 /* ---- which node shows a shard ---------------------------------------------------------------- */
 
 struct listing {
-    struct compute_node *node;
+    const struct monitoring_sources *sources;
     struct sleep_gauges_shards *list;
     const struct view_node *own; /* NULL: this node is not active */
     uint32_t active_count;       /* 0: not counted yet */
@@ -29,10 +28,10 @@ static bool is_shown_here(struct listing *listing, const struct meta_shard *row)
 {
     if (listing->own == NULL || (!row->is_asleep && row->gauges.size_bytes == 0))
         return false;
-    if (BUG(listing->node->env, gauges_shown_by_all))
+    if (BUG(listing->sources->env, gauges_shown_by_all))
         return true;
     if (listing->active_count == 0)
-        cluster_view_each_compute(listing->node->view, rank_visit, listing);
+        cluster_view_each_compute(listing->sources->view, rank_visit, listing);
     return listing->active_count > 0 &&
            row->instance.value % listing->active_count == listing->rank;
 }
@@ -41,27 +40,28 @@ static void list_visit(const struct view_shard *shard, void *context)
 {
     struct listing *listing = (struct listing *)context;
 
-    if (ownership_serving(listing->node->ownership, shard->row.id) != NULL ||
+    if (ownership_serving(listing->sources->ownership, shard->row.id) != NULL ||
         is_shown_here(listing, &shard->row))
         listing->list->ids[listing->list->count++] = shard->row.id;
 }
 
-void sleep_gauges_list(struct compute_node *node, struct sleep_gauges_shards *list)
+void sleep_gauges_list(const struct monitoring_sources *sources, struct sleep_gauges_shards *list)
 {
-    const struct view_node *own = cluster_view_node(node->view, node->uuid);
-    struct listing listing = { .node = node,
+    const struct view_node *own = cluster_view_node(sources->view, sources->self->uuid);
+    struct listing listing = { .sources = sources,
         .list = list,
         .own = own != NULL && own->state == META_NODE_ACTIVE ? own : NULL };
 
-    sleep_gauges_list_free(node, list);
+    sleep_gauges_list_free(sources, list);
     list->ids = (struct shard_id *)mem_alloc(
-        node->env->mem, (cluster_view_shard_count(node->view) + 1) * sizeof(*list->ids));
-    cluster_view_shards(node->view, list_visit, &listing);
+        sources->env->mem, (cluster_view_shard_count(sources->view) + 1) * sizeof(*list->ids));
+    cluster_view_shards(sources->view, list_visit, &listing);
 }
 
-void sleep_gauges_list_free(struct compute_node *node, struct sleep_gauges_shards *list)
+void sleep_gauges_list_free(
+    const struct monitoring_sources *sources, struct sleep_gauges_shards *list)
 {
-    mem_free(node->env->mem, list->ids);
+    mem_free(sources->env->mem, list->ids);
     *list = (struct sleep_gauges_shards){ 0 };
 }
 
@@ -140,19 +140,19 @@ uint64_t sleep_gauges_late_ms(const struct meta_shard *row, uint64_t now_ms)
     return row->sleep.due_ms == 0 ? 0 : now_ms - u64_min(now_ms, row->sleep.due_ms);
 }
 
-void sleep_gauges_add_totals(struct compute_node *node)
+void sleep_gauges_add_totals(
+    const struct monitoring_sources *sources, struct compute_metrics *metrics)
 {
-    struct compute_metrics *metrics = &node->metrics;
     struct sleep_gauges_shards list = { 0 };
-    uint64_t now_ms = cluster_view_time_ms(node->view);
+    uint64_t now_ms = cluster_view_time_ms(sources->view);
 
-    sleep_gauges_list(node, &list);
+    sleep_gauges_list(sources, &list);
     for (uint32_t i = 0; i < list.count; i++) {
-        const struct meta_shard *row = &cluster_view_shard(node->view, list.ids[i])->row;
+        const struct meta_shard *row = &cluster_view_shard(sources->view, list.ids[i])->row;
         struct reader in = { row->gauges };
         struct sleep_gauges head;
 
-        if (ownership_serving(node->ownership, row->id) != NULL)
+        if (ownership_serving(sources->ownership, row->id) != NULL)
             continue;
         metrics->timer_late_ms = u64_max(metrics->timer_late_ms, sleep_gauges_late_ms(row, now_ms));
         if (BILL_TAKE(&in, BILL_GAUGES, head) != STATUS_OK)
@@ -163,5 +163,5 @@ void sleep_gauges_add_totals(struct compute_node *node)
             metrics->transaction_oldest_s = u64_max(metrics->transaction_oldest_s,
                 (head.oldest_half_ms + slept_ms(&head, now_ms)) / 1000);
     }
-    sleep_gauges_list_free(node, &list);
+    sleep_gauges_list_free(sources, &list);
 }

@@ -3,7 +3,7 @@
  * they divide the instances among themselves by id. Reading it wakes nothing. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/monitoring/monitoring_sources.h"
 #include "compute/shard/shard_group.h"
 
 /* The shards that a scrape goes through. All zero is an empty list. */
@@ -14,8 +14,9 @@ struct sleep_gauges_shards {
 };
 
 /* Replaces the list by the shards that this node serves, and those whose snapshot it shows. */
-void sleep_gauges_list(struct compute_node *node, struct sleep_gauges_shards *list);
-void sleep_gauges_list_free(struct compute_node *node, struct sleep_gauges_shards *list);
+void sleep_gauges_list(const struct monitoring_sources *sources, struct sleep_gauges_shards *list);
+void sleep_gauges_list_free(
+    const struct monitoring_sources *sources, struct sleep_gauges_shards *list);
 
 /* The figures of the row's snapshot as they are at `now_ms`: ages have grown, and deliveries have
  * become visible again. A row without a snapshot has none. Returns the number of visits. */
@@ -26,4 +27,5 @@ void sleep_gauges_topics(const struct meta_shard *row, core_tally_visit visit, v
 uint64_t sleep_gauges_late_ms(const struct meta_shard *row, uint64_t now_ms);
 
 /* Adds the snapshots that this node shows to its own gauges of timers and transactions. */
-void sleep_gauges_add_totals(struct compute_node *node);
+void sleep_gauges_add_totals(
+    const struct monitoring_sources *sources, struct compute_metrics *metrics);

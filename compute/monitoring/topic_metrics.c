@@ -3,15 +3,14 @@
  *
  * A scrape goes in steps (base/metrics.h). Only a scrape drops rows, so it can keep its place by a
  * pointer. */
-#define uthash_malloc(size)    mem_alloc(metrics->node->env->mem, size)
-#define uthash_free(ptr, size) mem_free(metrics->node->env->mem, ptr)
+#define uthash_malloc(size)    mem_alloc(metrics->sources->env->mem, size)
+#define uthash_free(ptr, size) mem_free(metrics->sources->env->mem, ptr)
 
 #include "compute/monitoring/topic_metrics.h"
 
 #include "base/hash.h"
 #include "base/metrics.h"
 #include "compute/monitoring/group_metrics.h"
-#include "compute/ownership.h"
 #include "compute/monitoring/sleep_gauges.h"
 
 #define PERMISSION_READ       4u /* as RocketMQ counts */
@@ -36,7 +35,7 @@ struct topic_row {
 };
 
 struct topic_metrics {
-    struct compute_node *node; /* borrowed */
+    const struct monitoring_sources *sources; /* borrowed */
     struct topic_row *topics, *instances;
     struct sleep_gauges_shards shards; /* of the scrape */
     const struct topic_row *next;      /* in the family that is being collected */
@@ -51,7 +50,7 @@ static struct topic_row *row_at(struct topic_metrics *metrics, struct topic_row 
     HASH_FIND(hh, *rows, &id, sizeof(id), row);
     if (row != NULL || HASH_COUNT(*rows) == TOPIC_METRICS_ROWS_MAX)
         return row;
-    row = (struct topic_row *)mem_alloc(metrics->node->env->mem, sizeof(*row));
+    row = (struct topic_row *)mem_alloc(metrics->sources->env->mem, sizeof(*row));
     row->id = id;
     HASH_ADD(hh, *rows, id, sizeof(id), row);
     return row;
@@ -60,7 +59,7 @@ static struct topic_row *row_at(struct topic_metrics *metrics, struct topic_row 
 static void row_drop(struct topic_metrics *metrics, struct topic_row **rows, struct topic_row *row)
 {
     HASH_DELETE(hh, *rows, row);
-    mem_free(metrics->node->env->mem, row);
+    mem_free(metrics->sources->env->mem, row);
 }
 
 static void visit_tally(
@@ -76,11 +75,11 @@ static void visit_tally(
 
 static void add_shard(struct topic_metrics *metrics, struct shard_id id)
 {
-    struct compute_node *node = metrics->node;
-    struct shard *shard = ownership_serving(node->ownership, id);
-    const struct view_shard *view = cluster_view_shard(node->view, id);
+    const struct monitoring_sources *sources = metrics->sources;
+    struct shard *shard = ownership_serving(sources->ownership, id);
+    const struct view_shard *view = cluster_view_shard(sources->view, id);
     const struct view_instance *instance =
-        view == NULL ? NULL : cluster_view_instance(node->view, view->row.instance);
+        view == NULL ? NULL : cluster_view_instance(sources->view, view->row.instance);
     struct shard_figures figures;
 
     if (instance == NULL)
@@ -90,7 +89,8 @@ static void add_shard(struct topic_metrics *metrics, struct shard_id id)
         shard_figures(shard, &figures);
     } else {
         sleep_gauges_topics(&view->row, visit_tally, metrics);
-        figures.timer_late_ms = sleep_gauges_late_ms(&view->row, cluster_view_time_ms(node->view));
+        figures.timer_late_ms =
+            sleep_gauges_late_ms(&view->row, cluster_view_time_ms(sources->view));
     }
     struct topic_row *row = row_at(metrics, &metrics->instances, instance->id.value);
     if (row == NULL)
@@ -124,7 +124,7 @@ static void rows_reset(struct topic_metrics *metrics)
     {
         metrics->visit_count++;
         row->figures[TALLY_HALVES] = row->figures[TALLY_TIMERS] = 0;
-        if (cluster_view_topic_by_id(metrics->node->view, (struct topic_id){ row->id }) == NULL)
+        if (cluster_view_topic_by_id(metrics->sources->view, (struct topic_id){ row->id }) == NULL)
             row_drop(metrics, &metrics->topics, row);
     }
 }
@@ -137,13 +137,13 @@ static bool rows_fill(struct topic_metrics *metrics, struct metrics_page *page)
 
     if (*stage == STAGE_BEGIN) {
         rows_reset(metrics);
-        sleep_gauges_list(metrics->node, shards);
+        sleep_gauges_list(metrics->sources, shards);
         *stage = STAGE_SHARDS;
     }
     for (spend(metrics, page); !metrics_must_pause(page); spend(metrics, page)) {
         if (shards->next == shards->count) {
-            sleep_gauges_list_free(metrics->node, shards);
-            cluster_view_each_name(metrics->node->view, visit_name, metrics);
+            sleep_gauges_list_free(metrics->sources, shards);
+            cluster_view_each_name(metrics->sources->view, visit_name, metrics);
             spend(metrics, page);
             return true;
         }
@@ -165,19 +165,21 @@ void topic_metrics_shard_gone(struct topic_metrics *metrics, struct shard *shard
 }
 
 /* A topic has the figures of its type. */
-static bool labels_of(struct compute_node *node, uint64_t id, unsigned figure, char *out)
+static bool labels_of(
+    const struct monitoring_sources *sources, uint64_t id, unsigned figure, char *out)
 {
     const struct group_id none = { 0 };
 
     if (figure >= TALLY_FIGURES)
         return group_metrics_labels(
-            node, (struct instance_id){ id }, (struct topic_id){ 0 }, none, out);
-    const struct view_topic *topic = cluster_view_topic_by_id(node->view, (struct topic_id){ id });
+            sources, (struct instance_id){ id }, (struct topic_id){ 0 }, none, out);
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(sources->view, (struct topic_id){ id });
     bool is_of_timers =
         figure == TALLY_TIMERS || figure == TALLY_TIMERS_SET || figure == TALLY_TIMERS_DUE;
     return topic != NULL &&
            topic->type == (is_of_timers ? META_TOPIC_DELAY : META_TOPIC_TRANSACTION) &&
-           group_metrics_labels(node, topic->instance, topic->id, none, out);
+           group_metrics_labels(sources, topic->instance, topic->id, none, out);
 }
 
 static void collect(const struct metrics_family *family, struct metrics_page *page)
@@ -197,21 +199,21 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
          metrics->next = (const struct topic_row *)metrics->next->hh.next) {
         if (metrics_must_pause(page))
             return;
-        if (labels_of(metrics->node, metrics->next->id, figure, labels))
+        if (labels_of(metrics->sources, metrics->next->id, figure, labels))
             metrics_put(page, family, labels, metrics->next->figures[figure]);
     }
     while (figure == INSTANCE_PERMISSION && metrics->instances != NULL)
         row_drop(metrics, &metrics->instances, metrics->instances);
 }
 
-struct topic_metrics *topic_metrics_create(struct compute_node *node)
+struct topic_metrics *topic_metrics_create(const struct monitoring_sources *sources)
 {
     struct topic_metrics *metrics =
-        (struct topic_metrics *)mem_alloc(node->env->mem, sizeof(*metrics));
+        (struct topic_metrics *)mem_alloc(sources->env->mem, sizeof(*metrics));
 
-    metrics->node = node;
+    metrics->sources = sources;
 #define METRIC(type, figure, text, about)                                                          \
-    metrics_register_family(node->env->metrics,                                                    \
+    metrics_register_family(sources->env->metrics,                                                 \
         &(struct metrics_family){ text, about, METRIC_##type, collect, metrics, figure });
 #include "compute/monitoring/topic_metrics.def"
 #undef METRIC
@@ -224,6 +226,6 @@ void topic_metrics_destroy(struct topic_metrics *metrics)
         row_drop(metrics, &metrics->topics, metrics->topics);
     while (metrics->instances != NULL)
         row_drop(metrics, &metrics->instances, metrics->instances);
-    sleep_gauges_list_free(metrics->node, &metrics->shards);
-    mem_free(metrics->node->env->mem, metrics);
+    sleep_gauges_list_free(metrics->sources, &metrics->shards);
+    mem_free(metrics->sources->env->mem, metrics);
 }

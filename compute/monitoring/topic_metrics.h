@@ -3,11 +3,11 @@
  * (sleep_gauges.h). It keeps the totals of those that it has served. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/monitoring/monitoring_sources.h"
 
 #define TOPIC_METRICS_ROWS_MAX 4096u /* topics; further ones have no series */
 
-struct topic_metrics *topic_metrics_create(struct compute_node *node);
+struct topic_metrics *topic_metrics_create(const struct monitoring_sources *sources);
 void topic_metrics_destroy(struct topic_metrics *metrics);
 /* The shard is about to close here: what it did since the last scrape is counted. */
 void topic_metrics_shard_gone(struct topic_metrics *metrics, struct shard *shard);

@@ -1,8 +1,6 @@
 /* See admission.h. This file keeps the tenants and quotas that are in use at this node. */
 #include "compute/quota/admission_private.h"
 
-#include "compute/ownership.h"
-
 #define WEIGHT_MS         200u
 #define QUOTAS_SINCE      7u /* the format from which a leader takes reports */
 #define TENANT_QUOTAS_MAX (QUOTA_CLAIMS_MAX / 4)
@@ -30,7 +28,7 @@ struct admission_tenant *admission_tenant_find(struct admission *admission, stru
         return tenant;
     HASH_FIND(hh, admission->tenants, &id, sizeof(id), tenant);
     if (tenant == NULL) {
-        const struct view_instance *instance = cluster_view_instance(admission->node->view, id);
+        const struct view_instance *instance = cluster_view_instance(admission->options.view, id);
 
         if (instance == NULL)
             return NULL;
@@ -56,7 +54,8 @@ void admission_seconds_forget(struct admission *admission, uint32_t count)
 
 void admission_second_close(struct admission *admission, struct admission_tenant *tenant)
 {
-    if (tenant->second.second != 0 && *cluster_view_format(admission->node->view) >= QUOTAS_SINCE) {
+    if (tenant->second.second != 0 &&
+        *cluster_view_format(admission->options.view) >= QUOTAS_SINCE) {
         if (admission->second_count == QUOTA_SECONDS_MAX) /* no leader for long: the oldest go */
             admission_seconds_forget(admission, QUOTA_SECONDS_MAX / 4);
         if (admission->second_count == admission->second_capacity) {
@@ -74,7 +73,7 @@ struct quota_second *admission_tenant_second(
 {
     if (admission->turn_ns != env_turn_ns(admission->env)) {
         admission->turn_ns = env_turn_ns(admission->env);
-        admission->turn_second = cluster_view_leader_ms(admission->node->view) / 1000;
+        admission->turn_second = cluster_view_leader_ms(admission->options.view) / 1000;
     }
     if (tenant->second.second != admission->turn_second) {
         admission_second_close(admission, tenant);
@@ -93,17 +92,17 @@ void admission_tenant_drop(struct admission *admission, struct admission_tenant 
 
 uint32_t admission_tenant_weight(struct admission *admission, struct admission_tenant *tenant)
 {
-    struct compute_node *node = admission->node;
+    const struct admission_options *options = &admission->options;
     uint64_t now_ms = admission_now_ms(admission);
     uint32_t here = 0;
 
     if (tenant->weighed_ms != 0 && now_ms < tenant->weighed_ms + WEIGHT_MS)
         return tenant->weight;
-    const struct view_instance *instance = cluster_view_instance(node->view, tenant->id);
+    const struct view_instance *instance = cluster_view_instance(options->view, tenant->id);
     for (uint32_t i = 0; instance != NULL && i < instance->shard_count; i++) {
-        const struct view_shard *row = cluster_view_shard_by_number(node->view, tenant->id, i);
+        const struct view_shard *row = cluster_view_shard_by_number(options->view, tenant->id, i);
 
-        here += row != NULL && ownership_serving(node->ownership, row->row.id) != NULL;
+        here += row != NULL && ownership_serving(options->ownership, row->row.id) != NULL;
     }
     tenant->weight = here == 0 ? 0 : here * 1000 / instance->shard_count;
     tenant->weighed_ms = now_ms;
@@ -114,7 +113,7 @@ uint32_t admission_tenant_weight(struct admission *admission, struct admission_t
 
 bool admission_has_loans(const struct admission *admission)
 {
-    return *cluster_view_format(admission->node->view) >= FORMAT_MESSAGING &&
+    return *cluster_view_format(admission->options.view) >= FORMAT_MESSAGING &&
            !BUG(admission->env, large_needs_idle_second);
 }
 
@@ -158,7 +157,7 @@ void admission_quota_drop(struct admission *admission, struct admission_quota *q
 
 struct instance_id admission_instance_of(struct admission *admission, struct shard_id id)
 {
-    const struct view_shard *row = cluster_view_shard(admission->node->view, id);
+    const struct view_shard *row = cluster_view_shard(admission->options.view, id);
 
     return row == NULL ? (struct instance_id){ 0 } : row->row.instance;
 }
@@ -199,12 +198,13 @@ void admission_charge(struct admission *admission, struct admission_quota *quota
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-struct admission *admission_create(struct compute_node *node)
+struct admission *admission_create(const struct admission_options *options)
 {
-    struct admission *admission = (struct admission *)mem_alloc(node->env->mem, sizeof(*admission));
+    struct admission *admission =
+        (struct admission *)mem_alloc(options->env->mem, sizeof(*admission));
 
-    admission->node = node;
-    admission->env = node->env;
+    admission->options = *options;
+    admission->env = options->env;
     return admission;
 }
 

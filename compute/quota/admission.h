@@ -5,16 +5,24 @@
  * the metrics. */
 #pragma once
 
-#include "compute/cluster_view.h"
-#include "compute/shard/shard.h"
+#include "compute/ownership.h"
 
 /* A send waits so long for a share at most. Without a fault it is a few reports. */
 #define ADMISSION_HOLD_MS 1000u
 
 struct admission;
-struct compute_node;
 
-struct admission *admission_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct admission_options {
+    struct env *env;
+    const struct compute_self *self;
+    struct compute_metrics *metrics;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct ownership *ownership;
+};
+
+struct admission *admission_create(const struct admission_options *options);
 /* Sends that wait end NOT_OWNER. */
 void admission_stop(struct admission *admission);
 /* When no shard is left. `closed` comes when what was admitted under a quota is a second old, and

@@ -9,7 +9,6 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "compute/quota/admission.h"
-#include "compute/compute_node.h"
 #include "compute/quota/core/throttle.h"
 #include "net/rpc/meta_client.h"
 
@@ -38,7 +37,7 @@ struct admission_quota {
 };
 
 struct admission {
-    struct compute_node *node;
+    struct admission_options options;
     struct env *env;
     struct admission_tenant *tenants, *last; /* `last` was looked up last */
     struct admission_quota *quotas;

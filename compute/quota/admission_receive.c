@@ -10,7 +10,7 @@ static void receive_count_throttled(
     count(&second->throttled_received, units);
     if (quota == quota->tenant->receive)
         count(&second->over_received, units);
-    admission->node->metrics.throttled_received_units += units;
+    admission->options.metrics->throttled_received_units += units;
     observe(admission, ADMISSION_REFUSED, quota, units);
 }
 
@@ -88,16 +88,16 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
     if ((quotas[0] != NULL || quotas[1] != NULL) && !receive_pass(admission, op, quotas, units))
         return false;
     count(&admission_tenant_second(admission, tenant)->received, units);
-    admission->node->metrics.received_units += units;
+    admission->options.metrics->received_units += units;
     return true;
 }
 
 void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op)
 {
-    const struct view_group *group =
-        op->kind != SHARD_OP_RECEIVE
-            ? NULL
-            : cluster_view_group_by_id(admission->node->view, ((struct shard_receive *)op)->group);
+    const struct view_group *group = op->kind != SHARD_OP_RECEIVE
+                                         ? NULL
+                                         : cluster_view_group_by_id(admission->options.view,
+                                               ((struct shard_receive *)op)->group);
 
     op->allowance = (struct shard_allowance){ .take = receive_take,
         .context = admission,

@@ -4,7 +4,6 @@
  * One report is in flight at a time. A node without traffic sends none. A node that stops goes on
  * reporting until its windows are empty, so that a new leader learns of them too. */
 #include "compute/quota/admission_private.h"
-#include "compute/ownership.h"
 #include "compute/shard/shard_meter.h"
 
 #define REPORT_MS         50u
@@ -26,7 +25,7 @@ void admission_report_at(struct admission *admission, uint64_t at_ms)
 uint64_t admission_second_end_ms(const struct admission *admission)
 {
     return admission_now_ms(admission) + 1001 -
-           cluster_view_leader_ms(admission->node->view) % 1000;
+           cluster_view_leader_ms(admission->options.view) % 1000;
 }
 
 void admission_report_soon(struct admission *admission)
@@ -114,20 +113,20 @@ static void load_visit(struct shard *shard, void *context)
 }
 
 /* The leader packs shards to nodes by them. */
-static void add_loads(struct compute_node *node, struct quota_report *report)
+static void add_loads(const struct admission_options *options, struct quota_report *report)
 {
     if (report->second_count == 0)
         return;
     report->loads = (struct quota_load *)mem_alloc(
-        node->env->mem, (ownership_count(node->ownership) + 1) * sizeof(*report->loads));
-    ownership_each_serving(node->ownership, load_visit, report);
+        options->env->mem, (ownership_count(options->ownership) + 1) * sizeof(*report->loads));
+    ownership_each_serving(options->ownership, load_visit, report);
 }
 
 static void report(struct admission *admission)
 {
-    struct compute_node *node = admission->node;
+    const struct admission_options *options = &admission->options;
     struct mem *mem = admission->env->mem;
-    struct quota_report report = { .node = { node->uuid, node->incarnation },
+    struct quota_report report = { .node = { options->self->uuid, options->self->incarnation },
         .serial = ++admission->serial,
         .claims = (struct quota_claim *)mem_alloc(
             mem, (HASH_COUNT(admission->quotas) + 1) * sizeof(struct quota_claim)),
@@ -143,7 +142,7 @@ static void report(struct admission *admission)
          quota = (struct admission_quota *)quota->hh.next)
         report.claims[report.claim_count++] =
             throttle_claim(&quota->throttle, admission->reported_ms);
-    add_loads(node, &report);
+    add_loads(options, &report);
     size_t size_bytes = quota_report_bytes(&report);
     admission->payload = (uint8_t *)mem_alloc(mem, size_bytes);
     struct writer out = writer_make(admission->payload, size_bytes);
@@ -156,14 +155,14 @@ static void report(struct admission *admission)
         .deadline_ns = env_now_ns(admission->env) + REPORT_LIMIT_MS * UINT64_C(1000000),
         .done = on_answer,
         .context = admission };
-    meta_client_call(node->meta, &admission->call);
+    meta_client_call(options->meta, &admission->call);
 }
 
 /* Nothing is forgotten while a report is out: its answer would be taken for a newer claim's. */
 static void look_at_tables(struct admission *admission)
 {
     uint64_t now_ms = admission_now_ms(admission);
-    uint64_t second = cluster_view_leader_ms(admission->node->view) / 1000;
+    uint64_t second = cluster_view_leader_ms(admission->options.view) / 1000;
     struct admission_quota *quota, *next_quota;
     struct admission_tenant *tenant, *next_tenant;
 

@@ -9,7 +9,6 @@
  * send. */
 #include "base/list.h"
 #include "compute/quota/admission_private.h"
-#include "compute/ownership.h"
 
 #define STORE_MS 100u /* of its time are kept for a send that has waited */
 
@@ -55,7 +54,7 @@ static enum status send_refuse(struct admission *admission, const struct admissi
     count(&second->throttled_sent, send->units);
     if (quota == quota->tenant->send)
         count(&second->over_sent, send->units);
-    admission->node->metrics.throttled_sent_units += send->units;
+    admission->options.metrics->throttled_sent_units += send->units;
     observe(admission, ADMISSION_REFUSED, quota, send->units);
     return STATUS_THROTTLED;
 }
@@ -112,7 +111,7 @@ static enum status send_judge(
     struct admission *admission, struct admission_send *send, struct blocker *blocker)
 {
     const struct shard_send *op = send->op;
-    const struct view_topic *topic = cluster_view_topic_by_id(admission->node->view, op->topic);
+    const struct view_topic *topic = cluster_view_topic_by_id(admission->options.view, op->topic);
     struct admission_tenant *tenant = admission_tenant_find(
         admission, topic != NULL ? topic->instance : admission_instance_of(admission, send->shard));
     struct admission_quota *quotas[2];
@@ -129,7 +128,7 @@ static enum status send_judge(
     if (quotas[0] != NULL || quotas[1] != NULL)
         TRY(send_pass(admission, send, quotas, blocker));
     count(&admission_tenant_second(admission, tenant)->sent, send->units);
-    admission->node->metrics.sent_units += send->units;
+    admission->options.metrics->sent_units += send->units;
     return STATUS_OK;
 }
 
@@ -239,7 +238,7 @@ bool admission_send(
     struct admission_send *send =
         (struct admission_send *)mem_alloc(admission->env->mem, sizeof(*send));
     *send = first;
-    admission->node->metrics.send_held_count += status == STATUS_AGAIN;
+    admission->options.metrics->send_held_count += status == STATUS_AGAIN;
     if (status == STATUS_AGAIN)
         send_wait(admission, send, blocker);
     else
@@ -250,7 +249,7 @@ bool admission_send(
 /* One that waits for a loan, or the first that waits for space. False: it still does. */
 static bool send_release(struct admission *admission, struct admission_send *send)
 {
-    struct shard *shard = ownership_serving(admission->node->ownership, send->shard);
+    struct shard *shard = ownership_serving(admission->options.ownership, send->shard);
     struct shard_send *op = send->op;
     struct blocker blocker = { 0 };
     enum status status = shard == NULL || admission->is_stopped

@@ -3,7 +3,8 @@
  * nothing from one with few, and one that is alone has all. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/compute_tenants.h"
+#include "compute/shard/shard.h"
 
 /* All 0 at first. */
 struct cache_share {

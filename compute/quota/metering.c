@@ -1,6 +1,6 @@
 /* See metering.h. */
-#define uthash_malloc(size)    mem_alloc(metering->node->env->mem, size)
-#define uthash_free(ptr, size) mem_free(metering->node->env->mem, ptr)
+#define uthash_malloc(size)    mem_alloc(metering->options.env->mem, size)
+#define uthash_free(ptr, size) mem_free(metering->options.env->mem, ptr)
 
 #include "compute/quota/metering.h"
 
@@ -9,7 +9,6 @@
 #include "base/metrics.h"
 #include "base/text.h"
 #include "compute/networks.h"
-#include "compute/ownership.h"
 #include "compute/shard/shard_meter.h"
 #include "net/rpc/bill_link.h"
 #include "net/grpc/grpc_server.h"
@@ -40,7 +39,7 @@ struct outbound {
 };
 
 struct metering {
-    struct compute_node *node; /* borrowed */
+    struct metering_options options;
     struct bill_link link;
     struct networks internal;
     enum status networks_status;
@@ -72,7 +71,7 @@ static void count_at(struct metering *metering, struct traffic_key key,
     if (row == NULL) {
         if (HASH_COUNT(metering->traffic) >= TRAFFIC_ROWS_MAX)
             return;
-        row = (struct traffic_row *)mem_alloc(metering->node->env->mem, sizeof(*row));
+        row = (struct traffic_row *)mem_alloc(metering->options.env->mem, sizeof(*row));
         row->key = key;
         HASH_ADD_BYHASHVALUE(hh, metering->traffic, key, sizeof(key), key_hash(key), row);
     }
@@ -101,7 +100,7 @@ struct metering_totals metering_totals(struct metering *metering, struct instanc
     HASH_ITER(hh, metering->traffic, row, next)
     {
         const struct view_topic *topic =
-            cluster_view_topic_by_id(metering->node->view, (struct topic_id){ row->key.topic });
+            cluster_view_topic_by_id(metering->options.view, (struct topic_id){ row->key.topic });
 
         if (topic == NULL || topic->instance.value != instance.value)
             continue;
@@ -114,15 +113,15 @@ struct metering_totals metering_totals(struct metering *metering, struct instanc
 }
 
 /* False: its topic or group is gone. Names have no character that a label would have to escape. */
-static bool labels_of(struct compute_node *node, struct traffic_key key, char *out)
+static bool labels_of(const struct metering_options *options, struct traffic_key key, char *out)
 {
     const char *const types[] = { "normal", "fifo", "delay", "transaction", "lite", "priority" };
     const struct view_topic *topic =
-        cluster_view_topic_by_id(node->view, (struct topic_id){ key.topic });
+        cluster_view_topic_by_id(options->view, (struct topic_id){ key.topic });
     const struct view_group *group =
-        cluster_view_group_by_id(node->view, (struct group_id){ key.group });
+        cluster_view_group_by_id(options->view, (struct group_id){ key.group });
     const struct view_instance *instance =
-        topic == NULL ? NULL : cluster_view_instance(node->view, topic->instance);
+        topic == NULL ? NULL : cluster_view_instance(options->view, topic->instance);
     bool is_in = key.group == GROUP_OF_SENDS;
     char cluster[TEXT_UUID_BYTES];
 
@@ -131,8 +130,8 @@ static bool labels_of(struct compute_node *node, struct traffic_key key, char *o
     const char *last = group != NULL ? group->name : "";
     if (is_in && topic->type >= 1 && topic->type <= ARRAY_COUNT(types))
         last = types[topic->type - 1];
-    text_hex(node->cluster.bytes, sizeof(node->cluster.bytes), false, cluster);
-    const char *name = node->config->name; /* an operator's, and may have any character */
+    text_hex(options->self->cluster.bytes, sizeof(options->self->cluster.bytes), false, cluster);
+    const char *name = options->config->name; /* an operator's, and may have any character */
     return text_format(out, METRICS_FAMILY_LABELS_BYTES_MAX,
         "cluster=\"%s\",node_type=\"broker\",node_id=\"%.*s\",instance_id=\"%s\",topic=\"%s\",%s="
         "\"%s\"",
@@ -143,7 +142,7 @@ static bool labels_of(struct compute_node *node, struct traffic_key key, char *o
 static void row_drop(struct metering *metering, struct traffic_row *row)
 {
     HASH_DEL(metering->traffic, row);
-    mem_free(metering->node->env->mem, row);
+    mem_free(metering->options.env->mem, row);
 }
 
 /* A scrape drops the rows of what was deleted. Nothing else drops a row, so `scraped` stays valid
@@ -163,7 +162,7 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
         metering->scraped = (struct traffic_row *)row->hh.next;
         if ((row->key.group == GROUP_OF_SENDS) != is_in)
             continue;
-        if (labels_of(metering->node, row->key, labels)) {
+        if (labels_of(&metering->options, row->key, labels)) {
             metrics_put(page, family, labels, is_bytes ? row->body_bytes : row->message_count);
         } else {
             row_drop(metering, row);
@@ -189,7 +188,7 @@ void metering_answered(struct metering *metering, struct instance_id instance,
         return;
     HASH_FIND(hh, metering->outbound, &instance.value, sizeof(instance.value), entry);
     if (entry == NULL) {
-        entry = (struct outbound *)mem_alloc(metering->node->env->mem, sizeof(*entry));
+        entry = (struct outbound *)mem_alloc(metering->options.env->mem, sizeof(*entry));
         entry->tally.id = instance.value;
         HASH_ADD(hh, metering->outbound, tally.id, sizeof(entry->tally.id), entry);
     }
@@ -199,7 +198,7 @@ void metering_answered(struct metering *metering, struct instance_id instance,
 static void outbound_drop(struct metering *metering, struct outbound *entry)
 {
     HASH_DELETE(hh, metering->outbound, entry);
-    mem_free(metering->node->env->mem, entry);
+    mem_free(metering->options.env->mem, entry);
 }
 
 /* The leader before may not have booked it. The ledger knows which periods it has. */
@@ -266,7 +265,7 @@ static void client_visit(struct session *session, void *context)
 static bool put_cut(struct metering *metering, const struct bill_ask *ask, struct bill_buffer *out)
 {
     struct shard *shard =
-        ownership_serving(metering->node->ownership, (struct shard_id){ ask->shard });
+        ownership_serving(metering->options.ownership, (struct shard_id){ ask->shard });
 
     if (shard != NULL)
         shard_meter_cut(shard, ask, out);
@@ -283,7 +282,7 @@ static void settled_visit(struct shard *shard, void *context)
 }
 
 struct deleted_list {
-    struct compute_node *node;
+    const struct metering_options *options;
     struct bill_buffer *out;
     uint32_t count;
 };
@@ -291,8 +290,8 @@ struct deleted_list {
 static void deleted_visit(const struct view_shard *view, void *context)
 {
     struct deleted_list *list = (struct deleted_list *)context;
-    struct shard *shard = uuid_equal(view->row.owner.node, list->node->uuid)
-                              ? ownership_serving(list->node->ownership, view->row.id)
+    struct shard *shard = uuid_equal(view->row.owner.node, list->options->self->uuid)
+                              ? ownership_serving(list->options->ownership, view->row.id)
                               : NULL;
     struct space_deleted deleted;
 
@@ -312,11 +311,11 @@ static void fill(struct bill_link *link, struct reader asks, struct bill_buffer 
         outbound_tell(metering, out);
     }
     if (*link->format < BILL_FORMAT_2 || link->order.unsettled_ms != 0)
-        ownership_each_serving(metering->node->ownership, settled_visit, link);
+        ownership_each_serving(metering->options.ownership, settled_visit, link);
     if (link->order.wants_lists != 0)
-        session_each(metering->node->sessions, client_visit, &clients);
-    cluster_view_shards(
-        metering->node->view, deleted_visit, &(struct deleted_list){ metering->node, out, 0 });
+        session_each(metering->options.sessions, client_visit, &clients);
+    cluster_view_shards(metering->options.view, deleted_visit,
+        &(struct deleted_list){ &metering->options, out, 0 });
     size_t end_bytes = out->used_bytes + CUTS_BYTES;
     while (out->used_bytes < end_bytes && BILL_TAKE(&asks, BILL_ASK, ask) == STATUS_OK)
         (void)put_cut(metering, &ask, out);
@@ -325,7 +324,7 @@ static void fill(struct bill_link *link, struct reader asks, struct bill_buffer 
 static void on_cut(struct rpc_request *request, void *context)
 {
     struct metering *metering = (struct metering *)context;
-    struct bill_buffer out = { .mem = metering->node->env->mem };
+    struct bill_buffer out = { .mem = metering->options.env->mem };
     struct reader in = { request->payload };
     enum status status = STATUS_INVALID;
     struct bill_ask ask;
@@ -342,22 +341,22 @@ void metering_serve(struct metering *metering, struct rpc_server *server)
         server, BILL_OWNER_CUT, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META, on_cut, metering);
 }
 
-struct metering *metering_create(struct compute_node *node)
+struct metering *metering_create(const struct metering_options *options)
 {
-    struct metering *metering = (struct metering *)mem_alloc(node->env->mem, sizeof(*metering));
+    struct metering *metering = (struct metering *)mem_alloc(options->env->mem, sizeof(*metering));
 
-    metering->node = node;
+    metering->options = *options;
     metering->networks_status =
-        networks_parse(node->config->internal_networks, &metering->internal);
-    metering->link = (struct bill_link){ .env = node->env,
-        .meta = node->meta,
-        .node = node->uuid,
-        .format = cluster_view_format(node->view),
+        networks_parse(options->config->internal_networks, &metering->internal);
+    metering->link = (struct bill_link){ .env = options->env,
+        .meta = options->meta,
+        .node = options->self->uuid,
+        .format = cluster_view_format(options->view),
         .fill = fill,
         .context = metering };
     bill_link_start(&metering->link);
 #define METRIC(type, figure, text, about)                                                          \
-    metrics_register_family(node->env->metrics,                                                    \
+    metrics_register_family(options->env->metrics,                                                 \
         &(struct metrics_family){ text, about, METRIC_##type, collect, metering, figure });
 #include "compute/quota/traffic_metrics.def"
 #undef METRIC
@@ -380,5 +379,5 @@ void metering_destroy(struct metering *metering)
         row_drop(metering, metering->traffic);
     while (metering->outbound != NULL)
         outbound_drop(metering, metering->outbound);
-    mem_free(metering->node->env->mem, metering);
+    mem_free(metering->options.env->mem, metering);
 }

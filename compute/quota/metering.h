@@ -4,7 +4,8 @@
  * end in the logs of this node's shards, and how much of those logs belongs to deleted topics. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/broker/session.h"
+#include "compute/ownership.h"
 
 /* Topics, and pairs of topic and group; further ones are not counted. */
 #define TRAFFIC_ROWS_MAX 16384u
@@ -13,7 +14,18 @@ struct grpc_call;
 struct metering;
 struct rpc_server;
 
-struct metering *metering_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct metering_options {
+    struct env *env;
+    const struct compute_config *config;
+    const struct compute_self *self;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct ownership *ownership;
+    struct session_table *sessions;
+};
+
+struct metering *metering_create(const struct metering_options *options);
 /* Of the setting `internal-networks`: the node does not start with a bad one. */
 MUST_USE enum status metering_networks_status(const struct metering *metering);
 void metering_serve(struct metering *metering, struct rpc_server *server);

@@ -9,7 +9,6 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/sm.h"
-#include "compute/compute_node.h"
 #include "net/rpc/meta_client.h"
 #include "net/proto/events.h"
 
@@ -34,7 +33,7 @@ struct ask_all_call {
 };
 
 struct ask_all_run {
-    struct compute_node *node; /* borrowed */
+    struct asker *asker;       /* borrowed */
     struct ask_all *op;        /* borrowed */
     struct sm sm;
     struct env_req req;
@@ -50,7 +49,7 @@ struct ask_all_run {
 
 static void run_end(struct ask_all_run *run, enum status status)
 {
-    struct mem *mem = run->node->env->mem;
+    struct mem *mem = run->asker->env->mem;
     struct ask_all *op = run->op;
 
     op->status = status;
@@ -77,7 +76,7 @@ static uint64_t note_make(struct ask_all_run *run, enum status outcome)
 {
     const struct ask_all *op = run->op;
     const struct view_instance *instance =
-        cluster_view_instance(run->node->view, op->request.instance);
+        cluster_view_instance(run->asker->view, op->request.instance);
     struct writer out = writer_make(run->record, sizeof(run->record));
 
     events_record_encode(
@@ -106,9 +105,9 @@ static void run_correct(struct ask_all_run *run, enum status outcome)
 {
     sm_move(&run->sm, CORRECTING);
     (void)note_make(run, outcome);
-    run->note.deadline_ns = env_now_ns(run->node->env) + ASK_CORRECT_MS * UINT64_C(1000000);
+    run->note.deadline_ns = env_now_ns(run->asker->env) + ASK_CORRECT_MS * UINT64_C(1000000);
     run->note.done = run_on_corrected;
-    meta_client_call(run->node->meta, &run->note);
+    meta_client_call(run->asker->meta, &run->note);
 }
 
 /* An order about one thing is not found by the shards that do not have it. */
@@ -132,7 +131,7 @@ static void run_on_asked(struct env_req *req)
     struct ask_all_run *run = CONTAINER_OF(req, struct ask_all_run, req);
     enum status outcome = run_outcome(run);
 
-    if (outcome == STATUS_OK || !is_audited(run->op) || run->node->is_stopping)
+    if (outcome == STATUS_OK || !is_audited(run->op) || run->asker->self->is_stopping)
         run_end(run, STATUS_OK);
     else
         run_correct(run, outcome);
@@ -152,7 +151,7 @@ static void call_end(struct ask_all_call *call, enum status status, struct bytes
         ASSERT(call->answer->bytes.base != NULL);
     }
     if (--run->open_count == 0)
-        env_defer(run->node->env, &run->req, run_on_asked);
+        env_defer(run->asker->env, &run->req, run_on_asked);
 }
 
 /* An order that may have been carried out is never said to have failed for sure. */
@@ -177,7 +176,7 @@ static void call_on_done(struct shard_op *head)
     if ((head->status == STATUS_OVERLOAD || head->status == STATUS_VERSION) &&
         router_request_has_time(&call->route))
         router_request_restart(
-            &call->route, env_now_ns(call->run->node->env) + ASK_AGAIN_MS * UINT64_C(1000000));
+            &call->route, env_now_ns(call->run->asker->env) + ASK_AGAIN_MS * UINT64_C(1000000));
     else if (kind == STATUS_CLASS_OK || kind == STATUS_CLASS_FINAL)
         call_end(call, head->status, call->ask.answer);
     else if (!router_request_retry(&call->route, head->status))
@@ -188,17 +187,17 @@ static void call_on_done(struct shard_op *head)
 static enum status call_find(struct router_request *route, struct router_target *out)
 {
     struct ask_all_call *call = CONTAINER_OF(route, struct ask_all_call, route);
-    struct compute_node *node = call->run->node;
+    struct asker *asker = call->run->asker;
     const struct ask_request *request = &call->run->op->request;
     const struct view_shard *row =
-        cluster_view_shard_by_number(node->view, request->instance, call->answer->shard);
+        cluster_view_shard_by_number(asker->view, request->instance, call->answer->shard);
 
-    if (node->is_stopping)
+    if (asker->self->is_stopping)
         return STATUS_UNAVAILABLE;
     if (row != NULL)
-        *out = router_find(node, row->row.id);
-    return cluster_view_instance(node->view, request->instance) != NULL ? STATUS_OK
-                                                                        : STATUS_UNAVAILABLE;
+        *out = router_find(asker->router, row->row.id);
+    return cluster_view_instance(asker->view, request->instance) != NULL ? STATUS_OK
+                                                                         : STATUS_UNAVAILABLE;
 }
 
 static void call_attempt(struct router_request *route)
@@ -233,7 +232,7 @@ static const struct router_steps repeating_steps = { .find = call_find,
 static void run_ask(struct ask_all_run *run)
 {
     const struct ask_request *request = &run->op->request;
-    struct mem *mem = run->node->env->mem;
+    struct mem *mem = run->asker->env->mem;
 
     if (run->is_cancelled) {
         run_end(run, STATUS_CANCELLED);
@@ -252,7 +251,7 @@ static void run_ask(struct ask_all_run *run)
         call->is_open = true;
         call->route.steps = ask_manner(request->verb) == ASK_ORDER ? &once_steps : &repeating_steps;
         call->route.until_ns = run->op->until_ns;
-        router_request_start(run->node, &call->route, NULL);
+        router_request_start(run->asker->router, &call->route, NULL);
     }
 }
 
@@ -266,11 +265,11 @@ static void run_on_noted(struct meta_client_call *call)
         run_end(run, STATUS_UNAVAILABLE);
         return;
     }
-    if (run->is_cancelled && !run->node->is_stopping) {
+    if (run->is_cancelled && !run->asker->self->is_stopping) {
         run_correct(run, STATUS_CANCELLED);
         return;
     }
-    run->node->noted_order = note_make(run, STATUS_OK);
+    run->asker->noted_order = note_make(run, STATUS_OK);
     run_ask(run);
 }
 
@@ -278,11 +277,11 @@ static enum status run_check(struct ask_all_run *run)
 {
     const struct ask_request *request = &run->op->request;
     const struct view_instance *instance =
-        cluster_view_instance(run->node->view, request->instance);
+        cluster_view_instance(run->asker->view, request->instance);
 
-    if (run->node->is_stopping || !cluster_view_is_ready(run->node->view))
+    if (run->asker->self->is_stopping || !cluster_view_is_ready(run->asker->view))
         return STATUS_UNAVAILABLE;
-    if (*cluster_view_format(run->node->view) < ASK_FORMAT)
+    if (*cluster_view_format(run->asker->view) < ASK_FORMAT)
         return STATUS_VERSION;
     if (ask_manner(request->verb) == ASK_UNKNOWN)
         return STATUS_UNSUPPORTED;
@@ -307,26 +306,26 @@ static void run_on_begun(struct env_req *req)
         return;
     }
     if (!is_audited(run->op) ||
-        (note_make(run, STATUS_OK) == run->node->noted_order && run->op->request.note.is_sequel)) {
+        (note_make(run, STATUS_OK) == run->asker->noted_order && run->op->request.note.is_sequel)) {
         run_ask(run);
         return;
     }
     sm_move(&run->sm, NOTING);
     run->note.deadline_ns = run->op->until_ns;
     run->note.done = run_on_noted;
-    meta_client_call(run->node->meta, &run->note);
+    meta_client_call(run->asker->meta, &run->note);
 }
 
-void ask_all_submit(struct compute_node *node, struct ask_all *op)
+void ask_all_submit(struct asker *asker, struct ask_all *op)
 {
-    struct ask_all_run *run = (struct ask_all_run *)mem_alloc(node->env->mem, sizeof(*run));
+    struct ask_all_run *run = (struct ask_all_run *)mem_alloc(asker->env->mem, sizeof(*run));
 
-    run->node = node;
+    run->asker = asker;
     run->op = op;
     op->run = run;
     sm_init(&run->sm, run_states, ARRAY_COUNT(run_states), BEGINNING);
-    arena_init(&run->arena, node->env->mem, 2 * ASK_ANSWERS_BYTES_MAX);
-    env_defer(node->env, &run->req, run_on_begun);
+    arena_init(&run->arena, asker->env->mem, 2 * ASK_ANSWERS_BYTES_MAX);
+    env_defer(asker->env, &run->req, run_on_begun);
 }
 
 void ask_all_cancel(struct ask_all *op)
@@ -342,7 +341,7 @@ void ask_all_cancel(struct ask_all *op)
         if (call->is_open && router_request_cancel(&call->route))
             call_fail(call, STATUS_UNAVAILABLE);
         else if (call->is_open)
-            router_cancel(run->node, &call->route.call, &call->ask.head);
+            router_cancel(run->asker->router, &call->route.call, &call->ask.head);
     }
 }
 

@@ -11,6 +11,18 @@
 
 struct ask_all_run;
 
+/* Runs the operations of one node. The caller fills in the pointers, which are borrowed. */
+struct asker {
+    struct env *env;
+    const struct compute_self *self;
+    struct meta_client *meta;
+    struct cluster_view *view;
+    struct router *router;
+
+    /* private */
+    uint64_t noted_order; /* the hash of the last record that this node wrote to the audit log */
+};
+
 struct ask_all {
     struct ask_request request; /* in: its slices are borrowed until done */
     /* in: whose order it is: an operator's, or an admin user's (its access key, borrowed until
@@ -33,7 +45,7 @@ struct ask_all {
 };
 
 /* The node's stop ends it soon; who submits keeps the node from being destroyed until done. */
-void ask_all_submit(struct compute_node *node, struct ask_all *op);
+void ask_all_submit(struct asker *asker, struct ask_all *op);
 /* Nobody waits for it any more: shards without an owner are given up. Done still comes. */
 void ask_all_cancel(struct ask_all *op);
 /* In done: op->status, or else the first status of a shard that is not OK. */

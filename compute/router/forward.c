@@ -10,9 +10,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "compute/compute_node.h"
 #include "compute/router/forward_codec.h"
-#include "compute/router/router.h"
 #include "net/rpc/rpc_peers.h"
 
 #define FORWARD_STALE_MS     200
@@ -26,7 +24,7 @@
 enum interest_state { INTEREST_LOST, INTEREST_LOCAL, INTEREST_REMOTE, INTEREST_REFUSED };
 
 struct forwarder {
-    struct compute_node *node; /* borrowed */
+    struct forward_options options;
     struct env *env;
     struct rpc_peers *peers;
     struct forward_call *calls;
@@ -65,12 +63,12 @@ static void owned_visit(const struct view_shard *shard, void *context)
  * registers again, and its row says so. One that was removed never comes back. */
 static bool forward_has_left(const struct forwarder *forwarder, struct uuid uuid)
 {
-    const struct view_node *row = cluster_view_node(forwarder->node->view, uuid);
+    const struct view_node *row = cluster_view_node(forwarder->options.view, uuid);
     struct owned owned = { .node = uuid };
 
     if (row != NULL && row->state != META_NODE_LOST)
         return row->state == META_NODE_REMOVED;
-    cluster_view_shards(forwarder->node->view, owned_visit, &owned);
+    cluster_view_shards(forwarder->options.view, owned_visit, &owned);
     return !owned.is_owner;
 }
 
@@ -81,23 +79,24 @@ static void forward_on_state(struct uuid node, bool is_up, void *context)
 
     if (!is_up && forward_has_left(forwarder, node))
         rpc_peers_forget(forwarder->peers, node);
-    router_wake_soon(forwarder->node);
+    forwarder->options.on_peer(forwarder->options.context);
 }
 
-struct forwarder *forward_create(struct compute_node *node)
+struct forwarder *forward_create(const struct forward_options *options)
 {
-    struct forwarder *forwarder = (struct forwarder *)mem_alloc(node->env->mem, sizeof(*forwarder));
-    const struct rpc_peers_options options = { .env = node->env,
-        .tls = node->tls_internal,
+    struct forwarder *forwarder =
+        (struct forwarder *)mem_alloc(options->env->mem, sizeof(*forwarder));
+    const struct rpc_peers_options peers = { .env = options->env,
+        .tls = options->tls,
         .role = TLS_ROLE_COMPUTE,
         .inflight_limit = FORWARD_INFLIGHT_MAX,
-        .cluster = node->cluster,
+        .cluster = options->self->cluster,
         .on_state = forward_on_state,
         .context = forwarder };
 
-    forwarder->node = node;
-    forwarder->env = node->env;
-    forwarder->peers = rpc_peers_create(&options);
+    forwarder->options = *options;
+    forwarder->env = options->env;
+    forwarder->peers = rpc_peers_create(&peers);
     return forwarder;
 }
 
@@ -134,7 +133,7 @@ static void forward_connect(struct forwarder *forwarder, const struct view_node 
     struct env_address address;
 
     if (forwarder->is_stopping || row->role != META_ROLE_COMPUTE ||
-        uuid_equal(row->uuid, forwarder->node->uuid) ||
+        uuid_equal(row->uuid, forwarder->options.self->uuid) ||
         text_parse_address(bytes_from_text(row->rpc), address.host, sizeof(address.host),
             &address.port) != STATUS_OK)
         return;
@@ -183,7 +182,7 @@ static void call_on_answer(struct rpc_call *rpc)
     if (status == STATUS_UNAVAILABLE && !forward_is_up(forwarder, call->node))
         status = STATUS_NOT_OWNER; /* it never left this node */
     if (status_class(status) == STATUS_CLASS_UNCERTAIN)
-        forwarder->node->metrics.forward_uncertain_count++;
+        forwarder->options.metrics->forward_uncertain_count++;
     call->op->status = status;
     call_forget(call);
     call->op->done(call->op);
@@ -226,7 +225,7 @@ void forward_submit(struct forwarder *forwarder, struct forward_call *call, stru
             .deadline_ns = deadline_ns,
             .done = call_on_answer } };
     DL_APPEND(forwarder->calls, call);
-    forwarder->node->metrics.forward_count++;
+    forwarder->options.metrics->forward_count++;
     rpc_peers_call(forwarder->peers, node, &call->rpc);
     forward_buffer_deinit(&buffer, forwarder->env->mem);
 }
@@ -281,7 +280,7 @@ void forward_call_node(struct forwarder *forwarder, struct uuid node, struct rpc
 }
 
 struct owners {
-    struct compute_node *node;
+    const struct forwarder *forwarder;
     struct uuid nodes[FORWARD_NODES_MAX];
     unsigned count;
 };
@@ -291,23 +290,23 @@ static void add_owner(const struct view_shard *row, void *context)
     struct owners *owners = (struct owners *)context;
     struct uuid owner = row->row.owner.node;
 
-    if (uuid_is_zero(owner) || uuid_equal(owner, owners->node->uuid) ||
+    if (uuid_is_zero(owner) || uuid_equal(owner, owners->forwarder->options.self->uuid) ||
         owners->count == FORWARD_NODES_MAX)
         return;
     for (unsigned i = 0; i < owners->count; i++) {
         if (uuid_equal(owners->nodes[i], owner))
             return;
     }
-    if (forward_is_up(owners->node->forwarder, owner))
+    if (forward_is_up(owners->forwarder, owner))
         owners->nodes[owners->count++] = owner;
 }
 
 void forward_tell_clients(struct forwarder *forwarder, const struct forward_clients *clients)
 {
-    struct owners owners = { .node = forwarder->node };
+    struct owners owners = { .forwarder = forwarder };
     struct forward_buffer buffer;
 
-    cluster_view_shards(owners.node->view, add_owner, &owners);
+    cluster_view_shards(forwarder->options.view, add_owner, &owners);
     if (owners.count == 0)
         return;
     forward_buffer_init(&buffer, forwarder->env->mem, forward_codec_clients_bytes(clients));
@@ -378,7 +377,8 @@ static void interest_ask(struct forward_interest *interest)
 
 static void interest_place(struct forward_interest *interest)
 {
-    struct router_target target = router_find(interest->forwarder->node, interest->shard);
+    const struct forward_options *options = &interest->forwarder->options;
+    struct router_target target = options->find(interest->shard, options->context);
 
     switch (target.place) {
     case ROUTER_NOWHERE:
@@ -476,7 +476,7 @@ void forward_on_shard(struct forwarder *forwarder, const struct view_shard *row)
 
     if (uuid_is_zero(row->row.owner.node))
         return;
-    const struct view_node *owner = cluster_view_node(forwarder->node->view, row->row.owner.node);
+    const struct view_node *owner = cluster_view_node(forwarder->options.view, row->row.owner.node);
     if (owner != NULL) /* lost before we heard of it, and serving all the same */
         forward_connect(forwarder, owner);
     forward_interest_follow(forwarder, row);
@@ -503,7 +503,7 @@ static void end_stale(struct forwarder *forwarder)
             forward_look_later(forwarder);
             continue;
         }
-        forwarder->node->metrics.forward_uncertain_count++;
+        forwarder->options.metrics->forward_uncertain_count++;
         call_end(call, STATUS_DISCONNECTED);
     }
 }

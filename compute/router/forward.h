@@ -8,15 +8,30 @@
 #pragma once
 
 #include "compute/cluster_view.h"
-#include "compute/shard/shard.h"
+#include "compute/compute_metrics.h"
+#include "compute/compute_self.h"
+#include "compute/router/router_target.h"
 #include "net/rpc/rpc_client.h"
 
-struct compute_node;
 struct forwarder;
 struct forward_clients;
 struct rpc_peers;
 
-struct forwarder *forward_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct forward_options {
+    struct env *env;
+    const struct compute_self *self;
+    struct compute_metrics *metrics;
+    struct tls_context *tls;
+    struct cluster_view *view;
+    /* Finds the shard for an interest, as router_find() does. */
+    struct router_target (*find)(struct shard_id id, void *context);
+    /* A connection to another compute node has opened or failed. */
+    void (*on_peer)(void *context);
+    void *context;
+};
+
+struct forwarder *forward_create(const struct forward_options *options);
 /* Ends all calls (CANCELLED); no submit follows. */
 void forward_stop(struct forwarder *forwarder, void (*done)(void *context), void *context);
 void forward_destroy(struct forwarder *forwarder); /* after done */

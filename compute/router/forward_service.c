@@ -8,16 +8,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/admin/ask_service.h"
-#include "compute/compute_node.h"
-#include "compute/admin/committed.h"
-#include "compute/admin/group_admin.h"
-#include "compute/quota/metering.h"
-#include "compute/ownership.h"
-#include "compute/reach.h"
-#include "net/rpc/probe_service.h"
-#include "compute/broker/renewal.h"
-#include "compute/router/router.h"
+#include "compute/compute_tenants.h"
 #include "compute/router/forward_codec.h"
 #include "net/rpc/rpc_server.h"
 
@@ -42,7 +33,7 @@ struct forward_op {
 };
 
 struct forward_service {
-    struct compute_node *node; /* borrowed */
+    struct forward_service_options options;
     struct env *env;
     struct rpc_server *server; /* NULL: closed */
     struct forward_op *ops;
@@ -94,21 +85,21 @@ static void op_on_ready(struct shard_interest *interest)
 static enum status op_find(struct router_request *route, struct router_target *out)
 {
     struct forward_op *op = CONTAINER_OF(route, struct forward_op, route);
-    struct compute_node *node = op->service->node;
+    const struct forward_service_options *options = &op->service->options;
 
-    out->shard = ownership_serving(node->ownership, route->shard);
+    out->shard = ownership_serving(options->ownership, route->shard);
     if (out->shard != NULL) {
         out->place = ROUTER_HERE;
         return STATUS_OK;
     }
     route->until_ns = op->request->deadline_ns != 0
                           ? op->request->deadline_ns
-                          : env_now_ns(node->env) + (uint64_t)FORWARD_WAIT_MS_MAX * 1000000u;
+                          : env_now_ns(options->env) + (uint64_t)FORWARD_WAIT_MS_MAX * 1000000u;
     /* It may have been sent here for balance alone, by a node that has a shard that serves. */
-    if (op->request->method == FORWARD_SEND && cluster_view_is_elastic(node->view))
+    if (op->request->method == FORWARD_SEND && cluster_view_is_elastic(options->view))
         route->until_ns = u64_min(route->until_ns, op->begun_ns + SEND_HOLD_MS * UINT64_C(1000000));
-    const struct view_shard *row = cluster_view_shard(node->view, route->shard);
-    bool is_ours = row != NULL && uuid_equal(row->row.desired, node->uuid);
+    const struct view_shard *row = cluster_view_shard(options->view, route->shard);
+    bool is_ours = row != NULL && uuid_equal(row->row.desired, options->self->uuid);
     return is_ours && !op->service->is_closing ? STATUS_OK : STATUS_NOT_OWNER;
 }
 
@@ -119,7 +110,7 @@ static void op_attempt(struct router_request *route)
     if (op->request->method == FORWARD_INTEREST)
         shard_interest_add(route->target.shard, &op->interest);
     else
-        router_enter(op->service->node, route->target.shard, route->shard, &op->any.head,
+        router_enter(op->service->options.router, route->target.shard, route->shard, &op->any.head,
             op->request->deadline_ns);
 }
 
@@ -143,7 +134,7 @@ static void op_on_cancel(struct rpc_request *request)
         shard_interest_remove(&op->interest);
         op_answer(op, STATUS_CANCELLED, BYTES_NONE);
     } else {
-        router_cancel_entered(op->service->node, &op->any.head);
+        router_cancel_entered(op->service->options.router, &op->any.head);
     }
 }
 
@@ -165,39 +156,10 @@ static enum status op_decode(struct forward_op *op)
         request->method, request->payload, &op->arena, &op->route.shard, &op->any);
 }
 
-/* What another gateway heard of clients. */
-static void service_on_clients(struct rpc_request *request, void *context)
-{
-    struct forward_service *service = (struct forward_service *)context;
-    struct forward_clients clients;
-    struct arena arena;
-
-    arena_init(&arena, service->env->mem, FORWARD_OP_ARENA_BYTES);
-    enum status status = forward_codec_clients_decode(request->payload, &arena, &clients);
-    if (status == STATUS_OK)
-        renewal_take(service->node, &clients);
-    arena_deinit(&arena);
-    rpc_request_answer(request, status, BYTES_NONE);
-}
-
-static void service_put_cuts(struct writer *out, void *context)
-{
-    const struct compute_node *node = (const struct compute_node *)context;
-
-    witness_link_put_cuts(&node->witness, out);
-    reach_put_cuts(node->reach, out);
-}
-
-static void service_on_gauges(struct rpc_request *request, void *context)
-{
-    compute_node_on_scrape(context);
-    probe_service_answer(((struct compute_node *)context)->env, request, service_put_cuts, context);
-}
-
 /* Tells an operator why a shard of this node is not served. */
 static void service_on_report(struct rpc_request *request, void *context)
 {
-    struct compute_node *node = ((struct forward_service *)context)->node;
+    struct forward_service *service = (struct forward_service *)context;
     struct reader in = { request->payload };
     uint8_t bytes[SHARD_REPORT_BYTES_MAX];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -208,7 +170,7 @@ static void service_on_report(struct rpc_request *request, void *context)
         rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
         return;
     }
-    if (!ownership_report(node->ownership, id, &report)) {
+    if (!ownership_report(service->options.ownership, id, &report)) {
         rpc_request_answer(request, STATUS_NOT_OWNER, BYTES_NONE);
         return;
     }
@@ -221,7 +183,7 @@ static void service_on_report(struct rpc_request *request, void *context)
 static enum status op_count_interest(struct forward_op *op)
 {
     struct forward_service *service = op->service;
-    const struct view_shard *row = cluster_view_shard(service->node->view, op->route.shard);
+    const struct view_shard *row = cluster_view_shard(service->options.view, op->route.shard);
     uint32_t *count =
         &service
              ->tenant_interest_counts[row == NULL ? 0
@@ -229,7 +191,7 @@ static enum status op_count_interest(struct forward_op *op)
 
     if (service->interest_count >= FORWARD_INTERESTS_MAX ||
         (*count >= FORWARD_INTERESTS_MAX / 2 &&
-            cluster_view_instance_count(service->node->view) > 1))
+            cluster_view_instance_count(service->options.view) > 1))
         return STATUS_OVERLOAD;
     op->interest_count = count;
     service->interest_count++;
@@ -255,67 +217,53 @@ static void service_on_request(struct rpc_request *request, void *context)
     DL_APPEND(service->ops, op);
     request->context = op;
     request->on_cancel = op_on_cancel;
-    service->node->used_ns = env_turn_ns(service->node->env);
-    service->node->metrics.forward_served_count += request->method != FORWARD_INTEREST;
+    service->options.self->used_ns = env_turn_ns(service->options.env);
+    service->options.metrics->forward_served_count += request->method != FORWARD_INTEREST;
     enum status status = op_decode(op);
     if (status == STATUS_OK && request->method == FORWARD_INTEREST)
         status = op_count_interest(op);
     if (status != STATUS_OK)
         op_answer(op, status, BYTES_NONE);
     else
-        router_request_start(service->node, &op->route, NULL);
+        router_request_start(service->options.router, &op->route, NULL);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-enum status forward_service_open(struct compute_node *node, const struct env_address *address,
-    struct forward_service **out, uint32_t *holder_pid)
+enum status forward_service_open(const struct forward_service_options *options,
+    const struct env_address *address, struct forward_service **out, uint32_t *holder_pid)
 {
-    struct rpc_server_options options = { .env = node->env,
+    struct rpc_server_options server = { .env = options->env,
         .address = *address,
-        .tls = node->tls_internal,
+        .tls = options->tls,
         .inflight_limit = FORWARD_REQUESTS_MAX };
     struct forward_service *service =
-        (struct forward_service *)mem_alloc(node->env->mem, sizeof(*service));
+        (struct forward_service *)mem_alloc(options->env->mem, sizeof(*service));
 
-    memcpy(options.cluster_uuid, node->cluster.bytes, sizeof(options.cluster_uuid));
-    service->node = node;
-    service->env = node->env;
-    enum status status = rpc_server_open(&options, &service->server, holder_pid);
+    memcpy(server.cluster_uuid, options->self->cluster.bytes, sizeof(server.cluster_uuid));
+    service->options = *options;
+    service->env = options->env;
+    enum status status = rpc_server_open(&server, &service->server, holder_pid);
     if (status != STATUS_OK) {
-        mem_free(node->env->mem, service);
+        mem_free(options->env->mem, service);
         return status;
     }
-    for (uint16_t method = FORWARD_SEND; method <= FORWARD_CLIENTS; method++)
-        rpc_server_handle(service->server, method, 1u << TLS_ROLE_COMPUTE,
-            method == FORWARD_CLIENTS ? service_on_clients : service_on_request, service);
+    for (uint16_t method = FORWARD_SEND; method < FORWARD_CLIENTS; method++)
+        rpc_server_handle(
+            service->server, method, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
     rpc_server_handle(
         service->server, FORWARD_RECALL, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
     rpc_server_handle(
         service->server, SHARD_REPORT, 1u << TLS_ROLE_OPERATOR, service_on_report, service);
-    rpc_server_handle(service->server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META,
-        service_on_gauges, node);
     rpc_server_handle(
         service->server, FORWARD_ASK, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
-    ask_service_serve(node, service->server);
-    group_admin_serve(node, service->server);
-    metering_serve(node->metering, service->server);
-    committed_serve(node, service->server);
-    reach_serve(node->reach, service->server);
-    forward_service_screen(service);
     *out = service;
     return STATUS_OK;
 }
 
-void forward_service_screen(struct forward_service *service)
+struct rpc_server *forward_service_server(struct forward_service *service)
 {
-    if (!BUG(service->env, compute_lets_removed_in))
-        revoked_screen(&service->node->revoked, service->server);
-}
-
-void forward_service_address(struct forward_service *service, struct env_address *out)
-{
-    rpc_server_address(service->server, out);
+    return service->server;
 }
 
 void forward_service_shard_gone(struct forward_service *service, const struct shard *shard)

@@ -3,16 +3,27 @@
  * for; one that is not gets NOT_OWNER: one hop, never two. */
 #pragma once
 
-#include "compute/shard/shard.h"
+#include "compute/router/router.h"
 
-struct compute_node;
 struct forward_service;
+struct rpc_server;
+
+/* All pointers are borrowed. */
+struct forward_service_options {
+    struct env *env;
+    struct compute_self *self;
+    struct compute_metrics *metrics;
+    struct tls_context *tls;
+    struct cluster_view *view;
+    struct ownership *ownership;
+    struct router *router;
+};
 
 /* IN_USE with the holder's pid, DENIED, INVALID. */
-MUST_USE enum status forward_service_open(struct compute_node *node,
+MUST_USE enum status forward_service_open(const struct forward_service_options *options,
     const struct env_address *address, struct forward_service **out, uint32_t *holder_pid);
-void forward_service_screen(struct forward_service *service); /* by the node's `revoked` */
-void forward_service_address(struct forward_service *service, struct env_address *out);
+/* Returns the server, to which the node's other parts add their methods. */
+struct rpc_server *forward_service_server(struct forward_service *service);
 /* The shard is about to close here: interests in it are told to look elsewhere. */
 void forward_service_shard_gone(struct forward_service *service, const struct shard *shard);
 /* Connections close; `closed` when everything taken has come back. */

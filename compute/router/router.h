@@ -13,40 +13,47 @@
  * compute/shard/shard.h, and of the hop. */
 #pragma once
 
+#include "compute/quota/admission.h"
 #include "compute/router/forward.h"
+
+struct router;
+
+/* All pointers are borrowed. */
+struct router_options {
+    struct env *env;
+    const struct compute_self *self;
+    struct cluster_view *view;
+    struct ownership *ownership;
+    struct admission *admission;
+    struct forwarder *forwarder;
+    /* A request needs this shard, which is asleep. The callee has it woken (sleeping.h). */
+    void (*on_asleep)(const struct meta_shard *shard, void *context);
+    void *context;
+};
+
+struct router *router_create(const struct router_options *options);
+/* Precondition: no request is waiting. */
+void router_destroy(struct router *router);
 
 /* ---- one attempt ----------------------------------------------------------------------------- */
 
-enum router_place {
-    ROUTER_NOWHERE, /* nobody that we know of has it now: hold the request */
-    ROUTER_HERE,
-    ROUTER_THERE,
-};
-
-struct router_target {
-    enum router_place place;
-    struct shard *shard; /* HERE */
-    struct uuid node;    /* THERE */
-    struct shard_id id;
-};
-
 /* For a request: a shard that sleeps is woken. */
-struct router_target router_find(struct compute_node *node, struct shard_id id);
+struct router_target router_find(struct router *router, struct shard_id id);
 /* `op` is the head of an operation that is filled in as for shard.h, with its kind; out fields that
  * no answer sets stay as they are. Its done comes exactly once, never inside submit. The target is
  * not NOWHERE. `call` and the deadline are for the hop to another node. */
-void router_submit(struct compute_node *node, const struct router_target *to,
-    struct forward_call *call, struct shard_op *op, uint64_t deadline_ns);
+void router_submit(struct router *router, const struct router_target *to, struct forward_call *call,
+    struct shard_op *op, uint64_t deadline_ns);
 /* Nobody waits for it any more; done still comes. What a receive took becomes visible again soon.
  * A pull that waits ends NOT_FOUND. A send that waits here for its quota ends CANCELLED.
  * A question or order at another node ends DISCONNECTED. Everything else goes its way. */
-void router_cancel(struct compute_node *node, struct forward_call *call, struct shard_op *op);
+void router_cancel(struct router *router, struct forward_call *call, struct shard_op *op);
 
 /* The entrance. `shard` serves here, and `id` is its id. A send does not wait for its quota beyond
  * `deadline_ns`; 0: it has none. Interests do not pass: they take nothing. */
-void router_enter(struct compute_node *node, struct shard *shard, struct shard_id id,
+void router_enter(struct router *router, struct shard *shard, struct shard_id id,
     struct shard_op *op, uint64_t deadline_ns);
-void router_cancel_entered(struct compute_node *node, struct shard_op *op);
+void router_cancel_entered(struct router *router, struct shard_op *op);
 
 /* ---- waiting for shards ---------------------------------------------------------------------- */
 
@@ -59,16 +66,16 @@ struct router_wait {
     enum status status;                     /* out: OK, TIMEOUT, CANCELLED (the node stops) */
 
     /* private */
-    struct compute_node *node;
+    struct router *router;
     struct router_wait *prev, *next;
     struct env_timer timer;
 };
-void router_wait_start(struct compute_node *node, struct router_wait *wait);
+void router_wait_start(struct router *router, struct router_wait *wait);
 void router_wait_cancel(struct router_wait *wait); /* no callback will come */
 /* Ends the waits that there are now. */
-void router_wake(struct compute_node *node, enum status status);
+void router_wake(struct router *router, enum status status);
 /* The same with OK in the next turn, once for all changes of this one. */
-void router_wake_soon(struct compute_node *node);
+void router_wake_soon(struct router *router);
 
 /* ---- a request: find the owner, wait, try again ---------------------------------------------- */
 
@@ -97,14 +104,14 @@ struct router_request {
     struct forward_call call;         /* for router_cancel() of an attempt */
 
     /* private */
-    struct compute_node *node;
+    struct router *router;
     struct router_wait wait;
     bool is_waiting, is_cancelled;
 };
 
 /* `found`: what router_find() said of the shard a moment ago, in this callback; or NULL. */
 void router_request_start(
-    struct compute_node *node, struct router_request *request, const struct router_target *found);
+    struct router *router, struct router_request *request, const struct router_target *found);
 /* router_submit() to the request's target. */
 void router_request_submit(
     struct router_request *request, struct shard_op *op, uint64_t deadline_ns);

@@ -63,7 +63,7 @@ void compute_fixture_second(struct compute_fixture *r)
     net_uuid(CR_SECOND, options.uuid.bytes);
     second->node = compute_node_create(&options);
     compute_fixture_run_ms(r, 200);
-    cr_assert(second->node->is_registered);
+    cr_assert(second->node->self.is_registered);
 }
 
 void compute_fixture_shard(struct compute_fixture *r, uint64_t id, uint8_t owner, uint8_t desired)
@@ -76,7 +76,7 @@ void compute_fixture_shard(struct compute_fixture *r, uint64_t id, uint8_t owner
     if (owner != 0) {
         net_uuid(owner, row.shard.owner.node.bytes);
         row.shard.owner.incarnation =
-            owner == CR_NODE ? r->node->incarnation : r->second.node->incarnation;
+            owner == CR_NODE ? r->node->self.incarnation : r->second.node->self.incarnation;
     }
     net_uuid(desired, row.shard.desired.bytes);
     fake_meta_put(&row);
@@ -275,7 +275,7 @@ void compute_fixture_open(struct compute_fixture *r, uint64_t seed)
 {
     compute_fixture_make(r, seed);
     compute_fixture_run_ms(r, 50);
-    cr_assert(r->node->is_registered);
+    cr_assert(r->node->self.is_registered);
     compute_fixture_connect(r, NULL);
 }
 

@@ -90,13 +90,13 @@ Test(compute_node, forgotten)
 {
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
-    uint64_t incarnation = r.node->incarnation;
+    uint64_t incarnation = r.node->self.incarnation;
     fake_meta.forgets_node = true;
     compute_fixture_run_ms(&r, 300);
     fake_meta.forgets_node = false;
     compute_fixture_run_ms(&r, 300);
     cr_assert_geq(fake_meta.register_count, 2);
-    cr_assert_eq(r.node->incarnation, incarnation);
+    cr_assert_eq(r.node->self.incarnation, incarnation);
     cr_assert_eq(send_one(&r, "one", "x"), 0);
     cr_assert(!r.is_stopped);
     compute_fixture_close(&r);
@@ -124,11 +124,11 @@ Test(compute_node, meta_comes_later)
     compute_fixture_make(&r, 1);
     fake_meta.is_silent = true;
     compute_fixture_run_ms(&r, 20000);
-    cr_assert(!r.node->is_registered);
+    cr_assert(!r.node->self.is_registered);
     fake_meta.is_silent = false;
     compute_fixture_run_ms(&r, 6000);
-    cr_assert(r.node->is_registered);
-    cr_assert_str_eq(r.node->advertise, "n1:8081");
+    cr_assert(r.node->self.is_registered);
+    cr_assert_str_eq(r.node->self.advertise, "n1:8081");
     fake_meta.is_silent = true; /* a silent meta stops nothing here */
     compute_fixture_run_ms(&r, 30000);
     compute_fixture_connect(&r, NULL);
@@ -146,11 +146,11 @@ Test(compute_node, rpc_advertise)
     compute_fixture_config(&r);
     set(r.config.rpc_advertise, "tide-1.internal:9721");
     compute_fixture_open(&r, 1);
-    cr_assert_str_eq(r.node->rpc, "tide-1.internal:9721");
+    cr_assert_str_eq(r.node->self.rpc, "tide-1.internal:9721");
     compute_fixture_close(&r);
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
-    cr_assert_str_eq(r.node->rpc, "n1:9721");
+    cr_assert_str_eq(r.node->self.rpc, "n1:9721");
     compute_fixture_close(&r);
 }
 
@@ -159,7 +159,7 @@ Test(compute_node, advertise)
     compute_fixture_config(&r);
     set(r.config.advertise, "tide.example:443");
     compute_fixture_open(&r, 1);
-    cr_assert_str_eq(r.node->advertise, "tide.example:443");
+    cr_assert_str_eq(r.node->self.advertise, "tide.example:443");
     compute_fixture_close(&r);
 }
 
@@ -173,7 +173,7 @@ static void on_wait(struct router_wait *wait)
     cr_assert(!is_inside);
     woken++;
     if (wait->context != NULL && wait->status == STATUS_OK) /* waits again, as a send would */
-        router_wait_start(r.node, wait);
+        router_wait_start(r.node->router, wait);
 }
 
 Test(compute_node, waits)
@@ -187,7 +187,7 @@ Test(compute_node, waits)
         waits[i] = (struct router_wait){ .done = on_wait, .context = i == 3 ? &r : NULL };
         waits[i].until_ns = env_now_ns(r.fixture.env) + (i + 1) * UINT64_C(100000000);
         is_inside = true;
-        router_wait_start(r.node, &waits[i]);
+        router_wait_start(r.node->router, &waits[i]);
         is_inside = false;
     }
     compute_fixture_run_ms(&r, 150);
@@ -200,7 +200,7 @@ Test(compute_node, waits)
     compute_fixture_run_ms(&r, 300); /* the one that waits again runs into its time */
     cr_assert_eq(woken, 4);
     waits[0].until_ns = env_now_ns(r.fixture.env) + UINT64_C(100000000000);
-    router_wait_start(r.node, &waits[0]);
+    router_wait_start(r.node->router, &waits[0]);
     compute_node_stop(r.node);
     compute_fixture_run_ms(&r, 1);
     cr_assert_eq(woken, 5);

@@ -88,7 +88,7 @@ Test(membership, it_does_not_linger_for_nothing, .init = open_fixture)
     give_all_to_second();
     compute_fixture_run_ms(&r, 500);
     cr_assert(!r.is_stopped);
-    const struct view_node *other = cluster_view_live_compute(r.node->view, r.node->uuid);
+    const struct view_node *other = cluster_view_live_compute(r.node->view, r.node->self.uuid);
     row.node = (struct meta_node){ .uuid = other->uuid,
         .id = other->id,
         .role = META_ROLE_COMPUTE,
@@ -132,7 +132,7 @@ Test(membership, forgotten_while_it_leaves, .init = open_fixture)
     compute_node_stop(r.node);
     compute_fixture_run_ms(&r, 50);
     cr_assert(membership_is_leaving(r.node->membership));
-    fake_meta.forgotten = r.node->uuid;
+    fake_meta.forgotten = r.node->self.uuid;
     compute_fixture_run_ms(&r, 1500);
     give_all_to_second();
     compute_fixture_run_ms(&r, 300);
@@ -154,7 +154,7 @@ Test(membership, forgotten_and_then_alone, .init = open_fixture)
     cr_assert_eq(fake_meta.register_count, 2);
     fake_meta.is_silent = true;
     compute_fixture_run_ms(&r, 3000);
-    cr_expect(r.node->is_registered);
+    cr_expect(r.node->self.is_registered);
     cr_expect_eq(send_one(&r, "one", "x"), 1);
     fake_meta.is_silent = fake_meta.forgets_node = false;
     compute_fixture_close(&r);
@@ -175,10 +175,10 @@ static void put_node(uint8_t byte, enum meta_node_state state, uint64_t incarnat
 Test(membership, an_operator_drains_it, .init = open_fixture)
 {
     put_node(9, META_NODE_ACTIVE, 1);
-    put_node(CR_NODE, META_NODE_DRAINING, r.node->incarnation + 1); /* of another life */
+    put_node(CR_NODE, META_NODE_DRAINING, r.node->self.incarnation + 1); /* of another life */
     compute_fixture_run_ms(&r, 300);
     cr_assert(!membership_is_leaving(r.node->membership));
-    put_node(CR_NODE, META_NODE_DRAINING, r.node->incarnation);
+    put_node(CR_NODE, META_NODE_DRAINING, r.node->self.incarnation);
     compute_fixture_run_ms(&r, 300);
     cr_assert(membership_is_leaving(r.node->membership));
     cr_assert(membership_is_drained(r.node->membership));
@@ -199,7 +199,7 @@ static void put_surplus(void)
     struct meta_row row = { .table = META_TABLE_NODE,
         .node = { .role = META_ROLE_COMPUTE,
             .state = META_NODE_DRAINING,
-            .incarnation = r.node->incarnation,
+            .incarnation = r.node->self.incarnation,
             .surplus = META_SURPLUS_FORWARDS } };
 
     net_uuid(CR_NODE, row.node.uuid.bytes);
@@ -215,7 +215,7 @@ Test(membership, a_surplus_node_lingers_as_a_member, .init = open_fixture)
     compute_fixture_run_ms(&r, 5000);
     give_all_to_second();
     compute_fixture_run_ms(&r, 1500);
-    put_node(CR_NODE, META_NODE_ACTIVE, r.node->incarnation);
+    put_node(CR_NODE, META_NODE_ACTIVE, r.node->self.incarnation);
     compute_fixture_run_ms(&r, 5000);
     cr_assert_not(membership_is_surplus(r.node->membership));
     put_surplus();

@@ -62,17 +62,17 @@ Test(reach, an_excluded_node_closes_connections_until_it_is_taken_back)
     struct compute_fixture r;
 
     open_two(&r, CR_SECOND);
-    fake_meta.excluded = r.node->uuid;
+    fake_meta.excluded = r.node->self.uuid;
     compute_fixture_run_ms(&r, 300);
     cr_expect(r.is_closed);
     cr_expect(reach_refuses_clients(r.node->reach));
     cr_expect_eq(r.node->metrics.is_isolated, 1);
     cr_expect_not(reach_is_isolated(r.second.node->reach));
     compute_fixture_run_ms(&r, 600);
-    cr_expect(reach_is_refusing(r.second.node->reach, r.node->uuid));
+    cr_expect(reach_is_refusing(r.second.node->reach, r.node->self.uuid));
     fake_meta.excluded = (struct uuid){ 0 };
     compute_fixture_run_ms(&r, 900);
-    cr_expect_not(reach_is_refusing(r.second.node->reach, r.node->uuid));
+    cr_expect_not(reach_is_refusing(r.second.node->reach, r.node->self.uuid));
     compute_fixture_connect(&r, NULL);
     (void)send_one(&r, "orders", "forwarded");
     compute_fixture_close(&r);
@@ -105,11 +105,11 @@ Test(reach, only_a_later_epoch_replaces_an_owner)
     struct compute_fixture r;
 
     open_two(&r, CR_NODE);
-    const struct owner_id second = { r.second.node->uuid, r.second.node->incarnation };
+    const struct owner_id second = { r.second.node->self.uuid, r.second.node->self.incarnation };
     const struct meta_shard *row = &cluster_view_shard(r.node->view, id)->row;
     cr_expect_not(cluster_view_adopt(r.node->view, id, row->epoch - 1, second));
     cr_expect_not(cluster_view_adopt(r.node->view, (struct shard_id){ 999 }, 1, second));
-    cr_expect(uuid_equal(row->owner.node, r.node->uuid));
+    cr_expect(uuid_equal(row->owner.node, r.node->self.uuid));
     cr_expect(cluster_view_adopt(r.node->view, id, row->epoch + 1, second));
     cr_expect(uuid_equal(row->owner.node, second.node));
     cr_expect_null(ownership_serving(r.node->ownership, id));

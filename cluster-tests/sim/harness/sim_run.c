@@ -89,11 +89,11 @@ static void describe(struct run *run, char *out, size_t out_bytes)
     out[0] = 0;
     for (uint32_t i = 0; i < run->world.count; i++) {
         const struct sim_node *node = &run->world.nodes[i];
-        const char *why = node->env == NULL              ? "down"
-                          : node->role == SIM_META       ? metadata_node_not_ready(node->voter)
-                          : node->role == SIM_STORAGE    ? storage_node_not_ready(node->storage)
-                          : node->compute->is_registered ? NULL
-                                                         : "not registered";
+        const char *why = node->env == NULL           ? "down"
+                          : node->role == SIM_META    ? metadata_node_not_ready(node->voter)
+                          : node->role == SIM_STORAGE ? storage_node_not_ready(node->storage)
+                          : node->compute->self.is_registered ? NULL
+                                                              : "not registered";
 
         if (why == NULL || node->is_absent)
             continue;
@@ -161,7 +161,7 @@ static bool are_all_known(const struct run *run)
             const struct view_node *row =
                 a->env == NULL || b->env == NULL
                     ? NULL
-                    : cluster_view_node(a->compute->view, b->compute->uuid);
+                    : cluster_view_node(a->compute->view, b->compute->self.uuid);
             if (row == NULL || row->state != META_NODE_ACTIVE ||
                 reach_is_cut(a->compute->reach, b->uuid) || reach_is_isolated(a->compute->reach))
                 return false;
@@ -264,7 +264,8 @@ static bool lose_wrongly(struct run *run)
     env_sim_node_pause(lost->machine, env_sim_now_ns(run->world.sim) + LOSE_MS * MS);
     sim_quota_paused(&run->quota, lost, LOSE_MS);
     for (uint64_t ms = 0; ms < LOSE_MS; ms++) {
-        const struct view_node *row = cluster_view_node(other->compute->view, lost->compute->uuid);
+        const struct view_node *row =
+            cluster_view_node(other->compute->view, lost->compute->self.uuid);
 
         if (row != NULL && row->state == META_NODE_LOST)
             break;

@@ -66,8 +66,8 @@ Test(group_admin, lag_and_reset_reach_all_shards, .init = open_fixture)
         .done = on_reset };
 
     fake_reads.on_ask = on_ask;
-    group_admin_lag_submit(r.node, &lag);
-    group_admin_reset_submit(r.node, &reset);
+    group_admin_lag_submit(&r.node->group_admin, &lag);
+    group_admin_reset_submit(&r.node->group_admin, &reset);
     compute_fixture_run_ms(&r, 500);
     cr_expect(done_count == 2 && fake_reads.ask_count == 2 * CR_SHARDS);
     cr_expect(fake_meta.note_count == 1 && fake_meta.note.user.size_bytes == strlen("AK"));
@@ -101,7 +101,7 @@ Test(group_admin, members_are_those_of_all_nodes, .init = open_fixture)
     session_touch(there, op.instance, BYTES_LITERAL("of another group"))->group.value = 202;
     session_touch(there, (struct instance_id){ 2 }, BYTES_LITERAL("of another instance"))->group =
         op.group;
-    group_admin_members_submit(r.node, &op);
+    group_admin_members_submit(&r.node->group_admin, &op);
     compute_fixture_run_ms(&r, 500);
     cr_expect_eq(done_count, 1);
     compute_fixture_close(&r);

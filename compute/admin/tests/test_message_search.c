@@ -62,7 +62,7 @@ static enum status page(const char *key, const char *scroll, bool is_cancelled)
         .until_ns = env_now_ns(r.node->env) + 2000000000u,
         .done = on_done };
     done_count = 0;
-    message_search_submit(r.node, &op);
+    message_search_submit(&r.node->searcher, &op);
     if (is_cancelled)
         message_search_cancel(&op);
     cr_assert_eq(done_count, 0);

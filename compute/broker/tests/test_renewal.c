@@ -57,7 +57,7 @@ Test(renewal, who_lives_is_told_everywhere, .init = open_fixture)
 Test(renewal, an_excluded_node_keeps_no_delivery_alive, .init = open_fixture)
 {
     compute_fixture_shard(&r, 12, CR_NODE, CR_NODE);
-    fake_meta.excluded = r.second.node->uuid;
+    fake_meta.excluded = r.second.node->self.uuid;
     meet("a", SESSION_PUSH)->poll_count = 1;
     compute_fixture_run_ms(&r, 10500);
     cr_assert_eq(fake_reads.seen_places, 1);

@@ -85,10 +85,10 @@ static uint32_t listed_count(struct compute_node *node)
     struct sleep_gauges_shards list = { 0 };
     uint32_t count = 0;
 
-    sleep_gauges_list(node, &list);
+    sleep_gauges_list(&node->monitoring, &list);
     for (uint32_t i = 0; i < list.count; i++)
         count += list.ids[i].value < 11 + CR_SHARDS;
-    sleep_gauges_list_free(node, &list);
+    sleep_gauges_list_free(&node->monitoring, &list);
     return count;
 }
 

@@ -45,7 +45,7 @@ static void submit(uint16_t verb, uint32_t shard, bool is_sequel)
     done_count = fake_reads.ask_count = 0;
     for (unsigned i = 0; i < CR_SHARDS; i++)
         statuses[i] = STATUS_END;
-    ask_all_submit(r.node, &op);
+    ask_all_submit(&r.node->asker, &op);
     cr_assert_eq(done_count, 0);
 }
 

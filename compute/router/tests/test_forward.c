@@ -108,7 +108,7 @@ Test(forwarder, an_owner_that_metadata_lost_wrongly, .init = open_fixture)
             .name = BYTES_LITERAL("compute-2"),
             .rpc = BYTES_LITERAL("n3:9721"),
             .advertise = BYTES_LITERAL("n3:8081"),
-            .incarnation = r.second.node->incarnation } };
+            .incarnation = r.second.node->self.incarnation } };
 
     cr_assert_eq(send_one(&r, "one", "x"), 0);
     net_uuid(CR_SECOND, lost.node.uuid.bytes);

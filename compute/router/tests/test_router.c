@@ -31,16 +31,16 @@ static void on_done(struct shard_op *op)
 
 static enum status run(uint64_t shard, const union forward_any_op *wanted, bool is_cancelled)
 {
-    struct router_target target = router_find(r.node, (struct shard_id){ shard });
+    struct router_target target = router_find(r.node->router, (struct shard_id){ shard });
     union forward_any_op op = *wanted;
     struct forward_call call;
 
     cr_assert_eq(target.place, shard == SHARD_HERE ? ROUTER_HERE : ROUTER_THERE);
     op.head.done = on_done;
     done_count = 0;
-    router_submit(r.node, &target, &call, &op.head, env_now_ns(r.node->env) + 1000000000u);
+    router_submit(r.node->router, &target, &call, &op.head, env_now_ns(r.node->env) + 1000000000u);
     for (unsigned i = 0; is_cancelled && i < 2; i++)
-        router_cancel(r.node, &call, &op.head);
+        router_cancel(r.node->router, &call, &op.head);
     cr_assert_eq(done_count, 0);
     compute_fixture_run_ms(&r, 100);
     cr_assert_eq(done_count, 1);

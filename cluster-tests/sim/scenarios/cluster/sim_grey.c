@@ -452,7 +452,7 @@ static bool takes_clients(const struct sim_node *node)
 static bool finds_owner(const struct sim_grey *grey, const struct sim_node *node,
     struct shard_id id, const struct sim_node *owner)
 {
-    const struct router_target target = router_find(node->compute, id);
+    const struct router_target target = router_find(node->compute->router, id);
 
     return node == owner || (target.place == ROUTER_THERE && uuid_equal(target.node, owner->uuid) &&
                                 is_connected(grey, bit_of(node) | bit_of(owner)));

@@ -447,7 +447,7 @@ const char *sim_secrets_end(struct sim_secrets *secrets)
 
         if (store_of(node) != NULL)
             check_state(secrets, node);
-        if (node->role == SIM_COMPUTE && node->env != NULL && node->compute->is_registered)
+        if (node->role == SIM_COMPUTE && node->env != NULL && node->compute->self.is_registered)
             check_view(secrets, node);
         if (secrets->thief[i] != NULL)
             disconnect(world, secrets->thief[i]);

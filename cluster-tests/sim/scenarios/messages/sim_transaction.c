@@ -356,7 +356,8 @@ static bool stream_is_usable(const struct stream *stream)
         sim_client_now_us(clients) >= stream->all->listen_until_us)
         return false;
     const struct sim_node *node = sim_world_node(clients->world, SIM_COMPUTE, stream->compute);
-    if (node->env == NULL || node->starts != stream->compute_starts || node->compute->is_stopping)
+    if (node->env == NULL || node->starts != stream->compute_starts ||
+        node->compute->self.is_stopping)
         return false;
     struct reaching reaching = { clients->world, node->compute, true };
     cluster_view_shards(node->compute->view, reach_shard, &reaching);
