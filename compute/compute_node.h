@@ -11,7 +11,7 @@
 #include "compute/admin/group_admin.h"
 #include "compute/admin/message_search.h"
 #include "compute/broker/access.h"
-#include "compute/cluster_view.h"
+#include "compute/view/cluster_view.h"
 #include "compute/compute_config.h"
 #include "compute/compute_metrics.h"
 #include "compute/compute_self.h"

@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#include "compute/cluster_view.h"
+#include "compute/view/cluster_view.h"
 #include "compute/compute_config.h"
 #include "compute/compute_metrics.h"
 #include "compute/compute_self.h"

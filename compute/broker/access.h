@@ -4,7 +4,7 @@
 #pragma once
 
 #include "base/status.h"
-#include "compute/cluster_view.h"
+#include "compute/view/cluster_view.h"
 
 enum access_action { ACCESS_PUBLISH, ACCESS_SUBSCRIBE, ACCESS_SESSION, ACCESS_ROUTE };
 

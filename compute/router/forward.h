@@ -7,7 +7,7 @@
  * and is not answered soon after, ends DISCONNECTED: a paused node keeps nobody waiting. */
 #pragma once
 
-#include "compute/cluster_view.h"
+#include "compute/view/cluster_view.h"
 #include "compute/compute_metrics.h"
 #include "compute/compute_self.h"
 #include "compute/router/router_target.h"

@@ -1,7 +1,7 @@
 /* Goal: a group's dead letters are a topic for readers, with one queue in each shard, and for
  * nobody else; clients that fail are told to shards with their group's settings. Method: the
  * fixture, its view and receives of it. */
-#include "compute/cluster_view.h"
+#include "compute/view/cluster_view.h"
 
 #include <criterion/criterion.h>
 

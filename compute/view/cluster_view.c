@@ -5,83 +5,12 @@
 #define uthash_malloc(size)    mem_alloc(view->env->mem, size)
 #define uthash_free(ptr, size) mem_free(view->env->mem, ptr)
 
-#include "compute/cluster_view.h"
+#include "compute/view/cluster_view_private.h"
 
 #include "base/assert.h"
-#include "base/hash.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "net/rpc/meta_client.h"
 #include "net/proto/group_defaults.h"
-
-#define TIME_BACK_MS     30000      /* no answer is so late */
-#define CONFIRM_CACHE_NS 100000000u /* 100 ms */
-#define CONFIRM_LIMIT_NS 2000000000u
-
-/* Cluster time is made of clocks that were rounded to milliseconds, so it can be this far ahead. */
-#define ROUNDING_MS 2u
-
-struct view_name_key {
-    uint64_t instance;
-    uint64_t table;
-    char name[NAME_BYTES_MAX + 1];
-};
-
-struct view_id_key {
-    uint64_t table;
-    uint8_t id[16];
-};
-
-struct view_number_key {
-    uint64_t instance, number;
-};
-
-struct view_row {
-    enum meta_table table;
-    bool is_marked; /* not repeated by the snapshot so far */
-    struct view_id_key id_key;
-    struct view_name_key name_key;     /* name[0] == 0: no name */
-    struct view_number_key number_key; /* shards only */
-    union {
-        struct view_node node;
-        struct view_instance instance;
-        struct view_shard shard;
-        struct view_topic topic;
-        struct view_group group;
-        struct view_user user;
-    };
-    struct view_row *next_storage; /* in cluster_view.storages */
-    UT_hash_handle hh_id, hh_name, hh_number;
-};
-
-struct cluster_view {
-    struct env *env;
-    struct meta_client *meta; /* borrowed */
-    struct cluster_view_handlers handlers;
-    struct meta_client_watch_handlers watch; /* the client borrows it */
-    struct view_row *by_id, *by_name, *by_number;
-    struct view_row *storages; /* nodes: asked for in turns of shards, where topics are many */
-    bool is_ready;
-    uint64_t index;
-    uint64_t time_ms, time_at_ns;
-    bool has_time;        /* from a leader */
-    uint64_t ahead_ms[2]; /* of our time, at the leader's last two words */
-    uint64_t drift_ms;    /* the less of them: one answer may have been late */
-    uint64_t timer_drift_ms; /* with ROUNDING_MS */
-    uint32_t format;
-    bool is_elastic;
-    uint32_t instance_count;
-
-    struct cluster_view_confirm *waiting;  /* for the barrier's answer */
-    struct cluster_view_confirm *reaching; /* for the watch to reach their index */
-    struct cluster_view_confirm *cached;   /* answered from the cache, deferred */
-    struct meta_client_call barrier;
-    bool barrier_inflight;
-    uint64_t barrier_index, barrier_at_ns;
-    struct env_req deferred;
-    bool is_deferred;
-    struct env_timer timer;
-};
 
 static void view_id_key_make(
     struct view_id_key *key, enum meta_table table, const void *id, size_t bytes)
@@ -105,8 +34,6 @@ static size_t view_name_key_bytes(const struct view_name_key *key)
 {
     return offsetof(struct view_name_key, name) + strlen(key->name);
 }
-
-static void confirm_settle(struct cluster_view *view);
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
@@ -365,17 +292,6 @@ static void view_on_row(const struct meta_row *from, void *context)
         view->handlers.on_queues(row->topic.id, view->handlers.context);
 }
 
-/* What is a little earlier is an answer that was late. */
-static void time_move(struct cluster_view *view, uint64_t time_ms)
-{
-    uint64_t now_ms = cluster_view_time_ms(view);
-
-    if (!view->is_ready || time_ms > now_ms || now_ms - time_ms > TIME_BACK_MS) {
-        view->time_ms = time_ms;
-        view->time_at_ns = env_now_ns(view->env);
-    }
-}
-
 static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *context)
 {
     struct cluster_view *view = (struct cluster_view *)context;
@@ -395,7 +311,7 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
         view->handlers.segments->on_index(
             index, time_ms, is_snapshot, view->handlers.segments->context);
     if (!view->has_time) /* a voter that follows may be late, or not know that it was set back */
-        time_move(view, time_ms);
+        view_time_move(view, time_ms);
     if (is_snapshot && !view->is_ready) {
         view->is_ready = true;
         if (view->handlers.on_ready != NULL)
@@ -403,7 +319,7 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
     }
     if (view->handlers.on_index != NULL)
         view->handlers.on_index(view->handlers.context);
-    confirm_settle(view);
+    view_confirm_settle(view);
 }
 
 struct cluster_view *cluster_view_create(
@@ -447,45 +363,6 @@ void cluster_view_destroy(struct cluster_view *view)
 bool cluster_view_is_ready(const struct cluster_view *view)
 {
     return view->is_ready;
-}
-
-uint64_t cluster_view_time_ms(struct cluster_view *view)
-{
-    uint64_t now_ns = u64_max(env_turn_ns(view->env), view->time_at_ns);
-
-    if (BUG(view->env, wall_clock_is_time))
-        return env_wall_ms(view->env);
-    return view->time_ms + (now_ns - view->time_at_ns) / 1000000u;
-}
-
-uint64_t cluster_view_clock(void *view)
-{
-    return cluster_view_time_ms((struct cluster_view *)view);
-}
-
-void cluster_view_time_set(struct cluster_view *view, uint64_t time_ms)
-{
-    view->has_time = true;
-    time_move(view, time_ms);
-    view->ahead_ms[1] = view->ahead_ms[0];
-    view->ahead_ms[0] = u64_max(cluster_view_time_ms(view), time_ms) - time_ms;
-    view->drift_ms = u64_min(view->ahead_ms[0], view->ahead_ms[1]);
-    view->timer_drift_ms = view->drift_ms + ROUNDING_MS;
-}
-
-uint64_t cluster_view_leader_ms(struct cluster_view *view)
-{
-    return cluster_view_time_ms(view) - view->drift_ms;
-}
-
-const uint64_t *cluster_view_drift_ms(const struct cluster_view *view)
-{
-    return &view->timer_drift_ms;
-}
-
-uint64_t cluster_view_told_ms(struct cluster_view *view)
-{
-    return view->has_time ? cluster_view_time_ms(view) : 0;
 }
 
 uint32_t cluster_view_instance_count(const struct cluster_view *view)
@@ -707,97 +584,6 @@ bool cluster_view_adopt(
     return true;
 }
 
-/* It could take the place of one of these. */
-static bool is_spare(const struct view_row *row, const struct uuid *replicas, uint32_t count)
-{
-    bool is_one_of_them = false;
-
-    for (uint32_t i = 0; i < count; i++)
-        is_one_of_them |= uuid_equal(row->node.uuid, replicas[i]);
-    return row->node.state == META_NODE_ACTIVE && !row->node.is_leaving && !is_one_of_them;
-}
-
-bool cluster_view_replace(const struct cluster_view *view, const struct uuid *replicas,
-    uint32_t replica_count, uint32_t leave, uint64_t spread, struct uuid *out)
-{
-    uint32_t spares = 0, at = 0, wanted = 0;
-    struct view_row *row;
-
-    LL_FOREACH2(view->storages, row, next_storage)
-    {
-        spares += is_spare(row, replicas, replica_count);
-    }
-    for (uint32_t i = 0; i < replica_count; i++)
-        wanted += leave >> i & 1;
-    if (spares == 0 || wanted == 0)
-        return false;
-    memcpy(out, replicas, replica_count * sizeof(out[0]));
-    uint32_t first = (uint32_t)(spread % spares), taken = 0;
-    for (uint32_t i = 0; i < replica_count && taken < spares; i++) {
-        if ((leave >> i & 1) == 0)
-            continue;
-        uint32_t pick = (first + taken++) % spares;
-        at = 0;
-        LL_FOREACH2(view->storages, row, next_storage)
-        {
-            if (is_spare(row, replicas, replica_count) && at++ == pick)
-                out[i] = row->node.uuid;
-        }
-    }
-    return true;
-}
-
-static bool shares_zone(
-    const struct view_node *node, const struct view_node *const *others, uint32_t count)
-{
-    for (uint32_t i = 0; i < count && node->zone[0] != 0; i++) {
-        if (strcmp(node->zone, others[i]->zone) == 0)
-            return true;
-    }
-    return false;
-}
-
-/* NULL: it is down, or leaves. */
-static const struct view_node *storage_that_stays(const struct cluster_view *view, struct uuid uuid)
-{
-    const struct view_row *row = view->storages;
-
-    while (row != NULL && !uuid_equal(row->node.uuid, uuid))
-        row = row->next_storage;
-    if (row == NULL || row->node.is_leaving ||
-        (row->node.state != META_NODE_ACTIVE && row->node.state != META_NODE_DRAINING))
-        return NULL;
-    return &row->node;
-}
-
-uint32_t cluster_view_misplaced(const struct cluster_view *view, const struct uuid *replicas,
-    uint32_t replica_count, uint64_t spread)
-{
-    const struct view_node *zones[REPLICAS_MAX]; /* a node of each */
-    uint32_t zone_count = 0, doubles[REPLICAS_MAX], double_count = 0, misplaced = 0;
-
-    ASSERT(replica_count <= REPLICAS_MAX);
-    for (uint32_t i = 0; i < replica_count; i++) {
-        uint32_t place = (uint32_t)((spread + i) % replica_count);
-        const struct view_node *node = storage_that_stays(view, replicas[place]);
-
-        if (node == NULL)
-            return 0;
-        if (shares_zone(node, zones, zone_count))
-            doubles[double_count++] = place;
-        else
-            zones[zone_count++] = node;
-    }
-    for (const struct view_row *row = view->storages; row != NULL && double_count > 0;
-         row = row->next_storage) {
-        if (!is_spare(row, replicas, replica_count) || shares_zone(&row->node, zones, zone_count))
-            continue;
-        zones[zone_count++] = &row->node;
-        misplaced |= 1u << doubles[--double_count];
-    }
-    return misplaced;
-}
-
 uint32_t cluster_view_storage_count(const struct cluster_view *view)
 {
     uint32_t count = 0;
@@ -843,134 +629,4 @@ uint32_t cluster_view_shard_number(
 {
     ASSERT(shard_count > 0);
     return (topic->shard_base + queue) % shard_count;
-}
-
-/* ---- confirming that something is not there -------------------------------------------------- */
-
-/* One barrier at the leader serves all that ask at a time, and is kept for a moment. Then whoever
- * asked waits until the watch has reached its index. */
-
-static void confirm_finish(struct cluster_view_confirm *list, enum status status)
-{
-    while (list != NULL) {
-        struct cluster_view_confirm *op = list;
-
-        DL_DELETE(list, op);
-        op->status = status;
-        op->done(op);
-    }
-}
-
-static void confirm_on_deferred(struct env_req *req)
-{
-    struct cluster_view *view = CONTAINER_OF(req, struct cluster_view, deferred);
-    struct cluster_view_confirm *op, *next, *ready = view->cached;
-
-    view->is_deferred = false;
-    view->cached = NULL;
-    DL_FOREACH_SAFE(view->reaching, op, next)
-    {
-        if (op->index <= view->index) {
-            DL_DELETE(view->reaching, op);
-            DL_APPEND(ready, op);
-        }
-    }
-    confirm_finish(ready, STATUS_OK);
-}
-
-/* The watch has moved: whoever waits for an index that it has reached is answered, from the
- * loop. */
-static void confirm_settle(struct cluster_view *view)
-{
-    if (view->is_deferred || (view->reaching == NULL && view->cached == NULL))
-        return;
-    view->is_deferred = true;
-    env_defer(view->env, &view->deferred, confirm_on_deferred);
-}
-
-static void confirm_on_timer(struct env_timer *timer);
-
-/* The list is in the order of time: its head is due first. */
-static void confirm_arm(struct cluster_view *view)
-{
-    if (view->reaching != NULL)
-        env_timer_start(view->env, &view->timer, view->reaching->until_ns, confirm_on_timer);
-}
-
-/* A watch that lags is not waited for longer than the limit. */
-static void confirm_on_timer(struct env_timer *timer)
-{
-    struct cluster_view *view = CONTAINER_OF(timer, struct cluster_view, timer);
-    uint64_t now_ns = env_now_ns(view->env);
-
-    while (view->reaching != NULL && view->reaching->until_ns <= now_ns) {
-        struct cluster_view_confirm *op = view->reaching;
-
-        DL_DELETE(view->reaching, op);
-        op->status = STATUS_TIMEOUT;
-        op->done(op);
-    }
-    confirm_arm(view);
-}
-
-static void confirm_wait(struct cluster_view *view, struct cluster_view_confirm *op, uint64_t index)
-{
-    bool is_first = view->reaching == NULL;
-
-    op->index = index;
-    op->until_ns = env_now_ns(view->env) + CONFIRM_LIMIT_NS;
-    DL_APPEND(view->reaching, op);
-    if (is_first)
-        confirm_arm(view);
-}
-
-void cluster_view_confirm_reach(
-    struct cluster_view *view, struct cluster_view_confirm *op, uint64_t index)
-{
-    confirm_wait(view, op, index);
-    confirm_settle(view);
-}
-
-static void confirm_on_barrier(struct meta_client_call *call)
-{
-    struct cluster_view *view = (struct cluster_view *)call->context;
-
-    view->barrier_inflight = false;
-    if (call->status != STATUS_OK) {
-        struct cluster_view_confirm *refused = view->waiting;
-
-        view->waiting = NULL;
-        confirm_finish(refused, STATUS_UNAVAILABLE);
-        return;
-    }
-    view->barrier_index = call->barrier_index;
-    view->barrier_at_ns = env_now_ns(view->env);
-    while (view->waiting != NULL) {
-        struct cluster_view_confirm *op = view->waiting;
-
-        DL_DELETE(view->waiting, op);
-        confirm_wait(view, op, call->barrier_index);
-    }
-    confirm_settle(view);
-}
-
-void cluster_view_confirm_submit(struct cluster_view *view, struct cluster_view_confirm *op)
-{
-    uint64_t now_ns = env_now_ns(view->env);
-
-    if (view->barrier_at_ns != 0 && now_ns - view->barrier_at_ns < CONFIRM_CACHE_NS &&
-        view->barrier_index <= view->index) {
-        DL_APPEND(view->cached, op);
-        confirm_settle(view);
-        return;
-    }
-    DL_APPEND(view->waiting, op);
-    if (view->barrier_inflight)
-        return;
-    view->barrier_inflight = true;
-    view->barrier = (struct meta_client_call){ .method = META_BARRIER,
-        .deadline_ns = now_ns + CONFIRM_LIMIT_NS,
-        .done = confirm_on_barrier,
-        .context = view };
-    meta_client_call(view->meta, &view->barrier);
 }

@@ -1,6 +1,6 @@
 /* The view: rows by id and name through changes, renames and snapshots; confirmations of what is
  * not there; time that never falls. */
-#include "compute/cluster_view.h"
+#include "compute/view/cluster_view.h"
 
 #include <criterion/criterion.h>
 #include <string.h>
