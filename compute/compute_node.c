@@ -423,7 +423,7 @@ const char *compute_node_not_ready(void *context)
     if (reach_is_isolated(node->reach))
         return "isolated: it cannot reach the nodes that serve the shards";
     if (ownership_count(node->ownership) > 0 && ownership_serving_count(node->ownership) == 0)
-        return "no shard serves yet";
+        return "no shard is serving yet";
     return NULL;
 }
 
@@ -527,26 +527,28 @@ static bool compute_open_port(struct compute_node *node)
 
     if (status == STATUS_OK && compute_is_wildcard(address.host) &&
         node->config->advertise[0] == 0) {
-        compute_fail(node, STATUS_INVALID, "--advertise HOST:PORT is needed, clients cannot reach",
+        compute_fail(node, STATUS_INVALID,
+            "--advertise HOST:PORT is required, because clients cannot connect to the wildcard "
+            "address",
             node->config->listen, 0);
         return false;
     }
     struct networks proxies;
     if (networks_parse(node->config->proxy_networks, &proxies) != STATUS_OK) {
         compute_fail(node, STATUS_INVALID,
-            "--proxy-networks is a list like 10.0.0.0/8,fc00::/7, not",
+            "--proxy-networks must be a list like 10.0.0.0/8,fc00::/7, not",
             node->config->proxy_networks, 0);
         return false;
     }
     if (status == STATUS_OK && node->config->insecure && !compute_is_loopback(address.host)) {
         compute_fail(node, STATUS_INVALID,
-            "--insecure asks for no credentials and is for 127.0.0.1 alone, not for --listen",
+            "--insecure turns authentication off, so --listen must be a loopback address, not",
             node->config->listen, 0);
         return false;
     }
     if (status == STATUS_OK && node->config->insecure)
         LOG_EVENT(node->env, LOG_WARN, "access.insecure",
-            "listen=%s reason=\"--insecure: who sends no credentials is served as instance "
+            "listen=%s reason=\"--insecure: clients without credentials use the instance "
             "default\"",
             node->config->listen);
     if (status == STATUS_OK)
@@ -570,14 +572,14 @@ static bool compute_open_further_ports(struct compute_node *node)
     if (config->remoting_advertise[0] != 0 &&
         text_parse_address(bytes_from_text(config->remoting_advertise), address.host,
             sizeof(address.host), &address.port) != STATUS_OK) {
-        compute_fail(node, STATUS_INVALID, "--remoting-advertise is HOST:PORT, not",
+        compute_fail(node, STATUS_INVALID, "--remoting-advertise must be HOST:PORT, not",
             config->remoting_advertise, 0);
         return false;
     }
     enum status status = port_open_further(node->port, config->remoting_ports, &holder_pid);
     if (status != STATUS_OK)
         compute_fail(node, status,
-            status == STATUS_INVALID ? "--remoting-ports is auto, none or up to 4 ports, not"
+            status == STATUS_INVALID ? "--remoting-ports must be auto, none or up to 4 ports, not"
                                      : "one of --remoting-ports",
             config->remoting_ports, holder_pid);
     return status == STATUS_OK;
@@ -630,7 +632,9 @@ static bool compute_open_service(struct compute_node *node)
 
     if (status == STATUS_OK && compute_is_wildcard(address.host) && advertise[0] == 0) {
         compute_fail(node, STATUS_INVALID,
-            "--rpc-advertise HOST:PORT is needed, other nodes cannot reach", node->config->rpc, 0);
+            "--rpc-advertise HOST:PORT is required, because nodes cannot connect to the wildcard "
+            "address",
+            node->config->rpc, 0);
         return false;
     }
     if (status == STATUS_OK)
@@ -920,7 +924,7 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
         compute_fail(node, STATUS_INVALID, "--meta", node->config->meta, 0);
     else if (metering_networks_status(node->metering) != STATUS_OK)
         compute_fail(node, STATUS_INVALID,
-            "--internal-networks is a list like 10.0.0.0/8,fc00::/7, not",
+            "--internal-networks must be a list like 10.0.0.0/8,fc00::/7, not",
             node->config->internal_networks, 0);
     else if (compute_open_port(node) && compute_open_further_ports(node) &&
              compute_open_service(node))

@@ -62,7 +62,7 @@ int main(int argc, char **argv)
 {
     struct compute_main self = {
         .program = { .name = "tidemq-compute",
-            .usage = "serves RocketMQ clients; keeps no data of its own\n\n"
+            .usage = "a compute node of a TideMQ cluster, which serves RocketMQ clients\n\n"
                      "  tidemq-compute --data DIR --join HOST --token TOKEN --advertise HOST\n"
                      "  tidemq-compute --data DIR\n"
                      "  tidemq-compute --tls DIR --meta 127.0.0.1:9701 --listen 127.0.0.1:8081",

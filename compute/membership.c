@@ -282,7 +282,7 @@ static void on_registered(struct meta_client_call *call)
         return;
     if (call->status == STATUS_FENCED) {
         options->on_refused(STATUS_CONFLICT,
-            "another process has registered with this node's certificate: one of the two must go",
+            "another process has registered with this node's certificate: stop one of the two",
             options->context);
         return;
     }

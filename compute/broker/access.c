@@ -17,7 +17,7 @@
 #define PROOF_BYTES_MAX 320u
 
 #define CLEAR_TEXT                                                                                 \
-    "credentials in clear text are taken on loopback only: use TLS, or start the node with "       \
+    "credentials in clear text are accepted only on loopback: use TLS, or start the node with "    \
     "--allow-clear"
 
 struct access_key {
@@ -281,7 +281,7 @@ enum status access_authenticate(struct access *access, const struct access_reque
         return refuse(text, CLEAR_TEXT);
     }
     if (request->date_time.size_bytes == 0)
-        return refuse(text, "the header x-mq-date-time is missing: nothing was signed");
+        return refuse(text, "the header x-mq-date-time is missing, so the request is not signed");
     uint64_t hash = proof_hash(access, request);
     struct access_proof *proof = &access->proofs[hash / 2 % PROOF_COUNT];
     if (proof->hash == hash && proof_is(proof, request)) {
@@ -347,11 +347,12 @@ const struct view_user *access_admin(
         return user;
     if (grant->user.value == 0)
         (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
-            "only admin users may do this; to let those who sign nothing do it here: "
+            "only admin users may do this; to allow it without credentials, run: "
             "tidectl user create anonymous --admin");
     else
         (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
-            "only admin users may do this: tidectl user update %s --admin --instance %.64s",
+            "only admin users may do this; to make this user an admin, run: "
+            "tidectl user update %s --admin --instance %.64s",
             user == NULL ? "ACCESS_KEY" : user->access_key,
             instance == NULL ? "?" : instance->name);
     return NULL;
