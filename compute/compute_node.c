@@ -8,23 +8,22 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/quota/admission.h"
-#include "compute/gateway/grpc/grpc_lite.h"
-#include "compute/gateway/grpc/receive.h"
+#include "compute/broker/consume/consume.h"
 #include "compute/forget.h"
 #include "compute/monitoring/topic_metrics.h"
-#include "compute/broker/transactions.h"
+#include "compute/broker/transaction/transactions.h"
 #include "compute/gateway/grpc/grpc_gateway.h"
 #include "compute/gateway/port.h"
-#include "compute/broker/group_filters.h"
+#include "compute/broker/consume/group_filters.h"
 #include "compute/monitoring/group_metrics.h"
-#include "compute/broker/group_start.h"
+#include "compute/broker/consume/group_start.h"
 #include "compute/membership.h"
 #include "compute/quota/metering.h"
 #include "compute/networks.h"
 #include "compute/ownership.h"
 #include "compute/reach.h"
 #include "compute/shard/log/log_sets.h"
-#include "compute/broker/renewal.h"
+#include "compute/broker/consume/renewal.h"
 #include "compute/router/forward_service.h"
 #include "compute/router/router.h"
 #include "compute/shard/log/storage_link.h"
@@ -102,7 +101,7 @@ static void compute_close_clients(void *context)
         compute_on_service_closed(node);
 }
 
-static void compute_on_gateway_stopped(void *context)
+static void compute_on_broker_stopped(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
@@ -110,6 +109,11 @@ static void compute_on_gateway_stopped(void *context)
         port_close(node->port, compute_close_clients, node);
     else
         compute_close_clients(node);
+}
+
+static void compute_on_gateway_stopped(void *context)
+{
+    broker_stop(&((struct compute_node *)context)->broker, compute_on_broker_stopped, context);
 }
 
 static void compute_on_released(void *context)
@@ -155,8 +159,8 @@ void compute_node_destroy(struct compute_node *node)
 
     ASSERT(node->meta == NULL);
     ASSERT(node->storage == NULL);
-    ASSERT(node->parked == NULL);
     grpc_gateway_destroy(node->gateway);
+    broker_deinit(&node->broker);
     admission_destroy(node->admission);
     renewal_destroy(node->renewal);
     forget_destroy(node->forget);
@@ -193,7 +197,7 @@ void compute_node_shard_serving(struct compute_node *node)
     }
     router_wake(node->router, STATUS_OK);
     forget_soon(node->forget);
-    receive_look_again(node, (struct topic_id){ 0 });
+    consume_wake(&node->broker, (struct topic_id){ 0 });
 }
 
 static void compute_on_shard(const struct view_shard *shard, void *context)
@@ -265,7 +269,7 @@ static void compute_on_user(struct user_id user, void *context)
 /* Polls wait at the shards where their topic had queues. */
 static void compute_on_queues(struct topic_id topic, void *context)
 {
-    receive_look_again((struct compute_node *)context, topic);
+    consume_wake(&((struct compute_node *)context)->broker, topic);
 }
 
 /* Makes the internal port refuse revoked certificates. */
@@ -403,8 +407,7 @@ static void compute_sweep(struct env_timer *timer)
 {
     struct compute_node *node = CONTAINER_OF(timer, struct compute_node, sweep_timer);
 
-    session_sweep(node->sessions);
-    grpc_lite_sweep(node);
+    broker_sweep(&node->broker);
     env_timer_after_ms(node->env, &node->sweep_timer, COMPUTE_SWEEP_MS, compute_sweep);
 }
 
@@ -520,6 +523,10 @@ static void compute_say_address(
 
 static bool compute_open_port(struct compute_node *node)
 {
+    const struct port_options options = { .broker = &node->broker,
+        .grpc = node->gateway,
+        .tls = node->tls_public,
+        .reach = node->reach };
     struct env_address address;
     uint32_t holder_pid = 0;
     enum status status = text_parse_address(
@@ -552,7 +559,7 @@ static bool compute_open_port(struct compute_node *node)
             "default\"",
             node->config->listen);
     if (status == STATUS_OK)
-        status = port_open(node, &address, &node->port, &holder_pid);
+        status = port_open(&options, &address, &node->port, &holder_pid);
     if (status != STATUS_OK) {
         compute_fail(node, status, "--listen", node->config->listen, holder_pid);
         return false;
@@ -873,13 +880,44 @@ static void compute_make_operations(struct compute_node *node)
         .view = node->view,
         .forwarder = node->forwarder,
         .asker = &node->asker,
-        .node = node };
+        .sessions = node->sessions };
     node->searcher = (struct message_searcher){ .env = node->env,
         .self = &node->self,
         .view = node->view,
         .admission = node->admission,
         .asker = &node->asker,
-        .node = node };
+        .backoffs = &node->broker.backoffs };
+}
+
+/* Connects the broker to the other parts, and creates the gateway on top of it. */
+static void compute_make_gateway(struct compute_node *node)
+{
+    struct broker *broker = &node->broker;
+    const struct grpc_gateway_options gateway = { .broker = broker,
+        .reach = node->reach,
+        .group_admin = &node->group_admin,
+        .searcher = &node->searcher,
+        .not_ready = compute_node_not_ready,
+        .context = node };
+
+    broker->config = node->config;
+    broker->metrics = &node->metrics;
+    broker->asker = &node->asker;
+    broker->arrivals = &node->arrivals;
+    broker->view = node->view;
+    broker->meta = node->meta;
+    broker->router = node->router;
+    broker->forwarder = node->forwarder;
+    broker->ownership = node->ownership;
+    broker->membership = node->membership;
+    broker->sleeping = node->sleeping;
+    broker->metering = node->metering;
+    broker->access = node->access;
+    broker->sessions = node->sessions;
+    broker->renewal = node->renewal;
+    broker->starts = node->starts;
+    broker->filters = node->filters;
+    node->gateway = grpc_gateway_create(&gateway);
 }
 
 static void compute_make_parts(struct compute_node *node, const struct meta_client_options *meta)
@@ -888,9 +926,9 @@ static void compute_make_parts(struct compute_node *node, const struct meta_clie
     compute_make_routing(node);
     node->sessions = session_table_create(node->env, (uint32_t)node->config->client_limit);
     compute_make_membership(node);
-    node->gateway = grpc_gateway_create(node);
     compute_make_messaging(node);
     compute_make_operations(node);
+    compute_make_gateway(node);
     compute_sweep(&node->sweep_timer);
 }
 
@@ -913,8 +951,7 @@ struct compute_node *compute_node_create(const struct compute_node_options *opti
     node->tls_public = options->tls_public;
     node->on_serving = options->on_serving;
     node->on_stopped = options->on_stopped;
-    for (uint32_t i = 0; i < COMPUTE_POLL_TURNS; i++)
-        node->poll_turns[i] = (uint32_t)env_random(env);
+    broker_init(&node->broker, env, &node->self);
     arrivals_init(&node->arrivals, env);
     (void)text_format(node->self.http_address, sizeof(node->self.http_address), "%.*s",
         ENV_HOST_BYTES_MAX, node->config->http);

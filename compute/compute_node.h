@@ -16,15 +16,12 @@
 #include "compute/compute_metrics.h"
 #include "compute/compute_self.h"
 #include "compute/compute_tenants.h"
-#include "compute/broker/core/levels.h"
-#include "compute/broker/receipt.h"
-#include "compute/broker/arrivals.h"
-#include "compute/broker/session.h"
+#include "compute/broker/broker.h"
+#include "compute/broker/consume/arrivals.h"
+#include "compute/broker/clients/session.h"
 #include "compute/monitoring/monitoring_sources.h"
 #include "compute/shard/shard.h"
 #include "compute/shard/shard_pace.h"
-
-#define COMPUTE_POLL_TURNS 64u
 
 struct compute_node {
     struct env *env;
@@ -64,16 +61,11 @@ struct compute_node {
     struct topic_metrics *topic_metrics;
     struct access *access;
     struct session_table *sessions;
+    struct broker broker;
     struct grpc_gateway *gateway;
     struct port *port;
     struct http_admin *http;
     struct compute_metrics metrics;
-
-    /* private to receive.c and throttled.c */
-    uint32_t poll_turns[COMPUTE_POLL_TURNS]; /* by group and topic */
-    struct levels_absent absent;
-    struct receive_op *parked;
-    uint32_t backoff_counts[COMPUTE_TENANT_SLOTS];
 
     /* private to compute_node.c */
     struct cluster_view_handlers handlers;

@@ -17,7 +17,7 @@
 #pragma once
 
 #include "base/sm.h"
-#include "compute/broker/session.h"
+#include "compute/broker/clients/session.h"
 #include "compute/reach.h"
 #include "net/rpc/meta_client.h"
 

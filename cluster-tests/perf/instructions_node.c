@@ -9,8 +9,8 @@
 
 #include "base/assert.h"
 #include "cluster-tests/sim/harness/sim_operator.h"
-#include "compute/gateway/grpc/receive.h"
-#include "compute/gateway/grpc/send.h"
+#include "compute/broker/consume/consume.h"
+#include "compute/broker/produce/produce.h"
 
 #define MESSAGE_COUNT  4096u /* `instructions` divides by it */
 #define BODY_BYTES     256u
@@ -27,7 +27,7 @@ struct bench;
 
 struct producer {
     struct bench *bench;
-    struct send_op produce;
+    struct produce_op produce;
     struct record_message message;
     char id[33];
     uint8_t body[BODY_BYTES];
@@ -35,7 +35,7 @@ struct producer {
 
 struct consumer {
     struct bench *bench;
-    struct receive_op consume;
+    struct consume_op consume;
     struct shard_ack acks[BATCH_MAX];
     struct forward_call calls[BATCH_MAX];
     uint32_t open_count; /* of acks */
@@ -64,7 +64,7 @@ static uint64_t deadline_ns(const struct bench *bench)
 static void producer_send(struct producer *producer);
 static void consumer_poll(struct consumer *consumer);
 
-static void producer_on_sent(struct send_op *produce)
+static void producer_on_sent(struct produce_op *produce)
 {
     struct producer *producer = (struct producer *)produce->context;
 
@@ -82,14 +82,14 @@ static void producer_send(struct producer *producer)
     uint32_t number = bench->submitted_count++;
     for (unsigned i = 0; i < 8; i++) /* by hand: this is counted too */
         producer->id[i] = "0123456789ABCDEF"[number >> 4 * i & 15];
-    producer->produce = (struct send_op){ .instance = bench->admin.instance,
+    producer->produce = (struct produce_op){ .instance = bench->admin.instance,
         .topic = bench->topic,
         .messages = &producer->message,
         .message_count = 1,
         .deadline_ns = deadline_ns(bench),
         .done = producer_on_sent,
         .context = producer };
-    send_submit(bench->node, &producer->produce);
+    produce_submit(&bench->node->broker, &producer->produce);
 }
 
 static void consumer_on_acked(struct shard_op *head)
@@ -102,7 +102,7 @@ static void consumer_on_acked(struct shard_op *head)
         consumer_poll(consumer);
 }
 
-static void consumer_on_messages(struct receive_op *consume)
+static void consumer_on_messages(struct consume_op *consume)
 {
     struct consumer *consumer = (struct consumer *)consume->context;
     struct bench *bench = consumer->bench;
@@ -131,7 +131,7 @@ static void consumer_poll(struct consumer *consumer)
 {
     struct bench *bench = consumer->bench;
 
-    consumer->consume = (struct receive_op){ .instance = bench->admin.instance,
+    consumer->consume = (struct consume_op){ .instance = bench->admin.instance,
         .topic = bench->topic,
         .group = bench->group,
         .message_max = BATCH_MAX,
@@ -139,7 +139,7 @@ static void consumer_poll(struct consumer *consumer)
         .poll_until_ns = deadline_ns(bench),
         .done = consumer_on_messages,
         .context = consumer };
-    receive_submit(bench->node, &consumer->consume);
+    consume_submit(&bench->node->broker, &consumer->consume);
 }
 
 /* ---- the cluster ----------------------------------------------------------------------------- */

@@ -9,9 +9,9 @@
 #include "base/window.h"
 #include "cluster-tests/sim/harness/sim_operator.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_threshold.h"
-#include "compute/gateway/grpc/receive.h"
+#include "compute/broker/consume/consume.h"
 #include "compute/ownership.h"
-#include "compute/gateway/grpc/send.h"
+#include "compute/broker/produce/produce.h"
 
 #define MS          UINT64_C(1000000)
 #define SHARD_COUNT 16u
@@ -25,7 +25,7 @@ struct send {
     struct rig *rig;
     struct compute_node *node;
     struct env_timer timer;
-    struct send_op produce;
+    struct produce_op produce;
     struct record_message message;
     char id[20];
     bool is_done;
@@ -36,7 +36,7 @@ struct consumer {
     struct rig *rig;
     struct compute_node *node;
     struct env_timer timer;
-    struct receive_op consume;
+    struct consume_op consume;
 };
 
 struct rig {
@@ -158,7 +158,7 @@ static void kill_for_good(struct sim_node *node)
 
 /* ---- clients --------------------------------------------------------------------------------- */
 
-static void send_on_done(struct send_op *produce)
+static void send_on_done(struct produce_op *produce)
 {
     struct send *send = (struct send *)produce->context;
     struct rig *rig = send->rig;
@@ -172,14 +172,14 @@ static void send_on_timer(struct env_timer *timer)
 {
     struct send *send = CONTAINER_OF(timer, struct send, timer);
 
-    send->produce = (struct send_op){ .instance = send->rig->op.instance,
+    send->produce = (struct produce_op){ .instance = send->rig->op.instance,
         .topic = { send->rig->op.topics[0].id },
         .messages = &send->message,
         .message_count = 1,
         .deadline_ns = env_now_ns(send->node->env) + PATIENCE_MS * MS,
         .done = send_on_done,
         .context = send };
-    send_submit(send->node, &send->produce);
+    produce_submit(&send->node->broker, &send->produce);
 }
 
 /* It begins in the node's next turn. */
@@ -214,7 +214,7 @@ static void offer(struct rig *rig, uint64_t tps, uint32_t units, uint64_t ms)
 static void consumer_on_timer(struct env_timer *timer);
 
 /* Nothing is acknowledged: a test is over before a message is visible again. */
-static void consumer_on_done(struct receive_op *consume)
+static void consumer_on_done(struct consume_op *consume)
 {
     struct consumer *consumer = (struct consumer *)consume->context;
 
@@ -229,7 +229,7 @@ static void consumer_on_timer(struct env_timer *timer)
     struct consumer *consumer = CONTAINER_OF(timer, struct consumer, timer);
     const struct sim_operator *op = &consumer->rig->op;
 
-    consumer->consume = (struct receive_op){ .instance = op->instance,
+    consumer->consume = (struct consume_op){ .instance = op->instance,
         .topic = { op->topics[0].id },
         .group = { op->groups[0].id },
         .message_max = 16,
@@ -237,7 +237,7 @@ static void consumer_on_timer(struct env_timer *timer)
         .poll_until_ns = env_now_ns(consumer->node->env) + 2000 * MS,
         .done = consumer_on_done,
         .context = consumer };
-    receive_submit(consumer->node, &consumer->consume);
+    consume_submit(&consumer->node->broker, &consumer->consume);
 }
 
 static void consume_everywhere(struct rig *rig)

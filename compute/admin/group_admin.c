@@ -2,7 +2,7 @@
 #include "compute/admin/group_admin.h"
 
 #include "base/text.h"
-#include "compute/gateway/grpc/grpc_members.h"
+#include "compute/broker/clients/members.h"
 
 #define GROUP_ARENA_BYTES (128u << 20)
 #define GROUP_MEMBERS_MS  UINT64_C(2000)
@@ -82,7 +82,7 @@ static struct writer members_here(
     struct writer out = writer_make(
         mem_realloc(admin->env->mem, NULL, GROUP_MEMBERS_BYTES_MAX), GROUP_MEMBERS_BYTES_MAX);
 
-    grpc_members_list(admin->node, instance, group, &out);
+    members_list(admin->env, admin->sessions, instance, group, &out);
     return out;
 }
 

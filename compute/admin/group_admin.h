@@ -15,7 +15,7 @@ struct group_admin {
     struct cluster_view *view;
     struct forwarder *forwarder;
     struct asker *asker;
-    struct compute_node *node; /* only for grpc_members_list() */
+    struct session_table *sessions;
 };
 
 struct group_admin_lag {

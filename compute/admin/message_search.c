@@ -6,7 +6,7 @@
 #include "base/checksum.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "compute/gateway/grpc/throttled.h"
+#include "compute/broker/backoff.h"
 
 #define SCROLL_HEAD_BYTES 8u
 #define PAGE_BYTES        (1u << 20) /* no further step above it */
@@ -27,7 +27,7 @@ struct message_search_run {
     size_t page_bytes;
     uint32_t count, count_max;
     uint32_t charged_count;
-    struct throttled_backoff backoff;
+    struct backoff backoff;
     struct env_timer timer;                 /* while it backs off */
     struct message_search_run *prev, *next; /* among the node's; prev NULL: it is not */
     struct record_message messages[MESSAGE_SEARCH_PAGE_MAX];
@@ -154,7 +154,7 @@ static void run_on_timer(struct env_timer *timer)
 {
     struct message_search_run *run = CONTAINER_OF(timer, struct message_search_run, timer);
 
-    throttled_backoff_end(&run->backoff);
+    backoff_end(&run->backoff);
     run_step(run);
 }
 
@@ -168,7 +168,7 @@ static bool run_charge(struct message_search_run *run)
         if (admission_found(searcher->admission, op->instance, &run->messages[run->charged_count],
                 &op->refusal))
             continue;
-        uint64_t at_ns = throttled_backoff_begin(&run->backoff, searcher->node, op->instance,
+        uint64_t at_ns = backoff_begin(&run->backoff, searcher->backoffs, op->instance,
             &op->refusal, 0, op->until_ns, op->until_ns);
         if (at_ns == 0)
             run_end(run, STATUS_THROTTLED);

@@ -20,7 +20,7 @@ struct message_searcher {
     struct cluster_view *view;
     struct admission *admission;
     struct asker *asker;
-    struct compute_node *node; /* only for throttled_backoff_begin() */
+    struct backoff_table *backoffs;
 
     /* private */
     struct message_search_run *searches;

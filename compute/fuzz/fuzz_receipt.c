@@ -5,8 +5,8 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/broker/recall.h"
-#include "compute/broker/receipt.h"
+#include "compute/broker/produce/recall.h"
+#include "compute/broker/consume/receipt.h"
 #include "net/hmac.h"
 
 #define MAC_BYTES 16

@@ -57,7 +57,7 @@ struct port_conn {
 };
 
 struct port {
-    struct compute_node *node; /* borrowed */
+    struct port_options options;
     struct env *env;           /* borrowed */
     struct listener *listener; /* NULL: closed */
     struct listener *further[PORT_FURTHER_MAX];
@@ -155,9 +155,9 @@ static bool port_has_first_frame(struct bytes all)
 
 static void port_hand_over(struct port_conn *entry, struct bytes all, bool is_classic)
 {
-    struct compute_node *node = entry->port->node;
+    const struct port_options *options = &entry->port->options;
 
-    if (node->is_stopping) {
+    if (options->broker->self->is_stopping) {
         port_drop(entry, 0);
         return;
     }
@@ -166,7 +166,7 @@ static void port_hand_over(struct port_conn *entry, struct bytes all, bool is_cl
     if (is_classic)
         remoting_accept(entry->port->remoting, entry->conn, all, port_on_session_closed, entry);
     else
-        grpc_gateway_accept(node->gateway, entry->conn, all, port_on_session_closed, entry);
+        grpc_gateway_accept(options->grpc, entry->conn, all, port_on_session_closed, entry);
 }
 
 static bool port_is_proxy(const struct env_address *peer, void *context)
@@ -236,7 +236,7 @@ static void port_look(struct port_conn *entry, struct bytes all)
         sm_move(&entry->sm, SECURING);
         entry->proxy_bytes = 0; /* the decrypted bytes are sniffed from their beginning */
         env_timer_stop(entry->port->env, &entry->timer); /* conn has its own for handshakes */
-        conn_secure(entry->conn, entry->port->node->tls_public, all);
+        conn_secure(entry->conn, entry->port->options.tls, all);
         return;
     case SNIFF_HTTP2:
         if (port_has_first_frame(all))
@@ -321,7 +321,7 @@ static void port_on_stream(struct listener *listener, struct env_stream *stream,
     entry->conn = conn_create(&options);
     /* Until it says whose it is. Other nodes must not wait behind thousands that have just come. */
     conn_read_group(entry->conn, compute_read_group((struct instance_id){ 0 }, false));
-    if (port->node->is_stopping || reach_refuses_clients(port->node->reach))
+    if (port->options.broker->self->is_stopping || reach_refuses_clients(port->options.reach))
         port_drop(entry, 0);
     else
         env_timer_after_ms(port->env, &entry->timer, PORT_FIRST_MS, port_on_timer);
@@ -334,32 +334,33 @@ static bool port_make_space(const struct env_address *peer, void *context)
     const char *host = peer == NULL ? NULL : peer->host;
 
     return remoting_drop_idle(port->remoting, host) ||
-           grpc_gateway_drop_idle(port->node->gateway, host);
+           grpc_gateway_drop_idle(port->options.grpc, host);
 }
 
-enum status port_open(struct compute_node *node, const struct env_address *address,
+enum status port_open(const struct port_options *given, const struct env_address *address,
     struct port **out, uint32_t *holder_pid)
 {
-    struct port *port = (struct port *)mem_alloc(node->env->mem, sizeof(*port));
-    const struct listener_options options = { .env = node->env,
+    struct broker *broker = given->broker;
+    struct port *port = (struct port *)mem_alloc(broker->env->mem, sizeof(*port));
+    const struct listener_options options = { .env = broker->env,
         .address = *address,
-        .connection_limit = (uint32_t)node->config->connection_limit,
-        .per_ip_limit = (uint32_t)node->config->connection_limit_per_address,
+        .connection_limit = (uint32_t)broker->config->connection_limit,
+        .per_ip_limit = (uint32_t)broker->config->connection_limit_per_address,
         .make_space = port_make_space,
         .is_proxy = port_is_proxy,
         .on_stream = port_on_stream,
         .context = port };
 
-    port->node = node;
-    port->env = node->env;
-    enum status status = networks_parse(node->config->proxy_networks, &port->proxies);
+    port->options = *given;
+    port->env = broker->env;
+    enum status status = networks_parse(broker->config->proxy_networks, &port->proxies);
     if (status == STATUS_OK)
         status = listener_open(&options, &port->listener, holder_pid);
     if (status != STATUS_OK) {
-        mem_free(node->env->mem, port);
+        mem_free(broker->env->mem, port);
         return status;
     }
-    port->remoting = remoting_create(node);
+    port->remoting = remoting_create(broker);
     *out = port;
     return STATUS_OK;
 }
@@ -456,7 +457,7 @@ void port_drop_clients(struct port *port)
 {
     port_drop_unhanded(port);
     remoting_drop_all(port->remoting);
-    grpc_gateway_drop_all(port->node->gateway);
+    grpc_gateway_drop_all(port->options.grpc);
 }
 
 void port_close(struct port *port, void (*done)(void *context), void *context)

@@ -2,15 +2,23 @@
  * HTTP, told apart by their first bytes. Further ports are the same, under the same limits. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/broker/broker.h"
 
 #define PORT_FURTHER_MAX 4u
 
 struct port;
 
+/* All pointers are borrowed. */
+struct port_options {
+    struct broker *broker;
+    struct grpc_gateway *grpc;
+    struct tls_context *tls; /* NULL: clear text only */
+    const struct reach *reach;
+};
+
 /* IN_USE with the holder's pid. `address` as host:port was parsed. */
-MUST_USE enum status port_open(struct compute_node *node, const struct env_address *address,
-    struct port **out, uint32_t *holder_pid);
+MUST_USE enum status port_open(const struct port_options *options,
+    const struct env_address *address, struct port **out, uint32_t *holder_pid);
 /* `list` as the setting remoting-ports has it. INVALID, IN_USE, ...: those before it are open. */
 MUST_USE enum status port_open_further(struct port *port, const char *list, uint32_t *holder_pid);
 void port_address(struct port *port, struct env_address *out);

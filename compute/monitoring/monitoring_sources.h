@@ -1,7 +1,7 @@
 /* The parts of a compute node that a scrape of its labelled metrics reads. */
 #pragma once
 
-#include "compute/broker/session.h"
+#include "compute/broker/clients/session.h"
 #include "compute/ownership.h"
 
 /* All pointers are borrowed. */

@@ -4,7 +4,7 @@
  * end in the logs of this node's shards, and how much of those logs belongs to deleted topics. */
 #pragma once
 
-#include "compute/broker/session.h"
+#include "compute/broker/clients/session.h"
 #include "compute/ownership.h"
 
 /* Topics, and pairs of topic and group; further ones are not counted. */

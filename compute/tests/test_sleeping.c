@@ -3,8 +3,8 @@
  * the leader, who loses the first words. */
 #include <criterion/criterion.h>
 
-#include "compute/gateway/grpc/receive.h"
-#include "compute/gateway/grpc/send.h"
+#include "compute/broker/consume/consume.h"
+#include "compute/broker/produce/produce.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;
@@ -36,42 +36,42 @@ static void wake_late(void)
     cr_assert_eq(fake_meta.wake_count, count);
 }
 
-static void on_sent(struct send_op *op)
+static void on_sent(struct produce_op *op)
 {
     (void)op;
     is_done = true;
 }
 
-static void on_polled(struct receive_op *op)
+static void on_polled(struct consume_op *op)
 {
     (void)op;
     is_done = true;
 }
 
-static void submit_poll(struct receive_op *op)
+static void submit_poll(struct consume_op *op)
 {
-    *op = (struct receive_op){ .instance = { 1 },
+    *op = (struct consume_op){ .instance = { 1 },
         .topic = { 101 },
         .group = { 201 },
         .message_max = 1,
         .invisible_ms = 10000,
         .deadline_ns = env_now_ns(r.fixture.env) + 10000000000u,
         .done = on_polled };
-    receive_submit(r.node, op);
+    consume_submit(&r.node->broker, op);
 }
 
 Test(sleeping, a_send_is_held, .init = fall_asleep)
 {
     const struct record_message message = { .message_id = BYTES_LITERAL("1"),
         .body = BYTES_LITERAL("x") };
-    struct send_op op = { .instance = { 1 },
+    struct produce_op op = { .instance = { 1 },
         .topic = { 101 },
         .messages = &message,
         .message_count = 1,
         .deadline_ns = env_now_ns(r.fixture.env) + 3000000000u,
         .done = on_sent };
 
-    send_submit(r.node, &op);
+    produce_submit(&r.node->broker, &op);
     wake_late();
     cr_assert_eq(op.status, STATUS_OK);
     compute_fixture_close(&r);
@@ -79,7 +79,7 @@ Test(sleeping, a_send_is_held, .init = fall_asleep)
 
 Test(sleeping, a_poll_that_does_not_wait_is_held, .init = fall_asleep)
 {
-    struct receive_op op;
+    struct consume_op op;
 
     submit_poll(&op);
     wake_late();
@@ -96,7 +96,7 @@ static void wake_elsewhere(void)
 
 Test(sleeping, a_poll_is_held_whoever_has_woken_the_instance, .init = fall_asleep)
 {
-    struct receive_op op;
+    struct consume_op op;
 
     wake_elsewhere();
     submit_poll(&op);
@@ -112,7 +112,7 @@ Test(sleeping, a_poll_is_held_whoever_has_woken_the_instance, .init = fall_aslee
 
 Test(sleeping, shards_that_get_no_owner_hold_polls_for_a_while_only, .init = fall_asleep)
 {
-    struct receive_op op;
+    struct consume_op op;
 
     wake_elsewhere();
     compute_fixture_run_ms(&r, 2100);
@@ -139,7 +139,7 @@ Test(sleeping, a_wake_that_fails_is_logged_for_each_doubling, .init = fall_aslee
 {
     struct env *env = r.node->env;
     struct log *before = env->log;
-    struct receive_op op;
+    struct consume_op op;
     unsigned line_count = 0;
 
     env->log = log_create(env->mem,
@@ -158,12 +158,12 @@ Test(sleeping, a_wake_that_fails_is_logged_for_each_doubling, .init = fall_aslee
 
 Test(sleeping, the_node_stops_meanwhile, .init = fall_asleep)
 {
-    struct receive_op op;
+    struct consume_op op;
 
     fake_meta.is_silent = true;
     submit_poll(&op);
     compute_fixture_run_ms(&r, 300);
-    receive_cancel(&op);
+    consume_cancel(&op);
     compute_fixture_run_ms(&r, 500);
     cr_assert(is_done);
     cr_assert_eq(op.status, STATUS_CANCELLED);

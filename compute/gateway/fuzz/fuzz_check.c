@@ -3,6 +3,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
+#include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "net/grpc/grpc.h"
 
@@ -18,27 +19,29 @@ static void check_refusal(bool is_fine, const struct refusal *refusal)
     ASSERT(is_fine || strnlen(refusal->text, sizeof(refusal->text)) < sizeof(refusal->text));
 }
 
-static void check_send(const struct Apache__Rocketmq__V2__SendMessageRequest *request)
+static void check_send(
+    const struct Apache__Rocketmq__V2__SendMessageRequest *request, struct arena *arena)
 {
-    struct refusal refusal = { .code = 0 };
-    bool is_fine = grpc_check_message_send(request, &refusal);
+    struct record_message messages[SEND_MESSAGES_MAX];
+    struct refusal refusal = { .code = CODE_OK };
+    bool is_fine = grpc_send_decode(request, arena, messages, &refusal);
 
     check_refusal(is_fine, &refusal);
     ASSERT(!is_fine || request->n_messages > 0);
-    for (size_t i = 0; is_fine && i < request->n_messages; i++) /* what it asks for is there */
-        (void)grpc_check_message_type_name(grpc_check_message_type(request->messages[i]));
+    for (size_t i = 0; is_fine && i < request->n_messages; i++)
+        ASSERT(messages[i].body.size_bytes > 0 && messages[i].message_id.size_bytes > 0);
 }
 
 static void check_receive(
     const struct Apache__Rocketmq__V2__ReceiveMessageRequest *request, struct arena *arena)
 {
-    struct refusal refusal = { .code = 0 };
+    struct refusal refusal = { .code = CODE_OK };
     struct filter filter;
     uint64_t ms = 0;
 
-    check_refusal(grpc_check_group(request->group, &refusal), &refusal);
+    check_refusal(validate_group(GRPC_NAME(request->group), &refusal), &refusal);
     if (request->message_queue != NULL)
-        check_refusal(grpc_check_topic(request->message_queue->topic, &refusal), &refusal);
+        check_refusal(validate_topic(GRPC_NAME(request->message_queue->topic), &refusal), &refusal);
     bool is_fine = grpc_check_filter(request->filter_expression, arena, &filter, &refusal);
     check_refusal(is_fine, &refusal);
     for (uint32_t i = 0; is_fine && i < filter.tag_count; i++)
@@ -46,14 +49,14 @@ static void check_receive(
     is_fine = grpc_check_invisible(request->invisible_duration, 1000, &ms, &refusal);
     check_refusal(is_fine, &refusal);
     ASSERT(!is_fine || ms >= 1000);
-    ASSERT(!is_fine || ms <= CHECK_INVISIBLE_MS_MAX);
-    (void)grpc_check_duration_ms(request->long_polling_timeout);
+    ASSERT(!is_fine || ms <= VALIDATE_INVISIBLE_MS_MAX);
+    (void)grpc_duration_ms(request->long_polling_timeout);
 }
 
 static void check_telemetry(
     const struct Apache__Rocketmq__V2__TelemetryCommand *command, struct arena *arena)
 {
-    struct refusal refusal = { .code = 0 };
+    struct refusal refusal = { .code = CODE_OK };
 
     if (command->command_case != APACHE__ROCKETMQ__V2__TELEMETRY_COMMAND__COMMAND_SETTINGS)
         return;
@@ -78,7 +81,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     if (grpc_unpack(types[kind], &arena, bytes_make(data + 1, size_bytes - 1), &message) ==
         STATUS_OK) {
         if (kind == 0)
-            check_send((struct Apache__Rocketmq__V2__SendMessageRequest *)(void *)message);
+            check_send((struct Apache__Rocketmq__V2__SendMessageRequest *)(void *)message, &arena);
         else if (kind == 1)
             check_receive(
                 (struct Apache__Rocketmq__V2__ReceiveMessageRequest *)(void *)message, &arena);

@@ -1,46 +1,40 @@
-/* What a request may contain, before anything is looked up: names, sizes, times, filters. Each
- * check says true, or fills the refusal: the code of the protocol and a sentence for a person. */
+/* Checks the parts of a request that only this protocol has, and passes the others on to
+ * compute/broker/validate.h. Each check returns true, or fills `out` and returns false. */
 #pragma once
 
-#include "base/arena.h"
-#include "compute/gateway/grpc/grpc_answer.h"
-#include "net/proto/filter.h"
+#include "compute/gateway/grpc/grpc_private.h"
 
-#define CHECK_PROPERTIES_MAX      128 /* user properties of one message */
-#define CHECK_GROUP_KEY_BYTES_MAX 63
-#define CHECK_TAGS_MAX            FILTER_TAGS_MAX /* in one filter expression */
-#define CHECK_FILTER_BYTES_MAX    65535u          /* of an expression of tags */
-#define CHECK_INVISIBLE_MS_MIN    10000
-#define CHECK_INVISIBLE_MS_MAX    (12u * 3600 * 1000)
-
-PB(Resource);
-PB(Message);
 PB(MessageQueue);
 PB(SendMessageRequest);
 PB(FilterExpression);
-PB(Settings);
 struct Google__Protobuf__Duration;
 
-/* Resources may be absent (NULL). */
-MUST_USE bool grpc_check_topic(const PB(Resource) * topic, struct refusal *out);
-MUST_USE bool grpc_check_send_topic(const PB(Resource) * topic, struct refusal *out);
-MUST_USE bool grpc_check_group(const PB(Resource) * group, struct refusal *out);
-/* "<instance>-s<k>" names shard k; anything else names none: UINT32_MAX. */
+/* Returns k for a broker named "<instance>-s<k>", and UINT32_MAX for any other name. */
 uint32_t grpc_check_shard_number(const PB(MessageQueue) * queue);
-/* A whole SendMessage; the refusal is the first fault that was found. */
-MUST_USE bool grpc_check_message_send(const PB(SendMessageRequest) * request, struct refusal *out);
-/* The type that a message's properties give it; a number of the protocol. */
-int grpc_check_message_type(const PB(Message) * message);
-const char *grpc_check_message_type_name(int type);
-/* *wanted points into the expression and the arena. NULL filter: all. */
+/* `wanted` points into the expression and the arena. A NULL filter matches all messages. */
 MUST_USE bool grpc_check_filter(const PB(FilterExpression) * filter, struct arena *arena,
     struct filter *wanted, struct refusal *out);
-/* At least `low_ms`, at most 12 h; NULL is refused. Fractions of a millisecond are rounded up. */
+/* The same, and the cluster's format must support the filter's type. */
+MUST_USE bool grpc_check_served_filter(struct request *request, const PB(FilterExpression) * filter,
+    struct filter *wanted, struct refusal *out);
+/* Accepts `low_ms` to 12 h, and refuses NULL. */
 MUST_USE bool grpc_check_invisible(const struct Google__Protobuf__Duration *duration,
     uint64_t low_ms, uint64_t *out_ms, struct refusal *out);
-/* 0 for NULL and for what is negative; saturates. */
-uint64_t grpc_check_duration_ms(const struct Google__Protobuf__Duration *duration);
-/* What a client says of itself on Telemetry: what it is, then all the rest. */
+/* Checks the type of client in its Telemetry settings. */
 MUST_USE bool grpc_check_client(const PB(Settings) * settings, struct refusal *out);
+/* Checks the rest of the settings. */
 MUST_USE bool grpc_check_settings(
     const PB(Settings) * settings, struct arena *arena, struct refusal *out);
+/* Converts and validates a SendMessage (grpc_send.c). `messages` has space for the request's
+ * messages, up to SEND_MESSAGES_MAX. They point into the request and the arena. */
+MUST_USE bool grpc_send_decode(const PB(SendMessageRequest) * request, struct arena *arena,
+    struct record_message *messages, struct refusal *out);
+
+/* Rounds up to milliseconds, and saturates. Returns 0 for a negative duration. */
+uint64_t grpc_check_given_ms(const struct Google__Protobuf__Duration *duration);
+
+/* The same for a duration that may be absent, which means 0. */
+static inline uint64_t grpc_duration_ms(const struct Google__Protobuf__Duration *duration)
+{
+    return duration == NULL ? 0 : grpc_check_given_ms(duration);
+}

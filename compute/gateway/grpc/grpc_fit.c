@@ -26,13 +26,6 @@ struct withheld {
 
 /* ---- one message ----------------------------------------------------------------------------- */
 
-static bool is_limited(const struct grpc_op *op)
-{
-    return op->language == CLIENT_NODE_JS || op->language == CLIENT_DOTNET ||
-           op->language == CLIENT_RUST ||
-           (op->language == CLIENT_GO && op->version < CLIENT_VERSION(5, 1, 4));
-}
-
 static bool is_near_limit(const struct record_message *message)
 {
     return message->body.size_bytes > GRPC_FIT_FRAME_BYTES_MAX - HEADERS_BYTES_MAX;
@@ -44,7 +37,7 @@ static const char *shrink(
 {
     size_t size_bytes = message->body.size_bytes - u64_min(message->body.size_bytes, excess_bytes);
 
-    if (op->language == CLIENT_RUST) /* it would hand the encoded bytes to the application */
+    if (sdk_has(&op->base.sdk, SDK_LACKS_GZIP))
         return "this client cannot decode gzip";
     if (message->body_encoding != PB_ENUM(ENCODING__IDENTITY))
         return "the body is compressed already";
@@ -89,10 +82,10 @@ static bool fit(struct grpc_op *op, struct arena *arena, PB(Resource) * topic,
     if (why == NULL)
         return true;
     make_printable(message->message_id, message_id, sizeof(message_id));
-    make_printable(bytes_from_text(op->client_id), client_id, sizeof(client_id));
+    make_printable(bytes_from_text(op->base.client_id), client_id, sizeof(client_id));
     LOG_EVENT(op->gateway->env, LOG_WARN, "message.too_large",
         "instance=%llu topic=%s message_id=%s client=%s for=%s bytes=%zu limit=%u reason=\"%s\"",
-        (unsigned long long)op->grant.instance.value, topic->name, message_id, client_id,
+        (unsigned long long)op->base.grant.instance.value, topic->name, message_id, client_id,
         receipt != NULL ? "receive" : "check", frame_bytes, GRPC_FIT_FRAME_BYTES_MAX, why);
     return false;
 }
@@ -100,7 +93,7 @@ static bool fit(struct grpc_op *op, struct arena *arena, PB(Resource) * topic,
 bool grpc_fit_check(
     struct grpc_op *op, struct arena *arena, PB(Resource) * topic, struct record_message *message)
 {
-    return !is_limited(op) || fit(op, arena, topic, message, NULL);
+    return fit(op, arena, topic, message, NULL);
 }
 
 /* ---- a delivery that is withheld ------------------------------------------------------------- */
@@ -111,8 +104,7 @@ static void withheld_end(struct router_request *route, UNUSED enum status status
     struct grpc_gateway *gateway = withheld->gateway;
 
     mem_free(gateway->env->mem, withheld);
-    gateway->given_count--;
-    grpc_gateway_step_stop(gateway);
+    broker_task_end(gateway->broker);
 }
 
 static void withheld_on_outcome(struct shard_op *head)
@@ -126,7 +118,7 @@ static void withheld_on_outcome(struct shard_op *head)
 static void withheld_attempt(struct router_request *route)
 {
     struct withheld *withheld = CONTAINER_OF(route, struct withheld, route);
-    struct cluster_view *view = withheld->gateway->node->view;
+    struct cluster_view *view = withheld->gateway->broker->view;
     const struct view_shard *row = cluster_view_shard(view, route->shard);
     const struct receipt *of = &withheld->receipt;
     uint64_t now_ms = cluster_view_time_ms(view);
@@ -161,7 +153,7 @@ static const struct router_steps withheld_steps = { .attempt = withheld_attempt,
 
 /* A push delivery would be renewed for hours, unless its invisible time is set. A dead letter is
  * not moved again: a group that reads its own would get it back without end. */
-static void withhold(struct grpc_op *op, const struct receive_op *poll,
+static void withhold(struct grpc_op *op, const struct consume_op *poll,
     const struct record_message *message, const struct receipt *receipt)
 {
     struct grpc_gateway *gateway = op->gateway;
@@ -181,34 +173,32 @@ static void withhold(struct grpc_op *op, const struct receive_op *poll,
     withheld->route.steps = &withheld_steps;
     withheld->route.shard = receipt->shard;
     withheld->route.until_ns = env_now_ns(gateway->env) + RETURN_NS;
-    gateway->given_count++;
-    router_request_start(op->node, &withheld->route, NULL);
+    broker_task_begin(gateway->broker);
+    router_request_start(op->base.broker->router, &withheld->route, NULL);
 }
 
-bool grpc_fit_receive(struct grpc_op *op, struct receive_op *poll, PB(Resource) * topic,
+bool grpc_fit_receive(struct grpc_op *op, struct consume_op *poll, PB(Resource) * topic,
     const struct receipt *receipt)
 {
     bool has_large = false;
     uint32_t count = 0;
 
-    if (!is_limited(op))
-        return true;
     for (uint32_t i = 0; i < poll->message_count; i++)
         has_large |= is_near_limit(&poll->messages[i]);
     if (!has_large)
         return true;
     struct record_message *kept =
-        (struct record_message *)grpc_op_alloc(op, poll->message_count * sizeof(*kept));
+        (struct record_message *)request_alloc(&op->base, poll->message_count * sizeof(*kept));
     for (uint32_t i = 0; kept != NULL && i < poll->message_count; i++) {
         kept[count] = poll->messages[i];
-        if (fit(op, &op->arena, topic, &kept[count], receipt))
+        if (fit(op, &op->base.arena, topic, &kept[count], receipt))
             count++;
         else
             withhold(op, poll, &poll->messages[i], receipt);
     }
     if (count == 0) {
-        arrivals_end(&op->node->arrivals, op->gateway->env, &poll->taken, true);
-        grpc_op_refuse_with(op, CODE_MESSAGE_NOT_FOUND,
+        arrivals_end(op->base.broker->arrivals, op->gateway->env, &poll->taken, true);
+        request_refuse_with(&op->base, CODE_MESSAGE_NOT_FOUND,
             "no new message: one was withheld, since it is too large for this client");
         return false;
     }

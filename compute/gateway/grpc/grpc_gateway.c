@@ -1,14 +1,11 @@
 /* The method table, and the order of a stop: parked polls are answered empty, streams end, GOAWAY,
- * calls get their time, then what outlives its call comes back; `done` is last. RPCs that are not
+ * calls get their time; `done` is last. RPCs that are not
  * in the table are UNIMPLEMENTED. */
 #include "base/assert.h"
 #include "base/list.h"
 #include "compute/gateway/grpc/admin/grpc_admin.h"
-#include "compute/gateway/grpc/grpc_delay.h"
-#include "compute/gateway/grpc/grpc_lite.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/gateway/grpc/grpc_standard.h"
-#include "compute/gateway/grpc/transaction.h"
 #include "net/proto/limits.h"
 
 #define SERVICE "/apache.rocketmq.v2.MessagingService/"
@@ -36,13 +33,13 @@ static const struct bytes gateway_headers[] = {
 };
 
 static const struct grpc_method gateway_methods[] = {
-    { METHOD("SendMessage", GRPC_UNARY, send_rpc) },
-    { METHOD("ReceiveMessage", GRPC_SERVER_STREAM, receive_rpc) },
+    { METHOD("SendMessage", GRPC_UNARY, grpc_send_rpc) },
+    { METHOD("ReceiveMessage", GRPC_SERVER_STREAM, grpc_receive_rpc) },
     { METHOD("AckMessage", GRPC_UNARY, grpc_ack_rpc) },
     { METHOD("ChangeInvisibleDuration", GRPC_UNARY, grpc_ack_invisible_rpc) },
     { METHOD("ForwardMessageToDeadLetterQueue", GRPC_UNARY, grpc_ack_dead_rpc) },
-    { METHOD("RecallMessage", GRPC_UNARY, grpc_delay_recall_rpc) },
-    { METHOD("EndTransaction", GRPC_UNARY, transaction_end_rpc) },
+    { METHOD("RecallMessage", GRPC_UNARY, grpc_recall_rpc) },
+    { METHOD("EndTransaction", GRPC_UNARY, grpc_transaction_end_rpc) },
     { METHOD("QueryOffset", GRPC_UNARY, grpc_queue_query_rpc) },
     { METHOD("GetOffset", GRPC_UNARY, grpc_queue_get_rpc) },
     { METHOD("UpdateOffset", GRPC_UNARY, grpc_queue_update_rpc) },
@@ -84,25 +81,24 @@ static const struct grpc_method gateway_methods[] = {
     { REFLECTION("v1alpha") },
 };
 
-struct grpc_gateway *grpc_gateway_create(struct compute_node *node)
+struct grpc_gateway *grpc_gateway_create(const struct grpc_gateway_options *options)
 {
+    struct broker *broker = options->broker;
     struct grpc_gateway *gateway =
-        (struct grpc_gateway *)mem_alloc(node->env->mem, sizeof(*gateway));
-    const struct grpc_server_options options = { .env = node->env,
+        (struct grpc_gateway *)mem_alloc(broker->env->mem, sizeof(*gateway));
+    const struct grpc_server_options server = { .env = broker->env,
         .methods = gateway_methods,
         .method_count = ARRAY_COUNT(gateway_methods),
         .metadata = gateway_headers,
         .metadata_count = ARRAY_COUNT(gateway_headers),
         .context = gateway,
         .message_bytes_max = GRPC_REQUEST_BYTES_MAX,
-        .bytes_max = (size_t)node->config->request_bytes };
+        .bytes_max = (size_t)broker->config->request_bytes };
 
-    gateway->node = node;
-    gateway->env = node->env;
-    gateway->signer.mem = node->env->mem;
-    gateway->op_count_max = GATEWAY_OPS_MAX;
-    gateway->server = grpc_server_create(&options);
-    transaction_checks_create(gateway);
+    gateway->options = *options;
+    gateway->broker = broker;
+    gateway->env = broker->env;
+    gateway->server = grpc_server_create(&server);
     return gateway;
 }
 
@@ -126,8 +122,7 @@ static void gateway_on_done(struct env_req *req)
 
 void grpc_gateway_step_stop(struct grpc_gateway *gateway)
 {
-    if (gateway->done == NULL || gateway->server != NULL || gateway->op_count > 0 ||
-        gateway->given_count > 0)
+    if (gateway->done == NULL || gateway->server != NULL || gateway->op_count > 0)
         return;
     env_defer(gateway->env, &gateway->done_req, gateway_on_done);
 }
@@ -147,11 +142,10 @@ void grpc_gateway_stop(
     gateway->is_stopping = true;
     gateway->done = done;
     gateway->done_context = context;
-    transaction_checks_stop(gateway);
     grpc_health_stop(gateway);
     for (struct grpc_op *op = gateway->ops; op != NULL; op = op->next) {
         if (op->rpc->stop != NULL)
-            op->rpc->stop(op);
+            op->rpc->stop(&op->base);
     }
     grpc_server_close(gateway->server, linger_ms, gateway_on_server_closed, gateway);
 }
@@ -162,9 +156,10 @@ void grpc_gateway_user_changed(struct grpc_gateway *gateway, struct user_id user
 
     DL_FOREACH(gateway->ops, op)
     {
-        if (op->grant.user.value == user.value && op->call != NULL &&
-            op->call->method->kind != GRPC_UNARY && !access_holds(op->node->access, &op->grant))
-            grpc_op_refuse_with(op, CODE_UNAUTHORIZED,
+        if (op->base.grant.user.value == user.value && op->call != NULL &&
+            op->call->method->kind != GRPC_UNARY &&
+            !access_holds(op->base.broker->access, &op->base.grant))
+            request_refuse_with(&op->base, CODE_UNAUTHORIZED,
                 "the user of this request was deleted, disabled or given another secret");
     }
 }
@@ -175,10 +170,11 @@ void grpc_gateway_instance_gone(struct grpc_gateway *gateway, const struct view_
 
     DL_FOREACH(gateway->ops, op)
     {
-        if (op->grant.instance.value != instance->id.value)
+        if (op->base.grant.instance.value != instance->id.value)
             continue;
         op->on_refuse = NULL; /* there is nothing to wait for, and nothing to go on with */
-        grpc_op_refuse_with(op, CODE_UNAUTHORIZED, "instance \"%s\" was deleted", instance->name);
+        request_refuse_with(
+            &op->base, CODE_UNAUTHORIZED, "instance \"%s\" was deleted", instance->name);
     }
     grpc_session_forget(gateway, instance->id);
 }
@@ -192,13 +188,9 @@ void grpc_gateway_destroy(struct grpc_gateway *gateway)
 {
     ASSERT(gateway->server == NULL);
     ASSERT(gateway->op_count == 0);
-    ASSERT(gateway->given_count == 0);
-    ASSERT(gateway->tenants == NULL);
     ASSERT(gateway->standard_count == 0);
-    transaction_checks_destroy(gateway);
     grpc_reflection_destroy(gateway);
     grpc_op_drop_spares(gateway);
-    receipt_signer_deinit(&gateway->signer);
     mem_free(gateway->env->mem, gateway->repeats);
     mem_free(gateway->env->mem, gateway->askers);
     mem_free(gateway->env->mem, gateway);

@@ -1,13 +1,25 @@
-/* gRPC v2 for clients: protocol structs to neutral operations and back. Nothing below knows which
- * protocol asked. */
+/* RocketMQ 5's gRPC protocol. The gateway translates between its messages and the broker. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/admin/group_admin.h"
+#include "compute/admin/message_search.h"
+#include "compute/broker/broker.h"
 #include "net/conn.h"
 
 struct grpc_gateway;
 
-struct grpc_gateway *grpc_gateway_create(struct compute_node *node);
+/* All pointers are borrowed. */
+struct grpc_gateway_options {
+    struct broker *broker;
+    const struct reach *reach;
+    struct group_admin *group_admin;
+    struct message_searcher *searcher;
+    /* For health checks. Returns NULL if the node is ready, or else the reason. */
+    const char *(*not_ready)(void *context);
+    void *context;
+};
+
+struct grpc_gateway *grpc_gateway_create(const struct grpc_gateway_options *options);
 /* Takes over an open conn whose bytes are HTTP/2. */
 void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct bytes received,
     void (*closed)(void *context), void *context);

@@ -13,13 +13,11 @@
  * to have arrived (arrivals.h). */
 #include "base/assert.h"
 #include "base/list.h"
-#include "compute/gateway/grpc/receive.h"
+#include "compute/broker/consume/receive.h"
 #include "compute/gateway/grpc/grpc_private.h"
 
 #define GIVEN_AGAIN_MS  1000 /* the owner did not take it: it is asked again */
 #define GIVEN_TRIES_MAX 60
-#define HELD_MAX        2048 /* twice what a C# push consumer wants to have */
-#define HELD_MS         600000
 
 /* One message on its way back. */
 struct given_return {
@@ -66,12 +64,11 @@ static void given_release(struct grpc_given *given)
 
     ASSERT(!given->is_awaited);
     ASSERT(given->open_count == 0);
-    arrivals_end(&gateway->node->arrivals, gateway->env, &given->receive, false);
+    arrivals_end(gateway->broker->arrivals, gateway->env, &given->receive, false);
     env_timer_stop(gateway->env, &given->timer);
     mem_free(gateway->env->mem, given->returns);
     mem_free(gateway->env->mem, given);
-    gateway->given_count--;
-    grpc_gateway_step_stop(gateway);
+    broker_task_end(gateway->broker);
 }
 
 static void given_on_timer(struct env_timer *timer)
@@ -89,8 +86,9 @@ static void given_settle(struct grpc_given *given)
     for (uint32_t i = 0; i < given->count; i++)
         is_over = is_over && !given->returns[i].is_open;
     /* Renewal of all that was given later waits for this number: not until the client wakes up. */
-    arrivals_end(&given->gateway->node->arrivals, given->gateway->env, &given->receive, !is_over);
-    if (!is_over && given->try_count < GIVEN_TRIES_MAX && !given->gateway->node->is_stopping) {
+    arrivals_end(given->gateway->broker->arrivals, given->gateway->env, &given->receive, !is_over);
+    if (!is_over && given->try_count < GIVEN_TRIES_MAX &&
+        !given->gateway->broker->self->is_stopping) {
         env_timer_after_ms(given->gateway->env, &given->timer, GIVEN_AGAIN_MS, given_on_timer);
         return;
     }
@@ -115,8 +113,8 @@ static void given_return(struct grpc_given *given, uint32_t i, const struct rout
 {
     struct given_return *to = &given->returns[i];
     const struct given_message *message = &given->messages[i];
-    struct compute_node *node = given->gateway->node;
-    uint64_t now_ms = cluster_view_time_ms(node->view);
+    struct broker *broker = given->gateway->broker;
+    uint64_t now_ms = cluster_view_time_ms(broker->view);
 
     to->invisible = (struct shard_invisible){
         .head = { .kind = SHARD_OP_INVISIBLE, .done = given_on_returned, .context = to },
@@ -127,7 +125,7 @@ static void given_return(struct grpc_given *given, uint32_t i, const struct rout
         .attempt = message->attempt,
         .invisible_ms = message->visible_at_ms > now_ms ? message->visible_at_ms - now_ms : 0
     };
-    router_submit(node, target, &to->call, &to->invisible.head,
+    router_submit(broker->router, target, &to->call, &to->invisible.head,
         env_now_ns(given->gateway->env) + GIVEN_AGAIN_MS * UINT64_C(1000000));
 }
 
@@ -135,15 +133,15 @@ static void given_return(struct grpc_given *given, uint32_t i, const struct rout
 static void given_uncount(struct grpc_given *given)
 {
     struct session *session = session_find(
-        given->gateway->node->sessions, given->instance, bytes_from_text(given->client_id));
+        given->gateway->broker->sessions, given->instance, bytes_from_text(given->client_id));
 
     if (session != NULL && session->number == given->session_number)
-        grpc_given_uncount(session, given->count);
+        receive_uncount(session, given->count);
 }
 
 static void given_try(struct grpc_given *given)
 {
-    struct compute_node *node = given->gateway->node;
+    struct broker *broker = given->gateway->broker;
 
     env_timer_stop(given->gateway->env, &given->timer); /* the connection ended before */
     if (!given->is_lost) {                              /* the PING is not answered */
@@ -157,9 +155,10 @@ static void given_try(struct grpc_given *given)
         }
     }
     given->try_count = given->is_repeatable ? GIVEN_TRIES_MAX : given->try_count + 1;
-    struct router_target target = router_find(node, given->shard);
+    struct router_target target = router_find(broker->router, given->shard);
     given->open_count = 1; /* this one */
-    for (uint32_t i = 0; i < given->count && !node->is_stopping && !given->is_repeatable; i++) {
+    for (uint32_t i = 0; i < given->count && !broker->self->is_stopping && !given->is_repeatable;
+         i++) {
         if (!given->returns[i].is_open || target.place == ROUTER_NOWHERE)
             continue;
         given->open_count++;
@@ -182,13 +181,13 @@ static void given_on_arrival(struct grpc_arrival *arrival, bool has_arrived)
         given_try(given);
 }
 
-struct grpc_given *grpc_given_create(struct grpc_op *op, struct receive_op *poll)
+struct grpc_given *grpc_given_create(struct grpc_op *op, struct consume_op *poll)
 {
     struct grpc_gateway *gateway = op->gateway;
     struct grpc_given *given = (struct grpc_given *)mem_alloc(
         gateway->env->mem, sizeof(*given) + poll->message_count * sizeof(given->messages[0]));
 
-    uint64_t due_ms = cluster_view_time_ms(op->node->view) + poll->invisible_ms;
+    uint64_t due_ms = cluster_view_time_ms(op->base.broker->view) + poll->invisible_ms;
     given->gateway = gateway;
     given->shard = poll->shard;
     given->group = poll->group;
@@ -205,15 +204,15 @@ struct grpc_given *grpc_given_create(struct grpc_op *op, struct receive_op *poll
             /* Nobody failed on it: it does not wait as long as after a failure. */
             .visible_at_ms = u64_min(message->invisible_until_ms, due_ms) };
     }
-    arrivals_move(&gateway->node->arrivals, &poll->taken, &given->receive);
-    gateway->given_count++;
+    arrivals_move(gateway->broker->arrivals, &poll->taken, &given->receive);
+    broker_task_begin(gateway->broker);
     return given;
 }
 
 void grpc_given_sent(struct grpc_op *op)
 {
     struct grpc_given *given = op->given;
-    struct session *session = grpc_op_find_session(op);
+    struct session *session = request_find_session(&op->base);
 
     given->is_whole = true;
     if (session == NULL)
@@ -234,31 +233,4 @@ void grpc_given_end(struct grpc_given *given, struct grpc_call *call, enum statu
     given->is_awaited = true;
     given->arrival.done = given_on_arrival;
     grpc_call_await_arrival(call, &given->arrival);
-}
-
-/* ---- how many messages a client has ---------------------------------------------------------- */
-
-/* A C# push consumer makes its queues anew every 5 s,
- * and each counts only what came through itself: from a backlog it takes some 1,000 messages every
- * time, however slow it is, and other consumers get none. So they are counted here. What never
- * comes back here is forgotten, a half every ten minutes. Behind an access point acknowledgements
- * may go to another node: nothing is counted. */
-uint64_t grpc_given_allowance(struct grpc_op *op, struct session *session)
-{
-    const struct view_instance *instance = grpc_op_instance(op);
-    uint64_t now_ns = env_now_ns(op->gateway->env);
-
-    if (op->language != CLIENT_DOTNET || session->kind != SESSION_PUSH || instance == NULL ||
-        instance->route == META_ROUTE_ACCESS_POINT)
-        return RECEIVE_MESSAGES_MAX;
-    if (now_ns - session->held_ns >= HELD_MS * UINT64_C(1000000)) {
-        session->held_count /= 2;
-        session->held_ns = now_ns;
-    }
-    return u64_min(RECEIVE_MESSAGES_MAX, HELD_MAX - u64_min(HELD_MAX, session->held_count));
-}
-
-void grpc_given_uncount(struct session *session, uint32_t count)
-{
-    session->held_count -= (uint32_t)u64_min(session->held_count, count);
 }

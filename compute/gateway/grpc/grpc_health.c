@@ -20,7 +20,8 @@ struct grpc_health_watch {
 
 static SERVING_STATUS status_of_node(struct grpc_gateway *gateway)
 {
-    return compute_node_not_ready(gateway->node) == NULL ? HEALTH(SERVING) : HEALTH(NOT_SERVING);
+    return gateway->options.not_ready(gateway->options.context) == NULL ? HEALTH(SERVING)
+                                                                        : HEALTH(NOT_SERVING);
 }
 
 /* UNKNOWN: the request is not valid, and the call was ended. */

@@ -1,34 +1,15 @@
-/* See grpc_members.h. */
-#include "compute/gateway/grpc/grpc_members.h"
-
+/* Takes a consumer's profile and its filters from its settings. Some clients send no settings for
+ * minutes after this node has restarted. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/assert.h"
-#include "base/text.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
-#include "compute/broker/group_filters.h"
+#include "compute/broker/consume/group_filters.h"
 #include "net/proto/group.h"
 
 #define SUBSCRIPTION_HEAD_BYTES 11u /* at most: a flag and two lengths */
 #define FILTER_ARENA_BYTES      (1u << 20)
-
-struct listing {
-    struct compute_node *node;
-    struct instance_id instance;
-    struct group_id group;
-    struct writer *out;
-};
-
-void grpc_members_note(struct session *session, const struct grpc_op *op)
-{
-    (void)text_copy(
-        session->address, sizeof(session->address), bytes_from_text(grpc_call_peer(op->call)));
-    (void)text_copy(session->language, sizeof(session->language),
-        op->language == CLIENT_NODE_JS ? BYTES_LITERAL("NODE_JS") /* which says HTTP */
-                                       : bytes_from_text(op->language_text));
-    (void)text_copy(session->version, sizeof(session->version), bytes_from_text(op->version_text));
-}
 
 static struct group_subscription subscription_of(const PB(SubscriptionEntry) * entry)
 {
@@ -40,7 +21,7 @@ static struct group_subscription subscription_of(const PB(SubscriptionEntry) * e
 }
 
 void grpc_members_profile(
-    struct grpc_members_profile *profile, struct mem *mem, const PB(Settings) * settings)
+    struct session_profile *profile, struct mem *mem, const PB(Settings) * settings)
 {
     bool is_consumer = settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION);
     size_t count = is_consumer ? settings->subscription->n_subscriptions : 0;
@@ -72,7 +53,7 @@ void grpc_members_profile(
 void grpc_members_subscribe(
     struct grpc_op *op, struct session *session, const PB(Settings) * settings, bool is_first)
 {
-    struct env *env = op->node->env;
+    struct env *env = op->base.broker->env;
     struct arena arena;
 
     if (session->group.value == 0 ||
@@ -84,8 +65,8 @@ void grpc_members_subscribe(
     for (size_t i = 0; i < u64_min(settings->subscription->n_subscriptions, SESSION_FILTERS_MAX);
          i++) {
         const PB(SubscriptionEntry) *entry = settings->subscription->subscriptions[i];
-        const struct view_topic *topic =
-            cluster_view_topic(op->node->view, op->grant.instance, subscription_of(entry).topic);
+        const struct view_topic *topic = cluster_view_topic(
+            op->base.broker->view, op->base.grant.instance, subscription_of(entry).topic);
         struct filter filter = { 0 };
         struct refusal refusal;
 
@@ -95,47 +76,7 @@ void grpc_members_subscribe(
         session_filters_polled(&session->filters, env->mem, session->group, topic->id, &filter,
             env_turn_ns(env) / 1000000u);
         if (is_first) /* later settings must not wake the instance of an idle consumer */
-            group_filters_polled(op->node->filters, session->group, topic->id, &filter);
+            group_filters_polled(op->base.broker->filters, session->group, topic->id, &filter);
     }
     arena_deinit(&arena);
-}
-
-static void list_session(struct session *session, void *context)
-{
-    const struct listing *listing = (const struct listing *)context;
-    struct env *env = listing->node->env;
-    struct writer *out = listing->out;
-    size_t used_bytes = out->used_bytes;
-
-    if (session->instance.value != listing->instance.value ||
-        session->group.value != listing->group.value || out->base[0] != 0)
-        return;
-    struct group_member member = { .kind = session->kind == SESSION_PUSH     ? GROUP_MEMBER_PUSH
-                                           : session->kind == SESSION_SIMPLE ? GROUP_MEMBER_SIMPLE
-                                                                             : GROUP_MEMBER_UNKNOWN,
-        .is_connected = session->telemetry != NULL || session->poll_count > 0,
-        .silent_ms = (env_now_ns(env) - session->seen_ns) / 1000000u,
-        .client_id = bytes_from_text(session->client_id),
-        .address = bytes_from_text(session->address),
-        .language = bytes_from_text(session->language),
-        .version = bytes_from_text(session->version) };
-    if (session->telemetry != NULL) {
-        member.hostname = grpc_session_profile(session)->hostname;
-        member.subscriptions = grpc_session_profile(session)->subscriptions;
-    }
-    group_member_encode(out, &member);
-    if (!out->failed)
-        return;
-    out->failed = false;
-    out->used_bytes = used_bytes;
-    out->base[0] = 1;
-}
-
-void grpc_members_list(struct compute_node *node, struct instance_id instance,
-    struct group_id group, struct writer *out)
-{
-    struct listing listing = { node, instance, group, out };
-
-    writer_u8(out, 0);
-    session_each(node->sessions, list_session, &listing);
 }

@@ -173,10 +173,10 @@ static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
     if (frame == NULL)
         return NULL;
     frame->arena = arena;
-    frame->signer = &op->gateway->signer;
+    frame->signer = &op->base.broker->signer;
     frame->message = (PB(Message))PB_INIT(MESSAGE);
     frame->system = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);
-    frame->system.store_host = op->node->advertise;
+    frame->system.store_host = op->base.broker->self->advertise;
     frame->message.system_properties = &frame->system;
     frame->message.body.data = (uint8_t *)(uintptr_t)from->body.base;
     frame->message.body.len = from->body.size_bytes;
@@ -201,8 +201,8 @@ size_t grpc_messages_bytes(struct grpc_op *op, struct arena *arena, PB(Resource)
     const struct record_message *message, const struct receipt *receipt)
 {
     const struct md5_many_digest any = { { 0 } };
-    PB(Message) *made = frame_make(op, arena, message, &any, receipt, grpc_op_instance(op),
-        cluster_view_time_ms(op->node->view));
+    PB(Message) *made = frame_make(op, arena, message, &any, receipt, request_instance(&op->base),
+        cluster_view_time_ms(op->base.broker->view));
 
     if (made == NULL)
         return 0;
@@ -213,8 +213,8 @@ size_t grpc_messages_bytes(struct grpc_op *op, struct arena *arena, PB(Resource)
 enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resource) * topic,
     const struct record_message *messages, uint32_t count, const struct receipt *receipt)
 {
-    const struct view_instance *instance = grpc_op_instance(op);
-    uint64_t now_ms = cluster_view_time_ms(op->node->view);
+    const struct view_instance *instance = request_instance(&op->base);
+    uint64_t now_ms = cluster_view_time_ms(op->base.broker->view);
     PB(ReceiveMessageResponse) frames[1 + RECEIVE_MESSAGES_MAX];
     const struct ProtobufCMessage *list[ARRAY_COUNT(frames)] = { &frames[0].base };
     struct bytes bodies[RECEIVE_MESSAGES_MAX];
@@ -231,8 +231,8 @@ enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resour
     for (uint32_t i = 1; i <= count; i++) {
         frames[i] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
         frames[i].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
-        frames[i].message =
-            frame_make(op, &op->arena, &messages[i - 1], &md5s[i - 1], receipt, instance, now_ms);
+        frames[i].message = frame_make(
+            op, &op->base.arena, &messages[i - 1], &md5s[i - 1], receipt, instance, now_ms);
         if (frames[i].message == NULL)
             return STATUS_TOO_LARGE;
         frames[i].message->topic = topic;
@@ -240,14 +240,14 @@ enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resour
     }
     if (!grpc_op_send_all(op, list, 1 + count))
         return STATUS_OVERLOAD;
-    op->node->metrics.receive_message_count += count;
+    op->base.broker->metrics->receive_message_count += count;
     return STATUS_OK;
 }
 
 void grpc_messages_send_time(struct grpc_op *op)
 {
     PB(ReceiveMessageResponse) frame = PB_INIT(RECEIVE_MESSAGE_RESPONSE);
-    Google__Protobuf__Timestamp now = frame_time(cluster_view_time_ms(op->node->view));
+    Google__Protobuf__Timestamp now = frame_time(cluster_view_time_ms(op->base.broker->view));
     const struct ProtobufCMessage *last = &frame.base;
 
     frame.content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_DELIVERY_TIMESTAMP);

@@ -25,8 +25,8 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
-#include "compute/gateway/grpc/grpc_ordered.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/gateway/grpc/grpc_route_go.h"
 #include "compute/membership.h"
@@ -81,19 +81,21 @@ static Apache__Rocketmq__V2__AddressScheme route_scheme(const char *host)
 
 const char *grpc_route_live(struct grpc_op *op, struct uuid uuid, uint64_t incarnation)
 {
-    const struct view_node *row = cluster_view_node(op->node->view, uuid);
+    const struct view_node *row = cluster_view_node(op->base.broker->view, uuid);
 
     if (row == NULL || row->advertise[0] == 0 ||
         (incarnation != 0 && row->incarnation != incarnation))
         return NULL;
-    bool is_there_all_the_same = row->state == META_NODE_LOST && incarnation != 0 &&
-                                 forward_is_up(op->node->forwarder, uuid) && /* see router.c */
-                                 !BUG(op->node->env, lost_owner_avoided);
+    bool is_there_all_the_same =
+        row->state == META_NODE_LOST && incarnation != 0 &&
+        forward_is_up(op->base.broker->forwarder, uuid) && /* see router.c */
+        !BUG(op->base.broker->env, lost_owner_avoided);
     if (row->state != META_NODE_ACTIVE && !is_there_all_the_same)
         return NULL;
-    if (!uuid_equal(uuid, op->node->uuid) && forward_is_down(op->node->forwarder, uuid))
+    if (!uuid_equal(uuid, op->base.broker->self->uuid) &&
+        forward_is_down(op->base.broker->forwarder, uuid))
         return NULL;
-    return reach_is_refusing(op->node->reach, uuid) ? NULL : row->advertise;
+    return reach_is_refusing(op->gateway->options.reach, uuid) ? NULL : row->advertise;
 }
 
 struct route_turn {
@@ -116,9 +118,9 @@ static const char *route_asleep(struct grpc_op *op, uint32_t number)
 {
     struct route_turn all = { op, UINT32_MAX, 0, NULL };
 
-    cluster_view_each_compute(op->node->view, route_turn_visit, &all);
+    cluster_view_each_compute(op->base.broker->view, route_turn_visit, &all);
     struct route_turn turn = { op, number % u32_max(all.count, 1), 0, NULL };
-    cluster_view_each_compute(op->node->view, route_turn_visit, &turn);
+    cluster_view_each_compute(op->base.broker->view, route_turn_visit, &turn);
     return turn.address;
 }
 
@@ -134,20 +136,14 @@ static const char *route_address(struct grpc_op *op, const struct view_shard *sh
         address = grpc_route_live(op, shard->row.desired, 0);
     if (address == NULL && shard != NULL && shard->row.is_asleep)
         address = route_asleep(op, shard->row.number);
-    if (address == NULL && (membership_is_leaving(op->node->membership) ||
-                               membership_is_surplus(op->node->membership))) {
-        const struct view_node *other = cluster_view_live_compute(op->node->view, op->node->uuid);
+    if (address == NULL && (membership_is_leaving(op->base.broker->membership) ||
+                               membership_is_surplus(op->base.broker->membership))) {
+        const struct view_node *other =
+            cluster_view_live_compute(op->base.broker->view, op->base.broker->self->uuid);
 
         address = other == NULL ? NULL : grpc_route_live(op, other->uuid, 0);
     }
-    return address == NULL ? op->node->advertise : address;
-}
-
-/* Go puts an IPv6 address in brackets itself, and Java needs none. The others connect to host and
- * port joined by a colon. */
-static bool route_wants_brackets(const struct grpc_op *op)
-{
-    return op->language != CLIENT_ANY && op->language != CLIENT_GO && op->language != CLIENT_JAVA;
+    return address == NULL ? op->base.broker->self->advertise : address;
 }
 
 static bool route_endpoint_fill(const struct grpc_op *op, struct route_endpoint *to)
@@ -157,7 +153,7 @@ static bool route_endpoint_fill(const struct grpc_op *op, struct route_endpoint 
     if (text_parse_address(bytes_from_text(to->text), to->host, sizeof(to->host), &port) !=
         STATUS_OK)
         return false;
-    if (strchr(to->host, ':') != NULL && route_wants_brackets(op))
+    if (strchr(to->host, ':') != NULL && sdk_has(&op->base.sdk, SDK_NEEDS_IPV6_BRACKETS))
         (void)text_format(
             to->host, sizeof(to->host), "%.*s", (int)strcspn(to->text, "]") + 1, to->text);
     to->address = (PB(Address))PB_INIT(ADDRESS);
@@ -186,13 +182,13 @@ static bool route_find_endpoints(
         topic->queue_count < route->shard_count ? topic->queue_count : route->shard_count;
 
     route->endpoints =
-        (struct route_endpoint *)grpc_op_alloc(op, used_shards * sizeof(*route->endpoints));
+        (struct route_endpoint *)request_alloc(&op->base, used_shards * sizeof(*route->endpoints));
     if (route->endpoints == NULL)
         return false;
     for (uint32_t i = 0; i < used_shards; i++) {
-        const char *address =
-            route_address(op, cluster_view_shard_by_number(op->node->view, op->grant.instance,
-                                  cluster_view_shard_number(topic, route->shard_count, i)));
+        const char *address = route_address(
+            op, cluster_view_shard_by_number(op->base.broker->view, op->base.grant.instance,
+                    cluster_view_shard_number(topic, route->shard_count, i)));
         uint32_t k = 0;
 
         while (k < route->endpoint_count && strcmp(route->endpoints[k].text, address) != 0)
@@ -206,7 +202,7 @@ static bool route_find_endpoints(
     qsort(route->endpoints, route->endpoint_count, sizeof(*route->endpoints), route_compare_text);
     for (uint32_t k = 0; k < route->endpoint_count; k++) {
         if (!route_endpoint_fill(op, &route->endpoints[k])) {
-            grpc_op_refuse_with(op, CODE_INTERNAL_SERVER_ERROR,
+            request_refuse_with(&op->base, CODE_INTERNAL_SERVER_ERROR,
                 "a node's advertised address is not host:port: %s", route->endpoints[k].text);
             return false;
         }
@@ -246,11 +242,11 @@ static bool route_is_single(const struct grpc_op *op, const PB(Endpoints) * aske
 static PB(Endpoints) *
     route_endpoints_cpp(struct grpc_op *op, PB(Endpoints) * asked, uint32_t shard_count)
 {
-    PB(Endpoints) *all = (PB(Endpoints) *)grpc_op_alloc(op, sizeof(*all));
-    PB(Address) **list =
-        (PB(Address) **)grpc_op_alloc(op, (asked->n_addresses + shard_count) * sizeof(*list));
+    PB(Endpoints) *all = (PB(Endpoints) *)request_alloc(&op->base, sizeof(*all));
+    PB(Address) **list = (PB(Address) **)request_alloc(
+        &op->base, (asked->n_addresses + shard_count) * sizeof(*list));
     struct route_endpoint *others =
-        (struct route_endpoint *)grpc_op_alloc(op, shard_count * sizeof(*others));
+        (struct route_endpoint *)request_alloc(&op->base, shard_count * sizeof(*others));
 
     if (all == NULL || list == NULL || others == NULL)
         return NULL;
@@ -258,8 +254,8 @@ static PB(Endpoints) *
         return asked;
     for (uint32_t i = 0; i < shard_count; i++)
         (void)text_copy(others[i].text, sizeof(others[i].text),
-            bytes_from_text(route_address(
-                op, cluster_view_shard_by_number(op->node->view, op->grant.instance, i))));
+            bytes_from_text(route_address(op,
+                cluster_view_shard_by_number(op->base.broker->view, op->base.grant.instance, i))));
     qsort(others, shard_count, sizeof(*others), route_compare_text);
     *all = *asked;
     all->addresses = list;
@@ -275,7 +271,7 @@ static PB(Endpoints) *
 /* What a C++ client said that it is, before it asked for anything. */
 static enum session_kind route_kind(const struct grpc_op *op)
 {
-    const struct session *session = grpc_op_find_session(op);
+    const struct session *session = request_find_session(&op->base);
 
     return session == NULL ? SESSION_UNKNOWN : session->kind;
 }
@@ -290,23 +286,22 @@ static bool route_is_consumer(const struct grpc_op *op)
  * is not known yet. */
 bool grpc_route_must_last(const struct grpc_op *op)
 {
-    return (cluster_view_is_elastic(op->node->view) || op->node->config->one_endpoint) &&
-           (op->language == CLIENT_NODE_JS || op->language == CLIENT_RUST ||
-               op->language == CLIENT_CPP);
+    return (cluster_view_is_elastic(op->base.broker->view) ||
+               op->base.broker->config->one_endpoint) &&
+           sdk_has(&op->base.sdk, SDK_KEEPS_FIRST_ROUTE);
 }
 
 bool grpc_route_is_followed(const struct grpc_op *op)
 {
-    const struct view_instance *instance = grpc_op_instance(op);
+    const struct view_instance *instance = request_instance(&op->base);
 
-    return instance != NULL && instance->route == META_ROUTE_DIRECT && op->language != CLIENT_ANY &&
-           !grpc_route_must_last(op);
+    return instance != NULL && instance->route == META_ROUTE_DIRECT &&
+           sdk_has(&op->base.sdk, SDK_USES_ROUTES) && !grpc_route_must_last(op);
 }
 
 void grpc_route_release_access_point(struct grpc_op *op)
 {
-    if (op->call != NULL &&
-        (op->language == CLIENT_JAVA || op->language == CLIENT_GO || op->language == CLIENT_PYTHON))
+    if (op->call != NULL && sdk_has(&op->base.sdk, SDK_KEEPS_ACCESS_POINT))
         grpc_call_shorten_idle(op->call, ACCESS_POINT_IDLE_MS);
 }
 
@@ -314,34 +309,35 @@ void grpc_route_release_access_point(struct grpc_op *op)
 static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(Endpoints) * asked,
     bool is_assignment, struct route *route)
 {
-    const struct view_instance *instance = grpc_op_instance(op);
+    const struct view_instance *instance = request_instance(&op->base);
 
     memset(route, 0, sizeof(*route));
     if (instance == NULL || instance->shard_count == 0) {
-        grpc_op_fail(op, STATUS_UNAVAILABLE, ANSWER_RECEIVE);
+        request_fail(&op->base, STATUS_UNAVAILABLE, ANSWER_RECEIVE);
         return false;
     }
-    bool is_received = is_assignment || (op->language == CLIENT_CPP && route_is_consumer(op));
+    bool is_received = is_assignment ||
+                       (sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) && route_is_consumer(op));
     bool has_asked = asked != NULL && asked->n_addresses > 0 &&
                      asked->scheme != PB_ENUM(ADDRESS_SCHEME__ADDRESS_SCHEME_UNSPECIFIED);
     bool is_echo =
         instance->route == META_ROUTE_ACCESS_POINT || (has_asked && grpc_route_must_last(op));
     if (is_echo && !has_asked) {
-        grpc_op_refuse_with(op, CODE_ILLEGAL_ACCESS_POINT, "the request names no endpoints");
+        request_refuse_with(&op->base, CODE_ILLEGAL_ACCESS_POINT, "the request names no endpoints");
         return false;
     }
     route->shard_count = instance->shard_count;
     if (is_echo) {
         route->common = asked;
-    } else if (op->language == CLIENT_CPP && has_asked &&
+    } else if (sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) && has_asked &&
                (is_received || !route_is_single(op, asked))) {
         /* Behind one address there may be one node: sends go on at the owners' own. */
         route->common = route_endpoints_cpp(op, asked, route->shard_count);
         if (route->common == NULL)
             return false;
     }
-    route->brokers =
-        (struct route_broker *)grpc_op_alloc(op, route->shard_count * sizeof(*route->brokers));
+    route->brokers = (struct route_broker *)request_alloc(
+        &op->base, route->shard_count * sizeof(*route->brokers));
     if (route->brokers == NULL || !route_find_endpoints(op, topic, route))
         return false;
     for (uint32_t k = 0;
@@ -361,10 +357,10 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         struct route_broker *to = &route->brokers[number];
 
         to->endpoint = route_endpoint_of(
-            route, route_address(op,
-                       cluster_view_shard_by_number(op->node->view, op->grant.instance, number)));
-        if (BUG(op->node->env, name_crossed))
-            instance = cluster_view_instance(op->node->view, (struct instance_id){ 1 });
+            route, route_address(op, cluster_view_shard_by_number(
+                                         op->base.broker->view, op->base.grant.instance, number)));
+        if (BUG(op->base.broker->env, name_crossed))
+            instance = cluster_view_instance(op->base.broker->view, (struct instance_id){ 1 });
         (void)text_format(to->name, sizeof(to->name), "%s-s%u", instance->name, number);
         to->broker = (PB(Broker))PB_INIT(BROKER);
         to->broker.name = to->name;
@@ -410,16 +406,16 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     struct route route;
 
-    if (access_authorize(&op->grant, ACCESS_ROUTE, topic, NULL) != STATUS_OK) {
-        grpc_op_refuse_with(op, CODE_FORBIDDEN, "topic \"%s\" is not yours", topic->name);
+    if (access_authorize(&op->base.grant, ACCESS_ROUTE, topic, NULL) != STATUS_OK) {
+        request_refuse_with(&op->base, CODE_FORBIDDEN, "topic \"%s\" is not yours", topic->name);
         return;
     }
     if (!route_make(op, topic, request->endpoints, false, &route))
         return;
     struct route_queue *queues =
-        (struct route_queue *)grpc_op_alloc(op, topic->queue_count * sizeof(*queues));
+        (struct route_queue *)request_alloc(&op->base, topic->queue_count * sizeof(*queues));
     PB(MessageQueue) **list =
-        (PB(MessageQueue) **)grpc_op_alloc(op, topic->queue_count * sizeof(*list));
+        (PB(MessageQueue) **)request_alloc(&op->base, topic->queue_count * sizeof(*list));
     if (queues == NULL || list == NULL)
         return;
     for (uint32_t i = 0; i < topic->queue_count; i++) {
@@ -437,7 +433,7 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
         queues[i].accept[0] = (Apache__Rocketmq__V2__MessageType)topic->type;
         queue->n_accept_message_types = 1;
     }
-    if (op->language != CLIENT_CPP || route_kind(op) == SESSION_PRODUCER)
+    if (!sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) || route_kind(op) == SESSION_PRODUCER)
         qsort(queues, topic->queue_count, sizeof(*queues), route_compare_queues);
     for (uint32_t i = 0; i < topic->queue_count; i++) {
         queues[i].queue.accept_message_types = queues[i].accept; /* it was moved */
@@ -454,7 +450,7 @@ static void route_run(struct grpc_op *op)
     const PB(QueryRouteRequest) *request = (const PB(QueryRouteRequest) *)op->request;
     struct refusal refusal;
 
-    if (!grpc_check_topic(request->topic, &refusal)) {
+    if (!validate_topic(GRPC_NAME(request->topic), &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;
     }
@@ -472,13 +468,13 @@ const struct grpc_op_rpc grpc_route_rpc = { .request = PB_DESCRIPTOR(query_route
 static void assignment_broker(const struct grpc_op *op, const struct route *route,
     struct route_endpoint *endpoint, struct route_broker *to)
 {
-    const struct view_instance *instance = grpc_op_instance(op);
+    const struct view_instance *instance = request_instance(&op->base);
     uint64_t hash = checksum_xxh3(bytes_from_text(endpoint->text));
 
     to->broker = (PB(Broker))PB_INIT(BROKER);
     to->broker.name = to->name;
     to->broker.endpoints = route->common != NULL ? route->common : endpoint->told;
-    if (op->language == CLIENT_CPP)
+    if (sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST))
         (void)text_format(to->name, sizeof(to->name), "%s-all", instance->name);
     else
         (void)text_format(to->name, sizeof(to->name), "%s-%016llx-s%u", instance->name,
@@ -492,10 +488,10 @@ static uint32_t assignment_each(const struct grpc_op *op)
 {
     const PB(QueryAssignmentRequest) *request = (const PB(QueryAssignmentRequest) *)op->request;
     const struct view_group *group = cluster_view_group(
-        op->node->view, op->grant.instance, bytes_from_text(request->group->name));
+        op->base.broker->view, op->base.grant.instance, bytes_from_text(request->group->name));
 
-    return group == NULL || !group->fifo || op->language == CLIENT_CPP ||
-                   op->language == CLIENT_PYTHON
+    return group == NULL || !group->fifo || sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) ||
+                   sdk_has(&op->base.sdk, SDK_HAS_FEW_POLL_THREADS)
                ? 1
                : ASSIGNMENT_ORDERED;
 }
@@ -509,15 +505,18 @@ static void assignment_on_topic(struct grpc_op *op, const struct view_topic *top
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     struct route route;
 
-    if (!grpc_op_may_read(op, topic) || !route_make(op, topic, request->endpoints, true, &route))
+    if (!request_may_read(&op->base, topic) ||
+        !route_make(op, topic, request->endpoints, true, &route))
         return;
     uint32_t each = assignment_each(op);
-    uint32_t count = op->language == CLIENT_CPP ? 1 : each * route.endpoint_count;
+    uint32_t count =
+        sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) ? 1 : each * route.endpoint_count;
     struct route_broker *brokers =
-        (struct route_broker *)grpc_op_alloc(op, count * sizeof(*brokers));
-    PB(Assignment) *entries = (PB(Assignment) *)grpc_op_alloc(op, count * sizeof(*entries));
-    PB(MessageQueue) *queues = (PB(MessageQueue) *)grpc_op_alloc(op, count * sizeof(*queues));
-    PB(Assignment) **list = (PB(Assignment) **)grpc_op_alloc(op, count * sizeof(*list));
+        (struct route_broker *)request_alloc(&op->base, count * sizeof(*brokers));
+    PB(Assignment) *entries = (PB(Assignment) *)request_alloc(&op->base, count * sizeof(*entries));
+    PB(MessageQueue) *queues =
+        (PB(MessageQueue) *)request_alloc(&op->base, count * sizeof(*queues));
+    PB(Assignment) **list = (PB(Assignment) **)request_alloc(&op->base, count * sizeof(*list));
     if (brokers == NULL || entries == NULL || queues == NULL || list == NULL)
         return;
     for (uint32_t i = 0; i < count; i++) {
@@ -526,8 +525,9 @@ static void assignment_on_topic(struct grpc_op *op, const struct view_topic *top
         queues[i].topic = request->topic;
         queues[i].id = each == 1 ? -1 : (int32_t)(i % each);
         /* C++ takes a queue whose permission changes for another one, and never ends the old. */
-        queues[i].permission = op->language == CLIENT_CPP ? PB_ENUM(PERMISSION__READ)
-                                                          : route_permission(topic->permission);
+        queues[i].permission = sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST)
+                                   ? PB_ENUM(PERMISSION__READ)
+                                   : route_permission(topic->permission);
         queues[i].broker = &brokers[i].broker;
         entries[i] = (PB(Assignment))PB_INIT(ASSIGNMENT);
         entries[i].message_queue = &queues[i];
@@ -543,7 +543,7 @@ static void assignment_on_group(struct grpc_op *op, const struct view_group *gro
 {
     const PB(QueryAssignmentRequest) *request = (const PB(QueryAssignmentRequest) *)op->request;
 
-    if (grpc_ordered_may(op, group))
+    if (receive_check_group(&op->base, group))
         grpc_op_topic(op, bytes_from_text(request->topic->name), assignment_on_topic);
 }
 
@@ -552,8 +552,8 @@ static void assignment_run(struct grpc_op *op)
     const PB(QueryAssignmentRequest) *request = (const PB(QueryAssignmentRequest) *)op->request;
     struct refusal refusal;
 
-    if (!grpc_check_topic(request->topic, &refusal) ||
-        !grpc_check_group(request->group, &refusal)) {
+    if (!validate_topic(GRPC_NAME(request->topic), &refusal) ||
+        !validate_group(GRPC_NAME(request->group), &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;
     }

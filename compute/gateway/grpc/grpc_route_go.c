@@ -13,7 +13,7 @@
 
 bool grpc_route_go_wants_lists(const struct grpc_op *op, const PB(Endpoints) * asked)
 {
-    return op->language == CLIENT_GO && asked != NULL &&
+    return sdk_has(&op->base.sdk, SDK_NEEDS_ADDRESS_LISTS) && asked != NULL &&
            asked->scheme == PB_ENUM(ADDRESS_SCHEME__IPv4) && asked->n_addresses > 1;
 }
 
@@ -50,7 +50,7 @@ static bool is_live(struct grpc_op *op, const PB(Address) * address)
 
     (void)text_format(
         search.address, sizeof(search.address), "%s:%d", address->host, (int)address->port);
-    cluster_view_each_compute(op->node->view, search_visit, &search);
+    cluster_view_each_compute(op->base.broker->view, search_visit, &search);
     return search.is_live;
 }
 
@@ -58,8 +58,8 @@ PB(Endpoints) * grpc_route_go_list(struct grpc_op *op, PB(Endpoints) * asked, PB
 {
     if (owner->scheme != asked->scheme) /* a list cannot hold a name */
         return asked;
-    PB(Endpoints) *out = (PB(Endpoints) *)grpc_op_alloc(op, sizeof(*out));
-    PB(Address) **list = (PB(Address) **)grpc_op_alloc(op, LIST_MAX * sizeof(PB(Address) *));
+    PB(Endpoints) *out = (PB(Endpoints) *)request_alloc(&op->base, sizeof(*out));
+    PB(Address) **list = (PB(Address) **)request_alloc(&op->base, LIST_MAX * sizeof(PB(Address) *));
     size_t first = 0, count = 0, copies = OWNER_COPIES;
 
     if (out == NULL || list == NULL)

@@ -15,13 +15,14 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc/grpc_check.h"
-#include "compute/gateway/grpc/grpc_lite.h"
-#include "compute/gateway/grpc/grpc_ordered.h"
+#include "compute/broker/consume/receive.h"
+#include "compute/broker/tenant.h"
+#include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/gateway/grpc/grpc_settings.h"
-#include "compute/gateway/grpc/transaction.h"
-#include "compute/broker/group_filters.h"
-#include "compute/broker/renewal.h"
+#include "compute/broker/transaction/transaction.h"
+#include "compute/broker/consume/group_filters.h"
+#include "compute/broker/consume/renewal.h"
 #include "net/grpc/grpc.h"
 
 #define TELEMETRY_BYTES_MAX   (256u << 10) /* of one command: 900 topics with filters */
@@ -38,7 +39,7 @@ struct telemetry {
     size_t waiting_bytes;
     uint8_t *answer; /* the last, packed */
     size_t answer_bytes;
-    struct grpc_members_profile profile;
+    struct session_profile profile;
     struct env_timer again;
     PB(TelemetryCommand) * command;
     uint64_t session_number;
@@ -53,7 +54,7 @@ static void telemetry_take(struct telemetry *telemetry, struct bytes message);
 static struct session *telemetry_session(const struct telemetry *telemetry)
 {
     const struct grpc_op *op = telemetry->op;
-    struct session *session = grpc_op_find_session(op);
+    struct session *session = request_find_session(&op->base);
 
     return session != NULL && session->number == telemetry->session_number ? session : NULL;
 }
@@ -67,6 +68,7 @@ static void telemetry_leave(struct telemetry *telemetry)
 
         LL_DELETE(streams, telemetry);
         session->telemetry = streams;
+        session->profile = streams == NULL ? NULL : &streams->profile;
     }
     transaction_producer_end(&telemetry->producer);
     telemetry->next = NULL;
@@ -85,15 +87,11 @@ static void telemetry_join(struct telemetry *telemetry, struct session *session)
     telemetry->session_number = session->number;
     telemetry->next = (struct telemetry *)session->telemetry;
     session->telemetry = telemetry;
+    session->profile = &telemetry->profile;
     for (older = telemetry->next; older != NULL; older = older->next) {
         if (++count > TELEMETRY_STREAMS_MAX)
             grpc_op_finish(older->op, GRPC_OK, NULL);
     }
-}
-
-const struct grpc_members_profile *grpc_session_profile(const struct session *session)
-{
-    return &((const struct telemetry *)session->telemetry)->profile;
 }
 
 /* Its streams stay, but stand for nobody: no later session has its number. */
@@ -101,31 +99,8 @@ static void session_end(struct session_table *table, struct session *session)
 {
     for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next)
         transaction_producer_end(&at->producer);
-    receive_end_polls(session);
+    receive_end_all(session);
     session_remove(table, session);
-}
-
-void grpc_session_publishes(struct grpc_op *op, struct bytes topic_name)
-{
-    struct session *session = grpc_op_session(op);
-
-    if (session == NULL)
-        return;
-    session->has_sent_half = true;
-    transaction_checks_start(op->gateway);
-    for (struct telemetry *at = (struct telemetry *)session->telemetry; at != NULL; at = at->next) {
-        if (at->producer != NULL)
-            transaction_producer_add(at->producer, topic_name);
-    }
-}
-
-bool grpc_session_takes_checks(const struct session *session)
-{
-    const struct telemetry *at = (const struct telemetry *)session->telemetry;
-
-    while (at != NULL && (at->producer == NULL || !transaction_producer_is_ready(at->producer)))
-        at = at->next;
-    return at != NULL;
 }
 
 struct forgotten {
@@ -143,7 +118,7 @@ static void forget_visit(struct session *session, void *context)
 
 void grpc_session_forget(struct grpc_gateway *gateway, struct instance_id instance)
 {
-    struct forgotten forgotten = { gateway->node->sessions, instance };
+    struct forgotten forgotten = { gateway->broker->sessions, instance };
 
     session_each(forgotten.table, forget_visit, &forgotten);
 }
@@ -209,7 +184,7 @@ static void telemetry_answer(struct telemetry *telemetry)
         env_timer_after_ms(
             op->gateway->env, &telemetry->again, TELEMETRY_PROXIED_MS, telemetry_on_again);
     grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
-    if (!telemetry->was_answered && grpc_settings_is_node_js(command->settings))
+    if (!telemetry->was_answered && grpc_settings_has(command->settings, SDK_MISSES_FIRST_SETTINGS))
         env_timer_after_ms(
             op->gateway->env, &telemetry->again, TELEMETRY_AGAIN_MS, telemetry_on_again);
     telemetry->was_answered = true;
@@ -223,66 +198,49 @@ static void telemetry_introduce(
     session->kind = grpc_settings_kind(settings);
     if (settings->has_client_type_case != 0)
         session->lite =
-            grpc_lite_is_client(settings->client_type) ? SESSION_LITE : SESSION_NOT_LITE;
+            grpc_settings_is_lite(settings->client_type) ? SESSION_LITE : SESSION_NOT_LITE;
     session->group = group == NULL ? (struct group_id){ 0 } : group->id;
     session->is_told_concurrent |= group != NULL && !group->fifo && session->lite != SESSION_LITE;
-    if (grpc_check_duration_ms(settings->request_timeout) > 0)
-        session->request_timeout_ms =
-            u64_min(grpc_check_duration_ms(settings->request_timeout), 600000);
+    if (grpc_duration_ms(settings->request_timeout) > 0)
+        session->request_timeout_ms = u64_min(grpc_duration_ms(settings->request_timeout), 600000);
     telemetry_join(telemetry, session);
     grpc_members_subscribe(telemetry->op, session, settings, !telemetry->was_answered);
     if (settings->pub_sub_case != PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING))
         return;
     if (telemetry->producer == NULL)
-        telemetry->producer = transaction_producer_begin(telemetry->op);
+        telemetry->producer = transaction_producer_begin(
+            &telemetry->op->base, session, &grpc_transaction_channel, telemetry->op);
     for (size_t i = 0; i < settings->publishing->n_topics; i++)
         transaction_producer_add(
             telemetry->producer, bytes_from_text(settings->publishing->topics[i]->name));
 }
 
-/* Refused settings end the start of most clients with the reason. C++ and older versions of Go,
- * Java and Python never come back from such a start, C# goes on without a retry policy and keeps
- * what failed for ever. They start, and log what refuses their assignments and their calls, until
- * it is mended. Go called itself 5.0.1 up to its version 5.1.3. */
+/* Refused settings end the start of most clients with the reason. The others are allowed to start.
+ * They then log the errors of their assignments and calls, until the cause is fixed. */
 static bool telemetry_can_fail(const struct grpc_op *op)
 {
-    switch (op->language) {
-    case CLIENT_CPP:
-    case CLIENT_DOTNET:
-        return false;
-    case CLIENT_GO:
-        return op->version >= CLIENT_VERSION(5, 1, 4);
-    case CLIENT_JAVA:
-        return op->version != CLIENT_VERSION(5, 0, 0);
-    case CLIENT_PYTHON:
-        return op->version >= CLIENT_VERSION(5, 1, 2);
-    case CLIENT_ANY:
-    case CLIENT_NODE_JS:
-    case CLIENT_RUST:
-    default:
-        return true;
-    }
+    return !sdk_has(&op->base.sdk, SDK_MISHANDLES_REFUSED_SETTINGS);
 }
 
 /* `group` is the consumer's, when it is known. */
 static void telemetry_accept(struct telemetry *telemetry, const struct view_group *group)
 {
     struct grpc_op *op = telemetry->op;
-    struct session *session = grpc_op_session(op);
-    const struct view_instance *instance = grpc_op_instance(op);
+    struct session *session = tenant_session(&op->base);
+    const struct view_instance *instance = request_instance(&op->base);
 
     telemetry->is_busy = false;
     op->on_refuse = NULL;
     if (session != NULL) {
         telemetry_introduce(telemetry, session, group);
     } else if (telemetry_can_fail(op)) {
-        grpc_op_refuse_session(op);
+        tenant_refuse_session(&op->base);
         return;
     }
     if (!grpc_settings_merge(telemetry->command->settings, group,
             instance != NULL && capacity_mode(&instance->capacity) != CAPACITY_UNLIMITED,
-            &op->arena)) {
-        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS, "out of memory for these settings");
+            &op->base.arena)) {
+        request_refuse_with(&op->base, CODE_TOO_MANY_REQUESTS, "out of memory for these settings");
         return;
     }
     telemetry_answer(telemetry);
@@ -300,16 +258,17 @@ static const struct view_group *telemetry_named_group(const struct telemetry *te
     if (settings->pub_sub_case != PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION) ||
         settings->subscription->group == NULL)
         return NULL;
-    const struct view_group *group = cluster_view_group(
-        op->node->view, op->grant.instance, bytes_from_text(settings->subscription->group->name));
-    return group != NULL && access_authorize(&op->grant, ACCESS_SESSION, NULL, group) == STATUS_OK
+    const struct view_group *group = cluster_view_group(op->base.broker->view,
+        op->base.grant.instance, bytes_from_text(settings->subscription->group->name));
+    return group != NULL &&
+                   access_authorize(&op->base.grant, ACCESS_SESSION, NULL, group) == STATUS_OK
                ? group
                : NULL;
 }
 
 static void telemetry_on_refuse(struct grpc_op *op, const struct refusal *refusal)
 {
-    struct telemetry *telemetry = (struct telemetry *)op->state;
+    struct telemetry *telemetry = (struct telemetry *)op->base.state;
 
     (void)refusal;
     telemetry_accept(telemetry, telemetry_named_group(telemetry));
@@ -317,12 +276,12 @@ static void telemetry_on_refuse(struct grpc_op *op, const struct refusal *refusa
 
 static void telemetry_on_group(struct grpc_op *op, const struct view_group *group)
 {
-    struct telemetry *telemetry = (struct telemetry *)op->state;
+    struct telemetry *telemetry = (struct telemetry *)op->base.state;
     bool is_push = grpc_settings_kind(telemetry->command->settings) == SESSION_PUSH;
 
-    if (access_authorize(&op->grant, ACCESS_SESSION, NULL, group) != STATUS_OK)
-        grpc_op_refuse_with(op, CODE_FORBIDDEN, "group \"%s\" is not yours", group->name);
-    else if (!is_push || !telemetry_can_fail(op) || grpc_ordered_may(op, group))
+    if (access_authorize(&op->base.grant, ACCESS_SESSION, NULL, group) != STATUS_OK)
+        request_refuse_with(&op->base, CODE_FORBIDDEN, "group \"%s\" may not be used", group->name);
+    else if (!is_push || !telemetry_can_fail(op) || receive_check_group(&op->base, group))
         telemetry_accept(telemetry, group);
 }
 
@@ -338,7 +297,7 @@ static void telemetry_settings(struct telemetry *telemetry)
     }
     if (!telemetry_can_fail(op))
         op->on_refuse = telemetry_on_refuse;
-    if (!grpc_check_settings(settings, &op->arena, &refusal)) {
+    if (!grpc_check_settings(settings, &op->base.arena, &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;
     }
@@ -355,8 +314,9 @@ static void telemetry_take(struct telemetry *telemetry, struct bytes message)
     struct grpc_op *op = telemetry->op;
     struct ProtobufCMessage *command;
 
-    arena_reset(&op->arena);
-    if (grpc_unpack(PB_DESCRIPTOR(telemetry_command), &op->arena, message, &command) != STATUS_OK) {
+    arena_reset(&op->base.arena);
+    if (grpc_unpack(PB_DESCRIPTOR(telemetry_command), &op->base.arena, message, &command) !=
+        STATUS_OK) {
         grpc_op_finish(op, GRPC_INVALID_ARGUMENT, "the command is not a valid protobuf message");
         return;
     }
@@ -370,11 +330,11 @@ static void telemetry_take(struct telemetry *telemetry, struct bytes message)
 /* It is made by whatever comes first: the client's first command, or its authentication. */
 static struct telemetry *telemetry_of(struct grpc_op *op)
 {
-    if (op->state == NULL) {
-        op->state = mem_alloc(op->gateway->env->mem, sizeof(struct telemetry));
-        ((struct telemetry *)op->state)->op = op;
+    if (op->base.state == NULL) {
+        op->base.state = mem_alloc(op->gateway->env->mem, sizeof(struct telemetry));
+        ((struct telemetry *)op->base.state)->op = op;
     }
-    return (struct telemetry *)op->state;
+    return (struct telemetry *)op->base.state;
 }
 
 static void telemetry_run(struct grpc_op *op)
@@ -387,7 +347,7 @@ static void telemetry_run(struct grpc_op *op)
 
 static void telemetry_release(struct grpc_op *op)
 {
-    struct telemetry *telemetry = (struct telemetry *)op->state;
+    struct telemetry *telemetry = (struct telemetry *)op->base.state;
     struct mem *mem = op->gateway->env->mem;
 
     if (telemetry == NULL)
@@ -397,7 +357,7 @@ static void telemetry_release(struct grpc_op *op)
 
         telemetry_leave(telemetry);
         if (session != NULL && session->telemetry == NULL)
-            receive_end_polls(session);
+            receive_end_all(session);
     }
     env_timer_stop(op->gateway->env, &telemetry->again);
     mem_free(mem, telemetry->waiting);
@@ -406,9 +366,9 @@ static void telemetry_release(struct grpc_op *op)
     mem_free(mem, telemetry);
 }
 
-static void telemetry_stop(struct grpc_op *op)
+static void telemetry_stop(struct request *base)
 {
-    grpc_op_finish(op, GRPC_OK, NULL);
+    grpc_op_finish(grpc_op_of(base), GRPC_OK, NULL);
 }
 
 const struct grpc_op_rpc grpc_session_telemetry_rpc = {
@@ -434,8 +394,8 @@ void grpc_session_on_message(struct grpc_call *call, struct bytes message, void 
         return; /* it was refused: its end is on the way */
     if (message.size_bytes > TELEMETRY_BYTES_MAX) {
         op->on_refuse = NULL;
-        grpc_op_refuse_with(
-            op, CODE_BAD_REQUEST, "a command may have %u bytes", TELEMETRY_BYTES_MAX);
+        request_refuse_with(
+            &op->base, CODE_BAD_REQUEST, "a command may have %u bytes", TELEMETRY_BYTES_MAX);
         return;
     }
     struct telemetry *telemetry = telemetry_of(op);
@@ -472,7 +432,7 @@ static enum session_kind heartbeat_kind(Apache__Rocketmq__V2__ClientType type)
  * client that names no group is a producer. */
 static enum session_kind heartbeat_kind_of_untyped(const struct grpc_op *op, bool has_group)
 {
-    const struct session *session = grpc_op_find_session(op);
+    const struct session *session = request_find_session(&op->base);
 
     if (session != NULL && session->kind != SESSION_UNKNOWN)
         return session->kind;
@@ -485,7 +445,7 @@ static bool may_pause_polls(const struct session *session)
 {
     return session->kind == SESSION_PUSH || session->seen_ns < session->busy_until_ns ||
            session->filters.count > 1 ||
-           (session->telemetry != NULL && grpc_session_profile(session)->subscription_count > 1);
+           (session->profile != NULL && session->profile->subscription_count > 1);
 }
 
 /* It says all that renewal has to know, so it is enough after a restart of this node. */
@@ -500,36 +460,36 @@ static void heartbeat_run(struct grpc_op *op)
     struct refusal refusal;
 
     if (has_type && kind == SESSION_UNKNOWN) {
-        grpc_op_refuse_with(op, CODE_UNRECOGNIZED_CLIENT_TYPE, "client type %d is not known",
+        request_refuse_with(&op->base, CODE_UNRECOGNIZED_CLIENT_TYPE, "client type %d is not known",
             (int)request->client_type);
         return;
     }
     if (kind != SESSION_PRODUCER && (has_type || has_group)) {
-        if (!grpc_check_group(request->group, &refusal)) {
+        if (!validate_group(GRPC_NAME(request->group), &refusal)) {
             grpc_op_refuse(op, &refusal);
             return;
         }
         group = cluster_view_group(
-            op->node->view, op->grant.instance, bytes_from_text(request->group->name));
+            op->base.broker->view, op->base.grant.instance, bytes_from_text(request->group->name));
     }
-    struct session *session = grpc_op_session(op);
+    struct session *session = tenant_session(&op->base);
     if (session == NULL) {
-        grpc_op_refuse_session(op);
+        tenant_refuse_session(&op->base);
         return;
     }
-    /* Before 5.1.4, Go's push consumer calls itself a simple consumer in its heartbeats. */
-    if (op->language != CLIENT_GO || session->kind != SESSION_PUSH || kind != SESSION_SIMPLE)
+    if (!sdk_has(&op->base.sdk, SDK_HIDES_PUSH_CONSUMER) || session->kind != SESSION_PUSH ||
+        kind != SESSION_SIMPLE)
         session->kind = kind;
     if (has_type && session->telemetry == NULL) /* its settings know better */
         session->lite =
-            grpc_lite_is_client(request->client_type) ? SESSION_LITE : SESSION_PERHAPS_LITE;
+            grpc_settings_is_lite(request->client_type) ? SESSION_LITE : SESSION_PERHAPS_LITE;
     if (group != NULL)
         session->group = group->id;
     if (kind == SESSION_PRODUCER)
-        transaction_checks_start(op->gateway);
+        transaction_checks_start(op->base.broker);
     if (may_pause_polls(session))
-        group_filters_renew(op->node->filters, &session->filters);
-    grpc_op_answer_ok(op);
+        group_filters_renew(op->base.broker->filters, &session->filters);
+    grpc_op_answer_ok(&op->base);
 }
 
 const struct grpc_op_rpc grpc_session_heartbeat_rpc = { .request = PB_DESCRIPTOR(heartbeat_request),
@@ -540,17 +500,18 @@ static void goodbye_run(struct grpc_op *op)
 {
     const PB(NotifyClientTerminationRequest) *request =
         (const PB(NotifyClientTerminationRequest) *)op->request;
-    struct bytes client_id = bytes_from_text(op->client_id);
-    struct session *session = session_find(op->node->sessions, op->grant.instance, client_id);
+    struct bytes client_id = bytes_from_text(op->base.client_id);
+    struct session *session =
+        session_find(op->base.broker->sessions, op->base.grant.instance, client_id);
 
     /* The goodbye ends a push consumer's renewals, and a lite consumer's place as a subscriber. */
     if (session == NULL ? request->group != NULL
                         : session->kind == SESSION_PUSH || (session->kind == SESSION_SIMPLE &&
                                                                session->lite != SESSION_NOT_LITE))
-        renewal_goodbye(op->node->renewal, op->grant.instance, client_id);
+        renewal_goodbye(op->base.broker->renewal, op->base.grant.instance, client_id);
     if (session != NULL)
-        session_end(op->node->sessions, session);
-    grpc_op_answer_ok(op);
+        session_end(op->base.broker->sessions, session);
+    grpc_op_answer_ok(&op->base);
 }
 
 const struct grpc_op_rpc grpc_session_goodbye_rpc = { .request = PB_DESCRIPTOR(

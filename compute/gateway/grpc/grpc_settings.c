@@ -6,7 +6,8 @@
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 
-#include "compute/gateway/grpc/grpc_lite.h"
+#include "compute/broker/consume/consume.h"
+#include "net/proto/lite.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/shard/core/ops/retry.h"
 #include "net/proto/group_defaults.h"
@@ -78,30 +79,22 @@ static bool settings_customized(
     return true;
 }
 
-/* Node.js takes the seconds of an interval for milliseconds, up to 1.0.8 at least. */
-static bool settings_misreads_seconds(const PB(Settings) * settings)
-{
-    const char *version = grpc_settings_is_node_js(settings) ? settings->user_agent->version : "";
-
-    return strlen(version) == strlen("1.0.8") && strcmp(version, "1.0.8") <= 0;
-}
-
 static bool settings_consumer_backoff(
     PB(Settings) * settings, const struct view_group *group, struct arena *arena)
 {
     PB(RetryPolicy) *policy = settings->backoff_policy;
-    bool is_node_js = grpc_settings_is_node_js(settings);
+    bool is_exponential = grpc_settings_has(settings, SDK_NEEDS_EXPONENTIAL_RETRY);
     uint64_t steps_ms[RETRY_LADDER_STEPS];
 
     if (group->retry == META_RETRY_FIXED && group->retry_fixed_ms > 0) {
         steps_ms[0] = group->retry_fixed_ms;
         /* An ordered consumer waits by itself, so no call of it can be corrected. */
-        if (group->fifo && settings_misreads_seconds(settings))
+        if (group->fifo && grpc_settings_has(settings, SDK_MISREADS_SECONDS))
             steps_ms[0] *= 1000;
-        return is_node_js ? settings_exponential(policy, arena, steps_ms[0], steps_ms[0])
-                          : settings_customized(policy, arena, steps_ms, 1);
+        return is_exponential ? settings_exponential(policy, arena, steps_ms[0], steps_ms[0])
+                              : settings_customized(policy, arena, steps_ms, 1);
     }
-    if (is_node_js || group->retry == META_RETRY_EXPONENTIAL)
+    if (is_exponential || group->retry == META_RETRY_EXPONENTIAL)
         return settings_exponential(policy, arena, RETRY_EXPONENTIAL_MS, RETRY_EXPONENTIAL_MS_MAX);
     for (uint32_t i = 0; i < RETRY_LADDER_STEPS; i++)
         steps_ms[i] = retry_ladder_ms(i);
@@ -112,9 +105,9 @@ static bool settings_merge_subscription(
     PB(Settings) * settings, const struct view_group *group, struct arena *arena)
 {
     PB(Subscription) *subscription = settings->subscription;
-    const struct view_group ordered = grpc_lite_group(group);
+    const struct view_group ordered = consume_lite_group(group);
 
-    if (settings->has_client_type_case != 0 && grpc_lite_is_client(settings->client_type))
+    if (settings->has_client_type_case != 0 && grpc_settings_is_lite(settings->client_type))
         group = &ordered;
     subscription->has_fifo_case = PB_ENUM(SUBSCRIPTION__HAS_FIFO_FIFO);
     subscription->fifo = group->fifo;
@@ -168,8 +161,18 @@ enum session_kind grpc_settings_kind(const PB(Settings) * settings)
                : SESSION_PUSH;
 }
 
-bool grpc_settings_is_node_js(const PB(Settings) * settings)
+bool grpc_settings_is_lite(unsigned type)
 {
-    return settings->user_agent != NULL &&
-           settings->user_agent->language == PB_ENUM(LANGUAGE__NODE_JS);
+    return type == PB_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER) ||
+           type == PB_ENUM(CLIENT_TYPE__LITE_SIMPLE_CONSUMER);
+}
+
+bool grpc_settings_has(const PB(Settings) * settings, enum sdk_flag flag)
+{
+    const PB(UA) *agent = settings->user_agent;
+    struct sdk sdk = { 0 };
+
+    if (agent != NULL && agent->language == PB_ENUM(LANGUAGE__NODE_JS))
+        sdk_identify(&sdk, BYTES_LITERAL("NODE_JS"), bytes_from_text(agent->version));
+    return sdk_has(&sdk, flag);
 }

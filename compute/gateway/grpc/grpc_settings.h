@@ -3,9 +3,9 @@
 #pragma once
 
 #include "base/arena.h"
-#include "compute/cluster_view.h"
-#include "compute/gateway/grpc/grpc_answer.h"
-#include "compute/broker/session.h"
+#include "compute/view/cluster_view.h"
+#include "compute/gateway/grpc/grpc_private.h"
+#include "compute/broker/clients/session.h"
 
 PB(Settings);
 
@@ -18,4 +18,6 @@ MUST_USE bool grpc_settings_merge(
     PB(Settings) * settings, const struct view_group *group, bool has_quota, struct arena *arena);
 /* What kind of client these settings are of. */
 enum session_kind grpc_settings_kind(const PB(Settings) * settings);
-bool grpc_settings_is_node_js(const PB(Settings) * settings);
+/* Looks up a workaround by the user agent in the settings. Only Node.js needs such workarounds. */
+bool grpc_settings_has(const PB(Settings) * settings, enum sdk_flag flag);
+bool grpc_settings_is_lite(unsigned type); /* of the protocol's ClientType */

@@ -16,7 +16,7 @@ static inline bool grpc_standard_admit(struct grpc_gateway *gateway, struct grpc
         grpc_call_finish(call, GRPC_UNAVAILABLE, "this node is stopping");
         return false;
     }
-    if (gateway->standard_count >= u64_max(gateway->node->config->connection_limit / 10, 1)) {
+    if (gateway->standard_count >= u64_max(gateway->broker->config->connection_limit / 10, 1)) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED,
             "too many streams of health checks and reflection are open at this node");
         return false;

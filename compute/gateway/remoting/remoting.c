@@ -55,7 +55,7 @@ struct remoting_tenant {
 };
 
 struct remoting {
-    struct compute_node *node; /* borrowed */
+    struct broker *broker;     /* borrowed */
     struct env *env;           /* borrowed */
     struct remoting_peer *peers;
     uint32_t op_count;
@@ -96,10 +96,10 @@ static void op_release(struct remoting_op *op)
 {
     struct remoting *remoting = op->remoting;
 
-    tenant_of(remoting, op->grant.instance)->held_bytes -= op->held_bytes;
+    tenant_of(remoting, op->base.grant.instance)->held_bytes -= op->held_bytes;
     remoting->held_bytes -= op->held_bytes;
     remoting->op_count--;
-    arena_deinit(&op->arena);
+    arena_deinit(&op->base.arena);
     mem_free(remoting->env->mem, op->body);
     mem_free(remoting->env->mem, op);
     remoting_step_close(remoting);
@@ -203,7 +203,7 @@ static void op_answer(
     ASSERT(!op->is_answered);
     op->is_answered = true;
     op->body = body;
-    op->node->metrics.remoting_refused_count += code != REMOTING_SUCCESS;
+    op->base.broker->metrics->remoting_refused_count += code != REMOTING_SUCCESS;
     if (peer == NULL) {
         op_release(op);
         return;
@@ -211,7 +211,7 @@ static void op_answer(
     if (op->request.wants_answer) {
         op->unwritten[1] = bytes_from_text(body == NULL ? "" : body);
         op->unwritten[0] = remoting_frame_head(
-            &op->request, code, remark, op->unwritten[1].size_bytes, &op->arena);
+            &op->request, code, remark, op->unwritten[1].size_bytes, &op->base.arena);
     }
     if (op->request.wants_answer && op->unwritten[0].base == NULL) { /* no memory */
         op->unwritten[1] = BYTES_NONE;
@@ -245,14 +245,14 @@ void remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
 bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes)
 {
     struct remoting *remoting = op->remoting;
-    struct remoting_tenant *tenant = tenant_of(remoting, op->grant.instance);
-    uint64_t limit_bytes = op->node->config->request_bytes / 4;
-    bool is_shared = cluster_view_instance_count(op->node->view) > 1;
+    struct remoting_tenant *tenant = tenant_of(remoting, op->base.grant.instance);
+    uint64_t limit_bytes = op->base.broker->config->request_bytes / 4;
+    bool is_shared = cluster_view_instance_count(op->base.broker->view) > 1;
 
     if (remoting->held_bytes - op->held_bytes >= limit_bytes ||
         (is_shared && tenant->held_bytes - op->held_bytes >= limit_bytes / 2)) {
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY,
-            "classic requests and their answers hold their part of request-bytes: try again");
+            "the memory limit for classic requests is reached (request-bytes): try again");
         return false;
     }
     op->held_bytes += size_bytes;
@@ -263,7 +263,7 @@ bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes)
 
 void *remoting_op_alloc(struct remoting_op *op, size_t size_bytes)
 {
-    void *memory = arena_alloc(&op->arena, size_bytes);
+    void *memory = arena_alloc(&op->base.arena, size_bytes);
 
     if (memory == NULL)
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, NO_MEMORY);
@@ -272,9 +272,9 @@ void *remoting_op_alloc(struct remoting_op *op, size_t size_bytes)
 
 bool remoting_op_may_change(struct remoting_op *op)
 {
-    struct remoting_tenant *tenant = tenant_of(op->remoting, op->grant.instance);
+    struct remoting_tenant *tenant = tenant_of(op->remoting, op->base.grant.instance);
     const uint64_t each_ns = 1000 * NS_PER_MS / REMOTING_CHANGES_PER_S;
-    uint64_t now_ns = env_now_ns(op->node->env);
+    uint64_t now_ns = env_now_ns(op->base.broker->env);
     uint64_t paid_ns = u64_max(tenant->paid_ns, now_ns) + each_ns;
 
     if (paid_ns > now_ns + REMOTING_CHANGES_BURST * each_ns) {
@@ -290,43 +290,46 @@ bool remoting_op_may_change(struct remoting_op *op)
 /* The op's connection begins to count for its instance. False: the op was refused. */
 static bool peer_enter(struct remoting_peer *peer, struct remoting_op *op)
 {
-    struct remoting_tenant *tenant = tenant_of(peer->remoting, op->grant.instance);
-    uint64_t limit =
-        u64_min(REMOTING_CONNECTIONS_MAX, u64_max(op->node->config->connection_limit / 8, 2));
+    struct remoting_tenant *tenant = tenant_of(peer->remoting, op->base.grant.instance);
+    uint64_t limit = u64_min(
+        REMOTING_CONNECTIONS_MAX, u64_max(op->base.broker->config->connection_limit / 8, 2));
 
-    if (tenant->peer_count >= limit && !drop_idle(peer->remoting, NULL, op->grant.instance)) {
+    if (tenant->peer_count >= limit && !drop_idle(peer->remoting, NULL, op->base.grant.instance)) {
         peer->is_ending = true;
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY,
             "an instance may have %llu classic connections to a node", (unsigned long long)limit);
         return false;
     }
-    peer->instance = op->grant.instance;
+    peer->instance = op->base.grant.instance;
     tenant->peer_count++;
-    if (cluster_view_instance_count(op->node->view) > 1)
+    if (cluster_view_instance_count(op->base.broker->view) > 1)
         conn_read_group(peer->conn, compute_read_group(peer->instance, false));
     return true;
 }
 
 /* ---- a request ------------------------------------------------------------------------------- */
 
-static void op_on_confirm(struct cluster_view_confirm *confirm)
+/* The broker's only error here is that the metadata service does not answer. */
+static void op_refuse(struct request *base, const struct refusal *refusal)
 {
-    struct remoting_op *op = CONTAINER_OF(confirm, struct remoting_op, confirm);
+    remoting_op_refuse(
+        CONTAINER_OF(base, struct remoting_op, base), REMOTING_SYSTEM_BUSY, "%s", refusal->text);
+}
 
-    if (confirm->status == STATUS_OK)
-        op->on_confirmed(op);
-    else
-        remoting_op_refuse(op, REMOTING_SYSTEM_BUSY,
-            "the metadata service does not answer, so what is not known here cannot be confirmed: "
-            "try again");
+/* An op is never abandoned, and has no session and no tenant. So it needs no other callback. */
+static const struct request_protocol protocol = { .refuse = op_refuse };
+
+static void op_on_confirmed(struct request *base)
+{
+    struct remoting_op *op = CONTAINER_OF(base, struct remoting_op, base);
+
+    op->on_confirmed(op);
 }
 
 void remoting_op_confirm(struct remoting_op *op, remoting_op_next next)
 {
-    op->is_confirmed = true;
     op->on_confirmed = next;
-    op->confirm = (struct cluster_view_confirm){ .done = op_on_confirm };
-    cluster_view_confirm_submit(op->node->view, &op->confirm);
+    request_confirm(&op->base, op_on_confirmed);
 }
 
 /* Guessing costs the connection. */
@@ -362,7 +365,7 @@ static void op_authenticate(struct remoting_op *op)
     const struct access_classic request = {
         .access_key = remoting_frame_field(&op->request, "AccessKey"),
         .signature = remoting_frame_field(&op->request, "Signature"),
-        .content = remoting_frame_signed(&op->request, &op->arena),
+        .content = remoting_frame_signed(&op->request, &op->base.arena),
         .is_secure = conn_is_secure(peer->conn),
         .is_loopback = peer_is_loopback(peer),
     };
@@ -370,9 +373,9 @@ static void op_authenticate(struct remoting_op *op)
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, NO_MEMORY);
         return;
     }
-    if (access_authenticate_classic(op->node->access, &request, &op->grant, &is_unknown, text) !=
-        STATUS_OK) {
-        if (is_unknown && !op->is_confirmed && call != NULL)
+    if (access_authenticate_classic(
+            op->base.broker->access, &request, &op->base.grant, &is_unknown, text) != STATUS_OK) {
+        if (is_unknown && !op->base.is_confirmed && call != NULL)
             remoting_op_confirm(op, op_authenticate);
         else
             op_refuse_stranger(op, text);
@@ -391,12 +394,13 @@ static void op_begin(struct remoting_peer *peer, struct bytes frame)
     struct remoting *remoting = peer->remoting;
     struct remoting_op *op = (struct remoting_op *)mem_alloc(remoting->env->mem, sizeof(*op));
 
-    op->node = remoting->node;
+    op->base.broker = remoting->broker;
+    op->base.protocol = &protocol;
     op->remoting = remoting;
-    op->until_ns = env_now_ns(remoting->env) + OP_MS * NS_PER_MS;
-    arena_init(&op->arena, remoting->env->mem, OP_ARENA_BYTES);
+    op->base.until_ns = env_now_ns(remoting->env) + OP_MS * NS_PER_MS;
+    arena_init(&op->base.arena, remoting->env->mem, OP_ARENA_BYTES);
     remoting->op_count++;
-    if (remoting_frame_decode(frame, &op->arena, &op->request) != STATUS_OK) {
+    if (remoting_frame_decode(frame, &op->base.arena, &op->request) != STATUS_OK) {
         peer->is_ending = true;
         op_release(op);
         return;
@@ -405,7 +409,7 @@ static void op_begin(struct remoting_peer *peer, struct bytes frame)
     DL_APPEND(peer->running, op);
     peer->op_count++;
     peer->is_ending = op->request.is_cut;
-    op->node->metrics.remoting_count++;
+    op->base.broker->metrics->remoting_count++;
     if (!op->request.is_cut)
         op_authenticate(op);
     else if (remoting_admin_call(op->request.code) == NULL)
@@ -552,11 +556,11 @@ void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes 
     peer_on_data(conn, received, peer);
 }
 
-struct remoting *remoting_create(struct compute_node *node)
+struct remoting *remoting_create(struct broker *broker)
 {
-    struct remoting *remoting = (struct remoting *)mem_alloc(node->env->mem, sizeof(*remoting));
+    struct remoting *remoting = (struct remoting *)mem_alloc(broker->env->mem, sizeof(*remoting));
 
-    remoting->node = node;
-    remoting->env = node->env;
+    remoting->broker = broker;
+    remoting->env = broker->env;
     return remoting;
 }

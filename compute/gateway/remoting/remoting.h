@@ -3,7 +3,7 @@
  * request is told that it is not supported. */
 #pragma once
 
-#include "compute/compute_node.h"
+#include "compute/broker/broker.h"
 #include "net/conn.h"
 
 #define REMOTING_REQUESTS_MAX    64u     /* of a connection at once; further ones are not read */
@@ -17,7 +17,7 @@
 
 struct remoting;
 
-struct remoting *remoting_create(struct compute_node *node);
+struct remoting *remoting_create(struct broker *broker);
 /* Takes over an open conn; `received` are plain bytes that came already. `closed` fires when the
  * conn is gone. */
 void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes received,

@@ -12,7 +12,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/gateway/remoting/remoting_private.h"
-#include "compute/gateway/remoting/remoting_route.h"
+#include "compute/gateway/remoting_route.h"
 #include "compute/gateway/remoting/remoting_wish.h"
 #include "compute/router/ask_all.h"
 #include "net/rpc/meta_client.h"
@@ -25,8 +25,9 @@
 /* NULL: it was deleted meanwhile, and the op was refused. */
 static const struct view_instance *instance_of(struct remoting_op *op)
 {
-    const struct view_instance *instance = cluster_view_instance(op->node->view,
-        BUG(op->node->env, classic_crossed) ? (struct instance_id){ 1 } : op->grant.instance);
+    const struct view_instance *instance = cluster_view_instance(op->base.broker->view,
+        BUG(op->base.broker->env, classic_crossed) ? (struct instance_id){ 1 }
+                                                   : op->base.grant.instance);
 
     if (instance == NULL)
         remoting_op_refuse(op, REMOTING_NO_PERMISSION, "the instance of this client was deleted");
@@ -38,9 +39,9 @@ static const struct view_topic *topic_of(
     struct remoting_op *op, const struct view_instance *instance, remoting_op_next again)
 {
     struct bytes name = remoting_frame_field(&op->request, "topic");
-    const struct view_topic *topic = cluster_view_topic(op->node->view, instance->id, name);
+    const struct view_topic *topic = cluster_view_topic(op->base.broker->view, instance->id, name);
 
-    if (topic == NULL && !op->is_confirmed)
+    if (topic == NULL && !op->base.is_confirmed)
         remoting_op_confirm(op, again);
     else if (topic == NULL)
         remoting_op_refuse(op, REMOTING_TOPIC_NOT_EXIST,
@@ -64,11 +65,11 @@ static void route_run(struct remoting_op *op)
 
     if (instance == NULL)
         return;
-    const struct view_topic *topic = cluster_view_topic(op->node->view, instance->id, name);
+    const struct view_topic *topic = cluster_view_topic(op->base.broker->view, instance->id, name);
     if (topic == NULL && !names_all_brokers(name) && topic_of(op, instance, route_run) == NULL)
         return;
     if (remoting_op_reserve(op, (size_t)instance->shard_count * ROUTE_BYTES_PER_SHARD))
-        remoting_op_answer(op, "", remoting_route_topic(op->node, instance, topic));
+        remoting_op_answer(op, "", remoting_route_topic(op->base.broker, instance, topic));
 }
 
 static void cluster_run(struct remoting_op *op)
@@ -77,7 +78,7 @@ static void cluster_run(struct remoting_op *op)
 
     if (instance != NULL &&
         remoting_op_reserve(op, (size_t)instance->shard_count * ROUTE_BYTES_PER_SHARD))
-        remoting_op_answer(op, "", remoting_route_cluster(op->node, instance));
+        remoting_op_answer(op, "", remoting_route_cluster(op->base.broker, instance));
 }
 
 static void config_run(struct remoting_op *op)
@@ -86,7 +87,7 @@ static void config_run(struct remoting_op *op)
     const struct view_topic *topic = instance == NULL ? NULL : topic_of(op, instance, config_run);
 
     if (topic != NULL)
-        remoting_op_answer(op, "", remoting_route_config(op->node, topic));
+        remoting_op_answer(op, "", remoting_route_config(op->base.broker, topic));
 }
 
 /* ---- a topic's offsets ----------------------------------------------------------------------- */
@@ -131,7 +132,7 @@ static char *stats_print(const struct stats *stats, const struct stats_queue *qu
 {
     const struct view_topic *topic = &stats->topic;
     size_t size_bytes = ((size_t)topic->queue_count + 1) * STATS_BYTES_PER_QUEUE;
-    char *text = (char *)mem_alloc(stats->op->node->env->mem, size_bytes + 1);
+    char *text = (char *)mem_alloc(stats->op->base.broker->env->mem, size_bytes + 1);
     bool fits = text_format(text, size_bytes, "{\"offsetTable\":{");
     size_t used_bytes = strlen(text);
 
@@ -153,7 +154,7 @@ static void stats_on_answers(struct ask_all *ask)
 {
     struct stats *stats = CONTAINER_OF(ask, struct stats, ask);
     struct remoting_op *op = stats->op;
-    struct mem *mem = op->node->env->mem;
+    struct mem *mem = op->base.broker->env->mem;
     struct stats_queue *queues =
         (struct stats_queue *)mem_alloc(mem, stats->topic.queue_count * sizeof(*queues));
     enum status status = stats_gather(stats, queues);
@@ -192,9 +193,9 @@ static void stats_run(struct remoting_op *op)
                                        .shard = ASK_EVERY_SHARD,
                                        .verb = ASK_QUEUES,
                                        .bytes = writer_slice(&request) },
-        .until_ns = op->until_ns,
+        .until_ns = op->base.until_ns,
         .done = stats_on_answers };
-    ask_all_submit(op->node, &stats->ask);
+    ask_all_submit(op->base.broker->asker, &stats->ask);
 }
 
 /* ---- topics and groups ----------------------------------------------------------------------- */
@@ -210,9 +211,9 @@ struct change {
 static const struct view_user *admin_of(struct remoting_op *op, remoting_op_next again)
 {
     char text[ACCESS_ADMIN_TEXT_BYTES];
-    const struct view_user *user = access_admin(op->node->access, &op->grant, text);
+    const struct view_user *user = access_admin(op->base.broker->access, &op->base.grant, text);
 
-    if (user == NULL && !op->is_confirmed)
+    if (user == NULL && !op->base.is_confirmed)
         remoting_op_confirm(op, again);
     else if (user == NULL)
         remoting_op_refuse(op, REMOTING_NO_PERMISSION, "%s", text);
@@ -234,11 +235,11 @@ static void change_on_answer(struct meta_client_call *call)
                             ? call->answer.text
                             : bytes_from_text(status_text(call->status));
 
-    if (outcome != STATUS_CLASS_FINAL && BUG(op->node->env, unanswered_is_made)) {
+    if (outcome != STATUS_CLASS_FINAL && BUG(op->base.broker->env, unanswered_is_made)) {
         remoting_op_answer(op, "", NULL);
     } else if (outcome == STATUS_CLASS_OK) {
         change->reach.done = change_on_reached;
-        cluster_view_confirm_reach(op->node->view, &change->reach, call->answer.index);
+        cluster_view_confirm_reach(op->base.broker->view, &change->reach, call->answer.index);
     } else if (call->status == STATUS_UNAUTHENTICATED) {
         remoting_op_refuse(op, REMOTING_NO_PERMISSION, "%.*s", TEXT(text));
     } else if (outcome == STATUS_CLASS_FINAL && call->status != STATUS_CANCELLED) {
@@ -266,9 +267,9 @@ static void change_submit(struct remoting_op *op, const struct view_user *user,
         .epoch = named,
         .payload = bytes_from_text(change->user),
         .row = *row };
-    change->call.deadline_ns = op->until_ns;
+    change->call.deadline_ns = op->base.until_ns;
     change->call.done = change_on_answer;
-    meta_client_call(op->node->meta, &change->call);
+    meta_client_call(op->base.broker->meta, &change->call);
 }
 
 static void topic_run(struct remoting_op *op)
@@ -296,7 +297,7 @@ static void group_run(struct remoting_op *op)
 
     if (user == NULL)
         return;
-    if (!remoting_wish_group(&op->request, &op->arena, &row.group, &named, why)) {
+    if (!remoting_wish_group(&op->request, &op->base.arena, &row.group, &named, why)) {
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);
         return;
     }

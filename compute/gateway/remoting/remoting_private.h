@@ -6,6 +6,7 @@
  * after it. Nothing is cancelled: all that an op waits for ends by its deadline. */
 #pragma once
 
+#include "compute/broker/request.h"
 #include "compute/gateway/remoting/remoting.h"
 #include "compute/gateway/remoting/remoting_frame.h"
 
@@ -13,17 +14,12 @@ struct remoting_op;
 typedef void (*remoting_op_next)(struct remoting_op *op);
 
 struct remoting_op {
-    struct compute_node *node; /* borrowed */
-    struct arena arena;
+    struct request base;
     struct remoting_request request;
-    struct access_grant grant;
-    uint64_t until_ns;
-    bool is_confirmed; /* this node's view was as new as the leader's state */
 
     /* private to remoting.c */
     struct remoting *remoting;
     struct remoting_peer *peer; /* NULL: the connection is gone */
-    struct cluster_view_confirm confirm;
     remoting_op_next on_confirmed;
     size_t held_bytes; /* counted for its instance */
     bool is_answered;

@@ -177,7 +177,8 @@ struct shard_receive {
     /* in: a push delivery's client, which is renewed for while it lives, renew_ms_max in all;
      * 0: none */
     uint64_t client;
-    uint64_t receive; /* in: its number at the gateway, see compute/broker/arrivals.h; 0: none */
+    uint64_t
+        receive; /* in: its number at the gateway, see compute/broker/consume/arrivals.h; 0: none */
     uint64_t renew_ms_max;
     uint8_t order;       /* in: 0, or bits as above */
     bool has_level_end;  /* out, with NOT_FOUND by priority; an owner of 0.12 does not tell it: */

@@ -119,7 +119,7 @@ func (l *load) receive(n *node, g *group, process int, wait time.Duration) (deli
 	return deliveries, isAnswered
 }
 
-// record writes a delivery to the history. Its receipt says where the message is stored (compute/broker/receipt.h).
+// record writes a delivery to the history. Its receipt says where the message is stored (compute/broker/consume/receipt.h).
 func (l *load) record(g *group, d *delivery, process int, t0, t1 int64) {
 	system, le := d.message.GetSystemProperties(), binary.LittleEndian
 	receipt, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(system.GetReceiptHandle(), "="))

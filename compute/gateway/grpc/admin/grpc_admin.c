@@ -5,9 +5,11 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
+#include "compute/broker/tenant.h"
+#include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_fit.h"
-#include "compute/gateway/remoting/remoting_route.h"
+#include "compute/gateway/remoting_route.h"
 #include "compute/admin/message_search.h"
 #include "compute/quota/metering.h"
 
@@ -24,17 +26,17 @@
 bool grpc_admin_begin(struct grpc_op *op, const char *deployment, PB(Resource) *const *group,
     PB(Resource) *const *topic)
 {
-    const struct view_instance *instance = grpc_op_instance(op);
+    const struct view_instance *instance = request_instance(&op->base);
     struct refusal refusal;
 
     if (instance == NULL)
-        (void)grpc_answer_refuse(&refusal, CODE_UNAUTHORIZED, "the instance was deleted");
+        (void)refusal_set(&refusal, CODE_UNAUTHORIZED, "the instance was deleted");
     else if (deployment[0] != 0 && strcmp(deployment, instance->name) != 0)
-        (void)grpc_answer_refuse(&refusal, CODE_FORBIDDEN,
+        (void)refusal_set(&refusal, CODE_FORBIDDEN,
             "deployment_name: this access key is of instance \"%s\"; name that one, or none",
             instance->name);
-    else if ((group == NULL || grpc_check_group(*group, &refusal)) &&
-             (topic == NULL || grpc_check_topic(*topic, &refusal)))
+    else if ((group == NULL || validate_group(GRPC_NAME(*group), &refusal)) &&
+             (topic == NULL || validate_topic(GRPC_NAME(*topic), &refusal)))
         return true;
     grpc_op_refuse(op, &refusal);
     return false;
@@ -43,14 +45,17 @@ bool grpc_admin_begin(struct grpc_op *op, const char *deployment, PB(Resource) *
 void grpc_admin_fail(struct grpc_op *op, enum status status)
 {
     if (status == STATUS_VERSION)
-        grpc_op_refuse_with(op, CODE_UNSUPPORTED,
+        request_refuse_with(&op->base, CODE_UNSUPPORTED,
             "this needs a later format of the cluster: tidectl cluster upgrade finalize");
     else if (status_class(status) == STATUS_CLASS_UNCERTAIN)
-        grpc_op_refuse_with(op, CODE_PROXY_TIMEOUT, "a shard has not answered in time: try again");
+        request_refuse_with(
+            &op->base, CODE_PROXY_TIMEOUT, "a shard has not answered in time: try again");
     else if (status == STATUS_TOO_LARGE)
-        grpc_op_refuse_with(op, CODE_PAYLOAD_TOO_LARGE, "the answer is too large: ask for less");
+        request_refuse_with(
+            &op->base, CODE_PAYLOAD_TOO_LARGE, "the answer is too large: ask for less");
     else
-        grpc_op_fail(op, status == STATUS_NOT_FOUND ? STATUS_UNAVAILABLE : status, ANSWER_RECEIPT);
+        request_fail(
+            &op->base, status == STATUS_NOT_FOUND ? STATUS_UNAVAILABLE : status, ANSWER_RECEIPT);
 }
 
 bool grpc_admin_time_ms(const Google__Protobuf__Timestamp *time, uint64_t *out)
@@ -101,16 +106,16 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     PB(GetTopicRouteResponse) answer = PB_INIT(GET_TOPIC_ROUTE_RESPONSE);
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
-    const struct view_instance *instance = grpc_op_instance(op);
+    const struct view_instance *instance = request_instance(&op->base);
 
     if (instance == NULL) {
         grpc_admin_fail(op, STATUS_UNAVAILABLE);
         return;
     }
     answer.status = &ok;
-    answer.topic_route_data = remoting_route_topic(op->node, instance, topic);
+    answer.topic_route_data = remoting_route_topic(op->base.broker, instance, topic);
     grpc_op_answer(op, &answer.base);
-    mem_free(op->node->env->mem, answer.topic_route_data);
+    mem_free(op->base.broker->env->mem, answer.topic_route_data);
 }
 
 static void route_run(struct grpc_op *op)
@@ -139,7 +144,7 @@ static void stats_visit(struct session *session, void *context)
 {
     struct stats *stats = (struct stats *)context;
 
-    if (session->instance.value != stats->op->grant.instance.value ||
+    if (session->instance.value != stats->op->base.grant.instance.value ||
         !session_is_connected(session))
         return;
     stats->producer_count += session->kind == SESSION_PRODUCER;
@@ -158,16 +163,17 @@ static void stats_on_timer(struct env_timer *timer)
     struct grpc_op *op = stats->op;
     PB(GetProxyRuntimeStatsResponse) answer = PB_INIT(GET_PROXY_RUNTIME_STATS_RESPONSE);
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
-    struct metering_totals after = metering_totals(op->node->metering, op->grant.instance);
-    uint64_t span_ns = env_now_ns(op->node->env) - stats->before_ns;
+    struct metering_totals after =
+        metering_totals(op->base.broker->metering, op->base.grant.instance);
+    uint64_t span_ns = env_now_ns(op->base.broker->env) - stats->before_ns;
 
-    session_each(op->node->sessions, stats_visit, stats);
+    session_each(op->base.broker->sessions, stats_visit, stats);
     answer.status = &ok;
-    answer.proxy_name = (char *)(uintptr_t)op->node->config->name;
+    answer.proxy_name = (char *)(uintptr_t)op->base.broker->config->name;
     answer.version = (char *)(uintptr_t)TIDE_VERSION;
     answer.in_tps = stats_rate(stats->before.sent_count, after.sent_count, span_ns);
     answer.out_tps = stats_rate(stats->before.received_count, after.received_count, span_ns);
-    answer.connections = (int64_t)grpc_op_connection_count(op);
+    answer.connections = (int64_t)op->base.tenant->connection_count;
     answer.producers = stats->producer_count;
     answer.consumers = stats->consumer_count;
     grpc_op_answer(op, &answer.base);
@@ -176,22 +182,22 @@ static void stats_on_timer(struct env_timer *timer)
 /* Rates are measured while the call waits, so that no message pays for them. */
 static void stats_run(struct grpc_op *op)
 {
-    struct stats *stats = (struct stats *)grpc_op_alloc(op, sizeof(*stats));
+    struct stats *stats = (struct stats *)request_alloc(&op->base, sizeof(*stats));
 
     if (stats == NULL)
         return;
-    op->state = stats;
+    op->base.state = stats;
     stats->op = op;
-    stats->before = metering_totals(op->node->metering, op->grant.instance);
-    stats->before_ns = env_now_ns(op->node->env);
-    env_timer_start(op->node->env, &stats->timer,
-        u64_min(op->until_ns, stats->before_ns + SAMPLE_MS * NS_PER_MS), stats_on_timer);
+    stats->before = metering_totals(op->base.broker->metering, op->base.grant.instance);
+    stats->before_ns = env_now_ns(op->base.broker->env);
+    env_timer_start(op->base.broker->env, &stats->timer,
+        u64_min(op->base.until_ns, stats->before_ns + SAMPLE_MS * NS_PER_MS), stats_on_timer);
 }
 
 static void stats_release(struct grpc_op *op)
 {
-    if (op->state != NULL)
-        env_timer_stop(op->node->env, &((struct stats *)op->state)->timer);
+    if (op->base.state != NULL)
+        env_timer_stop(op->base.broker->env, &((struct stats *)op->base.state)->timer);
 }
 
 const struct grpc_op_rpc grpc_admin_stats_rpc = {
@@ -227,7 +233,7 @@ static void send_fill_system(
     struct grpc_op *op, const PB(AdminSendMessageRequest) * request, struct sending *sending)
 {
     PB(SystemProperties) *system = &sending->system;
-    const uint64_t drawn[] = { env_random(op->node->env), env_random(op->node->env) };
+    const uint64_t drawn[] = { env_random(op->base.broker->env), env_random(op->base.broker->env) };
 
     static_assert(sizeof(drawn) == ID_DRAWN_BYTES, "it fits the id");
     *system = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);
@@ -255,15 +261,15 @@ static void send_on_topic(struct grpc_op *op, const struct view_topic *topic)
     size_t count = request->n_user_properties;
 
     if (topic->type == META_TOPIC_TRANSACTION) {
-        grpc_op_refuse_with(op, CODE_UNSUPPORTED,
+        request_refuse_with(&op->base, CODE_UNSUPPORTED,
             "nobody would commit this message: send to topic \"%s\" by a producer", topic->name);
         return;
     }
-    struct sending *sending = (struct sending *)grpc_op_alloc(op, sizeof(*sending));
+    struct sending *sending = (struct sending *)request_alloc(&op->base, sizeof(*sending));
     PB(Message__UserPropertiesEntry) *entries =
-        (PB(Message__UserPropertiesEntry) *)grpc_op_alloc(op, count * sizeof(*entries));
+        (PB(Message__UserPropertiesEntry) *)request_alloc(&op->base, count * sizeof(*entries));
     PB(Message__UserPropertiesEntry) **list =
-        (PB(Message__UserPropertiesEntry) **)grpc_op_alloc(op, count * sizeof(*list));
+        (PB(Message__UserPropertiesEntry) **)request_alloc(&op->base, count * sizeof(*list));
     if (sending == NULL || entries == NULL || list == NULL)
         return;
     for (size_t i = 0; i < count; i++) {
@@ -285,7 +291,7 @@ static void send_on_topic(struct grpc_op *op, const struct view_topic *topic)
     sending->request.n_messages = 1;
     op->request = &sending->request.base;
     op->reword = send_reword;
-    op->rpc = &send_rpc;
+    op->rpc = &grpc_send_rpc;
     op->rpc->run(op);
 }
 
@@ -337,7 +343,7 @@ static void query_answer(struct grpc_op *op, struct query *query)
     for (uint32_t i = 0; i < query->search.message_count; i++) {
         if (!query_wants(request, query, &query->search.messages[i]))
             continue;
-        PB(Message) *message = grpc_messages_make(op, &op->arena, &query->search.messages[i]);
+        PB(Message) *message = grpc_messages_make(op, &op->base.arena, &query->search.messages[i]);
         if (message == NULL) {
             grpc_admin_fail(op, STATUS_TOO_LARGE);
             return;
@@ -353,12 +359,13 @@ static void query_answer(struct grpc_op *op, struct query *query)
      * search is repeated without it, and it comes first on the next page. */
     if (answer.n_messages > 1 && grpc_packed_bytes(&answer.base) > GRPC_FIT_FRAME_BYTES_MAX) {
         query->search.message_max = query->search.message_count - 1;
-        grpc_op_hold(op);
-        message_search_submit(op->node, &query->search);
+        request_hold(&op->base);
+        message_search_submit(op->gateway->options.searcher, &query->search);
         return;
     }
     for (size_t i = 0; i < answer.n_messages; i++)
-        metering_received(op->node->metering, query->topic.id, (struct group_id){ 0 }, found[i], 1);
+        metering_received(
+            op->base.broker->metering, query->topic.id, (struct group_id){ 0 }, found[i], 1);
     grpc_op_answer(op, &answer.base);
 }
 
@@ -366,19 +373,19 @@ static void query_on_done(struct message_search *search)
 {
     struct grpc_op *op = (struct grpc_op *)search->context;
 
-    if (!grpc_op_resume(op))
+    if (!request_resume(&op->base))
         return;
     if (search->status == STATUS_OK)
-        query_answer(op, (struct query *)op->state);
+        query_answer(op, (struct query *)op->base.state);
     else if (search->status == STATUS_INVALID)
-        grpc_op_refuse_with(op, CODE_BAD_REQUEST,
+        request_refuse_with(&op->base, CODE_BAD_REQUEST,
             "the id or the key is empty or too long, or scroll_id is not of this query");
     else if (search->status == STATUS_IN_USE)
-        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
+        request_refuse_with(&op->base, CODE_TOO_MANY_REQUESTS,
             "an instance has %u searches at once at a node: try again when one has ended",
             MESSAGE_SEARCH_OPEN_MAX);
     else if (search->status == STATUS_THROTTLED)
-        grpc_op_refuse_with(op, CODE_TOO_MANY_REQUESTS,
+        request_refuse_with(&op->base, CODE_TOO_MANY_REQUESTS,
             "throttled: the instance's receive quota gives %u units a second, and this page did "
             "not "
             "fit in time; ask for a smaller page, or with a longer deadline",
@@ -389,16 +396,16 @@ static void query_on_done(struct message_search *search)
 
 static void query_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
-    struct query *query = (struct query *)op->state;
-    const struct view_instance *instance = grpc_op_instance(op);
+    struct query *query = (struct query *)op->base.state;
+    const struct view_instance *instance = request_instance(&op->base);
 
-    if (!grpc_op_may_read(op, topic))
+    if (!request_may_read(&op->base, topic))
         return;
     query->topic = *topic;
     query->shard_count = instance == NULL ? 1 : instance->shard_count;
     query->search.topic = topic->id;
-    grpc_op_hold(op);
-    message_search_submit(op->node, &query->search);
+    request_hold(&op->base);
+    message_search_submit(op->gateway->options.searcher, &query->search);
 }
 
 static bool query_check(
@@ -413,17 +420,17 @@ static bool query_check(
     else if (request->search_key_case == PB_ENUM(LIST_MESSAGE_REQUEST__SEARCH_KEY__NOT_SET))
         out->by = SEARCH_BY_TIME;
     else
-        return grpc_answer_refuse(refusal, CODE_UNSUPPORTED,
+        return refusal_set(refusal, CODE_UNSUPPORTED,
             "messages are found by message_id, by message_key, or with neither by time");
     if (request->page_num > 1)
-        return grpc_answer_refuse(refusal, CODE_UNSUPPORTED,
+        return refusal_set(refusal, CODE_UNSUPPORTED,
             "pages have no numbers: give the scroll_id of the page before");
     if ((request->begin_timestamp != NULL &&
             !grpc_admin_time_ms(request->begin_timestamp, &out->from_ms)) ||
         (request->end_timestamp != NULL &&
             (!grpc_admin_time_ms(request->end_timestamp, &out->to_ms) ||
                 out->to_ms < u64_max(out->from_ms, 1))))
-        return grpc_answer_refuse(refusal, CODE_BAD_REQUEST,
+        return refusal_set(refusal, CODE_BAD_REQUEST,
             "begin_timestamp and end_timestamp are times after 1970, in this order");
     if (request->max_message_nums > 0 &&
         (request->page_size <= 0 || request->max_message_nums < count))
@@ -443,12 +450,12 @@ static void query_run(struct grpc_op *op)
 
     if (!grpc_admin_begin(op, request->deployment_name, NULL, &request->topic))
         return;
-    struct query *query = (struct query *)grpc_op_alloc(op, sizeof(*query));
+    struct query *query = (struct query *)request_alloc(&op->base, sizeof(*query));
     if (query == NULL)
         return;
-    op->state = query;
-    query->search = (struct message_search){ .instance = op->grant.instance,
-        .until_ns = op->until_ns,
+    op->base.state = query;
+    query->search = (struct message_search){ .instance = op->base.grant.instance,
+        .until_ns = op->base.until_ns,
         .done = query_on_done,
         .context = op };
     if (query_check(request, &query->search, &refusal))
@@ -457,10 +464,10 @@ static void query_run(struct grpc_op *op)
         grpc_op_refuse(op, &refusal);
 }
 
-static void query_cancel(struct grpc_op *op)
+static void query_cancel(struct request *base)
 {
-    if (op->state != NULL)
-        message_search_cancel(&((struct query *)op->state)->search);
+    if (base->state != NULL)
+        message_search_cancel(&((struct query *)base->state)->search);
 }
 
 const struct grpc_op_rpc grpc_admin_query_rpc = { .request = PB_DESCRIPTOR(list_message_request),
@@ -472,7 +479,7 @@ const struct grpc_op_rpc grpc_admin_query_rpc = { .request = PB_DESCRIPTOR(list_
 
 static void delete_run(struct grpc_op *op)
 {
-    grpc_op_refuse_with(op, CODE_UNSUPPORTED,
+    request_refuse_with(&op->base, CODE_UNSUPPORTED,
         "no subscription is stored: it ends with its consumers. ResetGroupOffset skips what waits, "
         "and `tidectl group delete` drops a group's offsets");
 }
@@ -481,7 +488,7 @@ const struct grpc_op_rpc grpc_admin_delete_rpc = { .run = delete_run, .is_admin 
 
 static void command_run(struct grpc_op *op)
 {
-    grpc_op_refuse_with(op, CODE_UNSUPPORTED,
+    request_refuse_with(&op->base, CODE_UNSUPPORTED,
         "this server gives no commands to clients: look at the client's own process, and at "
         "`tidectl message story` for what became of a message");
 }

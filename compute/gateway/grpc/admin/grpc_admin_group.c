@@ -45,7 +45,7 @@ struct state {
 /* Clients refuse a string that is not UTF-8, and a header of a member may be anything. */
 static char *text_of(struct grpc_op *op, struct bytes text)
 {
-    char *copy = (char *)grpc_op_alloc(op, text.size_bytes + 1);
+    char *copy = (char *)request_alloc(&op->base, text.size_bytes + 1);
 
     if (copy != NULL && text_is_utf8(text))
         (void)text_copy(copy, text.size_bytes + 1, text);
@@ -54,7 +54,7 @@ static char *text_of(struct grpc_op *op, struct bytes text)
 
 static PB(Resource) * resource_of(struct grpc_op *op, struct bytes name)
 {
-    PB(Resource) *resource = (PB(Resource) *)grpc_op_alloc(op, sizeof(*resource));
+    PB(Resource) *resource = (PB(Resource) *)request_alloc(&op->base, sizeof(*resource));
 
     if (resource == NULL)
         return NULL;
@@ -72,7 +72,7 @@ static void *item_add(struct state *state, size_t size_bytes)
     }
     if (state->item_count == state->item_capacity) {
         size_t capacity = 2 * state->item_capacity + 16;
-        void **items = (void **)grpc_op_alloc(state->op, capacity * sizeof(*items));
+        void **items = (void **)request_alloc(&state->op->base, capacity * sizeof(*items));
 
         if (items == NULL)
             return NULL;
@@ -81,7 +81,7 @@ static void *item_add(struct state *state, size_t size_bytes)
         state->items = items;
         state->item_capacity = capacity;
     }
-    void *item = grpc_op_alloc(state->op, size_bytes);
+    void *item = request_alloc(&state->op->base, size_bytes);
     if (item != NULL)
         state->items[state->item_count++] = item;
     return item;
@@ -103,7 +103,7 @@ static void lag_on_done(struct group_admin_lag *lag)
     struct state *state = (struct state *)lag->context;
 
     state->asking = NULL;
-    if (!grpc_op_resume(state->op))
+    if (!request_resume(&state->op->base))
         return;
     if (lag->status == STATUS_OK)
         state->on_lag(state, &lag->lag);
@@ -115,14 +115,14 @@ static void lag_ask(struct state *state)
 {
     struct grpc_op *op = state->op;
 
-    state->lag = (struct group_admin_lag){ .instance = op->grant.instance,
+    state->lag = (struct group_admin_lag){ .instance = op->base.grant.instance,
         .group = state->group,
-        .until_ns = op->until_ns,
+        .until_ns = op->base.until_ns,
         .done = lag_on_done,
         .context = state };
     state->asking = &state->lag.ask;
-    grpc_op_hold(op);
-    group_admin_lag_submit(op->node, &state->lag);
+    request_hold(&op->base);
+    group_admin_lag_submit(op->gateway->options.group_admin, &state->lag);
 }
 
 /* A list that may lack some is not given as if it were whole. */
@@ -131,12 +131,12 @@ static void members_on_done(struct group_admin_members *members)
     struct state *state = (struct state *)members->context;
     struct grpc_op *op = state->op;
 
-    if (!grpc_op_resume(op))
+    if (!request_resume(&op->base))
         return;
-    if (members->silent_count > 0 && *cluster_view_format(op->node->view) < ASK_FORMAT)
+    if (members->silent_count > 0 && *cluster_view_format(op->base.broker->view) < ASK_FORMAT)
         grpc_admin_fail(op, STATUS_VERSION);
     else if (members->silent_count > 0)
-        grpc_op_refuse_with(op, CODE_PROXY_TIMEOUT,
+        request_refuse_with(&op->base, CODE_PROXY_TIMEOUT,
             "%u nodes have not told their clients in time: try again", members->silent_count);
     else if (members->members.is_cut)
         grpc_admin_fail(op, STATUS_TOO_LARGE);
@@ -146,13 +146,13 @@ static void members_on_done(struct group_admin_members *members)
 
 static void members_ask(struct state *state)
 {
-    state->members = (struct group_admin_members){ .instance = state->op->grant.instance,
+    state->members = (struct group_admin_members){ .instance = state->op->base.grant.instance,
         .group = state->group,
         .keep_in = state->list != NULL ? &state->kept : NULL,
         .done = members_on_done,
         .context = state };
-    grpc_op_hold(state->op);
-    group_admin_members_submit(state->op->node, &state->members);
+    request_hold(&state->op->base);
+    group_admin_members_submit(state->op->gateway->options.group_admin, &state->members);
 }
 
 /* Asks the next group, or ends. A group that was deleted meanwhile is left out. */
@@ -162,7 +162,7 @@ static void walk_step(struct state *state)
     const struct view_group *group = NULL;
 
     while (group == NULL && state->walk_index < state->walk_count)
-        group = cluster_view_group_by_id(op->node->view, state->walk[state->walk_index++]);
+        group = cluster_view_group_by_id(op->base.broker->view, state->walk[state->walk_index++]);
     if (op->is_answered)
         return;
     if (group == NULL) {
@@ -188,28 +188,28 @@ static void walk_visit(const struct view_group *group, void *context)
 /* Each topic that is named has to be there. */
 static void on_topic(struct grpc_op *op, UNUSED const struct view_topic *topic)
 {
-    struct state *state = (struct state *)op->state;
+    struct state *state = (struct state *)op->base.state;
 
     for (; state->checked_count < state->topic_count; state->checked_count++) {
         struct bytes name = bytes_from_text(state->topics[state->checked_count]->name);
 
-        if (cluster_view_topic(op->node->view, op->grant.instance, name) == NULL) {
+        if (cluster_view_topic(op->base.broker->view, op->base.grant.instance, name) == NULL) {
             grpc_op_topic(op, name, on_topic);
             return;
         }
     }
     if (state->walk_count == 0)
-        cluster_view_each_group(op->node->view, op->grant.instance, walk_visit, state);
+        cluster_view_each_group(op->base.broker->view, op->base.grant.instance, walk_visit, state);
     if (state->walk_count <= WALK_GROUPS_MAX)
         walk_step(state);
     else
-        grpc_op_refuse_with(op, CODE_BAD_REQUEST,
+        request_refuse_with(&op->base, CODE_BAD_REQUEST,
             "the instance has more than %u groups: name the group, too", WALK_GROUPS_MAX);
 }
 
 static void on_group(struct grpc_op *op, const struct view_group *group)
 {
-    walk_visit(group, op->state);
+    walk_visit(group, op->base.state);
     on_topic(op, NULL);
 }
 
@@ -220,19 +220,20 @@ static void begin(struct grpc_op *op, const char *deployment, PB(Resource) *cons
     bool is_good = grpc_admin_begin(op, deployment, group, NULL);
 
     if (is_good && wish->topic_count > WALK_GROUPS_MAX) {
-        grpc_op_refuse_with(
-            op, CODE_BAD_REQUEST, "name %u topics at most, or none", WALK_GROUPS_MAX);
+        request_refuse_with(
+            &op->base, CODE_BAD_REQUEST, "name %u topics at most, or none", WALK_GROUPS_MAX);
         return;
     }
     for (size_t i = 0; is_good && i < wish->topic_count; i++)
         is_good = grpc_admin_begin(op, "", NULL, &wish->topics[i]);
-    struct state *state = is_good ? (struct state *)grpc_op_alloc(op, sizeof(*state)) : NULL;
+    struct state *state = is_good ? (struct state *)request_alloc(&op->base, sizeof(*state)) : NULL;
     if (state == NULL)
         return;
     *state = *wish;
     state->op = op;
-    state->walk = (struct group_id *)grpc_op_alloc(op, WALK_GROUPS_MAX * sizeof(*state->walk));
-    op->state = state;
+    state->walk =
+        (struct group_id *)request_alloc(&op->base, WALK_GROUPS_MAX * sizeof(*state->walk));
+    op->base.state = state;
     if (op->rpc == &grpc_admin_list_rpc || op->rpc == &grpc_admin_describe_rpc)
         state->list = grpc_admin_list_create(op, wish->topic_count > 0 ? wish->topics[0] : NULL,
             op->rpc == &grpc_admin_describe_rpc);
@@ -242,9 +243,9 @@ static void begin(struct grpc_op *op, const char *deployment, PB(Resource) *cons
         on_topic(op, NULL);
 }
 
-static void cancel(struct grpc_op *op)
+static void cancel(struct request *base)
 {
-    struct state *state = (struct state *)op->state;
+    struct state *state = (struct state *)base->state;
 
     if (state != NULL && state->asking != NULL)
         ask_all_cancel(state->asking);
@@ -252,7 +253,7 @@ static void cancel(struct grpc_op *op)
 
 static void release(struct grpc_op *op)
 {
-    struct state *state = (struct state *)op->state;
+    struct state *state = (struct state *)op->base.state;
 
     if (state == NULL || state->list == NULL)
         return;
@@ -264,7 +265,7 @@ static void release(struct grpc_op *op)
 static bool refuses_lite(struct grpc_op *op, const char *lite_topic)
 {
     if (lite_topic[0] != 0)
-        grpc_op_refuse_with(op, CODE_UNSUPPORTED,
+        request_refuse_with(&op->base, CODE_UNSUPPORTED,
             "groups are told of by topic, not by lite topic: leave that field empty");
     return lite_topic[0] != 0;
 }
@@ -272,7 +273,8 @@ static bool refuses_lite(struct grpc_op *op, const char *lite_topic)
 /* NULL: it is gone, or not asked for. */
 static const struct view_topic *topic_of(const struct state *state, const struct group_queue *queue)
 {
-    const struct view_topic *topic = cluster_view_topic_by_id(state->op->node->view, queue->topic);
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(state->op->base.broker->view, queue->topic);
 
     return topic != NULL && is_asked_for(state, bytes_from_text(topic->name)) ? topic : NULL;
 }
@@ -346,7 +348,7 @@ static void accumulation_on_lag(struct state *state, const struct group_lag *lag
 /* Of the calls that answer for their one group by themselves. */
 static void on_group_gone(struct state *state)
 {
-    grpc_op_refuse_with(state->op, CODE_CONSUMER_GROUP_NOT_FOUND, "the group was deleted");
+    request_refuse_with(&state->op->base, CODE_CONSUMER_GROUP_NOT_FOUND, "the group was deleted");
 }
 
 static void accumulation_run(struct grpc_op *op)
@@ -378,7 +380,7 @@ static void span_add(struct state *state, const struct view_instance *instance,
     const struct view_topic *topic, const struct group_queue *queue)
 {
     struct span *to = (struct span *)item_add(state, sizeof(*to));
-    uint64_t now_ms = cluster_view_time_ms(state->op->node->view);
+    uint64_t now_ms = cluster_view_time_ms(state->op->base.broker->view);
     uint64_t oldest_ms = u64_max(now_ms - u64_min(now_ms, queue->lag_ms), queue->first_time_ms);
 
     if (to == NULL)
@@ -404,7 +406,7 @@ static void span_on_lag(struct state *state, const struct group_lag *lag)
 {
     PB(QueryTimeSpanResponse) answer = PB_INIT(QUERY_TIME_SPAN_RESPONSE);
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
-    const struct view_instance *instance = grpc_op_instance(state->op);
+    const struct view_instance *instance = request_instance(&state->op->base);
 
     for (uint32_t i = 0; i < lag->count && instance != NULL && !state->op->is_answered; i++) {
         const struct view_topic *topic = topic_of(state, &lag->queues[i]);
@@ -464,7 +466,7 @@ static void connections_on_members(struct state *state, const struct group_membe
         PB(ClientInfo) *client = (PB(ClientInfo) *)item_add(state, sizeof(*client));
         if (client == NULL)
             return;
-        if (!grpc_admin_list_client(&state->op->arena, &members->members[i], client)) {
+        if (!grpc_admin_list_client(&state->op->base.arena, &members->members[i], client)) {
             grpc_admin_fail(state->op, STATUS_TOO_LARGE);
             return;
         }
@@ -550,7 +552,7 @@ static void running_on_members(struct state *state, const struct group_members *
             return;
         }
     }
-    grpc_op_refuse_with(state->op, CODE_NOT_FOUND,
+    request_refuse_with(&state->op->base, CODE_NOT_FOUND,
         "the group has no consumer with this client_id: ListConsumerConnection names them");
 }
 
@@ -593,7 +595,7 @@ static void list_on_positions(struct ask_all *ask)
     struct state *state = (struct state *)ask->context;
 
     state->asking = NULL;
-    if (!grpc_op_resume(state->op))
+    if (!request_resume(&state->op->base))
         return;
     enum status status = grpc_admin_list_positions(state->list, ask);
     if (status == STATUS_OK)
@@ -613,16 +615,16 @@ static void list_on_members(struct state *state, const struct group_members *mem
         return;
     }
     state->positions =
-        (struct ask_all){ .request = { .instance = op->grant.instance,
+        (struct ask_all){ .request = { .instance = op->base.grant.instance,
                               .shard = ASK_EVERY_SHARD,
                               .verb = ASK_GROUP_LAG,
                               .bytes = bytes_make(&state->group, sizeof(state->group)) },
-            .until_ns = op->until_ns,
+            .until_ns = op->base.until_ns,
             .done = list_on_positions,
             .context = state };
     state->asking = &state->positions;
-    grpc_op_hold(op);
-    ask_all_submit(op->node, &state->positions);
+    request_hold(&op->base);
+    ask_all_submit(op->base.broker->asker, &state->positions);
 }
 
 static void list_on_walked(struct state *state)
@@ -634,7 +636,7 @@ static void list_begin(struct grpc_op *op, const char *deployment, PB(Resource) 
     PB(Resource) *const *group)
 {
     if (*topic == NULL && *group == NULL) {
-        grpc_op_refuse_with(op, CODE_BAD_REQUEST, "name a topic, a group, or both");
+        request_refuse_with(&op->base, CODE_BAD_REQUEST, "name a topic, a group, or both");
         return;
     }
     begin(op, deployment, *group != NULL ? group : NULL,
@@ -670,27 +672,27 @@ static void reset_on_done(struct group_admin_reset *reset)
     struct state *state = (struct state *)reset->context;
 
     state->asking = NULL;
-    if (!grpc_op_resume(state->op))
+    if (!request_resume(&state->op->base))
         return;
     if (reset->status == STATUS_OK)
-        grpc_op_answer_ok(state->op);
+        grpc_op_answer_ok(&state->op->base);
     else if (reset->status == STATUS_VERSION)
         grpc_admin_fail(state->op, reset->status);
     else
-        grpc_op_refuse_with(state->op, CODE_INTERNAL_SERVER_ERROR,
+        request_refuse_with(&state->op->base, CODE_INTERNAL_SERVER_ERROR,
             "not all shards have confirmed it (%s); some may have done it: ask again",
             status_text(reset->status));
 }
 
 static void reset_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
-    struct state *state = (struct state *)op->state;
-    const struct view_group *group = cluster_view_group_by_id(op->node->view, state->group);
+    struct state *state = (struct state *)op->base.state;
+    const struct view_group *group = cluster_view_group_by_id(op->base.broker->view, state->group);
     char text[ACCESS_ADMIN_TEXT_BYTES];
-    const struct view_user *user = access_admin(op->node->access, &op->grant, text);
+    const struct view_user *user = access_admin(op->base.broker->access, &op->base.grant, text);
 
     if (user == NULL) {
-        grpc_op_refuse_with(op, CODE_FORBIDDEN, "%s", text);
+        request_refuse_with(&op->base, CODE_FORBIDDEN, "%s", text);
         return;
     }
     if (group == NULL) {
@@ -701,15 +703,15 @@ static void reset_on_topic(struct grpc_op *op, const struct view_topic *topic)
     state->reset.topic = topic;
     state->reset.user = user->access_key;
     state->asking = &state->reset.ask;
-    grpc_op_hold(op);
-    group_admin_reset_submit(op->node, &state->reset);
+    request_hold(&op->base);
+    group_admin_reset_submit(op->gateway->options.group_admin, &state->reset);
 }
 
 static void reset_on_group(struct grpc_op *op, const struct view_group *group)
 {
     const PB(ResetGroupOffsetRequest) *request = (const PB(ResetGroupOffsetRequest) *)op->request;
 
-    ((struct state *)op->state)->group = group->id;
+    ((struct state *)op->base.state)->group = group->id;
     grpc_op_topic(op, bytes_from_text(request->topic->name), reset_on_topic);
 }
 
@@ -721,18 +723,19 @@ static void reset_run(struct grpc_op *op)
     if (!grpc_admin_begin(op, request->deployment_name, &request->group, &request->topic))
         return;
     if (!grpc_admin_time_ms(request->reset_timestamp, &time_ms)) {
-        grpc_op_refuse_with(op, CODE_BAD_REQUEST, "reset_timestamp is missing, or before 1970");
+        request_refuse_with(
+            &op->base, CODE_BAD_REQUEST, "reset_timestamp is missing, or before 1970");
         return;
     }
-    struct state *state = (struct state *)grpc_op_alloc(op, sizeof(*state));
+    struct state *state = (struct state *)request_alloc(&op->base, sizeof(*state));
     if (state == NULL)
         return;
-    op->state = state;
+    op->base.state = state;
     state->op = op;
     state->reset =
         (struct group_admin_reset){ .to = time_ms == 0 ? GROUP_TO_EARLIEST : GROUP_TO_TIME,
             .time_ms = time_ms,
-            .until_ns = op->until_ns,
+            .until_ns = op->base.until_ns,
             .done = reset_on_done,
             .context = state };
     grpc_op_group(op, bytes_from_text(request->group->name), reset_on_group);

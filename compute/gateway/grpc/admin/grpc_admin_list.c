@@ -135,7 +135,7 @@ static enum status write_entry(struct grpc_admin_list *list, const struct listed
     PB(SubscriptionInfo) info = PB_INIT(SUBSCRIPTION_INFO);
     PB(FilterExpression) filter = PB_INIT(FILTER_EXPRESSION);
     PB(Resource) name = PB_INIT(RESOURCE);
-    uint64_t now_ms = cluster_view_time_ms(list->op->node->view);
+    uint64_t now_ms = cluster_view_time_ms(list->op->base.broker->view);
     Google__Protobuf__Timestamp updated;
     bool is_whole = true;
 
@@ -230,7 +230,7 @@ static enum status take_position(struct grpc_admin_list *list)
     if (list->position_count == 0)
         return STATUS_END;
     const struct view_topic *row =
-        cluster_view_topic_by_id(list->op->node->view, *list->positions++);
+        cluster_view_topic_by_id(list->op->base.broker->view, *list->positions++);
     list->position_count--;
     if (row == NULL || !is_wanted(list, bytes_from_text(row->name)))
         return STATUS_OK;

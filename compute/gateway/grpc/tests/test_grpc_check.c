@@ -1,4 +1,5 @@
 /* Names, filters, durations, settings. Method: tables with both sides of every limit. */
+#include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 
 #include <criterion/criterion.h>
@@ -24,8 +25,8 @@ static bool topic_is_good(const char *name, bool is_send)
     PB(Resource) resource = PB_INIT(RESOURCE);
 
     resource.name = (char *)(uintptr_t)name;
-    return is_send ? grpc_check_send_topic(&resource, &refusal)
-                   : grpc_check_topic(&resource, &refusal);
+    return is_send ? validate_send_topic(bytes_from_text(resource.name), &refusal)
+                   : validate_topic(bytes_from_text(resource.name), &refusal);
 }
 
 Test(grpc_check, topics)
@@ -56,11 +57,11 @@ Test(grpc_check, groups)
     PB(Resource) group = PB_INIT(RESOURCE);
 
     group.name = (char *)(uintptr_t) "my-group_1";
-    cr_assert(grpc_check_group(&group, &refusal));
+    cr_assert(validate_group(bytes_from_text(group.name), &refusal));
     group.name = (char *)(uintptr_t) "my group";
-    cr_assert(!grpc_check_group(&group, &refusal));
+    cr_assert(!validate_group(bytes_from_text(group.name), &refusal));
     cr_assert_eq((int)refusal.code, 40003);
-    cr_assert(!grpc_check_group(NULL, &refusal));
+    cr_assert(!validate_group(BYTES_NONE, &refusal));
     cr_assert_eq((int)refusal.code, 40003);
 }
 
@@ -119,7 +120,7 @@ Test(grpc_check, filters)
 
 Test(grpc_check, filters_have_limits)
 {
-    static char text[CHECK_FILTER_BYTES_MAX + 2];
+    static char text[VALIDATE_FILTER_BYTES_MAX + 2];
     struct mem mem;
     struct arena arena;
     struct filter wanted;
@@ -128,15 +129,15 @@ Test(grpc_check, filters_have_limits)
     mem_init(&mem, 0);
     arena_init(&arena, &mem, MIB(1));
     filter.expression = text;
-    for (unsigned i = 0; i < CHECK_TAGS_MAX; i++)
+    for (unsigned i = 0; i < FILTER_TAGS_MAX; i++)
         memcpy(text + 3 * i, "t||", 4);
     cr_assert(grpc_check_filter(&filter, &arena, &wanted, &refusal));
-    cr_assert_eq(wanted.tag_count, CHECK_TAGS_MAX);
-    memcpy(text + 3 * CHECK_TAGS_MAX, "t", 2);
+    cr_assert_eq(wanted.tag_count, FILTER_TAGS_MAX);
+    memcpy(text + 3 * FILTER_TAGS_MAX, "t", 2);
     cr_assert(!grpc_check_filter(&filter, &arena, &wanted, &refusal));
-    memset(text, 't', CHECK_FILTER_BYTES_MAX + 1);
+    memset(text, 't', VALIDATE_FILTER_BYTES_MAX + 1);
     cr_assert(!grpc_check_filter(&filter, &arena, &wanted, &refusal));
-    text[CHECK_FILTER_BYTES_MAX] = 0;
+    text[VALIDATE_FILTER_BYTES_MAX] = 0;
     cr_assert(grpc_check_filter(&filter, &arena, &wanted, &refusal));
     arena_deinit(&arena);
     arena_init(&arena, &mem, 16); /* no memory is a refusal too */
@@ -153,10 +154,10 @@ Test(grpc_check, an_invisible_time_is_refused_with_the_words_of_apache)
     uint64_t ms;
 
     duration.seconds = 9;
-    cr_assert_not(grpc_check_invisible(&duration, CHECK_INVISIBLE_MS_MIN, &ms, &refusal));
+    cr_assert_not(grpc_check_invisible(&duration, VALIDATE_INVISIBLE_MS_MIN, &ms, &refusal));
     cr_expect_not_null(strstr(refusal.text, "the invisibleTime is too small. min is 10000"));
     duration.seconds = 12 * 3600 + 1;
-    cr_assert_not(grpc_check_invisible(&duration, CHECK_INVISIBLE_MS_MIN, &ms, &refusal));
+    cr_assert_not(grpc_check_invisible(&duration, VALIDATE_INVISIBLE_MS_MIN, &ms, &refusal));
     cr_expect_not_null(strstr(refusal.text, "the invisibleTime is too large. max is 43200000"));
     cr_expect_not_null(strstr(refusal.text, "between 10 s and 12 h"));
 }
@@ -196,7 +197,7 @@ Test(grpc_check, durations)
     }
     uint64_t ms;
     cr_assert(!grpc_check_invisible(NULL, 0, &ms, &refusal));
-    cr_assert_eq(grpc_check_duration_ms(NULL), 0);
+    cr_assert_eq(grpc_duration_ms(NULL), 0);
 }
 
 /* ---- settings -------------------------------------------------------------------------------- */

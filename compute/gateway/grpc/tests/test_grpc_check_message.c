@@ -7,6 +7,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/bytes.h"
+#include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "net/proto/limits.h"
 
@@ -66,10 +67,19 @@ static void make(void)
     request.n_messages = 1;
 }
 
+static struct record_message decoded[SEND_MESSAGES_MAX];
+
 static int code(void)
 {
+    struct mem mem;
+    struct arena arena;
+
     memset(&refusal, 0, sizeof(refusal));
-    bool is_good = grpc_check_message_send(&request, &refusal);
+    mem_init(&mem, 0);
+    arena_init(&arena, &mem, 1u << 20);
+    bool is_good = grpc_send_decode(&request, &arena, decoded, &refusal);
+    arena_deinit(&arena);
+    mem_deinit(&mem);
     cr_assert_eq(is_good, refusal.text[0] == 0);
     return is_good ? 20000 : (int)refusal.code;
 }
@@ -137,9 +147,9 @@ Test(grpc_check_message, properties, .init = make)
         cr_assert_eq(code(), cases[i].code, "case %u", i);
     }
     make();
-    message.n_user_properties = CHECK_PROPERTIES_MAX;
+    message.n_user_properties = VALIDATE_PROPERTIES_MAX;
     cr_assert_eq(code(), 20000);
-    message.n_user_properties = CHECK_PROPERTIES_MAX + 1;
+    message.n_user_properties = VALIDATE_PROPERTIES_MAX + 1;
     cr_assert_eq(code(), 43101);
     message.n_user_properties = 1;
     entries[0].key = text_of("");
@@ -264,7 +274,7 @@ Test(grpc_check_message, order, .init = make)
     message.body.len = 0;
     cr_assert_eq(code(), 40002);
     topic.name = text_of("orders");
-    message.n_user_properties = CHECK_PROPERTIES_MAX + 1;
+    message.n_user_properties = VALIDATE_PROPERTIES_MAX + 1;
     cr_assert_eq(code(), 41302);
     message.body.len = 1;
     properties_of.has_tag_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
@@ -286,26 +296,32 @@ Test(grpc_check_message, order, .init = make)
     cr_assert_eq(code(), 40006);
 }
 
+static int type(void)
+{
+    cr_assert_eq(code(), 20000);
+    return decoded[0].message_type;
+}
+
 Test(grpc_check_message, types, .init = make)
 {
-    cr_assert_eq(grpc_check_message_type(&message), 1);
+    cr_assert_eq(type(), 1);
     properties_of.message_type =
         PB_ENUM(MESSAGE_TYPE__FIFO); /* declared only: it does not matter */
-    cr_assert_eq(grpc_check_message_type(&message), 1);
+    cr_assert_eq(type(), 1);
     properties_of.has_lite_topic_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC);
     properties_of.lite_topic = text_of("l");
-    cr_assert_eq(grpc_check_message_type(&message), 5);
+    cr_assert_eq(type(), 5);
     properties_of.has_priority_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY);
-    cr_assert_eq(grpc_check_message_type(&message), 6);
+    cr_assert_eq(type(), 6);
     properties_of.has_message_group_case =
         PB_ENUM(SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP);
     properties_of.message_group = text_of("g");
-    cr_assert_eq(grpc_check_message_type(&message), 2);
+    cr_assert_eq(type(), 2);
     properties_of.delivery_timestamp = &due;
-    cr_assert_eq(grpc_check_message_type(&message), 3);
+    cr_assert_eq(type(), 3);
     properties_of.message_type = PB_ENUM(MESSAGE_TYPE__TRANSACTION);
-    cr_assert_eq(grpc_check_message_type(&message), 4);
-    cr_assert_str_eq(grpc_check_message_type_name(4), "TRANSACTION");
-    cr_assert_str_eq(grpc_check_message_type_name(-1), "UNKNOWN");
-    cr_assert_str_eq(grpc_check_message_type_name(7), "UNKNOWN");
+    cr_assert_eq(type(), 4);
+    cr_assert_str_eq(validate_type_name(4), "TRANSACTION");
+    cr_assert_str_eq(validate_type_name(-1), "UNKNOWN");
+    cr_assert_str_eq(validate_type_name(7), "UNKNOWN");
 }

@@ -535,7 +535,7 @@ Test(grpc_receive, groups_on_first_use, .init = open_fixture)
 /* The node's renewals would wait behind them all. */
 Test(grpc_receive, many_groups_are_created_some_at_a_time, .init = open_fixture)
 {
-    static struct asked many[GATEWAY_CREATIONS_MAX + 20];
+    static struct asked many[BROKER_CREATIONS_MAX + 20];
     char name[32];
 
     fake_meta.is_silent = true;
@@ -545,13 +545,13 @@ Test(grpc_receive, many_groups_are_created_some_at_a_time, .init = open_fixture)
             &r, &many[i], "ReceiveMessage", &make_receive(&r, "one", name, 16)->base, NULL, 6000);
     }
     compute_fixture_run_ms(&r, 500);
-    cr_assert_eq(r.node->gateway->creating_count, GATEWAY_CREATIONS_MAX);
+    cr_assert_eq(r.node->broker.creating_count, BROKER_CREATIONS_MAX);
     fake_meta.is_silent = false;
     for (unsigned i = 0; i < ARRAY_COUNT(many); i++) {
         ask_wait(&many[i]);
         cr_assert_eq(asked_code(&many[i], 0), 40401, "%s", asked_message(&many[i], 0));
     }
-    cr_assert_eq(r.node->gateway->creating_count, 0);
+    cr_assert_eq(r.node->broker.creating_count, 0);
     compute_fixture_close(&r);
 }
 

@@ -445,7 +445,7 @@ static int start_with(
 /* The clients for Node and Rust give their Telemetry no deadline. */
 Test(grpc_session, settings_without_a_deadline_wait_for_their_group, .init = open_fixture)
 {
-    static struct asked many[GATEWAY_CREATIONS_MAX + 2];
+    static struct asked many[BROKER_CREATIONS_MAX + 2];
 
     fake_meta.is_silent = true;
     for (unsigned i = 0; i < ARRAY_COUNT(many); i++) {
@@ -457,7 +457,7 @@ Test(grpc_session, settings_without_a_deadline_wait_for_their_group, .init = ope
         say(&many[i], make_settings(false, NULL, "late"));
     }
     compute_fixture_run_ms(&r, 500);
-    cr_assert_not_null(r.node->gateway->creators);
+    cr_assert_not_null(r.node->broker.creators);
     fake_meta.is_silent = false;
     compute_fixture_run_ms(&r, 1000);
     for (unsigned i = 0; i < ARRAY_COUNT(many); i++) {

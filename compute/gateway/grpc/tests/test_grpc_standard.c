@@ -58,10 +58,10 @@ Test(grpc_standard, a_check_says_what_readyz_says)
     cr_assert_eq(health_in(&asked, 0), SERVING);
     ask_health(&asked, CHECK, "apache.rocketmq.v2.Other");
     cr_assert(asked.is_done && asked.grpc_code == 5 && asked.frame_count == 0);
-    r.node->is_registered = false;
+    r.node->self.is_registered = false;
     ask_health(&asked, CHECK, "");
     cr_assert_eq(health_in(&asked, 0), NOT_SERVING);
-    r.node->is_registered = true;
+    r.node->self.is_registered = true;
 }
 
 Test(grpc_standard, a_watch_hears_each_change_until_the_node_stops)
@@ -72,9 +72,9 @@ Test(grpc_standard, a_watch_hears_each_change_until_the_node_stops)
     ask_health(&unknown, WATCH, "none");
     compute_fixture_run_ms(&r, 400000);
     cr_assert(!watch.is_done && watch.frame_count == 1 && health_in(&watch, 0) == SERVING);
-    r.node->is_registered = false;
+    r.node->self.is_registered = false;
     compute_fixture_run_ms(&r, 300);
-    r.node->is_registered = true;
+    r.node->self.is_registered = true;
     compute_fixture_run_ms(&r, 300);
     cr_assert(health_in(&watch, 1) == NOT_SERVING && health_in(&watch, 2) == SERVING);
     compute_node_stop(r.node);

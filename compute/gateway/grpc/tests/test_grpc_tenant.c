@@ -129,7 +129,7 @@ Test(grpc_tenant, requests_at_once)
 
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
-    r.node->gateway->op_count_max = 6;
+    r.node->broker.request_limit = 6;
     for (unsigned i = 0; i < 3; i++)
         park(&polls[i], "");
     cr_assert_eq(heartbeat(NULL), EXHAUSTED);
@@ -151,7 +151,7 @@ Test(grpc_tenant, what_a_client_cannot_do_without_goes_on_beyond_the_half)
 
     compute_fixture_config(&r);
     compute_fixture_open(&r, 1);
-    r.node->gateway->op_count_max = 8;
+    r.node->broker.request_limit = 8;
     for (unsigned i = 0; i < 4; i++)
         park(&polls[i], "");
     cr_assert_eq(heartbeat(NULL), EXHAUSTED);

@@ -3,7 +3,7 @@
  * instance is woken for checks, and for nothing else. */
 #include <criterion/criterion.h>
 
-#include "compute/broker/renewal.h"
+#include "compute/broker/consume/renewal.h"
 #include "compute/tests/compute_fixture.h"
 #include "net/grpc/grpc.h"
 #include "net/proto/ask.h"

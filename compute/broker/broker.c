@@ -1,0 +1,71 @@
+/* See broker.h. */
+#include "compute/broker/broker.h"
+
+#include "base/assert.h"
+#include "compute/broker/clients/session.h"
+#include "compute/broker/transaction/transaction.h"
+#include "compute/ownership.h"
+
+void broker_init(struct broker *broker, struct env *env, struct compute_self *self)
+{
+    ASSERT(broker->env == NULL);
+    broker->env = broker->backoffs.env = env;
+    broker->backoffs.self = broker->self = self;
+    broker->signer.mem = env->mem;
+    for (uint32_t i = 0; i < BROKER_POLL_TURNS; i++)
+        broker->poll_turns[i] = (uint32_t)env_random(env);
+    broker->request_limit = BROKER_REQUESTS_MAX;
+    transaction_checks_create(broker);
+}
+
+static void sweep_shard(struct shard *shard, UNUSED void *context)
+{
+    shard_lite_sweep(shard);
+}
+
+void broker_sweep(struct broker *broker)
+{
+    session_sweep(broker->sessions);
+    ownership_each_serving(broker->ownership, sweep_shard, NULL);
+}
+
+void broker_task_begin(struct broker *broker)
+{
+    broker->task_count++;
+}
+
+static void on_last_task_ended(struct env_req *req)
+{
+    struct broker *broker = CONTAINER_OF(req, struct broker, stopped);
+
+    ASSERT(broker->task_count == 0);
+    broker->on_stopped(broker->stop_context);
+}
+
+void broker_task_end(struct broker *broker)
+{
+    ASSERT(broker->task_count > 0);
+    if (--broker->task_count == 0 && broker->on_stopped != NULL)
+        env_defer(broker->env, &broker->stopped, on_last_task_ended);
+}
+
+void broker_stop(struct broker *broker, void (*done)(void *context), void *context)
+{
+    ASSERT(broker->self->is_stopping);
+    ASSERT(broker->on_stopped == NULL);
+    broker->on_stopped = done;
+    broker->stop_context = context;
+    transaction_checks_stop(broker);
+    if (broker->task_count == 0)
+        done(context);
+}
+
+void broker_deinit(struct broker *broker)
+{
+    ASSERT(broker->task_count == 0);
+    ASSERT(broker->tenants == NULL);
+    ASSERT(broker->creators == NULL);
+    ASSERT(broker->parked == NULL);
+    transaction_checks_destroy(broker);
+    receipt_signer_deinit(&broker->signer);
+}
