@@ -2,7 +2,6 @@
 #include "meta/events_service.h"
 
 #include "base/assert.h"
-#include "meta/metadata_node_private.h"
 #include "meta/state/audit.h"
 
 #define NOTES_AT_ONCE 64
@@ -30,11 +29,11 @@ static bool page_visit(void *context, UNUSED uint64_t key, struct bytes row)
 
 void events_service_on_read(struct rpc_request *request, void *context)
 {
-    struct metadata_node *node = (struct metadata_node *)context;
+    struct events_service *events = (struct events_service *)context;
     struct events_request asked;
     enum status status = events_request_decode(request->payload, &asked);
 
-    if (status == STATUS_OK && store_applied_index(node->store) < asked.index)
+    if (status == STATUS_OK && store_applied_index(events->store) < asked.index)
         status = STATUS_AGAIN;
     if (status != STATUS_OK) {
         rpc_request_answer(request, status, BYTES_NONE);
@@ -42,26 +41,25 @@ void events_service_on_read(struct rpc_request *request, void *context)
     }
     const struct bill_keys keys = { audit_ring_kind((enum events_ring)asked.ring), asked.after + 1,
         UINT64_MAX };
-    uint8_t *bytes = (uint8_t *)mem_alloc(node->env->mem, EVENTS_PAGE_BYTES_MAX);
+    uint8_t *bytes = (uint8_t *)mem_alloc(events->env->mem, EVENTS_PAGE_BYTES_MAX);
     struct page page = { writer_make(bytes, EVENTS_PAGE_BYTES_MAX), asked.since_ms, false };
 
     writer_u8(&page.out, 0);
-    status = store_item_each(node->store, &keys, page_visit, &page);
+    status = store_item_each(events->store, &keys, page_visit, &page);
     bytes[0] = page.has_more;
     rpc_request_answer(request, status, status == STATUS_OK ? writer_slice(&page.out) : BYTES_NONE);
-    mem_free(node->env->mem, bytes);
+    mem_free(events->env->mem, bytes);
 }
 
 /* ---- notes ----------------------------------------------------------------------------------- */
 
-static bool may_note(const struct metadata_node *node)
+static bool may_note(const struct events_service *events)
 {
-    return node->reconcile.is_leading && !node->reconcile.is_disk_low &&
-           store_format(node->store) >= EVENTS_FORMAT &&
-           node->events.inflight_count < NOTES_AT_ONCE;
+    return events->reconcile->is_leading && !events->reconcile->is_disk_low &&
+           store_format(events->store) >= EVENTS_FORMAT && events->inflight_count < NOTES_AT_ONCE;
 }
 
-static void note(struct metadata_node *node, const struct events_record *record, propose_cb done)
+static void note(struct events_service *events, const struct events_record *record, propose_cb done)
 {
     uint8_t bytes[EVENTS_RECORD_BYTES_MAX];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -70,64 +68,64 @@ static void note(struct metadata_node *node, const struct events_record *record,
     if (out.failed) /* a name in the settings that no row could hold */
         return;
     struct propose_command *op = (struct propose_command *)propose_create(
-        &node->propose, sizeof(*op), &node->events.inflight_count, done, node);
+        events->propose, sizeof(*op), &events->inflight_count, done, events);
     op->command = (struct meta_command){ .type = META_EVENTS_NOTE, .payload = writer_slice(&out) };
-    propose_submit(&node->propose, NULL, op);
+    propose_submit(events->propose, NULL, op);
 }
 
 static void leader_on_done(struct propose_command *op)
 {
     if (op->status == STATUS_OVERLOAD)
-        ((struct metadata_node *)op->context)->events.noted_term = 0;
+        ((struct events_service *)op->context)->noted_term = 0;
 }
 
 /* A sole voter leads whenever it runs: its start says all. */
-void events_service_look(struct metadata_node *node)
+void events_service_look(struct events_service *events)
 {
     const struct events_record record = { .type = EVENTS_LEADER_CHANGED,
-        .to = reconcile_term(&node->reconcile),
-        .subject = bytes_from_text(node->config->name) };
+        .to = reconcile_term(events->reconcile),
+        .subject = bytes_from_text(events->name) };
 
-    if (record.to == node->events.noted_term || !may_note(node))
+    if (record.to == events->noted_term || !may_note(events))
         return;
-    node->events.noted_term = record.to;
-    if (lease_voter_count(&node->reconcile.lease) > 1)
-        note(node, &record, leader_on_done);
+    events->noted_term = record.to;
+    if (lease_voter_count(&events->reconcile->lease) > 1)
+        note(events, &record, leader_on_done);
 }
 
-void events_service_backup(struct metadata_node *node, struct uuid caller, uint32_t secret_count)
+void events_service_backup(struct events_service *events, struct uuid caller, uint32_t secret_count)
 {
-    if (!may_note(node))
+    if (!may_note(events))
         return;
     struct propose_command *op = (struct propose_command *)propose_create(
-        &node->propose, sizeof(*op), &node->events.inflight_count, NULL, node);
+        events->propose, sizeof(*op), &events->inflight_count, NULL, events);
     op->command = (struct meta_command){
         .type = META_CLUSTER_BACKUP, .caller = caller, .position = secret_count
     };
-    propose_submit(&node->propose, NULL, op);
+    propose_submit(events->propose, NULL, op);
 }
 
 void events_service_refused(
-    struct metadata_node *node, const struct meta_command *command, enum status status)
+    struct events_service *events, const struct meta_command *command, enum status status)
 {
     struct events_record record;
     bool is_final = status_class(status) == STATUS_CLASS_FINAL || status == STATUS_OK;
 
-    if (uuid_is_zero(command->caller) || !is_final || !may_note(node) ||
-        audit_describe(node->store, store_scratch(node->store), command, &record) != STATUS_OK)
+    if (uuid_is_zero(command->caller) || !is_final || !may_note(events) ||
+        audit_describe(events->store, store_scratch(events->store), command, &record) != STATUS_OK)
         return;
     record.status = (uint16_t)status;
-    note(node, &record, NULL);
+    note(events, &record, NULL);
 }
 
-void events_service_operated(struct metadata_node *node, const struct tls_peer *peer,
+void events_service_operated(struct events_service *events, const struct tls_peer *peer,
     uint16_t action, struct uuid subject, enum status status)
 {
     const struct meta_row row = { .table = META_TABLE_NODE, .node = { .uuid = subject } };
     struct events_record record = { .type = action, .status = (uint16_t)status };
 
     memcpy(record.caller.bytes, peer->node_uuid, sizeof(record.caller.bytes));
-    if (!uuid_is_zero(record.caller) && may_note(node) &&
-        audit_name(node->store, store_scratch(node->store), &row, &record) == STATUS_OK)
-        note(node, &record, NULL);
+    if (!uuid_is_zero(record.caller) && may_note(events) &&
+        audit_name(events->store, store_scratch(events->store), &row, &record) == STATUS_OK)
+        note(events, &record, NULL);
 }

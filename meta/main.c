@@ -2,10 +2,9 @@
  * leader hands over first. */
 #include "base/sql.h"
 #include "base/text.h"
-#include "meta/security/authority.h"
 #include "meta/elastic/autoscaler.h"
 #include "meta/console/console.h"
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 #include "meta/security/seal.h"
 #include "meta/state/token.h"
 #include "meta/upgrade.h"
@@ -168,7 +167,7 @@ static enum status certify(
 {
     struct meta_main *self = CONTAINER_OF(program, struct meta_main, program);
 
-    return self->is_closing ? STATUS_AGAIN : authority_certify_own(self->node, request, out, why);
+    return self->is_closing ? STATUS_AGAIN : metadata_node_certify(self->node, request, out, why);
 }
 
 /* ---- the node's callbacks -------------------------------------------------------------------- */

@@ -1,5 +1,5 @@
 /* The table of meta's knobs: config.def. */
-#include "meta/metadata_node.h"
+#include "meta/meta_config.h"
 
 #define CONFIG_NAME meta_config
 #define CONFIG_DEF  "meta/config.def"

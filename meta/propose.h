@@ -2,30 +2,25 @@
  * log entries besides barriers. */
 #pragma once
 
-#include "base/metrics.h"
 #include "meta/cluster_time.h"
-#include "meta/security/seal_keeper.h"
+#include "meta/security/seal_row.h"
 #include "meta/state/command.h"
 #include "meta/state/fsm.h"
 #include "meta/raft/raft_node.h"
 #include "meta/upgrade.h"
 
-struct metadata_node;
-struct propose_request;
-
 struct propose {
     struct env *env;
     struct raft_node *raft; /* borrowed; NULL while it is not open */
     struct store *store;    /* borrowed */
-    struct seal_keeper *keeper; /* borrowed; NULL in tests: nothing is sealed */
+    /* Encrypts the secrets of a command: see seal_keeper_prepare(). May be NULL in tests. */
+    enum status (*seal)(void *context, struct meta_command *command,
+        struct seal_row_scratch *scratch, const char **why);
+    void *seal_context;
     struct command_defaults defaults;
     struct cluster_clock clock;
     struct upgrade upgrade;
-    uint32_t request_count;          /* commands that came by rpc and are not answered */
-    struct propose_request *waiting; /* of those: applied, but the nodes have not seen them */
-    struct env_timer wait_timer;
-    uint64_t count, refused_count; /* metrics: commands proposed, requests refused */
-    struct metric_histogram request_time;
+    uint64_t count; /* a metric: commands proposed */
 };
 
 struct propose_command;
@@ -58,12 +53,6 @@ void propose_submit(
  * Fill it in and submit it. It counts in *count until `done` (may be NULL), and is freed after. */
 void *propose_create(
     struct propose *propose, size_t size_bytes, uint32_t *count, propose_cb done, void *context);
-
-/* The rpc_handler of META_COMMAND, and Raft's callbacks; the context is the metadata node. */
-void propose_on_request(struct rpc_request *rpc, void *context);
-MUST_USE enum status propose_apply_begin(void *context);
-MUST_USE enum status propose_apply(void *context, uint64_t index, uint64_t term, struct bytes entry,
-    struct raft_proposal *proposal);
-MUST_USE enum status propose_apply_end(void *context, uint64_t index, uint64_t term);
-/* A renewal came, or the node closes: answers may not have to wait any more. */
-void propose_on_watched(struct metadata_node *node);
+/* Stores the state machine's result in the command that waits with `proposal`. */
+void propose_on_applied(
+    struct raft_proposal *proposal, uint64_t index, const struct fsm_answer *result);

@@ -73,8 +73,9 @@ static bool login_fits(
     } else if (key.size_bytes > 0 && key.size_bytes <= NAME_BYTES_MAX &&
                store_find(console->store, &console->arena, META_TABLE_USER, 0, key, &row) ==
                    STATUS_OK &&
-               seal_keeper_open(console->voter, &row, &scratch) == STATUS_OK && row.user.enabled &&
-               row.user.instance.value != 0) {
+               seal_keeper_open(metadata_node_keeper(console->voter), &row, &scratch) ==
+                   STATUS_OK &&
+               row.user.enabled && row.user.instance.value != 0) {
         secret = row.user.secret_key;
         *out = row.user.instance;
     }

@@ -5,7 +5,7 @@
  * address has asked of it. */
 #pragma once
 
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 #include "net/program/http_admin.h"
 
 struct console;

@@ -32,7 +32,7 @@ enum status console_rows_leader(struct console *console, struct meta_row *out)
 {
     struct leader_search search = { .id = 0 };
 
-    if (!meta_leader_address(console->voter, search.rpc, sizeof(search.rpc)))
+    if (!leader_lookup_address(console->voter, search.rpc, sizeof(search.rpc)))
         return STATUS_NOT_FOUND;
     TRY(console_rows_each(console, META_TABLE_NODE, leader_visit, &search));
     return store_get(console->store, &console->arena, META_TABLE_NODE, search.id, 0, out);

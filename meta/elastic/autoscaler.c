@@ -3,7 +3,7 @@
 #include "meta/elastic/autoscaler.h"
 
 #include "base/assert.h"
-#include "meta/metadata_node.h"
+#include "meta/meta_config.h"
 
 /* What the cluster's row says of nodes, with its zeros read. */
 struct written {

@@ -6,7 +6,7 @@
 #include "meta/elastic/core/elastic.h"
 #include "meta/elastic/core/shares.h"
 #include "meta/elastic/core/usage.h"
-#include "meta/metadata_node.h"
+#include "meta/meta_config.h"
 
 #define TICK_MS      100u
 #define STILL_MS     500u /* without a turn: this process was paused, and others may have led */

@@ -4,7 +4,7 @@
  * way. */
 #pragma once
 
-#include "meta/metadata_node.h"
+#include "meta/meta_config.h"
 #include "meta/space.h"
 
 struct replicator;

@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
 #include "meta/security/seal_keeper.h"
 #include "meta/state/token.h"
 #include "net/tls_certificate.h"
@@ -19,35 +18,35 @@ static_assert((int)ENROL_META == TLS_ROLE_META && (int)ENROL_STORAGE == TLS_ROLE
     "a token's role is its certificate's");
 static_assert(ENROL_DIGEST_BYTES == TLS_DIGEST_BYTES, "both are SHA-256");
 
-enum status authority_leads(struct metadata_node *node)
+enum status authority_leads(struct authority *authority)
 {
-    if (node->sm.now == NODE_CLOSING || !raft_node_status(node->raft).is_leader)
+    if (lifecycle_is(authority->life, NODE_CLOSING) || !raft_node_status(authority->raft).is_leader)
         return STATUS_NOT_LEADER;
-    return node->reconcile.is_leading ? STATUS_OK : STATUS_AGAIN;
+    return authority->reconcile->is_leading ? STATUS_OK : STATUS_AGAIN;
 }
 
-uint64_t authority_now_ms(struct metadata_node *node)
+uint64_t authority_now_ms(struct authority *authority)
 {
-    struct cluster_clock *clock = &node->propose.clock;
+    struct cluster_clock *clock = &authority->propose->clock;
 
     if (!cluster_clock_is_known(clock) || !clock->time.has_clocks)
-        return env_wall_ms(node->env);
+        return env_wall_ms(authority->env);
     return (uint64_t)((int64_t)cluster_clock_ms(clock) + clock->time.apart_ms);
 }
 
 /* ---- the key --------------------------------------------------------------------------------- */
 
-enum status authority_seal(struct metadata_node *node, const struct enrol_authority *clear,
+enum status authority_seal(struct authority *authority, const struct enrol_authority *clear,
     struct writer *out, const char **why)
 {
     uint8_t bytes[ENROL_PEM_BYTES_MAX];
     struct writer sealed = writer_make(bytes, sizeof(bytes));
-    const struct seal_key *key = seal_keeper_key(node);
+    const struct seal_key *key = seal_keeper_key(authority->keeper);
 
     *why = "the cluster has no sealing key yet";
     if (key == NULL)
         return STATUS_AGAIN;
-    seal_wrap(node->env, key, PURPOSE, clear->key, &sealed);
+    seal_wrap(authority->env, key, PURPOSE, clear->key, &sealed);
     enrol_authority_encode(
         out, &(struct enrol_authority){ clear->certificate, writer_slice(&sealed), BYTES_NONE });
     *why = "the CA and its key are too large: EC P-256 and RSA with 2,048 bits fit";
@@ -55,17 +54,18 @@ enum status authority_seal(struct metadata_node *node, const struct enrol_author
     return writer_done(out);
 }
 
-enum status authority_open(struct metadata_node *node, struct tls_ca **out, const char **why)
+enum status authority_open(struct authority *authority, struct tls_ca **out, const char **why)
 {
     uint8_t bytes[ENROL_PEM_BYTES_MAX];
     struct writer clear = writer_make(bytes, sizeof(bytes));
     struct enrol_authority stored;
-    enum status status = token_authority(node->store, store_scratch(node->store), &stored);
+    enum status status =
+        token_authority(authority->store, store_scratch(authority->store), &stored);
 
     *why = AUTHORITY_NONE;
     if (status != STATUS_OK)
         return status == STATUS_NOT_FOUND ? STATUS_UNSUPPORTED : status;
-    const struct seal_key *key = seal_keeper_key(node);
+    const struct seal_key *key = seal_keeper_key(authority->keeper);
     *why = "this voter does not have the key under which the CA is sealed";
     if (key == NULL)
         return STATUS_AGAIN;
@@ -76,7 +76,7 @@ enum status authority_open(struct metadata_node *node, struct tls_ca **out, cons
     *why = "the CA in the state cannot be used";
     status = seal_unwrap(key, PURPOSE, stored.key, &clear);
     if (status == STATUS_OK)
-        status = tls_ca_load(node->env, stored.certificate, writer_slice(&clear), out);
+        status = tls_ca_load(authority->env, stored.certificate, writer_slice(&clear), out);
     explicit_bzero(bytes, sizeof(bytes));
     return status;
 }
@@ -84,7 +84,7 @@ enum status authority_open(struct metadata_node *node, struct tls_ca **out, cons
 /* ---- issuing --------------------------------------------------------------------------------- */
 
 struct issuing {
-    struct metadata_node *node;
+    struct authority *authority;
     struct tls_ca *ca; /* opened when it is needed: most calls only ask */
     uint64_t now_ms, due_ms;
     const char *why;
@@ -98,7 +98,7 @@ static bool is_good(struct issuing *issuing, struct bytes pem)
     if (tls_certificate_read(pem, &certificate) != STATUS_OK ||
         certificate.begins_ms > issuing->now_ms ||
         tls_certificate_due_ms(&certificate) <= issuing->now_ms ||
-        tls_certificate_life_ms(&certificate) > issuing->node->config->certificate_life_ms)
+        tls_certificate_life_ms(&certificate) > issuing->authority->config->certificate_life_ms)
         return false;
     issuing->due_ms = u64_min(issuing->due_ms, tls_certificate_due_ms(&certificate));
     return true;
@@ -107,17 +107,17 @@ static bool is_good(struct issuing *issuing, struct bytes pem)
 static MUST_USE enum status issue(
     struct issuing *issuing, struct tls_issue wanted, struct bytes key, char **out)
 {
-    struct metadata_node *node = issuing->node;
+    struct authority *authority = issuing->authority;
 
     if (issuing->ca == NULL)
-        TRY(authority_open(node, &issuing->ca, &issuing->why));
+        TRY(authority_open(authority, &issuing->ca, &issuing->why));
     wanted.now_ms = issuing->now_ms;
-    wanted.life_ms = node->config->certificate_life_ms;
-    memcpy(wanted.cluster_uuid, node->id.identity.cluster.bytes, sizeof(wanted.cluster_uuid));
+    wanted.life_ms = authority->config->certificate_life_ms;
+    memcpy(wanted.cluster_uuid, authority->identity->cluster.bytes, sizeof(wanted.cluster_uuid));
     issuing->why = "no certificate can be made for this key and these names";
     TRY(tls_ca_certify(issuing->ca, &wanted, key, out));
     (void)is_good(issuing, bytes_from_text(*out));
-    node->authority.issued_count++;
+    authority->issued_count++;
     return STATUS_OK;
 }
 
@@ -157,11 +157,11 @@ static bool voter_visit(void *context, const struct meta_row *row)
     return true;
 }
 
-enum status authority_grant(struct metadata_node *node, const struct authority_order *order,
+enum status authority_grant(struct authority *authority, const struct authority_order *order,
     struct writer *out, const char **why)
 {
-    struct issuing issuing = { .node = node,
-        .now_ms = authority_now_ms(node),
+    struct issuing issuing = { .authority = authority,
+        .now_ms = authority_now_ms(authority),
         .due_ms = UINT64_MAX,
         .why = "the state cannot be read" };
     char list[ENROL_TEXT_BYTES_MAX], *own = NULL, *public_one = NULL;
@@ -170,9 +170,9 @@ enum status authority_grant(struct metadata_node *node, const struct authority_o
 
     enum status status = issue_both(&issuing, order, &own, &public_one);
     if (status == STATUS_OK)
-        status = store_all(node->store, META_TABLE_NODE, voter_visit, &voters);
+        status = store_all(authority->store, META_TABLE_NODE, voter_visit, &voters);
     if (status == STATUS_OK)
-        status = token_authority(node->store, store_scratch(node->store), &stored);
+        status = token_authority(authority->store, store_scratch(authority->store), &stored);
     if (status == STATUS_OK) {
         uint64_t again_ms = u64_min(issuing.due_ms - issuing.now_ms, AGAIN_MS_MAX);
 
@@ -187,16 +187,17 @@ enum status authority_grant(struct metadata_node *node, const struct authority_o
     }
     *why = issuing.why;
     tls_ca_destroy(issuing.ca);
-    mem_free(node->env->mem, own);
-    mem_free(node->env->mem, public_one);
+    mem_free(authority->env->mem, own);
+    mem_free(authority->env->mem, public_one);
     return status;
 }
 
-static MUST_USE enum status grant_unless_removed(struct metadata_node *node,
+static MUST_USE enum status grant_unless_removed(struct authority *authority,
     const struct authority_order *order, struct writer *out, const char **why)
 {
     struct meta_row row;
-    enum status status = store_node(node->store, store_scratch(node->store), order->node, &row);
+    enum status status =
+        store_node(authority->store, store_scratch(authority->store), order->node, &row);
 
     *why = "the node was removed and gets no certificate";
     if (status == STATUS_OK && row.node.state == META_NODE_REMOVED)
@@ -204,51 +205,52 @@ static MUST_USE enum status grant_unless_removed(struct metadata_node *node,
     *why = "the state cannot be read";
     if (status != STATUS_OK && status != STATUS_NOT_FOUND)
         return status;
-    return authority_grant(node, order, out, why);
+    return authority_grant(authority, order, out, why);
 }
 
 enum status authority_certify_own(
-    struct metadata_node *node, struct bytes encoded, struct writer *out, const char **why)
+    struct authority *authority, struct bytes encoded, struct writer *out, const char **why)
 {
     struct enrol_request request;
     struct enrol_authority stored;
 
     *why = "this voter does not have the cluster's CA yet";
-    if (node->fsm == NULL || node->sm.now == NODE_FAILED ||
-        (node->options.founding.key.size_bytes > 0 && !node->authority.is_founded) ||
-        token_authority(node->store, store_scratch(node->store), &stored) != STATUS_OK)
+    if (authority->store == NULL || lifecycle_is(authority->life, NODE_FAILED) ||
+        (authority->founding->key.size_bytes > 0 && !authority->is_founded) ||
+        token_authority(authority->store, store_scratch(authority->store), &stored) != STATUS_OK)
         return STATUS_AGAIN;
     *why = "the request cannot be read";
     TRY(enrol_request_decode(encoded, &request));
     const struct authority_order order = {
-        .request = &request, .node = node->id.identity.node, .key = request.key
+        .request = &request, .node = authority->identity->node, .key = request.key
     };
-    return grant_unless_removed(node, &order, out, why);
+    return grant_unless_removed(authority, &order, out, why);
 }
 
 /* `compute remove` cannot reach a compute node that has no row. So that one renews only while the
  * token of its join is good. */
-static MUST_USE enum status compute_check(struct metadata_node *node, struct uuid uuid)
+static MUST_USE enum status compute_check(struct authority *authority, struct uuid uuid)
 {
-    struct arena *arena = store_scratch(node->store);
+    struct arena *arena = store_scratch(authority->store);
     struct enrol_member member;
     struct enrol_ticket ticket;
     struct meta_row row;
     const char *why;
-    enum status status = store_node(node->store, arena, uuid, &row);
+    enum status status = store_node(authority->store, arena, uuid, &row);
 
     if (status != STATUS_NOT_FOUND)
         return status;
-    status = token_member(node->store, arena, uuid, &member);
+    status = token_member(authority->store, arena, uuid, &member);
     if (status != STATUS_OK)
         return status == STATUS_NOT_FOUND ? STATUS_DENIED : status;
-    member.enrolled_ms = authority_now_ms(node);
-    return uuid_equal(member.node, uuid) ? token_judge(node->store, arena, &member, &ticket, &why)
-                                         : STATUS_DENIED;
+    member.enrolled_ms = authority_now_ms(authority);
+    return uuid_equal(member.node, uuid)
+               ? token_judge(authority->store, arena, &member, &ticket, &why)
+               : STATUS_DENIED;
 }
 
 /* The key comes from the certificate that it shows, which names the caller and is the CA's. */
-enum status authority_certify(struct metadata_node *node, const struct tls_peer *peer,
+enum status authority_certify(struct authority *authority, const struct tls_peer *peer,
     const struct enrol_request *request, struct writer *out, const char **why)
 {
     uint8_t bytes[TLS_PUBLIC_KEY_BYTES_MAX];
@@ -256,7 +258,8 @@ enum status authority_certify(struct metadata_node *node, const struct tls_peer 
     struct authority_order order = { .request = request };
     struct tls_certificate shown;
     struct enrol_authority stored;
-    enum status status = token_authority(node->store, store_scratch(node->store), &stored);
+    enum status status =
+        token_authority(authority->store, store_scratch(authority->store), &stored);
 
     *why = AUTHORITY_NONE;
     if (status != STATUS_OK)
@@ -272,6 +275,6 @@ enum status authority_certify(struct metadata_node *node, const struct tls_peer 
     order.key = writer_slice(&key);
     *why = "this compute node is not registered, and gets no certificate until it is";
     if (peer->role == TLS_ROLE_COMPUTE)
-        TRY(compute_check(node, order.node));
-    return grant_unless_removed(node, &order, out, why);
+        TRY(compute_check(authority, order.node));
+    return grant_unless_removed(authority, &order, out, why);
 }

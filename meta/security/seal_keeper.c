@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
 #include "meta/security/seal_disk.h"
 #include "meta/state/fsm_seal.h"
 
@@ -21,7 +20,7 @@ struct ask {
 };
 
 struct seal_keeper {
-    struct metadata_node *node;
+    struct seal_keeper_options options;
     struct env *env;
     struct seal_disk disk;
     struct env_timer timer;
@@ -46,27 +45,28 @@ struct seal_keeper {
 
 static void on_look(struct env_timer *timer);
 
-static struct fsm_seal state_of(const struct metadata_node *node)
+static struct fsm_seal state_of(struct seal_keeper *keeper)
 {
-    struct arena *arena = &node->keeper->arena;
+    struct arena *arena = &keeper->arena;
     struct fsm_seal seal;
 
     arena_reset(arena);
     /* A state that cannot be read stops the node where commands are applied. */
-    return fsm_seal_read(node->store, arena, &seal) == STATUS_OK ? seal : (struct fsm_seal){ 0 };
+    return fsm_seal_read(keeper->options.store, arena, &seal) == STATUS_OK ? seal
+                                                                           : (struct fsm_seal){ 0 };
 }
 
 /* Only then is the state known to be the newest. */
 static bool leads(const struct seal_keeper *keeper)
 {
-    return keeper->node->reconcile.is_leading || keeper->is_awaited;
+    return keeper->options.reconcile->is_leading || keeper->is_awaited;
 }
 
 static void look_after(struct seal_keeper *keeper, uint64_t ms)
 {
     keeper->is_busy = false;
-    if (keeper->node->sm.now == NODE_CLOSING)
-        metadata_node_close_step(keeper->node);
+    if (lifecycle_is(keeper->options.life, NODE_CLOSING))
+        lifecycle_on_idle(keeper->options.life);
     else
         env_timer_after_ms(keeper->env, &keeper->timer, ms, on_look);
 }
@@ -114,13 +114,13 @@ static void on_disk(struct seal_disk *disk, enum status status)
         return;
     }
     /* Closing, which the failure may begin at once, must find us idle. */
-    bool is_closing = keeper->node->sm.now == NODE_CLOSING;
+    bool is_closing = lifecycle_is(keeper->options.life, NODE_CLOSING);
     look_after(keeper, IDLE_MS);
     if (!is_closing)
-        metadata_node_fail(keeper->node, status,
+        lifecycle_fail(keeper->options.life, status,
             "%s: the key file %s: %s. Put a copy of it there; or move it away, and this node asks "
             "the other voters for the key",
-            keeper->node->config->data, disk->path,
+            keeper->options.config->data, disk->path,
             status == STATUS_CORRUPT ? "it holds no keys" : status_text(status));
 }
 
@@ -151,7 +151,7 @@ static void on_command(struct propose_command *op)
     }
     if (op->command.type == META_SEAL_STEP && keeper->payload[0] == FSM_SEAL_COMPLETE)
         LOG_EVENT(keeper->env, LOG_INFO, "secrets.sealed", "fingerprint=%016llx index=%llu",
-            (unsigned long long)state_of(keeper->node).fingerprint, (unsigned long long)op->index);
+            (unsigned long long)state_of(keeper).fingerprint, (unsigned long long)op->index);
     go_on(keeper);
 }
 
@@ -160,7 +160,7 @@ static void submit(struct seal_keeper *keeper, enum meta_command_type type, stru
     keeper->is_busy = true;
     keeper->op = (struct propose_command){ .command = { .type = type, .payload = payload },
         .done = on_command };
-    propose_submit(&keeper->node->propose, NULL, &keeper->op);
+    propose_submit(keeper->options.propose, NULL, &keeper->op);
 }
 
 static void submit_step(struct seal_keeper *keeper, enum fsm_seal_phase phase, uint64_t fingerprint)
@@ -170,7 +170,7 @@ static void submit_step(struct seal_keeper *keeper, enum fsm_seal_phase phase, u
     keeper->next_user = 0;
     writer_u8(&out, (uint8_t)phase);
     writer_u64_le(&out, fingerprint);
-    writer_u64_le(&out, state_of(keeper->node).fingerprint);
+    writer_u64_le(&out, state_of(keeper).fingerprint);
     submit(keeper, META_SEAL_STEP, writer_slice(&out));
 }
 
@@ -222,7 +222,7 @@ static void seal_older(struct seal_keeper *keeper, const struct seal_key *key)
 {
     struct batch batch = { keeper, key, seal_key_fingerprint(key),
         writer_make(keeper->payload, sizeof(keeper->payload)) };
-    struct store *store = keeper->node->store;
+    struct store *store = keeper->options.store;
     enum status status = STATUS_OK;
     uint64_t a = 0, b = 0;
     bool is_done;
@@ -250,7 +250,7 @@ static bool is_given_up(const struct seal_keeper *keeper)
     char text[20];
 
     (void)text_format(text, sizeof(text), "%016llx", (unsigned long long)keeper->wanted);
-    return strcmp(keeper->node->config->seal_key_lost, text) == 0;
+    return strcmp(keeper->options.config->seal_key_lost, text) == 0;
 }
 
 static void on_nobody_has_it(struct seal_keeper *keeper, struct fsm_seal seal)
@@ -266,7 +266,7 @@ static void on_nobody_has_it(struct seal_keeper *keeper, struct fsm_seal seal)
         announce(keeper);
     } else if (keeper->is_awaited) {
         look_after(keeper, IDLE_MS);
-        metadata_node_fail(keeper->node, STATUS_CONFLICT,
+        lifecycle_fail(keeper->options.life, STATUS_CONFLICT,
             "%s %s: the cluster's secrets are sealed under the key %016llx. Put its file back. If "
             "it is lost for good, start once with --seal-key-lost %016llx: messages stay, and "
             "every "
@@ -283,12 +283,12 @@ static void on_nobody_has_it(struct seal_keeper *keeper, struct fsm_seal seal)
 
 static void round_end(struct seal_keeper *keeper)
 {
-    struct fsm_seal seal = state_of(keeper->node);
+    struct fsm_seal seal = state_of(keeper);
     bool has_key = seal_file_find(&keeper->file, keeper->wanted) != NULL;
     bool is_majority = 2 * (keeper->holder_count + 1) > keeper->voter_count ||
                        BUG(keeper->env, sealed_without_majority);
 
-    if (keeper->node->sm.now == NODE_CLOSING || seal.fingerprint != keeper->wanted)
+    if (lifecycle_is(keeper->options.life, NODE_CLOSING) || seal.fingerprint != keeper->wanted)
         go_on(keeper);
     else if (!has_key && keeper->holder_count > 0)
         key_add(keeper, &keeper->given);
@@ -320,7 +320,7 @@ static void on_answer(struct rpc_call *call)
 static void round_begin(struct seal_keeper *keeper, uint64_t fingerprint)
 {
     struct rpc_client *clients[RAFT_VOTERS_MAX];
-    uint32_t other_count = raft_node_others(keeper->node->raft, clients);
+    uint32_t other_count = raft_node_others(keeper->options.raft, clients);
 
     keeper->is_busy = true;
     keeper->wanted = fingerprint;
@@ -343,7 +343,7 @@ static void round_begin(struct seal_keeper *keeper, uint64_t fingerprint)
 
 void seal_keeper_on_request(struct rpc_request *request, void *context)
 {
-    const struct seal_keeper *keeper = ((struct metadata_node *)context)->keeper;
+    const struct seal_keeper *keeper = (const struct seal_keeper *)context;
     struct reader in = { request->payload };
     uint64_t fingerprint;
 
@@ -361,24 +361,25 @@ void seal_keeper_on_request(struct rpc_request *request, void *context)
 static void on_look(struct env_timer *timer)
 {
     struct seal_keeper *keeper = CONTAINER_OF(timer, struct seal_keeper, timer);
-    struct metadata_node *node = keeper->node;
 
-    if (node->sm.now == NODE_FAILED || node->sm.now == NODE_CLOSING)
+    if (lifecycle_is(keeper->options.life, NODE_FAILED) ||
+        lifecycle_is(keeper->options.life, NODE_CLOSING))
         return;
-    struct fsm_seal seal = state_of(node);
+    struct fsm_seal seal = state_of(keeper);
     const struct seal_key *key = seal_file_find(&keeper->file, seal.fingerprint);
-    bool has_format = store_format(node->store) >= FSM_SEAL_FORMAT;
+    bool has_format = store_format(keeper->options.store) >= FSM_SEAL_FORMAT;
     bool is_done = !has_format || (key != NULL && seal.phase == FSM_SEAL_COMPLETE);
     bool lacks_key = seal.phase != FSM_SEAL_NONE && key == NULL;
-    bool is_up = node->sm.now == NODE_SERVING || keeper->is_awaited;
+    bool is_up = lifecycle_is(keeper->options.life, NODE_SERVING) || keeper->is_awaited;
 
     if (keeper->is_awaited && (is_done || keeper->vain_count > PATIENCE)) {
         keeper->is_awaited = false; /* a disk that takes no key keeps no data path down */
         look_after(keeper, IDLE_MS);
-        metadata_node_open_step(node, STATUS_OK);
+        keeper->options.on_awaited(keeper->options.context);
     } else if (is_up && is_done) {
         look_after(keeper, IDLE_MS);
-    } else if (!is_up || (!lacks_key && (!leads(keeper) || node->reconcile.is_disk_full))) {
+    } else if (!is_up ||
+               (!lacks_key && (!leads(keeper) || keeper->options.reconcile->is_disk_full))) {
         look_after(keeper, SOON_MS);
     } else if (seal.phase == FSM_SEAL_NONE) {
         announce(keeper);
@@ -389,20 +390,22 @@ static void on_look(struct env_timer *timer)
     }
 }
 
-struct seal_keeper *seal_keeper_create(struct metadata_node *node)
+struct seal_keeper *seal_keeper_create(const struct seal_keeper_options *options)
 {
-    struct seal_keeper *keeper = (struct seal_keeper *)mem_alloc(node->env->mem, sizeof(*keeper));
+    struct seal_keeper *keeper =
+        (struct seal_keeper *)mem_alloc(options->env->mem, sizeof(*keeper));
     struct seal_disk *disk = &keeper->disk;
 
-    keeper->node = node;
-    keeper->env = disk->env = node->env;
+    keeper->options = *options;
+    keeper->env = disk->env = options->env;
     keeper->is_busy = true;
-    arena_init(&keeper->arena, node->env->mem, ARENA_BYTES);
+    arena_init(&keeper->arena, options->env->mem, ARENA_BYTES);
     disk->done = on_disk;
-    if (node->config->seal_key[0] != 0)
-        (void)text_format(disk->path, sizeof(disk->path), "%s", node->config->seal_key);
+    if (options->config->seal_key[0] != 0)
+        (void)text_format(disk->path, sizeof(disk->path), "%s", options->config->seal_key);
     else
-        (void)text_format(disk->path, sizeof(disk->path), "%s/" SEAL_FILE_NAME, node->config->data);
+        (void)text_format(
+            disk->path, sizeof(disk->path), "%s/" SEAL_FILE_NAME, options->config->data);
     seal_disk_read(disk);
     return keeper;
 }
@@ -432,23 +435,21 @@ void seal_keeper_destroy(struct seal_keeper *keeper)
 
 /* ---- using the key --------------------------------------------------------------------------- */
 
-const struct seal_key *seal_keeper_key(const struct metadata_node *node)
+const struct seal_key *seal_keeper_key(struct seal_keeper *keeper)
 {
-    struct fsm_seal seal = state_of(node);
+    struct fsm_seal seal = state_of(keeper);
 
-    return seal.phase < FSM_SEAL_IN_FORCE ? NULL
-                                          : seal_file_find(&node->keeper->file, seal.fingerprint);
+    return seal.phase < FSM_SEAL_IN_FORCE ? NULL : seal_file_find(&keeper->file, seal.fingerprint);
 }
 
-bool seal_keeper_is_missing(const struct metadata_node *node)
+bool seal_keeper_is_missing(struct seal_keeper *keeper)
 {
-    return state_of(node).phase >= FSM_SEAL_IN_FORCE && seal_keeper_key(node) == NULL;
+    return state_of(keeper).phase >= FSM_SEAL_IN_FORCE && seal_keeper_key(keeper) == NULL;
 }
 
 enum status seal_keeper_open(
-    const struct metadata_node *node, struct meta_row *row, struct seal_row_scratch *scratch)
+    struct seal_keeper *keeper, struct meta_row *row, struct seal_row_scratch *scratch)
 {
-    struct seal_keeper *keeper = node->keeper;
     enum status status = seal_row_unwrap(&keeper->file, row, scratch);
     bool is_user = row->table == META_TABLE_USER;
 
@@ -467,9 +468,10 @@ enum status seal_keeper_open(
     return STATUS_OK;
 }
 
-enum status seal_keeper_prepare(struct seal_keeper *keeper, struct meta_command *command,
-    struct seal_row_scratch *scratch, const char **why)
+enum status seal_keeper_prepare(
+    void *context, struct meta_command *command, struct seal_row_scratch *scratch, const char **why)
 {
+    struct seal_keeper *keeper = (struct seal_keeper *)context;
     struct meta_row *row = &command->row;
 
     if (!meta_row_has_secrets(row)) {
@@ -478,14 +480,14 @@ enum status seal_keeper_prepare(struct seal_keeper *keeper, struct meta_command 
     }
     if (!leads(keeper)) /* our format may be an old one */
         return STATUS_NOT_LEADER;
-    if (store_format(keeper->node->store) < FSM_SEAL_FORMAT)
+    if (store_format(keeper->options.store) < FSM_SEAL_FORMAT)
         return STATUS_OK;
-    const struct seal_key *key = seal_keeper_key(keeper->node);
+    const struct seal_key *key = seal_keeper_key(keeper);
     if (key != NULL)
         seal_row_wrap(keeper->env, key, row, scratch);
     if (key != NULL || BUG(keeper->env, plain_until_key))
         return STATUS_OK;
-    *why = seal_keeper_is_missing(keeper->node)
+    *why = seal_keeper_is_missing(keeper)
                ? "the metadata leader lacks the key that seals secrets: see secrets.key_missing in "
                  "its log"
                : "the key that seals secrets is not on the disks of most voters yet";
@@ -493,7 +495,7 @@ enum status seal_keeper_prepare(struct seal_keeper *keeper, struct meta_command 
 }
 
 void seal_keeper_answer(
-    struct metadata_node *node, struct rpc_request *rpc, enum status status, struct bytes answer)
+    struct seal_keeper *keeper, struct rpc_request *rpc, enum status status, struct bytes answer)
 {
     struct meta_answer head;
     struct meta_row row;
@@ -506,7 +508,7 @@ void seal_keeper_answer(
         rpc_request_answer(rpc, status, answer);
         return;
     }
-    if (row.table != META_TABLE_USER || seal_keeper_open(node, &row, &scratch) != STATUS_OK)
+    if (row.table != META_TABLE_USER || seal_keeper_open(keeper, &row, &scratch) != STATUS_OK)
         meta_row_hide_secrets(&row);
     meta_answer_encode_begin(&out, head.index, head.text, 1);
     meta_row_encode(&out, &row);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define CALL_MS 20000
 

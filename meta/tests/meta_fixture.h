@@ -6,7 +6,7 @@
 
 #include "base/env_sim/env_sim.h"
 #include "base/sql.h"
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 #include "net/rpc/meta_client.h"
 
 #define META_FIXTURE_DIR     "/meta"

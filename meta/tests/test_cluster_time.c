@@ -2,7 +2,7 @@
  * fixture's metadata node leads; a compute and a storage node renew as real ones do. */
 #include "base/tests/event_spy.h"
 #include "meta/tests/meta_desk.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define HOUR_MS 3600000
 

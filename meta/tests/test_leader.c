@@ -18,7 +18,7 @@ static unsigned agreed_leader(struct voters_fixture *fixture)
 
         if (node == NULL)
             continue;
-        cr_assert(meta_leader_address(node, address, sizeof(address)));
+        cr_assert(leader_lookup_address(node, address, sizeof(address)));
         cr_assert_str_eq(address, fixture->ones[leader].config.listen);
         cr_assert_eq(node->reconcile.is_leading, i == leader);
     }

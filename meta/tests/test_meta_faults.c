@@ -4,7 +4,7 @@
  * everything, or refuses with the way out. */
 #include "base/text.h"
 #include "meta/tests/meta_cuts.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 /* ---- every other stop ------------------------------------------------------------------------ */
 

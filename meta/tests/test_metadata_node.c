@@ -2,7 +2,7 @@
  * same directory, commands that survive, and what a closed or failed node says. */
 #include "meta/tests/meta_fixture.h"
 #include "net/program/refusal.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #include "base/text.h"
 

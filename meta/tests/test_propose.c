@@ -1,7 +1,7 @@
 /* The stamps of commands. */
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_desk.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 /* Goal: commands carry a time that never falls, though the wall clock does. */
 Test(propose, time_does_not_fall)

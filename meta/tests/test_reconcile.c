@@ -1,6 +1,6 @@
 /* The leader's duties over rpc in the simulated backend: silence, and ownership that moves. */
 #include "meta/tests/meta_desk.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 /* Goal: silence loses a node, its shards go to one that lives, and stay there when it comes back.
  */

@@ -2,7 +2,7 @@
  * that share an entry, status, a full disk. */
 #include "base/tests/event_spy.h"
 #include "meta/tests/meta_desk.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "net/tests/net_fixture.h"
 
 /* Goal: a create waits until the serving nodes have its index, one second at most. */

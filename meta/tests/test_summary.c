@@ -1,5 +1,5 @@
 /* The gauges of the whole cluster. */
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "meta/tests/meta_desk.h"
 
 Test(summary, follows_nodes_and_shards)

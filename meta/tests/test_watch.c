@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_fixture.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define TOPICS_MAX 4096
 
@@ -345,7 +345,6 @@ Test(watch, who_comes_to_a_voter_that_hears_of_no_leader)
 
     begin(&fixture, 67);
     struct raft_node *raft = fixture.voter->raft;
-    witnesses_stop(fixture.voter); /* they would read the log of that empty node */
     fixture.voter->raft = alone;
     env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 5000000000u);
     meta_client_watch(fixture.meta, &to, true);

@@ -15,7 +15,7 @@
 #include "base/prng.h"
 #include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_fixture.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define VOTERS              3
 #define VOTERS_OPS_MAX      2048

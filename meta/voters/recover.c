@@ -2,7 +2,6 @@
 #include "meta/voters/recover.h"
 
 #include "base/assert.h"
-#include "meta/metadata_node_private.h"
 #include "meta/state/salvage.h"
 
 static void refuse(struct rpc_request *request, enum status status, const char *sentence)
@@ -16,42 +15,42 @@ static void refuse(struct rpc_request *request, enum status status, const char *
 }
 
 static void answer(
-    struct metadata_node *node, struct rpc_request *request, const struct salvage *salvage)
+    struct recover *recover, struct rpc_request *request, const struct salvage *salvage)
 {
     size_t size_bytes = 32 + salvage->outcome.items.size_bytes;
-    uint8_t *bytes = (uint8_t *)mem_alloc(node->env->mem, size_bytes);
+    uint8_t *bytes = (uint8_t *)mem_alloc(recover->env->mem, size_bytes);
     struct writer out = writer_make(bytes, size_bytes);
 
     witness_outcome_encode(&out, &salvage->outcome);
     ASSERT(!out.failed);
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
-    mem_free(node->env->mem, bytes);
+    mem_free(recover->env->mem, bytes);
 }
 
 /* Any failure leaves the state in an unknown condition, so the caller stops the node. */
-static MUST_USE enum status begin_era(struct metadata_node *node, struct salvage *salvage)
+static MUST_USE enum status begin_era(struct recover *recover, struct salvage *salvage)
 {
-    struct witness_mark start = raft_node_next_era(node->raft, salvage->latest);
+    struct witness_mark start = raft_node_next_era(recover->raft, salvage->latest);
 
-    reconcile_stop(&node->reconcile);
-    TRY(store_begin(node->store));
+    reconcile_stop(recover->reconcile);
+    TRY(store_begin(recover->store));
     TRY(salvage_run(salvage, start.index));
-    store_changes_reset(node->store);
-    TRY(store_commit(node->store, start.index, start.term));
-    TRY(store_checkpoint(node->store));
-    raft_node_begin_era(node->raft, start);
-    LOG_EVENT(node->env, LOG_WARN, "meta.recovered", "index=%llu term=%llu missing=%llu",
+    store_changes_reset(recover->store);
+    TRY(store_commit(recover->store, start.index, start.term));
+    TRY(store_checkpoint(recover->store));
+    raft_node_begin_era(recover->raft, start);
+    LOG_EVENT(recover->env, LOG_WARN, "meta.recovered", "index=%llu term=%llu missing=%llu",
         (unsigned long long)start.index, (unsigned long long)start.term,
         (unsigned long long)salvage->outcome.missing_count);
-    witnesses_on_era(node);
-    return metadata_node_on_other_state(node);
+    witnesses_on_era(recover->witnesses);
+    return recover->on_other_state(recover->context);
 }
 
 /* Not OK: the request is refused with salvage->why. */
 static MUST_USE enum status run(
-    struct metadata_node *node, const struct witness_order *order, struct salvage *salvage)
+    struct recover *recover, const struct witness_order *order, struct salvage *salvage)
 {
-    const struct witness_standing *own = &node->witnesses.standing;
+    const struct witness_standing *own = &recover->witnesses->standing;
 
     TRY(salvage_run(salvage, 0));
     if (order->is_dry_run && own->applied.index < own->last.index)
@@ -64,60 +63,62 @@ static MUST_USE enum status run(
     if (salvage->absent_count > 0 && !order->is_forced)
         return STATUS_CONFLICT;
     /* The end of the log may be committed without this voter knowing it. It is kept as well. */
-    enum status status = raft_node_apply_all(node->raft);
+    enum status status = raft_node_apply_all(recover->raft);
     if (status == STATUS_AGAIN)
         return STATUS_OVERLOAD;
     if (status == STATUS_OK)
-        status = begin_era(node, salvage);
+        status = begin_era(recover, salvage);
     if (status != STATUS_OK)
-        metadata_node_fail(node, status,
+        lifecycle_fail(recover->life, status,
             "%s/state.db could not be written (%s): mend the disk, start the node, and run"
             " `tidectl meta recover` again",
-            node->config->data, status_text(status));
+            recover->directory, status_text(status));
     return status;
 }
 
 void recover_on_request(struct rpc_request *request, void *context)
 {
-    struct metadata_node *node = (struct metadata_node *)context;
-    const struct witness_standing *own = &node->witnesses.standing;
+    struct recover *recover = (struct recover *)context;
+    const struct witness_standing *own = &recover->witnesses->standing;
     struct witness_order order;
 
     if (witness_order_decode(request->payload, &order) != STATUS_OK) {
         refuse(request, STATUS_INVALID, "the request cannot be read");
         return;
     }
-    if (node->sm.now != NODE_SERVING || !witnesses_is_troubled(node)) {
+    if (!lifecycle_is(recover->life, NODE_SERVING) || !witnesses_is_troubled(recover->witnesses)) {
         refuse(
             request, STATUS_CONFLICT, "this voter lacks no command: there is nothing to recover");
         return;
     }
-    struct salvage salvage = { .mem = node->env->mem,
-        .bug = node->env->bug,
-        .store = node->store,
+    struct salvage salvage = { .mem = recover->env->mem,
+        .bug = recover->env->bug,
+        .store = recover->store,
         .holdings = order.holdings,
-        .reporters = node->witnesses.storages,
-        .reporter_count = node->witnesses.storage_count,
+        .reporters = recover->witnesses->storages,
+        .reporter_count = recover->witnesses->storage_count,
         .last = own->last,
-        .latest = { u64_max(own->floor.index, node->witnesses.fork.index),
+        .latest = { u64_max(own->floor.index, recover->witnesses->fork.index),
             u64_max(order.term, own->floor.term), 0 } };
-    enum status status = run(node, &order, &salvage);
-    if (status == STATUS_OK && !order.is_dry_run)
-        node->recover = (struct recover){ .needs_audit = true, .caller = request->peer };
+    enum status status = run(recover, &order, &salvage);
+    if (status == STATUS_OK && !order.is_dry_run) {
+        recover->needs_audit = true;
+        recover->caller = request->peer;
+    }
     if (status == STATUS_OK)
-        answer(node, request, &salvage);
+        answer(recover, request, &salvage);
     else
         refuse(request, status, status == STATUS_CONFLICT ? salvage.why : status_text(status));
     salvage_deinit(&salvage);
 }
 
-void recover_look(struct metadata_node *node)
+void recover_look(struct recover *recover)
 {
     /* Until the nodes have told the time, a record would get the time of the old copy. */
-    if (!node->recover.needs_audit || !node->reconcile.is_leading ||
-        !cluster_clock_is_known(&node->propose.clock))
+    if (!recover->needs_audit || !recover->reconcile->is_leading ||
+        !cluster_clock_is_known(recover->clock))
         return;
-    node->recover.needs_audit = false;
+    recover->needs_audit = false;
     events_service_operated(
-        node, &node->recover.caller, EVENTS_META_RECOVER, node->id.identity.node, STATUS_OK);
+        recover->events, &recover->caller, EVENTS_META_RECOVER, recover->identity->node, STATUS_OK);
 }

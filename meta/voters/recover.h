@@ -3,15 +3,30 @@
  * only change of the state that is no entry of the log: the other voters get it as a snapshot. */
 #pragma once
 
+#include "meta/events_service.h"
+#include "meta/voters/witnesses.h"
 #include "net/rpc/rpc_server.h"
 
-struct metadata_node;
-
 struct recover {
+    /* in: all is borrowed */
+    struct env *env;
+    const char *directory;
+    const struct lifecycle *life;
+    const struct node_identity *identity;
+    struct store *store;
+    struct raft_node *raft;
+    const struct cluster_clock *clock;
+    struct reconcile *reconcile;
+    struct witnesses *witnesses;
+    struct events_service *events;
+    enum status (*on_other_state)(void *context); /* the whole state was replaced */
+    void *context;
+
+    /* private */
     bool needs_audit; /* the audit is written by a command, so it waits until this voter leads */
     struct tls_peer caller;
 };
 
-/* The rpc_handler of WITNESS_RECOVER; the context is the metadata node. */
+/* The rpc_handler of WITNESS_RECOVER; the context is the struct recover. */
 void recover_on_request(struct rpc_request *request, void *context);
-void recover_look(struct metadata_node *node);
+void recover_look(struct recover *recover);

@@ -9,7 +9,7 @@
 #define SUCCESSION_HUNG_NS     2000000000u  /* one write of the log takes so long: the disk hangs */
 #define SUCCESSION_PATIENCE_NS 10000000000u /* a hand-over is waited for so long */
 
-struct metadata_node;
+struct voters;
 
 struct succession {
     uint64_t better_ns;              /* since then another voter would lead better; 0: none would */
@@ -19,9 +19,9 @@ struct succession {
 };
 
 /* In each turn of the voters. */
-void succession_turn(struct metadata_node *node);
+void succession_turn(struct voters *voters);
 /* Of this voter, as enum voters_ability. */
-uint8_t succession_abilities(const struct metadata_node *node);
+uint8_t succession_abilities(const struct voters *voters);
 /* True: another voter hears nodes that this leader needs and does not hear. Their silence is then
- * probably this leader's own fault, and it must not call them lost. The context is the node. */
+ * probably this leader's own fault, and it must not call them lost. `context` is the voters. */
 bool succession_distrusts_silence(void *context);

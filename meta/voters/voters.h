@@ -4,16 +4,17 @@
  * a leader that stops. */
 #pragma once
 
-#include "meta/propose.h"
+#include "meta/events_service.h"
+#include "meta/security/seal_keeper.h"
+#include "meta/voters/succession.h"
 #include "meta/voters/voters_rule.h"
+#include "meta/voters/witnesses.h"
 #include "net/proto/voters.h"
 
 _Static_assert(VOTERS_RULE_MAX == RAFT_VOTERS_MAX, "the rules see all members");
 
-struct metadata_node;
-
 struct voters_probe { /* of one other member */
-    struct metadata_node *node;
+    struct voters *voters;
     uint64_t id; /* 0: this one is free */
     struct rpc_call call;
     bool is_asking;
@@ -27,16 +28,42 @@ struct voters_probe { /* of one other member */
 };
 
 struct voters {
+    /* in: all is borrowed */
+    struct env *env;
+    const struct meta_config *config;
+    const struct lifecycle *life;
+    const struct node_identity *identity;
+    uint32_t election_ms;
+    struct store *store;
+    struct raft_node *raft;
+    struct propose *propose;
+    const struct reconcile *reconcile;
+    struct watch *watch;
+    struct seal_keeper *keeper;
+    const struct witnesses *witnesses;
+    struct events_service *events;
+    void (*on_turn)(void *context, bool has_new_members); /* also before the node serves */
+    void (*renew_alone)(void *context);                   /* records a sole voter's own heartbeat */
+    /* Prepares a sole voter for a second member. On failure, `why` receives the reason. */
+    enum status (*grow)(void *context, char *why, size_t why_bytes);
+    void (*snapshot)(void *context); /* makes the state durable and takes a snapshot */
+    /* Responds with NOT_LEADER and the leader's address. */
+    void (*redirect)(void *context, struct rpc_request *request);
+    void *context;
+
+    /* voters.c */
     struct env_timer timer;
     bool is_stopped;
-    bool was_leaderless;
     bool has_new_members; /* since the last turn */
     struct {
         struct env_timer timer;
         uint64_t until_ns;
         uint64_t successor; /* 0: none was asked yet */
         void (*left)(void *context);
+        void *context;
     } leave;
+
+    struct succession succession;
 
     /* voters_probe.c */
     struct voters_probe probes[RAFT_VOTERS_MAX];
@@ -59,28 +86,28 @@ struct voters {
     } proof;
 };
 
-/* voters.c */
-void voters_start(struct metadata_node *node); /* Raft has started */
-void voters_stop(struct metadata_node *node);
-void voters_leave(struct metadata_node *node, void (*left)(void *context)); /* metadata_node.h */
-void voters_on_members(void *context);                           /* raft_node_options */
+/* voters.c. The context of each rpc_handler below is the struct voters. */
+void voters_start(struct voters *voters); /* Raft has started */
+void voters_stop(struct voters *voters);
+/* Hands the lead over, if this voter has it, and then calls `left`. */
+void voters_leave(struct voters *voters, void (*left)(void *context), void *context);
+void voters_on_members(struct voters *voters); /* the Raft configuration has changed */
 void voters_on_list(struct rpc_request *request, void *context); /* VOTERS_LIST */
 /* The row of the metadata node with this disk. Its slices live until the store's scratch is used
  * again. NOT_FOUND. */
-MUST_USE enum status voters_row(struct metadata_node *node, struct uuid disk, struct meta_row *out);
+MUST_USE enum status voters_row(struct voters *voters, struct uuid disk, struct meta_row *out);
 /* A sole voter's first entry names none. */
-struct uuid voters_disk(const struct metadata_node *node, const struct raft_voter *member);
+struct uuid voters_disk(const struct voters *voters, const struct raft_voter *member);
 /* As the leader sees them: who lacks the entry at `index` is not fit. */
-struct voters_rule voters_look(struct metadata_node *node, uint64_t index);
+struct voters_rule voters_look(struct voters *voters, uint64_t index);
 
 /* voters_probe.c */
-void voters_probe_turn(struct metadata_node *node);
-const struct voters_probe *voters_probe_of(
-    const struct metadata_node *node, uint64_t id);                       /* or NULL */
+void voters_probe_turn(struct voters *voters);
+const struct voters_probe *voters_probe_of(const struct voters *voters, uint64_t id); /* or NULL */
 void voters_probe_on_request(struct rpc_request *request, void *context); /* VOTERS_PROBE */
-struct voters_state voters_probe_own(const struct metadata_node *node);
-void voters_probe_on_state(struct metadata_node *node); /* it was opened or replaced */
+struct voters_state voters_probe_own(const struct voters *voters);
+void voters_probe_on_state(struct voters *voters); /* it was opened or replaced */
 
 /* voters_change.c */
-void voters_change_turn(struct metadata_node *node);
+void voters_change_turn(struct voters *voters);
 void voters_change_on_request(struct rpc_request *request, void *context); /* JOIN, CHANGE */

@@ -15,12 +15,12 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/voters/voters.h"
 
 #define ASKED_AGAIN_NS 500000000u /* a later call is not the same request */
 
 struct asking {
-    struct metadata_node *node;
+    struct voters *voters;
     struct voters_change change;
     char text[META_TEXT_BYTES_MAX];
 };
@@ -56,62 +56,62 @@ static bool note_visit(void *context, uint64_t id, struct bytes disk)
     return true;
 }
 
-static MUST_USE enum status notes_read(
-    struct metadata_node *node, struct uuid disk, struct notes *out)
+static MUST_USE enum status notes_read(struct voters *voters, struct uuid disk, struct notes *out)
 {
     const struct bill_keys keys = { STORE_KIND_VOTER, 0, UINT64_MAX };
 
     *out = (struct notes){ .disk = disk };
-    return store_item_each(node->store, &keys, note_visit, out);
+    return store_item_each(voters->store, &keys, note_visit, out);
 }
 
-static void command_submit(struct metadata_node *node, struct meta_command command)
+static void command_submit(struct voters *voters, struct meta_command command)
 {
     struct propose_command *op = (struct propose_command *)propose_create(
-        &node->propose, sizeof(*op), &node->voters.command_count, NULL, NULL);
+        voters->propose, sizeof(*op), &voters->command_count, NULL, NULL);
 
     op->command = command;
-    propose_submit(&node->propose, NULL, op);
+    propose_submit(voters->propose, NULL, op);
 }
 
 /* AGAIN: some members were not noted; that is on its way. */
-static MUST_USE enum status members_note(struct metadata_node *node)
+static MUST_USE enum status members_note(struct voters *voters)
 {
-    const struct raft_voters *members = raft_node_members(node->raft);
+    const struct raft_voters *members = raft_node_members(voters->raft);
     struct notes notes;
 
     for (uint32_t i = 0; i < members->count; i++) {
-        TRY(notes_read(node, voters_disk(node, &members->list[i]), &notes));
+        TRY(notes_read(voters, voters_disk(voters, &members->list[i]), &notes));
         if (notes.disk_id != members->list[i].id)
-            command_submit(node, (struct meta_command){ .type = META_VOTER_NOTE,
-                                     .position = members->list[i].id,
-                                     .desired = notes.disk });
+            command_submit(voters, (struct meta_command){ .type = META_VOTER_NOTE,
+                                       .position = members->list[i].id,
+                                       .desired = notes.disk });
     }
-    return node->voters.command_count > 0 ? STATUS_AGAIN : STATUS_OK;
+    return voters->command_count > 0 ? STATUS_AGAIN : STATUS_OK;
 }
 
-static const struct raft_voter *member_of_disk(struct metadata_node *node, struct uuid disk)
+static const struct raft_voter *member_of_disk(struct voters *voters, struct uuid disk)
 {
-    const struct raft_voters *members = raft_node_members(node->raft);
+    const struct raft_voters *members = raft_node_members(voters->raft);
 
     for (uint32_t i = 0; i < members->count; i++) {
-        if (uuid_equal(voters_disk(node, &members->list[i]), disk))
+        if (uuid_equal(voters_disk(voters, &members->list[i]), disk))
             return &members->list[i];
     }
     return NULL;
 }
 
-static void row_remove(struct metadata_node *node, const struct meta_node *row)
+static void row_remove(struct voters *voters, const struct meta_node *row)
 {
-    LOG_EVENT(node->env, LOG_INFO, "voter.retired", "name=\"%.*s\"", NAME(row->name));
-    command_submit(node, (struct meta_command){ .type = META_VOTER_REMOVE,
-                             .row = { .table = META_TABLE_NODE, .node = { .uuid = row->uuid } } });
+    LOG_EVENT(voters->env, LOG_INFO, "voter.retired", "name=\"%.*s\"", NAME(row->name));
+    command_submit(
+        voters, (struct meta_command){ .type = META_VOTER_REMOVE,
+                    .row = { .table = META_TABLE_NODE, .node = { .uuid = row->uuid } } });
 }
 
-static bool is_free(struct metadata_node *node)
+static bool is_free(struct voters *voters)
 {
-    return node->reconcile.is_leading && !node->reconcile.is_disk_full &&
-           node->voters.command_count == 0 && raft_node_may_change(node->raft);
+    return voters->reconcile->is_leading && !voters->reconcile->is_disk_full &&
+           voters->command_count == 0 && raft_node_may_change(voters->raft);
 }
 
 /* ---- joining --------------------------------------------------------------------------------- */
@@ -143,9 +143,9 @@ static bool rival_visit(void *context, const struct meta_row *row)
 
 static MUST_USE enum status join_check_place(struct asking *asking, const struct voters_join *join)
 {
-    struct metadata_node *node = asking->node;
-    const struct raft_voters *members = raft_node_members(node->raft);
-    const char *own = raft_node_own_address(node->raft);
+    struct voters *voters = asking->voters;
+    const struct raft_voters *members = raft_node_members(voters->raft);
+    const char *own = raft_node_own_address(voters->raft);
     enum voters_reach reach = voters_reach(bytes_from_text(own));
     struct rivals rivals = { asking, join, 0 };
 
@@ -160,11 +160,12 @@ static MUST_USE enum status join_check_place(struct asking *asking, const struct
             "the others cannot reach %.*s and %.*s: say --advertise HOST, and --listen and --raft "
             "on an address of their network",
             NAME(join->rpc), NAME(join->raft));
-    TRY(store_all(node->store, META_TABLE_NODE, rival_visit, &rivals));
+    TRY(store_all(voters->store, META_TABLE_NODE, rival_visit, &rivals));
     if (asking->text[0] != 0)
         return STATUS_CONFLICT;
     for (uint32_t i = 0; i < members->count; i++) {
-        if (bytes_equal_text(join->raft, raft_node_member(node->raft, members->list[i].id).address))
+        if (bytes_equal_text(
+                join->raft, raft_node_member(voters->raft, members->list[i].id).address))
             return say(asking, STATUS_CONFLICT,
                 "voter %llu is at %.*s: remove it first, or say another --advertise or --raft",
                 (unsigned long long)members->list[i].id, NAME(join->raft));
@@ -179,7 +180,7 @@ static MUST_USE enum status join_check_place(struct asking *asking, const struct
 static MUST_USE enum status join_check(
     struct asking *asking, const struct voters_join *join, const struct notes *notes)
 {
-    struct store *store = asking->node->store;
+    struct store *store = asking->voters->store;
     struct meta_row row;
     enum status status = store_node(store, store_scratch(store), join->node, &row);
     bool has_row = status == STATUS_OK && !uuid_is_zero(row.node.disk);
@@ -201,15 +202,15 @@ static MUST_USE enum status join_check(
             "the cluster is at format %u: start a later version of TideMQ here",
             store_format(store));
     TRY(join_check_place(asking, join));
-    TRY(metadata_node_grow(asking->node, asking->text, sizeof(asking->text)));
+    TRY(asking->voters->grow(asking->voters->context, asking->text, sizeof(asking->text)));
     return has_row ? STATUS_OK : STATUS_NOT_FOUND;
 }
 
 static MUST_USE enum status join_step(
     struct asking *asking, const struct voters_join *join, uint64_t *out_id)
 {
-    struct metadata_node *node = asking->node;
-    const struct raft_voter *member = member_of_disk(node, join->disk);
+    struct voters *voters = asking->voters;
+    const struct raft_voter *member = member_of_disk(voters, join->disk);
     struct raft_voter newcomer = { .disk = join->disk };
     struct notes notes;
 
@@ -217,17 +218,18 @@ static MUST_USE enum status join_step(
         *out_id = member->id;
         return STATUS_OK;
     }
-    TRY(notes_read(node, join->disk, &notes));
+    TRY(notes_read(voters, join->disk, &notes));
     TRY(join_check(asking, join, &notes));
-    TRY(members_note(node));
+    TRY(members_note(voters));
     newcomer.id = notes.last_id + 1;
-    if (BUG(node->env, voter_id_reused))
+    if (BUG(voters->env, voter_id_reused))
         newcomer.id =
-            raft_node_members(node->raft)->list[raft_node_members(node->raft)->count - 1].id + 1;
+            raft_node_members(voters->raft)->list[raft_node_members(voters->raft)->count - 1].id +
+            1;
     (void)text_copy(newcomer.address, sizeof(newcomer.address), join->raft);
-    LOG_EVENT(node->env, LOG_INFO, "voter.added", "voter=%llu name=\"%.*s\" address=%s",
+    LOG_EVENT(voters->env, LOG_INFO, "voter.added", "voter=%llu name=\"%.*s\" address=%s",
         (unsigned long long)newcomer.id, NAME(join->name), newcomer.address);
-    raft_node_add(node->raft, &newcomer);
+    raft_node_add(voters->raft, &newcomer);
     return STATUS_AGAIN;
 }
 
@@ -237,12 +239,12 @@ struct label {
     char text[NAME_BYTES_MAX + 1];
 };
 
-static struct label label_of(struct metadata_node *node, const struct raft_voter *member)
+static struct label label_of(struct voters *voters, const struct raft_voter *member)
 {
     struct label label;
     struct meta_row row;
 
-    if (voters_row(node, voters_disk(node, member), &row) == STATUS_OK)
+    if (voters_row(voters, voters_disk(voters, member), &row) == STATUS_OK)
         (void)text_copy(label.text, sizeof(label.text), row.node.name);
     else
         (void)text_format(label.text, sizeof(label.text), "%llu", (unsigned long long)member->id);
@@ -257,12 +259,11 @@ static void proof_on_done(struct raft_proposal *proposal)
 /* Who died a moment ago was heard lately, and its last words may still be on their way. So only
  * those count that have stored an entry which was made after the change was asked for. `*out_no`:
  * what not being fit means by now, AGAIN or CONFLICT. */
-static struct voters_rule look_with_proof(struct metadata_node *node, enum status *out_no)
+static struct voters_rule look_with_proof(struct voters *voters, enum status *out_no)
 {
-    struct voters *voters = &node->voters;
-    struct raft_node_status raft = raft_node_status(node->raft);
-    uint64_t now_ns = env_now_ns(node->env);
-    uint64_t patience_ns = (1000u + metadata_node_election_ms(node)) * 1000000ull;
+    struct raft_node_status raft = raft_node_status(voters->raft);
+    uint64_t now_ns = env_now_ns(voters->env);
+    uint64_t patience_ns = (1000u + voters->election_ms) * 1000000ull;
 
     if (voters->proof.term != raft.term || now_ns - voters->proof.asked_ns > ASKED_AGAIN_NS) {
         voters->proof.term = raft.term;
@@ -273,21 +274,21 @@ static struct voters_rule look_with_proof(struct metadata_node *node, enum statu
     if (raft.last_index < voters->proof.index && !voters->proof.has_entry) {
         voters->proof.has_entry = true;
         voters->proof.entry = (struct raft_proposal){ .done = proof_on_done };
-        raft_node_propose(node->raft, &voters->proof.entry);
+        raft_node_propose(voters->raft, &voters->proof.entry);
     }
     *out_no = now_ns - voters->proof.begun_ns < patience_ns ? STATUS_AGAIN : STATUS_CONFLICT;
-    return voters_look(node, voters->proof.index);
+    return voters_look(voters, voters->proof.index);
 }
 
 static MUST_USE enum status quorum_refuse(struct asking *asking, enum status status,
     const struct voters_rule *rule, const struct raft_voter *but)
 {
-    const struct raft_voters *members = raft_node_members(asking->node->raft);
+    const struct raft_voters *members = raft_node_members(asking->voters->raft);
 
     for (uint32_t i = 0; i < rule->count; i++) {
         if (!rule->members[i].is_voter || rule->members[i].is_fit || &members->list[i] == but)
             continue;
-        struct label unfit = label_of(asking->node, &members->list[i]);
+        struct label unfit = label_of(asking->voters, &members->list[i]);
         return say(asking, status,
             "the voters that are well would be no majority: %s is down or behind. Bring it back, "
             "or remove it first: tidectl meta remove %s",
@@ -306,51 +307,51 @@ static bool is_fit(const struct voters_rule *rule, uint64_t id)
     return false;
 }
 
-static void promote_now(struct metadata_node *node, uint64_t id)
+static void promote_now(struct voters *voters, uint64_t id)
 {
-    LOG_EVENT(node->env, LOG_INFO, "voter.promoted", "voter=%llu", (unsigned long long)id);
-    raft_node_promote(node->raft, id);
+    LOG_EVENT(voters->env, LOG_INFO, "voter.promoted", "voter=%llu", (unsigned long long)id);
+    raft_node_promote(voters->raft, id);
 }
 
 static MUST_USE enum status promote(struct asking *asking, const struct raft_voter *member)
 {
-    struct metadata_node *node = asking->node;
+    struct voters *voters = asking->voters;
     enum status no;
 
     if (!member->is_standby)
         return STATUS_OK;
-    struct voters_rule rule = look_with_proof(node, &no);
+    struct voters_rule rule = look_with_proof(voters, &no);
     if (!is_fit(&rule, member->id))
         return say(asking, no,
             "it is down, or has not caught up yet: wait for it with tidectl meta join %s",
-            label_of(node, member).text);
+            label_of(voters, member).text);
     if (!voters_rule_has_quorum(&rule, member->id, true))
         return quorum_refuse(asking, no, &rule, member);
     if (asking->change.is_dry_run)
         return STATUS_OK;
-    TRY(members_note(node));
-    promote_now(node, member->id);
+    TRY(members_note(voters));
+    promote_now(voters, member->id);
     return STATUS_AGAIN;
 }
 
 static MUST_USE enum status remove_member(struct asking *asking, const struct raft_voter *member)
 {
-    struct metadata_node *node = asking->node;
+    struct voters *voters = asking->voters;
     enum status no;
-    struct voters_rule rule = look_with_proof(node, &no);
+    struct voters_rule rule = look_with_proof(voters, &no);
 
     if (!member->is_standby && !voters_rule_has_quorum(&rule, member->id, false) &&
-        !(BUG(node->env, quorum_not_checked) && member->id != rule.leader_id))
+        !(BUG(voters->env, quorum_not_checked) && member->id != rule.leader_id))
         return quorum_refuse(asking, no, &rule, member);
     if (asking->change.is_dry_run)
         return STATUS_OK;
-    TRY(members_note(node));
+    TRY(members_note(voters));
     if (member->id == rule.leader_id) { /* T8: the next leader does it */
-        raft_node_transfer(node->raft, voters_rule_successor(&rule));
+        raft_node_transfer(voters->raft, voters_rule_successor(&rule));
         return STATUS_AGAIN;
     }
-    LOG_EVENT(node->env, LOG_INFO, "voter.removed", "voter=%llu", (unsigned long long)member->id);
-    raft_node_remove(node->raft, member->id);
+    LOG_EVENT(voters->env, LOG_INFO, "voter.removed", "voter=%llu", (unsigned long long)member->id);
+    raft_node_remove(voters->raft, member->id);
     return STATUS_AGAIN;
 }
 
@@ -359,45 +360,46 @@ static MUST_USE enum status remove_row(struct asking *asking, const struct meta_
 {
     if (row->state == META_NODE_REMOVED || asking->change.is_dry_run)
         return STATUS_OK;
-    row_remove(asking->node, row);
+    row_remove(asking->voters, row);
     return STATUS_AGAIN;
 }
 
 static MUST_USE enum status transfer(struct asking *asking, const struct raft_voter *member)
 {
-    struct metadata_node *node = asking->node;
-    struct raft_node_status raft = raft_node_status(node->raft);
+    struct voters *voters = asking->voters;
+    struct raft_node_status raft = raft_node_status(voters->raft);
     enum status no;
 
     if (member != NULL ? member->id == raft.id : raft.term > asking->change.index)
         return STATUS_OK;
     if (member != NULL && member->is_standby)
         return say(asking, STATUS_CONFLICT, "it has no vote: promote it first");
-    struct voters_rule rule = look_with_proof(node, &no);
+    struct voters_rule rule = look_with_proof(voters, &no);
     uint64_t id = member != NULL ? member->id : voters_rule_successor(&rule);
     if (!is_fit(&rule, id))
         return say(asking, no, "%s: tidectl meta list shows more",
             member != NULL ? "it is down or behind" : "no other voter is well");
     if (asking->change.is_dry_run)
         return STATUS_OK;
-    raft_node_transfer(node->raft, id);
+    raft_node_transfer(voters->raft, id);
     return STATUS_AGAIN;
 }
 
 static MUST_USE enum status change_step(struct asking *asking)
 {
-    struct metadata_node *node = asking->node;
+    struct voters *voters = asking->voters;
     const struct voters_change *change = &asking->change;
-    const struct raft_voters *members = raft_node_members(node->raft);
+    const struct raft_voters *members = raft_node_members(voters->raft);
     const struct raft_voter *member = NULL;
     struct meta_row row;
-    enum status status = store_node(node->store, store_scratch(node->store), change->node, &row);
+    enum status status =
+        store_node(voters->store, store_scratch(voters->store), change->node, &row);
     bool has_row = status == STATUS_OK && row.node.role == META_ROLE_META;
 
     if (status != STATUS_NOT_FOUND)
         TRY(status);
     if (has_row)
-        member = member_of_disk(node, row.node.disk);
+        member = member_of_disk(voters, row.node.disk);
     for (uint32_t i = 0; i < members->count && !has_row; i++) {
         if (members->list[i].id == change->id)
             member = &members->list[i];
@@ -414,14 +416,14 @@ static MUST_USE enum status change_step(struct asking *asking)
 
 static MUST_USE enum status snapshot(struct asking *asking)
 {
-    struct metadata_node *node = asking->node;
-    struct raft_node_status raft = raft_node_status(node->raft);
+    struct voters *voters = asking->voters;
+    struct raft_node_status raft = raft_node_status(voters->raft);
 
     if (asking->change.is_dry_run ||
         (raft.snapshot_index >= asking->change.index && !raft.is_snapshotting))
         return STATUS_OK;
     if (raft.applied_index >= asking->change.index && !raft.is_snapshotting)
-        metadata_node_checkpoint(node, 0);
+        voters->snapshot(voters->context);
     return say(asking, STATUS_AGAIN, "it has not come so far in the log, or the members change");
 }
 
@@ -430,7 +432,7 @@ static MUST_USE enum status snapshot(struct asking *asking)
 static MUST_USE enum status request_step(
     struct asking *asking, const struct rpc_request *request, uint64_t *out_id)
 {
-    struct metadata_node *node = asking->node;
+    struct voters *voters = asking->voters;
     bool joins = request->method == VOTERS_JOIN;
     struct voters_join join;
 
@@ -440,18 +442,18 @@ static MUST_USE enum status request_step(
     if (joins && !command_speaks_for(&request->peer, join.node))
         return say(asking, STATUS_DENIED, "the node is not the one of this certificate");
     if (asking->change.action == VOTERS_SNAPSHOT)
-        return node->sm.now == NODE_SERVING ? snapshot(asking) : STATUS_UNAVAILABLE;
-    if (node->sm.now != NODE_SERVING || !raft_node_status(node->raft).is_leader)
+        return lifecycle_is(voters->life, NODE_SERVING) ? snapshot(asking) : STATUS_UNAVAILABLE;
+    if (!lifecycle_is(voters->life, NODE_SERVING) || !raft_node_status(voters->raft).is_leader)
         return STATUS_NOT_LEADER;
-    if (node->reconcile.is_disk_full)
+    if (voters->reconcile->is_disk_full)
         return say(asking, STATUS_FULL, "the leader's disk is full: free some space");
-    if (!is_free(node))
+    if (!is_free(voters))
         return STATUS_AGAIN;
-    if (store_format(node->store) < VOTERS_FORMAT && asking->change.action != VOTERS_TRANSFER)
+    if (store_format(voters->store) < VOTERS_FORMAT && asking->change.action != VOTERS_TRANSFER)
         return say(asking, STATUS_VERSION,
             "members change from format %u on, and the cluster is at %u: upgrade every node, then "
             "run `tidectl cluster upgrade finalize`",
-            VOTERS_FORMAT, store_format(node->store));
+            VOTERS_FORMAT, store_format(voters->store));
     return joins ? join_step(asking, &join, out_id) : change_step(asking);
 }
 
@@ -463,28 +465,28 @@ static void log_change(const struct asking *asking, const struct tls_peer *peer,
     char caller[TEXT_UUID_BYTES];
 
     text_hex(peer->node_uuid, sizeof(peer->node_uuid), false, caller);
-    LOG_EVENT(asking->node->env, LOG_INFO, "operator.command",
+    LOG_EVENT(asking->voters->env, LOG_INFO, "operator.command",
         "caller=%s command=meta_%s instance=0 name=\"%llu\" outcome=%s index=%llu", caller,
         names[asking->change.action], (unsigned long long)asking->change.id, status_name(status),
-        (unsigned long long)store_applied_index(asking->node->store));
+        (unsigned long long)store_applied_index(asking->voters->store));
     events_service_operated(
-        asking->node, peer, actions[asking->change.action], asking->change.node, status);
+        asking->voters->events, peer, actions[asking->change.action], asking->change.node, status);
 }
 
 void voters_change_on_request(struct rpc_request *request, void *context)
 {
-    struct asking asking = { .node = (struct metadata_node *)context };
+    struct asking asking = { .voters = (struct voters *)context };
     uint8_t bytes[META_TEXT_BYTES_MAX + 32];
     struct writer out = writer_make(bytes, sizeof(bytes));
     uint64_t id = 0;
     enum status status = request_step(&asking, request, &id);
 
     if (status == STATUS_NOT_LEADER) {
-        service_refuse(asking.node, request, status);
+        asking.voters->redirect(asking.voters->context, request);
         return;
     }
     if (status != STATUS_AGAIN && asking.change.action != 0) {
-        asking.node->voters.proof.term = 0;
+        asking.voters->proof.term = 0;
         if (!asking.change.is_dry_run)
             log_change(&asking, &request->peer, status);
     }
@@ -499,7 +501,7 @@ void voters_change_on_request(struct rpc_request *request, void *context)
 }
 
 struct sweep {
-    struct metadata_node *node;
+    struct voters *voters;
     struct uuid nodes[VOTERS_LISTED_MAX]; /* that are no members, and not removed */
     uint32_t count;
 };
@@ -509,45 +511,45 @@ static bool sweep_visit(void *context, const struct meta_row *row)
     struct sweep *sweep = (struct sweep *)context;
 
     if (row->node.role == META_ROLE_META && row->node.state != META_NODE_REMOVED &&
-        member_of_disk(sweep->node, row->node.disk) == NULL)
+        member_of_disk(sweep->voters, row->node.disk) == NULL)
         sweep->nodes[sweep->count++] = row->node.uuid;
     return sweep->count < VOTERS_LISTED_MAX;
 }
 
 /* Who was a member and is none any more: the end of a removal whose caller may have gone. */
-static MUST_USE enum status sweep_former(struct metadata_node *node)
+static MUST_USE enum status sweep_former(struct voters *voters)
 {
-    struct sweep sweep = { .node = node };
+    struct sweep sweep = { .voters = voters };
     struct meta_row row;
     struct notes notes;
 
-    TRY(store_all(node->store, META_TABLE_NODE, sweep_visit, &sweep));
+    TRY(store_all(voters->store, META_TABLE_NODE, sweep_visit, &sweep));
     for (uint32_t i = 0; i < sweep.count; i++) {
-        TRY(store_node(node->store, store_scratch(node->store), sweep.nodes[i], &row));
-        TRY(notes_read(node, row.node.disk, &notes));
+        TRY(store_node(voters->store, store_scratch(voters->store), sweep.nodes[i], &row));
+        TRY(notes_read(voters, row.node.disk, &notes));
         if (notes.disk_id != 0)
-            row_remove(node, &row.node);
+            row_remove(voters, &row.node);
     }
-    return node->voters.command_count > 0 ? STATUS_AGAIN : STATUS_OK;
+    return voters->command_count > 0 ? STATUS_AGAIN : STATUS_OK;
 }
 
-void voters_change_turn(struct metadata_node *node)
+void voters_change_turn(struct voters *voters)
 {
-    uint64_t term = reconcile_term(&node->reconcile);
+    uint64_t term = reconcile_term(voters->reconcile);
 
-    metadata_node_renew_alone(node);
-    if (!is_free(node) || store_format(node->store) < VOTERS_FORMAT)
+    voters->renew_alone(voters->context);
+    if (!is_free(voters) || store_format(voters->store) < VOTERS_FORMAT)
         return;
-    if (node->voters.swept_term != term && sweep_former(node) != STATUS_OK)
+    if (voters->swept_term != term && sweep_former(voters) != STATUS_OK)
         return;
-    node->voters.swept_term = term;
-    if (raft_node_members(node->raft)->count == 1)
+    voters->swept_term = term;
+    if (raft_node_members(voters->raft)->count == 1)
         return;
-    struct voters_rule rule = voters_look(node, 0);
+    struct voters_rule rule = voters_look(voters, 0);
     uint64_t successor = voters_rule_successor(&rule);
     uint64_t promoted = voters_rule_next_promotion(&rule);
-    if (node->voters.is_outvoted && successor != 0)
-        raft_node_transfer(node->raft, successor);
-    else if (promoted != 0 && members_note(node) == STATUS_OK)
-        promote_now(node, promoted);
+    if (voters->is_outvoted && successor != 0)
+        raft_node_transfer(voters->raft, successor);
+    else if (promoted != 0 && members_note(voters) == STATUS_OK)
+        promote_now(voters, promoted);
 }

@@ -5,41 +5,41 @@
  *
  * The same calls measure the round trips, to warn of an election timeout that is too short. */
 #include "base/assert.h"
-#include "meta/metadata_node_private.h"
+#include "meta/voters/voters.h"
 
 #define PROBE_NS  1000000000u
 #define TIMES_NS  10000000000u /* means are taken over it */
 #define TIMES_MIN 4u           /* of so many, at least */
 
-const struct voters_probe *voters_probe_of(const struct metadata_node *node, uint64_t id)
+const struct voters_probe *voters_probe_of(const struct voters *voters, uint64_t id)
 {
     for (uint32_t i = 0; i < RAFT_VOTERS_MAX; i++) {
-        if (node->voters.probes[i].id == id)
-            return &node->voters.probes[i];
+        if (voters->probes[i].id == id)
+            return &voters->probes[i];
     }
     return NULL;
 }
 
-struct voters_state voters_probe_own(const struct metadata_node *node)
+struct voters_state voters_probe_own(const struct voters *voters)
 {
-    return (struct voters_state){ .applied_index = store_applied_index(node->store),
-        .hash = store_hash(node->store),
-        .serves = node->sm.now == NODE_SERVING && !node->voters.is_outvoted &&
-                  !seal_keeper_is_missing(node),
-        .abilities = succession_abilities(node) };
+    return (struct voters_state){ .applied_index = store_applied_index(voters->store),
+        .hash = store_hash(voters->store),
+        .serves = lifecycle_is(voters->life, NODE_SERVING) && !voters->is_outvoted &&
+                  !seal_keeper_is_missing(voters->keeper),
+        .abilities = succession_abilities(voters) };
 }
 
-void voters_probe_on_state(struct metadata_node *node)
+void voters_probe_on_state(struct voters *voters)
 {
-    node->voters.history.count = 0;
+    voters->history.count = 0;
     voters_rule_history_add(
-        &node->voters.history, store_applied_index(node->store), store_hash(node->store));
+        &voters->history, store_applied_index(voters->store), store_hash(voters->store));
 }
 
 void voters_probe_on_request(struct rpc_request *request, void *context)
 {
-    const struct metadata_node *node = (const struct metadata_node *)context;
-    struct voters_state state = voters_probe_own(node);
+    const struct voters *voters = (const struct voters *)context;
+    struct voters_state state = voters_probe_own(voters);
     uint8_t bytes[VOTERS_STATE_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
@@ -54,7 +54,7 @@ void voters_probe_on_request(struct rpc_request *request, void *context)
  * they meet again. */
 static void compare_with_others(struct voters_probe *probe)
 {
-    struct voters_probe *probes = probe->node->voters.probes;
+    struct voters_probe *probes = probe->voters->probes;
 
     for (uint32_t i = 0; i < RAFT_VOTERS_MAX; i++) {
         struct voters_probe *other = &probes[i];
@@ -69,20 +69,20 @@ static void compare_with_others(struct voters_probe *probe)
 
 static void compare(struct voters_probe *probe, struct voters_state theirs)
 {
-    struct metadata_node *node = probe->node;
+    struct voters *voters = probe->voters;
     uint64_t ours;
 
-    if (theirs.applied_index > store_applied_index(node->store)) {
+    if (theirs.applied_index > store_applied_index(voters->store)) {
         if (probe->uncompared.applied_index == 0)
             probe->uncompared = theirs;
         return;
     }
     /* Before format 9, versions were free in the words of an answer, which the state remembers. */
-    if (store_format(node->store) < VOTERS_FORMAT ||
-        !voters_rule_history_at(&node->voters.history, theirs.applied_index, &ours))
+    if (store_format(voters->store) < VOTERS_FORMAT ||
+        !voters_rule_history_at(&voters->history, theirs.applied_index, &ours))
         return;
     if (ours != theirs.hash && probe->hash != VOTERS_HASH_DIFFERS)
-        LOG_EVENT(node->env, LOG_ERROR, "voter.state_differs",
+        LOG_EVENT(voters->env, LOG_ERROR, "voter.state_differs",
             "voter=%llu index=%llu ours=%016llx theirs=%016llx", (unsigned long long)probe->id,
             (unsigned long long)theirs.applied_index, (unsigned long long)ours,
             (unsigned long long)theirs.hash);
@@ -92,14 +92,14 @@ static void compare(struct voters_probe *probe, struct voters_state theirs)
 }
 
 /* The voters that have this member's state, which is not ours. */
-static uint32_t rival_count(const struct metadata_node *node, const struct voters_probe *probe)
+static uint32_t rival_count(const struct voters *voters, const struct voters_probe *probe)
 {
-    const struct raft_voters *members = raft_node_members(node->raft);
-    const struct voters_probe *probes = node->voters.probes;
+    const struct raft_voters *members = raft_node_members(voters->raft);
+    const struct voters_probe *probes = voters->probes;
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < members->count; i++) {
-        const struct voters_probe *other = voters_probe_of(node, members->list[i].id);
+        const struct voters_probe *other = voters_probe_of(voters, members->list[i].id);
 
         count += other != NULL && !members->list[i].is_standby && probe->agrees[other - probes] &&
                  other->agrees[probe - probes];
@@ -107,36 +107,37 @@ static uint32_t rival_count(const struct metadata_node *node, const struct voter
     return count;
 }
 
-static void judge(struct metadata_node *node)
+static void judge(struct voters *voters)
 {
-    const struct raft_voters *members = raft_node_members(node->raft);
-    struct raft_node_status raft = raft_node_status(node->raft);
+    const struct raft_voters *members = raft_node_members(voters->raft);
+    struct raft_node_status raft = raft_node_status(voters->raft);
     struct voters_rule_tally tally = { .voter_count = raft_voters_voting_count(members) };
     uint32_t different_count = 0;
 
-    node->voters.differing_count = 0;
+    voters->differing_count = 0;
     for (uint32_t i = 0; i < members->count; i++) {
         const struct raft_voter *member = &members->list[i];
-        const struct voters_probe *probe = voters_probe_of(node, member->id);
+        const struct voters_probe *probe = voters_probe_of(voters, member->id);
         enum voters_hash hash = probe == NULL ? VOTERS_HASH_UNKNOWN : probe->hash;
 
-        node->voters.differing_count += hash == VOTERS_HASH_DIFFERS;
+        voters->differing_count += hash == VOTERS_HASH_DIFFERS;
         if (member->is_standby)
             continue;
         tally.same_count += member->id == raft.id || hash == VOTERS_HASH_SAME;
         if (hash == VOTERS_HASH_DIFFERS)
-            tally.rival_count = u32_max(tally.rival_count, rival_count(node, probe));
+            tally.rival_count = u32_max(tally.rival_count, rival_count(voters, probe));
         different_count += hash == VOTERS_HASH_DIFFERS;
         tally.leader_differs |= member->id == raft.leader_id && hash == VOTERS_HASH_DIFFERS;
     }
     bool is_outvoted = voters_rule_is_outvoted(&tally);
-    if (is_outvoted && !node->voters.is_outvoted)
-        LOG_EVENT(node->env, LOG_ERROR, "voter.outvoted", "voters=%u different=%u",
+    if (is_outvoted && !voters->is_outvoted)
+        LOG_EVENT(voters->env, LOG_ERROR, "voter.outvoted", "voters=%u different=%u",
             tally.voter_count, different_count);
-    node->voters.outvoted = node->voters.is_outvoted = is_outvoted;
+    voters->outvoted = voters->is_outvoted = is_outvoted;
     /* A voter whose disk hangs applies nothing, so its watchers would not hear of any change. */
-    watch_suspend(node->watch, is_outvoted || witnesses_is_stuck(node) ||
-                                   (node->succession.is_disk_hung != 0 && tally.voter_count > 1));
+    watch_suspend(
+        voters->watch, is_outvoted || witnesses_is_stuck(voters->witnesses) ||
+                           (voters->succession.is_disk_hung != 0 && tally.voter_count > 1));
 }
 
 /* ---- asking ---------------------------------------------------------------------------------- */
@@ -157,12 +158,12 @@ static MUST_USE enum status answer_decode(const struct rpc_call *call, struct vo
 static void on_answer(struct rpc_call *call)
 {
     struct voters_probe *probe = CONTAINER_OF(call, struct voters_probe, call);
-    struct metadata_node *node = probe->node;
+    struct voters *voters = probe->voters;
 
     probe->is_asking = false;
-    if (node->sm.now != NODE_SERVING || answer_decode(call, &probe->told) != STATUS_OK)
+    if (!lifecycle_is(voters->life, NODE_SERVING) || answer_decode(call, &probe->told) != STATUS_OK)
         return;
-    probe->answered_ns = env_now_ns(node->env);
+    probe->answered_ns = env_now_ns(voters->env);
     probe->trip_ns += probe->answered_ns - probe->asked_ns;
     probe->trip_count++;
     compare(probe, probe->told);
@@ -170,32 +171,32 @@ static void on_answer(struct rpc_call *call)
 
 static void ask(struct voters_probe *probe)
 {
-    struct metadata_node *node = probe->node;
-    struct rpc_client *client = raft_node_member(node->raft, probe->id).client;
-    uint64_t now_ns = env_now_ns(node->env);
+    struct voters *voters = probe->voters;
+    struct rpc_client *client = raft_node_member(voters->raft, probe->id).client;
+    uint64_t now_ns = env_now_ns(voters->env);
     bool is_due = !probe->told.serves || now_ns - probe->asked_ns >= PROBE_NS;
 
     /* Those that differ are asked in the same turns, so that they answer for the same index. */
     is_due |= probe->hash == VOTERS_HASH_DIFFERS && now_ns / PROBE_NS != probe->asked_ns / PROBE_NS;
-    is_due |= node->succession.better_ns != 0; /* a hand-over must not rest on an old answer */
+    is_due |= voters->succession.better_ns != 0; /* a hand-over must not rest on an old answer */
 
     if (probe->is_asking || !is_due || client == NULL || !rpc_client_is_up(client))
         return;
     probe->is_asking = true;
     probe->asked_ns = now_ns;
-    probe->call = (struct rpc_call){ .method = store_format(node->store) < VOTERS_FORMAT
+    probe->call = (struct rpc_call){ .method = store_format(voters->store) < VOTERS_FORMAT
                                                    ? (uint16_t)META_STATUS
                                                    : (uint16_t)VOTERS_PROBE,
-        .deadline_ns = now_ns + PROBE_NS + metadata_node_election_ms(node) * 1000000ull,
+        .deadline_ns = now_ns + PROBE_NS + voters->election_ms * 1000000ull,
         .done = on_answer };
     rpc_client_call(client, &probe->call);
 }
 
-static void probes_follow_members(struct metadata_node *node)
+static void probes_follow_members(struct voters *voters)
 {
-    struct raft_voters members = *raft_node_members(node->raft);
-    struct voters_probe *probes = node->voters.probes;
-    uint64_t own_id = raft_node_status(node->raft).id;
+    struct raft_voters members = *raft_node_members(voters->raft);
+    struct voters_probe *probes = voters->probes;
+    uint64_t own_id = raft_node_status(voters->raft).id;
 
     for (struct voters_probe *probe = probes; probe < probes + RAFT_VOTERS_MAX; probe++) {
         if (raft_voters_find(&members, probe->id) == NULL)
@@ -203,8 +204,8 @@ static void probes_follow_members(struct metadata_node *node)
         for (uint32_t i = 0; i < members.count && probe->id == 0 && !probe->is_asking; i++) {
             uint64_t id = members.list[i].id;
 
-            if (id != own_id && voters_probe_of(node, id) == NULL)
-                *probe = (struct voters_probe){ .node = node, .id = id };
+            if (id != own_id && voters_probe_of(voters, id) == NULL)
+                *probe = (struct voters_probe){ .voters = voters, .id = id };
         }
     }
 }
@@ -213,15 +214,14 @@ static void probes_follow_members(struct metadata_node *node)
 
 /* An election takes two round trips (the pre-vote is one), and a write at the candidate and then at
  * the voter. Above half the timeout, elections begin to overtake each other. */
-static void times_look(struct metadata_node *node)
+static void times_look(struct voters *voters)
 {
-    struct voters *voters = &node->voters;
-    struct raft_node_status raft = raft_node_status(node->raft);
+    struct raft_node_status raft = raft_node_status(voters->raft);
     uint64_t batch_count = raft.batch_count - voters->batch_count;
 
-    if (env_now_ns(node->env) - voters->timed_ns < TIMES_NS)
+    if (env_now_ns(voters->env) - voters->timed_ns < TIMES_NS)
         return;
-    voters->timed_ns = env_now_ns(node->env);
+    voters->timed_ns = env_now_ns(voters->env);
     if (batch_count >= TIMES_MIN) {
         voters->write_us = (raft.batch_ns - voters->batch_ns) / batch_count / 1000;
         voters->batch_count = raft.batch_count;
@@ -234,21 +234,21 @@ static void times_look(struct metadata_node *node)
         at->trip_ns = at->trip_count = 0;
     }
     uint64_t needed_ms = 2 * 2 * (voters->write_us + voters->trip_us) / 1000;
-    uint32_t election_ms = metadata_node_election_ms(node);
-    bool is_too_slow = raft_node_members(node->raft)->count > 1 && needed_ms > election_ms;
+    uint32_t election_ms = voters->election_ms;
+    bool is_too_slow = raft_node_members(voters->raft)->count > 1 && needed_ms > election_ms;
     if (is_too_slow && !voters->is_too_slow)
-        LOG_EVENT(node->env, LOG_WARN, "raft.timeout_too_short",
+        LOG_EVENT(voters->env, LOG_WARN, "raft.timeout_too_short",
             "election_timeout_ms=%u write_us=%llu round_trip_us=%llu advised_ms=%llu", election_ms,
             (unsigned long long)voters->write_us, (unsigned long long)voters->trip_us,
             (unsigned long long)(2 * needed_ms));
     voters->is_too_slow = is_too_slow;
 }
 
-void voters_probe_turn(struct metadata_node *node)
+void voters_probe_turn(struct voters *voters)
 {
-    struct voters_probe *probes = node->voters.probes;
+    struct voters_probe *probes = voters->probes;
 
-    probes_follow_members(node);
+    probes_follow_members(voters);
     for (struct voters_probe *probe = probes; probe < probes + RAFT_VOTERS_MAX; probe++) {
         struct voters_state waiting = probe->uncompared;
 
@@ -259,6 +259,6 @@ void voters_probe_turn(struct metadata_node *node)
             compare(probe, waiting);
         ask(probe);
     }
-    judge(node);
-    times_look(node);
+    judge(voters);
+    times_look(voters);
 }

@@ -2,7 +2,6 @@
 #include "meta/voters/witnesses.h"
 
 #include "base/assert.h"
-#include "meta/metadata_node_private.h"
 #include "net/proto/probe.h"
 #include "net/program/refusal.h"
 
@@ -49,13 +48,12 @@ static bool census_visit(void *context, const struct meta_row *row)
 
 /* Every storage node that was running has seen every command, so the first report is usually
  * enough. The others are awaited in case that node was down, or was restored as well. */
-static bool has_heard_storage(struct metadata_node *node)
+static bool has_heard_storage(struct witnesses *witnesses)
 {
-    const struct witnesses *witnesses = &node->witnesses;
     struct census census = { .witnesses = witnesses };
-    uint64_t waited_ms = (env_now_ns(node->env) - witnesses->first_report_ns) / NS_PER_MS;
+    uint64_t waited_ms = (env_now_ns(witnesses->env) - witnesses->first_report_ns) / NS_PER_MS;
 
-    if (store_all(node->store, META_TABLE_NODE, census_visit, &census) != STATUS_OK)
+    if (store_all(witnesses->store, META_TABLE_NODE, census_visit, &census) != STATUS_OK)
         return false;
     if (census.count == 0 || (witnesses->storage_count > 0 && waited_ms >= ANY_MS))
         return true;
@@ -86,19 +84,19 @@ static bool is_voting(const struct raft_voters *members, uint64_t id)
     return false;
 }
 
-static struct voters_heard voters_heard(struct metadata_node *node)
+static struct voters_heard voters_heard(struct witnesses *witnesses)
 {
-    const struct raft_voters *members = raft_node_members(node->raft);
+    const struct raft_voters *members = raft_node_members(witnesses->raft);
     struct voters_heard heard = { 0 };
 
     for (uint32_t i = 0; i < RAFT_VOTERS_MAX; i++) {
-        const struct witnesses_peer *peer = &node->witnesses.peers[i];
+        const struct witnesses_peer *peer = &witnesses->peers[i];
 
         if (!is_voting(members, peer->id) || peer->answered_ns == 0 ||
-            env_now_ns(node->env) - peer->answered_ns > FRESH_MS * NS_PER_MS)
+            env_now_ns(witnesses->env) - peer->answered_ns > FRESH_MS * NS_PER_MS)
             continue;
         heard.count++;
-        heard.stale_count += confirms_loss(&node->witnesses.standing, &peer->standing);
+        heard.stale_count += confirms_loss(&witnesses->standing, &peer->standing);
         if (witness_is_before(heard.longest, peer->standing.last))
             heard.longest = peer->standing.last;
     }
@@ -112,56 +110,54 @@ static bool is_stale(const struct witness_standing *standing)
     return standing->is_lacking || standing->is_forked;
 }
 
-static void judge(struct metadata_node *node)
+static void judge(struct witnesses *witnesses)
 {
-    struct witnesses *witnesses = &node->witnesses;
     struct witness_standing *own = &witnesses->standing;
-    const struct raft_node_status raft = raft_node_status(node->raft);
-    uint32_t voter_count = raft_voters_voting_count(raft_node_members(node->raft));
-    const struct voters_heard heard = voters_heard(node);
+    const struct raft_node_status raft = raft_node_status(witnesses->raft);
+    uint32_t voter_count = raft_voters_voting_count(raft_node_members(witnesses->raft));
+    const struct voters_heard heard = voters_heard(witnesses);
     /* Every majority that included this voter has a second member among so many others. */
     bool has_voters = voter_count > 1 && heard.count >= voter_count - voter_count / 2;
 
-    *own = (struct witness_standing){ .node = node->id.identity.node,
-        .applied = raft_node_mark(node->raft, raft.applied_index),
-        .last = raft_node_mark(node->raft, raft.last_index),
+    *own = (struct witness_standing){ .node = witnesses->identity->node,
+        .applied = raft_node_mark(witnesses->raft, raft.applied_index),
+        .last = raft_node_mark(witnesses->raft, raft.last_index),
         .floor = witnesses->floor,
         .term = raft.term,
-        .watch_index = watch_index(node->watch),
+        .watch_index = watch_index(witnesses->watch),
         .is_leader = raft.is_leader,
         .has_leader = raft.leader_id != 0,
         .is_alarmed = witnesses->stale != 0,
-        .is_lacking = raft_node_match(node->raft, witnesses->floor) != RAFT_NODE_HAS,
-        .is_forked = raft_node_match(node->raft, witnesses->fork) == RAFT_NODE_FORKS ||
+        .is_lacking = raft_node_match(witnesses->raft, witnesses->floor) != RAFT_NODE_HAS,
+        .is_forked = raft_node_match(witnesses->raft, witnesses->fork) == RAFT_NODE_FORKS ||
                      witnesses->needed_era > witness_era(raft.last_index) || raft.is_forked,
         .is_restored = raft.has_forgetful_follower };
     /* A later era is an operator's decision, which overrides the wait. */
     witnesses->is_verified = witnesses->is_verified ||
                              (has_voters && raft.leader_id != 0 && !is_stale(own)) ||
                              witness_era(witnesses->floor.index) > witness_era(raft.last_index) ||
-                             has_heard_storage(node);
+                             has_heard_storage(witnesses);
     own->is_waiting = !witnesses->is_verified && !has_voters;
 
     /* Another voter may hold a committed entry without knowing that it is committed. */
     bool defers = !witnesses->is_verified ||
-                  env_now_ns(node->env) - witnesses->started_ns < DEFER_MS * NS_PER_MS;
+                  env_now_ns(witnesses->env) - witnesses->started_ns < DEFER_MS * NS_PER_MS;
     struct raft_node_guard guard = { own->is_waiting, is_stale(own), witnesses->floor };
     if (defers && raft.leader_id == 0 && witness_is_before(guard.floor, heard.longest))
         guard.floor = heard.longest;
-    raft_node_guard(node->raft, &guard);
-    if (is_stale(own) && node->reconcile.is_leading) {
+    raft_node_guard(witnesses->raft, &guard);
+    if (is_stale(own) && witnesses->reconcile->is_leading) {
         witnesses->has_stopped_duties = true;
-        reconcile_stop(&node->reconcile);
+        reconcile_stop(witnesses->reconcile);
     }
 }
 
-static void take_mark(struct metadata_node *node, struct witness_mark mark)
+static void take_mark(struct witnesses *witnesses, struct witness_mark mark)
 {
-    struct witnesses *witnesses = &node->witnesses;
 
-    if (BUG(node->env, witnesses_ignored))
+    if (BUG(witnesses->env, witnesses_ignored))
         return;
-    if (raft_node_match(node->raft, mark) == RAFT_NODE_FORKS)
+    if (raft_node_match(witnesses->raft, mark) == RAFT_NODE_FORKS)
         witnesses->fork = mark;
     if (witness_is_before(witnesses->floor, mark))
         witnesses->floor = mark;
@@ -169,25 +165,24 @@ static void take_mark(struct metadata_node *node, struct witness_mark mark)
 
 /* A sole voter elects itself, and takes no entries from voters that it has forgotten. So it can
  * never catch up, and it would mislead every node and operator that asks it first. */
-static bool is_superseded(struct metadata_node *node, struct uuid leader)
+static bool is_superseded(struct witnesses *witnesses, struct uuid leader)
 {
-    const struct witness_standing *own = &node->witnesses.standing;
+    const struct witness_standing *own = &witnesses->standing;
 
     return !uuid_is_zero(leader) && !uuid_equal(leader, own->node) && own->is_leader &&
-           is_stale(own) && raft_voters_voting_count(raft_node_members(node->raft)) == 1;
+           is_stale(own) && raft_voters_voting_count(raft_node_members(witnesses->raft)) == 1;
 }
 
 void witnesses_on_report(struct rpc_request *request, void *context)
 {
-    struct metadata_node *node = (struct metadata_node *)context;
-    struct witnesses *witnesses = &node->witnesses;
+    struct witnesses *witnesses = (struct witnesses *)context;
     struct witness_report report;
     uint8_t bytes[WITNESS_STANDING_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
     enum status status = witness_report_decode(request->payload, &report);
     bool is_storage = request->peer.role == TLS_ROLE_STORAGE || request->peer.role == TLS_ROLE_NONE;
 
-    if (status == STATUS_OK && node->sm.now != NODE_SERVING)
+    if (status == STATUS_OK && !lifecycle_is(witnesses->life, NODE_SERVING))
         status = STATUS_UNAVAILABLE;
     if (status == STATUS_OK && report.role != 0 &&
         (request->peer.role == TLS_ROLE_OPERATOR ||
@@ -198,24 +193,24 @@ void witnesses_on_report(struct rpc_request *request, void *context)
         return;
     }
     if (report.role != 0)
-        take_mark(node, report.mark);
+        take_mark(witnesses, report.mark);
     if (report.role == META_ROLE_STORAGE && is_storage) {
         witnesses->needed_era = u64_max(witnesses->needed_era, report.needed_era);
         if (witnesses->storage_count == 0)
-            witnesses->first_report_ns = env_now_ns(node->env);
+            witnesses->first_report_ns = env_now_ns(witnesses->env);
         if (witnesses->storage_count < WITNESSES_STORAGE_MAX &&
             !has_reported(witnesses, report.node))
             witnesses->storages[witnesses->storage_count++] = report.node;
     }
-    judge(node);
+    judge(witnesses);
     witness_standing_encode(&out, &witnesses->standing);
     ASSERT(!out.failed);
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
-    if (report.role != 0 && is_superseded(node, report.leader))
-        metadata_node_fail(node, STATUS_CONFLICT,
+    if (report.role != 0 && is_superseded(witnesses, report.leader))
+        lifecycle_fail(witnesses->life, STATUS_CONFLICT,
             "%s/raft.db is an old copy from the time when this node was the only voter. The cluster"
             " has grown since, and another voter leads it." REFUSAL_VOTER,
-            node->config->data);
+            witnesses->directory);
 }
 
 /* ---- voters are each other's witnesses ------------------------------------------------------- */
@@ -223,28 +218,28 @@ void witnesses_on_report(struct rpc_request *request, void *context)
 static void peer_on_answer(struct rpc_call *call)
 {
     struct witnesses_peer *peer = CONTAINER_OF(call, struct witnesses_peer, call);
-    struct metadata_node *node = peer->node;
+    struct witnesses *witnesses = peer->witnesses;
 
     peer->is_asking = false;
-    if (node->sm.now != NODE_SERVING)
+    if (!lifecycle_is(witnesses->life, NODE_SERVING))
         return;
     if (call->status == STATUS_OK)
         peer->silent_count = 0;
     if (call->status == STATUS_UNSUPPORTED)
-        peer->due_ns = env_now_ns(node->env) + UNSUPPORTED_MS * NS_PER_MS;
+        peer->due_ns = env_now_ns(witnesses->env) + UNSUPPORTED_MS * NS_PER_MS;
     if (call->status != STATUS_OK ||
         witness_standing_decode(call->answer, &peer->standing) != STATUS_OK)
         return;
-    peer->answered_ns = env_now_ns(node->env);
-    take_mark(node, peer->standing.applied);
-    judge(node);
+    peer->answered_ns = env_now_ns(witnesses->env);
+    take_mark(witnesses, peer->standing.applied);
+    judge(witnesses);
 }
 
 static void peer_ask(struct witnesses_peer *peer, bool is_urgent)
 {
-    struct metadata_node *node = peer->node;
-    struct rpc_client *client = raft_node_member(node->raft, peer->id).client;
-    uint64_t now_ns = env_now_ns(node->env);
+    struct witnesses *witnesses = peer->witnesses;
+    struct rpc_client *client = raft_node_member(witnesses->raft, peer->id).client;
+    uint64_t now_ns = env_now_ns(witnesses->env);
     uint8_t bytes[WITNESS_REPORT_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
@@ -254,9 +249,9 @@ static void peer_ask(struct witnesses_peer *peer, bool is_urgent)
     }
     if (now_ns < peer->due_ns || (!is_urgent && now_ns - peer->answered_ns < REPORT_MS * NS_PER_MS))
         return;
-    witness_report_encode(&out, &(struct witness_report){ .node = node->id.identity.node,
+    witness_report_encode(&out, &(struct witness_report){ .node = witnesses->identity->node,
                                     .role = META_ROLE_META,
-                                    .mark = node->witnesses.standing.applied });
+                                    .mark = witnesses->standing.applied });
     peer->is_asking = true;
     peer->call = (struct rpc_call){ .method = WITNESS_REPORT,
         .payload = writer_slice(&out),
@@ -265,20 +260,20 @@ static void peer_ask(struct witnesses_peer *peer, bool is_urgent)
     rpc_client_call(client, &peer->call);
 }
 
-static void peers_ask(struct metadata_node *node)
+static void peers_ask(struct witnesses *witnesses)
 {
-    const struct raft_voters *members = raft_node_members(node->raft);
-    bool is_urgent = !node->witnesses.is_verified || raft_node_status(node->raft).leader_id == 0;
+    const struct raft_voters *members = raft_node_members(witnesses->raft);
+    bool is_urgent = !witnesses->is_verified || raft_node_status(witnesses->raft).leader_id == 0;
 
     for (uint32_t i = 0; i < RAFT_VOTERS_MAX; i++) {
-        struct witnesses_peer *peer = &node->witnesses.peers[i];
+        struct witnesses_peer *peer = &witnesses->peers[i];
         uint64_t id = i < members->count ? members->list[i].id : 0;
 
-        peer->silent_count = env_now_ns(node->env) < peer->due_ns ? 0 : peer->silent_count + 1;
+        peer->silent_count = env_now_ns(witnesses->env) < peer->due_ns ? 0 : peer->silent_count + 1;
         if (peer->is_asking)
             continue;
         if (peer->id != id)
-            *peer = (struct witnesses_peer){ .node = node, .id = id };
+            *peer = (struct witnesses_peer){ .witnesses = witnesses, .id = id };
         if (id != 0)
             peer_ask(peer, is_urgent);
     }
@@ -288,23 +283,22 @@ static void peers_ask(struct metadata_node *node)
 
 /* One stale voter may only be cut off. A stale leader, or a stale majority, proves that committed
  * entries were forgotten. */
-static void alarm_look(struct metadata_node *node)
+static void alarm_look(struct witnesses *witnesses)
 {
-    struct witnesses *witnesses = &node->witnesses;
     const struct witness_standing *own = &witnesses->standing;
-    const struct raft_node_status raft = raft_node_status(node->raft);
-    const struct raft_voters *members = raft_node_members(node->raft);
+    const struct raft_node_status raft = raft_node_status(witnesses->raft);
+    const struct raft_voters *members = raft_node_members(witnesses->raft);
     uint32_t voter_count = raft_voters_voting_count(members);
-    uint32_t stale_count = voters_heard(node).stale_count + is_voting(members, raft.id);
+    uint32_t stale_count = voters_heard(witnesses).stale_count + is_voting(members, raft.id);
     bool is_majority = raft.leader_id == 0 && stale_count > voter_count / 2 && voter_count > 1;
     bool is_alarm = is_stale(own) && (own->is_leader || is_majority);
 
     if (witnesses->stale != 0 && !is_stale(own))
-        LOG_EVENT(
-            node->env, LOG_INFO, "meta.current", "index=%llu", (unsigned long long)own->last.index);
+        LOG_EVENT(witnesses->env, LOG_INFO, "meta.current", "index=%llu",
+            (unsigned long long)own->last.index);
     witnesses->alarm_count = is_alarm ? witnesses->alarm_count + 1 : 0;
     if (witnesses->alarm_count == ALARM_TICKS && witnesses->stale == 0)
-        LOG_EVENT(node->env, LOG_ERROR, "meta.stale",
+        LOG_EVENT(witnesses->env, LOG_ERROR, "meta.stale",
             "index=%llu term=%llu seen_index=%llu seen_term=%llu forked=%d",
             (unsigned long long)own->last.index, (unsigned long long)own->last.term,
             (unsigned long long)own->floor.index, (unsigned long long)own->floor.term,
@@ -314,61 +308,62 @@ static void alarm_look(struct metadata_node *node)
     witnesses->troubled_count = witness_vouches(own) ? 0 : witnesses->troubled_count + 1;
     bool has_waited = own->is_waiting && witnesses->troubled_count >= ALARM_TICKS;
     if (has_waited && witnesses->waiting == 0)
-        LOG_EVENT(node->env, LOG_WARN, "voter.unverified", "storage_reports=%u voter_reports=%u",
-            witnesses->storage_count, voters_heard(node).count);
+        LOG_EVENT(witnesses->env, LOG_WARN, "voter.unverified",
+            "storage_reports=%u voter_reports=%u", witnesses->storage_count,
+            voters_heard(witnesses).count);
     witnesses->waiting = has_waited;
 }
 
 static void on_tick(struct env_timer *timer)
 {
-    struct metadata_node *node = CONTAINER_OF(timer, struct metadata_node, witnesses.timer);
-    struct witnesses *witnesses = &node->witnesses;
+    struct witnesses *witnesses = CONTAINER_OF(timer, struct witnesses, timer);
 
-    if (node->sm.now != NODE_SERVING)
+    if (!lifecycle_is(witnesses->life, NODE_SERVING))
         return;
-    env_timer_after_ms(node->env, &witnesses->timer, TICK_MS, on_tick);
-    judge(node);
-    peers_ask(node);
-    alarm_look(node);
-    recover_look(node);
+    env_timer_after_ms(witnesses->env, &witnesses->timer, TICK_MS, on_tick);
+    judge(witnesses);
+    peers_ask(witnesses);
+    alarm_look(witnesses);
+    witnesses->on_tick(witnesses->context);
     if (!witnesses->has_stopped_duties || is_stale(&witnesses->standing))
         return;
     /* One of several voters takes its duties up again when it is elected. */
-    if (metadata_node_is_several(node) || node->reconcile.is_leading)
+    if (!*witnesses->is_alone || witnesses->reconcile->is_leading)
         witnesses->has_stopped_duties = false;
     else if (witnesses->standing.is_leader)
-        witnesses->has_stopped_duties = !leader_duties_start(node);
+        witnesses->has_stopped_duties = !witnesses->resume_duties(witnesses->context);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-void witnesses_init(struct metadata_node *node)
+void witnesses_init(struct witnesses *witnesses)
 {
-    struct witnesses *witnesses = &node->witnesses;
 
     /* Storage nodes of earlier versions do not report. */
-    witnesses->is_verified = store_format(node->store) < FORMAT_PARTITIONS ||
-                             BUG(node->env, witnesses_not_awaited) || has_heard_storage(node);
+    witnesses->is_verified = store_format(witnesses->store) < FORMAT_PARTITIONS ||
+                             BUG(witnesses->env, witnesses_not_awaited) ||
+                             has_heard_storage(witnesses);
     witnesses->standing.is_waiting = !witnesses->is_verified;
-    raft_node_guard(node->raft, &(struct raft_node_guard){ .is_waiting = !witnesses->is_verified });
+    raft_node_guard(
+        witnesses->raft, &(struct raft_node_guard){ .is_waiting = !witnesses->is_verified });
 }
 
-void witnesses_start(struct metadata_node *node)
+void witnesses_start(struct witnesses *witnesses)
 {
-    node->witnesses.started_ns = env_now_ns(node->env);
-    env_timer_after_ms(node->env, &node->witnesses.timer, TICK_MS / 10, on_tick);
+    witnesses->started_ns = env_now_ns(witnesses->env);
+    env_timer_after_ms(witnesses->env, &witnesses->timer, TICK_MS / 10, on_tick);
 }
 
-void witnesses_stop(struct metadata_node *node)
+void witnesses_stop(struct witnesses *witnesses)
 {
-    env_timer_stop(node->env, &node->witnesses.timer);
+    env_timer_stop(witnesses->env, &witnesses->timer);
 }
 
-void witnesses_on_era(struct metadata_node *node)
+void witnesses_on_era(struct witnesses *witnesses)
 {
-    node->witnesses.is_verified = node->witnesses.has_stopped_duties = true;
-    node->witnesses.troubled_count = 0;
-    judge(node);
+    witnesses->is_verified = witnesses->has_stopped_duties = true;
+    witnesses->troubled_count = 0;
+    judge(witnesses);
 }
 
 /* ---- what others ask ------------------------------------------------------------------------- */
@@ -387,9 +382,9 @@ static bool changes_logs(enum meta_command_type type)
     return false;
 }
 
-const char *witnesses_refusal(const struct metadata_node *node, enum meta_command_type type)
+const char *witnesses_refusal(const struct witnesses *witnesses, enum meta_command_type type)
 {
-    const struct witness_standing *own = &node->witnesses.standing;
+    const struct witness_standing *own = &witnesses->standing;
 
     if (is_stale(own) && own->is_leader)
         return "the metadata is stale: other nodes have seen commands that the leader lacks. Run"
@@ -400,52 +395,53 @@ const char *witnesses_refusal(const struct metadata_node *node, enum meta_comman
     return NULL;
 }
 
-bool witnesses_trust_state(void *context, bool has_state)
+bool witnesses_trust_state(const struct witnesses *witnesses, bool has_state)
 {
-    const struct witness_standing *own = &((struct metadata_node *)context)->witnesses.standing;
+    const struct witness_standing *own = &witnesses->standing;
 
     return !(own->is_waiting && has_state) && !own->is_forked &&
            !(own->is_leader && own->is_lacking);
 }
 
-bool witnesses_is_troubled(const struct metadata_node *node)
+bool witnesses_is_troubled(const struct witnesses *witnesses)
 {
-    return node->witnesses.troubled_count >= TROUBLED_TICKS;
+    return witnesses->troubled_count >= TROUBLED_TICKS;
 }
 
-bool witnesses_is_stuck(const struct metadata_node *node)
+bool witnesses_is_stuck(const struct witnesses *witnesses)
 {
-    const struct witness_standing *own = &node->witnesses.standing;
+    const struct witness_standing *own = &witnesses->standing;
 
-    return witnesses_is_troubled(node) && own->has_leader && !own->is_leader;
+    return witnesses_is_troubled(witnesses) && own->has_leader && !own->is_leader;
 }
 
 struct cuts {
-    struct metadata_node *node;
+    struct witnesses *witnesses;
     struct writer *out;
 };
 
 static bool cut_visit(void *context, const struct meta_row *row)
 {
     const struct cuts *cuts = (const struct cuts *)context;
-    struct metadata_node *node = cuts->node;
+    struct witnesses *witnesses = cuts->witnesses;
     struct uuid disk;
 
     for (uint32_t i = 0; i < RAFT_VOTERS_MAX && row->node.role == META_ROLE_META; i++) {
-        const struct witnesses_peer *peer = &node->witnesses.peers[i];
+        const struct witnesses_peer *peer = &witnesses->peers[i];
 
-        if (peer->silent_count >= CUT_TICKS && raft_node_voter_disk(node->raft, peer->id, &disk) &&
-            uuid_equal(disk, row->node.disk) && !uuid_equal(disk, node->id.identity.disk))
+        if (peer->silent_count >= CUT_TICKS &&
+            raft_node_voter_disk(witnesses->raft, peer->id, &disk) &&
+            uuid_equal(disk, row->node.disk) && !uuid_equal(disk, witnesses->identity->disk))
             probe_node_encode(cuts->out, PROBE_LINK_CUT, row->node.uuid, 1);
     }
     return true;
 }
 
-void witnesses_put_cuts(struct metadata_node *node, struct writer *out)
+void witnesses_put_cuts(struct witnesses *witnesses, struct writer *out)
 {
-    struct cuts cuts = { node, out };
+    struct cuts cuts = { witnesses, out };
 
-    if (node->sm.now == NODE_SERVING &&
-        store_all(node->store, META_TABLE_NODE, cut_visit, &cuts) != STATUS_OK)
+    if (lifecycle_is(witnesses->life, NODE_SERVING) &&
+        store_all(witnesses->store, META_TABLE_NODE, cut_visit, &cuts) != STATUS_OK)
         out->failed = true;
 }

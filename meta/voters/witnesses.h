@@ -9,14 +9,16 @@
  * leader accepts no command. A sole voter that waits accepts none that changes a shard's log. */
 #pragma once
 
+#include "meta/lifecycle.h"
 #include "meta/raft/raft_node.h"
+#include "meta/reconcile.h"
+#include "meta/watch.h"
+#include "net/program/node_identity.h"
 
 #define WITNESSES_STORAGE_MAX 1024u
 
-struct metadata_node;
-
 struct witnesses_peer { /* another voter */
-    struct metadata_node *node;
+    struct witnesses *witnesses;
     uint64_t id;
     struct rpc_call call;
     bool is_asking;
@@ -27,6 +29,21 @@ struct witnesses_peer { /* another voter */
 };
 
 struct witnesses {
+    /* in: all is borrowed */
+    struct env *env;
+    const char *directory;
+    const struct lifecycle *life;
+    const struct node_identity *identity;
+    const bool *is_alone; /* this voter has been the only member since its start */
+    struct store *store;
+    struct raft_node *raft;
+    struct reconcile *reconcile;
+    const struct watch *watch;
+    void (*on_tick)(void *context);       /* after each periodic judgement */
+    bool (*resume_duties)(void *context); /* of the leader; false: the node has failed */
+    void *context;
+
+    /* out, or private */
     struct witness_mark floor; /* the latest mark that was reported */
     struct witness_mark fork;  /* a reported mark that contradicts what was applied here */
     uint64_t needed_era;       /* the highest that a storage node has asked for */
@@ -44,22 +61,22 @@ struct witnesses {
     uint64_t waiting, stale; /* gauges */
 };
 
-/* Before Raft starts. */
-void witnesses_init(struct metadata_node *node);
-void witnesses_start(struct metadata_node *node);
-void witnesses_stop(struct metadata_node *node);
-/* The rpc_handler of WITNESS_REPORT; the context is the metadata node. */
+/* Precondition: the inputs are set, and Raft has not started. */
+void witnesses_init(struct witnesses *witnesses);
+void witnesses_start(struct witnesses *witnesses);
+void witnesses_stop(struct witnesses *witnesses);
+/* The rpc_handler of WITNESS_REPORT; the context is the witnesses. */
 void witnesses_on_report(struct rpc_request *request, void *context);
 /* This voter has begun a new era. */
-void witnesses_on_era(struct metadata_node *node);
+void witnesses_on_era(struct witnesses *witnesses);
 
 /* NULL if this voter may propose the command; otherwise the sentence of the refusal. */
-const char *witnesses_refusal(const struct metadata_node *node, enum meta_command_type type);
+const char *witnesses_refusal(const struct witnesses *witnesses, enum meta_command_type type);
 /* False if a node that watches here could go back in time. `has_state`: it has watched before. */
-bool witnesses_trust_state(void *context, bool has_state);
+bool witnesses_trust_state(const struct witnesses *witnesses, bool has_state);
 /* True if this voter has been stale or waiting for seconds, so that an operator may recover it. */
-bool witnesses_is_troubled(const struct metadata_node *node);
+bool witnesses_is_troubled(const struct witnesses *witnesses);
 /* True if it has a leader and has not caught up for seconds: watchers should go elsewhere. */
-bool witnesses_is_stuck(const struct metadata_node *node);
+bool witnesses_is_stuck(const struct witnesses *witnesses);
 /* Appends a PROBE_LINK_CUT gauge for each other voter that has not answered for seconds. */
-void witnesses_put_cuts(struct metadata_node *node, struct writer *out);
+void witnesses_put_cuts(struct witnesses *witnesses, struct writer *out);

@@ -7,7 +7,7 @@
 #include "meta/billing/core/ledger.h"
 #include "meta/state/store.h"
 #include "meta/tests/meta_fixture.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 static struct meta_fixture fixture;
 static struct meta_client_call call;

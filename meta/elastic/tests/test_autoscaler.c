@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 
 Test(autoscaler, impossible_settings)
 {

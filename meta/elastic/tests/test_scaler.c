@@ -5,7 +5,7 @@
 #include <criterion/criterion.h>
 
 #include "meta/elastic/core/elastic.h"
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 
 Test(scaler, defaults_are_the_published_values)
 {

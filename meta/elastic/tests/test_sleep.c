@@ -2,7 +2,7 @@
  * whose owners do not seal, and refuses what is no report. Method: a metadata node with the test as
  * its compute nodes. Whole clusters sleep in cluster-tests/sim/scenarios/tenants/sim_sleep.c. */
 #include "meta/tests/meta_desk.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "net/proto/bill.h"
 
 static struct meta_fixture fixture;

@@ -2,7 +2,7 @@
  * enrolment and nothing else, within limits; renewals are for members alone; the CA outlives its
  * own dates. Method: one voter with TLS on the simulated backend, and the real enrolment client. */
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "meta/state/token.h"
 #include "meta/tests/meta_fixture.h"
 #include "net/rpc/enrol_client.h"

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "meta/tests/meta_fixture.h"
 #include "net/program/node_files.h"
 #include "net/program/program_private.h"
@@ -155,7 +155,7 @@ static void on_founded(UNUSED void *context)
 static enum status certify(
     struct program *program, struct bytes request, struct writer *out, const char **why)
 {
-    return authority_certify_own(((struct host *)program)->voter, request, out, why);
+    return metadata_node_certify(((struct host *)program)->voter, request, out, why);
 }
 
 static void start(struct host *host)
@@ -251,7 +251,7 @@ static struct host *leader_or_none(void)
 {
     for (struct host *host = the.hosts; host < node; host++) {
         if (host->is_up && host->voter->sm.now == NODE_SERVING &&
-            authority_leads(host->voter) == STATUS_OK)
+            authority_leads(&host->voter->authority) == STATUS_OK)
             return host;
     }
     return NULL;

@@ -62,10 +62,10 @@ Test(seal_keeper, a_secret_is_in_no_file_and_opens_for_its_row_alone)
     meta_fixture_command(&fixture, &command, &answer);
     cr_assert_eq(answer.status, STATUS_INVALID);
     struct meta_row row = stored_user(), moved = row;
-    cr_assert_eq(seal_keeper_open(fixture.voter, &row, &scratch), STATUS_OK);
+    cr_assert_eq(seal_keeper_open(fixture.voter->keeper, &row, &scratch), STATUS_OK);
     cr_assert(row.user.enabled && bytes_equal_text(row.user.secret_key, SECRET));
     moved.user.instance.value = 2;
-    cr_assert_eq(seal_keeper_open(fixture.voter, &moved, &scratch), STATUS_OK);
+    cr_assert_eq(seal_keeper_open(fixture.voter->keeper, &moved, &scratch), STATUS_OK);
     cr_assert(!moved.user.enabled && moved.user.secret_key.size_bytes == 0);
     EXPECT_EVENT("secrets.damaged");
     meta_fixture_close(&fixture);
@@ -88,7 +88,7 @@ Test(seal_keeper, a_sole_voter_without_its_key)
 
     sole_with_user();
     (void)text_format(fingerprint, sizeof(fingerprint), "%016llx",
-        (unsigned long long)seal_key_fingerprint(seal_keeper_key(fixture.voter)));
+        (unsigned long long)seal_key_fingerprint(seal_keeper_key(fixture.voter->keeper)));
     meta_fixture_close(&fixture);
     (void)text_format(fixture.config.seal_key, sizeof(fixture.config.seal_key), "/meta/lost.key");
     refused("lost.key is missing");
@@ -106,7 +106,7 @@ Test(seal_keeper, a_sole_voter_without_its_key)
     cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
     EXPECT_EVENT("secrets.key_given_up");
     struct meta_row row = stored_user();
-    cr_assert_eq(seal_keeper_open(fixture.voter, &row, &scratch), STATUS_OK);
+    cr_assert_eq(seal_keeper_open(fixture.voter->keeper, &row, &scratch), STATUS_OK);
     cr_assert(row.user.enabled && row.user.secret_key.size_bytes == 40);
     meta_fixture_close(&fixture);
     meta_fixture_deinit(&fixture);
@@ -143,7 +143,7 @@ static uint64_t common(struct voters_fixture *three)
     uint64_t fingerprints[3];
 
     for (unsigned i = 0; i < 3; i++) {
-        const struct seal_key *key = seal_keeper_key(three->ones[i].voter);
+        const struct seal_key *key = seal_keeper_key(three->ones[i].voter->keeper);
 
         fingerprints[i] = key == NULL ? 0 : seal_key_fingerprint(key);
         cr_assert_eq(fingerprints[i], fingerprints[0]);

@@ -5,7 +5,7 @@
 #include "meta/state/fsm_call.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_desk.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define STEP_ROWS 1025 /* a batch, and the cluster's row */
 

@@ -50,7 +50,7 @@ Test(succession, a_leader_whose_disk_hangs_hands_over)
     run_seconds(fixture, 7);
     cr_expect_not(leads(first));
     cr_expect_geq(voters_fixture_leader(fixture), 0);
-    cr_expect_eq(first->voter->succession.is_disk_hung, 1);
+    cr_expect_eq(first->voter->voters.succession.is_disk_hung, 1);
     cr_expect_not_null(metadata_node_not_ready(first->voter));
     env_sim_disk_hang(first->node, false);
     run_seconds(fixture, 3);

@@ -269,7 +269,7 @@ static enum status apply_wrongly(void *context, uint64_t index, uint64_t term, s
     uint64_t sum;
 
     TRY(store_count(((struct metadata_node *)context)->store, BYTES_LITERAL("wrong"), 1, &sum));
-    return propose_apply(context, index, term, entry, proposal);
+    return metadata_node_apply(context, index, term, entry, proposal);
 }
 
 static void on_called(struct meta_client_call *call)
@@ -331,7 +331,7 @@ static enum status apply_otherwise(void *context, uint64_t index, uint64_t term,
     uint64_t sum;
 
     TRY(store_count(((struct metadata_node *)context)->store, BYTES_LITERAL("other"), 7, &sum));
-    return propose_apply(context, index, term, entry, proposal);
+    return metadata_node_apply(context, index, term, entry, proposal);
 }
 
 Test(members, of_three_different_states_the_leaders_stands)
@@ -358,7 +358,7 @@ Test(members, of_three_different_states_the_leaders_stands)
         cr_assert_eq(fixture->ones[i].voter->voters.differing_count, 2);
         cr_assert_eq(is_ready(fixture, i), i == 0);
     }
-    struct voters_rule rule = voters_look(fixture->ones[0].voter, 0);
+    struct voters_rule rule = voters_look(&fixture->ones[0].voter->voters, 0);
     for (unsigned i = 0; i < VOTERS; i++)
         cr_assert_eq(voters_rule_has_quorum(&rule, rule.members[i].id, false),
             rule.members[i].id != rule.leader_id, "only the followers can be removed");

@@ -1,7 +1,7 @@
 /* Read barriers: the answer is an index at or behind all that was answered before the call. An
  * empty entry in the log proves that we still lead; the calls of one moment share one. */
 #include "base/list.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define BARRIERS_MAX 4096
 

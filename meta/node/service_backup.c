@@ -1,7 +1,7 @@
 /* What a backup needs beside the rows of a watch (net/proto/backup.h): the counters of ids, and
  * users' secrets and recall keys if it asks for them. The leader answers, and notes who asked. */
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "net/proto/backup.h"
 
 #define ANSWER_BYTES (64u << 10) /* and one user */
@@ -19,7 +19,7 @@ static bool user_visit(void *context, const struct meta_row *row, UNUSED struct 
     struct seal_row_scratch scratch;
     struct meta_row open = *row;
 
-    secrets->status = seal_keeper_open(secrets->node, &open, &scratch);
+    secrets->status = seal_keeper_open(secrets->node->keeper, &open, &scratch);
     writer_u64_le(&secrets->out, open.user.id.value);
     writer_blob(&secrets->out, open.user.secret_key);
     explicit_bzero(&scratch, sizeof(scratch));
@@ -33,7 +33,7 @@ static bool instance_visit(void *context, const struct meta_row *row, UNUSED str
     struct seal_row_scratch scratch;
     struct meta_row open = *row;
 
-    secrets->status = seal_keeper_open(secrets->node, &open, &scratch);
+    secrets->status = seal_keeper_open(secrets->node->keeper, &open, &scratch);
     const struct meta_receipt_key *key = backup_recall_key(open.instance.receipt_keys);
     writer_u64_le(&secrets->out, open.instance.id.value | BACKUP_KEY_BIT);
     writer_blob(&secrets->out, bytes_make(key->key, key->id == 0 ? 0 : sizeof(key->key)));
@@ -71,7 +71,7 @@ static void note(struct metadata_node *node, const struct tls_peer *peer, uint32
     memcpy(caller.bytes, peer->node_uuid, sizeof(caller.bytes));
     text_hex(caller.bytes, sizeof(caller.bytes), false, text);
     LOG_EVENT(node->env, LOG_INFO, "operator.backup", "caller=%s secrets=%u", text, secret_count);
-    events_service_backup(node, caller, secret_count);
+    events_service_backup(&node->events, caller, secret_count);
 }
 
 void service_backup_on_request(struct rpc_request *request, void *context)

@@ -12,7 +12,7 @@
  *   newcomer registers first, and listens when it has caught up */
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 static const char *const wiped_names[] = { "raft.db", "raft.db-wal", "raft.db-journal", "head",
     "state.db", "state.db-wal", "state.db-journal", "install.db", "install.db-wal",
@@ -200,7 +200,7 @@ static void open_start_raft(struct metadata_node *node)
             node, status, "--raft: %s: %s", node->config->raft, refusal_of_port(status));
     if (node->sm.now != NODE_STARTING_RAFT)
         return;
-    voters_start(node);
+    voters_start(&node->voters);
     if (metadata_node_is_several(node)) /* voters ask each other: a leader, in the end */
         service_register(node, raft_node_server(raft));
     if (!has_id || (us != NULL && us->is_standby))

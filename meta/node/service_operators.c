@@ -1,5 +1,5 @@
 /* The list of operators (net/proto/operators.h): the leader notes who asks it, and tells. */
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "net/proto/operators.h"
 
 #define NOTES_MAX 4 /* in flight; who is not noted now is with its next call */

@@ -1,14 +1,13 @@
 /* See metadata_node.h: the parts of a node and how they are joined, what it does while it serves,
  * and how it closes. Closing goes the other way than opening (metadata_node_open.c): no new calls,
  * what is in the log is answered, Raft, state.db, the lock. */
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "meta/events_service.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define HOUSEKEEPING_MS    500
 #define CHECKPOINT_IDLE_NS 10000000000ull
@@ -113,7 +112,7 @@ static enum status copy_restore(void *context, const char *path, uint64_t index)
 enum status metadata_node_on_other_state(struct metadata_node *node)
 {
     watch_restart(node->watch);
-    voters_probe_on_state(node);
+    voters_probe_on_state(&node->voters);
     return service_revoke_all(node);
 }
 
@@ -137,7 +136,143 @@ static uint64_t cluster_time(void *context)
 
 static enum status row_open(void *context, struct meta_row *row, struct seal_row_scratch *scratch)
 {
-    return seal_keeper_open((const struct metadata_node *)context, row, scratch);
+    return seal_keeper_open(((struct metadata_node *)context)->keeper, row, scratch);
+}
+
+static bool is_trusted(void *context, bool has_state)
+{
+    return witnesses_trust_state(&((struct metadata_node *)context)->witnesses, has_state);
+}
+
+static void on_members(void *context)
+{
+    voters_on_members(&((struct metadata_node *)context)->voters);
+}
+
+static void on_part_failed(void *context, enum status status, const char *reason)
+{
+    metadata_node_fail((struct metadata_node *)context, status, "%s", reason);
+}
+
+static void on_part_idle(void *context)
+{
+    metadata_node_close_step((struct metadata_node *)context);
+}
+
+static void on_key_awaited(void *context)
+{
+    metadata_node_open_step((struct metadata_node *)context, STATUS_OK);
+}
+
+static void on_founded(void *context)
+{
+    const struct metadata_node *node = (const struct metadata_node *)context;
+
+    node->options.on_founded(node->options.context);
+}
+
+static void on_witnesses_tick(void *context)
+{
+    recover_look(&((struct metadata_node *)context)->recover);
+}
+
+static enum status on_recovered(void *context)
+{
+    return metadata_node_on_other_state((struct metadata_node *)context);
+}
+
+static bool resume_duties(void *context)
+{
+    return leader_duties_start((struct metadata_node *)context);
+}
+
+static void snapshot(void *context)
+{
+    metadata_node_checkpoint((struct metadata_node *)context, 0);
+}
+
+static void redirect(void *context, struct rpc_request *request)
+{
+    service_refuse((struct metadata_node *)context, request, STATUS_NOT_LEADER);
+}
+
+static void assemble_security(struct metadata_node *node)
+{
+    node->keeper = seal_keeper_create(&(struct seal_keeper_options){ .env = node->env,
+        .config = node->config,
+        .life = &node->life,
+        .store = node->store,
+        .raft = node->raft,
+        .propose = &node->propose,
+        .reconcile = &node->reconcile,
+        .on_awaited = on_key_awaited,
+        .context = node });
+    node->propose.seal = seal_keeper_prepare;
+    node->propose.seal_context = node->keeper;
+    node->authority = (struct authority){ .env = node->env,
+        .config = node->config,
+        .life = &node->life,
+        .identity = &node->id.identity,
+        .address = &node->address,
+        .founding = &node->options.founding,
+        .tls = node->options.tls,
+        .store = node->store,
+        .raft = node->raft,
+        .propose = &node->propose,
+        .reconcile = &node->reconcile,
+        .keeper = node->keeper,
+        .on_founded = on_founded,
+        .redirect = redirect,
+        .context = node };
+}
+
+static void assemble_voters(struct metadata_node *node)
+{
+    node->witnesses = (struct witnesses){ .env = node->env,
+        .directory = node->config->data,
+        .life = &node->life,
+        .identity = &node->id.identity,
+        .is_alone = &node->is_alone,
+        .store = node->store,
+        .raft = node->raft,
+        .reconcile = &node->reconcile,
+        .watch = node->watch,
+        .on_tick = on_witnesses_tick,
+        .resume_duties = resume_duties,
+        .context = node };
+    node->recover = (struct recover){ .env = node->env,
+        .directory = node->config->data,
+        .life = &node->life,
+        .identity = &node->id.identity,
+        .store = node->store,
+        .raft = node->raft,
+        .clock = &node->propose.clock,
+        .reconcile = &node->reconcile,
+        .witnesses = &node->witnesses,
+        .events = &node->events,
+        .on_other_state = on_recovered,
+        .context = node };
+    node->voters = (struct voters){ .env = node->env,
+        .config = node->config,
+        .life = &node->life,
+        .identity = &node->id.identity,
+        .election_ms = metadata_node_election_ms(node),
+        .store = node->store,
+        .raft = node->raft,
+        .propose = &node->propose,
+        .reconcile = &node->reconcile,
+        .watch = node->watch,
+        .keeper = node->keeper,
+        .witnesses = &node->witnesses,
+        .events = &node->events,
+        .on_turn = metadata_node_register_follow,
+        .renew_alone = metadata_node_renew_alone,
+        .grow = metadata_node_grow,
+        .snapshot = snapshot,
+        .redirect = redirect,
+        .context = node };
+    voters_probe_on_state(&node->voters);
+    witnesses_init(&node->witnesses);
 }
 
 static struct raft_node *raft_create(struct metadata_node *node)
@@ -152,7 +287,7 @@ static struct raft_node *raft_create(struct metadata_node *node)
         .voters = node->places,
         .joins = config->join[0] != 0,
         .election_ms = metadata_node_election_ms(node),
-        .on_members = voters_on_members,
+        .on_members = on_members,
         .cluster = node->id.identity.cluster,
         .disk = node->id.identity.disk,
         .tls = node->options.tls,
@@ -164,9 +299,9 @@ static struct raft_node *raft_create(struct metadata_node *node)
         .on_open = metadata_node_open_on_raft,
         .on_ready = metadata_node_open_on_ready,
         .why_not = leader_lookup_why_not,
-        .apply_begin = propose_apply_begin,
-        .apply = propose_apply,
-        .apply_end = propose_apply_end,
+        .apply_begin = metadata_node_apply_begin,
+        .apply = metadata_node_apply,
+        .apply_end = metadata_node_apply_end,
         .copy_begin = copy_begin,
         .copy_step = copy_step,
         .copy_end = copy_end,
@@ -181,7 +316,6 @@ void metadata_node_assemble(struct metadata_node *node)
 {
     const struct meta_config *config = node->config;
 
-    voters_probe_on_state(node);
     node->fsm = fsm_create(node->env->mem, node->store);
     fsm_plant(node->fsm, node->env->bug);
     node->propose = (struct propose){ .env = node->env,
@@ -205,7 +339,7 @@ void metadata_node_assemble(struct metadata_node *node)
             .rules = scaler_rules(config) } };
     reconcile_init(&node->reconcile, &node->propose, config->silence_ms);
     node->reconcile.distrusts_silence = succession_distrusts_silence;
-    node->reconcile.context = node;
+    node->reconcile.context = &node->voters;
     node->scaler = scaler_create(node->env, &node->propose, &node->reconcile, config);
     node->space = space_create(node->env, &node->propose, &node->reconcile);
     node->biller =
@@ -220,13 +354,18 @@ void metadata_node_assemble(struct metadata_node *node)
         .time_ms = cluster_time,
         .leads = leader_lookup_leads,
         .is_alone = leader_lookup_is_alone,
-        .is_trusted = witnesses_trust_state,
+        .is_trusted = is_trusted,
         .open = row_open,
         .context = node });
     node->raft = raft_create(node);
-    witnesses_init(node);
     node->propose.raft = node->raft;
-    node->propose.keeper = node->keeper = seal_keeper_create(node);
+    node->events = (struct events_service){ .env = node->env,
+        .store = node->store,
+        .propose = &node->propose,
+        .reconcile = &node->reconcile,
+        .name = config->name };
+    assemble_security(node);
+    assemble_voters(node);
 }
 
 /* ---- keeping house --------------------------------------------------------------------------- */
@@ -246,7 +385,7 @@ void metadata_node_checkpoint(struct metadata_node *node, uint64_t entries)
     struct raft_node_status raft = raft_node_status(node->raft);
     /* A trimmed entry could no longer be compared with a witness's mark. */
     if (durable >= raft.snapshot_index + entries && durable <= raft.applied_index &&
-        witnesses_trust_state(node, true))
+        witnesses_trust_state(&node->witnesses, true))
         raft_node_snapshot(node->raft, durable);
 }
 
@@ -283,9 +422,9 @@ static void on_housekeeping(struct env_timer *timer)
     if (node->sm.now != NODE_SERVING)
         return;
     leader_lookup_look(node);
-    authority_duty_look(node);
+    authority_duty_look(&node->authority);
     service_screen(node);
-    events_service_look(node);
+    events_service_look(&node->events);
     metadata_node_zone_look(node);
     if (node->options.tls != NULL)
         tls_context_set_time(node->options.tls, cluster_clock_ms(&node->propose.clock));
@@ -302,14 +441,14 @@ void metadata_node_serve(struct metadata_node *node)
         return;
     sm_move(&node->sm, NODE_SERVING);
     metadata_node_metrics_register(node);
-    witnesses_start(node);
+    witnesses_start(&node->witnesses);
     node->checkpoint_at_ns = env_now_ns(node->env);
     env_timer_after_ms(node->env, &node->timer, HOUSEKEEPING_MS, on_housekeeping);
     LOG_EVENT(node->env, LOG_INFO, "meta.serving", "rpc=%s:%u incarnation=%llu applied=%llu",
         node->address.host, (unsigned)node->address.port,
         (unsigned long long)node->id.identity.incarnation,
         (unsigned long long)store_applied_index(node->store));
-    authority_duty_look(node);
+    authority_duty_look(&node->authority);
     node->is_open_told = true;
     node->options.on_open(node->options.context, STATUS_OK, "");
 }
@@ -329,12 +468,12 @@ static void on_lock_closed(struct env_req *req)
 
 static void close_store(struct metadata_node *node)
 {
-    ASSERT(node->propose.request_count == 0);
+    ASSERT(node->commands.request_count == 0);
     ASSERT(node->barriers.count == 0);
     ASSERT(!node->barriers.has_entry);
     ASSERT(!node->barriers.has_turn);
     if (node->fsm != NULL) {
-        env_timer_stop(node->env, &node->propose.wait_timer);
+        env_timer_stop(node->env, &node->commands.wait_timer);
         replicator_destroy(node->replicator);
         space_destroy(node->space);
         seal_keeper_destroy(node->keeper);
@@ -398,7 +537,10 @@ void metadata_node_close_step(struct metadata_node *node)
 
 void metadata_node_leave(struct metadata_node *node, void (*left)(void *context))
 {
-    voters_leave(node, left);
+    if (node->fsm != NULL)
+        voters_leave(&node->voters, left, node->options.context);
+    else
+        left(node->options.context);
 }
 
 void metadata_node_close(struct metadata_node *node, void (*closed)(void *context))
@@ -406,10 +548,10 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
     ASSERT(node->sm.now != NODE_CLOSING);
     sm_move(&node->sm, NODE_CLOSING);
     node->closed = closed;
-    voters_stop(node);
-    witnesses_stop(node);
     env_timer_stop(node->env, &node->timer);
     if (node->fsm != NULL) { /* it has its parts */
+        voters_stop(&node->voters);
+        witnesses_stop(&node->witnesses);
         scaler_stop(node->scaler);
         biller_stop(node->biller);
         sleep_stop(node->sleep);
@@ -420,7 +562,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
     if (node->registration.client != NULL)
         meta_client_close(node->registration.client, on_client_closed, node);
     if (node->fsm != NULL) { /* what only waits is answered */
-        propose_on_watched(node);
+        service_command_on_watched(node);
         service_barrier_submit(node);
         watch_stop(node->watch);
     }
@@ -444,6 +586,7 @@ struct metadata_node *metadata_node_create(const struct metadata_node_options *o
     node->is_alone = true;
     node->revoked.mem = options->env->mem;
     sm_init(&node->sm, metadata_node_states, NODE_STATE_COUNT, NODE_CREATED);
+    node->life = (struct lifecycle){ &node->sm, on_part_failed, on_part_idle, node };
     metadata_node_open_begin(node);
     return node;
 }
@@ -459,7 +602,7 @@ void metadata_node_status(const struct metadata_node *node, struct metadata_node
         out->durable_index = store_durable_index(node->store);
     }
     if (node->sm.now == NODE_SERVING)
-        out->lacks_seal_key = seal_keeper_is_missing(node);
+        out->lacks_seal_key = seal_keeper_is_missing(node->keeper);
     if (node->watch != NULL)
         out->watch_count = watch_count(node->watch);
 }
@@ -488,11 +631,11 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
         return "the metadata is stale: see `tidectl cluster health`";
     if (leader_lookup_is_missing(node))
         return "nobody leads: are two of three voters there?";
-    if (node->succession.is_disk_hung != 0)
+    if (node->voters.succession.is_disk_hung != 0)
         return "its disk hangs";
     if (node->voters.is_outvoted)
         return "its state differs from that of the other voters";
-    if (seal_keeper_is_missing(node))
+    if (seal_keeper_is_missing(node->keeper))
         return "it lacks the key that seals secrets";
     return NULL;
 }
@@ -515,6 +658,17 @@ bool metadata_node_is_removed(const struct metadata_node *node)
 struct store *metadata_node_store(const struct metadata_node *node)
 {
     return node->sm.now == NODE_SERVING ? node->store : NULL;
+}
+
+struct seal_keeper *metadata_node_keeper(const struct metadata_node *node)
+{
+    return node->keeper;
+}
+
+enum status metadata_node_certify(
+    struct metadata_node *node, struct bytes request, struct writer *out, const char **why)
+{
+    return authority_certify_own(&node->authority, request, out, why);
 }
 
 void metadata_node_on_scrape(struct metadata_node *node)

@@ -4,15 +4,13 @@
 #pragma once
 
 #include "base/env.h"
+#include "meta/meta_config.h"
 #include "meta/raft/raft_node.h"
 #include "net/tls_context.h"
 #include "net/proto/enrol.h"
 
-#define CONFIG_NAME meta_config
-#define CONFIG_DEF  "meta/config.def"
-#include "base/config_table.h"
-
 struct metadata_node;
+struct seal_keeper;
 
 struct metadata_node_options {
     struct env *env;
@@ -56,6 +54,11 @@ const char *metadata_node_waits_for(const struct metadata_node *node);
 bool metadata_node_is_removed(const struct metadata_node *node);
 /* Its state, to be read; NULL while it does not serve. A follower's may be behind. */
 struct store *metadata_node_store(const struct metadata_node *node);
+/* Returns the part that decrypts the secrets in rows. Precondition: the node is serving. */
+struct seal_keeper *metadata_node_keeper(const struct metadata_node *node);
+/* Renews this voter's own certificate: see authority_certify_own(). */
+MUST_USE enum status metadata_node_certify(
+    struct metadata_node *node, struct bytes request, struct writer *out, const char **why);
 /* "host:port" of the leader's rpc; false: nobody is known to lead. Only while it serves. */
-bool meta_leader_address(struct metadata_node *node, char *out, size_t out_bytes);
+bool leader_lookup_address(struct metadata_node *node, char *out, size_t out_bytes);
 void metadata_node_on_scrape(struct metadata_node *node); /* refreshes gauges */

@@ -1,19 +1,20 @@
 /* What the files of the metadata node share: the node itself. */
 #pragma once
 
-#include "base/sm.h"
+#include "base/metrics.h"
 #include "meta/security/authority.h"
 #include "meta/billing/biller.h"
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
 #include "meta/events_service.h"
+#include "meta/lifecycle.h"
+#include "meta/security/seal_keeper.h"
 #include "meta/voters/recover.h"
 #include "meta/replicas/replicator.h"
 #include "meta/space.h"
 #include "meta/state/store.h"
-#include "meta/voters/succession.h"
 #include "meta/summary.h"
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 #include "meta/voters/voters.h"
 #include "meta/watch.h"
 #include "meta/voters/witnesses.h"
@@ -21,31 +22,8 @@
 #include "net/program/node_identity.h"
 #include "net/rpc/revoked.h"
 
-#define NODE_REASON_BYTES 1024
 #define NODE_DISK_LOW_BYTES  (64u << 20) /* free on the disk below it: no new things */
 #define NODE_DISK_STOP_BYTES (16u << 20) /* below it: no command at all */
-
-enum metadata_node_state {
-    NODE_CREATED,
-    NODE_MAKING_DIR,
-    NODE_LOCKING,
-    NODE_MEASURING,
-    NODE_READING_ID,
-    NODE_LISTING,
-    NODE_WRITING_NEW_ID,
-    NODE_WIPING,
-    NODE_SYNCING_FOUND,
-    NODE_OPENING_RAFT,
-    NODE_SYNCING_DIR,
-    NODE_SYNCING_PARENT,
-    NODE_WRITING_ID,
-    NODE_STARTING_RAFT, /* one of several: until it knows who they are */
-    NODE_REGISTERING,   /* alone; one of several does it while it serves */
-    NODE_SERVING,
-    NODE_FAILED, /* told; waits to be closed */
-    NODE_CLOSING,
-    NODE_STATE_COUNT,
-};
 
 enum registration_step {
     REGISTRATION_REGISTER,
@@ -63,6 +41,7 @@ struct registration {
     enum registration_step step; /* RENEW: the cluster knows that it serves */
     uint8_t join[VOTERS_JOIN_BYTES];
     uint32_t vain_count; /* calls of a newcomer in a row that nobody answered */
+    bool was_leaderless; /* at the last turn of the voters */
 };
 
 struct leader_duties {
@@ -71,6 +50,14 @@ struct leader_duties {
     bool wants_barrier; /* a new leadership began meanwhile, or the log was too busy */
     struct raft_proposal barrier;
     struct propose_command command;
+};
+
+struct service_commands {
+    uint32_t request_count;          /* commands that came by rpc and are not answered */
+    struct service_command *waiting; /* of those: applied, but the nodes have not seen them */
+    struct env_timer wait_timer;
+    uint64_t refused_count; /* a metric, as the next */
+    struct metric_histogram request_time;
 };
 
 struct service_barriers {
@@ -88,6 +75,7 @@ struct metadata_node {
     const struct meta_config *config;
     struct env *env;
     struct sm sm;
+    struct lifecycle life; /* what the parts see of `sm` */
     bool is_open_told;
     bool is_fresh; /* the directory is being made */
     bool has_req;  /* a request of the opening is in flight */
@@ -118,7 +106,6 @@ struct metadata_node {
     struct replicator *replicator;
     struct replicator_metrics copies;
     struct voters voters;
-    struct succession succession;
     struct witnesses witnesses;
     struct recover recover;
     struct authority authority;
@@ -131,6 +118,7 @@ struct metadata_node {
         uint32_t count; /* in flight */
     } zone;
     struct watch *watch;
+    struct service_commands commands;
     struct service_barriers barriers;
     struct events_service events;
     uint64_t denied_count, renew_count; /* metrics */
@@ -197,6 +185,11 @@ void service_refuse(struct metadata_node *node, struct rpc_request *request, enu
 /* A node of ours speaks for another one, or does what its role may not. */
 void service_note_denied(struct metadata_node *node, const struct tls_peer *peer, const char *why);
 
+/* service_command.c */
+void service_command_on_request(struct rpc_request *rpc, void *context); /* META_COMMAND */
+/* A renewal came, or the node closes: answers may not have to wait any more. */
+void service_command_on_watched(struct metadata_node *node);
+
 /* service_operators.c */
 void service_operators_note(struct metadata_node *node, const struct tls_peer *peer);
 void service_operators_on_request(struct rpc_request *request, void *context);
@@ -206,18 +199,25 @@ void service_backup_on_request(struct rpc_request *request, void *context);
 void service_barrier_on_request(struct rpc_request *request, void *context);
 void service_barrier_submit(struct metadata_node *node); /* of a closing node: they are refused */
 
+/* metadata_node_apply.c: Raft's callbacks. The context is the node. */
+MUST_USE enum status metadata_node_apply_begin(void *context);
+MUST_USE enum status metadata_node_apply(void *context, uint64_t index, uint64_t term,
+    struct bytes entry, struct raft_proposal *proposal);
+MUST_USE enum status metadata_node_apply_end(void *context, uint64_t index, uint64_t term);
+
 /* metadata_node_metrics.c */
 void metadata_node_metrics_register(struct metadata_node *node);
 
 /* metadata_node_register.c. Alone: the cluster's row and ours, then a step of opening. */
 void metadata_node_register_alone(struct metadata_node *node);
-void metadata_node_register_begin(struct metadata_node *node);  /* if it has not yet */
-void metadata_node_register_follow(struct metadata_node *node); /* the members are others */
+void metadata_node_register_begin(struct metadata_node *node); /* if it has not yet */
+/* The next three are callbacks of struct voters. The context is the node. */
+void metadata_node_register_follow(void *context, bool has_new_members);
 /* Another wants to join: a node that was alone is one of several from now on. Else `why` says why
  * not. */
-MUST_USE enum status metadata_node_grow(struct metadata_node *node, char *why, size_t why_bytes);
+MUST_USE enum status metadata_node_grow(void *context, char *why, size_t why_bytes);
 /* Now and then. Beside the row of a join that did not finish, its own would count as silent. */
-void metadata_node_renew_alone(struct metadata_node *node);
+void metadata_node_renew_alone(void *context);
 
 /* metadata_node_zone.c. Now and then: tells it, if its row has another. */
 void metadata_node_zone_look(struct metadata_node *node);

@@ -8,7 +8,7 @@
  *                                                             and ACTIVATE when it has caught up */
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "net/program/refusal.h"
 
 #define CALL_MS  3000u
@@ -249,11 +249,16 @@ void metadata_node_register_begin(struct metadata_node *node)
 }
 
 /* Without a leader it asks at --join, too: all that its log names may be gone, and it removed. */
-void metadata_node_register_follow(struct metadata_node *node)
+void metadata_node_register_follow(void *context, bool has_new_members)
 {
+    struct metadata_node *node = (struct metadata_node *)context;
+    bool was_leaderless = node->registration.was_leaderless;
     struct env_address all[2 * META_CLIENT_ADDRESSES_MAX];
     struct meta_client_options some;
 
+    node->registration.was_leaderless = leader_lookup_is_missing(node);
+    if (!has_new_members && was_leaderless == node->registration.was_leaderless)
+        return;
     if (node->registration.client == NULL || !members_addresses(node, &some))
         return;
     uint32_t count = some.address_count;
@@ -275,14 +280,17 @@ static void renew_here(struct metadata_node *node)
     (void)reconcile_renew(&node->reconcile, &renew);
 }
 
-void metadata_node_renew_alone(struct metadata_node *node)
+void metadata_node_renew_alone(void *context)
 {
+    struct metadata_node *node = (struct metadata_node *)context;
+
     if (node->is_alone)
         renew_here(node);
 }
 
-enum status metadata_node_grow(struct metadata_node *node, char *why, size_t why_bytes)
+enum status metadata_node_grow(void *context, char *why, size_t why_bytes)
 {
+    struct metadata_node *node = (struct metadata_node *)context;
     uint32_t holder_pid = 0;
 
     if (!node->is_alone)

@@ -1,7 +1,7 @@
 /* How one of several voters takes up the leader's duties: a barrier first, so that its state is the
  * newest that was ever answered; then the cluster's row, if this is the very first leader; then
  * reconcile.h starts, and with it scaler, sleep, space and biller. All ends with the lead. */
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 static void barrier_begin(struct metadata_node *node);
 static void command_begin(struct metadata_node *node);

@@ -3,7 +3,7 @@
 #include "base/metrics.h"
 #include "base/text.h"
 #include "meta/elastic/core/usage.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 enum figure {
     THRESHOLD,

@@ -1,6 +1,6 @@
 /* What a voter knows of who leads, and of who may speak to it. */
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define LEADERLESS_MAX   2  /* looks in a row */
 #define LEADERLESS_AGAIN 10 /* more of them: who has come since */
@@ -22,7 +22,7 @@ static bool visit_leader(void *context, const struct meta_row *row)
     return false;
 }
 
-bool meta_leader_address(struct metadata_node *node, char *out, size_t out_bytes)
+bool leader_lookup_address(struct metadata_node *node, char *out, size_t out_bytes)
 {
     struct leader_visit visit = { .out = out, .out_bytes = out_bytes };
     struct raft_node_status raft = raft_node_status(node->raft);

@@ -1,7 +1,7 @@
 /* The metadata node's rpc methods: who may call each, and who answers it. Renewals and the status
  * are answered here. */
 #include "base/assert.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "meta/state/token.h"
 #include "net/rpc/probe_service.h"
 #include "net/proto/backup.h"
@@ -15,7 +15,8 @@
 void service_refuse(struct metadata_node *node, struct rpc_request *request, enum status status)
 {
     char rpc[NAME_BYTES_MAX + 1];
-    bool names_leader = status == STATUS_NOT_LEADER && meta_leader_address(node, rpc, sizeof(rpc));
+    bool names_leader =
+        status == STATUS_NOT_LEADER && leader_lookup_address(node, rpc, sizeof(rpc));
 
     if (status != STATUS_OK)
         rpc_request_answer(request, status, names_leader ? bytes_from_text(rpc) : BYTES_NONE);
@@ -58,7 +59,7 @@ static void on_renew(struct rpc_request *request, void *context)
         return;
     }
     if (!command_speaks_for(&request->peer, renew.node.node)) {
-        node->propose.refused_count++;
+        node->commands.refused_count++;
         service_note_denied(node, &request->peer, "it renews in another node's name");
         rpc_request_answer(request, STATUS_DENIED, BYTES_NONE);
         return;
@@ -84,8 +85,8 @@ static void on_renew(struct rpc_request *request, void *context)
     meta_renew_result_encode(&out, &result);
     ASSERT(!out.failed);
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
-    if (node->propose.waiting != NULL)
-        propose_on_watched(node);
+    if (node->commands.waiting != NULL)
+        service_command_on_watched(node);
 }
 
 struct node_ids {
@@ -114,7 +115,7 @@ static void on_status(struct rpc_request *request, void *context)
     char rpc[NAME_BYTES_MAX + 1] = "";
     struct node_ids ids = { .self = node->id.identity.node, .leader_rpc = rpc };
 
-    if (!meta_leader_address(node, rpc, sizeof(rpc)))
+    if (!leader_lookup_address(node, rpc, sizeof(rpc)))
         rpc[0] = 0;
     enum status status = store_all(node->store, META_TABLE_NODE, visit_ids, &ids);
     if (status != STATUS_OK) {
@@ -144,7 +145,7 @@ static void put_nodes(struct writer *out, void *context)
     struct metadata_node *node = (struct metadata_node *)context;
     const struct lease *lease = &node->reconcile.lease;
 
-    witnesses_put_cuts(node, out);
+    witnesses_put_cuts(&node->witnesses, out);
     for (uint32_t i = 0; node->reconcile.is_leading && i < lease->count; i++) {
         const struct lease_node *other = &lease->nodes[i];
 
@@ -206,9 +207,10 @@ static enum rpc_server_verdict judge_rowless(struct uuid uuid, void *context)
     enum status status = token_member(node->store, store_scratch(node->store), uuid, &member);
     if (status == STATUS_OK && uuid_equal(member.node, uuid))
         return RPC_SERVER_ADMITTED;
-    if ((status != STATUS_OK && status != STATUS_NOT_FOUND) || authority_leads(node) != STATUS_OK)
+    if ((status != STATUS_OK && status != STATUS_NOT_FOUND) ||
+        authority_leads(&node->authority) != STATUS_OK)
         return RPC_SERVER_UNKNOWN;
-    struct voters_rule rule = voters_look(node, 0);
+    struct voters_rule rule = voters_look(&node->voters, 0);
     return rule.count == 1 || voters_rule_has_quorum(&rule, rule.leader_id, true)
                ? RPC_SERVER_REFUSED
                : RPC_SERVER_UNKNOWN;
@@ -247,11 +249,11 @@ enum status service_revoke_all(struct metadata_node *node)
 
 void service_register(struct metadata_node *node, struct rpc_server *server)
 {
-    authority_register(node, server);
+    authority_register(&node->authority, server);
     node->revoked.judge_rowless = judge_rowless;
     node->revoked.context = node;
     revoked_screen(&node->revoked, server);
-    rpc_server_handle(server, META_COMMAND, NODES | OPERATOR, propose_on_request, node);
+    rpc_server_handle(server, META_COMMAND, NODES | OPERATOR, service_command_on_request, node);
     rpc_server_handle(server, META_WATCH, NODES | OPERATOR, on_watch, node);
     rpc_server_handle(server, META_RENEW, NODES, on_renew, node);
     rpc_server_handle(server, META_BARRIER, NODES | OPERATOR, service_barrier_on_request, node);
@@ -264,16 +266,17 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_STORED, OPERATOR, on_duty, node);
     rpc_server_handle(server, META_COPIES, OPERATOR, on_duty, node);
     rpc_server_handle(server, META_METER, NODES, on_duty, node);
-    rpc_server_handle(server, META_SEAL_KEY, META, seal_keeper_on_request, node);
-    rpc_server_handle(server, VOTERS_LIST, OPERATOR, voters_on_list, node);
-    rpc_server_handle(server, VOTERS_JOIN, META, voters_change_on_request, node);
-    rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, node);
-    rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, node);
-    rpc_server_handle(server, WITNESS_REPORT, NODES | OPERATOR, witnesses_on_report, node);
-    rpc_server_handle(server, WITNESS_RECOVER, OPERATOR, recover_on_request, node);
+    rpc_server_handle(server, META_SEAL_KEY, META, seal_keeper_on_request, node->keeper);
+    rpc_server_handle(server, VOTERS_LIST, OPERATOR, voters_on_list, &node->voters);
+    rpc_server_handle(server, VOTERS_JOIN, META, voters_change_on_request, &node->voters);
+    rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, &node->voters);
+    rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, &node->voters);
+    rpc_server_handle(
+        server, WITNESS_REPORT, NODES | OPERATOR, witnesses_on_report, &node->witnesses);
+    rpc_server_handle(server, WITNESS_RECOVER, OPERATOR, recover_on_request, &node->recover);
     rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
     rpc_server_handle(server, META_OPERATORS, OPERATOR, service_operators_on_request, node);
     rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);
-    rpc_server_handle(server, EVENTS_READ, OPERATOR, events_service_on_read, node);
+    rpc_server_handle(server, EVENTS_READ, OPERATOR, events_service_on_read, &node->events);
     rpc_server_handle(server, PROBE_GAUGES, META | OPERATOR, on_gauges, node);
 }

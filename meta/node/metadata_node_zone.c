@@ -1,6 +1,6 @@
 /* A metadata node tells its zone. That is not part of registering: a leader of format 8 cannot read
  * a row with a zone, and the format may rise at any time after. */
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define CALL_NS 3000000000u
 

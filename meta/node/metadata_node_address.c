@@ -1,6 +1,6 @@
 /* The settings that say where a metadata node and the others are reached. */
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define ELECTION_MS          1000u /* as etcd's and libraft's */
 #define ELECTION_LOOPBACK_MS 250u
