@@ -4,35 +4,12 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "base/sql.h"
+#include "meta/state/store_private.h"
 #include "net/proto/fields.h"
 
-#define CACHE_KIB   8192
-#define COPY_CACHE_KIB 1024
-#define PAGES_PER_STEP 64
+#define CACHE_KIB      8192
 #define STATE_BYTES 48
 #define SCRATCH_BYTES  (4u << 20)
-
-struct store {
-    struct mem *mem;
-    const char *vfs; /* borrowed */
-    struct sql *sql;
-    uint64_t max_requests;
-    uint64_t applied_index;
-    uint64_t applied_term;
-    uint64_t durable_index;
-    uint64_t hash;
-    uint64_t time_ms;
-    uint32_t format;
-    uint64_t request_count;
-    bool in_transaction;
-    struct store_changes changes;
-    bool has_ledger; /* its table is there */
-    store_observer observer;
-    void *observer_context;
-    struct arena scratch;
-    uint8_t row_bytes[META_ROW_BYTES_MAX];
-};
 
 /* ---- tables and keys ------------------------------------------------------------------------- */
 
@@ -146,8 +123,7 @@ static uint64_t hash_request(struct bytes request, uint64_t index, struct bytes 
            checksum_xxh3_seeded(answer, 4);
 }
 
-/* The first column of the statement's one row, copied; it is reset. NOT_FOUND. */
-static MUST_USE enum status take(struct sql_stmt *stmt, struct arena *arena, struct bytes *out)
+enum status store_take(struct sql_stmt *stmt, struct arena *arena, struct bytes *out)
 {
     enum status status = sql_step(stmt);
 
@@ -157,101 +133,6 @@ static MUST_USE enum status take(struct sql_stmt *stmt, struct arena *arena, str
     }
     sql_reset(stmt);
     return status == STATUS_END ? STATUS_NOT_FOUND : status;
-}
-
-/* ---- the bill's table ------------------------------------------------------------------------ */
-
-static const char ledger_schema[] =
-    "CREATE TABLE IF NOT EXISTS ledger(kind INTEGER NOT NULL, key INTEGER NOT NULL,"
-    " row BLOB NOT NULL, PRIMARY KEY(kind, key)) STRICT, WITHOUT ROWID;";
-
-static uint64_t hash_ledger(uint64_t kind, uint64_t key, struct bytes row)
-{
-    uint64_t keys[] = { kind, key };
-
-    return checksum_xxh3_seeded(row, checksum_xxh3_seeded(bytes_make(keys, sizeof(keys)), 5));
-}
-
-/* Whenever the database holds something else. Adds the hash of the rows to *sum. */
-static MUST_USE enum status ledger_load(struct store *store, uint64_t *sum)
-{
-    struct sql *sql = store->sql;
-    struct sql_stmt *stmt =
-        sql_prepare(sql, "SELECT 1 FROM sqlite_schema WHERE name = 'ledger' ORDER BY 1");
-    enum status status = sql_step(stmt);
-
-    sql_reset(stmt);
-    store->has_ledger = status == STATUS_OK;
-    if (store->has_ledger) {
-        TRY(sql_schema(sql, ledger_schema));
-        stmt = sql_prepare(sql, "SELECT kind, key, row FROM ledger ORDER BY kind, key");
-        while ((status = sql_step(stmt)) == STATUS_OK)
-            *sum += hash_ledger(
-                sql_column_u64(stmt, 0), sql_column_u64(stmt, 1), sql_column_bytes(stmt, 2));
-        sql_reset(stmt);
-    }
-    return status == STATUS_END ? STATUS_OK : status;
-}
-
-enum status store_item_each(struct store *store, const struct bill_keys *keys,
-    bool (*visit)(void *context, uint64_t key, struct bytes row), void *context)
-{
-    enum status status;
-
-    if (!store->has_ledger)
-        return STATUS_OK;
-    struct sql_stmt *stmt = sql_prepare(store->sql,
-        "SELECT key, row FROM ledger WHERE kind = ? AND key >= ? AND key < ? ORDER BY kind, key");
-    sql_bind_u64(stmt, 0, keys->kind);
-    sql_bind_u64(stmt, 1, u64_min(keys->first, INT64_MAX));
-    sql_bind_u64(stmt, 2, u64_min(keys->end, INT64_MAX));
-    do
-        status = sql_step(stmt);
-    while (
-        status == STATUS_OK && visit(context, sql_column_u64(stmt, 0), sql_column_bytes(stmt, 1)));
-    sql_reset(stmt);
-    return status == STATUS_END ? STATUS_OK : status;
-}
-
-static struct sql_stmt *ledger_find(struct store *store, uint64_t kind, uint64_t key)
-{
-    struct sql_stmt *stmt = sql_prepare(
-        store->sql, "SELECT row FROM ledger WHERE kind = ? AND key = ? ORDER BY kind, key");
-
-    sql_bind_u64(stmt, 0, kind);
-    sql_bind_u64(stmt, 1, key);
-    return stmt;
-}
-
-enum status store_item_get(
-    struct store *store, struct arena *arena, uint64_t kind, uint64_t key, struct bytes *out)
-{
-    return store->has_ledger ? take(ledger_find(store, kind, key), arena, out) : STATUS_NOT_FOUND;
-}
-
-enum status store_item_put(struct store *store, uint64_t kind, uint64_t key, struct bytes row)
-{
-    if (!store->has_ledger)
-        TRY(sql_exec(store->sql, ledger_schema));
-    store->has_ledger = true;
-    struct sql_stmt *stmt = ledger_find(store, kind, key);
-    enum status status = sql_step(stmt);
-    if (status == STATUS_OK)
-        store->hash -= hash_ledger(kind, key, sql_column_bytes(stmt, 0));
-    sql_reset(stmt);
-    if (status != STATUS_OK && status != STATUS_END)
-        return status;
-    if (row.size_bytes == 0) {
-        stmt = sql_prepare(store->sql, "DELETE FROM ledger WHERE kind = ? AND key = ?");
-    } else {
-        stmt = sql_prepare(store->sql, "INSERT INTO ledger(kind, key, row) VALUES(?, ?, ?)"
-                                       " ON CONFLICT(kind, key) DO UPDATE SET row = excluded.row");
-        sql_bind_bytes(stmt, 2, row);
-        store->hash += hash_ledger(kind, key, row);
-    }
-    sql_bind_u64(stmt, 0, kind);
-    sql_bind_u64(stmt, 1, key);
-    return sql_run(stmt);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
@@ -339,7 +220,7 @@ static MUST_USE enum status hash_verify(struct store *store)
     sql_reset(stmt);
     if (status != STATUS_END)
         return status;
-    TRY(ledger_load(store, &hash));
+    TRY(store_item_load(store, &hash));
     return hash == store->hash ? STATUS_OK : STATUS_CORRUPT;
 }
 
@@ -378,6 +259,19 @@ enum status store_open(const struct store_options *options, struct store **out)
     }
     *out = store;
     return STATUS_OK;
+}
+
+enum status store_reload(struct store *store)
+{
+    ASSERT(!store->in_transaction);
+    store->request_count = 0;
+    store_changes_reset(store);
+    enum status status = state_read(store);
+    if (status == STATUS_END)
+        return STATUS_CORRUPT;
+    TRY(status);
+    TRY(hash_verify(store));
+    return store_checkpoint(store);
 }
 
 void store_close(struct store *store)
@@ -581,7 +475,7 @@ static MUST_USE enum status row_take(
 {
     struct reader in;
 
-    TRY(take(stmt, arena, &in.rest));
+    TRY(store_take(stmt, arena, &in.rest));
     return row_read(&in, table, out);
 }
 
@@ -724,7 +618,7 @@ enum status store_request_get(
         sql_prepare(store->sql, "SELECT answer FROM request WHERE id = ? ORDER BY id");
 
     sql_bind_bytes(stmt, 0, bytes_make(request, 16));
-    return take(stmt, arena, out);
+    return store_take(stmt, arena, out);
 }
 
 enum status store_request_next(
@@ -741,7 +635,7 @@ enum status store_request_next(
     TRY(status == STATUS_END ? STATUS_NOT_FOUND : status);
     stmt = sql_prepare(store->sql, "SELECT answer FROM request WHERE idx = ? ORDER BY idx");
     sql_bind_u64(stmt, 0, *index);
-    return take(stmt, arena, out);
+    return store_take(stmt, arena, out);
 }
 
 enum status store_request_replace(struct store *store, uint64_t index, struct bytes answer)
@@ -799,110 +693,4 @@ enum status store_request_put(
     while (store->request_count > store->max_requests)
         TRY(request_drop_oldest(store));
     return STATUS_OK;
-}
-
-/* ---- the whole state as a file --------------------------------------------------------------- */
-
-struct store_copy {
-    struct store *store;
-    struct sql *to;
-    struct sql_copy *copy; /* NULL: ended */
-};
-
-static struct store_copy_mark mark_of(const struct store *store)
-{
-    return (struct store_copy_mark){ store->applied_index, store->applied_term, store->hash };
-}
-
-enum status store_copy_begin(struct store *store, const char *path, struct store_copy **out)
-{
-    struct sql_options options = {
-        .vfs = store->vfs, .sync = SQL_SYNC_NORMAL, .cache_kib = COPY_CACHE_KIB
-    };
-    struct store_copy *copy = (struct store_copy *)mem_alloc(store->mem, sizeof(*copy));
-
-    copy->store = store;
-    enum status status = sql_open(store->mem, path, &options, &copy->to);
-    if (status == STATUS_OK)
-        status = sql_copy_begin(store->sql, copy->to, &copy->copy);
-    if (status != STATUS_OK) {
-        store_copy_end(copy);
-        return status;
-    }
-    *out = copy;
-    return STATUS_OK;
-}
-
-enum status store_copy_step(struct store_copy *copy, bool *is_done, struct store_copy_mark *mark)
-{
-    ASSERT(copy->copy != NULL);
-    TRY(sql_copy_step(copy->copy, PAGES_PER_STEP, is_done));
-    if (!*is_done)
-        return STATUS_OK;
-    *mark = mark_of(copy->store);
-    struct sql_copy *ended = copy->copy;
-    copy->copy = NULL;
-    return sql_copy_end(ended);
-}
-
-void store_copy_end(struct store_copy *copy)
-{
-    if (copy->copy != NULL) {
-        enum status status = sql_copy_end(copy->copy);
-
-        MAYBE(status == STATUS_OK); /* given up: what it wrote counts for nothing */
-    }
-    sql_close(copy->to); /* moves its WAL into the file */
-    mem_free(copy->store->mem, copy);
-}
-
-enum status store_copy_verify(
-    struct mem *mem, const char *vfs, const char *path, struct store_copy_mark *mark)
-{
-    struct store_options options = { .mem = mem, .vfs = vfs, .path = path };
-    struct store *store;
-
-    TRY(store_open(&options, &store));
-    *mark = mark_of(store);
-    store_close(store);
-    return STATUS_OK;
-}
-
-/* The database holds something else now, which is verified. */
-static MUST_USE enum status reload(struct store *store)
-{
-    ASSERT(!store->in_transaction);
-    store->request_count = 0;
-    store_changes_reset(store);
-    enum status status = state_read(store);
-    if (status == STATUS_END)
-        return STATUS_CORRUPT;
-    TRY(status);
-    TRY(hash_verify(store));
-    return store_checkpoint(store);
-}
-
-enum status store_copy_restore(struct store *store, const char *path)
-{
-    struct sql_options options = {
-        .vfs = store->vfs, .sync = SQL_SYNC_NORMAL, .cache_kib = COPY_CACHE_KIB
-    };
-    struct sql_copy *copy = NULL;
-    struct sql *from = NULL;
-    bool is_done = false;
-
-    TRY(sql_open(store->mem, path, &options, &from));
-    enum status status = sql_copy_begin(from, store->sql, &copy);
-    if (status == STATUS_OK)
-        status = sql_copy_step(copy, 0, &is_done);
-    if (copy != NULL) {
-        enum status ended = sql_copy_end(copy);
-
-        status = status == STATUS_OK ? ended : status;
-    }
-    sql_close(from);
-    TRY(status);
-    if (!is_done)
-        return STATUS_IN_USE;
-    return reload(store);
 }
