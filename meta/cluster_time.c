@@ -166,7 +166,8 @@ enum status cluster_clock_set_begin(struct cluster_clock *clock, const char **wh
     struct cluster_time *time = &clock->time;
 
     if (!cluster_clock_is_known(clock) || !time->has_clocks) {
-        *why = "the leader has not heard the clocks of the nodes yet: try again in some seconds";
+        *why = "the nodes have not reported their clocks to the leader yet: try again in a few "
+               "seconds";
         return STATUS_UNAVAILABLE;
     }
     cluster_time_set(time, env_now_ms(clock->env), time->base_ms + time->apart_ms);

@@ -7,7 +7,7 @@ const char *upgrade_check(const char *finalize)
 {
     return strcmp(finalize, "manual") == 0 || strcmp(finalize, "auto") == 0
                ? NULL
-               : "--finalize: it is manual or auto";
+               : "--finalize: must be manual or auto";
 }
 
 void upgrade_start(struct upgrade *upgrade)
@@ -99,8 +99,7 @@ static MUST_USE enum status refuse(
         TRY(store_node(upgrade->store, store_scratch(upgrade->store), node->uuid, &row));
     if (node != NULL && is_away(node))
         (void)text_format(scratch->why, sizeof(scratch->why),
-            "%.*s is away, and nobody knows in which version it comes back: start it with the new"
-            " one%s",
+            "%.*s is away, so its version is unknown: start it with the new version%s",
             (int)row.node.name.size_bytes, (const char *)row.node.name.base,
             node->role == META_ROLE_COMPUTE ? "" : ", or remove it");
     else

@@ -80,7 +80,7 @@ static bool read_cell(struct sheet *sheet, struct bytes *out)
     *out = text_trim(bytes_make(begin + 1, (size_t)(end - begin - 1)));
     sheet->at = end + 1 + strspn(end + 1, " ");
     return strcspn(sheet->at, ends) == 0 ||
-           refuse(sheet, sheet->line, "there is text behind a closing quote");
+           refuse(sheet, sheet->line, "there is text after a closing quote");
 }
 
 /* Without empty cells at its end; a comment has none at all. */
@@ -210,7 +210,7 @@ static bool read_price(struct sheet *sheet, uint64_t *out)
 
     if (!number_scan(text, &number))
         return refuse(sheet, sheet->line,
-            "the price \"%.*s\" is no number like 0.25 or 0,25, without sign, currency or "
+            "the price \"%.*s\" is not a number like 0.25 or 0,25, without sign, currency or "
             "separators of thousands",
             SHOWN(text));
     /* Where commas part cells the point is usual, where semicolons do, the comma. */
@@ -253,7 +253,7 @@ static bool read_currency(struct sheet *sheet)
         uint64_t letter = text.base[i] & ~0x20u;
 
         if (text.size_bytes != 3 || letter < 'A' || letter > 'Z')
-            return refuse(sheet, sheet->line, "a currency is three letters, as USD or EUR");
+            return refuse(sheet, sheet->line, "a currency is three letters, such as USD or EUR");
         currency |= letter << 8 * i;
     }
     if (sheet->currency != 0 && sheet->currency != currency)
@@ -381,7 +381,7 @@ bool price_file_read(struct mem *mem, struct bytes file, struct rate_prices *out
     sheet.at = text;
     bool is_read = text_decode(file, text, &size_bytes) == STATUS_OK
                        ? read_sheet(&sheet, out)
-                       : refuse(&sheet, 0, "this is no text: save the sheet as CSV");
+                       : refuse(&sheet, 0, "this is not a text file: save the sheet as CSV");
     mem_free(mem, text);
     return is_read;
 }

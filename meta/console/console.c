@@ -91,7 +91,7 @@ static bool log_in(
 
     if (!console_access_is_heard(&console->debts, request->peer, now_ms)) {
         console_refuse(console, request, CONSOLE_TOO_MANY,
-            "too many requests or failed logins from this address: wait some seconds");
+            "too many requests or failed logins from this address: wait a few seconds");
         return false;
     }
     bool fits = has_login && login_fits(console, request, out);
@@ -197,14 +197,14 @@ void console_on_request(struct console *console, struct http_admin_request *requ
     if (!request->is_secure && !is_open(console, request))
         console_refuse(console, request, CONSOLE_FORBIDDEN,
             console->config->console_open
-                ? "without TLS the console is for its own machine alone, as localhost; others log "
-                  "in at the node's --https address"
-                : "the console wants a login, at the node's --https address");
+                ? "without TLS the console serves only localhost; from other hosts, log in at the "
+                  "node's --https address"
+                : "the console requires a login at the node's --https address");
     else if (console_files_find(request->path, &type, &body))
         send_body(request, CONSOLE_OK, type, body);
     else if (console_route_parse(request->path, &route) != STATUS_OK)
         console_refuse(console, request, CONSOLE_NOT_FOUND,
-            "there is no such page: /api/v1/openapi.json lists those of the API");
+            "there is no such page: /api/v1/openapi.json lists the API's paths");
     else if (console->store == NULL)
         console_refuse_unreadable(console, request);
     else if (request->is_secure)

@@ -84,8 +84,8 @@ static void on_answer(struct rpc_call *call)
     } else if (request != NULL) {
         console_refuse(console, request, CONSOLE_UNAVAILABLE,
             call->status == STATUS_DENIED
-                ? "the metadata leader is of an earlier version, which tells no console"
-                : "the metadata leader, which counts the traffic, gives no figures now");
+                ? "the metadata leader runs an earlier version, which does not support the console"
+                : "the metadata leader cannot report traffic figures now");
     }
     json_release(op->object);
     arena_deinit(&arena);
@@ -101,7 +101,8 @@ void console_usage(struct console *console, struct http_admin_request *request,
     uint32_t second_count;
 
     if (console_route_since(http_admin_argument(request, "since"), &second_count) != STATUS_OK) {
-        console_refuse(console, request, CONSOLE_BAD_REQUEST, "since is 1s to 1h, as 90s or 5m");
+        console_refuse(console, request, CONSOLE_BAD_REQUEST,
+            "since must be from 1s to 1h, for example 90s or 5m");
         return;
     }
     if (console_rows_leader(console, &leader) != STATUS_OK) {
@@ -299,7 +300,7 @@ void console_bill(struct console *console, struct http_admin_request *request,
     draft_free(draft);
     if (status == STATUS_NOT_FOUND)
         console_refuse(console, request, CONSOLE_UNAVAILABLE,
-            "the bill of this instance has not begun: it does when a compute node runs");
+            "billing has not begun for this instance: it begins when a compute node runs");
     else if (status == STATUS_TOO_LARGE)
         console_refuse(console, request, CONSOLE_UNAVAILABLE, "earlier hours are not closed yet");
     else

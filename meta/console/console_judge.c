@@ -216,13 +216,13 @@ static void judge_report(struct judge *judge, const struct judged_node *node)
         { report->differs, SEVERITY_CRITICAL, "meta.state_differs",
             "has a different state than another metadata node" },
         { report->is_time_apart, SEVERITY_CRITICAL, "clock.time_waits",
-            "finds most clocks far from cluster time, which does not follow them" },
+            "reports that most nodes' clocks are far from cluster time" },
         { report->is_full && is_meta, SEVERITY_CRITICAL, "meta.disk_full",
             "has a nearly full disk, and refuses commands while it leads" },
         { report->has_expired_certificate, SEVERITY_CRITICAL, "certificate.expired",
             "has an expired certificate, so new connections fail" },
         { report->has_lost_blocks, SEVERITY_CRITICAL, "storage.blocks_lost",
-            "has bad blocks that no other replica has" },
+            "has corrupt blocks with no intact replica" },
         { report->has_stalled_shard, SEVERITY_CRITICAL, "shard.stalled",
             "has a shard that takes no writes, so its sends wait or fail" },
         { report->has_closed_shard, SEVERITY_CRITICAL, "shard.closed",
@@ -370,7 +370,8 @@ static MUST_USE enum status judge_all(struct judge *judge)
     TRY(store_all(store, META_TABLE_NODE, node_visit, judge));
     if (!judge->facts->has_leader) {
         add(judge, SEVERITY_CRITICAL, "meta.no_leader", BYTES_NONE,
-            "No metadata node leads. Served shards go on, but commands and failovers wait.");
+            "No metadata node leads. Running shards keep serving, but commands and failovers "
+            "wait.");
         return judge->user.value == 0 ? judge_nodes(judge) : STATUS_OK;
     }
     TRY(store_all(store, META_TABLE_INSTANCE, instance_visit, judge));

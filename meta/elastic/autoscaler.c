@@ -45,9 +45,10 @@ const char *autoscaler_check(const struct meta_config *config)
     enum pool_provisioner provisioner;
 
     if (!pool_provisioner_parse(config->provisioner, &provisioner))
-        return "--provisioner: it is process or none, or container or kubernetes";
-    return config->min_compute > config->max_compute ? "--min-compute: it is above --max-compute"
-                                                     : NULL;
+        return "--provisioner: must be process or none, or container or kubernetes";
+    return config->min_compute > config->max_compute
+               ? "--min-compute: must not be above --max-compute"
+               : NULL;
 }
 
 /* ---- what is --------------------------------------------------------------------------------- */

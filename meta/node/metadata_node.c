@@ -122,11 +122,12 @@ static void on_raft_failed(void *context, enum status status, const char *reason
 
     if (status == STATUS_VERSION)
         metadata_node_fail(node, status,
-            "%s: the log has a command of a later version: start that version here",
+            "%s: the Raft log has a command of a later version of TideMQ: start that version here",
             node->config->data);
     else
-        metadata_node_fail(node, status, "%s: %s (%s); the node stops, nothing it answered is lost",
-            node->config->data, reason, status_text(status));
+        metadata_node_fail(node, status,
+            "%s: %s (%s); the node stops, and no acknowledged command is lost", node->config->data,
+            reason, status_text(status));
 }
 
 static uint64_t cluster_time(void *context)
@@ -621,8 +622,9 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
     if (node->sm.now == NODE_CLOSING)
         return "closing";
     if (node->sm.now == NODE_STARTING_RAFT)
-        return node->registration.client != NULL ? "joining: it waits for the leader, or catches up"
-                                                 : "waiting for the other voters";
+        return node->registration.client != NULL
+                   ? "joining: waiting for the leader, or catching up with the log"
+                   : "waiting for the other voters";
     if (node->sm.now != NODE_SERVING)
         return "opening";
     if (metadata_node_is_several(node) && node->registration.step != REGISTRATION_RENEW)
@@ -630,13 +632,13 @@ const char *metadata_node_not_ready(const struct metadata_node *node)
     if (node->witnesses.stale != 0)
         return "the metadata is stale: see `tidectl cluster health`";
     if (leader_lookup_is_missing(node))
-        return "nobody leads: are two of three voters there?";
+        return "no leader: check that a majority of voters is running";
     if (node->voters.succession.is_disk_hung != 0)
         return "its disk hangs";
     if (node->voters.is_outvoted)
         return "its state differs from that of the other voters";
     if (seal_keeper_is_missing(node->keeper))
-        return "it lacks the key that seals secrets";
+        return "this voter lacks the key that encrypts the cluster's secrets";
     return NULL;
 }
 

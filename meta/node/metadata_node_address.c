@@ -32,17 +32,17 @@ bool metadata_node_address_read(struct metadata_node *node)
         (founds && node->places.count > 0 &&
             raft_voters_find(&node->places, config->voter) == NULL))
         metadata_node_fail(node, STATUS_INVALID,
-            "--voters: %s is not id@host:port[,id@host:port] with --voter %llu among them",
+            "--voters: %s must be id@host:port[,id@host:port], and must include --voter %llu",
             config->voters, (unsigned long long)config->voter);
     else if (!reached_at(node, config->listen, node->reached.rpc) ||
              !reached_at(node, config->raft, node->reached.raft))
         metadata_node_fail(node, STATUS_INVALID,
-            "--advertise: %s is no host that others can reach; the ports are those of --listen and "
-            "--raft",
+            "--advertise: %s is not a host that other nodes can reach. Give it without a port: the "
+            "ports come from --listen and --raft",
             config->advertise);
     else if (config->election_ms != 0 && config->election_ms < ELECTION_MS_MIN)
         metadata_node_fail(
-            node, STATUS_INVALID, "--election-timeout: it is below %ums", ELECTION_MS_MIN);
+            node, STATUS_INVALID, "--election-timeout: must be at least %ums", ELECTION_MS_MIN);
     if (voters_reach(bytes_from_text(config->http)) != VOTERS_REACH_NOBODY ||
         !reached_at(node, config->http, node->reached.http))
         (void)text_copy(
@@ -58,7 +58,7 @@ bool metadata_node_address_join(struct metadata_node *node, struct meta_client_o
     else if (voters_reach(bytes_from_text(node->reached.rpc)) == VOTERS_REACH_NOBODY ||
              voters_reach(bytes_from_text(node->reached.raft)) == VOTERS_REACH_NOBODY)
         metadata_node_fail(node, STATUS_INVALID,
-            "nobody can reach %s and %s: say with --advertise HOST where this node is",
+            "other nodes cannot reach %s and %s: give this node's address with --advertise HOST",
             node->reached.rpc, node->reached.raft);
     return node->sm.now != NODE_FAILED;
 }

@@ -107,7 +107,8 @@ static bool identity_is_ours(struct metadata_node *node)
         return is_ours(node, "cluster", id->cluster, node->options.cluster) &&
                is_ours(node, "node", id->node, node->options.node);
     metadata_node_fail(node, STATUS_CONFLICT,
-        "%s: this directory belongs to a %s node, not to a metadata node, says node.id. Check "
+        "%s: this directory belongs to a %s node, not to a metadata node, according to node.id. "
+        "Check "
         "--data, and put this node's own files back." REFUSAL_VOTER,
         node->config->data, id->role == META_ROLE_STORAGE ? "storage" : "compute");
     return false;
@@ -119,8 +120,8 @@ static void identity_fail(struct metadata_node *node, enum status status)
 
     if (status == STATUS_NOT_FOUND)
         metadata_node_fail(node, status,
-            "%s: no metadata node is here; make the first one of a cluster with --bootstrap, or "
-            "another with --join. If a voter ran here before, node.id and its data are missing: "
+            "%s: no metadata node is here. Create a cluster's first node with --bootstrap, or add "
+            "a node with --join. If a voter ran here before, node.id and its data are missing: "
             "do not use --bootstrap, and check that the disk is mounted." REFUSAL_VOTER,
             directory);
     else if (status == STATUS_VERSION)
@@ -239,7 +240,7 @@ static void open_state_and_raft(struct metadata_node *node)
         status = service_revoke_all(node);
     if (status == STATUS_CORRUPT)
         metadata_node_fail(node, status,
-            "%s: state.db is damaged, or does not fit state.db-wal." REFUSAL_VOTER,
+            "%s: state.db is damaged, or does not match state.db-wal." REFUSAL_VOTER,
             node->config->data);
     else if (status == STATUS_CONFLICT)
         metadata_node_fail(node, status,
@@ -404,10 +405,10 @@ static void open_fail(struct metadata_node *node, enum status status)
         [NODE_MEASURING] = "measuring its disk",
         [NODE_LISTING] = "listing it",
         [NODE_WRITING_NEW_ID] = "writing node.id",
-        [NODE_WIPING] = "clearing an unfinished start",
+        [NODE_WIPING] = "removing the files of an interrupted first start",
         [NODE_SYNCING_FOUND] = "syncing it",
         [NODE_SYNCING_DIR] = "syncing it",
-        [NODE_SYNCING_PARENT] = "syncing the directory above it",
+        [NODE_SYNCING_PARENT] = "syncing its parent directory",
         [NODE_WRITING_ID] = "writing node.id",
     };
 

@@ -70,7 +70,7 @@ static void own_on_done(struct propose_command *op)
         if (op->answer == NULL ||
             meta_answer_decode(bytes_make(op->answer, op->answer_bytes), &answer) != STATUS_OK)
             answer.text = bytes_from_text(status_text(op->status));
-        metadata_node_fail(node, op->status, "%s: the node could not introduce itself: %.*s%s",
+        metadata_node_fail(node, op->status, "%s: the node could not register: %.*s%s",
             node->config->data, (int)answer.text.size_bytes, (const char *)answer.text.base,
             remedy_of(op->status, answer.text));
     } else if (op->command.type == META_CLUSTER_INIT) {
@@ -298,7 +298,7 @@ enum status metadata_node_grow(void *context, char *why, size_t why_bytes)
     enum status status = raft_node_listen(node->raft, &holder_pid);
     if (status != STATUS_OK) {
         (void)text_format(why, why_bytes,
-            "the leader cannot listen at its --raft %s (%s): start it with another",
+            "the leader cannot listen at its --raft %s (%s): restart it with another address",
             node->config->raft, status_text(status));
         return STATUS_CONFLICT;
     }

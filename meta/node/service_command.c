@@ -4,6 +4,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "meta/node/metadata_node_private.h"
+#include "meta/state/fsm_text.h"
 
 #define REQUESTS_MAX 2048
 
@@ -55,7 +56,7 @@ static MUST_USE enum status decode(
     if (!is_full || !leader_lookup_leads(node)) /* a follower says who leads */
         return STATUS_OK;
     log_change(node->env, &rpc->peer, out, STATUS_FULL, 0);
-    *why = "the metadata node's disk is full: free some space, nothing has to be restarted";
+    *why = "the metadata node's disk is full: free some space; no restart is needed";
     return STATUS_FULL;
 }
 
@@ -155,6 +156,28 @@ static void request_on_cancel(struct rpc_request *rpc)
 
 /* ---- 9. answer ------------------------------------------------------------------------------- */
 
+/* Responds with the state machine's answer. The text of a refusal is reworded on the way. */
+static void answer_applied(const struct service_command *request)
+{
+    struct metadata_node *node = request->node;
+    const struct propose_command *op = &request->op;
+    struct bytes stored = bytes_make(op->answer, op->answer_bytes);
+    char text[META_TEXT_BYTES_MAX];
+    struct meta_answer head;
+
+    if (op->status == STATUS_OK || meta_answer_decode(stored, &head) != STATUS_OK) {
+        seal_keeper_answer(node->keeper, request->rpc, op->status, stored);
+        return;
+    }
+    size_t size_bytes = stored.size_bytes + sizeof(text);
+    struct writer out = writer_make(mem_alloc(node->env->mem, size_bytes), size_bytes);
+    meta_answer_encode_begin(&out, head.index, fsm_text_reword(head.text, text), head.row_count);
+    writer_bytes(&out, head.rows.rest);
+    ASSERT(!out.failed);
+    seal_keeper_answer(node->keeper, request->rpc, op->status, writer_slice(&out));
+    mem_free(node->env->mem, out.base);
+}
+
 static void answer(struct service_command *request)
 {
     struct metadata_node *node = request->node;
@@ -165,8 +188,7 @@ static void answer(struct service_command *request)
         service_note_denied(node, &request->rpc->peer, op->why);
     metrics_histogram_add(&node->commands.request_time, env_now_ns(node->env) - request->begun_ns);
     if (op->answer != NULL)
-        seal_keeper_answer(
-            node->keeper, request->rpc, op->status, bytes_make(op->answer, op->answer_bytes));
+        answer_applied(request);
     else if (op->status == STATUS_NOT_LEADER)
         service_refuse(node, request->rpc, op->status);
     else

@@ -110,10 +110,11 @@ static void adopt(struct raft_node *node, const struct answer *answer)
     if (us == NULL || !uuid_equal(us->disk, node->options.disk)) {
         (void)text_format(reason, sizeof(reason),
             us == NULL
-                ? "the cluster has no voter %llu, says %s: a new node comes with --join"
-                : "voter %llu of this cluster has another disk, says %s: this one was emptied or"
-                  " exchanged and has forgotten what it voted for, so it has no vote. Put the old"
-                  " disk back; or remove it (tidectl meta remove), and let a new node join",
+                ? "the cluster has no voter %llu, according to %s: add a new node with --join"
+                : "voter %llu of this cluster has another disk, according to %s. This disk was "
+                  "wiped or replaced and lacks the voter's earlier votes, so it cannot vote. Put "
+                  "the old disk back, or remove the voter (tidectl meta remove) and let a new node "
+                  "join",
             (unsigned long long)node->options.id, them->address);
         raft_node_fail(node, STATUS_CONFLICT, reason);
         return;

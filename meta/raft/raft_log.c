@@ -382,8 +382,8 @@ static enum status open_compare(struct raft_log *log, const struct raft_log_batc
         (void)text_format(log->reason, sizeof(log->reason),
             "raft.db is behind its head file: it ends with transaction %llu, the head has seen "
             "%llu."
-            " It was deleted, is an older copy, or has lost the end of raft.db-wal. A voter must"
-            " not forget what it has answered." REFUSAL_VOTER,
+            " It was deleted, is an older copy, or has lost the end of raft.db-wal. The voter may "
+            "have lost entries that it acknowledged." REFUSAL_VOTER,
             (unsigned long long)state->generation, (unsigned long long)head->generation);
         return STATUS_CORRUPT;
     }
@@ -445,8 +445,8 @@ static void open_on_head(struct raft_head_file *head, enum status status)
     }
     if (status != STATUS_OK) {
         (void)text_format(log->reason, sizeof(log->reason),
-            "the head file beside raft.db cannot be read (%s): nothing proves that the log is "
-            "whole." REFUSAL_VOTER,
+            "the head file beside raft.db cannot be read (%s): the Raft log cannot be "
+            "verified." REFUSAL_VOTER,
             status_text(status));
         open_report(log, status);
         return;
@@ -476,7 +476,7 @@ static void open_on_load(struct env_req *req)
     }
     if (log->options.create && batch->status == STATUS_OK) { /* somebody was here before */
         (void)text_format(log->reason, sizeof(log->reason),
-            "raft.db is there already: a new node needs an empty directory");
+            "raft.db already exists: a new node needs an empty directory");
         open_report(log, STATUS_EXISTS);
         return;
     }

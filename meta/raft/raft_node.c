@@ -389,8 +389,8 @@ static bool node_take_entries(struct raft_node *node, const struct raft_update *
 {
     if (update->entries.index <= node->applied_index) {
         raft_node_fail(node, STATUS_CORRUPT,
-            "the leader's log contradicts what was applied here: a disk of one of them lost what it"
-            " had answered");
+            "the leader's log contradicts what was applied here: one of the two disks has lost "
+            "acknowledged writes");
         return false;
     }
     bool has_change = update->entries.index <= node->voters_index;

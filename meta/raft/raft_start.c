@@ -94,8 +94,8 @@ static enum status blank_verify(struct raft_node *node, const char **reason)
         node->options.id = 0;
         return STATUS_OK;
     }
-    *reason = "this node is no member of a cluster yet: start it with --join, or with the --voters"
-              " and --voter that it was to begin with";
+    *reason = "this node is not a member of a cluster yet: start it with --join, or with its "
+              "original --voters and --voter";
     return is_several(node) && raft_voters_find(&node->options.voters, node->options.id) != NULL
                ? STATUS_OK
                : STATUS_INVALID;
@@ -112,9 +112,8 @@ static enum status voters_verify(struct raft_node *node, const char **reason)
         (node->options.bootstrap || node->log.state.vote == first->id))
         us = first;
     node->options.id = us == NULL ? 0 : us->id;
-    *reason =
-        "raft.db is of a voter with another disk (it was copied from another directory), or of"
-        " a join that is not finished: --join goes on with that." REFUSAL_VOTER;
+    *reason = "raft.db belongs to a voter with another disk (it was copied from another "
+              "directory), or to an unfinished join, which --join resumes." REFUSAL_VOTER;
     return us != NULL || node->options.joins ? STATUS_OK : STATUS_CONFLICT;
 }
 
@@ -146,8 +145,8 @@ static enum status open_verify(struct raft_node *node, const char **reason)
     if (applied < node->log.state.base_index && node->options.copy_restore != NULL)
         applied = install_go_on(node);
     if (applied < u64_max(node->log.state.base_index, node->log.snapshot.index)) {
-        *reason =
-            "state.db is older than the log goes back: it was restored or lost." REFUSAL_VOTER;
+        *reason = "state.db is older than the first entry of the Raft log: it was restored or "
+                  "lost." REFUSAL_VOTER;
         return STATUS_CORRUPT;
     }
     if (is_blank(node))

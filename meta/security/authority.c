@@ -66,10 +66,10 @@ enum status authority_open(struct authority *authority, struct tls_ca **out, con
     if (status != STATUS_OK)
         return status == STATUS_NOT_FOUND ? STATUS_UNSUPPORTED : status;
     const struct seal_key *key = seal_keeper_key(authority->keeper);
-    *why = "this voter does not have the key under which the CA is sealed";
+    *why = "this voter lacks the key that encrypts the CA's key";
     if (key == NULL)
         return STATUS_AGAIN;
-    *why = "the CA was sealed under a key that is given up: hand it over again with `tidectl "
+    *why = "the CA's key was encrypted with a key that is lost: import it again with `tidectl "
            "cluster adopt-ca`";
     if (seal_fingerprint(stored.key) != seal_key_fingerprint(key))
         return STATUS_UNSUPPORTED;

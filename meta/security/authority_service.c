@@ -182,7 +182,7 @@ static MUST_USE enum status admit(struct authority *authority, const struct enro
     struct enrol_ticket ticket;
     struct tls_ca *ca = NULL;
 
-    *why = "the leader has only just begun";
+    *why = "the leader is still starting";
     TRY(authority_leads(authority));
     member_of(request, out);
     out->enrolled_ms = authority_now_ms(authority);
@@ -193,7 +193,7 @@ static MUST_USE enum status admit(struct authority *authority, const struct enro
     if (second != authority->second)
         authority->second_count = 0;
     authority->second = second;
-    *why = "too many enrol at once";
+    *why = "too many nodes are joining at once";
     if (authority->inflight_count >= INFLIGHT_MAX || ++authority->second_count > PER_SECOND_MAX)
         return STATUS_OVERLOAD;
     TRY(prove(authority, request, why));

@@ -118,8 +118,8 @@ static void on_disk(struct seal_disk *disk, enum status status)
     look_after(keeper, IDLE_MS);
     if (!is_closing)
         lifecycle_fail(keeper->options.life, status,
-            "%s: the key file %s: %s. Put a copy of it there; or move it away, and this node asks "
-            "the other voters for the key",
+            "%s: the key file %s: %s. Put a copy of it there, or move it away so that this node "
+            "fetches the key from the other voters",
             keeper->options.config->data, disk->path,
             status == STATUS_CORRUPT ? "it holds no keys" : status_text(status));
 }
@@ -268,7 +268,8 @@ static void on_nobody_has_it(struct seal_keeper *keeper, struct fsm_seal seal)
         look_after(keeper, IDLE_MS);
         lifecycle_fail(keeper->options.life, STATUS_CONFLICT,
             "%s %s: the cluster's secrets are sealed under the key %016llx. Put its file back. If "
-            "it is lost for good, start once with --seal-key-lost %016llx: messages stay, and "
+            "the key is permanently lost, start once with --seal-key-lost %016llx: messages stay, "
+            "and "
             "every "
             "user needs `tidectl user rotate`",
             path, keeper->file.count == 0 ? "is missing" : "has another key", fingerprint,
@@ -487,10 +488,11 @@ enum status seal_keeper_prepare(
         seal_row_wrap(keeper->env, key, row, scratch);
     if (key != NULL || BUG(keeper->env, plain_until_key))
         return STATUS_OK;
-    *why = seal_keeper_is_missing(keeper)
-               ? "the metadata leader lacks the key that seals secrets: see secrets.key_missing in "
-                 "its log"
-               : "the key that seals secrets is not on the disks of most voters yet";
+    *why =
+        seal_keeper_is_missing(keeper)
+            ? "the metadata leader lacks the key that encrypts secrets: see secrets.key_missing in "
+              "its log"
+            : "a majority of voters has not stored the key that encrypts secrets yet";
     return STATUS_AGAIN;
 }
 

@@ -58,22 +58,22 @@ static enum status check_caller(const struct tls_peer *peer, const struct rule *
     if (peer->role == TLS_ROLE_NONE)
         return STATUS_OK;
     if ((rule->callers & ROLE(peer->role)) == 0) {
-        *why = "this command is not for a certificate of this role";
+        *why = "the certificate's role may not run this command";
         return STATUS_DENIED;
     }
     if ((rule->traits & OF_OWNER) != 0 && !command_speaks_for(peer, command->owner.node)) {
-        *why = "the owner is not the node of this certificate";
+        *why = "the certificate does not belong to the owner";
         return STATUS_DENIED;
     }
     if (command->type == META_SEGMENT_COPIED &&
         !command_speaks_for(peer, command->row.segment.incoming)) {
-        *why = "the incoming node is not the one of this certificate";
+        *why = "the certificate does not belong to the incoming node";
         return STATUS_DENIED;
     }
     if (rule->table == META_TABLE_NODE && peer->role != TLS_ROLE_OPERATOR &&
         (command->row.node.role != role_of(peer->role) ||
             !command_speaks_for(peer, command->row.node.uuid))) {
-        *why = "the node is not the one of this certificate";
+        *why = "the certificate belongs to another node";
         return STATUS_DENIED;
     }
     return STATUS_OK;

@@ -26,7 +26,8 @@ struct fsm_call {
     bool is_read;    /* changes nothing, or nothing when it is repeated: not remembered */
 };
 
-/* Returns `status`. The sentence is remembered in the state, so it is part of the format. */
+/* Returns `status`. The sentence is remembered in the state, so it is part of the format.
+ * fsm_text.h can reword it for display. */
 MUST_USE enum status fsm_call_refuse(
     struct fsm_call *call, enum status status, const char *format, ...) PRINTF_LIKE(3, 4);
 /* The two arguments of "%.*s". */

@@ -64,8 +64,8 @@ Test(voter, refuses_what_is_not_its_own)
     meta_fixture_init(&fixture, 2);
     fixture.config.bootstrap = false;
     cr_assert(!meta_fixture_start(&fixture));
-    expect_reason(&fixture, "/meta: no metadata node is here; make the first one of a "
-                            "cluster with --bootstrap, or another with --join");
+    expect_reason(&fixture, "/meta: no metadata node is here. Create a cluster's first node "
+                            "with --bootstrap, or add a node with --join");
     meta_fixture_close(&fixture);
 
     meta_fixture_file_put(&fixture, "raft.db", "x", 1);

@@ -1,6 +1,7 @@
 /* The service over rpc in the simulated backend: creates that wait for the serving nodes, barriers
  * that share an entry, status, a full disk. */
 #include "base/tests/event_spy.h"
+#include "meta/state/store.h"
 #include "meta/tests/meta_desk.h"
 #include "meta/node/metadata_node_private.h"
 #include "net/tests/net_fixture.h"
@@ -44,6 +45,36 @@ Test(service, creates_wait_for_the_serving_nodes)
     cr_assert_eq(call_wait(&fixture, &create), STATUS_OK);
     uint64_t took_ms = (env_sim_now_ns(fixture.world) - begun_ns) / 1000000u;
     cr_assert(took_ms >= 1000 && took_ms < 1600, "%lu ms", (unsigned long)took_ms);
+    meta_fixture_deinit(&fixture);
+}
+
+/* Goal: a refusal is shown in plain words, also to a retry, while the state keeps the bytes that
+ * earlier versions store. Otherwise voters of two versions would have different hashes. */
+Test(service, a_refusal_is_reworded_but_stored_unchanged)
+{
+    static const char stored[] =
+        "topic t is there with other settings (type 1, permission 3, 1 queues)";
+    static struct meta_fixture_answer heard;
+    struct meta_fixture fixture;
+    struct meta_command other = meta_fixture_topic(1, "t", 2);
+    struct bytes remembered;
+
+    meta_fixture_init(&fixture, 4);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("default", 1)), STATUS_OK);
+    cr_assert_eq(command(&fixture, meta_fixture_topic(1, "t", 1)), STATUS_OK);
+    memset(other.request, 7, sizeof(other.request));
+    for (unsigned attempt = 0; attempt < 2; attempt++) {
+        meta_fixture_command(&fixture, &other, &heard);
+        cr_assert_eq(heard.status, STATUS_CONFLICT);
+        cr_assert_str_eq(heard.text, "topic t already exists with different settings "
+                                     "(type NORMAL, permission read-write, 1 queues)");
+        cr_assert_eq(heard.row_count, 1);
+    }
+    struct store *store = fixture.voter->store;
+    cr_assert_eq(
+        store_request_get(store, store_scratch(store), other.request, &remembered), STATUS_OK);
+    cr_assert_not_null(memmem(remembered.base, remembered.size_bytes, stored, strlen(stored)));
     meta_fixture_deinit(&fixture);
 }
 

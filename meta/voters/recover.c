@@ -70,7 +70,7 @@ static MUST_USE enum status run(
         status = begin_era(recover, salvage);
     if (status != STATUS_OK)
         lifecycle_fail(recover->life, status,
-            "%s/state.db could not be written (%s): mend the disk, start the node, and run"
+            "%s/state.db could not be written (%s): repair the disk, start the node, and run"
             " `tidectl meta recover` again",
             recover->directory, status_text(status));
     return status;

@@ -134,8 +134,8 @@ static bool rival_visit(void *context, const struct meta_row *row)
     if (!has_name && !bytes_equal(row->node.rpc, rivals->join->rpc))
         return true;
     (void)text_format(rivals->asking->text, sizeof(rivals->asking->text),
-        "%.*s has this %s. If this node is to replace it: tidectl meta remove %.*s. Else give it "
-        "another %s",
+        "%.*s has this %s. If this node is to replace it: tidectl meta remove %.*s. Otherwise give "
+        "this node another %s",
         NAME(row->node.name), has_name ? "name" : "address", NAME(row->node.name),
         has_name ? "--name" : "--advertise or --listen");
     return false;
@@ -157,8 +157,8 @@ static MUST_USE enum status join_check_place(struct asking *asking, const struct
             own);
     if (voters_reach(join->raft) != reach || voters_reach(join->rpc) != reach)
         return say(asking, STATUS_CONFLICT,
-            "the others cannot reach %.*s and %.*s: say --advertise HOST, and --listen and --raft "
-            "on an address of their network",
+            "the others cannot reach %.*s and %.*s: set --advertise HOST, and set --listen and "
+            "--raft to an address in their network",
             NAME(join->rpc), NAME(join->raft));
     TRY(store_all(voters->store, META_TABLE_NODE, rival_visit, &rivals));
     if (asking->text[0] != 0)
@@ -167,12 +167,13 @@ static MUST_USE enum status join_check_place(struct asking *asking, const struct
         if (bytes_equal_text(
                 join->raft, raft_node_member(voters->raft, members->list[i].id).address))
             return say(asking, STATUS_CONFLICT,
-                "voter %llu is at %.*s: remove it first, or say another --advertise or --raft",
+                "voter %llu is at %.*s: remove it first, or use another --advertise or --raft",
                 (unsigned long long)members->list[i].id, NAME(join->raft));
     }
     if (u32_max(rivals.count, members->count) >= RAFT_VOTERS_MAX)
         return say(asking, STATUS_TOO_LARGE,
-            "there are %u metadata nodes, the limit: remove one first", RAFT_VOTERS_MAX);
+            "the cluster has reached the limit of %u metadata nodes: remove one first",
+            RAFT_VOTERS_MAX);
     return STATUS_OK;
 }
 
@@ -194,7 +195,7 @@ static MUST_USE enum status join_check(
             NAME(join->name));
     if (has_row && !uuid_equal(row.node.disk, join->disk))
         return say(asking, STATUS_CONFLICT,
-            "node %.*s had another disk, and this one has forgotten its votes: tidectl meta remove "
+            "node %.*s had another disk, and this disk lacks its votes: run tidectl meta remove "
             "%.*s, then join with a new certificate",
             NAME(row.node.name), NAME(row.node.name));
     if (join->format < store_format(store))
@@ -290,7 +291,7 @@ static MUST_USE enum status quorum_refuse(struct asking *asking, enum status sta
             continue;
         struct label unfit = label_of(asking->voters, &members->list[i]);
         return say(asking, status,
-            "the voters that are well would be no majority: %s is down or behind. Bring it back, "
+            "the healthy voters would not be a majority: %s is down or behind. Bring it back, "
             "or remove it first: tidectl meta remove %s",
             unfit.text, unfit.text);
     }
@@ -373,12 +374,12 @@ static MUST_USE enum status transfer(struct asking *asking, const struct raft_vo
     if (member != NULL ? member->id == raft.id : raft.term > asking->change.index)
         return STATUS_OK;
     if (member != NULL && member->is_standby)
-        return say(asking, STATUS_CONFLICT, "it has no vote: promote it first");
+        return say(asking, STATUS_CONFLICT, "the node is not a voter: promote it first");
     struct voters_rule rule = look_with_proof(voters, &no);
     uint64_t id = member != NULL ? member->id : voters_rule_successor(&rule);
     if (!is_fit(&rule, id))
         return say(asking, no, "%s: tidectl meta list shows more",
-            member != NULL ? "it is down or behind" : "no other voter is well");
+            member != NULL ? "it is down or behind" : "no other voter is healthy");
     if (asking->change.is_dry_run)
         return STATUS_OK;
     raft_node_transfer(voters->raft, id);
@@ -411,7 +412,8 @@ static MUST_USE enum status change_step(struct asking *asking)
                                                 : remove_member(asking, member);
     if (change->action == VOTERS_REMOVE && (has_row || change->id != 0))
         return has_row ? remove_row(asking, &row.node) : STATUS_OK;
-    return say(asking, STATUS_NOT_FOUND, "it is no member: it has not joined yet, or was removed");
+    return say(asking, STATUS_NOT_FOUND,
+        "the node is not a member: it has not joined yet, or was removed");
 }
 
 static MUST_USE enum status snapshot(struct asking *asking)
@@ -424,7 +426,8 @@ static MUST_USE enum status snapshot(struct asking *asking)
         return STATUS_OK;
     if (raft.applied_index >= asking->change.index && !raft.is_snapshotting)
         voters->snapshot(voters->context);
-    return say(asking, STATUS_AGAIN, "it has not come so far in the log, or the members change");
+    return say(asking, STATUS_AGAIN,
+        "the voter has not reached that log index yet, or a membership change is in progress");
 }
 
 /* ---- calls and turns ------------------------------------------------------------------------- */
@@ -440,7 +443,7 @@ static MUST_USE enum status request_step(
                : voters_change_decode(request->payload, &asking->change)) != STATUS_OK)
         return say(asking, STATUS_INVALID, "the request cannot be read");
     if (joins && !command_speaks_for(&request->peer, join.node))
-        return say(asking, STATUS_DENIED, "the node is not the one of this certificate");
+        return say(asking, STATUS_DENIED, "the certificate belongs to another node");
     if (asking->change.action == VOTERS_SNAPSHOT)
         return lifecycle_is(voters->life, NODE_SERVING) ? snapshot(asking) : STATUS_UNAVAILABLE;
     if (!lifecycle_is(voters->life, NODE_SERVING) || !raft_node_status(voters->raft).is_leader)
@@ -451,7 +454,7 @@ static MUST_USE enum status request_step(
         return STATUS_AGAIN;
     if (store_format(voters->store) < VOTERS_FORMAT && asking->change.action != VOTERS_TRANSFER)
         return say(asking, STATUS_VERSION,
-            "members change from format %u on, and the cluster is at %u: upgrade every node, then "
+            "membership changes need format %u, and the cluster is at %u: upgrade every node, then "
             "run `tidectl cluster upgrade finalize`",
             VOTERS_FORMAT, store_format(voters->store));
     return joins ? join_step(asking, &join, out_id) : change_step(asking);
@@ -491,7 +494,7 @@ void voters_change_on_request(struct rpc_request *request, void *context)
             log_change(&asking, &request->peer, status);
     }
     if (status == STATUS_AGAIN && asking.text[0] == 0)
-        status = say(&asking, status, "a change of the members is under way");
+        status = say(&asking, status, "a membership change is in progress");
     if (status != STATUS_OK)
         meta_answer_encode_begin(&out, 0, bytes_from_text(asking.text), 0);
     else if (id != 0)

@@ -62,7 +62,7 @@ Test(price_file, refusals)
         { "messages,1\n", "no line names the currency" },
         { "messages,0,25,0,,USD\n", "line 2: there are more cells than columns" },
         { "messages,\"1,250\"\n", "line 2: the price 1,250 may have decimals or thousands" },
-        { "messages,-1\n", "line 2: the price \"-1\" is no number" },
+        { "messages,-1\n", "line 2: the price \"-1\" is not a number" },
         { "messages,0.0000000001\n", "line 2: the price 0.0000000001 has more than nine" },
         { "messages,1,0,1.000\n", "line 2: to is \"1.000\"" },
         { "messages,1,0,1.23457E+11\n", "line 2: to is" },

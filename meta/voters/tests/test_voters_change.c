@@ -239,7 +239,7 @@ Test(members, a_newcomer_that_could_not_serve_is_refused)
     (void)text_copy(config->name, sizeof(config->name), BYTES_LITERAL("meta-1"));
     is_refused(fixture, "meta-1 has this name");
     (void)text_copy(config->advertise, sizeof(config->advertise), BYTES_LITERAL("m2:9701"));
-    is_refused(fixture, "is no host");
+    is_refused(fixture, "is not a host");
     end(fixture);
 }
 
