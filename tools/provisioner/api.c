@@ -18,7 +18,7 @@ const char *api_check(const char *url)
 {
     return is_unix(url) || strncmp(url, "https://", strlen("https://")) == 0
                ? NULL
-               : "it is unix:PATH or https://HOST:PORT";
+               : "the value must have the form unix:PATH or https://HOST:PORT";
 }
 
 static size_t on_bytes(char *bytes, size_t size, size_t count, void *context)
@@ -106,7 +106,7 @@ long api_call(struct api *api, const char *method, const char *path, const char 
     CURL *curl = curl_easy_init();
     long status = 0;
 
-    (void)text_format(api->why, sizeof(api->why), "no memory");
+    (void)text_format(api->why, sizeof(api->why), "out of memory");
     if (curl != NULL && headers != NULL && authorize(api, curl)) {
         (void)curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, method);
         (void)curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);

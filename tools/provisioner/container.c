@@ -32,9 +32,9 @@ static struct json_value *body_make(struct provisioner *self, uint32_t ordinal, 
     if (why == NULL && json_parse(writer_slice(&out), &body, error) != STATUS_OK)
         why = error;
     else if (why == NULL && json_get_text(body, "Image", NULL) == NULL)
-        why = "it names no Image";
+        why = "the template has no Image field";
     else if (why == NULL && (strstr(text, "${name}") == NULL || strstr(text, "${token}") == NULL))
-        why = "a node needs ${name} and ${token}";
+        why = "the template must contain ${name} and ${token}";
     if (why != NULL) {
         (void)text_format(self->api.why, sizeof(self->api.why), "--template: %s: %s",
             self->config.template_file, why);
@@ -51,11 +51,11 @@ const char *container_open(struct provisioner *self)
     const struct provisioner_config *config = &self->config;
 
     if (config->template_file[0] == 0)
-        return "--template: it names no file";
+        return "--template: this flag is required with --with container";
     if (config->prefix[strspn(config->prefix, NAME_BYTES)] != 0)
-        return "--prefix: letters, digits, `-`, `_` and `.`";
+        return "--prefix: use only letters, digits, `-`, `_` and `.`";
     if (config->first > config->last)
-        return "--first: it is above --last";
+        return "--first: the value must not be greater than --last";
     if (self->api.url[0] == 0)
         (void)text_format(self->api.url, sizeof(self->api.url), "unix:/var/run/docker.sock");
     struct json_value *body = body_make(self, (uint32_t)config->first, "");
@@ -95,7 +95,8 @@ static bool start(struct provisioner *self, uint32_t ordinal, const char *cluste
     struct enrol_token made;
 
     if (tool_token_create(&self->meta, &wish, &made) != TOOL_DONE) {
-        (void)text_format(self->api.why, sizeof(self->api.why), "the cluster makes no token");
+        (void)text_format(
+            self->api.why, sizeof(self->api.why), "cannot get a join token from the cluster");
         return false;
     }
     enrol_token_format(&made, token);

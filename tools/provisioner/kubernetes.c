@@ -15,11 +15,11 @@ const char *kubernetes_open(struct provisioner *self)
 
     if (slash == set || *slash != '/' || slash[1] == 0 ||
         slash[1 + strspn(slash + 1, NAME_BYTES)] != 0)
-        return "--statefulset: it is NAMESPACE/NAME";
+        return "--statefulset: the value must have the form NAMESPACE/NAME";
     if (api->url[0] != 0)
         return NULL;
     if (host == NULL || port == NULL)
-        return "--api: this is no pod, so name the API server";
+        return "--api: this flag is required outside a Kubernetes pod";
     bool is_ipv6 = strchr(host, ':') != NULL;
     (void)text_format(api->url, sizeof(api->url), "https://%s%s%s:%s", is_ipv6 ? "[" : "", host,
         is_ipv6 ? "]" : "", port);

@@ -66,9 +66,9 @@ static const char *look(struct provisioner *self, enum pool_provisioner kind)
 {
     tool_meta_refresh(&self->meta);
     if (!is_current(self))
-        return "the metadata service does not answer";
+        return "the metadata service does not respond";
     if (self->wish.provisioner == POOL_NONE)
-        return "the cluster names no nodes: give its metadata nodes the setting `provisioner`";
+        return "the cluster requests no nodes: set `provisioner` on its metadata nodes";
     return kind == POOL_CONTAINER ? container_look(self) : kubernetes_look(self);
 }
 
@@ -98,25 +98,25 @@ int main(int argc, char **argv)
     static struct provisioner self;
     const struct provisioner_config *config = &self.config;
     struct program program = { .name = "tidemq-provisioner",
-        .usage = "starts the compute nodes that a TideMQ cluster wants\n\n"
-                 "  tidemq-provisioner --with container --template FILE [--name value ...]\n"
-                 "  tidemq-provisioner --with kubernetes --statefulset NAMESPACE/NAME" };
+        .usage = "start the compute nodes that a TideMQ cluster requests\n\n  tidemq-provisioner "
+                 "--with container --template FILE [--name value ...]\n  tidemq-provisioner --with "
+                 "kubernetes --statefulset NAMESPACE/NAME" };
     const struct env_uv_options options = { .log_level = LOG_INFO };
     enum pool_provisioner kind = POOL_NONE;
 
     program_parse(&program, &provisioner_config_table, &self.config, argc, argv);
     if (!pool_provisioner_parse(config->with, &kind) || kind < POOL_CONTAINER)
-        program_die(&program, "--with: it is container or kubernetes; see --help");
+        program_die(&program, "--with: the value must be container or kubernetes; see --help");
     if (kind == POOL_CONTAINER && config->statefulset[0] != 0)
-        program_die(&program, "--statefulset: it goes with --with kubernetes");
+        program_die(&program, "--statefulset: this flag requires --with kubernetes");
     if (kind == POOL_KUBERNETES && config->template_file[0] != 0)
-        program_die(&program, "--template: it goes with --with container");
+        program_die(&program, "--template: this flag requires --with container");
     if (config->api[0] != 0 && api_check(config->api) != NULL)
         program_die(&program, "--api: %s", api_check(config->api));
     tls_process_init();
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK ||
         env_uv_create(&options, &self.tool.env) != STATUS_OK)
-        program_die(&program, "too few descriptors or too little memory");
+        program_die(&program, "cannot start: too few file descriptors or too little memory");
     env_uv_process_seal();
     (void)signal(SIGTERM, on_signal);
     (void)signal(SIGINT, on_signal);

@@ -88,7 +88,7 @@ static void nats_on_data(struct conn *conn, struct bytes data, void *context)
 
     for (size_t i = 0; i < data.size_bytes && conn_is_open(conn); i++) {
         if (link->line_bytes == LINE_BYTES_MAX - 1) {
-            nats_failed(link, BYTES_LITERAL("a line without end"));
+            nats_failed(link, BYTES_LITERAL("the server sent a line that is too long"));
             return;
         }
         link->line[link->line_bytes++] = (char)data.base[i];

@@ -74,7 +74,7 @@ static void on_ack_end(struct bench_call *call, int code, struct bytes text)
     call->is_good = received->acked == received->count;
     if (code != 0 || !call->is_good)
         bench_load_fail(call->connection->load,
-            code != 0 ? text : BYTES_LITERAL("not all were acknowledged"), code);
+            code != 0 ? text : BYTES_LITERAL("not all messages were acknowledged"), code);
     bench_load_on_answer(call, code == 0);
 }
 
@@ -107,7 +107,7 @@ static void acknowledge(struct bench_call *call)
     if (bench_grpc_call(
             (struct grpc_client *)call->connection->link, call, &acknowledging, &request.base))
         return;
-    bench_load_fail(load, BYTES_LITERAL("no stream for an acknowledgement"), 1);
+    bench_load_fail(load, BYTES_LITERAL("cannot open a stream for the acknowledgement"), 1);
     bench_load_on_answer(call, false);
 }
 

@@ -151,13 +151,14 @@ static enum bench_kind kind_of(const struct bench_config *config)
     if (strcmp(config->mode, "receive") == 0)
         return BENCH_RECEIVE;
     if (config->topics != 0)
-        die("--topics", "goes with --mode send or receive");
+        die("--topics", "this flag requires --mode send or --mode receive");
     if (strcmp(config->mode, "producer") == 0 && config->connections == 1)
         return BENCH_PRODUCER;
     if (strcmp(config->mode, "nats") != 0)
-        die("--mode", "is send, receive, nats, or producer with --connections 1");
+        die("--mode",
+            "the mode must be send, receive, nats or producer; producer requires --connections 1");
     if (config->batch != 1 || config->tls)
-        die("--mode nats", "takes neither --batch nor --tls");
+        die("--mode nats", "this mode cannot be combined with --batch or --tls");
     return BENCH_NATS;
 }
 
@@ -167,12 +168,13 @@ static void refuse_ignored(const struct bench_config *config)
     bool is_delayed = config->delay_ms != 0 || config->due_at_ms != 0;
 
     if (config->push && !receives)
-        die("--push", "goes with --mode receive");
+        die("--push", "this flag requires --mode receive");
     if (config->spread_ms != 0 && !is_delayed)
-        die("--spread", "goes with --delay or --due-at");
+        die("--spread", "this flag requires --delay or --due-at");
     if ((is_delayed || config->message_groups != 0) &&
         (receives || strcmp(config->mode, "nats") == 0))
-        die("--delay, --due-at, --message-groups", "go with --mode send or producer");
+        die("--delay, --due-at, --message-groups",
+            "these flags require --mode send or --mode producer");
 }
 
 static void help(void)
@@ -181,9 +183,9 @@ static void help(void)
 
     mem_init(&mem, 0);
     char *text = config_help(&bench_config_table, &mem);
-    (void)printf("tidebench: load for a RocketMQ 5 endpoint or NATS, and what it cost\n\n"
-                 "example: tidebench --endpoint 127.0.0.1:8081 --tls --topic demo "
-                 "--access-key K --secret-key S\n\n%s",
+    (void)printf("tidebench: generate load on a RocketMQ 5 or NATS server, and measure throughput, "
+                 "latency and CPU time\n\nexample: tidebench --endpoint 127.0.0.1:8081 --tls "
+                 "--topic demo --access-key K --secret-key S\n\n%s",
         text);
     mem_free(&mem, text);
     exit(0);
@@ -225,11 +227,11 @@ int main(int argc, char **argv)
     const struct env_uv_options env_options = { .log_level = LOG_WARN };
     tls_process_init();
     if (env_uv_create(&env_options, &program.env) != STATUS_OK)
-        die("event loop", "cannot be made");
+        die("event loop", "cannot be created");
     options.env = program.env;
     if (text_parse_address(bytes_from_text(program.config.endpoint), options.address.host,
             sizeof(options.address.host), &options.address.port) != STATUS_OK)
-        die("--endpoint", "is not host:port");
+        die("--endpoint", "the value must have the form HOST:PORT");
     if (program.config.tls &&
         tls_context_create(program.env, &any, &options.tls, text) != STATUS_OK)
         die("--tls", text);

@@ -12,8 +12,9 @@
 
 static inline const char *dump_status_text(enum status status)
 {
-    return status == STATUS_VERSION ? "a later version wrote it: use the tidedump of that version"
-                                    : status_text(status);
+    return status == STATUS_VERSION
+               ? "written by a later version of TideMQ; use the tidedump of that version"
+               : status_text(status);
 }
 
 /* A data directory's node.id. */

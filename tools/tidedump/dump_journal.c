@@ -71,9 +71,9 @@ static void check_blocks(struct dump *dump, uint64_t position, const struct jour
             return;
         }
         if (header.index != entry->first + i || !segment_equal(header.segment, entry->segment))
-            damage(dump, position, "block %u of an APPEND is another's", i);
+            damage(dump, position, "block %u of an APPEND has the wrong segment or index", i);
         if (i > 0 && header.chain != block_chain(chain, &header))
-            damage(dump, position, "block %u of an APPEND breaks the chain", i);
+            damage(dump, position, "block %u of an APPEND breaks the checksum chain", i);
         if (!dump->is_quiet)
             (void)fprintf(dump->out,
                 "    block index=%llu records=%u raw=%u payload=%u codec=%u chain=%08x\n",
@@ -200,7 +200,7 @@ static void dump_entries(struct dump *dump, uint64_t position, struct bytes byte
         dump->has_footer |= entry.type == JOURNAL_FOOTER;
     }
     if (reader_left(&in) != 0)
-        damage(dump, position, "%zu bytes behind the last entry", reader_left(&in));
+        damage(dump, position, "%zu extra bytes after the last entry", reader_left(&in));
 }
 
 static struct bytes volume_tail(const struct dump *dump, uint64_t position)
@@ -238,7 +238,7 @@ static void dump_commits(struct dump *dump)
 
             if (next == 0)
                 break;
-            damage(dump, position, "commit, %llu bytes, with valid ones behind it",
+            damage(dump, position, "invalid commit of %llu bytes, followed by valid commits",
                 (unsigned long long)(next - position));
             position = next;
             continue;
@@ -268,7 +268,7 @@ static void dump_commits(struct dump *dump)
         (unsigned long long)dump->commits, (unsigned long long)dump->blocks,
         (unsigned long long)dump->last_seq, (unsigned long long)position,
         dump->has_footer ? "full"
-        : is_torn        ? "open, an earlier life or a torn tail behind"
+        : is_torn        ? "open, followed by old data or an incomplete write"
                          : "open");
 }
 
@@ -287,7 +287,7 @@ int dump_journal_volume(const struct dump_volume *volume, bool only_verify, FILE
         return DUMP_CORRUPT;
     }
     if (dump.head.bytes != volume->size_bytes)
-        damage(&dump, 0, "%zu bytes, its head says %llu", volume->size_bytes,
+        damage(&dump, 0, "the file has %zu bytes, but its header says %llu", volume->size_bytes,
             (unsigned long long)dump.head.bytes);
     dump.seed = journal_format_seed(dump.head.volume, dump.head.generation);
     dump_commits(&dump);
@@ -321,7 +321,7 @@ static int dump_file(const char *directory, const char *name, bool only_verify, 
         code = dump_journal_volume(&volume, only_verify, out);
         mem_free(&mem, bytes);
     } else {
-        (void)fprintf(out, "%s: %ld bytes: not a volume\n", path, size);
+        (void)fprintf(out, "%s: a file of %ld bytes cannot be a journal volume\n", path, size);
     }
     (void)fclose(file);
     return code;
@@ -347,7 +347,8 @@ int dump_journal(const char *directory, bool only_verify, FILE *out)
         count = scandir(inner, &names, is_volume, alphasort);
     }
     if (count <= 0) {
-        (void)fprintf(out, "%s: %s\n", directory, count < 0 ? strerror(errno) : "no volumes here");
+        (void)fprintf(
+            out, "%s: %s\n", directory, count < 0 ? strerror(errno) : "no journal volumes found");
         free(names);
         return DUMP_FAILED;
     }

@@ -189,11 +189,12 @@ static int dump_raft(struct dump *dump, const struct raft_head *head)
     if (status != STATUS_OK)
         return fail(dump, "raft.db", status);
     if (state.generation < head->generation) {
-        (void)fprintf(dump->out, "raft.db is behind its head: it has lost its tail\n");
+        (void)fprintf(
+            dump->out, "raft.db is older than the head file: its latest writes are lost\n");
         return DUMP_CORRUPT;
     }
     if (state.generation == head->generation && state.last_chain != head->chain) {
-        (void)fprintf(dump->out, "raft.db and its head disagree\n");
+        (void)fprintf(dump->out, "raft.db does not match the head file\n");
         return DUMP_CORRUPT;
     }
     return DUMP_OK;

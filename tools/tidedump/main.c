@@ -6,12 +6,13 @@
 
 static int usage(FILE *out, int code)
 {
-    (void)fputs("tidedump: prints and verifies what the roles keep on disk; it only reads\n\n"
-                "  tidedump journal DIR [--verify]   volumes, commits, entries of a storage node\n"
-                "  tidedump meta DIR [--verify]      head, log and state of a metadata node\n"
-                "  tidedump identity DIR             node.id of a data directory\n\n"
-                "Exit status: 0 fine, 1 cannot be read, or not by this version, 9 damaged.\n"
-                "--verify prints volumes and damage only. DIR is a node's data directory.\n",
+    (void)fputs(
+        "tidedump: print and verify the data files of a node, without changing them\n\n"
+        "  tidedump journal DIR [--verify]   Print the journal of a storage node\n"
+        "  tidedump meta DIR [--verify]      Print the Raft log and state of a metadata node\n"
+        "  tidedump identity DIR             Print the identity of a node (node.id)\n\n"
+        "DIR is a node's data directory. --verify prints only summaries and corruption.\n"
+        "Exit codes: 0 no problem, 1 unreadable or from a later version, 9 corrupt.\n",
         out);
     return code;
 }

@@ -69,10 +69,10 @@ static const char *put_word(
         word = bytes_make(word.base + port.size_bytes, word.size_bytes - port.size_bytes);
         if (text_parse_u64(word, &first) != STATUS_OK || first == 0 ||
             first > UINT16_MAX - PORT_STEP * (ordinal - 1))
-            return "${port:P} is no port for this node";
+            return "${port:P} does not give a valid port for this node";
         (void)text_format(text, sizeof(text), "%u", (uint32_t)first + PORT_STEP * (ordinal - 1));
     } else {
-        return "only ${name}, ${token} and ${port:P} are known";
+        return "unknown placeholder: use ${name}, ${token} or ${port:P}";
     }
     writer_copy(out, value, strlen(value));
     return NULL;
@@ -88,11 +88,11 @@ const char *wish_expand(struct bytes text, uint32_t ordinal, const char *token, 
         const uint8_t *word = text.base + at + 2;
         const uint8_t *end = (const uint8_t *)memchr(word, '}', text.size_bytes - at - 2);
         if (end == NULL)
-            return "a ${ has no }";
+            return "a placeholder starts with ${ but has no closing }";
         const char *why = put_word(bytes_make(word, (size_t)(end - word)), ordinal, token, out);
         if (why != NULL)
             return why;
         at = (size_t)(end - text.base);
     }
-    return out->failed ? "it is too large" : NULL;
+    return out->failed ? "the template is too large" : NULL;
 }

@@ -189,9 +189,10 @@ static int job_stalled(struct job *job, uint64_t deadline_ns)
     if (job->is_overtaken || tool_pause(meta->tool, AGAIN_MS, deadline_ns))
         return TOOL_DONE;
     return tool_fail(TOOL_UNREACHABLE, "backup",
-        "see `tidectl cluster status`, then run it again: it goes on, and the last backup is whole",
-        "no replica gives block %" PRIu64 " of shard %" PRIu64 ": %s", position, job->piece->shard,
-        status_text(job->status));
+        "check `tidectl cluster status`, then run the command again to resume; the last complete "
+        "backup is intact",
+        "cannot read block %" PRIu64 " of shard %" PRIu64 " from any replica: %s", position,
+        job->piece->shard, status_text(job->status));
 }
 
 static int job_fetch(struct job *job)
@@ -293,9 +294,10 @@ static int check_unconfirmed(const struct backup_copy *copy, struct catalog *cat
         for (uint32_t k = 0; k < before->shard_count; k++) {
             if (before->shards[k].id == shard->id && before->shards[k].end > shard->end)
                 return tool_fail(TOOL_UNREACHABLE, "backup",
-                    "see `tidectl cluster status`, then run it again; the last backup is whole",
-                    "shard %" PRIu64 " has no owner, and its replicas give less of it than the "
-                    "last backup has",
+                    "check `tidectl cluster status`, then run the command again; the last complete "
+                    "backup is intact",
+                    "shard %" PRIu64 " has no owner, and its replicas return less data than the "
+                    "last backup contains",
                     shard->id);
         }
     }

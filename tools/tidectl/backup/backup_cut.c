@@ -324,9 +324,10 @@ int backup_cut_take(struct tool_meta *meta, struct backup_cut *cut)
     for (bool is_over = false; code == TOOL_DONE && !is_over;) {
         marks_ask(meta, &snapshot, &marks);
         is_over = marks.open_count == 0 || !tool_pause(tool, AGAIN_MS, deadline_ns);
-        code = marks.has_old_node ? tool_fail(TOOL_FAILED, "backup", "upgrade it first",
-                                        "a compute node runs a version that has no backups")
-                                  : snapshot_take(meta, &snapshot);
+        code = marks.has_old_node
+                   ? tool_fail(TOOL_FAILED, "backup", "upgrade all compute nodes first",
+                         "a compute node runs a version that does not support backups")
+                   : snapshot_take(meta, &snapshot);
     }
     if (code == TOOL_DONE)
         build(meta, &snapshot, &marks, cut);

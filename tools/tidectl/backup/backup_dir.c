@@ -22,7 +22,8 @@ int backup_dir_fail(const struct backup_dir *dir, const char *name)
 {
     bool is_denied = errno == EACCES || errno == EPERM;
     const char *hint = errno == ENOSPC || errno == EDQUOT
-                           ? "make space and run it again: it goes on, and the last backup is whole"
+                           ? "free disk space, then run the command again to resume; the last "
+                             "complete backup is intact"
                            : NULL;
 
     return tool_fail(
@@ -76,8 +77,8 @@ static int unreadable(const struct backup_dir *dir, const char *name, enum statu
     if (status == STATUS_DENIED)
         return tool_fail(TOOL_DENIED, dir->path, NULL, "%s: %s", name, status_text(status));
     return tool_fail(TOOL_CHECK_FAILED, dir->path,
-        "take another copy of it, or make a new backup in an empty directory", "%s is %s", name,
-        status == STATUS_NOT_FOUND ? "missing" : "damaged");
+        "use another copy of this backup, or take a new backup into an empty directory", "%s is %s",
+        name, status == STATUS_NOT_FOUND ? "missing" : "damaged");
 }
 
 /* Without a manifest it holds nothing, or what a first run left when it was killed. */
@@ -94,8 +95,8 @@ static int check_unused(const struct backup_dir *dir)
 
         if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
             !is_ours(name))
-            code = tool_fail(TOOL_CONFLICT, dir->path, "name an empty or a new directory",
-                "it is no backup, and holds %s", name);
+            code = tool_fail(TOOL_CONFLICT, dir->path, "use an empty or new directory",
+                "the directory is not a backup and is not empty: it contains %s", name);
     }
     (void)closedir(folder);
     return code;
@@ -114,8 +115,8 @@ static int load(struct backup_dir *dir, bool to_write)
         return check_unused(dir);
     if (status == STATUS_NOT_FOUND)
         return tool_fail(TOOL_NOT_FOUND, dir->path,
-            "`tidectl cluster backup DIR` makes or ends one",
-            "there is no whole backup here: it has no " MANIFEST);
+            "`tidectl cluster backup DIR` takes a backup, or finishes an interrupted one",
+            "the directory contains no complete backup: it has no " MANIFEST);
     if (status == STATUS_OK) {
         status = backup_manifest_decode(bytes_make(text, text_bytes), &manifest);
         mem_free(tool->mem, text);
@@ -150,21 +151,21 @@ int backup_dir_open(struct backup_dir *dir, struct tool *tool, const char *path,
 {
     *dir = (struct backup_dir){ .tool = tool, .path = path, .descriptor = -1 };
     if (strlen(path) + BACKUP_NAME_BYTES >= TOOL_PATH_BYTES)
-        return tool_fail(TOOL_USAGE, "backup", NULL, "the directory's name is too long");
+        return tool_fail(TOOL_USAGE, "backup", NULL, "the path of the directory is too long");
     if (to_write && mkdir(path, 0700) != 0 && errno != EEXIST)
-        return backup_dir_fail(dir, "it cannot be made");
+        return backup_dir_fail(dir, "cannot create the directory");
     dir->descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir->descriptor < 0 && errno == ENOENT)
         return tool_fail(TOOL_NOT_FOUND, path, NULL, "there is no such directory");
     if (dir->descriptor < 0)
-        return backup_dir_fail(dir, "it cannot be opened");
+        return backup_dir_fail(dir, "cannot open the directory");
     if (flock(dir->descriptor, (to_write ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0 &&
         errno == EWOULDBLOCK)
-        return tool_fail(TOOL_CONFLICT, path, "wait until it has ended",
-            "another backup, check or restore is at work here");
+        return tool_fail(TOOL_CONFLICT, path, "wait until that command has finished",
+            "another backup, verification or restore is using this directory");
     int code = load(dir, to_write);
     if (code == TOOL_DONE && to_write && (fchmod(dir->descriptor, 0700) != 0 || !sync_parent(dir)))
-        return backup_dir_fail(dir, "it cannot be closed to others");
+        return backup_dir_fail(dir, "cannot restrict access to the directory, or sync its parent");
     return code;
 }
 
@@ -219,7 +220,8 @@ static int replace(const struct backup_dir *dir, const char *name, struct bytes 
     path_of(dir, name, path);
     enum status status = tool_file_replace(path, content, 0600);
     if (status != STATUS_OK)
-        return tool_fail(TOOL_FAILED, path, "the last backup is whole", "%s", status_text(status));
+        return tool_fail(
+            TOOL_FAILED, path, "the last complete backup is intact", "%s", status_text(status));
     return fsync(dir->descriptor) == 0 ? TOOL_DONE : backup_dir_fail(dir, name);
 }
 
@@ -237,8 +239,8 @@ int backup_dir_commit(
     catalog_name(catalog->head.generation, name);
     if (size_bytes > CATALOG_BYTES_MAX || strlen(manifest) > MANIFEST_BYTES_MAX ||
         catalog_decode(mem, bytes_make(encoded, size_bytes), &again) != STATUS_OK) {
-        code = tool_fail(TOOL_FAILED, dir->path, "the last backup is whole",
-            "the metadata is too large, or does not fit together: no restore would read it");
+        code = tool_fail(TOOL_FAILED, dir->path, "the last complete backup is intact",
+            "the metadata is too large or inconsistent, so this backup could not be restored");
     } else {
         catalog_deinit(&again, mem);
         code = replace(dir, name, bytes_make(encoded, size_bytes));

@@ -24,8 +24,8 @@ void backup_pace_add(struct backup_pace *pace, uint64_t bytes, uint64_t block_co
         pace->said_ns = pace->free_ns = now_ns;
     if (now_ns - pace->said_ns >= SAY_NS) {
         pace->said_ns = now_ns;
-        tool_say("%" PRIu64 " of %" PRIu64 " blocks are there; %" PRIu64 " MiB copied",
-            pace->block_done, pace->block_total, pace->bytes >> 20);
+        tool_say("%" PRIu64 " of %" PRIu64 " blocks done; %" PRIu64 " MiB copied", pace->block_done,
+            pace->block_total, pace->bytes >> 20);
     }
     if (pace->rate == 0)
         return;

@@ -13,7 +13,7 @@
 #define BATCH_BLOCKS 4096u
 #define BATCH_BYTES  ((size_t)APPEND_BYTES_MAX)
 #define BUFFER_BYTES (2 * BATCH_BYTES + STORAGE_APPEND_PART_BYTES + 2) /* blocks, then a request */
-#define GOES_ON      "run it again: it goes on where it is"
+#define GOES_ON      "run the command again to resume"
 
 static_assert((2u << 20) + BLOCK_BYTES_MAX <= BATCH_BYTES, "a step and one more block");
 
@@ -35,8 +35,8 @@ static int refused(const struct tool_answer *answer)
         return TOOL_DONE;
     if (answer->status == STATUS_IN_USE)
         return tool_fail(TOOL_CONFLICT, "restore",
-            "restore into a new cluster; if `tidectl instance list` shows only what nobody needs, "
-            "`tidectl instance delete` empties this one",
+            "restore into a new cluster; or, if no instance in `tidectl instance list` is needed, "
+            "delete them all with `tidectl instance delete`",
             "%s", answer->text);
     return tool_fail(tool_exit_of(answer->status), "restore",
         status_class(answer->status) == STATUS_CLASS_FINAL ? NULL : GOES_ON, "%s",
@@ -62,7 +62,7 @@ int backup_restore_check(struct tool_meta *meta, const struct catalog *catalog)
 
     if (cluster != NULL && cluster->cluster.format < catalog->head.format)
         return tool_fail(TOOL_CONFLICT, "restore",
-            "upgrade its nodes, then run `tidectl cluster upgrade finalize`",
+            "upgrade the cluster's nodes, then run `tidectl cluster upgrade finalize`",
             "the backup has format %" PRIu64 ", and this cluster has format %u",
             catalog->head.format, cluster->cluster.format);
     ask(meta, &command, &answer);
@@ -165,7 +165,7 @@ static int append(struct backup_restore *restore, struct uuid node,
         return TOOL_DONE;
     struct bytes name = tool_view_node_name(&restore->meta->view, node);
     return tool_fail(status == STATUS_OK ? TOOL_FAILED : tool_exit_of(status), "restore",
-        "mend or stop that node, then " GOES_ON, "%.*s does not take the blocks: %s",
+        "repair or stop that node, then " GOES_ON, "cannot write blocks to %.*s: %s",
         (int)name.size_bytes, (const char *)name.base, status_text(status));
 }
 
@@ -225,7 +225,8 @@ static int write_blocks(struct backup_restore *restore, struct backup_dir_file *
         bool is_sent = false;
 
         if (!batch_fill(restore, file, &to, segment->length, &part))
-            return tool_fail(TOOL_CHECK_FAILED, restore->dir->path, "check it with --verify",
+            return tool_fail(TOOL_CHECK_FAILED, restore->dir->path,
+                "check the backup with --verify",
                 "a file has changed since the restore began, or cannot be read");
         for (uint8_t i = 0; code == TOOL_DONE && i < segment->replica_count; i++) {
             if (lengths[i] >= to.next)
@@ -266,7 +267,7 @@ static int write_run(
     segment.lost_end = run->is_missing ? run->count : 0;
     if (!run->is_missing) {
         if (!backup_dir_file_open(&file, restore->dir, piece, false))
-            return backup_dir_fail(restore->dir, "a file of blocks");
+            return backup_dir_fail(restore->dir, "cannot open a .blocks file");
         file.offset = run->offset;
         code = write_blocks(restore, &file, &segment);
         backup_dir_file_close(&file);

@@ -59,18 +59,21 @@ int backup_secrets_passphrase(UNUSED struct tool *tool, const struct tool_args *
             return code;
     } else if (!isatty(STDIN_FILENO) || !ask("Passphrase of the backup: ", out)) {
         return tool_fail(TOOL_USAGE, "passphrase",
-            is_new ? "say --passphrase-file FILE"
-                   : "say --passphrase-file FILE; if it is lost, restore with --new-secrets",
-            "the secrets need one, and there is no terminal to ask at");
-    } else if (is_new && (!ask("The same again: ", &again) || strcmp(again.text, out->text) != 0)) {
-        return tool_fail(TOOL_USAGE, "passphrase", NULL, "the two differ");
+            is_new ? "use --passphrase-file FILE"
+                   : "use --passphrase-file FILE; if the passphrase is lost, restore with "
+                     "--new-secrets",
+            "the secrets need a passphrase, but there is no terminal to ask for it");
+    } else if (is_new &&
+               (!ask("Repeat the passphrase: ", &again) || strcmp(again.text, out->text) != 0)) {
+        return tool_fail(TOOL_USAGE, "passphrase", NULL, "the two passphrases do not match");
     }
     explicit_bzero(&again, sizeof(again));
     size_t size_bytes = strlen(out->text);
     if (is_new &&
         (size_bytes < BACKUP_PASSPHRASE_BYTES_MIN || size_bytes > BACKUP_PASSPHRASE_BYTES_MAX))
-        return tool_fail(TOOL_USAGE, "passphrase", NULL, "it has %d to %d characters",
-            BACKUP_PASSPHRASE_BYTES_MIN, BACKUP_PASSPHRASE_BYTES_MAX);
+        return tool_fail(TOOL_USAGE, "passphrase", NULL,
+            "the passphrase must have %d to %d characters", BACKUP_PASSPHRASE_BYTES_MIN,
+            BACKUP_PASSPHRASE_BYTES_MAX);
     return TOOL_DONE;
 }
 
@@ -143,8 +146,9 @@ int backup_secrets_unlock(struct tool *tool, const struct tool_args *args,
     if (status == STATUS_OK)
         return TOOL_DONE;
     return tool_fail(status == STATUS_DENIED ? TOOL_DENIED : TOOL_CHECK_FAILED, "passphrase",
-        "a restore with --new-secrets needs none", "%s",
-        status == STATUS_DENIED ? "it is not the one of this backup" : "the secrets do not open");
+        "if the passphrase is lost, restore with --new-secrets", "%s",
+        status == STATUS_DENIED ? "wrong passphrase for this backup"
+                                : "cannot decrypt the secrets of this backup");
 }
 
 static int user_compare(const void *user, const void *secret)

@@ -88,14 +88,14 @@ void backup_stale_say(const struct backup_restore *restore, const struct json_va
 
     for (size_t i = 0; i < json_count(names); i++)
         tool_say("warning: the restore makes the recall handles of instance %s stale. Its delayed "
-                 "messages come at their time, so consumers must skip those that are no longer "
-                 "wanted. To keep the handles, %s",
+                 "messages cannot be recalled and will be delivered when due, so consumers must "
+                 "skip those that are no longer wanted. To keep the handles, %s",
             json_at_text(names, i, ""), how_to_keep_handles(restore));
     if (secret_count > 0)
-        tool_say(
-            "warning: the restore makes the secrets of %" PRIu64 " users stale, and their "
-            "clients are refused. Give each client its new secret from the report, or make "
-            "another with `tidectl user rotate`. A backup taken with --with-secrets keeps them",
+        tool_say("warning: the restore makes the secrets of %" PRIu64
+                 " users stale, so their clients will be refused. Give each client its new secret "
+                 "from the report, or generate another with `tidectl user rotate`. A backup taken "
+                 "with --with-secrets keeps the secrets",
             secret_count);
     if (client != NULL)
         tool_say(

@@ -318,5 +318,5 @@ void backup_survey_say(const struct json_value *report)
             json_get_u64(entry, "from", 0), end, json_get_text(entry, "why", ""));
     }
     if (u64_max(json_count(files), json_count(missing)) > LINES_MAX)
-        tool_say("and more: -o json lists all");
+        tool_say("note: the list is incomplete; -o json shows all entries");
 }

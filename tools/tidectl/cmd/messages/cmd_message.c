@@ -197,7 +197,8 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     text[0] = 0;
     tool_client_run(client, &call);
     if (call.status != STATUS_OK || routing.code == 0) {
-        (void)text_format(text, 256, "%s", call.text[0] != 0 ? call.text : "no answer");
+        (void)text_format(
+            text, 256, "%s", call.text[0] != 0 ? call.text : "the server did not respond");
         return TOOL_UNREACHABLE;
     }
     return cmd_message_exit(routing.code);
@@ -254,7 +255,7 @@ static void on_send_end(struct tool_client_call *call)
         note_failure(sending, tool_exit_of(call->status), call->text);
         sending->is_stopped = sending->is_stopped || call->status == STATUS_DISCONNECTED;
     } else if (slot->code == 0) {
-        note_failure(sending, TOOL_UNCERTAIN, "the answer cannot be read");
+        note_failure(sending, TOOL_UNCERTAIN, "cannot read the server's response");
     } else if (slot->code != CODE_OK) {
         note_failure(sending, cmd_message_exit(slot->code), slot->text);
     } else {
@@ -382,7 +383,7 @@ static void send_one(struct sending *sending, struct slot *slot)
         .context = slot };
     slot->is_busy = tool_client_start(sending->client, &slot->call);
     if (!slot->is_busy) {
-        note_failure(sending, TOOL_UNREACHABLE, "the connection is gone");
+        note_failure(sending, TOOL_UNREACHABLE, "the connection was lost");
         sending->is_stopped = true;
     }
 }
@@ -477,8 +478,8 @@ static int send_report(struct sending *sending, uint64_t took_ns)
             latency_ms(sending, 50), latency_ms(sending, 99));
     }
     if (sending->worst == TOOL_DONE && sending->sent < sending->count)
-        return tool_fail(TOOL_FAILED, sending->topic, "the others were not sent",
-            "--timeout was over when %" PRIu64 " of the %" PRIu64 " messages were stored",
+        return tool_fail(TOOL_FAILED, sending->topic, "the remaining messages were not sent",
+            "--timeout expired after %" PRIu64 " of the %" PRIu64 " messages were stored",
             sending->sent, sending->count);
     if (sending->worst == TOOL_DONE)
         return TOOL_DONE;
@@ -500,12 +501,12 @@ static int properties_check(const struct tool_args *args)
 
         if (equals == NULL || equals == pairs->list[i] ||
             equals - pairs->list[i] >= PROPERTIES_BYTES_MAX / 64)
-            return tool_fail(
-                TOOL_USAGE, "--property", "--property color=red", "%s is no k=v", pairs->list[i]);
+            return tool_fail(TOOL_USAGE, "--property", "for example, --property color=red",
+                "\"%s\" is not a valid KEY=VALUE pair", pairs->list[i]);
         size_t key_bytes = (size_t)(equals - pairs->list[i]);
         for (unsigned k = 0; k < i; k++) {
             if (strncmp(pairs->list[k], pairs->list[i], key_bytes + 1) == 0)
-                return tool_fail(TOOL_USAGE, "--property", "a property has one value",
+                return tool_fail(TOOL_USAGE, "--property", "give each property only once",
                     "%.*s is given twice", (int)key_bytes, pairs->list[i]);
         }
     }
@@ -521,10 +522,11 @@ static int type_check(const struct tool_args *args, bool is_delayed)
     count += tool_args_has(args, "lite");
     if (count > 1)
         return tool_fail(TOOL_USAGE, "message send",
-            "one of --message-group, --delay, --deliver-at, --priority and --lite",
-            "a message has one type");
+            "use only one of --message-group, --delay, --deliver-at, --priority and --lite",
+            "a message can have only one type");
     if (tool_args_number(args, "priority", 0) > INT32_MAX)
-        return tool_fail(TOOL_USAGE, "--priority", NULL, "0 to %d", INT32_MAX);
+        return tool_fail(
+            TOOL_USAGE, "--priority", NULL, "the value must be from 0 to %d", INT32_MAX);
     return TOOL_DONE;
 }
 
@@ -550,7 +552,8 @@ static int send(struct tool *tool, const struct tool_args *args)
     sending->count = tool_args_number(args, "count", 1);
     sending->rate = tool_args_number(args, "rate", 0);
     if (code == TOOL_DONE && (sending->count < 1 || sending->count > SEND_COUNT_MAX))
-        code = tool_fail(TOOL_USAGE, "--count", NULL, "1 to %u", SEND_COUNT_MAX);
+        code = tool_fail(
+            TOOL_USAGE, "--count", NULL, "the value must be from 1 to %u", SEND_COUNT_MAX);
     if (code == TOOL_DONE)
         code = type_check(args, due_ms != 0);
     if (code == TOOL_DONE)
@@ -580,35 +583,40 @@ static int send(struct tool *tool, const struct tool_args *args)
 
 #define CLIENT_FLAG                                                                                \
     {                                                                                              \
-        "client", 0, TOOL_FLAG_TEXT, "FILE", "client.json with endpoint and credentials"           \
+        "client", 0, TOOL_FLAG_TEXT, "FILE", "client.json file with the endpoint and credentials"  \
     }
 
 static const struct tool_flag send_flags[] = {
-    { "key", 0, TOOL_FLAG_LIST, "K", "a key to find the message by; may be repeated" },
-    { "tag", 0, TOOL_FLAG_TEXT, "T", "the tag that consumers filter by" },
-    { "message-group", 0, TOOL_FLAG_TEXT, "G",
-        "a FIFO message: those of one group keep their order" },
-    { "property", 0, TOOL_FLAG_LIST, "K=V", "a property; may be repeated" },
-    { "delay", 0, TOOL_FLAG_DURATION, "TIME", "a DELAY message, due after so long" },
-    { "deliver-at", 0, TOOL_FLAG_TEXT, "TIME", "a DELAY message, due at 2027-01-31T09:00:00Z" },
-    { "priority", 0, TOOL_FLAG_NUMBER, "N", "a PRIORITY message: higher ones go first" },
-    { "lite", 0, TOOL_FLAG_TEXT, "NAME", "a LITE message, to this lite topic" },
-    { "count", 0, TOOL_FLAG_NUMBER, "N", "how many (1)" },
-    { "size", 0, TOOL_FLAG_SIZE, "SIZE", "a body of that size instead of BODY" },
-    { "file", 0, TOOL_FLAG_TEXT, "PATH",
-        "the body is this file, byte for byte; -: standard input" },
-    { "rate", 0, TOOL_FLAG_NUMBER, "N", "at most N a second (0: no limit)" },
+    { "key", 0, TOOL_FLAG_LIST, "K", "key by which you can find the message; can be repeated" },
+    { "tag", 0, TOOL_FLAG_TEXT, "T", "tag by which consumers filter" },
+    { "message-group", 0, TOOL_FLAG_TEXT, "G", "send a FIFO message in this message group" },
+    { "property", 0, TOOL_FLAG_LIST, "K=V", "user property; can be repeated" },
+    { "delay", 0, TOOL_FLAG_DURATION, "TIME",
+        "send a DELAY message that is due after this duration" },
+    { "deliver-at", 0, TOOL_FLAG_TEXT, "TIME",
+        "send a DELAY message that is due at this time, such as 2027-01-31T09:00:00Z" },
+    { "priority", 0, TOOL_FLAG_NUMBER, "N",
+        "send a PRIORITY message; higher values are delivered first" },
+    { "lite", 0, TOOL_FLAG_TEXT, "NAME", "send a LITE message to this lite topic" },
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "number of messages to send (default: 1)" },
+    { "size", 0, TOOL_FLAG_SIZE, "SIZE", "generate a body of this size instead of using BODY" },
+    { "file", 0, TOOL_FLAG_TEXT, "PATH", "read the body from this file; - means standard input" },
+    { "rate", 0, TOOL_FLAG_NUMBER, "N",
+        "send at most N messages per second (default: 0, no limit)" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag receive_flags[] = {
-    { "group", 0, TOOL_FLAG_TEXT, "G", "consumer group (default: the one of client.json)" },
-    { "count", 0, TOOL_FLAG_NUMBER, "N", "stop after N messages (1)" },
-    { "ack", 0, TOOL_FLAG_BOOL, "", "acknowledge what was received" },
-    { "wait", 0, TOOL_FLAG_DURATION, "TIME", "stop when nothing came for so long (10s)" },
-    { "invisible", 0, TOOL_FLAG_DURATION, "TIME", "when it comes again without an ack (30s)" },
-    { "tag", 0, TOOL_FLAG_TEXT, "EXPR", "only messages with this tag, or tags as a || b" },
-    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages for which this SQL92 expression is true" },
+    { "group", 0, TOOL_FLAG_TEXT, "G", "consumer group (default: the group in client.json)" },
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "stop after N messages (default: 1)" },
+    { "ack", 0, TOOL_FLAG_BOOL, "", "acknowledge the received messages" },
+    { "wait", 0, TOOL_FLAG_DURATION, "TIME",
+        "stop when no message arrives for this long (default: 10s)" },
+    { "invisible", 0, TOOL_FLAG_DURATION, "TIME",
+        "time until an unacknowledged message is delivered again (default: 30s)" },
+    { "tag", 0, TOOL_FLAG_TEXT, "EXPR",
+        "only messages with this tag; write several tags as 'a || b'" },
+    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages that match this SQL92 expression" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -618,60 +626,64 @@ static const struct tool_flag recall_flags[] = {
 };
 static const struct tool_flag tail_flags[] = {
     { "from", 0, TOOL_FLAG_TEXT, "WHERE",
-        "latest (default), earliest, -10 (the last ten of each queue), -15m, a time, an offset" },
-    { "count", 0, TOOL_FLAG_NUMBER, "N", "stop after N messages (0: never, the default)" },
-    { "wait", 0, TOOL_FLAG_DURATION, "TIME", "stop when nothing came for so long (never)" },
-    { "tag", 0, TOOL_FLAG_TEXT, "EXPR", "only messages with this tag, or tags as a || b" },
-    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages for which this SQL92 expression is true" },
+        "where to start: latest (default), earliest, -10 (the last 10 of each queue), -15m (15 "
+        "minutes ago), a time, or an offset" },
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "stop after N messages (default: 0, no limit)" },
+    { "wait", 0, TOOL_FLAG_DURATION, "TIME",
+        "stop when no message arrives for this long (default: no limit)" },
+    { "tag", 0, TOOL_FLAG_TEXT, "EXPR",
+        "only messages with this tag; write several tags as 'a || b'" },
+    { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages that match this SQL92 expression" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag transactions_flags[] = {
-    { "count", 0, TOOL_FLAG_NUMBER, "N", "show the oldest N (100)" },
+    { "count", 0, TOOL_FLAG_NUMBER, "N", "show the oldest N transactions (default: 100)" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag resolve_flags[] = {
-    { "commit", 0, TOOL_FLAG_BOOL, "", "the message is delivered" },
-    { "rollback", 0, TOOL_FLAG_BOOL, "", "it never is" },
+    { "commit", 0, TOOL_FLAG_BOOL, "", "commit the transaction, so that its message is delivered" },
+    { "rollback", 0, TOOL_FLAG_BOOL, "",
+        "roll back the transaction, so that its message is never delivered" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_message[] = {
     { "message", "send", "TOPIC [BODY|-] [--file PATH] [--count N --size N --rate N]",
-        "Sends messages through the public gRPC port; the body may come from a pipe",
+        "Send messages to a topic; the body can come from a pipe",
         "tidectl message send demo hello --tag greeting --property lang=en", send_flags, 1, 2, NULL,
         send },
     { "message", "receive", "TOPIC --group G [--count N] [--ack]",
-        "Receives messages through the public gRPC port",
+        "Receive messages as a member of a consumer group",
         "tidectl message receive demo --group demo-group --count 10 --ack", receive_flags, 1, 1,
         NULL, cmd_message_receive },
-    { "message", "recall", "TOPIC HANDLE", "Takes back a DELAY message that is not due yet",
+    { "message", "recall", "TOPIC HANDLE", "Cancel a DELAY message that is not due yet",
         "tidectl message recall reminders HANDLE", recall_flags, 2, 2, NULL, cmd_message_recall },
     { "message", "tail", "TOPIC [--from WHERE] [--count N]",
-        "Follows all queues of a topic, without a consumer group",
+        "Print a topic's messages as they arrive, without a consumer group",
         "tidectl message tail demo --from -15m --tag greeting", tail_flags, 1, 1, NULL,
         cmd_message_tail },
-    { "message", "transactions", "[TOPIC] [--count N]", "Lists open transactions, oldest first",
+    { "message", "transactions", "[TOPIC] [--count N]", "List open transactions, oldest first",
         "tidectl message transactions payments", transactions_flags, 0, 1, NULL,
         cmd_message_transactions },
     { "message", "resolve", "ID --commit|--rollback",
-        "Ends an open transaction, by its message id or transaction id",
+        "Commit or roll back an open transaction by message id or transaction id",
         "tidectl message resolve 01AABBCCDDEEFF00010000002A00000001 --commit", resolve_flags, 1, 1,
         NULL, cmd_message_resolve },
-    { "message", "show", "ID", "Shows a message, and its dead letters, by its id",
+    { "message", "show", "ID", "Show a message and its dead letters by message id",
         "tidectl message show 0156F7E71C361B21BC024CCDBE00000000", cmd_message_id_flags, 1, 1,
         &tool_search_kind, cmd_message_show },
     { "message", "query", "[TOPIC] [--key K] [--time FROM[..TO]]",
-        "Finds messages by a key, or those of a topic by their time",
+        "Find messages by key, or by topic and time",
         "tidectl message query orders --key order-7 --time -2h", cmd_message_query_flags, 0, 1,
         &tool_search_kind, cmd_message_query },
-    { "message", "story", "ID", "Tells each event of a message's life, and where groups stand",
+    { "message", "story", "ID", "Show the history of a message and its state in each group",
         "tidectl message story 0156F7E71C361B21BC024CCDBE00000000", cmd_message_id_flags, 1, 1,
         &tool_search_kind, cmd_message_story },
     { "message", "dlq", "list GROUP | resend GROUP ID... | resend GROUP --all",
-        "Lists a group's dead letters, or gives them to that group again",
+        "List a group's dead letters, or resend them to the group",
         "tidectl message dlq resend billing --all --time -2h", cmd_message_dlq_flags, 2,
         TOOL_WORDS_MAX, &tool_search_kind, cmd_message_dlq },
     { 0 },

@@ -189,8 +189,8 @@ static int resent_find(struct dead_letters *dead)
     letters_sort(&dead->resent);
     if (code != TOOL_DONE || u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
         return code;
-    return tool_fail(
-        TOOL_REFUSED, dead->what, "narrow --time", "it has more than %u dead letters", LETTERS_MAX);
+    return tool_fail(TOOL_REFUSED, dead->what, "use a shorter --time range",
+        "the group has too many dead letters for one command (limit: %u)", LETTERS_MAX);
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
@@ -211,8 +211,9 @@ static int list(struct dead_letters *dead, const struct tool_args *args)
     int code = cmd_message_limit(args, &dead->limit);
 
     if (args->word_count > 2 || tool_args_has(args, "all"))
-        return tool_fail(
-            TOOL_USAGE, "message dlq list", "--limit N", "it takes no id and no --all");
+        return tool_fail(TOOL_USAGE, "message dlq list",
+            "use --limit N or --time to choose what is listed",
+            "this command does not accept message ids or --all");
     dead->search.query.hit_max = (uint32_t)u64_min(dead->limit + 1, SEARCH_HITS_MAX);
     if (code == TOOL_DONE)
         code = tool_search_run(&dead->search);
@@ -231,7 +232,7 @@ static int list(struct dead_letters *dead, const struct tool_args *args)
     bool has_more = json_get_bool(found, "more", false);
     code = tool_print(dead->tool, list_columns, found, "messages");
     if (has_more)
-        tool_say("note: there are more: raise --limit, or narrow --time");
+        tool_say("note: there are more dead letters; raise --limit or use a shorter --time range");
     return tool_search_check(&dead->search, code);
 }
 
@@ -310,23 +311,25 @@ static int resend_report(struct dead_letters *dead, int code)
             dead->tool->is_dry_run ? "would resend" : "resent", counts[SEARCH_RESENT],
             dead->before_count);
         if (counts[SEARCH_PENDING] > 0)
-            printf("%" PRIu64 " need no resend: after a reset the group will get them anyway\n",
+            printf("%" PRIu64 " need no resend: the group was reset and will receive them anyway\n",
                 counts[SEARCH_PENDING]);
         if (dead->duplicate_count > 0)
-            printf("%" PRIu64 " were left out: each has a newer dead letter of the same message\n",
+            printf("%" PRIu64 " were skipped: each has a newer dead letter of the same message\n",
                 dead->duplicate_count);
         json_release(object);
     }
     if (code != TOOL_DONE)
-        tool_say("note: the same command again resends the rest");
+        tool_say("note: run the same command again to resend the rest");
     else if (counts[SEARCH_OF_LITE] > 0)
         code = tool_fail(TOOL_FAILED, dead->what,
-            "when all nodes run this version: tidectl cluster upgrade finalize",
-            "%" PRIu64 " are of lite topics; to resend them the cluster needs format %u",
+            "upgrade all nodes, then run `tidectl cluster upgrade finalize`",
+            "%" PRIu64
+            " dead letters are from lite topics; to resend them, the cluster needs format %u",
             counts[SEARCH_OF_LITE], FORMAT_MESSAGING);
     else if (counts[SEARCH_LETTER_GONE] + counts[SEARCH_TOPIC_GONE] > 0)
         code = tool_fail(TOOL_NOT_FOUND, dead->what, NULL,
-            "%" PRIu64 " have expired meanwhile, and %" PRIu64 " are of a deleted topic",
+            "some dead letters were not resent: %" PRIu64 " have expired, and %" PRIu64
+            " belong to a deleted topic",
             counts[SEARCH_LETTER_GONE], counts[SEARCH_TOPIC_GONE]);
     return code;
 }
@@ -363,7 +366,7 @@ static int resend(struct dead_letters *dead, const struct tool_args *args)
     if (is_all == (args->word_count > 2) || tool_args_has(args, "limit"))
         return tool_fail(TOOL_USAGE, "message dlq resend",
             "tidectl message dlq resend billing --all --time -2h",
-            "it takes either ids or --all, and no --limit");
+            "give either message ids or --all, and do not use --limit");
     (void)text_format(detail, sizeof(detail), "time=%.64s ids=%s",
         tool_args_text(args, "time", "any"), is_all ? "all" : "");
     for (unsigned i = 2; i < args->word_count; i++)
@@ -386,7 +389,8 @@ int cmd_message_dlq(struct tool *tool, const struct tool_args *args)
     struct dead_letters dead = { .tool = tool, .name = args->words[1], .list.mem = tool->mem };
 
     if (!is_list && strcmp(args->words[0], "resend") != 0)
-        return tool_fail(TOOL_USAGE, "message dlq", "list or resend", "%s is none", args->words[0]);
+        return tool_fail(TOOL_USAGE, "message dlq", "use list or resend", "unknown action \"%s\"",
+            args->words[0]);
     const struct meta_row *row =
         tool_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, dead.name);
     if (row == NULL)
@@ -411,9 +415,11 @@ int cmd_message_dlq(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_flag cmd_message_dlq_flags[] = {
-    { "all", 0, TOOL_FLAG_BOOL, "", "resend all that were not resent before" },
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]", "only those that died then, as -2h" },
-    { "limit", 0, TOOL_FLAG_NUMBER, "N", "list at most so many, the oldest first (32)" },
+    { "all", 0, TOOL_FLAG_BOOL, "", "resend all dead letters that were not resent before" },
+    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
+        "only messages that became dead letters in this time range, such as -2h" },
+    { "limit", 0, TOOL_FLAG_NUMBER, "N",
+        "list at most N dead letters, oldest first (default: 32)" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

@@ -155,7 +155,8 @@ int cmd_message_limit(const struct tool_args *args, uint32_t *out)
 
     *out = (uint32_t)limit;
     if (limit < 1 || limit > MESSAGE_LIMIT_MAX)
-        return tool_fail(TOOL_USAGE, "--limit", NULL, "1 to %u", MESSAGE_LIMIT_MAX);
+        return tool_fail(
+            TOOL_USAGE, "--limit", NULL, "the value must be from 1 to %u", MESSAGE_LIMIT_MAX);
     return TOOL_DONE;
 }
 
@@ -188,8 +189,8 @@ int cmd_message_no_id(const struct tool_search *search)
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
 
     return tool_search_none(search,
-        is_timed ? "no message of that time has this id" : "no message has this id",
-        "an older one has expired; another instance needs --instance");
+        is_timed ? "no message in this time range has this id" : "no message has this id",
+        "the message may have expired; to search another instance, use --instance");
 }
 
 static bool show_on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
@@ -244,7 +245,7 @@ int cmd_message_show(struct tool *tool, const struct tool_args *args)
     struct json_value *found = cmd_message_list_end(&list, COPIES_MAX);
     const struct json_value *messages = json_get(found, "messages");
     if (json_get_bool(found, "more", false))
-        tool_say("note: it has more than %u copies; the rest is left out", COPIES_MAX);
+        tool_say("note: the message has more than %u copies; the rest are not shown", COPIES_MAX);
     if (tool->output == TOOL_JSON)
         return tool_search_check(&search, tool_print_json(tool, found));
     for (size_t i = 0; i < json_count(messages); i++) {
@@ -318,14 +319,14 @@ static int query_print(struct tool *tool, struct tool_search *search, struct que
         (void)text_format(none, sizeof(none), "no message%s%s%s",
             search->query.topic.value != 0 ? " of this topic" : "",
             search->query.by == SEARCH_BY_KEY ? " with this key" : "",
-            is_timed ? " is of that time" : " is there");
-        return tool_search_none(search, none, "an older one has expired");
+            is_timed ? " was found in this time range" : " was found");
+        return tool_search_none(search, none, "older messages may have expired");
     }
     struct json_value *found = cmd_message_list_end(&querying->list, querying->limit);
     bool has_more = json_get_bool(found, "more", false);
     int code = tool_print(tool, query_columns, found, "messages");
     if (has_more)
-        tool_say("note: there are more: raise --limit, or narrow --time");
+        tool_say("note: there are more messages; raise --limit or use a shorter --time range");
     return tool_search_check(search, code);
 }
 
@@ -347,7 +348,7 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
 
     if (key == NULL && (topic == NULL || !tool_args_has(args, "time")))
         return tool_fail(TOOL_USAGE, "message query", "tidectl message query orders --time -15m",
-            "it needs --key, or a topic and --time");
+            "give --key, or a topic and --time");
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
         key != NULL ? key : topic);
     int code = cmd_message_limit(args, &querying.limit);
@@ -365,15 +366,17 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_flag cmd_message_id_flags[] = {
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]", "it was stored then, as -2h: less is searched" },
+    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
+        "search only this time range, such as -2h; this is faster" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_flag cmd_message_query_flags[] = {
-    { "key", 0, TOOL_FLAG_TEXT, "K", "one of the keys that it was sent with" },
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]", "stored then: -15m, earliest, or RFC 3339 times" },
-    { "limit", 0, TOOL_FLAG_NUMBER, "N", "at most so many (32)" },
+    { "key", 0, TOOL_FLAG_TEXT, "K", "find messages that were sent with this key" },
+    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
+        "search only this time range; a time is earliest, -15m or an RFC 3339 time" },
+    { "limit", 0, TOOL_FLAG_NUMBER, "N", "show at most N messages (default: 32)" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

@@ -15,17 +15,18 @@ int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *ou
 
     *out_ms = 0;
     if (has_delay && text != NULL)
-        return tool_fail(TOOL_USAGE, "--delay", NULL, "--delay or --deliver-at, not both");
+        return tool_fail(
+            TOOL_USAGE, "--delay", NULL, "use either --delay or --deliver-at, not both");
     if (has_delay)
         *out_ms = wall_ms + u64_min(tool_args_number(args, "delay", 0), INT64_MAX);
     if (text == NULL)
         return TOOL_DONE;
     if (message_from_parse(text, wall_ms, &at) != STATUS_OK || at.kind != MESSAGE_FROM_TIME)
-        return tool_fail(TOOL_USAGE, "--deliver-at", "--deliver-at 2027-01-31T09:00:00Z",
-            "%s is not a time", text);
+        return tool_fail(TOOL_USAGE, "--deliver-at",
+            "for example, --deliver-at 2027-01-31T09:00:00Z", "%s is not a time", text);
     if (message_from_is_before_1970(text))
-        return tool_fail(TOOL_USAGE, "--deliver-at", "--deliver-at 2027-01-31T09:00:00Z",
-            "%s is before 1970 in UTC", text);
+        return tool_fail(TOOL_USAGE, "--deliver-at",
+            "for example, --deliver-at 2027-01-31T09:00:00Z", "%s is before 1970 in UTC", text);
     *out_ms = u64_max(at.value, 1);
     return TOOL_DONE;
 }
@@ -77,7 +78,7 @@ int cmd_message_recall(struct tool *tool, const struct tool_args *args)
     if (call.status != STATUS_OK)
         return tool_fail(tool_exit_of(call.status), topic.name, NULL, "%s", call.text);
     if (recalled.code == 0)
-        return tool_fail(TOOL_UNCERTAIN, topic.name, NULL, "the answer cannot be read");
+        return tool_fail(TOOL_UNCERTAIN, topic.name, NULL, "cannot read the server's response");
     if (recalled.code != CODE_OK)
         return tool_fail(cmd_message_exit(recalled.code), topic.name, NULL, "%s", recalled.text);
     if (tool->output != TOOL_JSON) {

@@ -233,23 +233,24 @@ static int report(struct receiving *receiving, enum tool_exit code)
     }
     if (code != TOOL_DONE)
         return tool_fail(code, receiving->topic, NULL, "%s",
-            receiving->text[0] != 0 ? receiving->text : "the answer cannot be read");
+            receiving->text[0] != 0 ? receiving->text : "cannot read the server's response");
     if (receiving->is_lite)
         return tool_fail(TOOL_NOT_FOUND, receiving->topic,
             "`tidectl message query TOPIC --time -15m` shows its messages",
             "the topic is of type LITE, and only a lite consumer can receive from it");
     if (receiving->is_acking && receiving->acked < receiving->received)
-        return tool_fail(TOOL_UNCERTAIN, receiving->topic, "what is not acknowledged comes again",
-            "%" PRIu64 " of %" PRIu64 " acknowledged: %s", receiving->acked, receiving->received,
-            receiving->text);
+        return tool_fail(TOOL_UNCERTAIN, receiving->topic,
+            "unacknowledged messages will be delivered again",
+            "only %" PRIu64 " of %" PRIu64 " messages were acknowledged: %s", receiving->acked,
+            receiving->received, receiving->text);
     if (receiving->received < receiving->count && tool_limit_is_over(receiving->tool))
         return tool_fail(TOOL_NOT_FOUND, receiving->topic, NULL,
-            "%" PRIu64 " of %" PRIu64 " came before --timeout was over", receiving->received,
-            receiving->count);
+            "only %" PRIu64 " of %" PRIu64 " messages arrived before --timeout expired",
+            receiving->received, receiving->count);
     if (receiving->received < receiving->count)
         return tool_fail(TOOL_NOT_FOUND, receiving->topic, NULL,
-            "%" PRIu64 " of %" PRIu64 " came, then nothing for %" PRIu64 " ms", receiving->received,
-            receiving->count, receiving->wait_ms);
+            "only %" PRIu64 " of %" PRIu64 " messages arrived, then none for %" PRIu64 " ms",
+            receiving->received, receiving->count, receiving->wait_ms);
     return TOOL_DONE;
 }
 
@@ -262,7 +263,8 @@ int cmd_message_receive(struct tool *tool, const struct tool_args *args)
     if (code != TOOL_DONE)
         return code;
     if (tool_args_has(args, "sql") && tool_args_has(args, "tag"))
-        return tool_fail(TOOL_USAGE, "--sql", "TAGS = 'a' AND ...", "it does not go with --tag");
+        return tool_fail(TOOL_USAGE, "--sql", "put the tag into the expression: TAGS = 'a' AND ...",
+            "this flag cannot be combined with --tag");
     receiving->tool = tool;
     receiving->topic = args->words[0];
     receiving->group = tool_args_text(args, "group", config.group);

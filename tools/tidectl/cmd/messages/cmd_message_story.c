@@ -82,22 +82,23 @@ static void early_text(
     static const char *const deciders[] = { [TRANSACTION_BY_PRODUCER] = "a producer",
         [TRANSACTION_BY_OPERATOR] = "an operator",
         [TRANSACTION_BY_CHECKS] = "the server, after the last check",
-        [TRANSACTION_BY_LOSS] = "the server, since its block was lost" };
+        [TRANSACTION_BY_LOSS] = "the server, because the message's block was lost" };
     const char *by = api_json_word(deciders, ARRAY_COUNT(deciders), event->by);
 
     if (event->kind == STORY_WAITING)
         (void)text_format(out, DETAIL_BYTES, "sent to %s, to be delivered at %s", place, until);
     else if (event->kind == STORY_CARRIED)
-        (void)text_format(out, DETAIL_BYTES, "it still waits, and was written again");
+        (void)text_format(
+            out, DETAIL_BYTES, "still waiting; rewritten so that retention does not remove it");
     else if (event->kind == STORY_RECALLED)
-        (void)text_format(out, DETAIL_BYTES, "it is never delivered");
+        (void)text_format(out, DETAIL_BYTES, "the message will not be delivered");
     else if (event->kind == STORY_DUE)
         (void)text_format(out, DETAIL_BYTES, "now in %s", place);
     else if (event->kind == STORY_HALF)
         (void)text_format(out, DETAIL_BYTES, "sent to %s, in a transaction", place);
     else if (event->kind == STORY_CHECKED)
-        (void)text_format(out, DETAIL_BYTES, "%u known to have reached a producer; the next at %s",
-            event->count, until);
+        (void)text_format(out, DETAIL_BYTES,
+            "checks known to have reached a producer: %u; next check at %s", event->count, until);
     else if (event->kind == STORY_COMMITTED)
         (void)text_format(out, DETAIL_BYTES, "by %s; now in %s", by, place);
     else
@@ -133,20 +134,20 @@ static void detail_text(const struct story_event *event, const char *place, char
         (void)text_format(out, DETAIL_BYTES, "after attempt %u, to %s", event->attempt, place);
         return;
     case STORY_RESENT:
-        (void)text_format(out, DETAIL_BYTES, "to %s, for this group alone", place);
+        (void)text_format(out, DETAIL_BYTES, "to %s, for this group only", place);
         return;
     case STORY_RESET:
         (void)text_format(out, DETAIL_BYTES, "to offset %" PRIu64 ", %s", event->from.offset,
-            event->from.offset > event->place.offset ? "behind it" : "so it is to come");
+            event->from.offset > event->place.offset ? "which is after this message"
+                                                     : "so the group can receive this message");
         return;
     case STORY_MOVED:
-        (void)text_format(out, DETAIL_BYTES, "its shard came from %s, epoch %" PRIu64,
-            event->before[0] != 0 ? event->before : "an owner that the log does not name",
-            event->owner.epoch);
+        (void)text_format(out, DETAIL_BYTES, "the shard moved from %s, epoch %" PRIu64,
+            event->before[0] != 0 ? event->before : "an unknown node", event->owner.epoch);
         return;
     case STORY_REOPENED:
         (void)text_format(
-            out, DETAIL_BYTES, "its shard was opened again, epoch %" PRIu64, event->owner.epoch);
+            out, DETAIL_BYTES, "the shard was reopened, epoch %" PRIu64, event->owner.epoch);
         return;
     default:
         early_text(event, place, until, out);
@@ -174,8 +175,8 @@ static struct json_value *event_json(const struct telling *telling, const struct
         json_put_text(object, "from", event->before[0] == 0 ? NULL : event->before);
     place_text(&telling->story, object, place, sizeof(place));
     if (event->kind == STORY_RESET && story_is_resent(&telling->story, event->shard, event->place))
-        (void)text_format(detail, sizeof(detail), "%s the resent copy",
-            event->from.offset > event->place.offset ? "behind" : "before");
+        (void)text_format(detail, sizeof(detail), "to a position %s the resent copy",
+            event->from.offset > event->place.offset ? "after" : "before");
     else
         detail_text(event, place, detail);
     if ((event->kind == STORY_WAITING || event->kind == STORY_CARRIED ||
@@ -198,7 +199,7 @@ static const char *standing_text(
     text_time(standing->visible_at_ms, time);
     switch (standing->state) {
     case SEARCH_READY:
-        (void)text_format(detail, DETAIL_BYTES, "the group has not come to it");
+        (void)text_format(detail, DETAIL_BYTES, "the group has not reached the message yet");
         return "ready";
     case SEARCH_IN_FLIGHT:
         (void)text_format(
@@ -209,7 +210,8 @@ static const char *standing_text(
             detail, DETAIL_BYTES, "after attempt %u, visible since %s", standing->attempt, time);
         return "ready";
     case SEARCH_HELD:
-        (void)text_format(detail, DETAIL_BYTES, "behind an earlier message of its message group");
+        (void)text_format(
+            detail, DETAIL_BYTES, "waiting for an earlier message of its message group");
         return "waiting";
     case SEARCH_DONE:
         break;
@@ -217,7 +219,8 @@ static const char *standing_text(
     if (end != NULL)
         return story_word(end->kind);
     (void)text_format(detail, DETAIL_BYTES,
-        "its filter left it out, it had expired, or the group began or was set behind it");
+        "the filter did not match, the message expired, or the group started or was reset after "
+        "it");
     return "passed";
 }
 
@@ -254,14 +257,14 @@ static const char *no_standing_text(const struct telling *telling)
 
     for (uint32_t i = 0; i < story->event_count; i++) {
         if (tool_search_is_deleted(telling->tool->service, story->events[i].place.topic))
-            return "Its topic was deleted, so no group will get it from now on.";
+            return "The message's topic was deleted, so no group can receive the message any more.";
         was_delivered |= story->events[i].kind == STORY_DELIVERED;
     }
     if (!was_delivered)
-        return "It is in no queue that a group has begun to read.";
-    return story->lite_topic[0] != 0
-               ? "Its lite topic has expired, or the groups that received it were deleted."
-               : "The groups that received it were deleted.";
+        return "The message is not in a queue that any group has started to read.";
+    return story->lite_topic[0] != 0 ? "The message's lite topic has expired, or the groups that "
+                                       "received the message were deleted."
+                                     : "The groups that received the message were deleted.";
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
@@ -302,7 +305,7 @@ static int print(const struct telling *telling)
     json_put(object, "groups", groups);
     json_put_bool(object, "more", telling->story.is_cut);
     if (telling->story.is_cut)
-        tool_say("note: it has more than %u events or %u copies; the rest is left out",
+        tool_say("note: the message has more than %u events or %u copies; the rest are not shown",
             STORY_EVENTS_MAX, STORY_COPIES_MAX);
     if (tool->output == TOOL_JSON)
         return tool_print_json(tool, object);

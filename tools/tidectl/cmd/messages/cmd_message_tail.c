@@ -450,10 +450,10 @@ static uint64_t tail_on_quiet(struct tail *tail)
     } else if (now_ns(tail) >= until_ns) {
         if (tail->route_ns != 0)
             (void)text_format(tail->text, sizeof(tail->text),
-                "%" PRIu32 " of %" PRIu32 " queues did not answer up to their end%s%s", behind,
+                "%" PRIu32 " of %" PRIu32 " queues could not be read to the end%s%s", behind,
                 tail->queue_count, why[0] == 0 ? "" : ": ", why);
         else if (tail->text[0] == 0)
-            keep_text(tail, "the node did not answer");
+            keep_text(tail, "the node did not respond");
         tail_end(tail, TOOL_UNREACHABLE);
     }
     return until_ns;
@@ -495,9 +495,12 @@ int cmd_message_tail(struct tool *tool, const struct tool_args *args)
         return code;
     if (message_from_parse(from, env_wall_ms(tool->env), &tail->from) != STATUS_OK)
         return tool_fail(TOOL_USAGE, "--from",
-            "earliest, latest, 4711, -10, -15m, 2026-12-18T04:42:00Z", "%s is none of these", from);
+            "use earliest, latest, an offset such as 4711, -10, -15m, or a time such as "
+            "2026-12-18T04:42:00Z",
+            "invalid value \"%s\"", from);
     if (tool_args_has(args, "sql") && tool_args_has(args, "tag"))
-        return tool_fail(TOOL_USAGE, "--sql", "TAGS = 'a' AND ...", "it does not go with --tag");
+        return tool_fail(TOOL_USAGE, "--sql", "put the tag into the expression: TAGS = 'a' AND ...",
+            "this flag cannot be combined with --tag");
     tail->tool = tool;
     tail->topic = args->words[0];
     tail->is_sql = tool_args_has(args, "sql");
@@ -518,7 +521,7 @@ int cmd_message_tail(struct tool *tool, const struct tool_args *args)
         return tool_fail(tail->outcome, tail->topic, NULL, "%s", tail->text);
     if (tail->printed < tail->count)
         return tool_fail(TOOL_NOT_FOUND, tail->topic, NULL,
-            "%" PRIu64 " of %" PRIu64 " came, then nothing for %" PRIu64 " ms", tail->printed,
-            tail->count, tail->wait_ms);
+            "only %" PRIu64 " of %" PRIu64 " messages arrived, then none for %" PRIu64 " ms",
+            tail->printed, tail->count, tail->wait_ms);
     return TOOL_DONE;
 }

@@ -82,8 +82,9 @@ static int lines_of_shard(struct tool *tool, uint32_t shard, struct transaction_
         if (count < TRANSACTION_LINES_MAX)
             return code;
         if (lines->count >= LINES_MAX)
-            return tool_fail(
-                TOOL_REFUSED, what, "name a topic", "more than %u are open", LINES_MAX);
+            return tool_fail(TOOL_REFUSED, what,
+                "use `tidectl message transactions TOPIC` to list one topic",
+                "too many transactions are open for one command (limit: %u)", LINES_MAX);
         const struct transaction_id *last = &lines->at[lines->count - 1].open.id;
         list.from =
             (struct transaction_id){ last->topic, last->queue, last->number + 1, list.from.tag };
@@ -174,7 +175,9 @@ int cmd_message_transactions(struct tool *tool, const struct tool_args *args)
         json_put(object, "transactions", array);
         code = tool_print(tool, columns, object, "transactions");
         if (lines.count > shown_max)
-            tool_say("the oldest %" PRIu64 " of %zu; --count shows more", shown_max, lines.count);
+            tool_say("note: showing the oldest %" PRIu64
+                     " of %zu open transactions; raise --count to see more",
+                shown_max, lines.count);
     }
     mem_free(tool->mem, lines.at);
     return code;
@@ -203,7 +206,8 @@ static int resolve_one(struct tool *tool, const struct line *line, bool is_commi
     if (code != TOOL_DONE)
         return code;
     if (asked.answers[0].status == STATUS_CONFLICT)
-        code = tool_fail(TOOL_CONFLICT, what, NULL, "it was %s a moment ago, and that stays",
+        code = tool_fail(TOOL_CONFLICT, what, NULL,
+            "the transaction was already %s, which cannot be changed",
             is_commit ? "rolled back" : "committed");
     else
         code = tool_ask_report(&request, &asked, STATUS_OK, what);
@@ -248,8 +252,9 @@ int cmd_message_resolve(struct tool *tool, const struct tool_args *args)
 
     (void)text_format(what, sizeof(what), "message %s", args->words[0]);
     if (is_commit == tool_args_has(args, "rollback"))
-        return tool_fail(TOOL_USAGE, what, "--commit delivers it, --rollback drops it",
-            "give one of --commit and --rollback");
+        return tool_fail(TOOL_USAGE, what,
+            "--commit delivers the message, and --rollback discards it",
+            "give either --commit or --rollback");
     int code = tool_kind_begin(tool, args, &topics);
     if (code != TOOL_DONE)
         return code;
@@ -268,8 +273,9 @@ int cmd_message_resolve(struct tool *tool, const struct tool_args *args)
     }
     lines.count = kept;
     if (code == TOOL_DONE && lines.count == 0)
-        code = tool_fail(TOOL_NOT_FOUND, what, "tidectl message transactions lists the open ones",
-            "no open transaction has this id: it has ended, or is of another instance");
+        code = tool_fail(TOOL_NOT_FOUND, what,
+            "`tidectl message transactions` lists the open transactions",
+            "no open transaction has this id; it may have ended, or belong to another instance");
     if (code == TOOL_DONE)
         code = resolve_all(tool, &lines, is_commit, what);
     mem_free(tool->mem, lines.at);

@@ -16,7 +16,7 @@
 
 static int refuse_size(const char *what)
 {
-    return tool_fail(TOOL_USAGE, what, NULL, "a body has at most 4MiB");
+    return tool_fail(TOOL_USAGE, what, NULL, "the body is larger than the limit of 4MiB");
 }
 
 static struct bytes body_of_text(struct tool *tool, const char *text)
@@ -58,13 +58,13 @@ static int read_all(struct tool *tool, int input, const char *what, uint8_t *bod
 {
     while (*used <= BODY_BYTES_MAX) {
         if (!wait_readable(tool, input, tool_limit_end_ns(tool)))
-            return tool_fail(
-                TOOL_FAILED, what, NULL, "it did not end within --timeout, so nothing was sent");
+            return tool_fail(TOOL_FAILED, what, NULL,
+                "the input did not end within --timeout, so nothing was sent");
         ssize_t count = read(input, body + *used, BODY_BYTES_MAX + 1 - *used);
         if (count == 0)
             return TOOL_DONE;
         if (count < 0 && errno != EINTR && errno != EAGAIN)
-            return tool_fail(TOOL_USAGE, what, NULL, "it cannot be read: %s", strerror(errno));
+            return tool_fail(TOOL_USAGE, what, NULL, "cannot read the body: %s", strerror(errno));
         *used += count > 0 ? (size_t)count : 0;
     }
     return refuse_size(what);
@@ -94,10 +94,11 @@ static int body_of_file(struct tool *tool, const char *path, int input, struct b
 {
     if (strcmp(path, "-") == 0)
         return is_inherited(input) ? body_of_descriptor(tool, input, INPUT_NAME, out)
-                                   : tool_fail(TOOL_USAGE, INPUT_NAME, NULL, "it is closed");
+                                   : tool_fail(TOOL_USAGE, INPUT_NAME, NULL,
+                                         "cannot read the body: the input is closed");
     int file = open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0)
-        return tool_fail(TOOL_USAGE, path, NULL, "it cannot be read: %s", strerror(errno));
+        return tool_fail(TOOL_USAGE, path, NULL, "cannot read the body: %s", strerror(errno));
     int code = body_of_descriptor(tool, file, path, out);
     (void)close(file);
     return code;

@@ -53,8 +53,8 @@ int capacity_text_cap(
 
     (void)text_format(what, sizeof(what), "--%s", flag);
     if (tps > CAPACITY_TPS_MAX)
-        return tool_fail(
-            TOOL_USAGE, what, NULL, "%" PRIu64 " is too large: %u at most", tps, CAPACITY_TPS_MAX);
+        return tool_fail(TOOL_USAGE, what, NULL, "%" PRIu64 " is too large; the maximum is %u", tps,
+            CAPACITY_TPS_MAX);
     if (tool_args_has(args, flag))
         *out = tps == 0 ? no_cap : (uint32_t)tps;
     return TOOL_DONE;
@@ -76,17 +76,19 @@ int capacity_text_wanted(const struct tool_args *args, uint32_t no_bound, struct
     struct capacity wanted = { .mode = mode_of(mode), .policy = policy_of(policy) };
 
     if (tool_args_has(args, "mode") && wanted.mode == 0)
-        return tool_fail(TOOL_USAGE, "--mode", "unlimited, cumulative, reserved or dedicated",
-            "\"%s\" is no mode", mode);
+        return tool_fail(TOOL_USAGE, "--mode", "use unlimited, cumulative, reserved or dedicated",
+            "unknown mode \"%s\"", mode);
     if (tool_args_has(args, "policy") && wanted.policy == 0)
         return tool_fail(
-            TOOL_USAGE, "--policy", "instant or standard", "\"%s\" is no policy", policy);
+            TOOL_USAGE, "--policy", "use instant or standard", "unknown policy \"%s\"", policy);
     if (ratio != NULL && capacity_text_parse_ratio(ratio, &wanted.ratio) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--ratio", "0.8 gives sends 80 % of the threshold",
-            "\"%s\" is not 0.05 to 0.95 with three decimals at most", ratio);
+        return tool_fail(TOOL_USAGE, "--ratio",
+            "for example, 0.8 gives 80 % of the threshold to sends",
+            "\"%s\" is not a number from 0.05 to 0.95 with at most three decimals", ratio);
     if (tool_args_number(args, "reserved", 1) == 0)
-        return tool_fail(TOOL_USAGE, "--reserved", "--mode cumulative has no reservation",
-            "a reservation is 1 TPS or more");
+        return tool_fail(TOOL_USAGE, "--reserved",
+            "for a quota without a reservation, use --mode cumulative",
+            "the reservation must be 1 TPS or more");
     int code = capacity_text_cap(args, "reserved", 0, &wanted.reserved);
     if (code == TOOL_DONE)
         code = capacity_text_cap(args, "max-tps", no_bound, &wanted.max_tps);

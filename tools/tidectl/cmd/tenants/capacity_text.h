@@ -5,12 +5,16 @@
 #include "tools/tidectl/tool_print.h"
 
 #define CAPACITY_TEXT_FLAGS                                                                        \
-    { "mode", 0, TOOL_FLAG_TEXT, "MODE", "unlimited, cumulative, reserved or dedicated" },         \
-        { "policy", 0, TOOL_FLAG_TEXT, "POLICY", "instant (in seconds) or standard (minutes)" },   \
-        { "reserved", 0, TOOL_FLAG_NUMBER, "TPS", "reservation of modes reserved and dedicated" }, \
-        { "ratio", 0, TOOL_FLAG_TEXT, "R", "the threshold's part for sends, 0.05 to 0.95" },       \
+    { "mode", 0, TOOL_FLAG_TEXT, "MODE",                                                           \
+        "quota mode: unlimited, cumulative, reserved or dedicated" },                              \
+        { "policy", 0, TOOL_FLAG_TEXT, "POLICY",                                                   \
+            "scaling speed: instant (seconds) or standard (minutes)" },                            \
+        { "reserved", 0, TOOL_FLAG_NUMBER, "TPS",                                                  \
+            "reserved TPS, for the modes reserved and dedicated" },                                \
+        { "ratio", 0, TOOL_FLAG_TEXT, "R", "fraction of the threshold for sends, 0.05 to 0.95" },  \
     {                                                                                              \
-        "max-tps", 0, TOOL_FLAG_NUMBER, "N", "the threshold never rises above it; 0: no bound"     \
+        "max-tps", 0, TOOL_FLAG_NUMBER, "N",                                                       \
+            "upper bound on the threshold, in TPS; 0 means no bound"                               \
     }
 
 /* What CAPACITY_TEXT_FLAGS ask for; a field whose flag is not given is 0. `no_bound` stands for

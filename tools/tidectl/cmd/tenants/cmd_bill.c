@@ -44,8 +44,9 @@ static int choose(
     uint64_t time_ms = 0;
 
     if (text != NULL && !is_last && !time_parse(tool, text, &time_ms))
-        return tool_fail(
-            TOOL_USAGE, "--hour", "2026-12-18T04:00:00Z, -2h, or last", "%s is not a time", text);
+        return tool_fail(TOOL_USAGE, "--hour",
+            "use a time such as 2026-12-18T04:00:00Z or -2h, or the word last", "%s is not a time",
+            text);
     int code = cmd_bill_open(tool, args, out);
     if (code != TOOL_DONE)
         return code;
@@ -63,8 +64,8 @@ static int choose(
     }
     char first[TEXT_TIME_BYTES];
     text_time(hour->head.start_ms, first);
-    return tool_fail(TOOL_NOT_FOUND, "bill", "without --hour it is the running one",
-        "there is no %s%s; the oldest that is kept began at %s",
+    return tool_fail(TOOL_NOT_FOUND, "bill", "omit --hour to select the current hour",
+        "there is no %s%s; the oldest available hour began at %s",
         is_last ? "closed hour yet" : "billed hour at ", is_last ? "" : text, first);
 }
 
@@ -182,18 +183,21 @@ static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool
     char money[BILL_MONEY_BYTES];
 
     if (bill->silent_count > 0)
-        tool_say("%u shards do not answer now: their usage is missing here, and is billed later",
+        tool_say(
+            "note: %u shards did not respond; their usage is missing here and will be billed later",
             bill->silent_count);
     if (tool->output == TOOL_JSON)
         return tool_print_json(tool, object);
     printf("instance %s, hour from %s, %s\n", json_get_text(object, "instance", ""),
         json_get_text(object, "hour", ""), bill->is_closed ? "closed" : "not closed yet");
-    printf("%" PRIu64 " units sent, %" PRIu64 " received, highest second %" PRIu64 " TPS\n\n",
+    printf("%" PRIu64 " units sent, %" PRIu64 " received, peak %" PRIu64 " TPS\n\n",
         lines->usage.sent, lines->usage.delivered, lines->usage.peak);
     tool_print_table(tool, columns, json_get(object, "lines"));
     printf("\ntotal %s %s%s\n", cmd_bill_money(rate_total(lines), money),
         json_get_text(object, "currency", ""),
-        bill->hour.prices.head.is_example != 0 ? ", by example prices (tidectl bill prices)" : "");
+        bill->hour.prices.head.is_example != 0
+            ? ", using example prices (see `tidectl bill prices`)"
+            : "");
     if (with_ranges)
         ranges_print(bill, lines);
     json_release(object);
@@ -204,8 +208,9 @@ static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool
 
 static int not_retained(void)
 {
-    return tool_fail(TOOL_NOT_FOUND, "bill", "tidectl bill show has it from the ledger",
-        "the logs of this hour are gone: replay reaches as far back as retention");
+    return tool_fail(TOOL_NOT_FOUND, "bill",
+        "`tidectl bill show` reads the bill from the ledger instead",
+        "cannot recompute this hour: its logs are no longer retained");
 }
 
 static int show(struct tool *tool, const struct tool_args *args)
@@ -242,8 +247,9 @@ static int compare(struct cmd_bill *bill, struct json_value *differences)
     json_put(object, "replay", bill_json(bill, &again));
     json_append(differences, object);
     text_time(bill->hour.head.start_ms, start);
-    tool_say("hour from %s, ledger/logs: sent %" PRIu64 "/%" PRIu64 ", received %" PRIu64
-             "/%" PRIu64 ", peak %" PRIu64 "/%" PRIu64 ", total %" PRIu64 "/%" PRIu64,
+    tool_say("the hour from %s differs (ledger/logs): sent %" PRIu64 "/%" PRIu64
+             ", received %" PRIu64 "/%" PRIu64 ", peak %" PRIu64 "/%" PRIu64
+             ", total in billionths %" PRIu64 "/%" PRIu64,
         start, booked.usage.sent, again.usage.sent, booked.usage.delivered, again.usage.delivered,
         booked.usage.peak, again.usage.peak, rate_total(&booked), rate_total(&again));
     return TOOL_DONE;
@@ -282,7 +288,7 @@ static int verify(struct tool *tool, const struct tool_args *args)
     if (code != TOOL_DONE || different_count == 0)
         return code;
     return tool_fail(TOOL_CHECK_FAILED, "bill",
-        "tidectl bill show and bill replay, with --hour, show both",
+        "compare `tidectl bill show --hour T` with `tidectl bill replay --hour T`",
         "ledger and logs differ in %zu of %u hours", different_count, compared_count);
 }
 
@@ -348,12 +354,12 @@ int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices
     enum status status = tool_file_load(tool, path, &text, &size_bytes);
 
     if (status != STATUS_OK)
-        return tool_fail(TOOL_USAGE, path, NULL, "it cannot be read: %s", status_text(status));
+        return tool_fail(TOOL_USAGE, path, NULL, "cannot read the file: %s", status_text(status));
     bool is_read = price_file_read(tool->mem, bytes_make(text, size_bytes), out, why);
     mem_free(tool->mem, text);
     return is_read ? TOOL_DONE
                    : tool_fail(TOOL_USAGE, path,
-                         "`tidectl bill prices` prints a file to begin with", "%s", why);
+                         "`tidectl bill prices` prints a valid file that you can edit", "%s", why);
 }
 
 static int prices_set(struct tool *tool, const char *path, struct tool_meta *meta)
@@ -420,10 +426,11 @@ static int prices_show(struct tool *tool, const struct tool_args *args)
         return tool_print_json(tool, object);
     }
     if (now->head.is_example != 0)
-        printf("# an example, nobody's real prices: set yours with --set FILE.csv\n");
+        printf("# these are example prices; set your own with --set FILE.csv\n");
     prices_print(now);
     if (next->tier_count > 0)
-        tool_say("another table is valid from the next hour: -o json shows it as \"next\"");
+        tool_say(
+            "note: a new price table is valid from the next hour; -o json shows it as \"next\"");
     return TOOL_DONE;
 }
 
@@ -432,30 +439,32 @@ static int prices_show(struct tool *tool, const struct tool_args *args)
 static const struct tool_flag hour_flags[] = {
     TOOL_FLAG_INSTANCE,
     { "hour", 0, TOOL_FLAG_TEXT, "T",
-        "a time in it (2026-12-18T04:00:00Z, -2h), or last: the last closed one" },
+        "any time in the hour, such as 2026-12-18T04:00:00Z or -2h; or last, for the last closed "
+        "hour" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const struct tool_flag price_flags[] = {
-    { "set", 0, TOOL_FLAG_TEXT, "FILE.csv", "a new table, valid from the next hour" },
+    { "set", 0, TOOL_FLAG_TEXT, "FILE.csv",
+        "set the price table from this file, valid from the next hour" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_bill[] = {
     { "bill", "show", "[--instance NAME] [--hour T]",
-        "Shows an hour's bill; without --hour the running one", "tidectl bill show --hour last",
+        "Show the bill for one hour (default: the current hour)", "tidectl bill show --hour last",
         hour_flags, 0, 0, NULL, show },
     { "bill", "lines", "[--instance NAME] [--hour T]",
-        "Shows it with the log positions that it was counted from", "tidectl bill lines --hour -2h",
-        hour_flags, 0, 0, NULL, show },
+        "Show an hour's bill and the log positions from which it was counted",
+        "tidectl bill lines --hour -2h", hour_flags, 0, 0, NULL, show },
     { "bill", "replay", "[--instance NAME] [--hour T]",
-        "Computes it anew from the shards' logs and the hour's samples",
+        "Recompute an hour's bill from the logs and the recorded samples",
         "tidectl bill replay --hour last", hour_flags, 0, 0, NULL, show },
     { "bill", "verify", "[--instance NAME] [--hour T]",
-        "Compares ledger and replay, without --hour for all hours within retention; exit 9 if they "
+        "Check the bills against the logs (default: all retained hours); exit with 9 if they "
         "differ",
         "tidectl bill verify", hour_flags, 0, 0, NULL, verify },
-    { "bill", "prices", "[--set FILE.csv]", "Shows the price table as CSV, or sets the next one",
+    { "bill", "prices", "[--set FILE.csv]", "Show the price table as CSV, or set a new one",
         "tidectl bill prices --set prices.csv", price_flags, 0, 0, NULL, prices_show },
     { 0 },
 };

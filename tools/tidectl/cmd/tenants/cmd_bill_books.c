@@ -19,8 +19,8 @@
 int cmd_bill_unreadable(enum status status)
 {
     if (status == STATUS_VERSION)
-        return tool_fail(TOOL_FAILED, "bill", "take the tidectl of that version",
-            "a later version wrote the ledger");
+        return tool_fail(TOOL_FAILED, "bill", "use the tidectl of that version",
+            "a later version of TideMQ wrote the ledger");
     return tool_fail(
         TOOL_FAILED, "bill", NULL, "the ledger cannot be read: %s", status_text(status));
 }
@@ -34,7 +34,7 @@ int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
 
     if (cluster != NULL && cluster->cluster.format < BILL_FORMAT)
         return tool_fail(TOOL_FAILED, "bill",
-            "it rises by itself when every node runs this version",
+            "upgrade all nodes; the format then rises automatically",
             "billing needs format %u and the cluster is at %u", BILL_FORMAT,
             cluster->cluster.format);
     while (keys.first < keys.end) {
@@ -127,8 +127,8 @@ static int account_find(struct cmd_bill *bill, const char *name)
             return tool_meta_unknown("instance", name);
         if (!tool_pause(tool, AGAIN_MS, until_ns))
             return tool_fail(TOOL_NOT_FOUND, "bill",
-                "it begins when a compute node runs: tidectl cluster status",
-                "the bill of instance %s has not begun", name);
+                "billing starts when a compute node is running; see `tidectl cluster status`",
+                "billing has not started for instance %s", name);
     }
     enum status status = ledger_account_decode(search.row, &bill->account);
     return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
@@ -191,7 +191,7 @@ static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *ac
     while (row != NULL && !(row->shard.is_asleep && is_asked(bill, account, row)));
     if (row != NULL &&
         cmd_instance_wake_up(&bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
-        tool_say("the instance sleeps, and did not wake in time");
+        tool_say("note: the instance is asleep and did not wake up in time");
 }
 
 static void draft(struct cmd_bill *bill, struct ledger_account *account)
@@ -352,9 +352,10 @@ static int replay_range(
             status = read_some(bill, recount, range, &segment, i, &position);
         try_count = status == STATUS_OK ? 0 : try_count + 1;
         if (try_count == TRIES_MAX)
-            return tool_fail(TOOL_UNREACHABLE, "bill", "tidectl cluster status shows who is there",
-                "no storage node gives block %" PRIu64 " of shard %" PRIu64 ": %s", position,
-                range->shard, status_text(status));
+            return tool_fail(TOOL_UNREACHABLE, "bill",
+                "`tidectl cluster status` shows which nodes are running",
+                "cannot read block %" PRIu64 " of shard %" PRIu64 " from any storage node: %s",
+                position, range->shard, status_text(status));
         int code = status == STATUS_OK ? TOOL_DONE : tool_meta_look(&bill->meta, "bill");
         if (code != TOOL_DONE)
             return code;

@@ -82,11 +82,13 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
     if (code != TOOL_DONE)
         return code;
     if (lite != NULL && strcmp(lite, "shared") != 0 && strcmp(lite, "exclusive") != 0)
-        return tool_fail(TOOL_USAGE, "--lite", "shared or exclusive", "%s is none", lite);
+        return tool_fail(
+            TOOL_USAGE, "--lite", "use shared or exclusive", "invalid value \"%s\"", lite);
     if (lite != NULL)
         group->is_lite_exclusive = strcmp(lite, "exclusive") == 0;
     if (order != NULL && strcmp(order, "fifo") != 0 && strcmp(order, "concurrent") != 0)
-        return tool_fail(TOOL_USAGE, "--order", "concurrent or fifo", "%s is none", order);
+        return tool_fail(
+            TOOL_USAGE, "--order", "use concurrent or fifo", "invalid value \"%s\"", order);
     if (order != NULL)
         group->fifo = strcmp(order, "fifo") == 0;
     group->max_attempts =
@@ -105,8 +107,9 @@ static int wanted_settings(const struct tool_args *args, struct meta_group *grou
              config_parse_duration_ms(retry + 6, &group->retry_fixed_ms) == STATUS_OK)
         group->retry = META_RETRY_FIXED;
     else
-        return tool_fail(
-            TOOL_USAGE, "--retry", "ladder, exponential or fixed:10s", "%s is none", retry);
+        return tool_fail(TOOL_USAGE, "--retry",
+            "use ladder, exponential, or a fixed delay such as fixed:10s", "invalid value \"%s\"",
+            retry);
     return TOOL_DONE;
 }
 
@@ -183,7 +186,8 @@ static int change(struct tool *tool, const struct tool_args *args)
     const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);
     bool is_reordered = command.row.group.fifo != was_ordered;
     if (is_reordered && cluster != NULL && cluster->cluster.format < FORMAT_MESSAGING)
-        tool_say("note: a group's order can be changed after `tidectl cluster upgrade finalize`");
+        tool_say(
+            "note: a group's order can be changed only after `tidectl cluster upgrade finalize`");
     const char *done = is_update ? "updated" : "deleted";
     if (is_update && !has_setting(args)) { /* no error: earlier versions accepted it */
         tool_say("note: no setting was given; `tidectl group update -h` lists them");
@@ -209,49 +213,56 @@ static int show(struct tool *tool, const struct tool_args *args)
 }
 
 static const struct tool_flag create_flags[] = {
-    { "order", 0, TOOL_FLAG_TEXT, "ORDER", "concurrent (default) or fifo" },
-    { "max-attempts", 0, TOOL_FLAG_NUMBER, "N", "deliveries before the dead letter queue (17)" },
+    { "order", 0, TOOL_FLAG_TEXT, "ORDER", "delivery order: concurrent (default) or fifo" },
+    { "max-attempts", 0, TOOL_FLAG_NUMBER, "N",
+        "deliveries before a message becomes a dead letter (default: 17)" },
     { "retry", 0, TOOL_FLAG_TEXT, "HOW",
-        "ladder (default), exponential, fixed:10s; fifo: fixed:3s" },
-    { "max-renew", 0, TOOL_FLAG_DURATION, "TIME", "longest a push delivery is renewed (3h)" },
+        "retry schedule: ladder, exponential, or a delay such as fixed:10s (default: ladder; "
+        "fixed:3s for fifo)" },
+    { "max-renew", 0, TOOL_FLAG_DURATION, "TIME",
+        "how long the server extends the invisible time of a push delivery (default: 3h)" },
     { "lite", 0, TOOL_FLAG_TEXT, "HOW",
-        "shared (default), or exclusive: a lite topic has one subscriber" },
-    { "max-receive-tps", 0, TOOL_FLAG_NUMBER, "N", "cap in units a second; 0: none" },
+        "shared (default), or exclusive to allow only one subscriber per lite topic" },
+    { "max-receive-tps", 0, TOOL_FLAG_NUMBER, "N",
+        "limit on receives, in units per second; 0 means no limit" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const struct tool_flag show_flags[] = {
-    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "this topic alone, with a line for each queue" },
-    { "settings", 0, TOOL_FLAG_BOOL, "", "the settings alone: no shard is asked" },
-    { "lag", 0, TOOL_FLAG_BOOL, "", "wake an instance that sleeps; fail if a shard is silent" },
+    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "show only this topic, with one line for each queue" },
+    { "settings", 0, TOOL_FLAG_BOOL, "", "show only the settings, without contacting the shards" },
+    { "lag", 0, TOOL_FLAG_BOOL, "",
+        "wake the instance if it is asleep, and fail if a shard or node does not respond" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const struct tool_flag reset_flags[] = {
-    { "to", 0, TOOL_FLAG_TEXT, "WHERE", "earliest, latest, 2026-12-18T12:00:00Z, or -15m" },
-    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "this topic alone (default: all that it has read)" },
+    { "to", 0, TOOL_FLAG_TEXT, "WHERE",
+        "new position: earliest, latest, or a time such as 2026-12-18T12:00:00Z or -15m" },
+    { "topic", 0, TOOL_FLAG_TEXT, "NAME",
+        "reset only this topic (default: all topics that the group has read)" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_group[] = {
     { "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
-        "Makes a consumer group; an equal one is left alone",
+        "Create a consumer group, unless an identical one exists",
         "tidectl group create billing --retry fixed:10s", create_flags, 1, 1, NULL, create },
-    { "group", "list", "", "Lists the consumer groups of an instance", "tidectl group list",
+    { "group", "list", "", "List the consumer groups of an instance", "tidectl group list",
         tool_kind_flags, 0, 0, &groups, tool_kind_list },
-    { "group", "show", "NAME [--topic T]", "Shows a group's settings, its lag and its members",
+    { "group", "show", "NAME [--topic T]", "Show a group's settings, lag and members",
         "tidectl group show billing --topic orders", show_flags, 1, 1, &groups, show },
     { "group", "reset", "NAME --to earliest|latest|TIME [--topic T]",
-        "Lets a group go on from elsewhere, also while its consumers run",
+        "Reset a group's offsets; its consumers can keep running",
         "tidectl group reset billing --to -2h --dry-run", reset_flags, 1, 1, &groups,
         cmd_group_reset },
     { "group", "update", "NAME [--order O] [--max-attempts N] [--retry HOW]",
-        "Changes a group's settings", "tidectl group update billing --max-attempts 5", create_flags,
+        "Change a group's settings", "tidectl group update billing --max-attempts 5", create_flags,
         1, 1, &groups, change },
-    { "group", "delete", "NAME", "Deletes a group and where it stands",
-        "tidectl group delete billing", tool_kind_flags, 1, 1, &groups, change },
+    { "group", "delete", "NAME", "Delete a group and its offsets", "tidectl group delete billing",
+        tool_kind_flags, 1, 1, &groups, change },
     { 0 },
 };

@@ -102,7 +102,8 @@ void cmd_group_filters_print(const struct json_value *object)
             /* Clients choose this text, so it must not steer the terminal. */
             for (const char *at = json_get_text(filter, "filter", "?"); *at != 0; at++)
                 putchar(*at >= ' ' && *at <= '~' ? *at : '?');
-            printf("  (live for %" PRIu64 " s more)\n", json_get_u64(filter, "liveMs", 0) / 1000);
+            printf(
+                "  (active for another %" PRIu64 " s)\n", json_get_u64(filter, "liveMs", 0) / 1000);
         }
     }
 }

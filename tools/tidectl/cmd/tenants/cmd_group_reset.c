@@ -22,18 +22,20 @@ struct run {
 
 static int target_parse(struct tool *tool, const struct tool_args *args, struct group_reset *out)
 {
-    const char *hint = "earliest, latest, a time as 2026-12-18T12:00:00Z, or a while ago as -15m";
+    const char *hint = "use earliest, latest, a time such as 2026-12-18T12:00:00Z, or a relative "
+                       "time such as -15m";
     const char *text = tool_args_text(args, "to", NULL);
     uint64_t now_ms = env_wall_ms(tool->env);
     struct message_from from;
 
     if (text == NULL)
-        return tool_fail(TOOL_USAGE, "--to", hint, "it is missing");
+        return tool_fail(TOOL_USAGE, "--to", hint, "this flag is required");
     if (message_from_parse(text, now_ms, &from) != STATUS_OK || from.kind == MESSAGE_FROM_OFFSET ||
         from.kind == MESSAGE_FROM_LAST)
-        return tool_fail(TOOL_USAGE, "--to", hint, "%s is none", text);
+        return tool_fail(TOOL_USAGE, "--to", hint, "invalid value \"%s\"", text);
     if (from.kind == MESSAGE_FROM_TIME && from.value > now_ms + FUTURE_MS)
-        return tool_fail(TOOL_USAGE, "--to", "check its offset; `latest` skips all that is there",
+        return tool_fail(TOOL_USAGE, "--to",
+            "check the time zone, or use `latest` to skip all stored messages",
             "%s is in the future", text);
     out->to = from.kind == MESSAGE_FROM_EARLIEST ? GROUP_TO_EARLIEST
               : from.kind == MESSAGE_FROM_LATEST ? GROUP_TO_LATEST
@@ -63,10 +65,11 @@ static int topics_find(struct run *run)
     }
     if (out.failed)
         return tool_fail(TOOL_USAGE, run->what, "reset them one by one, with --topic",
-            "it has read more than %zu topics", TOPICS_MAX);
+            "the group has read more than %zu topics, which is too many for one reset", TOPICS_MAX);
     if (out.used_bytes == 0)
-        return tool_fail(TOOL_NOT_FOUND, run->what, "--topic says where it is to begin",
-            "it has not read any topic yet");
+        return tool_fail(TOOL_NOT_FOUND, run->what,
+            "use --topic to set its start position in a topic",
+            "the group has not read any topic yet");
     run->reset.topics = writer_slice(&out);
     return TOOL_DONE;
 }
@@ -129,7 +132,7 @@ static void print(
     json_put(object, "topics", topics);
     if (tool->output != TOOL_JSON)
         printf("%s %s reset to %s%s\n", run->what, tool->is_dry_run ? "would be" : "is", to,
-            is_complete ? "" : ", but not in all queues: run this again");
+            is_complete ? "" : ", but not in all queues: run this command again");
     (void)tool_print(tool, columns, object, "topics");
 }
 
@@ -155,12 +158,14 @@ static int order(struct run *run)
     if (code == TOOL_DONE) {
         code = tool_ask_report(&request, &asked, STATUS_OK, run->what);
         if (code == TOOL_USAGE)
-            tool_say("note: one reset takes %u queues in a shard; --topic takes fewer",
+            tool_say("note: one reset covers at most %u queues in each shard; use --topic to reset "
+                     "fewer",
                 GROUP_RESET_QUEUES_MAX);
         if (group_moves_collect(asked.answers, asked.count, &run->arena, &moves, &count) !=
             STATUS_OK)
-            code = tool_fail(TOOL_UNCERTAIN, run->what, "tidectl group show says where it stands",
-                "the shards' answers cannot be read");
+            code = tool_fail(TOOL_UNCERTAIN, run->what,
+                "`tidectl group show` shows the group's current offsets",
+                "cannot read the responses of the shards");
         tool_ask_free(meta, &asked);
     }
     if (count > 0)

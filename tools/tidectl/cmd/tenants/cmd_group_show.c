@@ -77,7 +77,7 @@ int cmd_group_lag(struct tool_meta *meta, const struct meta_group *group, const 
     for (uint32_t i = 0; i < asked.count; i++)
         is_answered[asked.answers[i].shard] = asked.answers[i].status == STATUS_OK;
     code = status != STATUS_OK
-               ? tool_fail(TOOL_FAILED, what, NULL, "the shards' answers cannot be read")
+               ? tool_fail(TOOL_FAILED, what, NULL, "cannot read the responses of the shards")
                : tool_ask_report(&request, &asked, STATUS_OK, what);
     tool_ask_free(meta, &asked);
     return code;
@@ -182,12 +182,14 @@ static int members_ask(struct tool_meta *meta, const struct meta_group *group, c
         if (status == STATUS_OK)
             status = group_members_add(out, answer, arena);
         if (status != STATUS_OK && nodes[i].state == META_NODE_ACTIVE)
-            code = tool_fail(TOOL_UNREACHABLE, what, "tidectl cluster health says what is missing",
-                "the members at %.*s are not known: %s", (int)nodes[i].name.size_bytes,
-                (const char *)nodes[i].name.base, status_text(status));
+            code =
+                tool_fail(TOOL_UNREACHABLE, what, "run `tidectl cluster health` to find the cause",
+                    "cannot list the members that are connected to %.*s: %s",
+                    (int)nodes[i].name.size_bytes, (const char *)nodes[i].name.base,
+                    status_text(status));
     }
     if (out->is_cut)
-        tool_say("note: a node has more members than %u MiB tell; the rest is left out",
+        tool_say("note: the member list of a node exceeds %u MiB, so some members are not shown",
             GROUP_MEMBERS_BYTES_MAX >> 20);
     return code;
 }
@@ -305,7 +307,7 @@ static void print_tables(struct tool *tool, const struct json_value *object, boo
     if (json_count(topics) > 0)
         tool_print_table(tool, topic_columns, topics);
     else if (is_complete)
-        printf("It has not read %s yet.\n", with_queues ? "this topic" : "any topic");
+        printf("The group has not read %s yet.\n", with_queues ? "this topic" : "any topic");
     for (size_t i = 0; with_queues && i < json_count(topics); i++) {
         printf("\n");
         tool_print_table(tool, queue_columns, json_get(json_at(topics, i), "queues"));
@@ -314,10 +316,10 @@ static void print_tables(struct tool *tool, const struct json_value *object, boo
     if (json_count(members) > 0)
         tool_print_table(tool, member_columns, members);
     else
-        printf("No member is known.\n");
+        printf("The group has no known members.\n");
     cmd_group_filters_print(object);
     if (!is_complete)
-        printf("\nThis is not all: some did not answer.\n");
+        printf("\nThis output is incomplete: some shards or nodes did not respond.\n");
 }
 
 static int gather(struct tool_meta *meta, const struct meta_group *group, struct topic_id only,
@@ -360,11 +362,11 @@ int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct
         return code;
     }
     if (is_asked && (cluster == NULL || cluster->cluster.format < ASK_FORMAT)) {
-        tool_say("note: lag and members are shown after `tidectl cluster upgrade finalize`");
+        tool_say("note: lag and members are shown only after `tidectl cluster upgrade finalize`");
         is_asked = false;
     }
     if (is_asked && !is_strict && tool->service->instance.is_asleep) {
-        tool_say("note: the instance sleeps; --lag wakes it and shows the lag");
+        tool_say("note: the instance is asleep; --lag wakes it and shows the lag");
         is_asked = false;
     }
     if (!is_asked)

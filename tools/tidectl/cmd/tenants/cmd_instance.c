@@ -128,9 +128,11 @@ static int create(struct tool *tool, const struct tool_args *args)
     struct tool_meta meta;
 
     if (strcmp(route, "direct") != 0 && strcmp(route, "access-point") != 0)
-        return tool_fail(TOOL_USAGE, "--route", "direct or access-point", "%s is none", route);
+        return tool_fail(
+            TOOL_USAGE, "--route", "use direct or access-point", "invalid value \"%s\"", route);
     if (tool_args_has(args, "replicas") && (replicas < 1 || replicas > REPLICAS_MAX))
-        return tool_fail(TOOL_USAGE, "--replicas", "1 to 3", "%" PRIu64 " is none", replicas);
+        return tool_fail(
+            TOOL_USAGE, "--replicas", "use 1, 2 or 3", "invalid value %" PRIu64, replicas);
     int code = capacity_text_wanted(args, 0, &instance->capacity);
     if (code == TOOL_DONE)
         code = tool_meta_begin(tool, &meta);
@@ -208,7 +210,7 @@ void cmd_instance_say_after_deletion(struct tool_meta *meta)
         (int)name.size_bytes, (const char *)name.base);
     if (stored.deleted_bytes > 0)
         tool_say("note: %.1f MiB of topics that were deleted earlier are still on disk. Deleted "
-                 "bytes beyond %s count until retention removes them",
+                 "data beyond %s counts towards the limit until retention removes it",
             (double)stored.deleted_bytes / (double)MIB(1),
             meta->instance.max_storage_bytes != 0 ? "one storage limit" : "half a storage limit");
 }
@@ -224,11 +226,12 @@ static int update(struct tool *tool, const struct tool_args *args)
     if (tool_args_number(args, "max-storage", 1) == 0)
         command.row.instance.max_storage_bytes = SPACE_LIMIT_DEFAULT;
     if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
-        return tool_fail(TOOL_USAGE, "--retention", NULL, "a retention is one minute or more");
+        return tool_fail(
+            TOOL_USAGE, "--retention", NULL, "the retention must be at least one minute");
     if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
         command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
-            "there is nothing to change");
+            "give at least one setting to change");
     int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
     command.row.instance.name = bytes_from_text(args->words[0]);
     if (code == TOOL_DONE)
@@ -255,7 +258,8 @@ static void stored_print(const struct meta_instance *instance, struct stored sto
     if (instance->max_storage_bytes != 0)
         printf(" of %s", limit);
     else if (stored.is_known && stored.limit_bytes != 0)
-        printf(" of %.1f MiB, half of the space", (double)stored.limit_bytes / (double)MIB(1));
+        printf(" of %.1f MiB, half of the cluster's space",
+            (double)stored.limit_bytes / (double)MIB(1));
     else if (!instance->has_default_limit)
         printf(", without a limit");
     else if (stored.is_known)
@@ -359,11 +363,13 @@ static int since_parse(const char *text, uint64_t *out_seconds, uint64_t *out_ti
     if (config_parse_duration_ms(text + (text[0] == '-'), &duration_ms) == STATUS_OK) {
         *out_seconds = duration_ms / 1000;
         return *out_seconds > 0 ? TOOL_DONE
-                                : tool_fail(TOOL_USAGE, "--since", "--since 5m",
-                                      "usage is counted in whole seconds");
+                                : tool_fail(TOOL_USAGE, "--since", "for example, --since 5m",
+                                      "the duration must be at least 1s, because usage is counted "
+                                      "in whole seconds");
     }
     if (message_from_parse(text, 0, &from) != STATUS_OK || from.kind != MESSAGE_FROM_TIME)
-        return tool_fail(TOOL_USAGE, "--since", "5m, or 2026-12-18T04:42:00Z",
+        return tool_fail(TOOL_USAGE, "--since",
+            "use a duration such as 5m, or a time such as 2026-12-18T04:42:00Z",
             "%s is not a duration or a time", text);
     *out_time_ms = from.value;
     return TOOL_DONE;
@@ -396,8 +402,8 @@ static int usage(struct tool *tool, const struct tool_args *args)
     struct json_value *object = api_json_usage(&meta->instance);
     struct json_value *seconds = api_json_seconds(&usage, u64_min(wanted, QUOTA_SECONDS_MAX));
     if (json_count(seconds) < wanted)
-        tool_say("note: only the last %zu s are known: the metadata leader keeps usage in "
-                 "its memory, for an hour at most and since it began to lead",
+        tool_say("note: only the last %zu s are known: the metadata leader keeps at most one hour "
+                 "of usage, and a new leader starts with no history",
             json_count(seconds));
     json_put(object, "seconds", seconds);
     return tool_print(tool, usage_columns, object, "seconds");
@@ -460,7 +466,8 @@ static int wake(struct tool *tool, const struct tool_args *args)
                              ? cmd_instance_wake_up(meta, meta->instance.id, tool_deadline_ns(tool))
                              : STATUS_OK;
     if (status == STATUS_UNAVAILABLE)
-        return tool_fail(TOOL_UNREACHABLE, "instance", "`tidectl shard list` shows which are not",
+        return tool_fail(TOOL_UNREACHABLE, "instance",
+            "`tidectl shard list` shows the state of each shard",
             "not all shards of %s are served yet", args->words[0]);
     if (status != STATUS_OK)
         return tool_meta_report(status, "instance", "");
@@ -525,7 +532,7 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     command.row.instance =
         (struct meta_instance){ .id = meta->instance.id, .name = meta->instance.name };
     int code = tool->is_dry_run ? TOOL_DONE
-                                : tool_confirm(args, what, "--dry-run shows what goes",
+                                : tool_confirm(args, what, "--dry-run shows what would be deleted",
                                       "its messages are deleted", question);
     if (!tool->is_dry_run && code == TOOL_DONE)
         code = delete_submit(meta, &command, what);
@@ -569,7 +576,7 @@ static int endpoints(struct tool *tool, const struct tool_args *args)
     json_put_bytes(object, "region", tool_view_region(&meta->view));
     json_put(object, "endpoints", array);
     if (json_count(array) == 0)
-        tool_say("note: no compute node serves now");
+        tool_say("note: there are no endpoints, because no compute node is serving");
     (void)text_format(ca_path, sizeof(ca_path), "%s/ca.pem", meta->context.tls);
     if (tool->output != TOOL_JSON) {
         printf("instance  %s\nregion    %s\n", args->words[0], json_get_text(object, "region", ""));
@@ -591,56 +598,64 @@ static int endpoints(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag usage_flags[] = {
     { "since", 0, TOOL_FLAG_TEXT, "TIME",
-        "a time, or how far back (1h, which is all that is kept)" },
+        "start at this time, or this long ago (default: 1h, which is all that is kept)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const struct tool_flag flags[] = {
     { "shards", 0, TOOL_FLAG_NUMBER, "N",
-        "logs that the queues are spread over (default-shards: 4; with a quota 4 to 16)" },
-    { "replicas", 0, TOOL_FLAG_NUMBER, "N", "copies of each log, 1 to 3 (default-replicas: 3)" },
-    { "route", 0, TOOL_FLAG_TEXT, "KIND", "direct (default) or access-point" },
+        "number of shards; cannot be changed later (default: 4, from the setting default-shards; "
+        "with a quota, 4 to 16)" },
+    { "replicas", 0, TOOL_FLAG_NUMBER, "N",
+        "number of copies of the data, 1 to 3 (default: 3, from the setting default-replicas)" },
+    { "route", 0, TOOL_FLAG_TEXT, "KIND",
+        "direct (default): clients connect to each compute node; access-point: only to their "
+        "endpoint, such as a load balancer" },
     { "retention", 0, TOOL_FLAG_DURATION, "TIME",
-        "how long messages are kept (default-retention: 72h)" },
+        "how long messages are kept (default: 72h, from the setting default-retention)" },
     { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
-        "above it sends are refused (0: half of the space beside other instances)" },
+        "storage limit, above which sends are refused; 0 means the default: half of the cluster's "
+        "space if other instances store data" },
     { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
-        "how far ahead a DELAY message may be due (40d)" },
+        "longest delay of a DELAY message (default: 40d)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const struct tool_flag update_flags[] = {
-    { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept, from now on" },
+    { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept" },
     { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
-        "above it sends are refused (0: half of the space beside other instances)" },
+        "storage limit, above which sends are refused; 0 means the default: half of the cluster's "
+        "space if other instances store data" },
     { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
-        "how far ahead a DELAY message may be due (40d)" },
+        "longest delay of a DELAY message (default: 40d)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_instance[] = {
     { "instance", "create", "NAME [--mode M] [--shards N] [--replicas N]",
-        "Makes a tenant with its logs", "tidectl instance create shop --replicas 1", flags, 1, 1,
+        "Create an instance (a tenant)", "tidectl instance create shop --replicas 1", flags, 1, 1,
         NULL, create },
     { "instance", "update", "NAME [--retention TIME] [--mode M] [--reserved TPS]",
-        "Changes its capacity, its storage, or how long messages are kept",
+        "Change an instance's quota, retention or limits",
         "tidectl instance update shop --retention 24h", update_flags, 1, 1, NULL, update },
-    { "instance", "capacity", "NAME", "Shows its thresholds, and why they changed",
+    { "instance", "capacity", "NAME", "Show an instance's traffic thresholds and why they changed",
         "tidectl instance capacity shop", NULL, 1, 1, &instances, capacity },
-    { "instance", "usage", "NAME [--since TIME]", "Shows its traffic in units, second by second",
+    { "instance", "usage", "NAME [--since TIME]",
+        "Show an instance's traffic for each second, in units",
         "tidectl instance usage shop --since 5m", usage_flags, 1, 1, NULL, usage },
-    { "instance", "list", "", "Lists the instances", "tidectl instance list", NULL, 0, 0,
-        &instances, tool_kind_list },
-    { "instance", "show", "NAME", "Shows one instance", "tidectl instance show default -o json",
-        NULL, 1, 1, &instances, show },
-    { "instance", "wake", "NAME", "Wakes one that sleeps, as its first request would",
-        "tidectl instance wake shop", NULL, 1, 1, &instances, wake },
+    { "instance", "list", "", "List the instances", "tidectl instance list", NULL, 0, 0, &instances,
+        tool_kind_list },
+    { "instance", "show", "NAME", "Show an instance's settings, state and storage use",
+        "tidectl instance show default -o json", NULL, 1, 1, &instances, show },
+    { "instance", "wake", "NAME", "Wake an instance that is asleep", "tidectl instance wake shop",
+        NULL, 1, 1, &instances, wake },
     { "instance", "delete", "NAME [--dry-run] [--yes]",
-        "Deletes a tenant with its users, topics, groups and messages",
+        "Delete an instance with its users, topics, groups and messages",
         "tidectl instance delete shop --dry-run", NULL, 1, 1, &instances, remove_one },
-    { "instance", "endpoints", "NAME", "Shows where clients reach an instance, and the CA to trust",
+    { "instance", "endpoints", "NAME",
+        "Show the endpoints and the CA certificate that clients need",
         "tidectl instance endpoints default -o json", NULL, 1, 1, &instances, endpoints },
     { 0 },
 };

@@ -74,8 +74,8 @@ static int wanted_settings(const struct tool_args *args, uint32_t no_cap, struct
         return code;
     topic->permission = value_of(permission_names, ARRAY_COUNT(permission_names), permission);
     if (topic->permission == 0)
-        return tool_fail(
-            TOOL_USAGE, "--permission", "read, write or read-write", "%s is none", permission);
+        return tool_fail(TOOL_USAGE, "--permission", "use read, write or read-write",
+            "invalid value \"%s\"", permission);
     return TOOL_DONE;
 }
 
@@ -121,7 +121,7 @@ static int change(
     code = tool_kind_change(tool->service, &topics, command, args->words[0], done);
     if (code == TOOL_DONE && level_count > 0)
         tool_say("note: stored messages with a priority above %u stay at level %u, so new messages "
-                 "of the added levels go before them",
+                 "of the added levels are delivered before them",
             level_count - 1, level_count - 1);
     return code;
 }
@@ -134,8 +134,8 @@ static int create(struct tool *tool, const struct tool_args *args)
     command.row.topic.permission = META_PERM_READ_WRITE;
     command.row.topic.type = value_of(type_names, ARRAY_COUNT(type_names), type);
     if (command.row.topic.type == 0)
-        return tool_fail(TOOL_USAGE, "--type", "normal, fifo, delay, transaction, priority or lite",
-            "%s is none", type);
+        return tool_fail(TOOL_USAGE, "--type",
+            "use normal, fifo, delay, transaction, priority or lite", "invalid value \"%s\"", type);
     int code = wanted_settings(args, 0, &command.row.topic);
     if (code == TOOL_DONE)
         code = change(tool, args, &command, "created");
@@ -151,8 +151,8 @@ static int update(struct tool *tool, const struct tool_args *args)
     if (!tool_args_has(args, "queues") && !tool_args_has(args, "permission") &&
         !tool_args_has(args, "max-send-tps") && !tool_args_has(args, "lite-ttl"))
         return tool_fail(TOOL_USAGE, "topic update",
-            "--queues N, --permission P, --max-send-tps N or --lite-ttl TIME",
-            "nothing is to be changed");
+            "use --queues, --permission, --max-send-tps or --lite-ttl",
+            "give at least one setting to change");
     int code = wanted_settings(args, CAPACITY_TPS_NONE, &command.row.topic);
     if (tool_args_has(args, "lite-ttl") && command.row.topic.lite_ttl_ms == 0)
         command.row.topic.lite_ttl_ms = META_LITE_TTL_NONE;
@@ -232,38 +232,42 @@ static int show(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag create_flags[] = {
     { "type", 0, TOOL_FLAG_TEXT, "TYPE",
-        "normal (default), fifo, delay, transaction, priority, lite" },
-    { "queues", 0, TOOL_FLAG_NUMBER, "N", "queues (default-queues: 8)" },
-    { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write (default)" },
-    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second (none)" },
+        "message type: normal (default), fifo, delay, transaction, priority or lite" },
+    { "queues", 0, TOOL_FLAG_NUMBER, "N",
+        "number of queues (default: 8, from the setting default-queues)" },
+    { "permission", 0, TOOL_FLAG_TEXT, "P",
+        "what clients may do: read, write or read-write (default)" },
+    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N",
+        "limit on sends, in units per second (default: no limit)" },
     { "lite-ttl", 0, TOOL_FLAG_DURATION, "TIME",
-        "a lite topic without a message for so long expires; 0s: never" },
+        "a lite topic expires after this time without a new message; 0s means never" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag update_flags[] = {
     { "queues", 0, TOOL_FLAG_NUMBER, "N",
-        "more queues than now; message groups stay where they are" },
-    { "permission", 0, TOOL_FLAG_TEXT, "P", "read, write or read-write" },
-    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N", "cap on its sends, in units a second; 0: none" },
+        "new number of queues, which can only grow; message groups stay in their queues" },
+    { "permission", 0, TOOL_FLAG_TEXT, "P", "what clients may do: read, write or read-write" },
+    { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N",
+        "limit on sends, in units per second; 0 means no limit" },
     { "lite-ttl", 0, TOOL_FLAG_DURATION, "TIME",
-        "a lite topic without a message for so long expires; 0s: never" },
+        "a lite topic expires after this time without a new message; 0s means never" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_topic[] = {
     { "topic", "create", "NAME [--type T] [--queues N]",
-        "Makes a topic; an equal one is left alone", "tidectl topic create orders --queues 16",
+        "Create a topic, unless an identical one exists", "tidectl topic create orders --queues 16",
         create_flags, 1, 1, NULL, create },
-    { "topic", "list", "", "Lists the topics of an instance", "tidectl topic list -o json",
+    { "topic", "list", "", "List the topics of an instance", "tidectl topic list -o json",
         tool_kind_flags, 0, 0, &topics, tool_kind_list },
-    { "topic", "show", "NAME", "Shows a topic's queues and who owns them",
+    { "topic", "show", "NAME", "Show a topic's queues and the node that owns each",
         "tidectl topic show orders", tool_kind_flags, 1, 1, &topics, show },
     { "topic", "update", "NAME [--queues N] [--permission P]",
-        "Adds queues, opens or closes a topic", "tidectl topic update orders --permission read",
-        update_flags, 1, 1, NULL, update },
-    { "topic", "delete", "NAME", "Deletes a topic with its messages", "tidectl topic delete orders",
+        "Add queues to a topic, or change its settings",
+        "tidectl topic update orders --permission read", update_flags, 1, 1, NULL, update },
+    { "topic", "delete", "NAME", "Delete a topic and its messages", "tidectl topic delete orders",
         tool_kind_flags, 1, 1, NULL, remove_one },
     { 0 },
 };

@@ -47,8 +47,9 @@ static int check_owner(const struct tool_meta *meta, const char *what, const cha
 
     if (type == META_USER_CREATE && row != NULL)
         return tool_fail(TOOL_CONFLICT, what,
-            is_here ? "`tidectl user rotate` gives it a new secret" : "choose another access key",
-            is_here ? "it is there" : "the access key is in use in another instance");
+            is_here ? "`tidectl user rotate` gives the user a new secret key"
+                    : "choose another access key",
+            is_here ? "the user already exists" : "the access key is in use in another instance");
     if (type != META_USER_CREATE && !is_here)
         return tool_fail(TOOL_NOT_FOUND, what, "tidectl user list --instance NAME",
             "instance %.*s has no such user", (int)meta->instance.name.size_bytes,
@@ -64,15 +65,16 @@ static int save_check(const struct tool_meta *meta, struct bytes *endpoint)
 
     if (strncmp(context->client, context->tls, strlen(context->tls)) != 0)
         return tool_fail(TOOL_USAGE, "--save", NULL,
-            "it is for a context of `cluster init`, `cluster prepare` or `login`");
+            "this flag needs a context that was created by `cluster init`, `cluster prepare` or "
+            "`login`");
     while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
         if (row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE) {
             *endpoint = row->node.advertise;
             return TOOL_DONE;
         }
     }
-    return tool_fail(
-        TOOL_UNREACHABLE, "--save", NULL, "no compute node serves: there is no endpoint");
+    return tool_fail(TOOL_UNREACHABLE, "--save", NULL,
+        "there is no endpoint to save, because no compute node is serving");
 }
 
 static int save(
@@ -91,8 +93,10 @@ static int save(
     json_release(object);
     if (status == STATUS_OK)
         return TOOL_DONE;
-    return tool_fail(TOOL_FAILED, path, "the user is there: `tidectl user rotate --save`", "%s",
-        status_text(status));
+    return tool_fail(TOOL_FAILED, path,
+        "the user exists, but its secret key was not saved; fix the problem, then run `tidectl "
+        "user rotate ACCESS_KEY --save`",
+        "%s", status_text(status));
 }
 
 /* A secret that clients have already: the one line of a file. `out` has NAME_BYTES_MAX + 1. An enum
@@ -120,7 +124,7 @@ static int secret_load(struct tool *tool, const char *path, char *out)
     mem_free(tool->mem, text);
     if (is_good)
         return TOOL_DONE;
-    return tool_fail(TOOL_USAGE, "--secret-file", "put the secret key alone into it",
+    return tool_fail(TOOL_USAGE, "--secret-file", "the file must contain only the secret key",
         "%s is not one line of %u to %d printable ASCII characters", path, SECRET_BYTES_MIN,
         NAME_BYTES_MAX);
 }
@@ -212,23 +216,24 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 static int update(struct tool *tool, const struct tool_args *args)
 {
     if (tool_args_has(args, "admin") == tool_args_has(args, "no-admin"))
-        return tool_fail(TOOL_USAGE, "user update", NULL, "say either --admin or --no-admin");
+        return tool_fail(TOOL_USAGE, "user update", NULL, "give either --admin or --no-admin");
     return change(tool, args, META_USER_UPDATE, "updated");
 }
 
 #define FLAG_SAVE                                                                                  \
     {                                                                                              \
         "save", 0, TOOL_FLAG_BOOL, "",                                                             \
-            "`tidectl message` is this user from now on, in this context"                          \
+            "save the credentials, so that `tidectl message` acts as this user"                    \
     }
 #define FLAG_SECRET_FILE                                                                           \
     {                                                                                              \
         "secret-file", 0, TOOL_FLAG_TEXT, "FILE",                                                  \
-            "take the secret key that is in it, and draw none"                                     \
+            "read the secret key from this file instead of generating one"                         \
     }
 #define FLAG_ADMIN                                                                                 \
     {                                                                                              \
-        "admin", 0, TOOL_FLAG_BOOL, "", "its programs may make and change topics and groups"       \
+        "admin", 0, TOOL_FLAG_BOOL, "",                                                            \
+            "allow the user's clients to create and change topics and groups"                      \
     }
 
 static const struct tool_flag create_flags[] = {
@@ -242,7 +247,7 @@ static const struct tool_flag create_flags[] = {
 static const struct tool_flag update_flags[] = {
     TOOL_FLAG_INSTANCE,
     FLAG_ADMIN,
-    { "no-admin", 0, TOOL_FLAG_BOOL, "", "they may not any more" },
+    { "no-admin", 0, TOOL_FLAG_BOOL, "", "remove the user's admin rights" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -254,15 +259,15 @@ static const struct tool_flag rotate_flags[] = {
 };
 
 const struct tool_command tool_cmd_user[] = {
-    { "user", "create", "ACCESS_KEY", "Makes a user and prints the secret",
+    { "user", "create", "ACCESS_KEY", "Create a user and print its secret key",
         "tidectl user create shop", create_flags, 1, 1, &users, create },
-    { "user", "list", "", "Lists the users of an instance", "tidectl user list", tool_kind_flags, 0,
+    { "user", "list", "", "List the users of an instance", "tidectl user list", tool_kind_flags, 0,
         0, &users, tool_kind_list },
-    { "user", "update", "ACCESS_KEY --admin|--no-admin", "Makes a user an admin, or none",
+    { "user", "update", "ACCESS_KEY --admin|--no-admin", "Grant or remove a user's admin rights",
         "tidectl user update shop --admin", update_flags, 1, 1, &users, update },
-    { "user", "rotate", "ACCESS_KEY", "Gives a user a new secret and prints it",
+    { "user", "rotate", "ACCESS_KEY", "Replace a user's secret key and print the new one",
         "tidectl user rotate shop", rotate_flags, 1, 1, &users, rotate },
-    { "user", "delete", "ACCESS_KEY", "Deletes a user", "tidectl user delete shop", tool_kind_flags,
+    { "user", "delete", "ACCESS_KEY", "Delete a user", "tidectl user delete shop", tool_kind_flags,
         1, 1, &users, remove_one },
     { 0 },
 };

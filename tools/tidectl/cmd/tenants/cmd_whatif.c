@@ -7,7 +7,7 @@
 #include "tools/tidectl/cmd/tenants/whatif.h"
 
 #define FILE_BYTES_MAX (64u << 20)
-#define FILE_HINT      "tidectl instance usage NAME -o json >usage.json"
+#define FILE_HINT      "create the file with `tidectl instance usage NAME -o json >usage.json`"
 
 struct outcome {
     uint64_t sent, received, throttled_sent, throttled_received;
@@ -120,9 +120,11 @@ static void print_sums(struct tool *tool, const struct outcome *outcome)
     }
     (void)tool_print(tool, sum_columns, sums, NULL);
     rate_currency(&bill->prices, currency);
-    printf("\nbill of the traffic: %s %s for %" PRIu64 " h%s\n", cmd_bill_money(bill->total, money),
-        currency, bill->hour_count,
-        bill->prices.head.is_example != 0 ? ", by example prices (--prices FILE.csv)" : "");
+    printf("\nestimated bill for this traffic: %s %s for %" PRIu64 " h%s\n",
+        cmd_bill_money(bill->total, money), currency, bill->hour_count,
+        bill->prices.head.is_example != 0
+            ? ", using example prices (set your own with --prices FILE.csv)"
+            : "");
 }
 
 static int load_file(struct tool *tool, const char *path, struct whatif_load *out)
@@ -135,10 +137,11 @@ static int load_file(struct tool *tool, const char *path, struct whatif_load *ou
     if (status == STATUS_NOT_FOUND)
         return tool_fail(TOOL_NOT_FOUND, path, FILE_HINT, "there is no such file");
     if (status == STATUS_TOO_LARGE)
-        return tool_fail(TOOL_USAGE, path, NULL, "it has more than %u MiB", FILE_BYTES_MAX >> 20);
+        return tool_fail(
+            TOOL_USAGE, path, NULL, "the file is larger than %u MiB", FILE_BYTES_MAX >> 20);
     if (status != STATUS_OK)
         return tool_fail(
-            tool_exit_of(status), path, FILE_HINT, "it cannot be read: %s", status_text(status));
+            tool_exit_of(status), path, FILE_HINT, "cannot read the file: %s", status_text(status));
     status = whatif_parse(tool->mem, bytes_make(text, text_bytes), out, error);
     mem_free(tool->mem, text);
     if (status != STATUS_OK)
@@ -166,7 +169,7 @@ static int run(struct tool *tool, const struct tool_args *args)
     if (!elastic_specify(&rules, &wanted, &capacity, why))
         return tool_fail(TOOL_USAGE, "whatif run", NULL, "%s", why);
     if (capacity.threshold == 0)
-        tool_say("note: mode unlimited throttles nothing; --mode tries another one");
+        tool_say("note: mode unlimited never throttles; use --mode to try a quota");
     struct outcome outcome = {
         .seconds = json_make_array(), .history = json_make_array(), .bill.prices = prices
     };
@@ -179,13 +182,14 @@ static int run(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag flags[] = {
     CAPACITY_TEXT_FLAGS,
-    { "prices", 0, TOOL_FLAG_TEXT, "FILE.csv", "as `bill prices` prints it (the example table)" },
+    { "prices", 0, TOOL_FLAG_TEXT, "FILE.csv",
+        "price table in the format of `bill prices` (default: example prices)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_whatif[] = {
     { "whatif", "run", "USAGE.json [--policy P] [--mode M] [--reserved TPS] [--ratio R]",
-        "Shows what another specification makes of a recorded load, and its bill",
+        "Estimate the throttling and the bill of recorded traffic under another quota",
         "tidectl whatif run usage.json --mode reserved --reserved 5000 --policy standard", flags, 1,
         1, NULL, run },
     { 0 },

@@ -57,9 +57,9 @@ static MUST_USE enum status seconds_parse(
         if (why == NULL) {
             bad = "at";
             if (i > 0 && seconds[i].second <= seconds[i - 1].second)
-                why = "is not later than the second before it";
+                why = "is not later than the previous entry";
             else if (seconds[i].second - seconds[0].second >= WHATIF_SPAN_SECONDS_MAX)
-                why = "is a week or more after the first";
+                why = "is a week or more after the first entry";
         }
         if (why != NULL) {
             (void)text_format(error, WHATIF_ERROR_BYTES, "seconds[%zu].%s %s", i, bad, why);
@@ -77,11 +77,11 @@ static MUST_USE enum status load_parse(
     const char *bad;
 
     if (load.count == 0) {
-        (void)text_format(error, WHATIF_ERROR_BYTES, "it has no list \"seconds\", or an empty one");
+        (void)text_format(error, WHATIF_ERROR_BYTES, "the list \"seconds\" is missing or empty");
         return STATUS_INVALID;
     }
     if (capacity_text_get(mem, root, &load.recorded, &bad) != STATUS_OK) {
-        (void)text_format(error, WHATIF_ERROR_BYTES, "no instance can have its \"%s\"", bad);
+        (void)text_format(error, WHATIF_ERROR_BYTES, "the field \"%s\" has an invalid value", bad);
         return STATUS_INVALID;
     }
     load.seconds = (struct whatif_second *)mem_alloc(mem, load.count * sizeof(*load.seconds));
@@ -96,7 +96,7 @@ static MUST_USE enum status load_parse(
 enum status whatif_parse(struct mem *mem, struct bytes text, struct whatif_load *out, char *error)
 {
     char *decoded = (char *)mem_alloc(mem, TEXT_DECODED_BYTES(text.size_bytes));
-    char why[JSON_ERROR_BYTES] = "it is not text";
+    char why[JSON_ERROR_BYTES] = "the file is not text";
     struct json_value *root = NULL;
     size_t decoded_bytes;
     enum status status = text_decode(text, decoded, &decoded_bytes);
@@ -105,7 +105,7 @@ enum status whatif_parse(struct mem *mem, struct bytes text, struct whatif_load 
         status = json_parse(bytes_make(decoded, decoded_bytes), &root, why);
     mem_free(mem, decoded);
     if (status != STATUS_OK) {
-        (void)text_format(error, WHATIF_ERROR_BYTES, "no JSON: %s", why);
+        (void)text_format(error, WHATIF_ERROR_BYTES, "invalid JSON: %s", why);
         return STATUS_INVALID;
     }
     status = load_parse(mem, root, out, error);

@@ -240,7 +240,7 @@ Test(message_find, a_timer_of_a_deleted_topic_does_not_wait)
     SAYS("state          topic-deleted");
     cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
     SAYS("its topic was deleted later");
-    SAYS("no group will get it");
+    SAYS("no group can receive the message");
 }
 
 /* The shards give no standing, as after the lite topic's TTL. */
@@ -261,7 +261,7 @@ Test(message_find, a_lite_topic_is_named_and_may_have_expired)
                 .entries = { { 1, 1 } } } } };
     cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
     SAYS("delivered");
-    SAYS("Its lite topic has expired");
+    SAYS("The message's lite topic has expired");
 }
 
 /* The first two are one message, which died again after a reset. The third only shares its id. */
@@ -278,7 +278,7 @@ Test(message_find, a_message_with_two_dead_letters_is_resent_once)
     tool.is_dry_run = true;
     cr_expect_eq(run(cmd_message_dlq, "resend billing --all"), TOOL_DONE);
     SAYS("would resend 2 dead letters");
-    SAYS("1 were left out");
+    SAYS("1 were skipped");
 }
 
 Test(message_find, show_says_when_it_leaves_copies_out)
@@ -286,10 +286,10 @@ Test(message_find, show_says_when_it_leaves_copies_out)
     for (uint64_t hour = 1; hour <= 64; hour++)
         store(0, hour, RECORD_DUE, "ID1");
     cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
-    LACKS("left out");
+    LACKS("are not shown");
     store(0, 65, RECORD_DUE, "ID1");
     cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
-    SAYS("left out");
+    SAYS("are not shown");
 }
 
 Test(message_find, a_story_goes_on_behind_the_time_of_its_send)
@@ -300,7 +300,7 @@ Test(message_find, a_story_goes_on_behind_the_time_of_its_send)
         run(cmd_message_story, "ID1 --time 1970-01-01T01:00:00Z..1970-01-01T03:00:00Z"), TOOL_DONE);
     SAYS("to be delivered at");
     SAYS("now in orders");
-    SAYS("in no queue that a group has begun to read");
+    SAYS("not in a queue that any group has started to read");
     cr_expect_eq(run(cmd_message_story, "ID1 --time ..1970-01-01T01:00:00Z"), TOOL_NOT_FOUND);
-    SAYS("no message of that time has this id");
+    SAYS("no message in this time range has this id");
 }

@@ -71,12 +71,12 @@ Test(whatif, each_specification_is_read_as_it_was_written)
 Test(whatif, bad_files)
 {
     static const char *const cases[][2] = {
-        { "", "no JSON" },
-        { "AT  SENT  RECEIVED\n", "no JSON: line 1" },
-        { "{\"seconds\":[" IDLE("01T00:00:05"), "no JSON" },
-        { "[]", "no list" },
-        { "{\"seconds\":7}", "no list" },
-        { "{" SECONDS(""), "no list" },
+        { "", "invalid JSON" },
+        { "AT  SENT  RECEIVED\n", "invalid JSON: line 1" },
+        { "{\"seconds\":[" IDLE("01T00:00:05"), "invalid JSON" },
+        { "[]", "is missing or empty" },
+        { "{\"seconds\":7}", "is missing or empty" },
+        { "{" SECONDS(""), "is missing or empty" },
         { "{\"mode\":\"shared\"," ONE, "\"mode\"" },
         { "{\"policy\":2," ONE, "\"policy\"" },
         { "{\"ratio\":1e300," ONE, "\"ratio\"" },
