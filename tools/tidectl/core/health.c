@@ -66,14 +66,17 @@ static void judge_certificates(struct health_judge *judge, const struct health_n
         struct health_finding *finding =
             health_add(judge, seconds == 0 ? HEALTH_EXPIRED : HEALTH_EXPIRES, node->row.name);
         if (seconds == 0)
-            SAY(finding->problem, "Its %s has expired: new connections fail.", files[i]);
+            SAY(finding->problem,
+                "The certificate %s of this node has expired, so new connections fail.", files[i]);
         else
-            SAY(finding->problem, "Its %s ends in %llu h %llu min.", files[i],
-                (unsigned long long)(seconds / 3600), (unsigned long long)(seconds % 3600 / 60));
+            SAY(finding->problem, "The certificate %s of this node expires in %llu h %llu min.",
+                files[i], (unsigned long long)(seconds / 3600),
+                (unsigned long long)(seconds % 3600 / 60));
         SAY(finding->advice, "%s",
-            i == HEALTH_OF_CA ? "Put a new CA beside it on every node, then renew all certificates."
-                              : "If the cluster renews it, the node's log says why that fails. If"
-                                " you made it, put in a new one.");
+            i == HEALTH_OF_CA
+                ? "Install a new CA next to the old one on every node. Then renew all certificates."
+                : "If the cluster issued the certificate, the node's log says why the renewal "
+                  "fails. If you issued it yourself, install a new one.");
         health_say_log(judge, finding, &node->row);
     }
 }
@@ -85,12 +88,12 @@ void health_say_blocked(struct health_finding *finding, const struct health_node
     if (node == NULL || !node->is_blocked)
         return;
     SAY(finding->problem,
-        "This node accepts connections at %.*s, but answers nothing. Its disk hangs, or its process"
-        " is paused.",
+        "This node accepts connections at %.*s, but does not respond to requests. Its disk hangs, "
+        "or its process is paused.",
         TEXT(node->row.rpc));
-    SAY(finding->advice,
-        "Look at the state of its process: D means that it waits for the disk, and T"
-        " that it is paused. The node goes on by itself when that ends.");
+    SAY(finding->advice, "Check the state of the process: D means that it waits for the disk, and "
+                         "T means that it is paused. The node continues automatically when the "
+                         "disk responds or the process is resumed.");
     SAY(finding->command, "ps -C tidemq-%s -o pid,stat,wchan,args",
         node->row.role == META_ROLE_META ? "meta" : "storage");
     SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
@@ -103,11 +106,11 @@ void health_judge_hung(struct health_judge *judge, const struct health_node *nod
     struct health_finding *finding = health_add(judge,
         node->row.role == META_ROLE_META ? HEALTH_META_HUNG : HEALTH_DISK_HUNG, node->row.name);
     SAY(finding->problem,
-        "The disk of %.*s hangs: a write has not returned for seconds, so the node counts for no "
-        "quorum.",
+        "The disk of %.*s hangs: a write has been pending for seconds, so the node does not count "
+        "toward any quorum.",
         TEXT(node->row.name));
-    SAY(finding->advice, "Look for a frozen file system, a failing device or an unreachable network"
-                         " disk. The node goes on when its disk does.");
+    SAY(finding->advice, "Look for a frozen file system, a failing device or an unreachable "
+                         "network disk. The node continues automatically when the disk responds.");
     SAY(finding->command, "dmesg --ctime | tail -n 50");
     SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
 }
@@ -119,29 +122,36 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
 
     if (row->state == META_NODE_JOINING && row->role != META_ROLE_META) {
         finding = health_add(judge, HEALTH_JOIN_UNFINISHED, row->name);
-        SAY(finding->problem, "It has registered, and does not serve yet.");
-        SAY(finding->advice, "Its log says what it waits for.");
+        SAY(finding->problem, "This node has registered, but does not serve yet.");
+        SAY(finding->advice, "The node's log says what it is waiting for.");
         health_say_log(judge, finding, row);
     } else if (node->is_silent && row->state != META_NODE_LOST) {
         finding = health_add(judge, HEALTH_UNCHECKED, row->name);
         SAY(finding->problem,
-            "It does not answer this host at %.*s: its disk, clock, certificates and shards were"
-            " not checked.",
+            "This host gets no response from the node at %.*s. The node's disk, clock, "
+            "certificates and shards were not checked.",
             TEXT(row->rpc));
-        SAY(finding->advice, "Ask from a host that reaches the nodes' internal ports.");
+        SAY(finding->advice,
+            "Run the check on a host that can reach the internal ports of the nodes.");
         SAY(finding->command, "tidectl cluster health");
     }
     if (row->role == META_ROLE_META && node->is_full) {
         finding = health_add(judge, HEALTH_META_FULL, row->name);
-        SAY(finding->problem, "Its disk is nearly full. As the leader it refuses commands.");
-        SAY(finding->advice, "Free space on the disk of its data directory. No restart is needed.");
+        SAY(finding->problem,
+            "This metadata node has less than 64 MiB of free disk space. If it is the leader, it "
+            "hands over to a voter that can write. If no voter can take over, the leader creates "
+            "nothing new, and below 16 MiB it accepts no commands.");
+        SAY(finding->advice,
+            "Free space on the disk that holds the node's data directory. No restart is needed.");
         SAY(finding->command, "df -h");
         SAY(finding->host, "%.*s", TEXT(health_host(row->rpc)));
     }
     if (node->lacks_key) {
         finding = health_add(judge, HEALTH_KEY_MISSING, row->name);
-        SAY(finding->problem, "It lacks the key that seals the cluster's secrets.");
-        SAY(finding->advice, "It gets the key from a voter that has it. Its log says why not.");
+        SAY(finding->problem,
+            "This metadata node does not have the key that encrypts the cluster's secrets.");
+        SAY(finding->advice, "The node normally fetches the key from a voter that has it. The "
+                             "node's log says why that fails.");
         health_say_log(judge, finding, row);
     }
     judge_certificates(judge, node);
@@ -184,27 +194,31 @@ static bool judge_compute(struct health_judge *judge)
             continue;
         lost = node;
         finding = health_add(judge, HEALTH_COMPUTE_LOST, node->row.name);
-        SAY(finding->problem, "The leader hears nothing of this compute node (%.*s).",
+        SAY(finding->problem,
+            "The metadata leader gets no heartbeat from this compute node (%.*s).",
             TEXT(node->row.rpc));
-        SAY(finding->advice, "Start it. If it is gone for good: `tidectl compute remove %.*s`.",
+        SAY(finding->advice,
+            "Start the node. If it is permanently lost, run `tidectl compute remove %.*s`.",
             TEXT(node->row.name));
         health_say_start(judge, finding, "start", &node->row);
     }
     if (facts->is_provisioner_late) {
         finding = health_add(judge, HEALTH_PROVISIONER, BYTES_NONE);
         SAY(finding->problem,
-            "Compute nodes that are wanted: %u. There are %u, and the others have"
-            " had their time.",
+            "The number of compute nodes should be %u, but is %u. The missing nodes have not "
+            "started in time.",
             meta_cluster_nodes_wanted(&facts->cluster), there_count);
-        SAY(finding->advice, "The provisioner `%s` does not bring them: read its log and theirs.",
+        SAY(finding->advice,
+            "The provisioner `%s` has not started the nodes. Read its log and the logs of the new "
+            "nodes.",
             pool_provisioner_name((enum pool_provisioner)facts->cluster.provisioner));
         SAY(finding->command, "tidectl compute list");
     }
     if (there_count > 0)
         return true;
     finding = health_add(judge, HEALTH_NO_COMPUTE, BYTES_NONE);
-    SAY(finding->problem, "No compute node serves: clients reach nobody.");
-    SAY(finding->advice, "Start one, or add one.");
+    SAY(finding->problem, "No compute node is serving, so clients cannot connect.");
+    SAY(finding->advice, "Start a compute node, or add a new one.");
     if (lost != NULL)
         health_say_start(judge, finding, "start", &lost->row);
     else
@@ -223,16 +237,20 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
     struct bytes name = bytes_from_text(text);
     if (!health_is_there(desired)) {
         finding = health_add(judge, HEALTH_NO_OWNER, name);
-        SAY(finding->problem, "No compute node is to serve it: its clients wait.");
-        SAY(finding->advice, "Are all nodes that may take it cordoned, or another instance's?");
+        SAY(finding->problem,
+            "No running compute node is assigned to this shard, so its requests wait or fail.");
+        SAY(finding->advice,
+            "Fix the other findings first. Then check whether the compute nodes are down, draining "
+            "or cut off from the network. Start a compute node, or add a new one.");
         SAY(finding->command, "tidectl compute list");
     } else if (shard->state == SHARD_REPORT_WAITS && awaited != NULL) {
         finding = health_add(judge, HEALTH_SHARD_WAITS, name);
-        SAY(finding->problem, "It waits for %.*s, which may have blocks that no other replica has.",
+        SAY(finding->problem,
+            "This shard waits for %.*s, which may have the only copy of some blocks.",
             TEXT(awaited->row.name));
         SAY(finding->advice,
-            "Start that node: nothing is lost then. If its disk is gone: `tidectl"
-            " shard accept-loss %s --dry-run`.",
+            "Start that node, and no data is lost. If its disk is permanently lost, run `tidectl "
+            "shard accept-loss %s --dry-run`.",
             text);
         health_say_start(judge, finding, "start", &awaited->row);
     } else if (shard->state == SHARD_REPORT_LOST || shard->state == SHARD_REPORT_DIFFERS) {
@@ -240,23 +258,30 @@ static void judge_shard(struct health_judge *judge, const struct health_shard *s
 
         finding = health_add(judge, is_lost ? HEALTH_SHARD_LOSS : HEALTH_SHARD_DIFFERS, name);
         SAY(finding->problem, "%s",
-            is_lost ? "Blocks are on no replica, or nobody can prove that none is missing."
-                    : "Its replicas hold different blocks at the same place. It is closed.");
+            is_lost ? "Some blocks of this shard are on no replica, or the shard cannot prove that "
+                      "it has all its blocks."
+                    : "The replicas of this shard hold different blocks at the same position. The "
+                      "shard is closed.");
         SAY(finding->advice, "%s",
-            is_lost ? "See what is lost. Without --dry-run the shard goes on without it."
-                    : "Keep all directories. Stop the node whose disk is wrong, and remove it.");
+            is_lost ? "This command shows what is lost. Without --dry-run, it accepts the loss "
+                      "permanently, and the shard continues without those blocks."
+                    : "Keep all data directories. Stop the storage node whose data is wrong, and "
+                      "remove it. This command shows what each replica has:");
         SAY(finding->command, "tidectl shard accept-loss %s --dry-run", text);
     } else if (shard->state != 0 && shard->state != SHARD_REPORT_SERVES) {
         finding = health_add(judge, HEALTH_SHARD_CLOSED, name);
-        SAY(finding->problem, "%.*s has not opened it: its clients wait.", TEXT(desired->row.name));
-        SAY(finding->advice, "Mend what is found of storage first. That node's log says the rest.");
+        SAY(finding->problem, "%.*s has not opened this shard, so its requests wait or fail.",
+            TEXT(desired->row.name));
+        SAY(finding->advice,
+            "Fix the storage findings first. Then read the log of that compute node.");
         health_say_log(judge, finding, &desired->row);
     } else if (shard->is_stalled) {
         finding = health_add(judge, HEALTH_SHARD_STALLED, name);
-        SAY(finding->problem, "It takes no writes at %.*s: its sends wait or fail.",
+        SAY(finding->problem,
+            "This shard is open on %.*s but cannot write, so its sends wait or fail.",
             TEXT(desired->row.name));
-        SAY(finding->advice, "Too few of its replicas answer or have space. Mend the links and "
-                             "disks that the other findings name.");
+        SAY(finding->advice, "Too few of the shard's replicas respond or have space. Repair the "
+                             "network links and disks that the other findings name.");
         health_say_log(judge, finding, &desired->row);
     }
 }
@@ -267,8 +292,8 @@ static void judge_silent_owner(struct health_judge *judge, const struct health_n
     if (!node->is_stalled || !node->is_silent)
         return;
     struct health_finding *finding = health_add(judge, HEALTH_SHARD_STALLED, node->row.name);
-    SAY(finding->problem, "A shard of this compute node takes no writes: its sends wait or fail.");
-    SAY(finding->advice, "Its log names the storage nodes that do not answer.");
+    SAY(finding->problem, "A shard on this compute node cannot write, so its sends wait or fail.");
+    SAY(finding->advice, "The node's log names the storage nodes that do not respond.");
     health_say_log(judge, finding, &node->row);
 }
 
@@ -281,9 +306,10 @@ static void judge_lost_blocks(struct health_judge *judge, const struct health_sh
         return;
     SAY(text, "%.*s-s%u", TEXT(shard->instance->name), shard->row.number);
     struct health_finding *finding = health_add(judge, HEALTH_SHARD_BLOCKS, bytes_from_text(text));
-    SAY(finding->problem, "Blocks of it are on no replica. Their segments cannot be copied: no"
-                          " drain or repair of them ends.");
-    SAY(finding->advice, "See what is lost. Without --dry-run it is given up, and copies go on.");
+    SAY(finding->problem, "Some blocks of this shard are on no replica. Their segments cannot be "
+                          "copied, so a drain or a repair of those segments cannot finish.");
+    SAY(finding->advice, "This command shows what is lost. Without --dry-run, it accepts the loss "
+                         "permanently, and copying continues.");
     SAY(finding->command, "tidectl shard accept-loss %s --dry-run", text);
 }
 
@@ -292,8 +318,9 @@ static void judge_instance(struct health_judge *judge, const struct meta_instanc
     if (!instance->is_full)
         return;
     struct health_finding *finding = health_add(judge, HEALTH_INSTANCE_FULL, instance->name);
-    SAY(finding->problem, "It stores more than it may: its sends are refused.");
-    SAY(finding->advice, "Raise --max-storage, or shorten --retention, which deletes messages.");
+    SAY(finding->problem, "This instance has reached its storage limit, so its sends are refused.");
+    SAY(finding->advice,
+        "Raise --max-storage, or shorten --retention. A shorter retention deletes older messages.");
     if (instance->max_storage_bytes == 0)
         SAY(finding->command, "tidectl instance show %.*s", TEXT(instance->name));
     else
@@ -307,10 +334,10 @@ static void judge_restore(struct health_judge *judge)
     if (!judge->facts->is_restoring)
         return;
     struct health_finding *finding = health_add(judge, HEALTH_RESTORE, BYTES_NONE);
-    SAY(finding->problem, "A restore has begun and not ended: instances or users may be missing,"
-                          " and no instance can be made or deleted.");
-    SAY(finding->advice, "If it does not run any more, run it again with the same flags: it goes"
-                         " on. `tidectl cluster restore --abort` gives it up.");
+    SAY(finding->problem, "A restore is still running or was interrupted. Instances or users may "
+                          "be missing, and no instance can be created or deleted.");
+    SAY(finding->advice, "If the restore was interrupted, run it again with the same flags to "
+                         "resume it. To cancel it, run `tidectl cluster restore --abort`.");
     SAY(finding->command, "tidectl cluster restore DIR");
 }
 
@@ -348,10 +375,13 @@ static void judge_clocks(struct health_judge *judge)
 
     if (distance(facts->time_apart_ms, 0) > TIME_STEP_MS) {
         finding = health_add(judge, HEALTH_TIME_WAITS, BYTES_NONE);
-        SAY(finding->problem, "Most clocks are %llu s %s cluster time, which does not follow.",
+        SAY(finding->problem,
+            "The clocks of most nodes are %llu s %s cluster time. Cluster time does not follow "
+            "such a large jump automatically.",
             (unsigned long long)(distance(facts->time_apart_ms, 0) / 1000),
             facts->time_apart_ms < 0 ? "behind" : "ahead of");
-        SAY(finding->advice, "If the clocks are wrong, put them right. Only if they are right:");
+        SAY(finding->advice, "If the clocks are wrong, correct them. Run this command only if the "
+                             "clocks are right:");
         SAY(finding->command, "tidectl cluster time accept");
     }
     for (uint32_t i = 0; median != NULL && i < facts->node_count; i++) {
@@ -364,13 +394,14 @@ static void judge_clocks(struct health_judge *judge)
             continue;
         finding = health_add(judge, HEALTH_CLOCK_APART, node->row.name);
         if (node->has_clock)
-            SAY(finding->problem, "Its clock is %llu s %s the others'.",
+            SAY(finding->problem,
+                "The clock of this node is %llu s %s the clocks of the other nodes.",
                 (unsigned long long)(apart_ms / 1000),
                 node->clock_ahead_ms < median->clock_ahead_ms ? "behind" : "ahead of");
         else
-            SAY(finding->problem, "Its clock is far ahead: it takes valid certificates for expired,"
-                                  " and so refuses new connections.");
-        SAY(finding->advice, "Give its host a time server.");
+            SAY(finding->problem, "The clock of this node is far ahead. The node treats valid "
+                                  "certificates as expired, and so refuses new connections.");
+        SAY(finding->advice, "Synchronize the clock of the node's host with a time server.");
         SAY(finding->command, "timedatectl set-ntp true");
         SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
     }
@@ -384,15 +415,17 @@ static void judge_versions(struct health_judge *judge)
     if (rollout->is_mixed) {
         finding = health_add(judge, HEALTH_MIXED, BYTES_NONE);
         SAY(finding->problem, "The nodes run different versions.");
-        SAY(finding->advice, "Finish the upgrade, or go back. This names the next node:");
+        SAY(finding->advice,
+            "Finish the upgrade, or roll it back. This command names the next node to restart:");
         SAY(finding->command, "tidectl cluster upgrade status");
     } else if (rollout->format < rollout->newest_format) {
         finding = health_add(judge, HEALTH_NOT_FINALIZED, BYTES_NONE);
         SAY(finding->problem,
-            "The nodes read format %u, and the cluster has %u: what the new one"
-            " brings is refused.",
+            "The upgrade is not finalized: the nodes support format %u, but the cluster still uses "
+            "format %u. Features that need the new format are refused.",
             rollout->newest_format, rollout->format);
-        SAY(finding->advice, "End the upgrade when you are content. There is no way back.");
+        SAY(finding->advice, "Finalize the upgrade when the new version works well. You cannot "
+                             "roll back afterwards.");
         SAY(finding->command, "tidectl cluster upgrade finalize");
     }
 }

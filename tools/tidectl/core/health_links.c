@@ -39,7 +39,7 @@ static void say_cut(struct health_judge *judge, const struct health_node *node, 
 {
     struct health_finding *finding = health_add(judge, HEALTH_LINK_CUT, node->row.name);
 
-    SAY(finding->problem, "%.*s runs, but calls between it and %s get no answer.",
+    SAY(finding->problem, "%.*s is running, but requests between it and %s get no response.",
         TEXT(node->row.name), peers);
     SAY(finding->advice, "Check the firewall, the routes and the MTU between these hosts, in both"
                          " directions. A restart does not help.");

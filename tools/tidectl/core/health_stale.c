@@ -49,22 +49,23 @@ static void say_stale(struct health_judge *judge, const struct census *census)
     if (census->missing_count > 0 && !census->is_forked)
         SAY(count, " (%llu or more)", (unsigned long long)census->missing_count);
     SAY(finding->problem,
-        "Other nodes have seen commands%s that these voters lack: %s. A directory was probably"
-        " restored from an old copy. Shards that are served go on; commands and failovers are"
-        " refused, so that no message is lost.",
+        "Other nodes have seen metadata changes%s that these voters lack: %s. A data directory was "
+        "probably restored from an old copy. Open shards continue to serve. Commands and failovers "
+        "are refused, so that no message is lost.",
         count, census->stale);
     if (census->first_absent == NULL) {
         SAY(finding->advice, "%s",
-            census->is_forked ? "The voters have different histories. Choose one and recover:"
-                              : "If you have a later copy of a voter's directory, start that voter"
-                                " with it. Otherwise recover from the storage nodes:");
+            census->is_forked ? "The voters have different histories. Recover the metadata from "
+                                "one of them (--keep chooses the voter):"
+                              : "If you have a newer copy of a voter's directory, start that voter "
+                                "with it. Otherwise, recover the metadata from the storage nodes:");
         SAY(finding->command, "tidectl meta recover --dry-run");
         return;
     }
     const struct voters_member *absent = census->first_absent;
     SAY(finding->advice,
-        "Start %s, which may have them, and do not replace or empty it. If it is gone: `tidectl"
-        " meta recover --dry-run`.",
+        "Start %s, which may have the missing changes. Do not replace it or empty its directory. "
+        "If it is permanently lost, run `tidectl meta recover --dry-run`.",
         census->absent);
     health_say_start(judge, finding, "start",
         &(struct meta_node){ .role = META_ROLE_META, .name = absent->name, .rpc = absent->rpc });
@@ -79,8 +80,8 @@ static void say_waiting(struct health_judge *judge, const struct census *census)
         " current: %s. No shard can be opened until then.",
         census->waiting);
     SAY(finding->advice,
-        "Start the storage nodes%s%s. If they are all gone: `tidectl meta recover --force "
-        "--dry-run`.",
+        "Start the storage nodes%s%s. If they are all permanently lost, run `tidectl meta recover "
+        "--force --dry-run`.",
         census->absent[0] != 0 ? ", or " : "", census->absent);
     SAY(finding->command, "%s",
         judge->facts->is_dev ? "tidectl dev status" : "systemctl start tidemq-storage");
@@ -118,14 +119,17 @@ bool health_judge_restored(struct health_judge *judge, uint32_t member)
         return false;
     struct health_finding *finding = health_add(judge, HEALTH_VOTER_RESTORED, name);
     if (told->is_forked) {
-        SAY(finding->problem,
-            "It has applied other commands than the leader, so it takes no part.");
-        SAY(finding->advice, "Keep a copy of its directory. Then remove it, and join a new node.");
+        SAY(finding->problem, "This voter has applied different metadata changes than the leader, "
+                              "so it does not take part in the metadata service.");
+        SAY(finding->advice, "Keep a copy of its data directory. Then remove the voter, and add a "
+                             "new metadata node.");
         SAY(finding->command, "tidectl meta remove %.*s", TEXT(name));
     } else {
-        SAY(finding->problem, "It lacks commands that it had acknowledged: its directory is an old"
-                              " copy. This leader does not count it.");
-        SAY(finding->advice, "The next leader sends it the commands again.");
+        SAY(finding->problem,
+            "This voter lacks metadata changes that it had acknowledged, so its data directory is "
+            "an old copy. The current leader does not count it toward a majority.");
+        SAY(finding->advice, "Transfer the leadership. The next leader sends the missing changes "
+                             "to this voter again.");
         SAY(finding->command, "tidectl meta transfer");
     }
     return true;

@@ -28,29 +28,32 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
         return; /* the cause has a finding of its own */
     if (row->state == META_NODE_LOST && !node->has_answered) {
         finding = health_add(judge, HEALTH_STORAGE_LOST, row->name);
-        SAY(finding->problem, "The leader hears nothing of this storage node (%.*s).",
-            TEXT(row->rpc));
+        SAY(finding->problem,
+            "The metadata leader gets no heartbeat from this storage node (%.*s).", TEXT(row->rpc));
         SAY(finding->advice,
-            "Start it. If its disk is gone: join a new node, then `tidectl storage replace %.*s"
-            " NEW`.",
+            "Start the node. If its disk is lost, add a new node and run `tidectl storage replace "
+            "%.*s NEW`.",
             TEXT(row->name));
         health_say_start(judge, finding, "start", row);
         health_say_blocked(finding, node);
     } else if (node->is_failed) {
         finding = health_add(judge, HEALTH_DISK_FAILED, row->name);
-        SAY(finding->problem, "A write to its disk failed, and it takes no more.");
+        SAY(finding->problem,
+            "A write to the disk of this storage node failed. The node accepts no more writes.");
         SAY(finding->advice,
-            "Mend the disk and restart the node. Or join a new node, then `tidectl storage replace"
-            " %.*s NEW`.",
+            "Repair the disk and restart the node. Or add a new node and run `tidectl storage "
+            "replace %.*s NEW`.",
             TEXT(row->name));
         health_say_start(judge, finding, "restart", row);
     } else if (node->is_full || row->state == META_NODE_DRAINING) {
         finding = health_add(judge, HEALTH_STORAGE_FULL, row->name);
         SAY(finding->problem, "%s",
-            node->is_full ? "Its disk is full: it takes no new blocks."
-                          : "It is nearly full, or its disk is slow: new segments go to others.");
-        SAY(finding->advice, "Free space on its disk, shorten a retention (`tidectl instance update"
-                             " NAME --retention 24h`), or add a storage node.");
+            node->is_full ? "The disk of this storage node is full. The node accepts no new blocks."
+                          : "The disk of this storage node is nearly full or slow. New segments go "
+                            "to other nodes.");
+        SAY(finding->advice, "Free space on the disk, or add a storage node. You can also shorten "
+                             "the retention of an instance, which deletes older messages: `tidectl "
+                             "instance update NAME --retention 24h`.");
         health_say_add(judge, finding, META_ROLE_STORAGE);
     }
 }
@@ -61,11 +64,12 @@ static void judge_limbo(struct health_judge *judge, const struct health_node *no
         return;
     struct health_finding *finding = health_add(judge, HEALTH_STALE_COPY, node->row.name);
     SAY(finding->problem,
-        "The directory of %.*s is an old copy, or may have lost writes. The node counts for no"
-        " quorum of %llu open segments, so these survive no further loss.",
+        "The data directory of %.*s is an old copy, or may have lost writes. The node does not "
+        "count toward the ack quorum of %llu open segments, so these segments cannot tolerate "
+        "another failure.",
         TEXT(node->row.name), (unsigned long long)node->limbo_segments);
-    SAY(finding->advice, "Stop no other storage node now. The owners roll these segments within"
-                         " seconds if a metadata leader answers.");
+    SAY(finding->advice, "Do not stop any other storage node now. If the metadata service has a "
+                         "leader, the shards switch to new segments within seconds.");
     health_say_log(judge, finding, &node->row);
 }
 
@@ -76,22 +80,26 @@ static void judge_blocks(struct health_judge *judge, const struct health_node *n
 
     if (node->lost_blocks > 0) {
         finding = health_add(judge, HEALTH_BLOCKS_LOST, row->name);
-        SAY(finding->problem, "Bad blocks of its last scrub that no other replica had: %llu.",
+        SAY(finding->problem,
+            "The last scrub of this node found corrupt blocks that no other replica has: %llu.",
             (unsigned long long)node->lost_blocks);
-        SAY(finding->advice, "Its log names their shards. See what is lost with `tidectl shard"
-                             " accept-loss SHARD --dry-run`, accept it, and scrub again.");
+        SAY(finding->advice,
+            "The node's log names the affected shards. Run `tidectl shard accept-loss SHARD "
+            "--dry-run` to see what is lost. Then accept the loss, and scrub the node again.");
         health_say_log(judge, finding, row);
         return;
     }
     if (node->bad_segments == 0 && node->unreadable_pages == 0)
         return;
     finding = health_add(judge, HEALTH_BAD_BLOCKS, row->name);
-    SAY(finding->problem, "%llu of its segments have a bad block, and %llu pages cannot be read.",
+    SAY(finding->problem,
+        "On this node, %llu segments have a corrupt block, and %llu disk pages cannot be read.",
         (unsigned long long)node->bad_segments, (unsigned long long)node->unreadable_pages);
     SAY(finding->advice, "%s",
         node->unreadable_pages > 0
-            ? "The disk is failing. Join a new node, drain this one, and remove it."
-            : "A scrub mends them from other replicas. If more come, replace the disk.");
+            ? "The disk is failing. Add a new storage node, drain this node, and then remove it."
+            : "A scrub repairs the blocks from other replicas. If corrupt blocks keep appearing, "
+              "replace the disk.");
     SAY(finding->command, "tidectl storage %s %.*s", node->unreadable_pages > 0 ? "drain" : "scrub",
         TEXT(row->name));
 }
@@ -101,10 +109,13 @@ static void judge_scrub(struct health_judge *judge, const struct health_node *no
     if (node->scrub_overdue_seconds < SCRUB_OVERDUE_SECONDS)
         return;
     struct health_finding *finding = health_add(judge, HEALTH_SCRUB_OVERDUE, node->row.name);
-    SAY(finding->problem, "Its scrub should have ended %llu hours ago: rot may go unnoticed.",
+    SAY(finding->problem,
+        "The scrub of this node should have finished %llu hours ago, so corruption may stay "
+        "undetected.",
         (unsigned long long)(node->scrub_overdue_seconds / 3600));
-    SAY(finding->advice, "Scrub it now, at the rate of repair. If this comes again, raise its"
-                         " --scrub-rate or --scrub-period, or see whether its disk is slow.");
+    SAY(finding->advice,
+        "Start a scrub now; it runs at the repair rate. If this finding returns, raise the node's "
+        "--scrub-rate or --scrub-period, or check whether its disk is slow.");
     SAY(finding->command, "tidectl storage scrub %.*s", TEXT(node->row.name));
 }
 
@@ -155,15 +166,15 @@ static void judge_number(struct health_judge *judge)
     if (refused[0] != 0) {
         finding = health_add(judge, HEALTH_NO_QUORUM, BYTES_NONE);
         SAY(finding->problem,
-            "Storage nodes that take blocks: %u. That is no ack quorum, so sends"
-            " fail for: %s.",
+            "Too few storage nodes (%u) accept writes to form an ack quorum. Sends fail for these "
+            "instances: %s.",
             taking_count, refused);
         SAY(finding->advice, "%s",
             hung != NULL && lost == NULL
-                ? "Mend the disks that hang, or resume the nodes that are paused."
+                ? "Repair the disks that hang, or resume the nodes that are paused."
             : unheard != NULL && lost == NULL
                 ? "Repair the network between the storage nodes and the other nodes."
-                : "Start the storage nodes that are down, make space, or add nodes.");
+                : "Start the storage nodes that are down, free disk space, or add nodes.");
         if (lost != NULL)
             health_say_start(judge, finding, "start", &lost->row);
         else if (hung != NULL)
@@ -176,7 +187,8 @@ static void judge_number(struct health_judge *judge)
     if (short_of[0] == 0)
         return;
     finding = health_add(judge, HEALTH_STORAGE_FEW, BYTES_NONE);
-    SAY(finding->problem, "Storage nodes: %u. That is fewer than the replicas of: %s.",
+    SAY(finding->problem,
+        "The cluster has fewer storage nodes (%u) than these instances have replicas: %s.",
         member_count, short_of);
     SAY(finding->advice, "Add storage nodes until there are %u.", replicas);
     health_say_add(judge, finding, META_ROLE_STORAGE);
@@ -239,15 +251,17 @@ static void judge_unreadable(struct health_judge *judge, const struct shortage *
 {
     struct health_finding *finding = health_add(judge, HEALTH_UNREADABLE, BYTES_NONE);
 
-    SAY(finding->problem, "Segments of which no replica is there: %llu. Nobody can read them.",
+    SAY(finding->problem, "Some segments (%llu) have no available replica, so they cannot be read.",
         (unsigned long long)shortage->unreadable_count);
     if (shortage->needed != NULL) {
-        SAY(finding->advice, "Start %.*s: it has some of them. Do not remove it.",
+        SAY(finding->advice,
+            "Start %.*s, which has some of these segments. Do not remove that node.",
             TEXT(shortage->needed->row.name));
         health_say_start(judge, finding, "start", &shortage->needed->row);
         return;
     }
-    SAY(finding->advice, "All their nodes were removed. See what is lost, and accept it.");
+    SAY(finding->advice, "All nodes that held these segments were removed. This command shows what "
+                         "is lost. Without --dry-run, it accepts the loss permanently.");
     SAY(finding->command, "tidectl shard accept-loss %llu --dry-run",
         (unsigned long long)shortage->unreadable->id.shard.value);
 }
@@ -266,22 +280,23 @@ static void judge_copies(struct health_judge *judge)
         bool is_early = facts->cluster.format < META_ZONE_FORMAT;
 
         finding = health_add(judge, HEALTH_REPAIR_BLOCKED, BYTES_NONE);
-        SAY(finding->problem, "Segments that need a new copy and cannot get it: %llu. %s",
+        SAY(finding->problem, "Some segments (%llu) need a new replica, but repair is blocked. %s",
             (unsigned long long)shortage.blocked_count,
-            is_early ? "Repair needs format 9." : "No other storage node can take them.");
-        SAY(finding->advice, "%s. Repair then goes on by itself.",
-            is_early ? "Finish the upgrade" : "Add a storage node, or make space on one");
+            is_early ? "Repair needs cluster format 9."
+                     : "No other storage node can take the replicas.");
+        SAY(finding->advice, "%s. Repair then continues automatically.",
+            is_early ? "Finish the upgrade" : "Add a storage node, or free space on one");
         if (is_early)
             SAY(finding->command, "tidectl cluster upgrade status");
         else
             health_say_add(judge, finding, META_ROLE_STORAGE);
     } else if (shortage.short_count > 0) {
         finding = health_add(judge, HEALTH_SHORT, BYTES_NONE);
-        SAY(finding->problem, "Segments that are short of a copy: %llu. Being copied now: %llu.",
+        SAY(finding->problem, "Segments with too few replicas: %llu. Being copied now: %llu.",
             (unsigned long long)shortage.short_count, (unsigned long long)shortage.copying_count);
         SAY(finding->advice,
-            "Repair runs by itself: at once for a node that was removed, and after"
-            " `repair-after` for one that is lost, if another node can take them.");
+            "Repair starts automatically if another storage node can take the replicas: "
+            "immediately for a removed node, and after `repair-after` for a node that is down.");
         SAY(finding->command, "tidectl storage list");
     }
 }
@@ -374,12 +389,13 @@ static void judge_zone(struct health_judge *judge, struct bytes zone)
     if (!is_metadata && names[0] == 0)
         return;
     struct health_finding *finding = health_add(judge, HEALTH_ZONE, zone);
-    SAY(finding->problem, "The loss of this zone would close %s%s%s%s.",
+    SAY(finding->problem, "The loss of this zone would stop %s%s%s%s.",
         is_metadata ? "the metadata service" : "", is_metadata && names[0] != 0 ? ", and " : "",
-        names[0] != 0 ? "shards of: " : "", names);
+        names[0] != 0 ? "the shards of these instances: " : "", names);
     SAY(finding->advice, "%s",
         is_metadata ? "Run voters and storage nodes in three zones (--zone)."
-                    : "Three replicas move apart by themselves, with storage in three zones.");
+                    : "Run storage nodes in three zones (--zone). The cluster then spreads the "
+                      "three replicas of each segment over the zones automatically.");
     health_say_add(judge, finding, is_metadata ? META_ROLE_META : META_ROLE_STORAGE);
 }
 

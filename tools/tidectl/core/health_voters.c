@@ -44,20 +44,24 @@ static void judge_no_leader(struct health_judge *judge, const struct tally *tall
         facts->member_count > 0 ? node_of(member) : (struct meta_node){ .role = META_ROLE_META };
 
     SAY(finding->problem,
-        "No metadata node leads: %u of %u voters answer, and %u are needed.%s%s%s Shards that are"
-        " served go on; commands and failovers wait. Shards and segments were not checked.",
-        tally->alive_count, tally->voter_count, majority, tally->lost != NULL ? " Silent: " : "",
-        tally->lost_names, tally->lost != NULL ? "." : "");
+        "The metadata service has no leader: %u of %u voters respond, and %u are needed.%s%s%s "
+        "Open shards continue to serve, but commands and failovers wait. Shards and segments were "
+        "not checked.",
+        tally->alive_count, tally->voter_count, majority,
+        tally->lost != NULL ? " Not responding: " : "", tally->lost_names,
+        tally->lost != NULL ? "." : "");
     if (facts->refusal[0] != 0) {
-        SAY(finding->advice, "The voters may be well, for TLS fails from here: %s", facts->refusal);
+        SAY(finding->advice, "The voters may be healthy, but requests from this host fail: %s",
+            facts->refusal);
         SAY(finding->command, "tidectl cluster status -v");
     } else if (tally->alive_count < majority) {
-        SAY(finding->advice, "Start voters until they are a majority. Never empty a directory.");
+        SAY(finding->advice,
+            "Start voters until a majority is running. Never empty the data directory of a voter.");
         health_say_start(judge, finding, "start", &node);
     } else {
         SAY(finding->advice,
-            "Enough voters run, but they elect no leader. Mend the links and disks that"
-            " the other findings name. The voters' logs say the rest.");
+            "Enough voters run, but they elect no leader. Repair the network links and disks that "
+            "the other findings name. Then read the logs of the voters.");
         health_say_log(judge, finding, &node);
     }
 }
@@ -76,11 +80,11 @@ static bool judge_leader_away(struct health_judge *judge, const struct tally *ta
     const struct meta_node node = node_of(tally->lost);
     struct health_finding *finding = health_add(judge, HEALTH_LEADER_AWAY, tally->lost->name);
     SAY(finding->problem,
-        "The other voters follow a leader, but it does not answer this host at %.*s."
-        " Commands from here fail, and shards and segments were not checked.",
+        "The other voters have a leader, but this host gets no response from it at %.*s. Commands "
+        "from this host fail, and shards and segments were not checked.",
         TEXT(node.rpc));
-    SAY(finding->advice, "If no other finding names the cause, check the link from this host."
-                         " A restart of that voter moves the lead to another one.");
+    SAY(finding->advice, "If no other finding names the cause, check the network link from this "
+                         "host. If you restart that voter, another voter becomes the leader.");
     health_say_log(judge, finding, &node);
     return true;
 }
@@ -104,11 +108,12 @@ static void judge_member(struct health_judge *judge, const struct voters_member 
         return;
     if (!member->is_alive && (is_voter || !judge->facts->has_leader)) {
         finding = health_add(judge, HEALTH_VOTER_LOST, member->name);
-        SAY(finding->problem, "This metadata node does not answer at %.*s.", TEXT(member->rpc));
-        SAY(finding->advice, "Start it.");
+        SAY(finding->problem, "This metadata node does not respond at %.*s.", TEXT(member->rpc));
+        SAY(finding->advice, "Start the node.");
         if (judge->facts->has_leader)
             SAY(finding->advice,
-                "Start it. If its disk is gone: `tidectl meta remove %.*s`, and join a new node.",
+                "Start the node. If its disk is lost, run `tidectl meta remove %.*s` and add a new "
+                "node.",
                 TEXT(member->name));
         health_say_start(judge, finding, "start", &node);
         health_say_blocked(finding, health_node_of(judge->facts, member->node));
@@ -116,21 +121,24 @@ static void judge_member(struct health_judge *judge, const struct voters_member 
         return;
     } else if (member->is_alive && member->hash == VOTERS_HASH_DIFFERS) {
         finding = health_add(judge, HEALTH_STATE_DIFFERS, member->name);
-        SAY(finding->problem, "Its state is not the leader's, after the same commands.");
-        SAY(finding->advice, "Compare the hashes. Remove the node that differs from most, and join"
-                             " a new one. Keep its directory, and report a bug.");
+        SAY(finding->problem, "The state of this metadata node differs from the state of the "
+                              "leader, although both applied the same commands.");
+        SAY(finding->advice,
+            "Find the node that differs from the majority. Keep its data directory and report a "
+            "bug. Then remove that node, and add a new one.");
         SAY(finding->command, "tidectl meta list");
     } else if (!is_voter && (!member->is_alive || !member->is_caught_up)) {
         finding = health_add(judge, HEALTH_JOIN_UNFINISHED, member->name);
-        SAY(finding->problem, "This metadata node has no vote, and %s.",
-            member->is_alive ? "has not caught up" : "does not answer");
-        SAY(finding->advice, "Its log says why; started again, it goes on. Or give it up:");
+        SAY(finding->problem, "This metadata node is not a voter, and it %s.",
+            member->is_alive ? "has not caught up" : "does not respond");
+        SAY(finding->advice, "The node's log says why. If you start the node again, it continues "
+                             "to join. To cancel the join instead, run:");
         SAY(finding->command, "tidectl meta remove %.*s", TEXT(member->name));
     } else if (!member->is_caught_up) {
         finding = health_add(judge, HEALTH_VOTER_BEHIND, member->name);
-        SAY(finding->problem, "This voter lacks %llu entries of the log.",
+        SAY(finding->problem, "This voter is %llu log entries behind the leader.",
             (unsigned long long)member->lag);
-        SAY(finding->advice, "Look at its disk, and at its link to the leader.");
+        SAY(finding->advice, "Check the voter's disk and its network link to the leader.");
         health_say_log(judge, finding, &node);
     }
 }
@@ -143,27 +151,32 @@ static void judge_number(struct health_judge *judge, const struct tally *tally)
         const struct meta_node node = node_of(tally->lost);
 
         finding = health_add(judge, HEALTH_NO_TOLERANCE, BYTES_NONE);
-        SAY(finding->problem, "%u of %u voters are left: with one more loss nobody leads.",
+        SAY(finding->problem,
+            "Only %u of %u voters are available. If one more fails, the metadata service has no "
+            "leader.",
             tally->alive_count, tally->voter_count);
         if (is_running(judge->facts, tally->lost)) {
             SAY(finding->advice,
-                "Restart no voter. The leader does not hear %s, and another finding says why.",
+                "Do not restart any voter. The leader gets no response from %s, and another "
+                "finding says why.",
                 tally->lost_names);
             health_say_log(judge, finding, &node);
         } else {
-            SAY(finding->advice, "Restart no other voter. Start or replace: %s.",
+            SAY(finding->advice, "Do not restart any other voter. Start or replace: %s.",
                 tally->lost_names);
             health_say_start(judge, finding, "start", &node);
         }
     }
     if (tally->voter_count == 1) {
         finding = health_add(judge, HEALTH_SOLE_VOTER, BYTES_NONE);
-        SAY(finding->problem, "There is one voter: its disk has the only copy of the metadata.");
-        SAY(finding->advice, "For production, join two more.");
+        SAY(finding->problem, "The cluster has only one voter, so a single disk holds the only "
+                              "copy of the metadata.");
+        SAY(finding->advice, "For production, add two more metadata nodes.");
     } else if (tally->voter_count % 2 == 0) {
         finding = health_add(judge, HEALTH_VOTERS_EVEN, BYTES_NONE);
-        SAY(finding->problem, "%u voters outlast no more losses than %u would.", tally->voter_count,
-            tally->voter_count - 1);
+        SAY(finding->problem,
+            "The number of voters is even: %u voters tolerate no more failures than %u would.",
+            tally->voter_count, tally->voter_count - 1);
         SAY(finding->advice, "Add a voter, or remove one.");
     } else {
         return;

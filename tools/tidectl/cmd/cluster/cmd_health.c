@@ -57,11 +57,11 @@ static void report_print(const struct health_report *report)
             finding->subject, finding->problem, finding->advice, finding->host, finding->command);
     }
     if (report->omitted_count > 0)
-        printf("and %u more, none of them more severe\n\n", report->omitted_count);
+        printf("and %u more findings of the same or lower severity\n\n", report->omitted_count);
     if (health_worst(report) == HEALTH_INFO)
-        printf("ok: nothing needs a person\n");
+        printf("ok: no action is needed\n");
     else
-        printf("a person is needed: %u critical, %u warning; see %s\n", counts[HEALTH_CRITICAL],
+        printf("action is needed: %u critical, %u warning; see %s\n", counts[HEALTH_CRITICAL],
             counts[HEALTH_WARNING], health_rules[report->findings[0].kind].runbook);
 }
 

@@ -338,8 +338,8 @@ static void gather_without_leader(
     meta->barrier = 0;
     if (tool_meta_view_any(meta, after_ms(meta, NODE_MS)) != STATUS_OK) {
         if (has_barrier)
-            out->refusal =
-                "a leader answers, but its rows cannot be read. Is it of a later version?";
+            out->refusal = "a leader responds, but tidectl cannot read its metadata. Check whether "
+                           "the leader runs a newer version than tidectl.";
         return;
     }
     struct health_node *nodes =

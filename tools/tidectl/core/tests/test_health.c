@@ -272,7 +272,7 @@ static const char *zones(void)
 
         if (report.findings[i].kind == HEALTH_ZONE)
             (void)text_format(text + used, sizeof(text) - used, "%s: %s ",
-                report.findings[i].subject, strstr(report.findings[i].problem, "close ") + 6);
+                report.findings[i].subject, strstr(report.findings[i].problem, "stop ") + 5);
     }
     return text;
 }
@@ -282,13 +282,15 @@ Test(health, what_the_loss_of_a_zone_closes)
     make_well();
     cr_assert_str_eq(zones(), "");
     nodes[S1].row.zone = nodes[S2].row.zone = BYTES_LITERAL("rack");
-    cr_assert_str_eq(zones(), "rack: shards of: shop. ");
+    cr_assert_str_eq(zones(), "rack: the shards of these instances: shop. ");
     cr_assert_eq(health_worst(&report), HEALTH_INFO);
     members[0].zone = members[2].zone = BYTES_LITERAL("rack");
-    cr_assert_str_eq(zones(), "rack: the metadata service, and shards of: shop. ");
+    cr_assert_str_eq(
+        zones(), "rack: the metadata service, and the shards of these instances: shop. ");
     make_well();
     LOSE(S3); /* what is lost already counts */
-    cr_assert_str_eq(zones(), "a: shards of: shop. b: shards of: shop. ");
+    cr_assert_str_eq(zones(),
+        "a: the shards of these instances: shop. b: the shards of these instances: shop. ");
     segments[1].state = META_SEGMENT_SEALED;
     cr_assert_str_eq(zones(), "");
 }
