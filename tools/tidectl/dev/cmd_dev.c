@@ -26,7 +26,7 @@
 static int not_running(const struct dev_cluster *cluster, const char *what)
 {
     return tool_fail(TOOL_UNREACHABLE, what, "`tidectl dev up` starts it",
-        "the cluster in %s does not run", cluster->dir);
+        "the cluster in %s is not running", cluster->dir);
 }
 
 /* Sends an order; a refusal is said. *out is the answer or NULL; it lives until the run ends. */
@@ -40,10 +40,10 @@ static int order(const struct dev_cluster *cluster, const char *what, const char
         return not_running(cluster, what);
     if (status != STATUS_OK)
         return tool_fail(TOOL_UNCERTAIN, what, "`tidectl dev status` shows what happened",
-            "the supervisor gave no answer");
+            "the supervisor did not respond");
     if (!json_get_bool(*out, "ok", false))
-        return tool_fail(
-            TOOL_FAILED, what, NULL, "%s", json_get_text(*out, "error", "the supervisor refused"));
+        return tool_fail(TOOL_FAILED, what, NULL, "%s",
+            json_get_text(*out, "error", "the supervisor refused the request"));
     return TOOL_DONE;
 }
 
@@ -67,7 +67,8 @@ static int find_node(
         return code;
     *out = dev_node_find(cluster, name);
     if (*out == NULL)
-        return tool_fail(TOOL_NOT_FOUND, name, "`tidectl dev status` names them", "no such node");
+        return tool_fail(
+            TOOL_NOT_FOUND, name, "`tidectl dev status` lists the nodes", "no such node");
     return TOOL_DONE;
 }
 
@@ -80,8 +81,8 @@ static int end_left(struct tool *tool, struct dev_cluster *cluster)
 
     if (!dev_spawn_lock(tool, cluster->dir, &lock, &pid))
         return tool_fail(TOOL_CONFLICT, cluster->dir, "try again in a moment",
-            "process %d has the directory and takes no orders yet", pid);
-    tool_say("it does not run");
+            "process %d has locked the directory and does not accept requests yet", pid);
+    tool_say("the cluster is not running");
     int code = dev_spawn_end_left(tool, cluster);
     (void)close(lock);
     return code;
@@ -191,7 +192,7 @@ static int print_environment(struct tool *tool, const struct tool_args *args)
         return code;
     if (dev_client_load(tool, &cluster, &client) != STATUS_OK)
         return tool_fail(TOOL_NOT_FOUND, "client.json", "`tidectl dev up` writes it",
-            "the cluster was never ready");
+            "the file is missing or invalid: the cluster may never have been ready");
     const char *endpoint = dev_node_endpoint(&cluster)->grpc;
     char ca[DEV_PATH_BYTES];
     dev_path(&cluster, ca, sizeof(ca), "ca.pem");
@@ -231,8 +232,8 @@ static int kill_node(struct tool *tool, const struct tool_args *args)
     if (code != TOOL_DONE)
         return code;
     if (dev_control_signal(signal_name) == 0)
-        return tool_fail(
-            TOOL_USAGE, "--signal", "KILL, TERM, STOP or CONT", "%s is none", signal_name);
+        return tool_fail(TOOL_USAGE, "--signal", "use KILL, TERM, STOP or CONT",
+            "%s is not a supported signal", signal_name);
     if (tool->is_dry_run) {
         (void)text_format(text, sizeof(text), "sent the signal %s", signal_name);
         return tool_print_dry_run(tool, name, text);
@@ -245,12 +246,13 @@ static int kill_node(struct tool *tool, const struct tool_args *args)
             : json_get_bool(answer, "unchanged", false) ? "unchanged"
                                                         : "signalled");
     if (code == TOOL_DONE && json_get_bool(answer, "leaving", false))
-        printf("%s is leaving: it hands over, and forwards for clients that still use it; "
-               "`tidectl dev status` shows when it has gone\n",
+        printf("%s is leaving: it hands over its shards and forwards requests for its remaining "
+               "clients; `tidectl dev status` shows when it has stopped\n",
             name);
     else if (code == TOOL_DONE)
         printf("%s %s\n", name,
-            json_get_bool(answer, "unchanged", false) ? "unchanged: it did not run" : signal_name);
+            json_get_bool(answer, "unchanged", false) ? "unchanged: the node was not running"
+                                                      : signal_name);
     return code;
 }
 
@@ -267,13 +269,13 @@ static int bring(struct tool *tool, const struct tool_args *args, const struct d
         return code;
     if (!tool_args_has(args, "no-wait") &&
         !dev_up_wait_ready(tool, node->http, tool_deadline_ns(tool), reason))
-        return tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
-            "it was started and is not ready in time: %s", reason);
+        return tool_fail(TOOL_UNREACHABLE, node->name, "see `tidectl dev logs NODE`",
+            "the node was started, but was not ready in time: %s", reason);
     if (tool->output == TOOL_JSON)
         return outcome_print(
             tool, node->name, json_get_bool(answer, "unchanged", false) ? "unchanged" : done);
     printf("%s %s %" PRIu64 " ms\n", node->name,
-        json_get_bool(answer, "unchanged", false) ? "unchanged: it runs" : done,
+        json_get_bool(answer, "unchanged", false) ? "unchanged: the node is already running" : done,
         (env_now_ns(tool->env) - begun_ns) / 1000000u);
     return TOOL_DONE;
 }
@@ -283,8 +285,8 @@ static int check_ports(const struct tool_args *args, const struct dev_node *node
 {
     if (tool_args_has(args, "no-wait"))
         return TOOL_DONE;
-    return dev_check_node_ports(
-        node, "with --no-wait it starts once the port is free; `dev up --port-base` moves all");
+    return dev_check_node_ports(node, "with --no-wait, the node starts when the port is free; `dev "
+                                      "up --port-base` moves all ports");
 }
 
 /* No process of it has its ports, and none is about to. */
@@ -327,16 +329,18 @@ static int add_node(struct tool *tool, const struct tool_args *args)
 
     if (!dev_role_parse(args->words[0], &role))
         return tool_fail(TOOL_USAGE, "dev add",
-            "`dev add compute`, `dev add storage`, `dev add meta`",
-            "%s is no role that can be added", args->words[0]);
+            "use `dev add compute`, `dev add storage` or `dev add meta`", "unknown role %s",
+            args->words[0]);
     int code = dev_cluster_open(tool, &cluster);
     if (code != TOOL_DONE)
         return code;
     if (cluster.node_count == DEV_NODES_MAX)
-        return tool_fail(TOOL_REFUSED, "dev add", NULL, "%u nodes are the limit", DEV_NODES_MAX);
+        return tool_fail(TOOL_REFUSED, "dev add", NULL, "a dev cluster can have at most %u nodes",
+            DEV_NODES_MAX);
     if (role == META_ROLE_META && dev_role_count(&cluster, role) == META_CLIENT_ADDRESSES_MAX)
         return tool_fail(TOOL_REFUSED, "dev add", NULL,
-            "%u metadata nodes, removed ones too, are the limit here", META_CLIENT_ADDRESSES_MAX);
+            "a dev cluster can have at most %u metadata nodes, including removed ones",
+            META_CLIENT_ADDRESSES_MAX);
     struct dev_node *node = dev_node_add(tool, &cluster, role);
     dev_cluster_place(&cluster);
     code = check_ports(args, node);
@@ -387,26 +391,34 @@ static int supervise(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag up_flags[] = {
     { "port-base", 0, TOOL_FLAG_NUMBER, "P",
-        "ports P to P+7, + 100 a node, instead of the well-known ones" },
-    { "detach", 0, TOOL_FLAG_BOOL, "", "return when it is ready; else it runs until Ctrl-C" },
-    { "advertise", 0, TOOL_FLAG_TEXT, "HOST:PORT", "the address that clients reach" },
-    { "allow-clear", 0, TOOL_FLAG_BOOL, "", "credentials in clear text beyond loopback" },
-    { "insecure", 0, TOOL_FLAG_BOOL, "", "ask for no credentials" },
+        "use ports P to P+7; each further node of a role adds 100" },
+    { "detach", 0, TOOL_FLAG_BOOL, "",
+        "return when the cluster is ready (default: run until Ctrl-C)" },
+    { "advertise", 0, TOOL_FLAG_TEXT, "HOST:PORT", "address at which clients reach the cluster" },
+    { "allow-clear", 0, TOOL_FLAG_BOOL, "",
+        "accept credentials without TLS, also from other machines" },
+    { "insecure", 0, TOOL_FLAG_BOOL, "", "require no credentials from clients" },
     { "config", 0, TOOL_FLAG_TEXT, "FILE",
-        "settings of the nodes: lines storage.NAME = value, or NAME = value for each role" },
-    { "region", 0, TOOL_FLAG_TEXT, "NAME", "the cluster's region, such as cn-hangzhou (local)" },
-    { "reset", 0, TOOL_FLAG_BOOL, "", "remove what is there and begin anew" },
-    { "replicated", 0, TOOL_FLAG_BOOL, "", "3 + 3 + 2 nodes, three copies" },
-    { "meta", 0, TOOL_FLAG_NUMBER, "N", "metadata nodes (1)" },
-    { "storage", 0, TOOL_FLAG_NUMBER, "N", "storage nodes (1)" },
-    { "compute", 0, TOOL_FLAG_NUMBER, "N", "compute nodes (1); with --elastic: at least" },
-    { "elastic", 0, TOOL_FLAG_BOOL, "", "compute nodes come and go with the traffic" },
-    { "max-compute", 0, TOOL_FLAG_NUMBER, "N", "... at most so many (the cores of this machine)" },
-    { "node-tps", 0, TOOL_FLAG_NUMBER, "N", "... one for each so many TPS (25000)" },
+        "file of node settings: NAME = value for all roles, or ROLE.NAME = value" },
+    { "region", 0, TOOL_FLAG_TEXT, "NAME",
+        "region of the cluster, such as cn-hangzhou (default: local)" },
+    { "reset", 0, TOOL_FLAG_BOOL, "",
+        "delete the existing cluster with all its messages, and create a new one" },
+    { "replicated", 0, TOOL_FLAG_BOOL, "",
+        "run 3 metadata, 3 storage and 2 compute nodes, with three replicas" },
+    { "meta", 0, TOOL_FLAG_NUMBER, "N", "number of metadata nodes: 1, 3 or 5 (default 1)" },
+    { "storage", 0, TOOL_FLAG_NUMBER, "N", "number of storage nodes (default 1)" },
+    { "compute", 0, TOOL_FLAG_NUMBER, "N",
+        "number of compute nodes (default 1); with --elastic, the minimum" },
+    { "elastic", 0, TOOL_FLAG_BOOL, "", "start and stop compute nodes as the traffic changes" },
+    { "max-compute", 0, TOOL_FLAG_NUMBER, "N",
+        "with --elastic: maximum number of compute nodes (default: number of cores)" },
+    { "node-tps", 0, TOOL_FLAG_NUMBER, "N",
+        "with --elastic: TPS for each compute node (default 25000)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag down_flags[] = {
-    { "wipe", 0, TOOL_FLAG_BOOL, "", "remove the directory with all messages" },
+    { "wipe", 0, TOOL_FLAG_BOOL, "", "also delete the directory, with all messages" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag kill_flags[] = {
@@ -414,45 +426,48 @@ static const struct tool_flag kill_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag start_flags[] = {
-    { "no-wait", 0, TOOL_FLAG_BOOL, "", "do not wait until it is ready" },
+    { "no-wait", 0, TOOL_FLAG_BOOL, "", "do not wait until the node is ready" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag logs_flags[] = {
-    { "follow", 'f', TOOL_FLAG_BOOL, "", "go on with what comes" },
+    { "follow", 'f', TOOL_FLAG_BOOL, "", "keep printing new lines" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag supervise_flags[] = {
-    { "lock", 0, TOOL_FLAG_NUMBER, "FD", "descriptor of the directory's lock" },
-    { "with-parent", 0, TOOL_FLAG_BOOL, "", "end when the parent ends" },
+    { "lock", 0, TOOL_FLAG_NUMBER, "FD", "file descriptor of the directory's lock" },
+    { "with-parent", 0, TOOL_FLAG_BOOL, "", "exit when the parent process exits" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_dev[] = {
     { "dev", "up", "[--detach] [--dir D] [--port-base P] [--reset]",
-        "Makes or resumes a cluster on this machine and waits until a send would succeed",
+        "Create or resume a cluster on this machine, and wait until it accepts messages",
         "tidectl dev up --detach", up_flags, 0, 0, NULL, dev_up },
-    { "dev", "down", "[--wipe]", "Stops the cluster in order: compute, storage, metadata",
+    { "dev", "down", "[--wipe]",
+        "Stop the cluster gracefully: first compute, then storage, then metadata nodes",
         "tidectl dev down", down_flags, 0, 0, NULL, down },
-    { "dev", "status", "", "Shows nodes, processes and ports", "tidectl dev status -o json", NULL,
-        0, 0, NULL, status },
-    { "dev", "env", "", "Prints endpoint and credentials for a shell",
+    { "dev", "status", "", "Show the nodes, their processes and their ports",
+        "tidectl dev status -o json", NULL, 0, 0, NULL, status },
+    { "dev", "env", "", "Print the endpoint and the credentials as shell exports",
         "eval \"$(tidectl dev env)\"", NULL, 0, 0, NULL, print_environment },
     { "dev", "kill", "NODE [--signal KILL|TERM|STOP|CONT]",
-        "Sends a node a signal; one that died of it stays down", "tidectl dev kill compute-1",
-        kill_flags, 1, 1, NULL, kill_node },
-    { "dev", "start", "NODE [--no-wait]", "Starts a node again on its data",
+        "Send a signal to a node; a killed node stays down until `dev start`",
+        "tidectl dev kill compute-1", kill_flags, 1, 1, NULL, kill_node },
+    { "dev", "start", "NODE [--no-wait]", "Start a stopped node again, with its data",
         "tidectl dev start compute-1", start_flags, 1, 1, NULL, start_node },
-    { "dev", "add", "compute|storage|meta [--no-wait]", "Starts one more node of a role; it joins",
-        "tidectl dev add compute", start_flags, 1, 1, NULL, add_node },
-    { "dev", "logs", "NODE [-f]", "Prints a node's log", "tidectl dev logs storage-1 -f",
+    { "dev", "add", "compute|storage|meta [--no-wait]",
+        "Add a node of the given role to the cluster and start it", "tidectl dev add compute",
+        start_flags, 1, 1, NULL, add_node },
+    { "dev", "logs", "NODE [-f]", "Print the log of a node", "tidectl dev logs storage-1 -f",
         logs_flags, 1, 1, NULL, logs },
     { 0 },
 };
 
 const struct tool_command tool_cmd_hidden[] = {
-    { "dev", "supervise", "--lock FD", "What `dev up` starts", "tidectl dev up", supervise_flags, 0,
-        0, NULL, supervise },
-    { "dev", "provision", "", "What the supervisor of `dev up --elastic` starts",
+    { "dev", "supervise", "--lock FD", "Run the supervisor (internal: `dev up` starts it)",
+        "tidectl dev up", supervise_flags, 0, 0, NULL, supervise },
+    { "dev", "provision", "",
+        "Run the provisioner (internal: the supervisor of `dev up --elastic` starts it)",
         "tidectl dev up --elastic", NULL, 0, 0, NULL, dev_elastic_provision },
     { 0 },
 };

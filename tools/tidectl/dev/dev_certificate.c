@@ -26,8 +26,8 @@ static int put(const char *folder, const char *name, const char *text, unsigned 
     (void)text_format(path, sizeof(path), "%s/%s", folder, name);
     enum status status = tool_file_replace(path, bytes_from_text(text), mode);
     if (status != STATUS_OK)
-        return tool_fail(
-            tool_exit_of(status), path, "--dir names another place", "%s", status_text(status));
+        return tool_fail(tool_exit_of(status), path, "choose another directory with --dir", "%s",
+            status_text(status));
     return TOOL_DONE;
 }
 
@@ -79,7 +79,7 @@ static int issue(
 
     if (status != STATUS_OK)
         return tool_fail(
-            TOOL_FAILED, folder, NULL, "no certificate could be made: %s", status_text(status));
+            TOOL_FAILED, folder, NULL, "cannot create a certificate: %s", status_text(status));
     (void)text_format(file, sizeof(file), "%s.key", name);
     int code = put(folder, file, key, 0600);
     (void)text_format(file, sizeof(file), "%s.pem", name);
@@ -122,7 +122,8 @@ static int make_public(struct making *making, const char *folder)
         return TOOL_DONE;
     if (advertise[0] != 0 &&
         text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--advertise", "HOST:PORT", "%s is no address", advertise);
+        return tool_fail(
+            TOOL_USAGE, "--advertise", "use HOST:PORT", "%s is not a valid address", advertise);
     if (host[0] != 0 &&
         (inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1)) {
         wanted.ip_addresses = &name;
@@ -173,8 +174,9 @@ static int keep_ca(struct making *making)
             &making->ca) == STATUS_OK;
     mem_free(tool->mem, key);
     if (!is_good)
-        return tool_fail(TOOL_FAILED, dir, "`tidectl dev up --reset` begins anew",
-            "the cluster's CA cannot be used: ca.pem and ca.key are not there or do not fit");
+        return tool_fail(TOOL_FAILED, dir,
+            "`tidectl dev up --reset` deletes the cluster and creates a new one",
+            "the cluster's CA cannot be used: ca.pem or ca.key is missing, or they do not match");
     if (tls_certificate_is_fresh(&certificate, env_wall_ms(tool->env)))
         return TOOL_DONE;
     mem_free(tool->mem, making->ca_pem);
@@ -192,7 +194,7 @@ static int make_ca(struct making *making)
 
     if (tls_ca_create(tool->env, "TideMQ dev CA", &making->ca) != STATUS_OK ||
         tls_ca_export(making->ca, &making->ca_pem, &key) != STATUS_OK)
-        return tool_fail(TOOL_FAILED, "ca.pem", NULL, "no CA could be made");
+        return tool_fail(TOOL_FAILED, "ca.pem", NULL, "cannot create the CA");
     int code = put(making->cluster->dir, "ca.key", key, 0600);
     if (code == TOOL_DONE)
         code = put(making->cluster->dir, "ca.pem", making->ca_pem, 0644);

@@ -20,8 +20,8 @@ int dev_check_space(const char *dir)
     uint64_t free_bytes = (uint64_t)found.f_bavail * found.f_frsize;
     if (free_bytes >= SPACE_BYTES_MIN)
         return TOOL_DONE;
-    return tool_fail(TOOL_REFUSED, dir, "make space, or name another disk with --dir",
-        "too little space: %" PRIu64 " MiB are free, 256 MiB are needed", free_bytes >> 20);
+    return tool_fail(TOOL_REFUSED, dir, "free disk space, or choose another disk with --dir",
+        "not enough disk space: %" PRIu64 " MiB are free, 256 MiB are needed", free_bytes >> 20);
 }
 
 static int check_port(const char *node, const char *address, const char *hint)
@@ -65,8 +65,10 @@ int dev_check_programs(struct tool *tool)
 
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
         if (!dev_spawn_program(tool, (enum meta_role)role, path, sizeof(path)))
-            return tool_fail(TOOL_FAILED, path, "tidectl expects the roles' programs beside itself",
-                "the program is not there");
+            return tool_fail(TOOL_FAILED, path,
+                "tidemq-meta, tidemq-storage and tidemq-compute must be in the same directory as "
+                "tidectl",
+                "the program is missing or not executable");
     }
     return TOOL_DONE;
 }

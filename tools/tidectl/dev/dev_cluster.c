@@ -57,7 +57,7 @@ int dev_folder_make(const char *path)
     if (mkdir(path, 0700) == 0 || errno == EEXIST)
         return TOOL_DONE;
     return tool_fail(errno == EACCES || errno == EROFS ? TOOL_DENIED : TOOL_FAILED, path,
-        "--dir names another place", "it cannot be made: %s", strerror(errno));
+        "choose another directory with --dir", "cannot create the directory: %s", strerror(errno));
 }
 
 struct dev_node *dev_node_find(struct dev_cluster *cluster, const char *name)
@@ -292,7 +292,8 @@ static MUST_USE enum status cluster_read(
 {
     const struct json_value *nodes = json_get(object, "nodes");
 
-    (void)text_format(error, TOOL_ERROR_BYTES, "it names no clusterId or no nodes");
+    (void)text_format(
+        error, TOOL_ERROR_BYTES, "clusterId or the list of nodes is missing or invalid");
     if (text_parse_hex(bytes_from_text(json_get_text(object, "clusterId", "")), out->uuid.bytes,
             sizeof(out->uuid.bytes)) != STATUS_OK ||
         json_count(nodes) == 0 || json_count(nodes) > DEV_NODES_MAX)
@@ -324,7 +325,7 @@ enum status dev_cluster_load(
     if (realpath(dir, absolute) == NULL)
         return STATUS_NOT_FOUND;
     if (!text_copy(out->dir, sizeof(out->dir) - 64, bytes_from_text(absolute))) {
-        (void)text_format(error, TOOL_ERROR_BYTES, "its path is too long");
+        (void)text_format(error, TOOL_ERROR_BYTES, "the path is too long");
         return STATUS_CORRUPT;
     }
     dev_path(out, path, sizeof(path), "cluster.json");
@@ -349,8 +350,10 @@ int dev_cluster_open(struct tool *tool, struct dev_cluster *out)
         return TOOL_DONE;
     if (status == STATUS_NOT_FOUND)
         return tool_fail(TOOL_NOT_FOUND, dir,
-            "`tidectl dev up` makes one, --dir names another place", "no cluster is there");
-    return tool_fail(tool_exit_of(status), dir, "`tidectl dev up --reset` begins anew",
+            "create one with `tidectl dev up`, or choose another directory with --dir",
+            "this directory contains no cluster");
+    return tool_fail(tool_exit_of(status), dir,
+        "`tidectl dev up --reset` deletes the cluster and creates a new one",
         "cluster.json cannot be used: %s", error[0] != 0 ? error : status_text(status));
 }
 

@@ -16,17 +16,19 @@ int dev_count_parse(const struct tool_args *args, struct dev_count *out)
         uint64_t count = tool_args_number(args, flag, is_replicated ? replicated[role] : 1);
 
         if (count == 0 || count > DEV_NODES_MAX)
-            return tool_fail(
-                TOOL_USAGE, flag, NULL, "%" PRIu64 " nodes: 1 to %u", count, DEV_NODES_MAX);
+            return tool_fail(TOOL_USAGE, flag, NULL,
+                "cannot run %" PRIu64 " nodes: the number must be from 1 to %u", count,
+                DEV_NODES_MAX);
         if (role == META_ROLE_META && count != 1 && count != 3 && count != 5)
             return tool_fail(TOOL_USAGE, "--meta",
-                "a majority decides, so an even number buys nothing",
-                "%" PRIu64 " metadata nodes: 1, 3 or 5", count);
+                "an even number of voters adds no fault tolerance",
+                "cannot run %" PRIu64 " metadata nodes: the number must be 1, 3 or 5", count);
         total += count;
         out->roles[role] = (unsigned)count;
     }
     if (total > DEV_NODES_MAX)
-        return tool_fail(TOOL_USAGE, "dev up", NULL, "%" PRIu64 " nodes: at most %u in all", total,
+        return tool_fail(TOOL_USAGE, "dev up", NULL,
+            "cannot run %" PRIu64 " nodes: a dev cluster can have at most %u", total,
             DEV_NODES_MAX);
     return TOOL_DONE;
 }
@@ -56,8 +58,9 @@ int dev_count_compare(const struct tool_args *args, const struct dev_cluster *cl
 
         if (is_less || (is_said && wanted.roles[role] != found))
             code = tool_fail(TOOL_CONFLICT, cluster->dir,
-                "`tidectl dev up` without it resumes what is there, --reset begins anew",
-                "the cluster there has %u %s node%s, not %u", found, flag, found == 1 ? "" : "s",
+                "omit the flag to resume the existing cluster, or use --reset to delete it and "
+                "create a new one",
+                "the existing cluster has %u %s node%s, not %u", found, flag, found == 1 ? "" : "s",
                 wanted.roles[role]);
     }
     return code;

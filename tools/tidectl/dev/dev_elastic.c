@@ -35,7 +35,7 @@ int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
     *out = (struct dev_elastic){ 0 };
     for (size_t i = 0; i < ARRAY_COUNT(flags) && !tool_args_has(args, "elastic"); i++) {
         if (tool_args_has(args, flags[i]))
-            return tool_fail(TOOL_USAGE, "dev up", NULL, "--%s goes with --elastic", flags[i]);
+            return tool_fail(TOOL_USAGE, "dev up", NULL, "--%s requires --elastic", flags[i]);
     }
     if (code != TOOL_DONE || !tool_args_has(args, "elastic"))
         return code;
@@ -48,16 +48,18 @@ int dev_elastic_parse(const struct tool_args *args, struct dev_cluster *cluster)
     out->node_tps = tool_args_number(args, "node-tps", last.node_tps);
     if (out->max_compute < out->min_compute || out->max_compute > most)
         return tool_fail(TOOL_USAGE, "--max-compute", NULL,
-            "%" PRIu64 " to %" PRIu64 " here: at least --compute, and %u nodes in all",
+            "the value must be from %" PRIu64 " to %" PRIu64
+            ": at least --compute, and at most %u nodes in the whole cluster",
             out->min_compute, most, DEV_NODES_MAX);
     if (tool_args_has(args, "node-tps") && (out->node_tps < 1 || out->node_tps > CAPACITY_TPS_MAX))
-        return tool_fail(TOOL_USAGE, "--node-tps", NULL, "1 to %u", CAPACITY_TPS_MAX);
+        return tool_fail(
+            TOOL_USAGE, "--node-tps", NULL, "the value must be from 1 to %u", CAPACITY_TPS_MAX);
     return TOOL_DONE;
 }
 
 int dev_elastic_compare(const struct tool_args *args, const struct dev_elastic *running)
 {
-    static const char hint[] = "`tidectl dev down` first, or leave the flag out";
+    static const char hint[] = "run `tidectl dev down` first, or omit the flag";
     const struct {
         const char *flag;
         uint64_t value;
@@ -68,11 +70,12 @@ int dev_elastic_compare(const struct tool_args *args, const struct dev_elastic *
     if (running->max_compute == 0 &&
         (tool_args_has(args, "elastic") || tool_args_has(args, "max-compute") ||
             tool_args_has(args, "node-tps")))
-        return tool_fail(TOOL_CONFLICT, "--elastic", hint, "the cluster runs without it");
+        return tool_fail(
+            TOOL_CONFLICT, "--elastic", hint, "the cluster is already running without this flag");
     for (size_t i = 0; i < ARRAY_COUNT(numbers) && tool_args_has(args, "elastic"); i++) {
         if (tool_args_number(args, numbers[i].flag, numbers[i].value) != numbers[i].value)
-            code = tool_fail(TOOL_CONFLICT, "dev up", hint, "the cluster runs with another --%s",
-                numbers[i].flag);
+            code = tool_fail(TOOL_CONFLICT, "dev up", hint,
+                "the cluster is already running with a different --%s", numbers[i].flag);
     }
     return code;
 }
@@ -85,7 +88,7 @@ void dev_elastic_advise(const struct dev_cluster *cluster)
 
     if (cluster->elastic.max_compute == 0 && 2 * used <= cores)
         tool_say("cores                   %" PRIu64 " of %" PRIu64
-                 " can serve clients; with --elastic the others do when the traffic needs them",
+                 " can serve clients; --elastic uses the others when the traffic needs them",
             used, cores);
 }
 
@@ -142,13 +145,13 @@ static const char *add(struct provisioner *provisioner, const char *name)
     if (status != STATUS_OK)
         return "cluster.json cannot be read";
     if (cluster->node_count == DEV_NODES_MAX)
-        return "this machine has as many nodes as it may";
+        return "the dev cluster has reached its maximum number of nodes";
     struct dev_node *node = dev_node_add(provisioner->tool, cluster, META_ROLE_COMPUTE);
     if (strcmp(node->name, name) != 0)
-        return "a node with a lower number is missing here";
+        return "a node with a lower number is missing";
     if (dev_certificate_join(provisioner->tool, cluster, node, text) != TOOL_DONE)
-        return "its certificate cannot be made";
-    return order(provisioner, text) ? NULL : "the supervisor has not added it";
+        return "the node's certificate cannot be created";
+    return order(provisioner, text) ? NULL : "the supervisor did not add the node";
 }
 
 /* "" of a node that is not there. */
@@ -179,11 +182,11 @@ static void bring(struct provisioner *provisioner, const struct json_value *node
                             : u64_min(u64_max(2 * attempt->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
     attempt->at_ms = now_ms;
     if (is_held)
-        why = "it was killed or drained by name, and waits for `tidectl dev start`";
+        why = "an operator killed or drained the node; it stays down until `tidectl dev start`";
     else if (!is_stopped)
         why = add(provisioner, name);
     else if (!order(provisioner, start))
-        why = "the supervisor has not started it";
+        why = "the supervisor did not start the node";
     text_time(env_wall_ms(provisioner->tool->env), at);
     if (why != NULL && attempt->pause_ms == PAUSE_MS_MIN)
         (void)fprintf(

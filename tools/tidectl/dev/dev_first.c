@@ -44,7 +44,8 @@ static int make_instance(struct tool_meta *meta, const struct dev_cluster *clust
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, "instance default", answer.text);
     if (answer.row.table != META_TABLE_INSTANCE)
-        return tool_fail(TOOL_FAILED, "instance default", NULL, "the answer does not name it");
+        return tool_fail(
+            TOOL_FAILED, "instance default", NULL, "the response does not contain the instance");
     *out = answer.row.instance.id;
     return TOOL_DONE;
 }
@@ -151,7 +152,8 @@ int dev_first_region(struct dev_first *first, const char *name, bool is_running)
     if (bytes_equal_text(region, name))
         return TOOL_DONE;
     if (is_running)
-        return tool_fail(TOOL_CONFLICT, "--region", "`tidectl cluster region NAME` changes it",
+        return tool_fail(TOOL_CONFLICT, "--region",
+            "`tidectl cluster region NAME` changes the region",
             "the cluster runs with %.*s, not %s", (int)region.size_bytes, (const char *)region.base,
             name);
     return set_region(meta, name, first->deadline_ns);
@@ -207,7 +209,7 @@ int dev_first_reach(struct dev_first *first, bool is_old)
     struct tool *tool = first->tool;
     struct tool_client_config config;
     struct tool_client *client = NULL;
-    char path[DEV_PATH_BYTES], text[256] = "no answer", local[DEV_ADDRESS_BYTES] = "";
+    char path[DEV_PATH_BYTES], text[256] = "no response", local[DEV_ADDRESS_BYTES] = "";
     uint64_t refused_ns = 0; /* when it was first */
 
     dev_path(first->cluster, path, sizeof(path), "client.json");
@@ -225,7 +227,7 @@ int dev_first_reach(struct dev_first *first, bool is_old)
         if (is_refused && refused_ns == 0)
             refused_ns = now_ns;
         if (is_old && is_refused && now_ns - refused_ns >= REFUSED_NS) {
-            tool_say("note: client.json does not fit any more: %s", text);
+            tool_say("note: client.json is out of date: %s", text);
             outcome = TOOL_DONE;
         }
         if (outcome == TOOL_DONE || now_ns >= first->deadline_ns) {
@@ -233,8 +235,8 @@ int dev_first_reach(struct dev_first *first, bool is_old)
                 tool_client_close(client);
             return outcome == TOOL_DONE
                        ? TOOL_DONE
-                       : tool_fail(outcome, local, "`tidectl dev logs compute-1` says more",
-                             "no route of topic %s in time: %s", config.topic, text);
+                       : tool_fail(outcome, local, "see `tidectl dev logs compute-1`",
+                             "timed out waiting for the route of topic %s: %s", config.topic, text);
         }
         (void)tool_wait(tool, now_ns + (is_refused ? REFUSED_NS / 10 : POLL_NS));
     }

@@ -30,7 +30,7 @@
 #define CONFIG_IMPLEMENT
 #include "base/config_table.h"
 
-#define HINT        "`tidectl dev down` first, or leave it out"
+#define HINT        "run `tidectl dev down` first, or omit the flag"
 #define ENTRIES_MAX 128 /* of one role */
 #define NAME_BYTES  64
 #define LINE_BYTES  (NAME_BYTES + CONFIG_TEXT_BYTES_MAX + 16)
@@ -78,10 +78,10 @@ static bool is_managed(const char *name)
 static const char *instead_of(const char *name)
 {
     static const char *const hints[][2] = {
-        { "first-instance", "`tidectl instance create` makes further instances" },
-        { "first-region", "--region names the region" },
-        { "join-wait", "--timeout limits the start" },
-        { "public-names", "--advertise puts a name into the certificate" },
+        { "first-instance", "`tidectl instance create` creates more instances" },
+        { "first-region", "--region sets the region" },
+        { "join-wait", "--timeout limits how long the start may take" },
+        { "public-names", "--advertise adds a name to the certificate" },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(hints); i++) {
@@ -121,8 +121,10 @@ static int refuse_unknown(const struct reading *reading, const char *typed)
     }
     (void)text_format(why, sizeof(why), "%s: there is no such setting%s%s%s", typed,
         nearest[0] == 0 ? "" : "; did you mean ", nearest, nearest[0] == 0 ? "" : "?");
-    return refuse(
-        reading, "docs/reference/config.md has all, with meta., storage. or compute. in front", why);
+    return refuse(reading,
+        "docs/reference/config.md lists all settings; the prefix meta., storage. or compute. "
+        "selects a role",
+        why);
 }
 
 /* The one text that may stand in a file: config.def does not say what is in it. */
@@ -151,20 +153,20 @@ static int take(
         value.size_bytes > 0 && memchr(value.base, '"', value.size_bytes) != NULL ? '\'' : '"';
 
     if (is_managed(name)) {
-        (void)text_format(why, sizeof(why), "%s: `dev up` sets it itself", name);
-        return refuse(reading, "flags of `dev up` change it: -h lists them", why);
+        (void)text_format(why, sizeof(why), "%s: `dev up` manages this setting", name);
+        return refuse(reading, "use the flags of `dev up` instead; -h lists them", why);
     }
     if (instead_of(name) != NULL) {
-        (void)text_format(why, sizeof(why), "%s: it has no effect under `dev up`", name);
+        (void)text_format(why, sizeof(why), "%s: this setting has no effect under `dev up`", name);
         return refuse(reading, instead_of(name), why);
     }
     if (setting->text[0] != 0 && setting->has_role == has_role) {
-        (void)text_format(why, sizeof(why), "%s: it is given twice, once is allowed", name);
+        (void)text_format(why, sizeof(why), "%s: this setting is given twice", name);
         return refuse(reading, NULL, why);
     }
     if (!text_format(line, sizeof(line), "%s = %c%.*s%c\n", name, quote, (int)value.size_bytes,
             (const char *)value.base, quote)) {
-        (void)text_format(why, sizeof(why), "%s: its value is too long", name);
+        (void)text_format(why, sizeof(why), "%s: the value is too long", name);
         return refuse(reading, NULL, why);
     }
     config_defaults(table, &reading->target);
@@ -174,7 +176,7 @@ static int take(
         return refuse(reading, NULL, sentence == NULL ? error.text : sentence + 2);
     }
     if (strcmp(name, "log-level") == 0 && !is_level(value))
-        return refuse(reading, NULL, "log-level: debug, info, warn or error");
+        return refuse(reading, NULL, "log-level: the value must be debug, info, warn or error");
     if (setting->text[0] != 0 && !has_role)
         return TOOL_DONE; /* the role's own line wins, wherever it stands */
     (void)text_copy(setting->text, sizeof(setting->text), bytes_from_text(line));
@@ -204,7 +206,8 @@ static int take_line(struct reading *reading, struct bytes line)
     int code = TOOL_DONE;
 
     if (config_split_line(line, &typed, &value) != STATUS_OK)
-        return refuse(reading, "storage.volume-bytes = 32MiB", "it is no line `name = value`");
+        return refuse(
+            reading, "for example, storage.volume-bytes = 32MiB", "expected `name = value`");
     if (typed.size_bytes == 0)
         return TOOL_DONE;
     if (!name_make(typed, name))
@@ -261,8 +264,8 @@ int dev_settings_read(struct tool *tool, const struct tool_args *args, struct de
         status = STATUS_INVALID;
     if (status != STATUS_OK) {
         mem_free(tool->mem, text);
-        return tool_fail(tool_exit_of(status), path, "--config names a file of settings", "%s",
-            status == STATUS_INVALID ? "it is no text" : status_text(status));
+        return tool_fail(tool_exit_of(status), path, "--config must name a file of settings", "%s",
+            status == STATUS_INVALID ? "the file is not a text file" : status_text(status));
     }
     struct reading *reading = (struct reading *)mem_alloc(tool->mem, sizeof(*reading));
     reading->tool = tool;
@@ -307,8 +310,8 @@ int dev_settings_write(const struct dev_settings *settings, const struct dev_clu
             return tool_fail(tool_exit_of(status), path, NULL, "%s", status_text(status));
     }
     if (has_ended && !settings->is_given)
-        tool_say(
-            "note: settings of the last start have ended with it; --config FILE gives them again");
+        tool_say("note: the settings of the last start no longer apply; use --config FILE to apply "
+                 "them again");
     return TOOL_DONE;
 }
 
@@ -372,8 +375,8 @@ static int compare_role(
         config_defaults(table, &targets[i]);
         if (texts[i] != NULL &&
             config_parse_text(table, &targets[i], texts[i], &error) != STATUS_OK)
-            code = tool_fail(TOOL_CONFLICT, "--config", HINT, "%s.conf there: %s",
-                dev_role_name(role), error.text);
+            code = tool_fail(TOOL_CONFLICT, "--config", HINT,
+                "%s.conf in the cluster's directory: %s", dev_role_name(role), error.text);
     }
     for (uint32_t i = 0; i < table->count; i++) {
         if (is_same(&table->entries[i], &targets[0], &targets[1]))

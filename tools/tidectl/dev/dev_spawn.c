@@ -248,13 +248,13 @@ int dev_spawn_end_left(struct tool *tool, struct dev_cluster *cluster)
     bool is_killed = false;
 
     if (left_signal(cluster, SIGTERM) > 0)
-        tool_say("ending the processes that a killed supervisor left");
+        tool_say("stopping the processes that a killed supervisor left behind");
     while (left_signal(cluster, 0) > 0) {
         uint64_t waited_ns = env_now_ns(tool->env) - begun_ns;
 
         if (waited_ns >= LEFT_GIVE_UP_NS)
-            return tool_fail(TOOL_FAILED, cluster->dir, "`ps` shows what they wait for",
-                "processes of this cluster do not end");
+            return tool_fail(TOOL_FAILED, cluster->dir, "`ps` shows what they are waiting for",
+                "some processes of this cluster do not exit");
         if (waited_ns >= LEFT_KILL_AFTER_NS && !is_killed) {
             (void)left_signal(cluster, SIGKILL);
             is_killed = true;

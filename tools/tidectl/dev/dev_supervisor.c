@@ -203,7 +203,7 @@ static void again_due(struct supervisor *supervisor)
             if (kept->is_leaving)
                 dev_control_answer(kept->waiter, "{\"ok\":true,\"leaving\":true}");
             else
-                answer(kept->waiter, "the process has not gone yet: it waits in the kernel");
+                answer(kept->waiter, "the process has not exited yet: it waits in the kernel");
             kept->waiter = -1;
         }
     }
@@ -359,13 +359,13 @@ static void order_kill(
     if (kept->node->pid <= 0) {
         kept->state = is_deadly ? HELD : kept->state;
         save(supervisor);
-        dev_control_answer(connection, is_deadly
-                                           ? "{\"ok\":true,\"unchanged\":true}"
-                                           : "{\"ok\":false,\"error\":\"the node does not run\"}");
+        dev_control_answer(
+            connection, is_deadly ? "{\"ok\":true,\"unchanged\":true}"
+                                  : "{\"ok\":false,\"error\":\"the node is not running\"}");
         return;
     }
     if (kill(kept->node->pid, signal) != 0) {
-        answer(connection, "it cannot be signalled");
+        answer(connection, "cannot send the signal to the process");
         return;
     }
     if (!is_deadly) {
@@ -402,7 +402,7 @@ static void order_start(struct supervisor *supervisor, int connection, const cha
     kept->restart_ms = 0;
     node_start(supervisor, kept);
     save(supervisor);
-    answer(connection, kept->state == RUNNING ? NULL : "no process can be made");
+    answer(connection, kept->state == RUNNING ? NULL : "cannot create a process");
 }
 
 /* One more node of a role, with the certificate that the caller has made for this uuid. */
@@ -416,12 +416,12 @@ static void order_add(
     if (!dev_role_parse(role_name, &role) || uuid_hex == NULL ||
         text_parse_hex(bytes_from_text(uuid_hex), uuid.bytes, sizeof(uuid.bytes)) != STATUS_OK ||
         cluster->node_count == DEV_NODES_MAX) {
-        answer(connection, "no such role, or no space");
+        answer(connection, "unknown role, or the cluster has reached its maximum number of nodes");
         return;
     }
     for (unsigned i = 0; i < cluster->node_count; i++) {
         if (uuid_equal(cluster->nodes[i].uuid, uuid)) {
-            answer(connection, "another was quicker");
+            answer(connection, "another command has just added this node");
             return;
         }
     }
@@ -433,7 +433,7 @@ static void order_add(
     *kept = (struct kept){ .node = node, .waiter = -1 };
     node_start(supervisor, kept);
     save(supervisor);
-    answer(connection, kept->state == RUNNING ? NULL : "no process can be made");
+    answer(connection, kept->state == RUNNING ? NULL : "cannot create a process");
 }
 
 static void order_ids(struct supervisor *supervisor, int connection, char *pairs)
@@ -476,7 +476,7 @@ static void order_take(struct supervisor *supervisor, int connection, char *line
         return;
     }
     if (supervisor->is_going_down) {
-        answer(connection, "the cluster is going down");
+        answer(connection, "the cluster is shutting down");
         return;
     }
     if (strcmp(verb, "ids") == 0) {
@@ -493,7 +493,7 @@ static void order_take(struct supervisor *supervisor, int connection, char *line
     else if (strcmp(verb, "add") == 0)
         order_add(supervisor, connection, name, strtok_r(NULL, " ", &rest));
     else
-        answer(connection, "no such order");
+        answer(connection, "unknown request");
 }
 
 /* ---- loop ------------------------------------------------------------------------------------ */
@@ -566,8 +566,7 @@ int dev_supervisor_run(struct tool *tool, const char *dir, int lock, bool dies_w
     supervisor->signals = signals_open();
     supervisor->listener = dev_control_listen(dir);
     if (supervisor->signals < 0 || supervisor->listener < 0)
-        return tool_fail(
-            TOOL_FAILED, dir, NULL, "control.sock cannot be made: %s", strerror(errno));
+        return tool_fail(TOOL_FAILED, dir, NULL, "cannot create control.sock: %s", strerror(errno));
     if (dies_with_parent)
         (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     supervisor->cluster.supervisor_pid = (int)getpid();

@@ -27,7 +27,7 @@
 #define STOP_TIMEOUT_MS 60000u
 #define POLL_NS         (4u * 1000 * 1000)
 #define JOIN_POLL_MS    20u
-#define HINT            "`tidectl dev down` first, or leave the flag out"
+#define HINT            "run `tidectl dev down` first, or omit the flag"
 #define LOOK_NS         50000000u /* between two looks at the processes */
 #define EXITS_MAX       3  /* a node that ended so often will not come */
 
@@ -64,7 +64,7 @@ int dev_up_wipe(const char *dir)
 {
     if (nftw(dir, wipe_visit, 32, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0 || errno == ENOENT)
         return TOOL_DONE;
-    return tool_fail(TOOL_FAILED, dir, NULL, "it cannot be removed: %s", strerror(errno));
+    return tool_fail(TOOL_FAILED, dir, NULL, "cannot delete the directory: %s", strerror(errno));
 }
 
 static int make_parents(const char *dir)
@@ -90,8 +90,8 @@ static int take_lock(struct up *up, const char *dir, int *pid)
 {
     if (dev_spawn_lock(up->tool, dir, &up->lock, pid) || *pid > 0)
         return TOOL_DONE;
-    return tool_fail(TOOL_DENIED, dir, "--dir names another place", "tidemq.lock: %s",
-        errno == ELOOP ? "it is a link" : strerror(errno));
+    return tool_fail(TOOL_DENIED, dir, "choose another directory with --dir", "tidemq.lock: %s",
+        errno == ELOOP ? "the file is a symbolic link" : strerror(errno));
 }
 
 /* ---- a cluster that runs: it is left alone, and the flags are compared with it --------------- */
@@ -111,13 +111,14 @@ static int wait_made(struct up *up, int pid, uint64_t *keeper)
         json_release(status);
         if (is_leaving)
             return tool_fail(
-                TOOL_CONFLICT, dir, "try again in a moment", "the cluster there is going down");
+                TOOL_CONFLICT, dir, "try again in a moment", "the cluster is shutting down");
         if (*keeper != 0 && dev_cluster_load(up->tool, dir, &up->cluster, error) == STATUS_OK &&
             dev_client_load(up->tool, &up->cluster, &client) == STATUS_OK)
             return TOOL_DONE;
     } while (tool_pause(up->tool, JOIN_POLL_MS, up->first.deadline_ns));
-    return tool_fail(TOOL_CONFLICT, dir, "`tidectl dev status` shows it, --dir makes another",
-        "process %d has the directory and is not ready in time", pid);
+    return tool_fail(TOOL_CONFLICT, dir,
+        "see `tidectl dev status`, or choose another directory with --dir",
+        "process %d has locked the directory and was not ready in time", pid);
 }
 
 static int differs(const char *flag, const char *running, const char *asked)
@@ -137,18 +138,21 @@ static int compare(const struct tool_args *args, const struct dev_cluster *clust
     (void)text_format(running, sizeof(running), "%" PRIu64, cluster->port_base);
     (void)text_format(asked, sizeof(asked), "%" PRIu64, port_base);
     if (tool_args_has(args, "reset"))
-        code = tool_fail(TOOL_CONFLICT, "--reset", "`tidectl dev down` first", "the cluster runs");
+        code = tool_fail(
+            TOOL_CONFLICT, "--reset", "run `tidectl dev down` first", "the cluster is running");
     if (port_base != cluster->port_base)
-        code = differs(
-            "--port-base", cluster->port_base == 0 ? "the well-known ports" : running, asked);
+        code =
+            differs("--port-base", cluster->port_base == 0 ? "the default ports" : running, asked);
     if (strcmp(advertise, cluster->advertise) != 0)
         code = differs("--advertise", cluster->advertise, advertise);
     if (dev_elastic_compare(args, &cluster->elastic) != TOOL_DONE)
         code = TOOL_CONFLICT;
     if (tool_args_has(args, "allow-clear") && !cluster->allow_clear)
-        code = tool_fail(TOOL_CONFLICT, "--allow-clear", HINT, "the cluster runs without it");
+        code = tool_fail(TOOL_CONFLICT, "--allow-clear", HINT,
+            "the cluster is already running without this flag");
     if (tool_args_has(args, "insecure") && !cluster->is_insecure)
-        code = tool_fail(TOOL_CONFLICT, "--insecure", HINT, "the cluster runs without it");
+        code = tool_fail(
+            TOOL_CONFLICT, "--insecure", HINT, "the cluster is already running without this flag");
     return code;
 }
 
@@ -165,14 +169,15 @@ static bool has_further_nodes(const struct dev_cluster *cluster)
 static void say_open(const struct dev_cluster *cluster)
 {
     if (cluster->advertise[0] != 0)
-        tool_say("advertised              %s  (kept for later starts; --advertise= takes it back)",
+        tool_say("advertised              %s  (kept for later starts; --advertise= removes it)",
             cluster->advertise);
     if (cluster->elastic.max_compute != 0)
-        tool_say("elastic                 %" PRIu64 " to %" PRIu64 " compute nodes, by the traffic",
+        tool_say("elastic                 %" PRIu64 " to %" PRIu64
+                 " compute nodes, depending on the traffic",
             cluster->elastic.min_compute, cluster->elastic.max_compute);
     if (cluster->elastic.max_compute > 1 && !dev_cluster_is_local(cluster))
-        tool_say(
-            "further nodes           100 ports above the one before: clients have to reach them");
+        tool_say("further nodes           each adds 100 to the port; clients must be able to reach "
+                 "these ports");
     if (cluster->elastic.max_compute == 0 && !dev_cluster_is_local(cluster) &&
         has_further_nodes(cluster))
         tool_say("further nodes           on loopback: other machines need --elastic, or an "
@@ -180,7 +185,7 @@ static void say_open(const struct dev_cluster *cluster)
     if (cluster->allow_clear)
         tool_say("allow-clear             credentials may cross the network in clear text");
     if (cluster->is_insecure)
-        tool_say("insecure                no credentials are asked for");
+        tool_say("insecure                no credentials are required");
 }
 
 static void dir_print(const struct up *up)
@@ -216,10 +221,11 @@ static int join(struct up *up, int pid)
         if (node->role == META_ROLE_COMPUTE && !node->is_held &&
             !dev_node_is_elastic(cluster, node) &&
             !dev_up_wait_ready(up->tool, node->http, up->first.deadline_ns, reason))
-            return tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
-                "the cluster runs, but this node is not ready: %s", reason);
+            return tool_fail(TOOL_UNREACHABLE, node->name, "see `tidectl dev logs NODE`",
+                "the cluster is running, but this node is not ready: %s", reason);
     }
-    tool_say("already running         process %" PRIu64 " keeps it; `tidectl dev down` stops it",
+    tool_say("already running         the supervisor is process %" PRIu64
+             "; `tidectl dev down` stops the cluster",
         keeper);
     say_open(cluster);
     dir_print(up);
@@ -238,29 +244,30 @@ static int apply_flags(struct up *up)
 
     cluster->port_base = tool_args_number(up->args, "port-base", cluster->port_base);
     if (cluster->port_base != 0 && (cluster->port_base < 1024 || cluster->port_base > 65000))
-        return tool_fail(TOOL_USAGE, "--port-base", NULL, "1024 to 65000");
+        return tool_fail(TOOL_USAGE, "--port-base", NULL, "the value must be from 1024 to 65000");
     if (advertise[0] != 0 &&
         text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
         return tool_fail(TOOL_USAGE, "--advertise",
-            "--advertise mq.example.com:8081, or [2001:db8::1]:8081", "%s is no HOST:PORT",
+            "--advertise mq.example.com:8081, or [2001:db8::1]:8081", "%s is not a valid HOST:PORT",
             advertise);
     if (advertise != cluster->advertise)
         (void)text_copy(cluster->advertise, sizeof(cluster->advertise), bytes_from_text(advertise));
     /* What opens the cluster holds for the start that asks for it. */
     if (cluster->allow_clear && !tool_args_has(up->args, "allow-clear"))
-        tool_say("note: --allow-clear of the last start has ended with it");
+        tool_say("note: --allow-clear of the last start no longer applies");
     cluster->allow_clear = tool_args_has(up->args, "allow-clear");
     cluster->is_insecure = tool_args_has(up->args, "insecure");
     if (cluster->is_insecure && !dev_cluster_is_local(cluster))
-        return tool_fail(TOOL_USAGE, "--insecure", "--advertise= takes the address back",
-            "without credentials anybody who reaches %s could read and write", cluster->advertise);
+        return tool_fail(TOOL_USAGE, "--insecure", "--advertise= removes the advertised address",
+            "without credentials, any host that can reach %s could read and write messages",
+            cluster->advertise);
     if (cluster->elastic.max_compute != 0 && !tool_args_has(up->args, "elastic"))
-        tool_say("note: --elastic of the last start has ended with it: all compute nodes run");
+        tool_say("note: --elastic of the last start no longer applies: all compute nodes run");
     int code = dev_elastic_parse(up->args, cluster);
     if (dev_settings_number(&up->settings, META_ROLE_META, "node-tps") != 0) {
         if (tool_args_has(up->args, "node-tps"))
-            return tool_fail(
-                TOOL_USAGE, "--node-tps", "leave out one of them", "--config sets it too");
+            return tool_fail(TOOL_USAGE, "--node-tps", "use only one of them",
+                "the file of --config also sets node-tps");
         cluster->elastic.node_tps = 0; /* a value from an earlier start would override the file */
     }
     dev_cluster_place(cluster);
@@ -275,7 +282,8 @@ static int load_or_make(struct up *up, const char *dir)
     if (status == STATUS_OK)
         return dev_count_compare(up->args, &up->cluster);
     if (status != STATUS_NOT_FOUND)
-        return tool_fail(TOOL_FAILED, dir, "`tidectl dev up --reset` begins anew",
+        return tool_fail(TOOL_FAILED, dir,
+            "`tidectl dev up --reset` deletes the cluster and creates a new one",
             "cluster.json cannot be used: %s", error[0] != 0 ? error : status_text(status));
     up->is_new = true;
     up->cluster.uuid = tool_secret_uuid(up->tool);
@@ -298,7 +306,8 @@ static int begin_anew(struct up *up, const char *dir)
     if (code == TOOL_DONE)
         code = take_lock(up, dir, &pid);
     if (code == TOOL_DONE && pid > 0)
-        return tool_fail(TOOL_CONFLICT, dir, NULL, "process %d took it meanwhile", pid);
+        return tool_fail(
+            TOOL_CONFLICT, dir, NULL, "process %d has locked the directory in the meantime", pid);
     return code;
 }
 
@@ -319,8 +328,8 @@ static int prepare(struct up *up)
         return code;
     struct tool_contents contents = tool_dir_contents(dir);
     if (contents.has_some && !contents.has_lock) /* even a start that was cut off leaves that */
-        return tool_fail(TOOL_CONFLICT, dir, "--dir names an empty place",
-            "there are files in it and no cluster");
+        return tool_fail(TOOL_CONFLICT, dir, "choose an empty directory with --dir",
+            "the directory is not empty and contains no cluster");
     code = take_lock(up, dir, &pid);
     up->is_running = pid > 0;
     if (up->is_running)
@@ -382,7 +391,7 @@ static int start(struct up *up)
     (void)close(up->lock);
     if (up->supervisor < 0)
         return tool_fail(
-            TOOL_FAILED, "dev up", NULL, "no process can be made: %s", strerror(errno));
+            TOOL_FAILED, "dev up", NULL, "cannot create a process: %s", strerror(errno));
     return TOOL_DONE;
 }
 
@@ -418,7 +427,7 @@ static bool hold_if_removed(struct up *up, unsigned index)
     up->is_removed[index] = true;
     (void)text_format(order, sizeof(order), "kill %s KILL", node->name);
     json_release(dev_supervisor_answer(up->cluster.dir, order, STOP_TIMEOUT_MS, NULL));
-    tool_say("note: %s was removed and stays down; `tidectl dev add %s` makes a new node",
+    tool_say("note: %s was removed and stays down; `tidectl dev add %s` creates a new node",
         node->name, node->role == META_ROLE_STORAGE ? "storage" : "compute");
     return true;
 }
@@ -430,8 +439,8 @@ static int look_at_processes(struct up *up)
     int code = TOOL_DONE;
 
     if (waitpid(up->supervisor, NULL, WNOHANG) != 0)
-        return tool_fail(
-            TOOL_FAILED, up->cluster.dir, "supervisor.log there says why", "the supervisor ended");
+        return tool_fail(TOOL_FAILED, up->cluster.dir, "supervisor.log in this directory says why",
+            "the supervisor exited");
     /* Without an answer it is still coming. */
     struct json_value *status = dev_supervisor_answer(up->cluster.dir, "status", 1000, NULL);
     for (unsigned i = 0; code == TOOL_DONE && i < up->cluster.node_count; i++) {
@@ -441,8 +450,8 @@ static int look_at_processes(struct up *up)
         if (exits == 0 || hold_if_removed(up, i) || exits < EXITS_MAX)
             continue;
         last_words(up, name, words, sizeof(words));
-        code = tool_fail(TOOL_FAILED, name, "`tidectl dev logs NODE` shows all of it",
-            "it ends again and again: %s", words);
+        code = tool_fail(TOOL_FAILED, name, "`tidectl dev logs NODE` shows the whole log",
+            "the node keeps exiting: %s", words);
     }
     json_release(status);
     return code;
@@ -462,8 +471,8 @@ static int wait_ready(struct up *up, unsigned index)
         if (code != TOOL_DONE)
             return code;
         if (look_ns == up->first.deadline_ns)
-            return tool_fail(TOOL_UNREACHABLE, node->name, "`tidectl dev logs NODE` says more",
-                "it is not ready in time: %s", reason);
+            return tool_fail(TOOL_UNREACHABLE, node->name, "see `tidectl dev logs NODE`",
+                "the node was not ready in time: %s", reason);
     }
 }
 
@@ -498,7 +507,7 @@ static int wait_all(struct up *up)
     int code = TOOL_DONE;
 
     if (is_made && dev_client_save(up->tool, &up->cluster, &client) != STATUS_OK)
-        return tool_fail(TOOL_FAILED, "client.json", NULL, "it cannot be written");
+        return tool_fail(TOOL_FAILED, "client.json", NULL, "cannot write the file");
     if (!is_made) {
         code = wait_role(up, META_ROLE_META);
         if (code == TOOL_DONE)
@@ -545,7 +554,8 @@ static void stop(const struct up *up)
     char answer[DEV_CONTROL_BYTES];
 
     if (dev_supervisor_ask(up->cluster.dir, "down", STOP_TIMEOUT_MS, answer) != STATUS_OK)
-        tool_say("note: the supervisor gave no answer; `tidectl dev status` shows what runs");
+        tool_say("note: the supervisor did not respond; `tidectl dev status` shows what is still "
+                 "running");
 }
 
 static int stay(struct up *up)

@@ -116,12 +116,14 @@ Test(dev_settings, refusals)
         { "log-levle = info", "did you mean log-level?" },
         { "zzzzzzzz = 1", "line 1: zzzzzzzz: there is no such setting (" },
         { "storage.volume-bytes = 1KiB", "line 1: volume-bytes: 1KiB is below 32MiB" },
-        { "compute.listen = 0.0.0.0:1", "line 1: listen: `dev up` sets it itself" },
-        { "insecure = true", "line 1: insecure: `dev up` sets it itself" },
-        { "meta.first-region = cn-beijing", "first-region: it has no effect under `dev up`" },
-        { "renew = 20ms\nrenew = 30ms", "line 2: renew: it is given twice" },
-        { "compute.log-level = loud", "line 1: log-level: debug, info, warn or error" },
-        { "log-level", "line 1: it is no line `name = value`" },
+        { "compute.listen = 0.0.0.0:1", "line 1: listen: `dev up` manages this setting" },
+        { "insecure = true", "line 1: insecure: `dev up` manages this setting" },
+        { "meta.first-region = cn-beijing",
+            "first-region: this setting has no effect under `dev up`" },
+        { "renew = 20ms\nrenew = 30ms", "line 2: renew: this setting is given twice" },
+        { "compute.log-level = loud",
+            "line 1: log-level: the value must be debug, info, warn or error" },
+        { "log-level", "line 1: expected `name = value`" },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
