@@ -102,14 +102,14 @@ static void find_refusal(const struct rollout_facts *facts, struct rollout *out)
             lost_compute = node;
         } else if (node->state == META_NODE_LOST) {
             SAY(out->refusal,
-                "%.*s is away, and nobody knows in which version it comes back: start it with the"
-                " new one, or remove it",
+                "%.*s is down, so its version is unknown: start it with the new version, or remove "
+                "it",
                 NAME(node));
             return;
         } else if (rollout_format_of(node) < format) {
             SAY(out->refusal,
-                "%.*s runs %.*s, which does not read format %u: restart it with the new version"
-                " first",
+                "%.*s runs %.*s, which does not support format %u: restart it with the new version "
+                "first",
                 NAME(node), (int)node->version.size_bytes, (const char *)node->version.base,
                 format);
             return;
@@ -118,7 +118,7 @@ static void find_refusal(const struct rollout_facts *facts, struct rollout *out)
         }
     }
     if (lost_compute != NULL && !has_compute)
-        SAY(out->refusal, "no compute node runs: start %.*s with the new version",
+        SAY(out->refusal, "no compute node is running: start %.*s with the new version",
             NAME(lost_compute));
 }
 
@@ -135,7 +135,7 @@ static bool must_wait(const struct rollout_facts *facts, struct rollout *out)
         if (node == NULL || node == out->node)
             continue;
         if (node->state == META_NODE_LOST)
-            SAY(out->why, "%.*s is away: start it first, or remove it", NAME(node));
+            SAY(out->why, "%.*s is down: start it first, or remove it", NAME(node));
         else if (node->state == META_NODE_JOINING)
             SAY(out->why, "%.*s does not serve yet", NAME(node));
         else if (node->role == META_ROLE_COMPUTE && node->state == META_NODE_DRAINING &&
@@ -160,15 +160,17 @@ static bool pauses(const struct rollout_facts *facts, struct rollout *out)
                        (role != META_ROLE_COMPUTE || node->state == META_NODE_ACTIVE);
     }
     if (role == META_ROLE_META && other_count < 2)
-        SAY(out->why, "the other voters are no majority: commands and failovers wait for it");
+        SAY(out->why, "the other voters are not a majority, so commands and failovers wait during "
+                      "the restart");
     if (role == META_ROLE_COMPUTE && other_count == 0)
-        SAY(out->why, "no other compute node serves: clients wait for it");
+        SAY(out->why, "no other compute node is serving, so clients wait during the restart");
     for (unsigned i = 0; role == META_ROLE_STORAGE && i < facts->row_count; i++) {
         const struct meta_instance *instance = &facts->rows[i].instance;
 
         if (facts->rows[i].table == META_TABLE_INSTANCE &&
             u64_min(instance->replicas, other_count + 1) <= instance->ack_quorum)
-            SAY(out->why, "instance %.*s has no replica to spare: its clients wait for it",
+            SAY(out->why,
+                "instance %.*s has no replica to spare, so its clients wait during the restart",
                 NAME(instance));
     }
     return out->why[0] != 0;

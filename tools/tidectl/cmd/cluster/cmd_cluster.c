@@ -175,8 +175,9 @@ static int time_ask(struct tool_meta *meta, struct meta_status_result *out)
     } while (tool_pause(meta->tool, AGAIN_MS, deadline_ns));
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, "cluster", answer.text);
-    return tool_fail(TOOL_UNREACHABLE, "cluster", "`tidectl cluster status` shows who is there",
-        "the metadata leader has not heard the clocks of enough nodes yet");
+    return tool_fail(TOOL_UNREACHABLE, "cluster",
+        "`tidectl cluster status` shows which nodes are running",
+        "too few nodes have reported their clocks to the metadata leader yet");
 }
 
 static bool waits(const struct meta_status_result *status)
@@ -202,8 +203,8 @@ static void time_print(struct tool *tool, const struct meta_status_result *statu
     }
     printf("cluster time %s\n", text);
     if (waits(status))
-        printf("the nodes' clocks are %" PRIu64 " s %s: if they are right, `tidectl cluster time"
-               " accept`\n",
+        printf("the nodes' clocks are %" PRIu64
+               " s %s: if the clocks are right, run `tidectl cluster time accept`\n",
             apart_ms / 1000, status->apart_ms < 0 ? "behind" : "ahead");
     else
         printf("the nodes' clocks agree within %" PRIu64 " ms\n", apart_ms);
@@ -236,7 +237,7 @@ static int time_show(struct tool *tool, const struct tool_args *args)
 
     if (is_accept && strcmp(args->words[0], "accept") != 0)
         return tool_fail(TOOL_USAGE, "cluster time", "tidectl cluster time [accept]",
-            "%s is not a word here", args->words[0]);
+            "unknown argument %s", args->words[0]);
     int code = tool_meta_begin(tool, &meta);
     if (code == TOOL_DONE)
         code = time_ask(&meta, &status);
@@ -252,8 +253,8 @@ static int time_show(struct tool *tool, const struct tool_args *args)
 int cmd_cluster_region_command(const char *name, struct meta_command *out)
 {
     if (name[0] == 0 || strlen(name) > NAME_BYTES_MAX)
-        return tool_fail(TOOL_USAGE, "region", "such as local or cn-hangzhou",
-            "a region's name has 1 to %d characters", NAME_BYTES_MAX);
+        return tool_fail(TOOL_USAGE, "region", "use a name such as local or cn-hangzhou",
+            "a region name must have 1 to %d characters", NAME_BYTES_MAX);
     *out = (struct meta_command){ .type = META_CLUSTER_REGION,
         .row = { .table = META_TABLE_CLUSTER, .cluster = { .region = bytes_from_text(name) } } };
     return TOOL_DONE;
@@ -292,38 +293,39 @@ static int region(struct tool *tool, const struct tool_args *args)
 
 const struct tool_command tool_cmd_cluster[] = {
     { "cluster", "init", "--data DIR --advertise HOST [--name NAME] [--zone ZONE] [--region NAME]",
-        "Makes the first metadata node of a new cluster, and a context for it on this host",
+        "Create the first metadata node of a new cluster, and a context for it on this host",
         "tidectl cluster init --data /var/lib/tidemq/meta --advertise a.example.com",
         cmd_cluster_init_flags, 0, 0, NULL, cmd_cluster_init },
     { "cluster", "prepare", "--data DIR --advertise HOST --join HOST,HOST --tokens DIR",
-        "Before a metadata node in a container: makes the cluster if it is the first, else waits",
+        "Prepare a metadata node in a container: create the cluster, or wait for a join token",
         "tidectl cluster prepare --data /data/meta --advertise b --join a,b,c --tokens /tokens",
         cmd_container_prepare_flags, 0, 0, NULL, cmd_container_prepare },
     { "cluster", "adopt-ca", "--ca-key FILE",
-        "Hands the CA's key to a cluster that was made without `init`, so that nodes can join it",
+        "Give the CA key to a cluster that was created without `init`, so that nodes can join",
         "tidectl cluster adopt-ca --ca-key ca.key", cmd_cluster_adopt_flags, 0, 0, NULL,
         cmd_cluster_adopt_ca },
-    { "cluster", "status", "", "Shows the nodes, who leads and which shards they serve",
+    { "cluster", "status", "",
+        "Show the nodes, the metadata leader and the number of shards on each node",
         "tidectl cluster status -o json", NULL, 0, 0, &nodes, status },
     { "cluster", "health", "",
-        "Says what is wrong and the command that mends it; exit 9 if a person is needed",
+        "Check the cluster and print each problem with its fix; exit with 9 if action is needed",
         "tidectl cluster health -o json", NULL, 0, 0, NULL, cmd_health },
     { "cluster", "events", "[-f] [--since TIME] [--limit N]",
-        "Lists what happened to the cluster: nodes, leaders, formats, losses, scaling",
+        "List cluster events, such as node failures, leader changes, upgrades and scaling",
         "tidectl cluster events --since -2h", cmd_events_flags, 0, 0, NULL, cmd_events },
     { "cluster", "upgrade", "status|finalize",
-        "Names the next node to restart; `finalize` ends an upgrade, with no way back",
+        "Show the next step of an upgrade, or finalize the upgrade (this cannot be undone)",
         "tidectl cluster upgrade finalize --dry-run", NULL, 1, 1, NULL, cmd_upgrade },
     { "cluster", "time", "[accept]",
-        "Shows cluster time; `accept`: the nodes' clocks are right where it is not",
+        "Show cluster time; with `accept`, set it from the clocks of the nodes",
         "tidectl cluster time accept", NULL, 0, 1, NULL, time_show },
-    { "cluster", "region", "[NAME]", "Shows the cluster's region, or names it",
+    { "cluster", "region", "[NAME]", "Show or set the region of the cluster",
         "tidectl cluster region cn-hangzhou", NULL, 0, 1, NULL, region },
     { "cluster", "backup", "DIR [--with-secrets] [--verify]",
-        "Copies metadata and messages into DIR while the cluster runs; again, only what is new",
+        "Back up metadata and messages to DIR while the cluster runs; later runs are incremental",
         "tidectl cluster backup /srv/backup/shop --with-secrets --passphrase-file pass.txt",
         cmd_cluster_backup_flags, 1, 1, NULL, cmd_cluster_backup },
-    { "cluster", "restore", "DIR", "Writes a backup into a new cluster that has no instance",
+    { "cluster", "restore", "DIR", "Restore a backup into a new cluster that has no instances",
         "tidectl cluster restore /srv/backup/shop --dry-run", cmd_cluster_restore_flags, 0, 1, NULL,
         cmd_cluster_restore },
     { 0 },

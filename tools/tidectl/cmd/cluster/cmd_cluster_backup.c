@@ -15,11 +15,13 @@
 #define CUTS_MAX 16u /* each copies only what the one before has not */
 
 const struct tool_flag cmd_cluster_backup_flags[] = {
-    { "verify", 0, TOOL_FLAG_BOOL, "", "read and check all of DIR; needs no cluster" },
+    { "verify", 0, TOOL_FLAG_BOOL, "", "read and check the whole backup in DIR; needs no cluster" },
     { "with-secrets", 0, TOOL_FLAG_BOOL, "",
-        "keep secrets and recall keys, sealed by a passphrase" },
-    { "passphrase-file", 0, TOOL_FLAG_TEXT, "FILE", "its first line (default: ask)" },
-    { "rate", 0, TOOL_FLAG_SIZE, "SIZE", "bytes a second at most (default 64MiB; 0: no limit)" },
+        "include user secrets and recall keys, encrypted with a passphrase" },
+    { "passphrase-file", 0, TOOL_FLAG_TEXT, "FILE",
+        "read the passphrase from the first line of FILE (default: prompt)" },
+    { "rate", 0, TOOL_FLAG_SIZE, "SIZE",
+        "maximum bytes per second (default 64MiB; 0 means no limit)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -77,7 +79,7 @@ static int verify(struct tool *tool, const struct tool_args *args, const struct 
     if (code != TOOL_DONE || is_whole)
         return code;
     return tool_fail(TOOL_CHECK_FAILED, dir->path,
-        "delete the damaged files and run the backup again: it copies them anew",
+        "delete the damaged files and run the backup again to replace them",
         "the backup is damaged");
 }
 
@@ -106,8 +108,8 @@ static int ask_leader(struct run *run)
             &run->meta, BACKUP_META, BACKUP_BYTES(ask), tool_deadline_ns(run->meta.tool), &answer);
         struct reader in = { answer.result };
         if (answer.status == STATUS_UNSUPPORTED)
-            return tool_fail(TOOL_FAILED, "backup", "upgrade it first",
-                "the metadata leader runs a version that has no backups");
+            return tool_fail(TOOL_FAILED, "backup", "upgrade the cluster first",
+                "the metadata leader runs a version that does not support backups");
         if (answer.status == STATUS_OK)
             answer.status = BACKUP_TAKE(&in, run->cut.catalog.head.counters);
         has_more = answer.status == STATUS_OK && reader_left(&in) > 0;
@@ -144,11 +146,12 @@ static int take_cut(struct run *run)
         return code;
     catalog->head.generation = before->head.generation + 1;
     if (before->head.generation > 0 && !uuid_equal(before->cluster, catalog->cluster))
-        return tool_fail(TOOL_CONFLICT, run->dir.path, "name a new directory for this cluster",
-            "it holds the backup of another cluster");
+        return tool_fail(TOOL_CONFLICT, run->dir.path, "use a new directory for this cluster",
+            "the directory holds the backup of another cluster");
     if (catalog->head.index < before->head.index)
-        return tool_fail(TOOL_CONFLICT, run->dir.path, "keep it, and name a new directory",
-            "it is newer than the cluster's metadata: was that put back from a copy?");
+        return tool_fail(TOOL_CONFLICT, run->dir.path, "keep this backup, and use a new directory",
+            "the backup is newer than the cluster's metadata, which may have been restored from an "
+            "old copy");
     code = ask_leader(run);
     if (code != TOOL_DONE || catalog->head.format < BILL_FORMAT)
         return code;
@@ -166,10 +169,10 @@ static int copy_all(struct run *run)
             code = backup_copy_run(&run->copy, &run->cut);
         if (code != TOOL_DONE || !run->copy.is_overtaken)
             return code;
-        tool_say("the cluster has trimmed or deleted something meanwhile: catching up");
+        tool_say("the cluster trimmed or deleted data during the backup: catching up");
     }
-    return tool_fail(TOOL_FAILED, "backup", "raise --rate; the last backup is whole",
-        "retention takes blocks faster than they are copied");
+    return tool_fail(TOOL_FAILED, "backup", "raise --rate; the previous backup is still intact",
+        "retention deletes blocks faster than the backup copies them");
 }
 
 static int report(struct run *run)
@@ -191,8 +194,8 @@ static int report(struct run *run)
     if (unconfirmed_count == 0)
         return TOOL_DONE;
     return tool_fail(TOOL_CHECK_FAILED, "backup",
-        "`tidectl shard list` shows them; run it again when they are served",
-        "it is made, but %u shards had no owner: their last records may be missing",
+        "`tidectl shard list` shows these shards; run the backup again when they are serving",
+        "the backup was written, but %u shards had no owner, so their last records may be missing",
         unconfirmed_count);
 }
 
@@ -202,7 +205,8 @@ static int take(struct run *run, const struct tool_args *args)
     struct catalog *catalog = &run->cut.catalog;
 
     if (!run->with_secrets && run->dir.catalog.secrets.size_bytes > 0)
-        tool_say("note: this backup had secrets; without --with-secrets it has none from now on");
+        tool_say("note: this backup had secrets; they are removed from it because --with-secrets "
+                 "is not given");
     run->secrets.mem = tool->mem;
     run->copy = (struct backup_copy){ .meta = &run->meta,
         .dir = &run->dir,
@@ -231,11 +235,11 @@ int cmd_cluster_backup(struct tool *tool, const struct tool_args *args)
 
     run->with_secrets = tool_args_has(args, "with-secrets");
     if (tool->is_dry_run && !is_verify)
-        return tool_fail(TOOL_USAGE, "--dry-run", "--verify only reads DIR",
-            "a backup changes nothing in the cluster, and has no dry run");
+        return tool_fail(TOOL_USAGE, "--dry-run", "--verify checks DIR without changing it",
+            "a backup has no dry run, because it changes nothing in the cluster");
     if (!is_verify && !run->with_secrets && tool_args_has(args, "passphrase-file"))
-        return tool_fail(TOOL_USAGE, "--passphrase-file", "say --with-secrets, too",
-            "it seals the secrets alone, and these are not asked for");
+        return tool_fail(TOOL_USAGE, "--passphrase-file", "add --with-secrets",
+            "the passphrase encrypts only the secrets, and this backup would include none");
     if (!is_verify && run->with_secrets)
         code = backup_secrets_passphrase(tool, args, true, &run->passphrase);
     if (code == TOOL_DONE && !is_verify)

@@ -8,12 +8,13 @@
 
 const struct tool_flag cmd_cluster_init_flags[] = {
     FIRST_NODE_FLAGS,
-    { "region", 0, TOOL_FLAG_TEXT, "NAME", "the cluster's region (default: local)" },
+    { "region", 0, TOOL_FLAG_TEXT, "NAME", "region of the cluster (default: local)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_flag cmd_cluster_adopt_flags[] = {
-    { "ca-key", 0, TOOL_FLAG_TEXT, "FILE", "the key of the CA, PEM without a pass phrase" },
+    { "ca-key", 0, TOOL_FLAG_TEXT, "FILE",
+        "private key of the CA, in PEM format without a passphrase" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -39,7 +40,7 @@ static int check_region(const char *region)
         at += size_bytes;
     }
     return tool_fail(TOOL_USAGE, "--region",
-        "for another one, set `regions` on the metadata nodes and use `tidectl cluster region`",
+        "for another region, set `regions` on the metadata nodes and run `tidectl cluster region`",
         "%s is not one of %s", region, known);
 }
 
@@ -66,18 +67,18 @@ int cmd_cluster_init(struct tool *tool, const struct tool_args *args)
         return tool_print_json(tool, object);
     }
     if (tool->is_dry_run) {
-        printf("would make a cluster in %s\n", first.data);
+        printf("would create a cluster in %s\n", first.data);
         return TOOL_DONE;
     }
-    printf("cluster %s made in %s\n", id, first.data);
+    printf("cluster %s created in %s\n", id, first.data);
     if (first.made.tls[0] != 0)
         printf("context %s selected\n", first.made.name);
     printf(
-        "\nrun it:      tidemq-meta --data %s\n"
-        "then invite: tidectl token create --role storage --uses 3\n"
-        "             tidectl token create --role compute\n\n"
-        "Instance default keeps three copies: it serves once three storage nodes and one compute\n"
-        "node have joined.\n",
+        "\nstart the node:     tidemq-meta --data %s\n"
+        "create join tokens: tidectl token create --role storage --uses 3\n"
+        "                    tidectl token create --role compute\n\n"
+        "The instance `default` keeps three replicas. It serves when three storage nodes and one\n"
+        "compute node have joined.\n",
         first.data);
     return TOOL_DONE;
 }
@@ -95,16 +96,16 @@ void cmd_cluster_say_lacks(const struct tool_view *view)
     (void)fflush(stdout);
     while ((row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
         if (storage_count < row->instance.replicas) {
-            tool_say("note: instance %.*s takes no messages: it has %u of %u storage nodes. Invite "
-                     "more: tidectl token create --role storage --uses %u",
+            tool_say("note: instance %.*s accepts no messages: the cluster has %u of %u storage "
+                     "nodes. To add more, run: tidectl token create --role storage --uses %u",
                 (int)row->instance.name.size_bytes, (const char *)row->instance.name.base,
                 storage_count, row->instance.replicas, row->instance.replicas - storage_count);
             break;
         }
     }
     if (compute_count == 0)
-        tool_say(
-            "note: no compute node has joined. Invite one: tidectl token create --role compute");
+        tool_say("note: no compute node has joined. To add one, run: tidectl token create --role "
+                 "compute");
 }
 
 static int adopt_print(struct tool *tool, const char *outcome)
@@ -130,7 +131,8 @@ int cmd_cluster_adopt_ca(struct tool *tool, const struct tool_args *args)
     struct tool_meta meta;
 
     if (path == NULL)
-        return tool_fail(TOOL_USAGE, "--ca-key", tool->command->example, "it has to name a file");
+        return tool_fail(TOOL_USAGE, "--ca-key", tool->command->example,
+            "this flag is required and must name a file");
     enum status status = env_uv_store_read(path, key, sizeof(key));
     if (status != STATUS_OK)
         return tool_operator_fail(path, status);

@@ -18,12 +18,15 @@
 #define LOOK_MS 200u
 
 const struct tool_flag cmd_container_prepare_flags[] = {
-    { "data", 0, TOOL_FLAG_TEXT, "DIR", "directory of this metadata node" },
-    { "advertise", 0, TOOL_FLAG_TEXT, "HOST[:PORT]", "where others reach it" },
-    { "join", 0, TOOL_FLAG_TEXT, "HOST,HOST", "the metadata nodes; the first makes the cluster" },
-    { "tokens", 0, TOOL_FLAG_TEXT, "DIR", "what `tidectl token keep` fills" },
-    { "node", 0, TOOL_FLAG_TEXT, "NAME", "its name, if it makes the cluster (default meta-1)" },
-    { "zone", 0, TOOL_FLAG_TEXT, "ZONE", "its zone, likewise" },
+    { "data", 0, TOOL_FLAG_TEXT, "DIR", "data directory of this metadata node" },
+    { "advertise", 0, TOOL_FLAG_TEXT, "HOST[:PORT]",
+        "address at which other nodes reach this node" },
+    { "join", 0, TOOL_FLAG_TEXT, "HOST,HOST",
+        "all metadata nodes; the first one creates the cluster" },
+    { "tokens", 0, TOOL_FLAG_TEXT, "DIR", "directory that `tidectl token keep` fills with tokens" },
+    { "node", 0, TOOL_FLAG_TEXT, "NAME",
+        "name of this node, if it creates the cluster (default meta-1)" },
+    { "zone", 0, TOOL_FLAG_TEXT, "ZONE", "zone of this node, if it creates the cluster" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -43,13 +46,16 @@ static int context_make(const struct tool_args *args, struct tool_context *out, 
     uint32_t count = 0;
 
     if (data[0] != '/' || !text_format(out->tls, sizeof(out->tls) - 32, "%s/operator", data))
-        return tool_fail(TOOL_USAGE, "--data", NULL, "it has to name a directory, from the root");
+        return tool_fail(
+            TOOL_USAGE, "--data", NULL, "this flag must be the absolute path of a directory");
     if (address_parse(bytes_from_text(tool_args_text(args, "advertise", "")), TOOL_META_PORT,
             &own) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--advertise", NULL, "it has to name this host");
+        return tool_fail(
+            TOOL_USAGE, "--advertise", NULL, "this flag must be the name or address of this host");
     if (address_parse_list(bytes_from_text(tool_args_text(args, "join", "")), TOOL_META_PORT, all,
             ARRAY_COUNT(all), &count) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--join", "HOST[:PORT],...", "it has to name metadata nodes");
+        return tool_fail(
+            TOOL_USAGE, "--join", "HOST[:PORT],...", "this flag must list the metadata nodes");
     for (size_t i = 0, used = 0; i < count && used + 2 < sizeof(out->meta); i++) {
         if (i > 0)
             out->meta[used++] = ',';
@@ -67,11 +73,14 @@ static int token_wait(struct tool *tool, const struct tool_args *args, const cha
     uint64_t deadline_ns = tool_args_has(args, "timeout") ? tool_deadline_ns(tool) : UINT64_MAX;
 
     cmd_container_end_on_signal(tool, TOOL_FAILED);
-    tool_say("waiting for %s/meta, from `tidectl token keep` beside the first node", tokens);
+    tool_say(
+        "waiting for %s/meta, which `tidectl token keep` writes when the first node is running",
+        tokens);
     while (!has_file(tokens, "meta")) {
         if (!tool_pause(tool, LOOK_MS, deadline_ns))
-            return tool_fail(
-                TOOL_UNREACHABLE, tokens, "does the first metadata node run?", "no token has come");
+            return tool_fail(TOOL_UNREACHABLE, tokens,
+                "check that the first metadata node is running",
+                "no token arrived before the timeout");
     }
     return TOOL_DONE;
 }
@@ -84,7 +93,7 @@ int cmd_container_prepare(struct tool *tool, const struct tool_args *args)
         .zone = tool_args_text(args, "zone", NULL),
         .instance = "default" };
     const char *tokens = tool_args_text(args, "tokens", "");
-    const char *step = "join", *sentence = "the node joins the cluster that there is";
+    const char *step = "join", *sentence = "the node joins the existing cluster";
     struct tool_context context = { 0 };
     bool is_first = false;
     int code = context_make(args, &context, &is_first);
@@ -92,11 +101,11 @@ int cmd_container_prepare(struct tool *tool, const struct tool_args *args)
     if (code != TOOL_DONE)
         return code;
     if (!has_file(tokens, ".") || tokens[0] == 0) /* a slip here would make a second cluster */
-        return tool_fail(TOOL_USAGE, "--tokens", NULL, "it has to name a directory that is there");
+        return tool_fail(TOOL_USAGE, "--tokens", NULL, "this flag must name an existing directory");
     if (has_file(first.data, "node.conf")) {
-        step = "none", sentence = "the node is there already";
+        step = "none", sentence = "the node already exists";
     } else if (is_first && !has_file(tokens, "meta")) {
-        step = "init", sentence = "the node makes a new cluster";
+        step = "init", sentence = "the node creates a new cluster";
         code = first_node_make(tool, &first);
     } else if (!has_file(tokens, "meta") && !tool->is_dry_run) {
         code = token_wait(tool, args, tokens);

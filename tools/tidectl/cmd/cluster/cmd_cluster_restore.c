@@ -11,24 +11,27 @@
 
 const struct tool_flag cmd_cluster_restore_flags[] = {
     { "passphrase-file", 0, TOOL_FLAG_TEXT, "FILE",
-        "its first line opens the secrets (default: ask)" },
-    { "new-secrets", 0, TOOL_FLAG_BOOL, "", "give all users new secrets, whatever the backup has" },
-    { "replicas", 0, TOOL_FLAG_NUMBER, "N", "copies of every instance (default: as it had)" },
+        "read the passphrase from the first line of FILE (default: prompt)" },
+    { "new-secrets", 0, TOOL_FLAG_BOOL, "",
+        "give all users new secrets, even if the backup contains theirs" },
+    { "replicas", 0, TOOL_FLAG_NUMBER, "N",
+        "number of replicas for every instance (default: as in the backup)" },
     { "retention", 0, TOOL_FLAG_DURATION, "TIME",
-        "of every instance, at least: keeps old messages" },
-    { "accept-loss", 0, TOOL_FLAG_BOOL, "", "go on without blocks that are damaged in the backup" },
-    { "rate", 0, TOOL_FLAG_SIZE, "SIZE", "bytes a second at most (default: no limit)" },
-    { "abort", 0, TOOL_FLAG_BOOL, "", "give up a restore that has not ended; needs no DIR" },
+        "minimum retention for every instance, to keep old messages" },
+    { "accept-loss", 0, TOOL_FLAG_BOOL, "",
+        "continue without the blocks that are damaged in the backup" },
+    { "rate", 0, TOOL_FLAG_SIZE, "SIZE", "maximum bytes per second (default: no limit)" },
+    { "abort", 0, TOOL_FLAG_BOOL, "", "cancel an unfinished restore; needs no DIR" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 static const char *const not_restored[] = {
-    "the bill's hours: all usage in the backup is the old cluster's to bill",
-    "receipts: messages in flight come again after their invisible time",
-    "recalls after the backup: those delayed messages wait again, so repeat the recalls",
-    "raised thresholds and sleep: instances begin awake, at their lossless threshold",
+    "billed hours: the old cluster bills all usage in the backup",
+    "receipts: messages in flight are delivered again after their invisible time",
+    "recalls after the backup: those delayed messages are scheduled again, so repeat the recalls",
+    "raised thresholds and sleep: instances start awake, at their lossless threshold",
     "nodes, certificates, tokens, the region and the audit log: the new cluster has its own",
-    "the times at which users were created: they are those of the restore",
+    "the creation times of users: they are set to the time of the restore",
 };
 
 static const struct tool_column secret_columns[] = {
@@ -55,19 +58,19 @@ static int check_backup(const struct run *run, const struct tool_args *args)
 
     if (survey->broken_count > 0)
         return tool_fail(TOOL_CHECK_FAILED, run->dir.path, "take another backup",
-            "the logs of %" PRIu64 " shards do not replay", survey->broken_count);
+            "the logs of %" PRIu64 " shards cannot be replayed", survey->broken_count);
     if (survey->damaged_block_count > 0 && !tool_args_has(args, "accept-loss"))
         return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
-            "take these files from another copy; --accept-loss restores all the rest",
+            "get these files from another copy, or use --accept-loss to restore everything else",
             "%" PRIu64 " blocks are damaged", survey->damaged_block_count);
     if (survey->lacking_count > 0 && !tool_args_has(args, "accept-loss"))
         return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
-            "take another backup; --accept-loss restores all the rest",
+            "take another backup, or use --accept-loss to restore everything else",
             "%" PRIu64 " shards lack delayed or half messages", survey->lacking_count);
     for (uint32_t i = 0; i < run->dir.catalog.shard_count; i++) {
         if (survey->logs[i].run_count > RESTORE_SEGMENTS_MAX)
             return tool_fail(TOOL_REFUSED, run->dir.path, NULL,
-                "a shard would have %u segments, and %u are the limit", survey->logs[i].run_count,
+                "a shard would have %u segments, but the limit is %u", survey->logs[i].run_count,
                 RESTORE_SEGMENTS_MAX);
     }
     return TOOL_DONE;
@@ -83,9 +86,10 @@ static int check_nodes(const struct run *run, const struct meta_instance *instan
                  !meta_node_is_leaving(&row->node);
     if (count >= instance->replicas)
         return TOOL_DONE;
-    return tool_fail(TOOL_CONFLICT, "restore", "start more of them, or say --replicas N",
-        "instance %.*s has %u replicas, and %u storage nodes serve", (int)instance->name.size_bytes,
-        (const char *)instance->name.base, instance->replicas, count);
+    return tool_fail(TOOL_CONFLICT, "restore", "start more storage nodes, or use --replicas N",
+        "instance %.*s has %u replicas, but only %u storage nodes are serving",
+        (int)instance->name.size_bytes, (const char *)instance->name.base, instance->replicas,
+        count);
 }
 
 /* To retention the time since the backup is a pause, which it makes up for at twice the pace
@@ -109,9 +113,9 @@ static bool look_at_age(const struct run *run, const struct catalog_part *part,
         return false;
     uint64_t young_ms = now_ms - u64_min(now_ms, newest_ms);
     uint64_t left_ms = u64_max(retention_ms / 2, retention_ms - u64_min(retention_ms, young_ms));
-    tool_say(
-        "warning: instance %.*s has messages past its retention. The oldest may go at once, and"
-        " all within about %" PRIu64 "m. --retention %" PRIu64 "m keeps them as long as new ones",
+    tool_say("warning: instance %.*s has messages past its retention. The oldest may be deleted "
+             "immediately, and all within about %" PRIu64 "m. --retention %" PRIu64
+             "m keeps them as long as new messages",
         (int)instance->name.size_bytes, (const char *)instance->name.base, left_ms / MINUTE_MS + 1,
         (age_ms + retention_ms) / MINUTE_MS + 1);
     return young_ms > retention_ms;
@@ -135,7 +139,8 @@ static int check_instances(struct run *run, const struct tool_args *args)
     }
     if (!is_expired || run->meta.tool->is_dry_run || tool_args_has(args, "yes"))
         return TOOL_DONE;
-    return tool_fail(TOOL_CONFLICT, "restore", "--retention TIME keeps them; --yes lets them go",
+    return tool_fail(TOOL_CONFLICT, "restore",
+        "use --retention TIME to keep the messages, or --yes to accept their deletion",
         "all messages of an instance are past its retention");
 }
 
@@ -191,13 +196,14 @@ static int write_all(struct run *run)
     uint32_t unserved_count = backup_restore_wait(restore);
     report_print(run, unserved_count);
     if (fflush(stdout) != 0)
-        return tool_fail(TOOL_FAILED, "restore", "run it again", "the report cannot be written");
+        return tool_fail(
+            TOOL_FAILED, "restore", "run the command again", "the report cannot be written");
     code = backup_restore_end(restore);
     if (code != TOOL_DONE || unserved_count == 0)
         return code;
     return tool_fail(TOOL_CHECK_FAILED, "restore",
-        "does a compute node run? `tidectl shard list` shows them",
-        "it is done, but %u shards are not served yet", unserved_count);
+        "check that a compute node is running; `tidectl shard list` shows the shards",
+        "the restore has finished, but %u shards are not serving yet", unserved_count);
 }
 
 static int restore_from(struct run *run, const struct tool_args *args)
@@ -258,10 +264,11 @@ static int give_up(struct tool_meta *meta)
         return tool_print_json(tool, object);
     }
     if (was_running)
-        printf("the restore %s given up; instances that are whole stay: tidectl instance list\n",
+        printf("the restore %s cancelled; completely restored instances are kept: see `tidectl "
+               "instance list`\n",
             tool->is_dry_run ? "would be" : "is");
     else
-        printf("no restore is under way\n");
+        printf("no restore is in progress\n");
     return TOOL_DONE;
 }
 
@@ -272,11 +279,13 @@ int cmd_cluster_restore(struct tool *tool, const struct tool_args *args)
     bool is_abort = tool_args_has(args, "abort");
 
     if (args->word_count == 0 && !is_abort)
-        return tool_fail(TOOL_USAGE, "restore", "tidectl cluster restore DIR", "of which backup?");
+        return tool_fail(TOOL_USAGE, "restore", "tidectl cluster restore DIR",
+            "the backup directory is missing");
     if (replicas < 1 || replicas > REPLICAS_MAX)
-        return tool_fail(TOOL_USAGE, "--replicas", NULL, "it is 1 to %d", REPLICAS_MAX);
+        return tool_fail(
+            TOOL_USAGE, "--replicas", NULL, "the value must be from 1 to %d", REPLICAS_MAX);
     if (tool_args_number(args, "retention", 0) > RESTORE_NUMBER_MAX)
-        return tool_fail(TOOL_USAGE, "--retention", NULL, "it is too long");
+        return tool_fail(TOOL_USAGE, "--retention", NULL, "the value is too large");
     if (is_abort) {
         int code = tool_meta_begin(tool, &run->meta);
 

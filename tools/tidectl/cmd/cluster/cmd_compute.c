@@ -135,11 +135,11 @@ static int find(const struct tool_view *view, const char *name, struct meta_node
         live_count += is_live;
     }
     if (found == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "compute", "tidectl compute list shows all",
-            "there is no compute node %s", name);
+        return tool_fail(TOOL_NOT_FOUND, "compute",
+            "`tidectl compute list` shows all compute nodes", "there is no compute node %s", name);
     if (live_count > 1)
-        return tool_fail(TOOL_CONFLICT, "compute", "start each with a --name of its own",
-            "%u compute nodes are called %s", live_count, name);
+        return tool_fail(TOOL_CONFLICT, "compute", "start each node with a different --name",
+            "%u compute nodes are named %s", live_count, name);
     *out = found->node;
     return TOOL_DONE;
 }
@@ -160,8 +160,9 @@ static int wait_handed_over(
             return TOOL_DONE;
         if (status != STATUS_OK || env_now_ns(env) >= deadline_ns)
             return tool_fail(TOOL_UNCERTAIN, what,
-                "the drain goes on: the same command waits again, tidectl shard list tells more",
-                "it had %u shards left when the time was over", count);
+                "the drain continues; run the same command to wait again, or see `tidectl shard "
+                "list`",
+                "the node still had %u shards when the timeout expired", count);
         (void)tool_wait(meta->tool, env_now_ns(env) + LOOK_MS * 1000000u);
     }
 }
@@ -211,7 +212,7 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
     }
     if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0)
         printf("%s drained: %u shards moved in %" PRIu64
-               " ms; it forwards for its clients, then stops\n",
+               " ms; the node forwards requests for its remaining clients and then stops\n",
             what, before_count, took_ms);
     else
         printf("%s %s\n", what, outcome);
@@ -242,8 +243,9 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 
     if (code == TOOL_DONE && !tool->is_dry_run && node.state != META_NODE_LOST &&
         node.state != META_NODE_REMOVED)
-        code = tool_confirm(args, args->words[0], "tidectl compute drain first spares its clients",
-            "the node runs, and is shut out", "The node runs. Shut it out for ever?");
+        code = tool_confirm(args, args->words[0],
+            "run `tidectl compute drain` first, so that its clients are not disrupted",
+            "the node is running, and it would be removed", "The node is running. Remove it");
     if (code != TOOL_DONE)
         return code;
     command.row.node =
@@ -255,20 +257,22 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_command tool_cmd_compute[] = {
-    { "compute", "list", "", "Shows the compute nodes, their states and how many shards they own",
+    { "compute", "list", "",
+        "List the compute nodes, their states and the number of shards that they own",
         "tidectl compute list -o json", NULL, 0, 0, &nodes, tool_kind_list },
     { "compute", "capacity", "",
-        "Shows how many compute nodes the traffic needs, and why that changed",
+        "Show how many compute nodes the traffic needs, and why that number changed",
         "tidectl compute capacity", NULL, 0, 0, &nodes, capacity },
-    { "compute", "cordon", "NODE", "Gives a node no further shards; it keeps those that it has",
+    { "compute", "cordon", "NODE",
+        "Stop assigning new shards to a node; it keeps its current shards",
         "tidectl compute cordon compute-2", NULL, 1, 1, NULL, cordon },
-    { "compute", "uncordon", "NODE", "Lets a node have its part of the shards again",
+    { "compute", "uncordon", "NODE", "Allow a cordoned node to receive shards again",
         "tidectl compute uncordon compute-2", NULL, 1, 1, NULL, uncordon },
     { "compute", "drain", "NODE",
-        "Moves a node's shards to the others and waits for that; the node forwards, then stops",
+        "Move a node's shards to other nodes and wait; the node then shuts down gracefully",
         "tidectl compute drain compute-2", NULL, 1, 1, NULL, drain },
     { "compute", "remove", "NODE [--dry-run] [--yes]",
-        "Has every node refuse this one's certificate for ever; one that runs needs --yes",
+        "Remove a node permanently and revoke its certificate; a running node needs confirmation",
         "tidectl compute remove compute-2", NULL, 1, 1, &nodes, remove_one },
     { 0 },
 };

@@ -37,9 +37,12 @@ struct reading {
 };
 
 const struct tool_flag cmd_events_flags[] = {
-    { "follow", 'f', TOOL_FLAG_BOOL, "", "go on with what comes; as JSON, one object a line" },
-    { "since", 0, TOOL_FLAG_TEXT, "TIME", "a while ago as -15m, or as 2026-12-18T04:42:00Z" },
-    { "limit", 0, TOOL_FLAG_NUMBER, "N", "the newest so many (default: 100; with --since all)" },
+    { "follow", 'f', TOOL_FLAG_BOOL, "",
+        "keep printing new entries; with -o json, one object per line" },
+    { "since", 0, TOOL_FLAG_TEXT, "TIME",
+        "start at this time, such as -15m or 2026-12-18T04:42:00Z" },
+    { "limit", 0, TOOL_FLAG_NUMBER, "N",
+        "print only the newest N entries (default 100; all with --since)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -53,8 +56,9 @@ static int parse_since(struct tool *tool, const char *text, uint64_t *out)
     else if (config_parse_duration_ms(text, &ago_ms) == STATUS_OK)
         *out = wall_ms - u64_min(ago_ms, wall_ms);
     else
-        return tool_fail(
-            TOOL_USAGE, "--since", "-15m, or 2026-12-18T04:42:00Z", "%s is no time", text);
+        return tool_fail(TOOL_USAGE, "--since",
+            "use a relative time such as -15m, or a time such as 2026-12-18T04:42:00Z",
+            "%s is not a valid time", text);
     return TOOL_DONE;
 }
 
@@ -153,7 +157,8 @@ static MUST_USE enum status read_all(struct reading *reading)
     }
     qsort(reading->records, reading->count, sizeof(reading->records[0]), by_key);
     if (status == STATUS_OK && is_leaderless && !reading->is_leaderless)
-        tool_say("no metadata leader answers: this is what one voter has, and may lack the newest");
+        tool_say("no metadata leader responds: these entries are from one voter, and the newest "
+                 "may be missing");
     reading->is_leaderless = is_leaderless;
     return status;
 }
@@ -194,7 +199,7 @@ static int follow(struct reading *reading)
         if (status_class(status) == STATUS_CLASS_FINAL)
             return tool_meta_report(status, reading->what, NULL);
         if (status != STATUS_OK && !is_cut_off)
-            tool_say("the metadata service is not reachable: trying on");
+            tool_say("the metadata service is not reachable: retrying");
         is_cut_off = status != STATUS_OK;
     }
     return TOOL_DONE;
@@ -220,11 +225,12 @@ static int list(
     enum status status = read_all(reading);
     if (status == STATUS_UNSUPPORTED)
         return tool_fail(TOOL_FAILED, reading->what, "tidectl cluster upgrade status",
-            "the metadata service is of a version that keeps none");
+            "the metadata service runs an older version that does not record these entries");
     if (status != STATUS_OK)
         return tool_meta_report(status, reading->what, NULL);
     if (reading->count == 0 && since == NULL)
-        tool_say("nothing is recorded yet; an upgraded cluster begins with `upgrade finalize`");
+        tool_say("nothing is recorded yet; an upgraded cluster starts recording after `tidectl "
+                 "upgrade finalize`");
     print(reading, tool_args_number(args, "limit", since == NULL ? LIMIT_DEFAULT : UINT64_MAX),
         follows);
     return follows ? follow(reading) : TOOL_DONE;
@@ -242,7 +248,7 @@ static int audit_list(struct tool *tool, const struct tool_args *args)
 
 const struct tool_command tool_cmd_audit[] = {
     { "audit", "list", "[-f] [--since TIME] [--limit N]",
-        "Lists who changed what: operator or admin user, outcome, command and its object",
+        "List the changes that operators and admin users made, with their outcomes",
         "tidectl audit list --since -24h", cmd_events_flags, 0, 0, NULL, audit_list },
     { 0 },
 };

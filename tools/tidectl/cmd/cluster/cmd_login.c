@@ -21,7 +21,7 @@ static int token_read(const struct tool_args *args, struct enrol_token *out)
 {
     const char *token = tool_args_text(args, "token", NULL);
     const char *path = tool_args_text(args, "token-file", NULL);
-    const char *hint = "tidectl token create --role operator makes one";
+    const char *hint = "`tidectl token create --role operator` creates a token";
     char text[TOKEN_FILE_BYTES] = "";
 
     if (token == NULL && path != NULL) {
@@ -33,10 +33,10 @@ static int token_read(const struct tool_args *args, struct enrol_token *out)
     enum status status = enrol_token_parse(bytes_from_text(token != NULL ? token : text), out);
     if (status != STATUS_OK)
         return tool_fail(TOOL_USAGE, "--token", hint,
-            status == STATUS_CORRUPT ? "it is cut off or mistyped" : "a token is needed");
+            status == STATUS_CORRUPT ? "the token is truncated or mistyped" : "a token is needed");
     if (out->role != ENROL_OPERATOR)
-        return tool_fail(
-            TOOL_DENIED, "--token", hint, "it is for the role %s", enrol_role_name(out->role));
+        return tool_fail(TOOL_DENIED, "--token", hint,
+            "the token is for the role %s, not for an operator", enrol_role_name(out->role));
     return TOOL_DONE;
 }
 
@@ -110,7 +110,8 @@ static int login_run(struct tool *tool, const struct tool_args *args)
 
     if (address_parse_list(bytes_from_text(args->words[0]), TOOL_META_PORT, client->addresses,
             META_CLIENT_ADDRESSES_MAX, &client->address_count) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "login", "HOST[:PORT]", "%s is no address", args->words[0]);
+        return tool_fail(
+            TOOL_USAGE, "login", "HOST[:PORT]", "%s is not a valid address", args->words[0]);
     int code = tool_operator_check_name(name);
     if (code == TOOL_DONE)
         code = token_read(args, &client->token);
@@ -118,7 +119,7 @@ static int login_run(struct tool *tool, const struct tool_args *args)
         return code;
     if (!tool_operator_place(name, client->token.cluster, &login.context))
         return tool_fail(TOOL_FAILED, "login", "set HOME, XDG_CONFIG_HOME or TIDEMQ_CONFIG",
-            "there is no place for a context");
+            "there is no directory in which to save the context");
     for (size_t i = 0, used = 0; i < client->address_count && used + 2 < TOOL_PATH_BYTES; i++) {
         if (i > 0)
             meta[used++] = ',';
@@ -135,15 +136,15 @@ static int login_run(struct tool *tool, const struct tool_args *args)
 }
 
 static const struct tool_flag flags[] = {
-    { "token", 0, TOOL_FLAG_TEXT, "TOKEN", "from `tidectl token create --role operator`" },
-    { "token-file", 0, TOOL_FLAG_TEXT, "FILE", "the same in a file" },
+    { "token", 0, TOOL_FLAG_TEXT, "TOKEN", "token from `tidectl token create --role operator`" },
+    { "token-file", 0, TOOL_FLAG_TEXT, "FILE", "read the token from this file" },
     { "name", 0, TOOL_FLAG_TEXT, "NAME", "name of the context on this host (default: default)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_login[] = {
     { "login", "", "HOST[:PORT] --token TOKEN",
-        "Gets an operator's certificate from a metadata node, and selects a context for it",
+        "Get an operator certificate from a metadata node, and select a context for the cluster",
         "tidectl login a:9701 --token TOKEN", flags, 1, 1, NULL, login_run },
     { 0 },
 };

@@ -25,7 +25,7 @@ static int look(struct run *run)
     enum status status = tool_voters_get(&run->meta, run->deadline_ns, &run->list);
 
     if (status == STATUS_UNSUPPORTED)
-        return tool_fail(TOOL_FAILED, "meta", "tidectl cluster status shows its nodes",
+        return tool_fail(TOOL_FAILED, "meta", "`tidectl cluster status` shows the metadata nodes",
             "the metadata service runs an earlier version: upgrade it first");
     return tool_meta_report(status, "meta", tls_context_refusal(run->meta.tls));
 }
@@ -64,11 +64,12 @@ static int pick(const struct voters_list *list, const char *name, struct voters_
     for (uint32_t i = 0; i < list->count; i++)
         count += bytes_equal_text(list->members[i].name, name);
     if (found == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "meta", "tidectl meta list shows all",
+        return tool_fail(TOOL_NOT_FOUND, "meta", "`tidectl meta list` shows all metadata nodes",
             "there is no metadata node %s", name);
     if (count > 1)
-        return tool_fail(TOOL_CONFLICT, "meta", "say its number under VOTER in tidectl meta list",
-            "%u metadata nodes are called %s", count, name);
+        return tool_fail(TOOL_CONFLICT, "meta",
+            "use the node's number from the VOTER column of `tidectl meta list`",
+            "%u metadata nodes are named %s", count, name);
     *out = *found;
     return TOOL_DONE;
 }
@@ -98,10 +99,10 @@ static void say_standing(const struct voters_list *list)
     struct tool_voters_count count = tool_voters_count(list);
 
     if (list->own_id != list->leader_id)
-        tool_say("note: no leader answers; this is what voter %" PRIu64 " sees", list->own_id);
+        tool_say("note: no leader responds; this is the view of voter %" PRIu64, list->own_id);
     if (count.voters == 1 && list->count == 2)
-        tool_say("note: two voters survive less than one, so the newcomer votes when a third node "
-                 "has joined");
+        tool_say("note: two voters are less available than one, so the new node becomes a voter "
+                 "only when a third node has joined");
     else if (count.voters > 1 && count.spare == 0)
         tool_say("note: %u of %u voters are alive, and %u are needed", count.alive, count.voters,
             count.voters / 2 + 1);
@@ -154,11 +155,12 @@ static int print_outcome(
 static int report(const struct tool_answer *answer, const char *what)
 {
     if (answer->status == STATUS_AGAIN || answer->status == STATUS_TIMEOUT)
-        return tool_fail(TOOL_UNCERTAIN, what, "the same command goes on with it",
-            "not done when the time was over%s%s", answer->text[0] != 0 ? ": " : "", answer->text);
+        return tool_fail(TOOL_UNCERTAIN, what, "run the same command again to continue",
+            "the change was not finished when the timeout expired%s%s",
+            answer->text[0] != 0 ? ": " : "", answer->text);
     if (answer->status == STATUS_NOT_LEADER)
-        return tool_fail(TOOL_UNREACHABLE, what, "start voters until most of them run",
-            "nobody leads, so nothing can be changed");
+        return tool_fail(TOOL_UNREACHABLE, what, "start voters until a majority is running",
+            "the metadata service has no leader, so nothing can be changed");
     return tool_meta_report(answer->status, what, answer->text);
 }
 
@@ -195,7 +197,8 @@ static int change(struct run *run, enum voters_action action, const struct voter
 static void say_even(uint32_t voter_count)
 {
     if (voter_count % 2 == 0)
-        tool_say("note: %u voters survive no more failures than %u; go on to an odd number",
+        tool_say("note: %u voters tolerate no more failures than %u; add or remove a voter to get "
+                 "an odd number",
             voter_count, voter_count - 1);
 }
 
@@ -284,7 +287,9 @@ static int transfer(struct tool *tool, const struct tool_args *args)
                 : leader->id == before ? "unchanged"
                                        : "leads");
     }
-    return code != TOOL_DONE ? code : tool_meta_report(STATUS_UNAVAILABLE, "meta", "nobody leads");
+    return code != TOOL_DONE
+               ? code
+               : tool_meta_report(STATUS_UNAVAILABLE, "meta", "the metadata service has no leader");
 }
 
 static int snapshot(struct tool *tool, const struct tool_args *args)
@@ -345,7 +350,8 @@ static int join_explain(struct run *run)
         json_put_text(object, "command", line);
         return tool_print_json(run->tool, object);
     }
-    tool_say("on the new host, with a TOKEN of `tidectl token create --role meta`:");
+    tool_say(
+        "create a TOKEN with `tidectl token create --role meta`, then run this on the new host:");
     printf("%s\n", line);
     return TOOL_DONE;
 }
@@ -364,34 +370,37 @@ static int join(struct tool *tool, const struct tool_args *args)
             return print_outcome(&run, member, NULL, "joined");
         if (!tool_pause(tool, LOOK_MS, run.deadline_ns - 2 * LOOK_MS * 1000000u))
             return tool_fail(member == NULL ? TOOL_NOT_FOUND : TOOL_UNCERTAIN, args->words[0],
-                "its log says what it waits for; tidectl meta remove gives a join up", "%s",
-                member == NULL     ? "no metadata node of this name has asked to join"
-                : member->is_alive ? "it has not caught up yet"
-                                   : "it began to join, and does not answer");
+                "the node's log says what it is waiting for; `tidectl meta remove` cancels the "
+                "join",
+                "%s",
+                member == NULL     ? "no metadata node with this name has asked to join"
+                : member->is_alive ? "the node has not caught up yet"
+                                   : "the node started to join, but does not respond");
         code = look(&run);
     }
     return code;
 }
 
 const struct tool_command tool_cmd_meta[] = {
-    { "meta", "list", "", "Shows the metadata nodes: role, liveness, lag, and whether states agree",
+    { "meta", "list", "",
+        "List the metadata nodes with their role, liveness and lag, and whether their states agree",
         "tidectl meta list -o json", NULL, 0, 0, NULL, list },
     { "meta", "join", "[NODE]",
-        "Prints how a new metadata node is started; with NODE, waits until that one has caught up",
+        "Print the command that starts a new metadata node; with NODE, wait until it has caught up",
         "tidectl meta join meta-4 --timeout 5m", NULL, 0, 1, NULL, join },
     { "meta", "promote", "NODE",
-        "Gives a non-voter a vote; up to three voters get it by themselves",
+        "Promote a non-voter to a voter; up to three voters are promoted automatically",
         "tidectl meta promote meta-4", NULL, 1, 1, NULL, promote },
     { "meta", "remove", "NODE",
-        "Takes a metadata node out for ever, running or not, if the others keep their majority",
+        "Remove a metadata node permanently, if the remaining voters still form a majority",
         "tidectl meta remove meta-2 --dry-run", NULL, 1, 1, NULL, remove_one },
-    { "meta", "transfer", "[NODE]", "Hands the lead to that voter, or to any other",
+    { "meta", "transfer", "[NODE]", "Transfer the leadership to NODE, or to any other voter",
         "tidectl meta transfer meta-3", NULL, 0, 1, NULL, transfer },
     { "meta", "snapshot", "[NODE]",
-        "Makes the state durable and trims the Raft log, on that node or on all that are well",
+        "Take a snapshot and trim the Raft log, on NODE or on all healthy metadata nodes",
         "tidectl meta snapshot", NULL, 0, 1, NULL, snapshot },
     { "meta", "recover", "",
-        "Recovers stale metadata from the storage nodes, and reports what is gone",
+        "Recover stale metadata from the storage nodes, and report what cannot be recovered",
         "tidectl meta recover --dry-run", cmd_meta_recover_flags, 0, 0, NULL, cmd_meta_recover },
     { 0 },
 };

@@ -17,12 +17,11 @@
 
 const struct tool_flag cmd_meta_recover_flags[] = {
     { "keep", 0, TOOL_FLAG_TEXT, "NODE",
-        "the voter whose state is kept; default: the one that lacks least" },
+        "keep the state of this voter (default: the one that is missing the least)" },
     { "storage", 0, TOOL_FLAG_LIST, "HOST:PORT",
-        "a storage node that neither the voters nor the other storage nodes know; may be "
-        "repeated" },
+        "also ask this storage node, which the cluster has forgotten; can be repeated" },
     { "force", 0, TOOL_FLAG_BOOL, "",
-        "go on without storage nodes that do not answer: what only they have is lost" },
+        "skip storage nodes that do not respond; data that only they have is lost" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -71,7 +70,7 @@ static void holdings_add(struct recovery *run, const struct meta_node *node, boo
         writer_blob(&run->holdings, answer);
         note_asked(run, holdings.node);
     } else {
-        tool_say("%.*s does not answer", TEXT(node->rpc));
+        tool_say("%.*s does not respond", TEXT(node->rpc));
     }
 }
 
@@ -122,7 +121,7 @@ static int holdings_gather(struct recovery *run, bool pauses)
     run->order.holdings = writer_slice(&run->holdings);
     if (run->holdings.failed)
         return tool_fail(TOOL_REFUSED, WHAT, "restore a backup into a new cluster",
-            "the lists of the storage nodes' segments are larger than %u MiB",
+            "the segment lists of the storage nodes are larger than %u MiB",
             FRAME_PAYLOAD_BYTES_MAX >> 20);
     return TOOL_DONE;
 }
@@ -188,8 +187,8 @@ static int choose(struct recovery *run)
         run->kept = member;
     }
     if (run->kept == NULL)
-        return tool_fail(TOOL_NOT_FOUND, WHAT, "tidectl cluster health names the stale voters",
-            "no stale voter of the name %s answers", wanted == NULL ? "given" : wanted);
+        return tool_fail(TOOL_NOT_FOUND, WHAT, "`tidectl cluster health` names the stale voters",
+            "no stale voter with the name %s responds", wanted == NULL ? "given" : wanted);
     return order_give(run, run->kept, true);
 }
 
@@ -265,11 +264,12 @@ static int print_outcome(const struct recovery *run, const char *outcome)
         return print_json(run, outcome);
     print_items(run, stdout);
     if (run->kept == NULL)
-        printf("%s: a voter has every command, or none is known to be stale. See `tidectl cluster "
-               "health`.\n",
+        printf("%s: no recovery is needed, because a voter is up to date or no voter is known to "
+               "be stale. See `tidectl cluster health`.\n",
             outcome);
     else
-        printf("%s: the cluster goes on with the state of %.*s\n", outcome, TEXT(run->kept->name));
+        printf(
+            "%s: the cluster continues with the state of %.*s\n", outcome, TEXT(run->kept->name));
     return TOOL_DONE;
 }
 
@@ -277,9 +277,8 @@ static void say_absent(const struct recovery *run)
 {
     for (uint32_t i = 0; i < run->list.count; i++) {
         if (run->list.members[i].role == VOTERS_ROLE_VOTER && !run->standings[i].has_answered)
-            tool_say(
-                "%.*s does not answer. If it can be started, start it instead: it may have every"
-                " command. After a recovery its state is overwritten.",
+            tool_say("%.*s does not respond. If you can start it, do that instead: it may have all "
+                     "metadata changes. A recovery overwrites its state.",
                 TEXT(run->list.members[i].name));
     }
 }
@@ -292,8 +291,9 @@ static int recover(struct recovery *run)
 
     if (!tool_args_has(run->args, "yes"))
         print_items(run, stderr);
-    int code = tool_confirm(run->args, WHAT, "--dry-run shows what is gone",
-        "the forgotten commands are given up", "give up the forgotten commands");
+    int code = tool_confirm(run->args, WHAT, "--dry-run shows what would be lost",
+        "metadata changes that cannot be recovered would be lost",
+        "Discard the metadata changes that cannot be recovered");
     if (code == TOOL_DONE)
         code = holdings_gather(run, true);
     if (code == TOOL_DONE)
@@ -302,7 +302,7 @@ static int recover(struct recovery *run)
         return code;
     tool_meta_call(&run->meta, META_BARRIER, BYTES_NONE, tool_deadline_ns(run->tool), &barrier);
     if (barrier.status != STATUS_OK)
-        tool_say("no leader has been elected yet: a majority of the voters has to run");
+        tool_say("no leader has been elected yet: a majority of the voters must be running");
     return print_outcome(run, "recovered");
 }
 

@@ -61,7 +61,7 @@ static int fetch(struct tool_meta *meta, struct reader *out)
 
     if (cluster == NULL || cluster->cluster.format < OPERATORS_FORMAT)
         return tool_fail(TOOL_CONFLICT, "operator", "tidectl upgrade status",
-            "operators are known from format %u on", OPERATORS_FORMAT);
+            "this command needs cluster format %u or later", OPERATORS_FORMAT);
     tool_meta_call(meta, META_OPERATORS, BYTES_NONE, tool_deadline_ns(meta->tool), &answer);
     for (struct reader in = { answer.result }; answer.status == STATUS_OK && reader_left(&in) > 0;)
         answer.status = operators_decode(&in, &entry);
@@ -101,8 +101,9 @@ static int find(struct reader in, const char *word, struct operators_entry *out)
         valid_count += entry.revoked_ms == 0;
     }
     if (valid_count > 1)
-        return tool_fail(TOOL_CONFLICT, "operator", "name it by its id: tidectl operator list",
-            "%u operators are called %s", valid_count, word);
+        return tool_fail(TOOL_CONFLICT, "operator",
+            "use the operator's id from `tidectl operator list`", "%u operators are named %s",
+            valid_count, word);
     if (count > 0 ||
         text_parse_hex(bytes_from_text(word), out->uuid.bytes, sizeof(out->uuid)) == STATUS_OK)
         return TOOL_DONE;
@@ -137,8 +138,8 @@ static int revoke_one(struct tool *tool, const struct tool_args *args)
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, what, answer.text);
     if (is_self(meta, entry.uuid))
-        tool_say("note: that was your own certificate, so this context no longer works. Another "
-                 "operator can make a token for `tidectl login`");
+        tool_say("note: you revoked your own certificate, so this context no longer works. Another "
+                 "operator can create a token for `tidectl login`");
     const char *outcome = answer.text[0] != 0 ? answer.text : "revoked";
     if (tool->output != TOOL_JSON) {
         printf("%s %s\n", what, outcome);
@@ -151,10 +152,11 @@ static int revoke_one(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_command tool_cmd_operator[] = {
-    { "operator", "list", "", "Shows who has logged in, or has used an operator's certificate",
+    { "operator", "list", "",
+        "List the operators that have logged in or have used an operator certificate",
         "tidectl operator list -o json", NULL, 0, 0, &operators, list },
     { "operator", "revoke", "NAME|ID [--dry-run] [--yes]",
-        "Has every node refuse an operator's certificate for ever; the last one needs --yes",
+        "Revoke an operator's certificate permanently; revoking the last operator needs --yes",
         "tidectl operator revoke operator-2", NULL, 1, 1, &operators, revoke_one },
     { 0 },
 };

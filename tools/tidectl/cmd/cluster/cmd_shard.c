@@ -149,17 +149,17 @@ static int show(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag loss_flags[] = {
     { "force", 0, TOOL_FLAG_BOOL, "",
-        "do not wait for a storage node that is only down: what it alone has is lost" },
+        "do not wait for a storage node that is down; data that only it has is lost" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_shard[] = {
-    { "shard", "list", "", "Lists the shards: owner, where it should be, replicas",
+    { "shard", "list", "", "List the shards with their owner, intended owner and replicas",
         "tidectl shard list", NULL, 0, 0, &shards, tool_kind_list },
-    { "shard", "show", "NAME|ID", "Shows the segments of one shard",
+    { "shard", "show", "NAME|ID", "Show the segments of a shard",
         "tidectl shard show default-s0 -o json", NULL, 1, 1, &shards, show },
     { "shard", "accept-loss", "NAME|ID [--dry-run] [--force] [--yes]",
-        "Gives up records which no replica has any more, so that a shard opens or a drain ends",
+        "Accept the loss of records that no replica has, so that a shard opens or a drain finishes",
         "tidectl shard accept-loss default-s0 --dry-run", loss_flags, 1, 1, &shards,
         cmd_shard_accept_loss },
     { 0 },

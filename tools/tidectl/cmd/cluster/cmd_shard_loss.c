@@ -78,8 +78,8 @@ static int look_at(struct look *look)
             return TOOL_DONE;
         if (!tool_pause(look->tool, AGAIN_MS, deadline_ns))
             return tool_fail(TOOL_UNREACHABLE, "shard",
-                "`tidectl cluster status` shows who is there",
-                "the compute node that should own %s does not answer", look->wanted);
+                "`tidectl cluster status` shows which nodes are running",
+                "the compute node that should own %s does not respond", look->wanted);
     }
 }
 
@@ -221,11 +221,11 @@ static void print_loss(const struct look *look, uint8_t number)
     else if (count > 0)
         printf("%" PRIu64 " entries were acknowledged and are missing\n", count);
     else
-        printf("nothing is known to be missing, but nodes that are gone may have had more\n");
+        printf("no entries are known to be missing, but the lost nodes may have had more\n");
     if (loss->is_open && after != NULL)
-        printf("all that was stored up to %s is kept\n", after);
+        printf("everything that was stored up to %s is kept\n", after);
     else if (after != NULL && before != NULL)
-        printf("they were stored between %s and %s\n", after, before);
+        printf("the missing entries were stored between %s and %s\n", after, before);
     for (uint8_t i = 0; i < loss->replica_count; i++) {
         if (!loss->replicas[i].is_there || !loss->is_open)
             json_put_text(json_at(json_get(object, "replicas"), i), "entries", NULL);
@@ -245,7 +245,8 @@ static void print_need(const struct look *look)
     while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
         live += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE;
     if (live < wanted)
-        printf("%u storage nodes serve and a shard needs %u to open: add new ones\n", live, wanted);
+        printf("%u storage nodes are serving, but the shard needs %u to open: add storage nodes\n",
+            live, wanted);
 }
 
 static void print_losses(const struct look *look)
@@ -253,7 +254,7 @@ static void print_losses(const struct look *look)
     for (uint8_t i = 0; i < look->report.loss_count; i++)
         print_loss(look, i);
     if (look->report.has_more)
-        printf("and more of this kind\n");
+        printf("more entries are missing than are listed here\n");
     if (look->report.loss_count > 0)
         print_need(look);
 }
@@ -284,21 +285,23 @@ static int refuse(const struct look *look)
     away_text(look, away, sizeof(away));
     switch ((enum shard_report_state)look->report.state) {
     case SHARD_REPORT_SERVES:
-        return tool_fail(TOOL_CONFLICT, look->name, NULL, "nothing to accept: the shard is served");
+        return tool_fail(
+            TOOL_CONFLICT, look->name, NULL, "nothing to accept: the shard is serving");
     case SHARD_REPORT_OPENS:
-        return tool_fail(TOOL_CONFLICT, look->name, "`tidectl cluster status` shows who is there",
+        return tool_fail(TOOL_CONFLICT, look->name,
+            "`tidectl cluster status` shows which nodes are running",
             "nothing to accept: the shard is opening, and nothing is known to be missing");
     case SHARD_REPORT_DIFFERS:
         return tool_fail(TOOL_CONFLICT, look->name,
-            "stop the node whose disk is wrong, then `tidectl storage remove NODE`",
-            "replicas hold different records at the same place");
+            "stop the node whose data is wrong, then run `tidectl storage remove NODE`",
+            "the replicas hold different records at the same position");
     case SHARD_REPORT_WAITS:
         if (look->is_forced)
             break;
         return tool_fail(TOOL_CONFLICT, look->name,
-            "start it; if its disk is lost, `tidectl storage remove NODE`; --force gives up what "
-            "it has",
-            "down, and may have all that is missing: %s", away);
+            "start these nodes; if a disk is lost, run `tidectl storage remove NODE`; --force "
+            "accepts the loss of their data",
+            "these storage nodes are down and may have all the missing data: %s", away);
     case SHARD_REPORT_LOST:
         break;
     }
@@ -376,16 +379,16 @@ int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
         if (tool->output == TOOL_JSON)
             return print_json(&look, has_loss ? "would be accepted" : "nothing to accept");
         if (has_loss)
-            printf("would be: shard %s %s without what is missing\n", look.name,
-                look.is_served ? "served on, and its segments copied," : "opened");
+            printf("would be: shard %s %s without the missing entries\n", look.name,
+                look.is_served ? "kept in service, and its segments copied," : "opened");
         else
             (void)refuse(&look);
         return TOOL_DONE;
     }
     code = refuse(&look);
     if (code == TOOL_DONE)
-        code = tool_confirm(args, look.name, "--dry-run shows what is lost", "records are given up",
-            "go on without what is missing");
+        code = tool_confirm(args, look.name, "--dry-run shows what would be lost",
+            "the missing records would be lost", "Accept the loss of the missing records");
     if (code == TOOL_DONE)
         code = accept_each(&look);
     if (code != TOOL_DONE)

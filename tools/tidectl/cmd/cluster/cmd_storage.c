@@ -119,14 +119,14 @@ int cmd_storage_find(
         *out = *node;
     }
     if (best_rank == 0)
-        return tool_fail(TOOL_NOT_FOUND, "storage", "tidectl storage list shows all",
-            "there is no node %s", name);
+        return tool_fail(TOOL_NOT_FOUND, "storage",
+            "`tidectl storage list` shows all storage nodes", "there is no node %s", name);
     if (best_rank == 1)
         return tool_fail(tool_exit_of(STATUS_INVALID), "storage",
-            "tidectl storage list shows those", "%s is no storage node", name);
+            "`tidectl storage list` shows all storage nodes", "%s is not a storage node", name);
     if (best_rank > 2 && count > 1)
-        return tool_fail(TOOL_CONFLICT, "storage", "name it by its id: tidectl storage list",
-            "%u storage nodes are called %s", count, name);
+        return tool_fail(TOOL_CONFLICT, "storage", "use the node's id from `tidectl storage list`",
+            "%u storage nodes are named %s", count, name);
     return TOOL_DONE;
 }
 
@@ -209,8 +209,8 @@ static const struct tool_kind nodes = { "node", META_TABLE_NODE, false, NULL, co
 static void say_lost(const struct meta_node *node, uint64_t count, const char *verb)
 {
     if (count > 0)
-        tool_say("%" PRIu64 " segments %s lost with %.*s, which had their last copy: `tidectl shard"
-                 " accept-loss SHARD --dry-run` says what is missing",
+        tool_say("%" PRIu64 " segments %s lost with %.*s, which had their last replica: `tidectl "
+                 "shard accept-loss SHARD --dry-run` shows what is missing",
             count, verb, (int)node->name.size_bytes, (const char *)node->name.base);
 }
 
@@ -244,8 +244,8 @@ static int list(struct tool *tool, const struct tool_args *args)
         json_append(array, object);
     }
     if (copies.blocked_count > 0)
-        tool_say("%" PRIu64
-                 " segments wait for a node that can take a copy: `tidectl storage join`",
+        tool_say("%" PRIu64 " segments wait for a node that can take a replica: add one with "
+                 "`tidectl storage join`",
             copies.blocked_count);
     return tool_print(tool, columns, array, NULL);
 }
@@ -278,8 +278,8 @@ static int join(struct tool *tool, const struct tool_args *args)
     while ((node = find_serving(&meta.view, args->words[0])) == NULL) {
         if (!tool_pause(tool, LOOK_MS, deadline_ns))
             return tool_fail(TOOL_NOT_FOUND, "storage join",
-                "the node's own log says why; `tidectl storage join` makes a token",
-                "no storage node %s serves yet", args->words[0]);
+                "the node's log says why; `tidectl storage join` creates a token",
+                "no storage node named %s is serving yet", args->words[0]);
     }
     if (tool->output == TOOL_JSON)
         return tool_print_json(tool, cmd_storage_json(&meta.view, node));
@@ -306,16 +306,17 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     (void)text_format(what, sizeof(what), "node %s", args->words[0]);
     if (tool->is_dry_run && cmd_storage_is_there(&node) &&
         strcmp(state_name(&node, holding), "drained") != 0)
-        return tool_fail(TOOL_CONFLICT, what, "empty it first: tidectl storage drain",
-            "it is there, and not drained");
+        return tool_fail(TOOL_CONFLICT, what, "run `tidectl storage drain` first",
+            "the node is running and is not drained");
     if (!tool->is_dry_run)
         tool_meta_command(meta, &command, tool_deadline_ns(tool), &answer);
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, what, answer.text);
     say_lost(&node, holding.only_count, tool->is_dry_run ? "would be" : "are");
     if (holding.count > holding.only_count)
-        tool_say("%" PRIu64
-                 " segments %s a copy until other nodes have taken it: `tidectl storage list`",
+        tool_say(
+            "%" PRIu64
+            " segments %s a replica until other nodes have copied them: see `tidectl storage list`",
             holding.count - holding.only_count, tool->is_dry_run ? "would lack" : "lack");
     tool_usable_without(meta, &node);
     const char *outcome = answer.text[0] != 0 ? answer.text : "removed";
@@ -331,50 +332,51 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 
 #define FLAG_NO_WAIT                                                                               \
     {                                                                                              \
-        "no-wait", 0, TOOL_FLAG_BOOL, "",                                                          \
-            "return at once; else it waits to the end, or for --timeout"                           \
+        "no-wait", 0, TOOL_FLAG_BOOL, "", "return immediately instead of waiting for the result"   \
     }
 
 static const struct tool_flag list_flags[] = {
-    { "all", 0, TOOL_FLAG_BOOL, "", "also removed nodes that no segment names" },
+    { "all", 0, TOOL_FLAG_BOOL, "", "also list removed nodes to which no segment refers" },
     { 0 },
 };
 static const struct tool_flag join_flags[] = {
-    { "ttl", 0, TOOL_FLAG_DURATION, "TIME", "how long the token is good (default 15m)" },
-    { "uses", 0, TOOL_FLAG_NUMBER, "N", "how many nodes may join with it (default 1)" },
+    { "ttl", 0, TOOL_FLAG_DURATION, "TIME", "how long the token is valid (default 15m)" },
+    { "uses", 0, TOOL_FLAG_NUMBER, "N", "how many nodes can join with the token (default 1)" },
     { 0 },
 };
 static const struct tool_flag wait_flags[] = { FLAG_NO_WAIT, { 0 } };
 static const struct tool_flag rebalance_flags[] = {
     FLAG_NO_WAIT,
-    { "off", 0, TOOL_FLAG_BOOL, "", "switch it off; repair, drains and zones go on" },
+    { "off", 0, TOOL_FLAG_BOOL, "",
+        "disable rebalancing; repair, drains and moves between zones continue" },
     { 0 },
 };
 
 const struct tool_command tool_cmd_storage[] = {
-    { "storage", "list", "[--all]", "Shows the storage nodes: state, zone, segments and space",
+    { "storage", "list", "[--all]",
+        "List the storage nodes with their state, zone, segments and space",
         "tidectl storage list -o json", list_flags, 0, 0, &nodes, list },
     { "storage", "join", "[NODE]",
-        "Makes a token and says how a new node is started; with NODE, waits until that one serves",
+        "Print a token and the command that starts a new node; with NODE, wait until it serves",
         "tidectl storage join --uses 2", join_flags, 0, 1, NULL, join },
     { "storage", "drain", "NODE [--no-wait]",
-        "Copies all that a node holds to the others, and gives it nothing new",
+        "Move all data of a node to other nodes, and give it no new data",
         "tidectl storage drain storage-1", wait_flags, 1, 1, &nodes, cmd_storage_drain },
     { "storage", "undrain", "NODE",
-        "Takes a drain or a replacement back; what has moved stays where it is",
+        "Cancel a drain or a replacement; data that has already moved stays where it is",
         "tidectl storage undrain storage-1", NULL, 1, 1, &nodes, cmd_storage_undrain },
     { "storage", "replace", "OLD NEW [--no-wait]",
-        "Gives NEW the copies that OLD has or had, then removes OLD for ever",
+        "Copy the replicas of node OLD to node NEW, then remove OLD permanently",
         "tidectl storage replace storage-2 storage-4", wait_flags, 2, 2, &nodes,
         cmd_storage_replace },
     { "storage", "remove", "NODE",
-        "Gives up a node that is drained, or lost for ever: nobody waits for what only it had",
+        "Remove a drained or lost node permanently; data that only this node had is lost",
         "tidectl storage remove storage-2 --dry-run", NULL, 1, 1, &nodes, remove_one },
     { "storage", "rebalance", "[--off] [--no-wait]",
-        "Switches on that the nodes' used space is evened out, and waits until it is",
+        "Enable storage rebalancing, and wait until the used space is balanced",
         "tidectl storage rebalance", rebalance_flags, 0, 0, &nodes, cmd_storage_rebalance },
     { "storage", "scrub", "NODE|--all [--no-wait] [--inject [--dry-run] [--yes]]",
-        "Checks every block of a storage node now, and mends bad ones from the other replicas",
+        "Check every block of a storage node now, and repair corrupt blocks from other replicas",
         "tidectl storage scrub --all", cmd_storage_scrub_flags, 0, 1, &nodes, cmd_storage_scrub },
     { 0 },
 };

@@ -74,11 +74,11 @@ static int look_for_losses(const struct progress *progress)
         return TOOL_DONE;
     }
     (void)text_format(hint, sizeof(hint),
-        "all else goes on; `tidectl shard accept-loss %s --dry-run` shows what is lost, and without"
-        " --dry-run gives it up",
+        "other moves continue; `tidectl shard accept-loss %s --dry-run` shows the loss, and "
+        "without --dry-run accepts it",
         name);
     return tool_fail(TOOL_CONFLICT, progress->what, hint,
-        "segment %u of shard %s cannot move: no replica has one of its blocks", loss->segment.seq,
+        "segment %u of shard %s cannot move: one of its blocks is on no replica", loss->segment.seq,
         name);
 }
 
@@ -91,8 +91,9 @@ static void tell_if_stuck(struct progress *progress, uint64_t count, uint64_t no
     progress->still_count = count;
     progress->still_bytes = sum_bytes;
     if (now_ms >= progress->still_ms + STUCK_MS)
-        tool_say("%s: nothing has moved for %" PRIu64 " s: see `tidectl cluster health`, and"
-                 " repair.stalled in the metadata leader's log",
+        tool_say("%s: nothing has moved for %" PRIu64
+                 " s: run `tidectl cluster health`, and look for repair.stalled in the metadata "
+                 "leader's log",
             progress->what, (now_ms - progress->still_ms) / 1000);
 }
 
@@ -122,15 +123,17 @@ static int progress_step(struct progress *progress, uint64_t count, const char *
     }
     if (tool_pause(tool, LOOK_MS, progress->deadline_ns))
         return TOOL_DONE;
-    return tool_fail(TOOL_UNCERTAIN, progress->what, "it goes on: the same command waits again",
-        "%" PRIu64 " segments %s when the time was over", count, state);
+    return tool_fail(TOOL_UNCERTAIN, progress->what,
+        "the work continues; run the same command to wait again",
+        "%" PRIu64 " segments %s when the timeout expired", count, state);
 }
 
 static int refuse_blocked(const char *what, uint64_t count)
 {
     return tool_fail(TOOL_REFUSED, what,
-        "it goes on when one is added, started or has space: tidectl storage list",
-        "no storage node can take a copy of %" PRIu64 " segments", count);
+        "the work continues when you add or start a storage node, or free space; see `tidectl "
+        "storage list`",
+        "no storage node can take a replica of %" PRIu64 " segments", count);
 }
 
 /* ---- emptying a node ------------------------------------------------------------------------- */
@@ -138,9 +141,9 @@ static int refuse_blocked(const char *what, uint64_t count)
 static int refuse_last_copies(const char *what, uint64_t count)
 {
     return tool_fail(TOOL_CONFLICT, what,
-        "start the storage nodes that are down; if its disk is lost, `tidectl storage remove` gives"
-        " up what only it had",
-        "it is down, and no other node that serves has %" PRIu64 " of its segments", count);
+        "start the storage nodes that are down; if this node's disk is lost, run `tidectl storage "
+        "remove`, which loses the data that only this node had",
+        "the node is down, and %" PRIu64 " of its segments are on no other serving node", count);
 }
 
 /* What it waits for. Segments that are lost with a removed node never go. */
@@ -153,7 +156,7 @@ static uint64_t left_count(const struct meta_node *node, struct cmd_storage_hold
 static const char *left_words(const struct meta_node *node, struct cmd_storage_holding holding)
 {
     if (node->state == META_NODE_LOST && holding.alone_count > 0)
-        return "are left, some of them on no node that serves";
+        return "are left, some of them on no serving node";
     return holding.open_count > 0 ? "are left, some of them still open" : "are left";
 }
 
@@ -173,7 +176,8 @@ static int wait_empty(struct progress *progress, struct uuid uuid)
         const struct meta_node *node = tool_view_node(&meta->view, uuid);
         bool is_leaving = node != NULL && meta_node_is_leaving(node);
         if (!is_leaving && is_confirmed)
-            return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody took the drain back");
+            return tool_fail(
+                TOOL_CONFLICT, progress->what, NULL, "another command cancelled the drain");
         struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, uuid);
         count = is_leaving ? left_count(node, holding) : 0;
         if (count == 0 && !is_confirmed)
@@ -244,7 +248,7 @@ static int set_mark(struct tool *tool, const struct tool_args *args, struct meta
     if (code != TOOL_DONE)
         return code;
     if (waits && uuid_is_zero(node.replaced_by))
-        tool_say("it holds nothing now: `tidectl storage remove %s` takes it out for ever",
+        tool_say("the node holds no data now: `tidectl storage remove %s` removes it permanently",
             args->words[0]);
     return tell_outcome(&progress, node.uuid, holding.count, waits ? words->done : words->begun);
 }
@@ -293,20 +297,22 @@ static int wait_even(struct progress *progress)
     int code = TOOL_DONE;
 
     while (code == TOOL_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled))
-        code = progress_step(progress, cmd_storage_repairing(&meta->view), "are on their way");
+        code = progress_step(progress, cmd_storage_repairing(&meta->view), "are being moved");
     if (code == TOOL_DONE)
         code = tool_meta_look(meta, progress->what);
     if (code == TOOL_DONE && copies.blocked_count > 0)
         return refuse_blocked(progress->what, copies.blocked_count);
     if (code == TOOL_DONE && !copies.rebalances)
-        return tool_fail(TOOL_CONFLICT, progress->what, NULL, "somebody switched it off");
+        return tool_fail(
+            TOOL_CONFLICT, progress->what, NULL, "another command disabled rebalancing");
     for (const struct meta_row *row = NULL;
          code == TOOL_DONE && (row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
         if (row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
             !cmd_storage_is_there(&row->node))
             return tool_fail(TOOL_CONFLICT, progress->what,
-                "start, replace or remove it: it goes on then", "it waits while %.*s is down",
-                (int)row->node.name.size_bytes, (const char *)row->node.name.base);
+                "start, replace or remove that node; rebalancing then continues",
+                "rebalancing waits while %.*s is down", (int)row->node.name.size_bytes,
+                (const char *)row->node.name.base);
     }
     return code;
 }
@@ -329,7 +335,7 @@ int cmd_storage_rebalance(struct tool *tool, const struct tool_args *args)
     if (code != TOOL_DONE)
         return code;
     if (tool->output != TOOL_JSON) {
-        printf("rebalance %s%s\n", outcome, waits ? ": nothing more is worth moving" : "");
+        printf("rebalance %s%s\n", outcome, waits ? ": no more segments need to move" : "");
         return TOOL_DONE;
     }
     struct json_value *object = json_make_object();

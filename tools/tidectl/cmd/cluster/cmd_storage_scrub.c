@@ -14,10 +14,10 @@
 #define INJECT_REPLICAS 3u
 
 const struct tool_flag cmd_storage_scrub_flags[] = {
-    { "all", 0, TOOL_FLAG_BOOL, "", "every storage node, at the same time" },
-    { "no-wait", 0, TOOL_FLAG_BOOL, "", "start it, and show how it stands" },
+    { "all", 0, TOOL_FLAG_BOOL, "", "scrub all storage nodes at the same time" },
+    { "no-wait", 0, TOOL_FLAG_BOOL, "", "start the scrub, show its progress and return" },
     { "inject", 0, TOOL_FLAG_BOOL, "",
-        "first damage one block that two other nodes have, to see it found and mended" },
+        "test the repair: first corrupt one block that two other nodes also have" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -137,15 +137,16 @@ static int inject(struct run *run, const struct tool_args *args)
 
     if (!choose_block(tool->service, target->node.uuid, &run->injected))
         return tool_fail(TOOL_CONFLICT, target->name,
-            "tidectl cluster status shows whether all nodes serve",
-            "it has no block of which two other nodes give a healthy copy");
+            "`tidectl cluster status` shows whether all nodes are serving",
+            "the node has no block of which two other nodes have a healthy copy");
     tool_say("%s block %llu of segment %u of shard %llu on %s; two other nodes have it",
-        tool->is_dry_run ? "would damage" : "damages", (unsigned long long)block->index,
+        tool->is_dry_run ? "would corrupt" : "about to corrupt", (unsigned long long)block->index,
         block->segment.seq, (unsigned long long)block->segment.shard.value, target->name);
     if (tool->is_dry_run)
         return TOOL_DONE;
     int code = tool_confirm(args, target->name, "add --yes",
-        "one copy of a block is damaged on its disk", "Damage this copy?");
+        "one copy of a block on this node's disk would be corrupted",
+        "Corrupt this copy of the block");
     if (code != TOOL_DONE)
         return code;
     do
@@ -154,14 +155,14 @@ static int inject(struct run *run, const struct tool_args *args)
     target->number = target->state.running.number;
     if (target->status == STATUS_IN_USE || target->status == STATUS_CONFLICT)
         return tool_fail(TOOL_CONFLICT, target->name,
-            "tidectl storage scrub NODE waits for a scrub, and mends",
-            "a scrub is under way there, or the copy is damaged already");
+            "`tidectl storage scrub NODE` waits for the scrub and repairs the block",
+            "a scrub is already running on this node, or the copy is already corrupt");
     if (target->status == STATUS_FULL)
         return tool_fail(TOOL_REFUSED, target->name, NULL,
-            "its disk is nearly full or has failed: it could not mend the block");
+            "the node's disk is nearly full or has failed, so the node could not repair the block");
     if (target->status != STATUS_OK)
         return tool_fail(tool_exit_of(target->status), target->name,
-            "tidectl storage scrub NODE mends the block, should it be damaged", "%s",
+            "if the block was corrupted, `tidectl storage scrub NODE` repairs it", "%s",
             status_text(target->status));
     return TOOL_DONE;
 }
@@ -273,21 +274,23 @@ static struct json_value *result_json(const struct run *run)
 static int judge(const struct target *target, bool waits)
 {
     if (target->status == STATUS_VERSION)
-        return tool_fail(TOOL_CONFLICT, target->name, "upgrade it", "its version cannot scrub");
+        return tool_fail(TOOL_CONFLICT, target->name, "upgrade the node",
+            "the node's version does not support scrubs");
     if (target->status != STATUS_OK)
         return tool_fail(
-            TOOL_UNREACHABLE, target->name, "tidectl cluster status", "it does not answer");
+            TOOL_UNREACHABLE, target->name, "tidectl cluster status", "the node does not respond");
     if (waits && !is_done(target))
-        return tool_fail(TOOL_UNCERTAIN, target->name, "the same command waits for it again",
-            "the time is over; the scrub goes on");
+        return tool_fail(TOOL_UNCERTAIN, target->name, "run the same command to wait again",
+            "the timeout expired; the scrub continues");
     if (is_damaged(target) && target->state.last.lost_blocks > 0)
-        return tool_fail(TOOL_CHECK_FAILED, target->name, "its log names them: scrub.lost",
-            "%llu blocks are damaged, and no other node has them",
+        return tool_fail(TOOL_CHECK_FAILED, target->name,
+            "the scrub.lost events in the node's log name the blocks",
+            "%llu blocks are corrupt, and no other node has them",
             (unsigned long long)target->state.last.lost_blocks);
     if (is_damaged(target))
         return tool_fail(TOOL_CHECK_FAILED, target->name,
-            "it fetches them when their segments are sealed and the other nodes are up",
-            "it has damaged blocks that could not be mended yet");
+            "the node repairs them when their segments are sealed and the other nodes are running",
+            "the node has corrupt blocks that could not be repaired yet");
     return TOOL_DONE;
 }
 
@@ -312,8 +315,8 @@ static int find_targets(struct run *run, const char *name)
     }
     if (run->count > 0)
         return TOOL_DONE;
-    return tool_fail(TOOL_NOT_FOUND, "storage scrub", "tidectl cluster status shows all",
-        "there is no storage node %s", name == NULL ? "at all" : name);
+    return tool_fail(TOOL_NOT_FOUND, "storage scrub", "`tidectl cluster status` shows all nodes",
+        "there is no storage node %s", name == NULL ? "in the cluster" : name);
 }
 
 int cmd_storage_scrub(struct tool *tool, const struct tool_args *args)
@@ -323,10 +326,10 @@ int cmd_storage_scrub(struct tool *tool, const struct tool_args *args)
 
     if (is_all == (args->word_count == 1))
         return tool_fail(TOOL_USAGE, "storage scrub", "tidectl storage scrub --all",
-            "name one node, or say --all");
+            "name one node, or use --all");
     if (is_all && injects)
         return tool_fail(TOOL_USAGE, "storage scrub", "name one node",
-            "--inject damages one copy, never all of them");
+            "--inject cannot be used with --all, because it must corrupt only one copy");
     struct run *run = (struct run *)mem_alloc(tool->mem, sizeof(*run));
     run->tool = tool;
     int code = find_targets(run, is_all ? NULL : args->words[0]);

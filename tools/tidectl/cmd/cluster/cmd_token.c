@@ -65,11 +65,12 @@ static int wish_read(const struct tool_args *args, const char *role, struct enro
         .expires_ms = tool_args_number(args, "ttl", TTL_MS_DEFAULT) };
     if (out->role == 0)
         return tool_fail(TOOL_USAGE, "--role", "compute, storage, meta or operator",
-            "it has to say who may join with the token");
+            "this flag is required and must be a valid role");
     if (uses == 0 || uses > ENROL_USES_MAX)
-        return tool_fail(TOOL_USAGE, "--uses", NULL, "it takes 1 to %u", ENROL_USES_MAX);
+        return tool_fail(
+            TOOL_USAGE, "--uses", NULL, "the value must be from 1 to %u", ENROL_USES_MAX);
     if (out->expires_ms == 0 || out->expires_ms > ENROL_TTL_MS_MAX)
-        return tool_fail(TOOL_USAGE, "--ttl", NULL, "it takes 1ms to 366d");
+        return tool_fail(TOOL_USAGE, "--ttl", NULL, "the value must be from 1ms to 366d");
     return TOOL_DONE;
 }
 
@@ -86,7 +87,7 @@ static int created_print(
         return tool_print_json(meta->tool, object);
     printf("%s\n", text);
     (void)fflush(stdout);
-    tool_say("token %s: %u use%s until %s. It is not shown again. On the new host:",
+    tool_say("token %s: %u use%s until %s. The token is not shown again. Run this on the new host:",
         json_get_text(object, "id", ""), ticket->uses, ticket->uses == 1 ? "" : "s",
         json_get_text(object, "expires", ""));
     if (token->role == ENROL_OPERATOR)
@@ -158,8 +159,8 @@ static int revoke_one(struct tool *tool, const struct tool_args *args)
     char id[ID_BYTES];
 
     if (!id_parse(args->words[0], &command.position))
-        return tool_fail(TOOL_USAGE, "token revoke", "tidectl token list shows the ids",
-            "this is neither a token nor the id of one");
+        return tool_fail(TOOL_USAGE, "token revoke", "`tidectl token list` shows the ids",
+            "the argument is neither a token nor a token id");
     (void)text_format(id, sizeof(id), "%016llx", (unsigned long long)command.position);
     int code = tool_meta_open(tool, &meta);
     if (code != TOOL_DONE)
@@ -174,22 +175,24 @@ static int revoke_one(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag create_flags[] = {
     { "role", 0, TOOL_FLAG_TEXT, "ROLE", "compute, storage, meta or operator" },
-    { "ttl", 0, TOOL_FLAG_DURATION, "TIME", "how long it is good (default 15m)" },
-    { "uses", 0, TOOL_FLAG_NUMBER, "N", "how many may join with it (default 1)" },
+    { "ttl", 0, TOOL_FLAG_DURATION, "TIME", "how long the token is valid (default 15m)" },
+    { "uses", 0, TOOL_FLAG_NUMBER, "N", "how many times the token can be used (default 1)" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
 const struct tool_command tool_cmd_token[] = {
     { "token", "create", "--role ROLE [--ttl TIME] [--uses N]",
-        "Makes a token with which a node joins, or an operator logs in",
+        "Create a token with which a node joins or an operator logs in",
         "tidectl token create --role storage --uses 3", create_flags, 0, 0, NULL, create },
     { "token", "keep", "--tokens DIR [--secret NAME --kubernetes HOST:PORT --account DIR]",
-        "Keeps a good token for each role of node in a directory, until it is stopped",
+        "Keep a valid join token for each node role in a directory; run until stopped",
         "tidectl token keep --tokens /var/lib/tidemq-tokens", cmd_container_keep_flags, 0, 0, NULL,
         cmd_container_keep },
-    { "token", "list", "", "Lists the tokens that have not expired, without their secrets",
+    { "token", "list", "",
+        "List the tokens that have not expired or been revoked, without their secrets",
         "tidectl token list", NULL, 0, 0, NULL, list },
-    { "token", "revoke", "ID|TOKEN", "Ends a token; who has joined with it stays",
+    { "token", "revoke", "ID|TOKEN",
+        "Revoke a token; nodes and operators that have already used it are not affected",
         "tidectl token revoke 1f0c9a2e7b3d4c55", NULL, 1, 1, NULL, revoke_one },
     { 0 },
 };

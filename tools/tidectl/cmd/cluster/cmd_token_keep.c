@@ -36,12 +36,15 @@ struct keeper {
 };
 
 const struct tool_flag cmd_container_keep_flags[] = {
-    { "tokens", 0, TOOL_FLAG_TEXT, "DIR", "gets the files meta, storage and compute" },
+    { "tokens", 0, TOOL_FLAG_TEXT, "DIR",
+        "directory for the token files meta, storage and compute" },
     { "ttl", 0, TOOL_FLAG_DURATION, "TIME",
-        "life of a token (default 6h); the next comes at half" },
-    { "secret", 0, TOOL_FLAG_TEXT, "NAME", "write this Secret, which is mounted at --tokens" },
-    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "the API server that has it" },
-    { "account", 0, TOOL_FLAG_TEXT, "DIR", "a service account's token, ca.crt and namespace" },
+        "lifetime of a token (default 6h); it is replaced after half of this time" },
+    { "secret", 0, TOOL_FLAG_TEXT, "NAME",
+        "write the tokens to this Kubernetes Secret, which is mounted at --tokens" },
+    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "Kubernetes API server, for --secret" },
+    { "account", 0, TOOL_FLAG_TEXT, "DIR",
+        "directory with a service account's token, ca.crt and namespace" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -68,7 +71,7 @@ static int context_find(struct keeper *keeper)
 
     if (code == TOOL_DONE && keeper->meta.context.tls[0] == 0)
         return tool_fail(TOOL_USAGE, "token keep", "`tidectl cluster prepare` selects a context",
-            "which cluster?");
+            "no cluster is selected");
     return code;
 }
 
@@ -85,7 +88,8 @@ static int operator_load(struct keeper *keeper, const struct tool_context *conte
         .certificate_pem = bytes_from_text(files.certificate),
         .ca_pem = bytes_from_text(files.ca) };
     if (!is_there)
-        code = tool_fail(TOOL_FAILED, context->tls, NULL, "no operator's certificate is there yet");
+        code = tool_fail(
+            TOOL_FAILED, context->tls, NULL, "the directory has no operator certificate yet");
     else if (keeper->meta.client == NULL)
         code = tool_meta_open(keeper->tool, &keeper->meta);
     else if (strcmp(files.certificate, keeper->certificate) != 0 &&
@@ -164,8 +168,8 @@ static int role_keep(struct keeper *keeper, size_t index, struct reader tickets,
     if (is_good(keeper, text, wish.role, tickets, now_ms))
         return TOOL_DONE;
     if (is_foreign(keeper, text))
-        return tool_fail(TOOL_CONFLICT, path, "remove it, if that cluster is gone for good",
-            "this is a token of another cluster");
+        return tool_fail(TOOL_CONFLICT, path, "delete the file if that cluster no longer exists",
+            "the file holds a token of another cluster");
     if (keeper->tool->is_dry_run) {
         outcome_print(keeper->tool, role, "would be renewed");
         return TOOL_DONE;
@@ -212,14 +216,15 @@ static int keeper_check(const struct keeper *keeper)
     const bool has_secret = keeper->secret != NULL;
 
     if (keeper->directory == NULL || !env_uv_store_exists(keeper->directory))
-        return tool_fail(TOOL_USAGE, "--tokens", NULL, "it has to name a directory that is there");
+        return tool_fail(TOOL_USAGE, "--tokens", NULL, "this flag must name an existing directory");
     if (keeper->ttl_ms < TTL_MS_MIN || keeper->ttl_ms > ENROL_TTL_MS_MAX)
-        return tool_fail(TOOL_USAGE, "--ttl", NULL, "it takes 1m to 366d");
+        return tool_fail(TOOL_USAGE, "--ttl", NULL, "the value must be from 1m to 366d");
     if (has_secret != (keeper->server.address != NULL) ||
         has_secret != (keeper->server.account != NULL))
-        return tool_fail(TOOL_USAGE, "--secret", NULL, "it goes with --kubernetes and --account");
+        return tool_fail(TOOL_USAGE, "--secret", NULL,
+            "--secret, --kubernetes and --account must be used together");
     if (has_secret && !kubernetes_name_is_good(bytes_from_text(keeper->secret)))
-        return tool_fail(TOOL_USAGE, "--secret", NULL, "this is no name of a Secret");
+        return tool_fail(TOOL_USAGE, "--secret", NULL, "the value is not a valid Secret name");
     return TOOL_DONE;
 }
 

@@ -110,7 +110,7 @@ static void step_print(const struct rollout *rollout, const struct json_value *s
 
     printf("\nThe cluster has format %u.", rollout->format);
     if (rollout->format < rollout->newest_format)
-        printf(" Until finalize, any node can go back to the version before.");
+        printf(" Until you finalize, any node can be rolled back to the previous version.");
     printf("\n");
     if (rollout->step == ROLLOUT_DONE)
         printf("All nodes run %s: there is nothing to do.\n", version);
@@ -122,7 +122,8 @@ static void step_print(const struct rollout *rollout, const struct json_value *s
         printf("Next: restart %s with %s. That is safe now.\n", next, version);
     else
         printf("Next: restart %s with %s. %s: %s.\n", next, version,
-            rollout->step == ROLLOUT_WAIT ? "Not now" : "Nothing is lost, but there is a pause",
+            rollout->step == ROLLOUT_WAIT ? "Not now"
+                                          : "No data is lost, but the restart causes a pause",
             rollout->why);
 }
 
@@ -175,10 +176,11 @@ static int finalize_print(struct tool *tool, uint32_t from, uint32_t to)
         return tool_print_json(tool, object);
     }
     if (from == to)
-        printf("upgrade unchanged: the cluster has format %u, and no node reads a later one\n", to);
-    else
         printf(
-            "upgrade %s: format %u to %u, after which no earlier version starts\n", done, from, to);
+            "upgrade unchanged: the cluster has format %u, and no node supports a newer one\n", to);
+    else
+        printf("upgrade %s: format %u to %u, after which older versions cannot start\n", done, from,
+            to);
     return TOOL_DONE;
 }
 
@@ -196,8 +198,8 @@ static int finalize(struct tool *tool, UNUSED const struct tool_args *args)
     if (code != TOOL_DONE)
         return code;
     if (rollout.refusal[0] != 0)
-        return tool_fail(TOOL_CONFLICT, WHAT, "tidectl cluster upgrade status names the next step",
-            "%s", rollout.refusal);
+        return tool_fail(TOOL_CONFLICT, WHAT,
+            "`tidectl cluster upgrade status` shows the next step", "%s", rollout.refusal);
     if (tool->is_dry_run || rollout.format == rollout.newest_format)
         return finalize_print(tool, rollout.format, rollout.newest_format);
     tool_meta_command(&meta, &command, tool_deadline_ns(tool), &answer);
@@ -213,17 +215,18 @@ int cmd_upgrade(struct tool *tool, const struct tool_args *args)
     if (strcmp(args->words[0], "finalize") == 0)
         return finalize(tool, args);
     return tool_fail(TOOL_USAGE, "cluster upgrade", "tidectl cluster upgrade status|finalize",
-        "%s is not a word here", args->words[0]);
+        "unknown argument %s", args->words[0]);
 }
 
 const struct tool_command tool_cmd_upgrade[] = {
-    { "upgrade", "status", "", "Shows versions, the next node to restart, and whether that is safe",
+    { "upgrade", "status", "",
+        "Show the versions, the next node to restart, and whether that restart is safe",
         "tidectl upgrade status -o json", NULL, 0, 0, NULL, status },
     { "upgrade", "finalize", "[--dry-run]",
-        "Raises the cluster's format once all nodes are upgraded; there is no way back",
+        "Raise the cluster format after all nodes are upgraded; this cannot be undone",
         "tidectl upgrade finalize --dry-run", NULL, 0, 0, NULL, finalize },
     { "upgrade", "pods", "--statefulset NAME... --kubernetes HOST:PORT --account DIR",
-        "In Kubernetes: restarts outdated pods one at a time, and never takes a quorum down",
+        "Restart outdated Kubernetes pods one at a time, without breaking a quorum",
         "tidectl upgrade pods --statefulset mq-meta --kubernetes api:443 --account /account",
         cmd_container_upgrade_flags, 0, 0, NULL, cmd_container_upgrade },
     { 0 },

@@ -21,9 +21,11 @@ struct upgrade {
 };
 
 const struct tool_flag cmd_container_upgrade_flags[] = {
-    { "statefulset", 0, TOOL_FLAG_LIST, "NAME", "repeat it for each one of the installation" },
-    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "the API server" },
-    { "account", 0, TOOL_FLAG_TEXT, "DIR", "a service account's token, ca.crt and namespace" },
+    { "statefulset", 0, TOOL_FLAG_LIST, "NAME",
+        "StatefulSet to upgrade; repeat for each one of the installation" },
+    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "Kubernetes API server" },
+    { "account", 0, TOOL_FLAG_TEXT, "DIR",
+        "directory with a service account's token, ca.crt and namespace" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -33,7 +35,7 @@ static int refusal_report(const char *what, uint64_t http_status, const struct j
 
     if (http_status == 401 || http_status == 403)
         code = TOOL_DENIED;
-    return tool_fail(code, what, NULL, "Kubernetes answers %u: %s", (unsigned)http_status,
+    return tool_fail(code, what, NULL, "Kubernetes returned status %u: %s", (unsigned)http_status,
         json_get_text(answer, "message", "no reason is given"));
 }
 
@@ -213,8 +215,8 @@ static int flags_check(const struct upgrade *upgrade)
 
     if (names->list_count == 0 || upgrade->server.address == NULL ||
         upgrade->server.account == NULL)
-        return tool_fail(TOOL_USAGE, "upgrade pods", "-h shows what it takes",
-            "it needs --statefulset, --kubernetes and --account");
+        return tool_fail(TOOL_USAGE, "upgrade pods", "-h lists the flags",
+            "--statefulset, --kubernetes and --account are required");
     for (unsigned i = 0; i < names->list_count; i++) {
         if (!kubernetes_name_is_good(bytes_from_text(names->list[i])))
             return tool_fail(
@@ -247,8 +249,8 @@ int cmd_container_upgrade(struct tool *tool, const struct tool_args *args)
             break;
         if (!tool_pause(tool, LOOK_MS, UINT64_MAX)) {
             if (code == TOOL_DONE)
-                code = tool_fail(TOOL_FAILED, "upgrade pods", "run it again to continue",
-                    "--timeout is over, and not all pods are up to date and ready");
+                code = tool_fail(TOOL_FAILED, "upgrade pods", "run the command again to continue",
+                    "--timeout expired before all pods were up to date and ready");
             break;
         }
     }

@@ -16,18 +16,19 @@
 static void sentence(const struct events_record *record, char *out, size_t out_bytes)
 {
     static const char *const plain[] = {
-        [EVENTS_NODE_LOST] = "the leader hears nothing of it",
-        [EVENTS_NODE_REMOVED] = "it is never let in again",
-        [EVENTS_NODE_DRAINS] = "it is given nothing new",
-        [EVENTS_NODE_TAKES_AGAIN] = "it is given work again",
-        [EVENTS_NODE_CORDONED] = "it is kept from new work",
-        [EVENTS_NODE_UNCORDONED] = "it is not kept from new work any more",
-        [EVENTS_NODE_DRAIN_ASKED] = "an operator has it drained",
-        [EVENTS_NODE_STOPPED] = "it was not needed, and has ended",
-        [EVENTS_NODE_SURPLUS] = "it is not needed, and hands its shards over",
-        [EVENTS_LOSS_ACCEPTED] = "an operator gave up blocks that no replica has",
-        [EVENTS_INSTANCE_FULL] = "it stores more than it may: sends are refused",
-        [EVENTS_INSTANCE_NOT_FULL] = "sends are taken again",
+        [EVENTS_NODE_LOST] = "the metadata leader gets no heartbeat from the node",
+        [EVENTS_NODE_REMOVED] = "the node was removed and cannot rejoin",
+        [EVENTS_NODE_DRAINS] = "the node is draining and gets no new work",
+        [EVENTS_NODE_TAKES_AGAIN] = "the node gets new work again",
+        [EVENTS_NODE_CORDONED] = "the node is cordoned and gets no new work",
+        [EVENTS_NODE_UNCORDONED] = "the node is no longer cordoned or marked for a drain",
+        [EVENTS_NODE_DRAIN_ASKED] = "an operator requested a drain of the node",
+        [EVENTS_NODE_STOPPED] = "the node was no longer needed and has stopped",
+        [EVENTS_NODE_SURPLUS] = "the node is no longer needed and hands over its shards",
+        [EVENTS_LOSS_ACCEPTED] = "an operator accepted the loss of blocks that no replica has",
+        [EVENTS_INSTANCE_FULL] = "the instance has reached its storage limit: sends are refused",
+        [EVENTS_INSTANCE_NOT_FULL] =
+            "the instance is below its storage limit: sends are accepted again",
     };
     uint16_t type = record->type;
     char identity[TEXT_UUID_BYTES];
@@ -35,27 +36,30 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
     text_hex(record->detail.base, u64_min(record->detail.size_bytes, sizeof(struct uuid)), false,
         identity);
     if (type == EVENTS_NODE_JOINED || type == EVENTS_NODE_BACK || type == EVENTS_NODE_RESTARTED)
-        SAY("with version %.*s", TEXT(record->detail));
+        SAY("the node runs version %.*s", TEXT(record->detail));
     else if (type == EVENTS_NODE_VERSION)
-        SAY("from %.*s", TEXT(record->detail));
+        SAY("the version changed from %.*s", TEXT(record->detail));
     else if (type == EVENTS_OPERATOR_JOINED)
-        SAY("as %s, by token %016" PRIx64, identity, record->from);
+        SAY("the operator logged in as %s with token %016" PRIx64, identity, record->from);
     else if (type == EVENTS_TOKEN_CREATED)
-        SAY("for one compute node, by operator %s", identity);
+        SAY("a token for one compute node was created by operator %s", identity);
     else if (type == EVENTS_TRANSACTION_GIVEN_UP)
-        SAY("%" PRIu64 " rolled back after the last check, such as message %.*s", record->to,
-            TEXT(record->detail));
+        SAY("transactions rolled back after their last check: %" PRIu64
+            ", for example message %.*s",
+            record->to, TEXT(record->detail));
     else if (type == EVENTS_GROUP_FILTERS_DIFFER)
-        SAY("its members poll topic %.*s with %" PRIu64 " different filters", TEXT(record->detail),
-            record->to);
+        SAY("the group's consumers poll topic %.*s with %" PRIu64 " different filters",
+            TEXT(record->detail), record->to);
     else if (type == EVENTS_LEADER_CHANGED)
-        SAY("it leads in term %" PRIu64, record->to);
+        SAY("the node is the leader in term %" PRIu64, record->to);
     else if (type == EVENTS_CLUSTER_FORMAT)
-        SAY("from format %" PRIu64 " to %" PRIu64, record->from, record->to);
+        SAY("the cluster format changed from %" PRIu64 " to %" PRIu64, record->from, record->to);
     else if (type == EVENTS_COMPUTE_SCALED)
-        SAY("from %" PRIu64 " to %" PRIu64 " compute nodes", record->from, record->to);
+        SAY("the wanted number of compute nodes changed from %" PRIu64 " to %" PRIu64, record->from,
+            record->to);
     else if (type == EVENTS_INSTANCE_SCALED)
-        SAY("its threshold from %" PRIu64 " to %" PRIu64 " TPS", record->from, record->to);
+        SAY("the instance's threshold changed from %" PRIu64 " to %" PRIu64 " TPS", record->from,
+            record->to);
     else
         SAY("%s", type < ARRAY_COUNT(plain) && plain[type] != NULL ? plain[type] : "");
 }

@@ -47,16 +47,18 @@ static int check_addresses(struct making *making)
         other.port = TOOL_META_PORT;
         if (others[i][1] != NULL && text_parse_address(bytes_from_text(others[i][1]), other.host,
                                         sizeof(other.host), &other.port) != STATUS_OK)
-            return tool_fail(TOOL_USAGE, others[i][0], "IP:PORT", "%s is no address", others[i][1]);
+            return tool_fail(
+                TOOL_USAGE, others[i][0], "IP:PORT", "%s is not a valid address", others[i][1]);
     }
     if (first->advertise == NULL ||
         address_parse(bytes_from_text(first->advertise), other.port, &making->address) !=
             STATUS_OK ||
         address_is_wildcard(making->address.host) || making->address.port < 2)
-        return tool_fail(TOOL_USAGE, "--advertise", "a name or an address of this host",
-            "it has to say where the other nodes reach this one");
+        return tool_fail(TOOL_USAGE, "--advertise", "use a name or an address of this host",
+            "this flag must be the address at which other nodes reach this node");
     if (first->listen != NULL && other.port != making->address.port)
-        return tool_fail(TOOL_USAGE, "--advertise", NULL, "its port is not that of --listen");
+        return tool_fail(
+            TOOL_USAGE, "--advertise", NULL, "the port differs from the port of --listen");
     return TOOL_DONE;
 }
 
@@ -68,12 +70,14 @@ static int check_settings(struct making *making)
         !text_format(
             making->files.directory, sizeof(making->files.directory) - 32, "%s/tls", first->data))
         return tool_fail(TOOL_USAGE, "--data", making->tool->command->example,
-            "it has to name the directory of the first metadata node");
+            "this flag must name the data directory of the first metadata node");
     if (first->zone != NULL && !enrol_name_is_good(bytes_from_text(first->zone)))
-        return tool_fail(TOOL_USAGE, "--zone", NULL, "at most %d letters, digits, '.', '-' and '_'",
+        return tool_fail(TOOL_USAGE, "--zone", NULL,
+            "the name must have at most %d letters, digits, '.', '-' and '_'",
             ENROL_NAME_BYTES_MAX);
     if (first->life_ms != 0 && (first->life_ms < LIFE_MS_MIN || first->life_ms > LIFE_MS_MAX))
-        return tool_fail(TOOL_USAGE, "--certificate-life", NULL, "it takes 3s to 366d");
+        return tool_fail(
+            TOOL_USAGE, "--certificate-life", NULL, "the value must be from 3s to 366d");
     int code = tool_operator_check_name(first->context);
     return code != TOOL_DONE ? code : check_addresses(making);
 }
@@ -117,8 +121,8 @@ static int check_directory(const struct making *making)
     if (found[0] == 0)
         return TOOL_DONE;
     return tool_fail(TOOL_CONFLICT, data,
-        "a new cluster needs an empty directory; `tidemq-meta --data DIR` runs one that is there",
-        "it is in use: it has %s", found);
+        "a new cluster needs an empty directory; `tidemq-meta --data DIR` starts an existing node",
+        "the directory is in use: it contains %s", found);
 }
 
 /* ---- making ---------------------------------------------------------------------------------- */
@@ -185,8 +189,8 @@ static int make_context(struct making *making)
 
     address_format(&making->address, first->made.meta, sizeof(first->made.meta));
     if (!tool_operator_place(first->context, first->cluster, &first->made)) {
-        tool_say("note: there is no home for a context. While the node runs: tidectl --meta %s "
-                 "--tls %s/operator",
+        tool_say("note: there is no home directory in which to save a context. While the node "
+                 "runs, use: tidectl --meta %s --tls %s/operator",
             first->made.meta, first->data);
         return TOOL_DONE;
     }

@@ -13,20 +13,20 @@
 /* The flags that first_node_from() reads, for a command's table. */
 #define FIRST_NODE_FLAGS                                                                           \
     { "data", 0, TOOL_FLAG_TEXT, "DIR",                                                            \
-        "directory of the first metadata node: empty, or not there" },                             \
+        "data directory of the node; must be empty or not exist" },                                \
         { "advertise", 0, TOOL_FLAG_TEXT, "HOST[:PORT]",                                           \
-            "where others reach it (default port 9701)" },                                         \
+            "address at which other nodes reach this node (default port 9701)" },                  \
         { "name", 0, TOOL_FLAG_TEXT, "NAME",                                                       \
             "name of the context on this host (default: default)" },                               \
-        { "zone", 0, TOOL_FLAG_TEXT, "ZONE",                                                       \
-            "what fails together with the node (default: its host)" },                             \
-        { "listen", 0, TOOL_FLAG_TEXT, "IP:PORT", "its rpc port, if not as --advertise implies" }, \
+        { "zone", 0, TOOL_FLAG_TEXT, "ZONE", "failure domain of the node (default: its host)" },   \
+        { "listen", 0, TOOL_FLAG_TEXT, "IP:PORT",                                                  \
+            "RPC listen address (default: from --advertise)" },                                    \
         { "raft", 0, TOOL_FLAG_TEXT, "IP:PORT",                                                    \
-            "its port for other voters (default: one below)" },                                    \
+            "Raft address for other voters (default: the RPC port minus 1)" },                     \
         { "http", 0, TOOL_FLAG_TEXT, "IP:PORT",                                                    \
-            "its metrics and console (default 127.0.0.1:9702)" },                                  \
+            "address of the metrics and the console (default 127.0.0.1:9702)" },                   \
     {                                                                                              \
-        "certificate-life", 0, TOOL_FLAG_DURATION, "TIME", "life of certificates (default 720h)"   \
+        "certificate-life", 0, TOOL_FLAG_DURATION, "TIME", "certificate lifetime (default 720h)"   \
     }
 
 /* Texts are borrowed; NULL is "not said". */

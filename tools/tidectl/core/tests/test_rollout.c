@@ -28,16 +28,16 @@ static const struct story stories[] = {
     { "m9 m9 m9 sX s9 s9 c9 c9", 9, ROLLOUT_RESTART, "n5", NULL, "format 10", 0 },
     /* who is away */
     { "m8 m8 m8l s8 s8 s8 c8 c8", 8, ROLLOUT_RESTART, "n3", NULL, "n1", 0 },
-    { "m8 m8 m8 s9l s8 s8 c8 c8", 8, ROLLOUT_WAIT, "n5", "n4 is away", "n1", 0 },
+    { "m8 m8 m8 s9l s8 s8 c8 c8", 8, ROLLOUT_WAIT, "n5", "n4 is down", "n1", 0 },
     { "m8 m8 m8 s9j s8 s8 c8 c8", 8, ROLLOUT_WAIT, "n5", "n4 does not serve yet", "n1", 0 },
     { "m8 m8 m8 s9 s9 s9 c8 c8d", 8, ROLLOUT_WAIT, "n7", "n8 is stopping", "n1", 0 },
-    { "m9 m9 m9l s9 s9 s9 c9 c9", 8, ROLLOUT_WAIT, NULL, "n3 is away", "n3 is away", 0 },
+    { "m9 m9 m9l s9 s9 s9 c9 c9", 8, ROLLOUT_WAIT, NULL, "n3 is down", "n3 is down", 0 },
     { "m9 m9 m9 s9 s9 s9 s8r c9 c8l", 8, ROLLOUT_FINALIZE, NULL, NULL, NULL, 0 },
     { "m9 m9 m9 s9 s9 s9 c8l", 8, ROLLOUT_WAIT, NULL, "start n7", "start n7", 0 },
     /* without redundancy */
     { "m8 s8 s8 c8", 8, ROLLOUT_PAUSE, "n2", "no replica to spare", "n1", 0 },
     { "m8 s9 s9 c8 c9l", 8, ROLLOUT_PAUSE, "n4", "no other compute node", "n1", 0 },
-    { "m8 m8 s9 c9", 8, ROLLOUT_PAUSE, "n2", "no majority", "n1", 0 },
+    { "m8 m8 s9 c9", 8, ROLLOUT_PAUSE, "n2", "not a majority", "n1", 0 },
 };
 
 static struct meta_node node_of(const char *word, uint32_t id, char name[8])

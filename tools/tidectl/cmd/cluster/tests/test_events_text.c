@@ -33,7 +33,7 @@ Test(events_text, every_event_has_a_sentence)
         json_release(json);
     }
     expect((struct events_record){ .type = EVENTS_CLUSTER_FORMAT, .from = 8, .to = 9 },
-        AT "cluster.format     -             from format 8 to 9");
+        AT "cluster.format     -             the cluster format changed from 8 to 9");
     expect((struct events_record){ .type = 999, .subject = BYTES_LITERAL("x") },
         AT "unknown            x");
 }
