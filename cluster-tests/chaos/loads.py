@@ -25,9 +25,9 @@ Recorder = Callable[[Send], None]
 
 
 def build(languages: list[str]) -> None:
-    clients = {"go": 'go_client "$e2e/go/agent" agent'} | {name: f'{name}_client "$e2e/{name}"' for name in ("java", "python", "node")}
-    run("bash", "-ec", """root=$0 e2e=$0/cluster-tests/e2e go=$0/cluster-tests/chaos/go
-        . "$e2e/lib.sh"
+    clients = {"go": 'go_client "$clients/go/agent" agent'} | {name: f'{name}_client "$clients/{name}"' for name in ("java", "python", "node")}
+    run("bash", "-ec", """root=$0 go=$0/cluster-tests/chaos/go
+        . "$root/cluster-tests/lib/lib.sh"
         make_chaos() { (cd "$go" && go build -buildvcs=false -o "$1/" ./...); }
         make_client chaos make_chaos "$go"/*/*.go "$go/go.mod"
         """ + "\n".join(clients[name] for name in languages), ROOT, seconds=1800)
@@ -66,7 +66,7 @@ class Generator:
 
 
 class Servers:
-    """The cluster, as the application of e2e/types.d expects to see it."""
+    """The cluster, as the application of cluster-tests/lib/application expects to see it."""
 
     def __init__(self, cluster: Cluster, was_disturbed: Callable[[float, float], bool]) -> None:
         self.cluster, self.folder, self.keys, self.was_disturbed = cluster, cluster.folder, cluster.keys, was_disturbed

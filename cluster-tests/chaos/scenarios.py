@@ -235,7 +235,7 @@ def health_of_clocks(t: Trial) -> None:
 
 @scenario(9)
 def disk_full(t: Trial) -> None:
-    """The disk of one storage node is full, and then those of all three. See also e2e/full and e2e/full3."""
+    """The disk of one storage node is full, and then those of all three. See also e2e/faults/full-disk-*."""
     nodes = t.cluster.of("storage")
     t.tolerated = "storage.full"  # it lingers for a minute, and waiting once is enough
     t.suffer(f.disk_full(nodes[0]))
@@ -592,7 +592,9 @@ def exhaustion(t: Trial) -> None:
 
 @scenario(22)
 def client_storm(t: Trial) -> None:
-    """9,000 clients connect, and all reconnect at once after their node is killed. Then one queue is hot. See also e2e/flood."""
+    """9,000 clients connect, and all reconnect at once after their node is killed. Then one queue is hot.
+
+    See also e2e/faults/port-flood."""
     c = t.cluster
     node = c.owner()
     with t.fault(f.steps(f"9,000 connections to {node}, which is killed and restarts"), seconds=0, changes=(0, FEW_CHANGES[1])):
@@ -609,7 +611,7 @@ def client_storm(t: Trial) -> None:
 
 @scenario(23)
 def protocol_floods(t: Trial) -> None:
-    """Every HTTP/2 flood of `tideflood` hits a node while it takes over the other node's shards. See also e2e/flood."""
+    """Every HTTP/2 flood of `tideflood` hits a node while it takes over the other node's shards. See also e2e/faults/port-flood."""
     node, other = t.cluster.of("compute")
     before = highest = abuse.resident_mib(node)
     with t.fault(f.kill(other), f.steps(f"{len(abuse.FLOODS)} kinds of floods hit {node}"), seconds=0), contextlib.ExitStack() as stack:

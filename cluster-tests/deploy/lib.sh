@@ -6,8 +6,8 @@ if ${is_apart:-false} && [ "${TIDE_APART:-}" != $$ ]; then
     TIDE_APART=$$ exec unshare --net --mount sh -ec 'ip link set lo up; mkdir -p /run/netns; mount -t tmpfs netns /run/netns; exec "$@"' - "$0" "$@"
 fi
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-# shellcheck source=/dev/null
-. "$root/cluster-tests/e2e/lib.sh"
+# shellcheck source=cluster-tests/lib/lib.sh
+. "$root/cluster-tests/lib/lib.sh"
 work=$(mktemp -d /tmp/tidemq-deploy-XXXXXX)
 passed=0 failed=0 has_podman=false
 

@@ -15,8 +15,8 @@ LANGUAGES = ("java", "go")
 
 
 def build() -> None:
-    run("bash", "-c", f'root={ROOT}; . "$root/cluster-tests/e2e/lib.sh"; java_client "$root/cluster-tests/e2e/java" && '
-        'go_client "$root/cluster-tests/e2e/go/load" load', seconds=1800)
+    run("bash", "-c", f'root={ROOT}; . "$root/cluster-tests/lib/lib.sh"; java_client "$clients/java" && '
+        'go_client "$clients/go/load" load', seconds=1800)
 
 
 def out_of_order(events: list[dict[str, int | str]]) -> int:
@@ -64,7 +64,7 @@ class Clients:
         for name in LANGUAGES:
             history = self.directory / f"{name}.jsonl"
             events = [json.loads(line) for line in history.read_text().splitlines()]
-            judged = subprocess.run([sys.executable, ROOT / "cluster-tests/e2e/judge_load.py", history], capture_output=True, text=True,
+            judged = subprocess.run([sys.executable, ROOT / "cluster-tests/lib/judge_load.py", history], capture_output=True, text=True,
                                     check=False)
             # Go's Ack hides a good answer: its history says "unknown" then.
             errors = [e for e in events if e.get("text", "unknown") != "unknown"]

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# What the scripts of this folder share. They set `title`, and source cluster-tests/e2e/lib.sh through this file.
+# What the scripts of this folder share. They set `title`, and source cluster-tests/lib/lib.sh through this file.
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-# shellcheck source=cluster-tests/e2e/lib.sh
-. "$root/cluster-tests/e2e/lib.sh"
+# shellcheck source=cluster-tests/lib/lib.sh
+. "$root/cluster-tests/lib/lib.sh"
 need_programs tidebench
 passed=0 failed=0 judge=false
 

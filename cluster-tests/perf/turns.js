@@ -52,7 +52,7 @@ async function members() {
 }
 
 async function list() {
-  const admin = connect(path.join(__dirname, '../e2e/admin.d/admin.proto'), 'Admin'), metadata = signed('operator');
+  const admin = connect(path.join(__dirname, '../e2e/clients/admin-api.d/admin.proto'), 'Admin'), metadata = signed('operator');
   for (const method of ['ListSubscription', 'DescribeSubscription']) {
     const answer = await new Promise((done, fail) =>
       admin[method]({ group: { name: 'everything' } }, metadata, (error, value) => error ? fail(error) : done(value)));

@@ -1,0 +1,166 @@
+'use strict';
+// The parts of cluster-tests/e2e/tenancy/autoscale. usage: node run.js ROOT CLUSTER_DIR short 1 rules|timed
+const fs = require('fs');
+const {get} = require('http');
+const net = require('net');
+const {text} = require('stream/consumers');
+const {dir, part, sleep, tidectl, must, ask, until, Tenant, steadily} = require('../quotas.d/rig');
+
+const check = (what, holds, found = '') => console.log(holds ? `ok - autoscale: ${what}` : `not ok - autoscale: ${what}: ${JSON.stringify(found)}`);
+const named = (nodes, state) => nodes.filter(node => node.state === state).map(node => node.name).join();
+const nodesAre = (what, holds) => until(what, () => ask('compute list'), holds);
+const ALL = 'compute-1,compute-2,compute-3';
+const allOwn = () => nodesAre('three owners', nodes => named(nodes, 'serving') === ALL && nodes.every(node => node.shards > 0));
+const oneIsLeft = () => nodesAre('one node', nodes => nodes.every(node => node.state === (node.name === 'compute-1' ? 'serving' : 'stopped')));
+const pids = async () => (await ask('dev status')).nodes.filter(node => node.role === 'compute').map(node => node.pid).join();
+const places = async () => new Map((await ask('shard list')).flatMap(s => s.segments.map(g => [`${s.id}/${g.epoch}/${g.seq}`, g.replicas.join()])));
+
+async function tide() {
+  const shop = await Tenant.create('shop', '--mode cumulative');
+  const low = await shop.produce(steadily, 25, 20), reading = await shop.consume('g', 0);
+  await sleep(2000);
+  const before = await places();
+  check('1,000 TPS need one node', (await ask('compute list')).length === 1);
+
+  const high = await shop.produce(steadily, 225, 20);
+  await allOwn();
+  const {history, ...now} = await ask('compute capacity');
+  check('ten times as much needs three, and the history says why', now.wanted === 3 && /TPS need/.test(history.at(-1).reason), history);
+  await Promise.all(['compute-2', 'compute-3'].map(firstAcknowledged));
+  const at = ({address}) => Object.assign(Object.create(shop), {start: (Kind, more) => shop.start(Kind, {...more, endpoints: address})});
+  const direct = await Promise.all((await ask('compute list')).slice(1).map(node => at(node).produce(steadily, 1, 20)));
+  const late = await shop.produce(steadily, 1, 20), started = await pids(); // it keeps the route of the high tide for ever
+  await high.stop();
+  await nodesAre('scale-in', nodes => named(nodes, 'relaying') === 'compute-2,compute-3' && nodes[0].shards === 20);
+  await sleep(3500);
+  check('surplus nodes forward while clients use them', await pids() === started, await pids());
+  const again = await shop.produce(steadily, 225, 20);
+  await allOwn();
+  check('and are taken back without a start', await pids() === started, await pids());
+
+  await Promise.all([again, ...direct].map(load => load.stop()));
+  await oneIsLeft();
+  await sleep(1000);
+  const loads = await Promise.all([low, high, late, again, reading, ...direct].map(load => load.stop()));
+  check('no error and no refusal', loads.every(load => load.errors.length + load.refused === 0), loads.map(load => [load.errors[0], load.refused]));
+  const after = await places(), status = await ask('cluster status');
+  check('no stored byte moved', status.storageBytesMoved === 0 && [...before].every(([key, nodes]) => (after.get(key) ?? nodes) === nodes), status);
+  check('at low tide two processes have ended', /^\d+,0,0$/.test(await pids()), await pids());
+  await must('instance delete shop --yes');
+}
+
+// Producers alone: 3,600 units a second need a threshold of 7,200.
+async function stopped(name, flags, units, by, threshold) {
+  const tenant = await Tenant.create(name, `--mode reserved ${flags}`), load = await tenant.produce(steadily, units, 20);
+  const now = await until(`${name} stopped`, () => tenant.capacity(), found => found.stoppedBy === by && found.current >= threshold);
+  check(`a scale-out that ${by} stops says so, at what the nodes carry`,
+    now.current === threshold && now.state === 'scaling-out' && now.history.some(one => one.reason.includes(by)), now);
+  await until('its sentence', () => load.refusal, text => /waits for compute nodes/.test(text));
+  return {tenant, load, end: () => load.stop().then(() => must(`instance delete ${name} --yes`))};
+}
+
+async function thresholds() {
+  const {provisioner} = await ask('dev status');
+  process.kill(provisioner, 'SIGSTOP');
+  const late = await stopped('late', '--reserved 1000', 180, 'provisioner', 4000);
+  process.kill(provisioner, 'SIGKILL');
+  const now = await until('the threshold', () => late.tenant.capacity(), found => found.current >= 8000 && found.nodes >= 2);
+  check(
+    'a provisioner that died is started again, and the threshold rises with the nodes', late.load.errors.length === 0, [now, late.load.errors[0]]);
+  await late.end();
+  await (await stopped('narrow', '--reserved 1000 --shards 1', 180, 'maxNodes', 4000)).end();
+  await (await stopped('large', '--reserved 2000', 500, 'max-compute', 12000)).end();
+}
+
+async function dedicated() {
+  const bank = await Tenant.create('bank', '--mode dedicated --reserved 1000'), load = await bank.produce(steadily, 1, 20);
+  const {own} = await until('a node of its own', async () => ({
+    own: (await ask('compute list')).filter(node => node.dedicatedTo === 'bank').map(node => node.name),
+    shards: await ask('shard list'),
+  }),
+    ({own, shards}) => own.length === 1 && shards.every(s => s.owner && (s.owner === own[0]) === s.shard.startsWith('bank-s')));
+  await load.stop();
+  check('a dedicated instance is alone on a node of its own', own[0] !== 'compute-1' && load.errors.length === 0, [own, load.errors[0]]);
+  await oneIsLeft();
+  check('asleep it has no process', (await ask('instance show bank')).state === 'asleep' && /^\d+(,0)+$/.test(await pids()), await pids());
+  const woken = await bank.produce(steadily, 1, 20);
+  await nodesAre('its node again', nodes => nodes.some(node => node.dedicatedTo === 'bank' && node.shards === 4));
+  await woken.stop();
+  check('the shared node serves it until its own is back', woken.passed > 0 && woken.errors.length === 0, woken.errors[0]);
+  await must('instance delete bank --yes');
+  await until('its node to go', () => ask('compute capacity'), now => now.wanted === 1 && now.nodes === 1);
+}
+
+async function flags() {
+  const refused = async (line, code, text) => {
+    const answer = await tidectl(`dev up --detach ${line}`);
+    check(`dev up ${line}: exit ${code}`, answer.code === code && answer.err.includes(text), answer);
+  };
+  await refused('--elastic --max-compute 3', 0, 'already running');
+  await refused('--elastic --max-compute 4', 5, '--max-compute');
+  await must('dev down');
+  await refused('--max-compute 2', 2, 'goes with --elastic');
+  await refused('--elastic --max-compute 0', 2, '1 to 10');
+  await refused('--elastic --compute 3 --max-compute 2', 2, '3 to 10');
+  await refused('--elastic --node-tps 0', 2, '--node-tps');
+}
+
+// Nodes that leave with `dev down` are not replaced by further ones. One whose port is taken, and that nobody needs, stops nothing.
+async function resumed() {
+  const known = JSON.parse(fs.readFileSync(`${dir}/cluster.json`)).nodes, {grpc} = known.find(node => node.name === 'compute-3');
+  const holder = net.createServer().listen(Number(grpc.split(':')[1]), '127.0.0.1');
+  await must('dev up --detach --elastic --compute 2');
+  await until('two nodes', () => ask('compute capacity'), now => now.wanted === 2 && now.nodes === 2);
+  await must('dev down');
+  await must('dev up --detach --elastic');
+  await sleep(1500);
+  const {minCompute, maxCompute, nodeTps, nodes} = JSON.parse(fs.readFileSync(`${dir}/cluster.json`)), running = await pids();
+  check('a resumed cluster has its bounds, and no further nodes',
+    [minCompute, maxCompute, nodeTps].join() === '2,3,4000' && nodes.length === known.length && /^[1-9]\d*,[1-9]\d*(,0)+$/.test(running), running);
+  holder.close();
+}
+
+// Until the node has admitted a send to a shard of its own, and all sends that were under way then are acknowledged.
+const flying = new Set();
+const watched = (load, send) => steadily(load, dueMs => {
+  const one = send(dueMs).then(() => flying.delete(one));
+  flying.add(one);
+  return one;
+});
+const metricsAt = address => new Promise(done => get(`http://${address}/metrics`, answer => done(text(answer))).on('error', () => done(''))).catch(() => '');
+async function firstAcknowledged(name) {
+  for (const begun = Date.now(); Date.now() - begun < 60000; await sleep(10)) {
+    const http = JSON.parse(fs.readFileSync(`${dir}/cluster.json`)).nodes.find(node => node.name === name && node.pid > 0)?.http;
+    const metrics = http ? await metricsAt(http) : '';
+    if (/^tidemq_compute_units_sent_total [1-9]/m.test(metrics)) return Promise.all(flying).then(() => Date.now());
+  }
+  throw new Error(`${name} has admitted nothing`);
+}
+
+async function timed() {
+  const shop = await Tenant.create('shop', '--mode cumulative'), times = [], loads = [];
+  for (let trial = 0; trial < 20; trial++) {
+    const these = [await shop.produce(watched, 5, 100), await shop.consume('g', 0)];
+    await sleep(1000);
+    these.push(await shop.produce(watched, 45, 100));
+    const acknowledged = await firstAcknowledged('compute-2'), {history} = await ask('compute capacity');
+    times.push(acknowledged - Date.parse(history.findLast(one => one.from === 1).at));
+    await these[2].stop();
+    await nodesAre('scale-in', nodes => named(nodes, 'serving') === 'compute-1');
+    loads.push(...await Promise.all(these.map(load => load.stop())));
+    await oneIsLeft();
+  }
+  const median = times.toSorted((a, b) => a - b)[10];
+  console.log(`# from the decision to the first acknowledgement: median ${median} ms, of ${times.join(' ')}`);
+  check('no error and no refusal', loads.every(load => load.errors.length + load.refused === 0), loads.flatMap(load => load.errors)[0]);
+  check('no stored byte moved', (await ask('cluster status')).storageBytesMoved === 0);
+  if (process.env.TIDE_GATES === '1') check('within 300 ms', median <= 300, median);
+}
+
+(async () => {
+  for (const one of part === 'timed' ? [timed] : [tide, thresholds, dedicated, flags, resumed]) await one();
+})()
+  .then(() => process.exit(0), error => {
+    console.log(error.stack);
+    process.exit(1);
+  }); // the clients' timers know no end
