@@ -25,7 +25,8 @@ Recorder = Callable[[Send], None]
 
 
 def build(languages: list[str]) -> None:
-    clients = {"go": 'go_client "$clients/go/agent" agent'} | {name: f'{name}_client "$clients/{name}"' for name in ("java", "python", "node")}
+    clients = {name: f'{name}_client "$clients/{name}"' for name in ("java", "python", "node")}
+    clients["go"] = 'go_client "$clients/go/agent" agent'
     run("bash", "-ec", """root=$0 go=$0/cluster-tests/chaos/go
         . "$root/cluster-tests/lib/lib.sh"
         make_chaos() { (cd "$go" && go build -buildvcs=false -o "$1/" ./...); }

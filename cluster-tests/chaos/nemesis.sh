@@ -1,8 +1,7 @@
 # Shared by the runs that kill and pause a cluster of 3 + 3 + 2: who is drawn, and how it goes down and comes back. Draws from RANDOM.
-passed=0 failed=0 kills=0 pauses=0
+kills=0 pauses=0
 declare -A role_nodes=([meta]="meta-1 meta-2 meta-3" [storage]="storage-1 storage-2 storage-3" [compute]="compute-1 compute-2")
 everyone=(meta-1 meta-2 meta-3 storage-1 storage-2 storage-3 compute-1 compute-2)
-verdict() { if [ "$2" -eq 0 ]; then passed=$((passed + 1)); echo "ok - $1"; else failed=$((failed + 1)); echo "not ok - $1"; fi; }
 pause() { sleep "$(awk -v r=$RANDOM -v low="$1" -v high="$2" 'BEGIN { printf "%.2f", low + (high - low) * r / 32768 }')"; }
 one_of() { local items=($1); echo "${items[RANDOM % ${#items[@]}]}"; }
 sends() { cat "$dir"/java.jsonl "$dir"/go.jsonl 2>/dev/null | grep -c '"t":"sent"'; }
@@ -48,6 +47,6 @@ load_up() { # more of their arguments
 load_is_up() { grep -q '"t":"got"' "$dir/java.jsonl" 2>/dev/null && grep -q '"t":"got"' "$dir/go.jsonl" 2>/dev/null; }
 load_down() {
     touch "$dir/stop"
-    wait $java_pid; verdict "the Java client ran to its end" $?
-    wait $go_pid; verdict "the Go client ran to its end" $?
+    wait $java_pid; check "the Java client ran to its end" $?
+    wait $go_pid; check "the Go client ran to its end" $?
 }

@@ -9,17 +9,8 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=cluster-tests/lib/lib.sh
 . "$root/cluster-tests/lib/lib.sh"
 work=$(mktemp -d /tmp/tidemq-deploy-XXXXXX)
-passed=0 failed=0 has_podman=false
+evidence=$work/said captures_output=true has_podman=false
 
-check() { # what command...
-    local what=$1; shift
-    if "$@" >"$work/said" 2>&1; then
-        passed=$((passed + 1)); echo "ok - ${0##*/}: $what"
-    else
-        failed=$((failed + 1)); echo "not ok - ${0##*/}: $what"; tail -n 20 "$work/said"; return 1
-    fi
-}
-must() { check "$@" || exit 1; } # what follows would say nothing without it
 says() { # pattern command...: it succeeds, and prints that
     local pattern=$1 said status; shift
     said=$("$@" 2>&1); status=$?
@@ -41,15 +32,15 @@ debian_mirror() { # the one from which this machine gets Debian
 }
 
 clean_up() { :; } # a script has its own
-finish() {
+on_exit() {
     local status=$?
     [ $status = 0 ] || [ $failed -gt 0 ] || failed=1
     { clean_up; ! $has_podman || podman_end; } >/dev/null 2>&1
     if [ $failed = 0 ]; then rm -rf --one-file-system "$work"; else echo "files are kept in $work"; fi
-    echo "$passed passed, $failed failed"
-    exit $((failed > 0))
+    summarize
+    exit $?
 }
-trap finish EXIT
+trap on_exit EXIT
 trap 'exit 130' INT TERM
 
 # Podman with a store of this script's own, and as it works also inside another container: with runc, and with limits that

@@ -19,11 +19,14 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "lib"))
+from check import check, summarize  # noqa: E402
+
 DOWNLOADS = Path(os.environ.get("TIDE_E2E_CACHE", "/var/tmp/tidemq-e2e"))
 NETWORK = "10.77.0"
 PATIENCE_S = 120.0
 HOST_ENV = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C"}
-Check = Callable[[bool, str], None]
+Check = Callable[[bool, str], object]
 
 
 class Failure(Exception):
@@ -75,20 +78,13 @@ def debian_root(packages: Path) -> Path:
 
 def main(prepare: Callable[[Path], None], story: Callable[[Path, Check], None]) -> int:
     """`prepare` may download, and puts packages into DIRECTORY/packages. `story` runs in namespaces that end with it."""
-    verdicts: list[bool] = []
-
-    def check(is_so: bool, what: str) -> None:
-        verdicts.append(is_so)
-        print(f"{'ok' if is_so else 'not ok'} - hosts: {what}", flush=True)
-
     try:
         if "TIDE_LAB" not in os.environ:
             return outside(prepare)
         story(Path(os.environ["TIDE_LAB"]), check)
     except Failure as failure:
         check(False, str(failure))
-    print(f"{sum(verdicts)} passed, {len(verdicts) - sum(verdicts)} failed")
-    return 0 if all(verdicts) else 1
+    return summarize()
 
 
 def outside(prepare: Callable[[Path], None]) -> int:

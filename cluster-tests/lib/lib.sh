@@ -3,6 +3,8 @@
 # this checkout's.
 #
 #   TIDE_PORTS=FIRST-LAST     where clusters may listen (18000-27999); TIDE_E2E_CACHE: where downloads are kept
+# shellcheck source=cluster-tests/lib/check.sh
+. "$root/cluster-tests/lib/check.sh"
 downloads=${TIDE_E2E_CACHE:-/var/tmp/tidemq-e2e}
 clients=$root/cluster-tests/clients cache=$root/build/clients
 mkdir -p "$downloads/ports" "$cache"
@@ -70,7 +72,7 @@ cluster_down() { # and whatever this script still has in the background
     local left; left=$(jobs -rp)
     [ -z "$left" ] || kill $left 2>/dev/null
     "$root/build/bin/tidectl" dev down --dir "$dir" >/dev/null 2>&1
-    [ "${failed:-1}" -eq 0 ] && rm -rf "$(dirname "$dir")" || echo "logs are kept in $dir"
+    [ "$failed" -eq 0 ] && rm -rf "$(dirname "$dir")" || echo "logs are kept in $dir"
 }
 
 # make_client NAME FUNCTION SOURCE...: FUNCTION makes $cache/NAME of them. One at a time on this machine, and only when a source is not

@@ -1,18 +1,12 @@
 # shellcheck shell=bash
-# What the scripts of this folder share. They set `title`, and source cluster-tests/lib/lib.sh through this file.
+# What the scripts of this folder share. They source cluster-tests/lib/lib.sh through this file.
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=cluster-tests/lib/lib.sh
 . "$root/cluster-tests/lib/lib.sh"
 need_programs tidebench
-passed=0 failed=0 judge=false
+judge=false
 
-give_up() { echo "not ok - ${title:?}: $1"; echo "$passed passed, $((failed + 1)) failed"; exit 1; }
-check() { # name command...
-    local name=$1; shift
-    if "$@"; then passed=$((passed + 1)); echo "ok - $title: $name"; else failed=$((failed + 1)); echo "not ok - $title: $name"; fi
-}
 at_most() { if $judge; then check "$1, at most $3" test "$2" -le "$3"; else echo "# $1"; fi; } # text figure limit
-finish() { echo "$passed passed, $failed failed"; [ "$failed" -eq 0 ]; exit; }
 now_ms() { date +%s%3N; }
 median_of() { printf '%s\n' "$@" | sort -n | sed -n "$(($# / 2 + 1))p"; }
 node_pids() { grep -oE '"pid": *[0-9]+' "${dir:?}/cluster.json" | grep -oE '[0-9]+' | paste -sd,; }

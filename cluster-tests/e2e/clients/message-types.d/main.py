@@ -10,10 +10,11 @@ import time
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path.append(str(HERE.parents[2] / "lib/application"))
+sys.path += [str(HERE.parents[2] / "lib"), str(HERE.parents[2] / "lib/application")]
 
 import judge  # noqa: E402
 from agent import Ended, now_us  # noqa: E402
+from check import check, summarize  # noqa: E402
 from play import OTHER_ATTEMPTS, POISON_ATTEMPTS, RETRY_MS, TYPES, Play, Stuck, together  # noqa: E402
 
 KILLS = (("compute-1",), ("compute-2", "storage-1"), ("storage-2",), ("compute-1", "storage-3"))
@@ -107,20 +108,16 @@ class Run:
         self.each(lambda play: self.judge(play, "kills"))
 
     def report(self):
-        passed = failed = 0
         lines = (HERE / "checks.txt").read_text().splitlines()
         rows = [[part.strip() for part in line.split("|")] + [""] for line in lines if line[0] != "#"]
-        for play, (rounds, check, without, *_) in ((play, row) for play in self.plays for row in rows):
+        for play, (rounds, name, without, *_) in ((play, row) for play in self.plays for row in rows):
             who, _, reason = without.partition(": ")
             if play.language in who.split():
-                print(f"not offered - {play.language}: {check}: {reason}")
+                print(f"not offered - {play.language}: {name}: {reason}")
                 continue
             for round_name in rounds.split():
-                why = self.verdicts.get((play.language, round_name), {}).get(check, self.stuck.get(play.language, "no verdict"))
-                print(f"{'not ' if why else ''}ok - {play.language}, {round_name}: {check}{': ' + why if why else ''}")
-                passed, failed = passed + (not why), failed + bool(why)
-        print(f"{passed} passed, {failed} failed")
-        return passed > 0 and failed == 0
+                why = self.verdicts.get((play.language, round_name), {}).get(name, self.stuck.get(play.language, "no verdict"))
+                check(not why, f"{play.language}, {round_name}: {name}", why)
 
 
 def main():
@@ -137,7 +134,8 @@ def main():
     for play in run.plays:
         errors = sum(message.answer is None or not message.answer.ok for message in play.sent.values())
         print(f"# {play.language}: {len(play.sent)} sends, {errors} of them failed; {len(play.got)} deliveries")
-    return 0 if run.report() else 1
+    run.report()
+    return summarize()
 
 
 sys.exit(main())

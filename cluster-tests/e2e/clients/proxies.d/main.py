@@ -17,9 +17,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[4]
-sys.path.append(str(ROOT / "cluster-tests/lib/application"))
+sys.path += [str(ROOT / "cluster-tests/lib"), str(ROOT / "cluster-tests/lib/application")]
 
 from agent import Agent  # noqa: E402
+from check import check, summarize  # noqa: E402
 
 CLIENT_HOST = "127.0.0.7"
 PATIENCE_S = 90
@@ -32,18 +33,12 @@ PROXIES = (("haproxy-tcp", "haproxy-tcp.cfg", ""), ("haproxy-http2", "haproxy-ht
 cluster, first_port, language = Path(sys.argv[1]), int(sys.argv[2]), sys.argv[3]
 client = json.loads((cluster / "client.json").read_text())
 compute = next(node for node in json.loads((cluster / "cluster.json").read_text())["nodes"] if node["role"] == "compute")
-results = []
 
 
 def tidectl(*words):
     words += ("--instance", "shop") if words[0] in ("topic", "group", "user") else ()
     return subprocess.run([ROOT / "build/bin/tidectl", *words], env=os.environ | {"TIDEMQ_DIR": str(cluster)}, stdin=subprocess.DEVNULL,
                           stdout=subprocess.PIPE, text=True, check=True).stdout
-
-
-def check(is_ok, name, text):
-    results.append(bool(is_ok))
-    print(f"{'' if is_ok else 'not '}ok - {name}: {text}\n", end="", flush=True)
 
 
 class Forwarder:
@@ -140,7 +135,7 @@ def try_client(name, folder, port, forwarder, user):
     ask("producer", pledges)
     ask("decide", "order", "commit")
     ask("begin", pledges, "order")
-    check(user.hears("checked order commit"), name, "a transaction check reaches its producer")
+    check(user.hears("checked order commit"), f"{name}: a transaction check reaches its producer")
 
     if name.endswith("shared"):
         ask("simple", pledges, topic)
@@ -148,14 +143,14 @@ def try_client(name, folder, port, forwarder, user):
             refused, polls = other_tenant.submit(refused_calls, folder, port), []
             while not polls or not refused.done():
                 polls.append(ask("receive", pledges, topic, 1, 20000))
-        check(refused.result() > 200 and all(poll.ok for poll in polls), name,
-              f"{refused.result()} calls without credentials do not end another tenant's polls")
+        check(refused.result() > 200 and all(poll.ok for poll in polls),
+              f"{name}: {refused.result()} calls without credentials do not end another tenant's polls")
 
     ask("push", topic, topic)
     tidectl("message", "send", topic, "0-first")
-    check(user.hears(r"pushed \S+ 0-first,"), name, "a push consumer receives")
+    check(user.hears(r"pushed \S+ 0-first,"), f"{name}: a push consumer receives")
     if name.endswith("tcp"):
-        check(CLIENT_HOST in tidectl("group", "show", topic, "-o", "json"), name, "group show has the client's own address")
+        check(CLIENT_HOST in tidectl("group", "show", topic, "-o", "json"), f"{name}: group show has the client's own address")
         return
     # The proxy confirms the delivery, but the client does not get it. Only a large loss is surely this message.
     time.sleep(2)  # the client acknowledges the first message and polls again
@@ -164,7 +159,7 @@ def try_client(name, folder, port, forwarder, user):
     is_lost = wait_for(lambda: forwarder.lost_bytes > 4000)
     time.sleep(1)
     forwarder.cut()
-    check(is_lost and user.hears(r"pushed \S+ 0-lost\w+,[^,]*,[^,]*,2,"), name, "a delivery that is lost behind the proxy comes again")
+    check(is_lost and user.hears(r"pushed \S+ 0-lost\w+,[^,]*,[^,]*,2,"), f"{name}: a delivery that is lost behind the proxy comes again")
 
 
 def try_proxy(number):
@@ -176,7 +171,7 @@ def try_proxy(number):
     proxy = start_proxy(folder, shipped, more, port)
     try:
         if not wait_for(lambda: proxy.poll() is not None or is_listening(port)) or proxy.poll() is not None:
-            check(False, name, "the proxy starts: " + (folder / "proxy.log").read_text())
+            check(False, f"{name}: the proxy starts", (folder / "proxy.log").read_text())
             return
         forwarder = Forwarder(port)
         user = Client(folder / "client", forwarder)
@@ -199,8 +194,7 @@ def main():
     (cluster / "server.pem").write_bytes(made.stdout)
     with ThreadPoolExecutor(len(PROXIES)) as pool:
         list(pool.map(try_proxy, range(len(PROXIES))))
-    print(f"{sum(results)} passed, {len(results) - sum(results)} failed")
-    return 0 if all(results) else 1
+    return summarize()
 
 
 sys.exit(main())

@@ -26,6 +26,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+sys.path.append(str(Path(__file__).resolve().parents[3] / "lib"))
+from check import check, summarize  # noqa: E402
+
 BIN, WORK, PORTS = Path(sys.argv[1]).resolve(), Path(sys.argv[2]), int(sys.argv[3])
 IS_FULL = "full" in sys.argv[4:]
 PATTERN = next((word for word in sys.argv[4:] if word != "full"), "")
@@ -639,9 +642,8 @@ def run_case(case: Case, outcomes: list[str]) -> str:
     return outcome
 
 
-def run_table(title: str, make: Callable[[Cluster], None], copies: int, table: Table) -> tuple[int, int]:
+def run_table(title: str, make: Callable[[Cluster], None], copies: int, table: Table) -> None:
     """A case that fails may leave its cluster in any state, so the next case gets a new one."""
-    passed = failed = 0
     cluster = None
     cases = [(name, file, kind.rstrip("*"), outcomes.split()) for name, file, kinds, outcomes in table for kind in kinds.split()
              if IS_FULL or kind.endswith("*")]
@@ -656,11 +658,10 @@ def run_table(title: str, make: Callable[[Cluster], None], copies: int, table: T
                     cluster.home.mkdir()
                     make(cluster)
                     cluster.open()
-                print(f"ok - {label}: {run_case(Case(cluster, cluster.nodes[name], file, kind), outcomes)}", flush=True)
-                passed += 1
+                outcome = run_case(Case(cluster, cluster.nodes[name], file, kind), outcomes)  # raises Failure if the case fails
+                check(True, f"{label}: {outcome}")
             except (Failure, OSError) as failure:
-                print(f"not ok - {label}: {failure}", flush=True)
-                failed += 1
+                check(False, label, failure)
                 if cluster is not None:
                     cluster.close()
                     for volume in cluster.home.rglob("*.vol"):  # the logs are kept
@@ -669,16 +670,15 @@ def run_table(title: str, make: Callable[[Cluster], None], copies: int, table: T
     finally:
         if cluster is not None:
             cluster.close()
-    return passed, failed
 
 
 def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the nodes are ended
-    counts = [run_table("joined", make_joined, 3, JOINED), run_table("joined alone", make_joined, 1, JOINED_ALONE),
-              run_table("dev alone", make_dev, 1, DEV_ALONE), run_table("dev replicated", make_dev, 3, DEV_REPLICATED)]
-    passed, failed = (sum(column) for column in zip(*counts, strict=True))
-    print(f"{passed} passed, {failed} failed")
-    return int(failed > 0 or passed == 0)
+    run_table("joined", make_joined, 3, JOINED)
+    run_table("joined alone", make_joined, 1, JOINED_ALONE)
+    run_table("dev alone", make_dev, 1, DEV_ALONE)
+    run_table("dev replicated", make_dev, 3, DEV_REPLICATED)
+    return summarize()
 
 
 if __name__ == "__main__":

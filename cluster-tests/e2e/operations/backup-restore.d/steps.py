@@ -17,6 +17,7 @@ from typing import Any
 
 import cluster
 import fixture
+from check import check, summarize
 
 BUILD, WORK = sys.argv[1:3]
 STORED = os.path.join(os.path.dirname(os.path.abspath(cluster.__file__)), "backups")
@@ -26,12 +27,10 @@ SETTINGS = "compute.segment-bytes = 1MiB\ncompute.checkpoint-bytes = 128KiB\n"
 IN_FLIGHT = "10s"
 WAIT_SECONDS = 60
 old, new = cluster.Cluster(BUILD, WORK + "/old"), cluster.Cluster(BUILD, WORK + "/new")
-verdicts: list[bool] = []
 
 
 def report(what, wrong):
-    verdicts.append(not wrong)
-    print("not ok - %s: %s" % (what, wrong) if wrong else "ok - " + what, flush=True)
+    check(not wrong, what, wrong)
 
 
 def expect(what, truth, found: Any = ""):
@@ -184,6 +183,7 @@ def write_fixture(wanted):
         for entry in sorted(os.listdir(BACKUP)):
             archive.add(os.path.join(BACKUP, entry), entry)
     fixture.save(wanted, name + ".json")
+    expect("the fixture is written", tarfile.is_tarfile(name + ".tar.xz"))
 
 
 def first_backup(user):
@@ -574,5 +574,4 @@ try:
     main()
 except (cluster.Refused, subprocess.SubprocessError) as error:
     report("the steps run to their end", str(error))
-print("%d passed, %d failed" % (verdicts.count(True), verdicts.count(False)))
-sys.exit(0 if all(verdicts) else 1)
+sys.exit(summarize())
