@@ -9,7 +9,7 @@ tide_library(tide_env_uv
 tide_test(base_tests
     SOURCES
         tests/test_arena.c tests/test_assert.c tests/test_checksum.c tests/test_compress.c
-        tests/test_config.c tests/test_crc32c.c tests/test_heap.c tests/test_log.c tests/test_mem.c
+        tests/test_config.c tests/test_crc32c.c tests/test_flags.c tests/test_heap.c tests/test_log.c tests/test_mem.c
         tests/test_metrics.c tests/test_prng.c tests/test_read_order.c tests/test_reader.c
         tests/test_sql.c tests/test_status.c tests/test_text.c tests/test_timers.c
         tests/test_window.c

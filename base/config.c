@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/flags.h"
 #include "base/text.h"
 
 #define ENTRIES_MAX         256 /* of one table */
@@ -337,34 +338,26 @@ enum status config_parse_args(const struct config_table *table, void *target, in
     struct config_error *error)
 {
     struct parse parse = { .table = table, .target = target, .error = error };
+    struct flags flags = { .argv = argv, .argc = argc, .next_index = 1 };
+    struct flags_argument argument;
     char shown[SHOWN_BYTES_MAX + 1];
 
     ASSERT(table->count <= ENTRIES_MAX);
-    for (int i = 1; i < argc; i++) {
-        const char *argument = argv[i];
-
-        if (argument[0] != '-' || argument[1] != '-' || argument[2] == '\0') {
-            show(bytes_from_text(argument), shown);
-            return refuse(&parse, "'%s' is not understood; settings look like --name value", shown);
+    while (flags_next(&flags, &argument)) {
+        if (argument.name.size_bytes == 0) {
+            show(bytes_from_text(argument.text), shown);
+            return refuse(
+                &parse, "unexpected argument '%s'; settings look like --name value", shown);
         }
-        struct bytes name = bytes_from_text(argument + 2);
-        const char *equals = strchr(argument, '=');
-        if (equals != NULL)
-            name.size_bytes = (size_t)(equals - argument - 2);
-        const struct config_entry *entry = entry_of(table, name);
+        const struct config_entry *entry = entry_of(table, argument.name);
         if (entry == NULL)
-            return refuse_unknown(&parse, name);
+            return refuse_unknown(&parse, argument.name);
 
-        struct bytes value = BYTES_LITERAL("true");
-        if (equals != NULL) {
-            value = bytes_from_text(equals + 1);
-        } else if (entry->type != CONFIG_TYPE_BOOL) {
-            i++;
-            if (i == argc)
-                return refuse(&parse, "--%s: its value is missing", entry->name);
-            value = bytes_from_text(argv[i]);
-        }
-        TRY(set_value(&parse, entry, value));
+        bool is_switch = entry->type == CONFIG_TYPE_BOOL && argument.value == NULL;
+        const char *value = is_switch ? "true" : flags_take_value(&flags, &argument);
+        if (value == NULL)
+            return refuse(&parse, "--%s: its value is missing", entry->name);
+        TRY(set_value(&parse, entry, bytes_from_text(value)));
     }
     return STATUS_OK;
 }

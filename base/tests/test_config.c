@@ -81,10 +81,10 @@ Test(config, refusals)
         { "--allow-clear=yes", "--allow-clear: 'yes' is neither true nor false" },
         { "--data-dir=a\nb", "--data-dir: 'a?b' has a control character, none is allowed" },
         { "--data-dir=\xFF", "--data-dir: '?' is not UTF-8 text" },
-        { "8080", "'8080' is not understood; settings look like --name value" },
-        { "-p|1", "'-p' is not understood; settings look like --name value" },
-        { "--", "'--' is not understood; settings look like --name value" },
-        { "--=1", "--: there is no such setting; --help lists all" },
+        { "8080", "unexpected argument '8080'; settings look like --name value" },
+        { "-p|1", "unexpected argument '-p'; settings look like --name value" },
+        { "--", "unexpected argument '--'; settings look like --name value" },
+        { "--=1", "unexpected argument '--=1'; settings look like --name value" },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/flags.h"
 #include "net/proto/meta_rpc.h"
 #include "net/program/refusal.h"
 
@@ -66,10 +67,13 @@ static void config_read(const struct program *program, const char *path, char *t
 static void answer_questions(
     const struct program *program, const struct config_table *table, int argc, char **argv)
 {
+    struct flags flags = { .argv = argv, .argc = argc, .next_index = 1 };
+    struct flags_argument argument;
+
     if (is_compute(program) && argc != 2)
         return;
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
+    while (flags_next(&flags, &argument)) {
+        if (flags_match_switch(&argument, "help", 'h')) {
             struct mem mem;
 
             mem_init(&mem, 0);
@@ -77,7 +81,7 @@ static void answer_questions(
             mem_release_all(&mem);
             exit(0);
         }
-        if (strcmp(argv[i], "--version") == 0) {
+        if (flags_match_switch(&argument, "version", 0)) {
             (void)printf("%s %s\n", program->name, TIDE_VERSION);
             exit(0);
         }
@@ -87,25 +91,27 @@ static void answer_questions(
 void program_sources_read(const struct program *program, const struct config_table *table, int argc,
     char **argv, struct program_sources *out)
 {
+    struct flags flags = { .argv = argv, .argc = argc, .next_index = 1 };
+    struct flags_argument argument;
     const char *path = NULL;
     int count = 0;
 
     env_uv_process_begin();
     answer_questions(program, table, argc, argv);
-    for (int i = 0; i < argc; i++) {
-        bool is_pair = i > 0 && strcmp(argv[i], "--config") == 0;
-
-        if (is_pair && i + 1 == argc)
-            config_die(program, "", "a file name has to follow");
-        if (is_pair || (i > 0 && strncmp(argv[i], "--config=", 9) == 0)) {
+    out->arguments[count++] = argv[0];
+    while (flags_next(&flags, &argument)) {
+        if (flags_match(&argument, "config", 0)) {
             if (path != NULL)
-                config_die(program, path, "one file is read, not two");
-            path = is_pair ? argv[++i] : argv[i] + 9;
+                config_die(program, path, "only one settings file is allowed");
+            path = flags_take_value(&flags, &argument);
+            if (path == NULL)
+                program_die(program, "--config: the file name is missing");
             continue;
         }
         if (count == PROGRAM_ARGUMENTS_MAX)
-            config_die(program, "", "too many arguments");
-        out->arguments[count++] = argv[i];
+            program_die(
+                program, "too many arguments: put the settings into a file, and use --config");
+        out->arguments[count++] = argument.text;
     }
     out->argument_count = count;
     out->text[0] = 0;

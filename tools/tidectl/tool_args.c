@@ -1,9 +1,10 @@
-/* Parser of command lines; see tool_args.h. */
+/* Looks up what base/flags.h parses in the tables of a command; see tool_args.h. */
 #include "tools/tidectl/tool_args.h"
 
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/config.h"
+#include "base/flags.h"
 #include "base/text.h"
 
 static void table_add(struct tool_args *args, const struct tool_flag *table)
@@ -12,14 +13,6 @@ static void table_add(struct tool_args *args, const struct tool_flag *table)
         ASSERT(args->flag_count < TOOL_FLAGS_MAX);
         args->flags[args->flag_count++] = table;
     }
-}
-
-/* Is `word` --name, --name=VALUE or -n of this flag? */
-static bool flag_is(const struct tool_flag *flag, const char *word)
-{
-    if (word[1] == '-')
-        return bytes_equal_text(bytes_make(word + 2, strcspn(word + 2, "=")), flag->name);
-    return flag->letter == word[1] && word[2] == 0;
 }
 
 static enum status value_set(
@@ -68,105 +61,85 @@ static enum status value_set(
     return STATUS_OK;
 }
 
-/* One word that begins with a dash. *step: how many more words it took. */
+/* Records one flag, and takes its value from `flags` if it has one. */
 static enum status flag_take(
-    struct tool_args *args, const char *word, const char *next, int *step, char *error)
+    struct tool_args *args, struct flags *flags, const struct flags_argument *argument, char *error)
 {
-    const char *equals = word[1] == '-' ? strchr(word, '=') : NULL;
     unsigned index = 0;
 
-    *step = 0;
-    if (strcmp(word, "-h") == 0 || strcmp(word, "--help") == 0) {
-        args->wants_help = true;
-        return STATUS_OK;
-    }
-    while (index < args->flag_count && !flag_is(args->flags[index], word))
+    while (index < args->flag_count &&
+           !flags_match(argument, args->flags[index]->name, args->flags[index]->letter))
         index++;
     if (index == args->flag_count) {
-        (void)text_format(error, TOOL_ERROR_BYTES, "%s is not known here", word);
+        (void)text_format(error, TOOL_ERROR_BYTES, "unknown flag %s", argument->text);
         return STATUS_INVALID;
     }
     const struct tool_flag *flag = args->flags[index];
     struct tool_flag_value *value = &args->values[index];
     if (flag->kind == TOOL_FLAG_BOOL) {
-        if (equals != NULL && strcmp(equals, "=true") != 0 && strcmp(equals, "=false") != 0) {
-            (void)text_format(error, TOOL_ERROR_BYTES, "--%s is true or false", flag->name);
-            return STATUS_INVALID;
-        }
-        value->is_set = equals == NULL || strcmp(equals, "=true") == 0;
-        return STATUS_OK;
+        value->is_set = argument->value == NULL || strcmp(argument->value, "true") == 0;
+        if (value->is_set || strcmp(argument->value, "false") == 0)
+            return STATUS_OK;
+        (void)text_format(error, TOOL_ERROR_BYTES, "--%s must be true or false", flag->name);
+        return STATUS_INVALID;
     }
-    if (equals != NULL)
-        return value_set(flag, value, equals + 1, error);
-    if (next == NULL) {
+    const char *text = flags_take_value(flags, argument);
+    if (text == NULL) {
         (void)text_format(
             error, TOOL_ERROR_BYTES, "--%s needs a value (%s)", flag->name, flag->value);
         return STATUS_INVALID;
     }
-    *step = 1;
-    return value_set(flag, value, next, error);
+    return value_set(flag, value, text, error);
 }
 
 enum status tool_args_parse(struct tool_args *args, const struct tool_flag *own,
     const struct tool_flag *global, int argc, char **argv, char *error)
 {
-    bool only_words = false;
+    struct flags flags = { .argv = argv, .argc = argc, .has_terminator = true };
+    struct flags_argument argument;
 
     memset(args, 0, sizeof(*args));
     table_add(args, own);
     table_add(args, global);
-    for (int i = 0; i < argc; i++) {
-        int step;
-
-        if (!only_words && strcmp(argv[i], "--") == 0) {
-            only_words = true;
-            continue;
-        }
-        if (!only_words && argv[i][0] == '-' && argv[i][1] != 0) {
-            TRY(flag_take(args, argv[i], i + 1 < argc ? argv[i + 1] : NULL, &step, error));
-            i += step;
-            continue;
-        }
-        if (args->word_count == TOOL_WORDS_MAX) {
-            (void)text_format(error, TOOL_ERROR_BYTES, "%s is one word too many", argv[i]);
+    while (flags_next(&flags, &argument)) {
+        if (flags_match_switch(&argument, "help", 'h')) {
+            args->wants_help = true;
+        } else if (argument.is_flag) {
+            TRY(flag_take(args, &flags, &argument, error));
+        } else if (args->word_count < TOOL_WORDS_MAX) {
+            args->words[args->word_count++] = argument.text;
+        } else {
+            (void)text_format(error, TOOL_ERROR_BYTES, "unexpected argument %s", argument.text);
             return STATUS_INVALID;
         }
-        args->words[args->word_count++] = argv[i];
     }
     return STATUS_OK;
-}
-
-/* How many words a flag of `table` takes, its own counted; 0: it is none of these. */
-static int flag_words(const struct tool_flag *table, const char *word)
-{
-    for (; table->kind != TOOL_FLAG_END; table++) {
-        if (flag_is(table, word))
-            return table->kind == TOOL_FLAG_BOOL || strchr(word, '=') != NULL ? 1 : 2;
-    }
-    return 0;
 }
 
 const char *tool_args_take_word(
     const struct tool_flag *global, int *argc, char **argv, const char **stopped)
 {
+    struct flags flags = { .argv = argv, .argc = *argc };
+    struct flags_argument argument;
+
     *stopped = NULL;
-    for (int i = 0; i < *argc;) {
-        char *word = argv[i];
+    while (flags_next(&flags, &argument)) {
+        const struct tool_flag *flag = global;
 
-        if (word[0] == '-' && word[1] != 0) {
-            int words = flag_words(global, word);
-
-            if (words == 0) {
-                *stopped = word;
-                return NULL;
-            }
-            i += words;
-            continue;
+        if (!argument.is_flag) {
+            for (int i = flags.next_index; i < *argc; i++)
+                argv[i - 1] = argv[i];
+            (*argc)--;
+            return argument.text;
         }
-        (*argc)--;
-        for (; i < *argc; i++)
-            argv[i] = argv[i + 1];
-        return word;
+        while (flag->kind != TOOL_FLAG_END && !flags_match(&argument, flag->name, flag->letter))
+            flag++;
+        if (flag->kind == TOOL_FLAG_END) {
+            *stopped = argument.text;
+            return NULL;
+        }
+        if (flag->kind != TOOL_FLAG_BOOL)
+            (void)flags_take_value(&flags, &argument);
     }
     return NULL;
 }

@@ -111,9 +111,9 @@ struct refusal {
 Test(tool_args, refuses)
 {
     static const struct refusal refusals[] = {
-        { { "--bogus" }, "--bogus is not known here" },
-        { { "-x" }, "-x is not known here" },
-        { { "-nn", "3" }, "-nn is not known here" },
+        { { "--bogus" }, "unknown flag --bogus" },
+        { { "-x" }, "unknown flag -x" },
+        { { "-nn", "3" }, "unknown flag -nn" },
         { { "--count" }, "--count needs a value (N)" },
         { { "--count", "-1" }, "--count: -1 is not a number" },
         { { "--count=18446744073709551616" }, "--count: 18446744073709551616 is not a number" },
@@ -121,8 +121,8 @@ Test(tool_args, refuses)
         { { "--size", "64KB" }, "--size: 64KB is not a size like 512, 64KiB or 1GiB" },
         { { "--wait", "5" }, "--wait: 5 is not a duration like 250ms, 90s, 15m or 72h" },
         { { "--name", "a", "--name", "b" }, "--name is given twice" },
-        { { "--ack=maybe" }, "--ack is true or false" },
-        { { "1", "2", "3", "4", "5", "6", "7", "8", "9" }, "9 is one word too many" },
+        { { "--ack=maybe" }, "--ack must be true or false" },
+        { { "1", "2", "3", "4", "5", "6", "7", "8", "9" }, "unexpected argument 9" },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(refusals); i++) {
