@@ -23,7 +23,8 @@ if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/proto/CMakeLists.txt")
 endif()
 
 # Typed calls that several peers and tools make, and the identity of a data directory.
-tide_library(tide_clients SOURCES rpc/enrol_client.c program/node_identity.c rpc/meta_client.c rpc/rpc_peers.c rpc/probe_service.c
+tide_library(tide_clients SOURCES rpc/enrol_client.c program/node_identity.c rpc/meta_client.c
+        rpc/meta_client_watch.c rpc/rpc_peers.c rpc/probe_service.c
     USES tide_revoked tide_net tide_proto)
 # Every role screens its ports with it.
 tide_library(tide_revoked SOURCES rpc/revoked.c USES tide_net tide_proto)

@@ -5,13 +5,8 @@
  * A call ends inside the callback of its last attempt, because the answer's bytes live no longer.
  * It is therefore decided there whether there is time for another one.
  *
- * The watch is one streamed call at a time:
- *
- *   asking --items--> ended --> waiting --> asking the next address
- *
- * It asks from the index reached, in its history, or from nothing. A stream that is silent for
- * WATCH_SILENCE_MS is given up: META_WATCH_TIME comes every 500 ms. */
-#include "net/rpc/meta_client.h"
+ * The watch is in meta_client_watch.c. */
+#include "net/rpc/meta_client_private.h"
 
 #include "base/assert.h"
 #include "base/bug.h"
@@ -25,58 +20,10 @@
 #define BACKOFF_MS_MAX   80u /* an election is soon over */
 #define TOLD_ATTEMPTS    4   /* so often a word of who leads is followed at once */
 #define TOLD_NS          1000000u
-#define WATCH_BACKOFF_MS 100u
-#define WATCH_DOUBLINGS  6u /* of the back-off, while what comes cannot be read */
-#define WATCH_SILENCE_MS 3000u
-#define WATCH_SAID_NS    60000000000u /* the same reason is said once in that time */
-#define PLACES_MAX       META_CLIENT_PLACES_MAX
 #define SWEEP_MS         100u
 #define COPY_MS          900u /* between two copies of a renewal; below a voter's memory of it */
 #define COPY_EAGER_MS    300u /* the same while the leader does not answer */
 #define COPY_DEADLINE_MS 1000u
-
-/* Where a metadata node is, or is said to be. */
-struct place {
-    struct rpc_client *client; /* NULL: this one is free */
-    struct env_address address;
-    struct uuid node; /* whose row has this address; zero: nobody's that we know */
-    bool is_given;    /* in the options */
-    bool is_down;     /* refused, or lost and not back yet */
-    bool is_retired;  /* not asked any more; freed when no call is there */
-};
-
-struct meta_client_watcher {
-    const struct meta_client_watch_handlers *handlers; /* borrowed; NULL: no watch */
-    void (*on_revoked)(struct bytes why, void *context); /* or NULL */
-    bool with_secrets;
-    bool asking;          /* `call` is in flight */
-    bool in_snapshot;     /* between BEGIN and END */
-    uint64_t index;       /* reached; 0: nothing yet */
-    uint64_t history;     /* of it */
-    uint64_t whole_index; /* the last that was reached, also while a snapshot is broken off */
-    uint32_t target;
-    uint32_t refused_count; /* streams in a row that could not be read */
-    enum status said;       /* why, as logged last */
-    uint64_t said_at_ns;
-    struct rpc_call call;
-    struct env_timer timer; /* asking: silence; else: when to ask again */
-};
-
-struct meta_client {
-    struct env *env;
-    struct meta_client_options options;
-    struct place places[PLACES_MAX];
-    uint32_t client_count; /* not closed yet */
-    uint32_t leader;       /* the place that is asked first */
-    bool has_news;         /* the watch has changed places since on_addresses was told */
-    uint64_t copied_ns;    /* when the other voters were sent a renewal last */
-    struct env_timer sweep;
-    struct meta_client_call *calls;
-    struct meta_client_watcher watch;
-    bool closing;
-    void (*closed)(void *context);
-    void *closed_context;
-};
 
 static void attempt_begin(struct meta_client_call *call);
 
@@ -187,11 +134,6 @@ static struct place *place_find(struct meta_client *meta, const struct env_addre
     return NULL;
 }
 
-static bool place_is_asked(const struct place *place)
-{
-    return place->client != NULL && !place->is_retired;
-}
-
 struct rpc_client *meta_client_place(const struct meta_client *meta, uint32_t place)
 {
     return !meta->closing && place_is_asked(&meta->places[place]) ? meta->places[place].client
@@ -204,7 +146,7 @@ struct uuid meta_client_place_node(const struct meta_client *meta, uint32_t plac
 }
 
 /* The next address that is not down: a call to one that is would wait for its next attempt. */
-static uint32_t address_after(const struct meta_client *meta, uint32_t asked)
+uint32_t meta_client_address_after(const struct meta_client *meta, uint32_t asked)
 {
     uint32_t down = asked;
 
@@ -233,22 +175,20 @@ static bool place_is_used(const struct meta_client *meta, uint32_t at)
     return meta->leader == at || (meta->watch.handlers != NULL && meta->watch.target == at);
 }
 
-static void watch_retry(struct meta_client *meta);
-
 /* Calls go elsewhere than to a retired place; those that are there end by themselves. */
 static void sweep_on_timer(struct env_timer *timer)
 {
     struct meta_client *meta = CONTAINER_OF(timer, struct meta_client, sweep);
     struct meta_client_watcher *watch = &meta->watch;
 
-    if (!place_is_asked(&meta->places[address_after(meta, meta->leader)]))
+    if (!place_is_asked(&meta->places[meta_client_address_after(meta, meta->leader)]))
         return; /* there is no other */
     if (meta->places[meta->leader].is_retired)
-        meta->leader = address_after(meta, meta->leader);
+        meta->leader = meta_client_address_after(meta, meta->leader);
     if (watch->asking && meta->places[watch->target].is_retired) {
         rpc_client_cancel(meta->places[watch->target].client, &watch->call);
         watch->asking = false;
-        watch_retry(meta);
+        meta_client_watch_retry(meta);
     }
     for (uint32_t i = 0; i < PLACES_MAX; i++) {
         struct place *place = &meta->places[i];
@@ -289,7 +229,7 @@ void meta_client_set_addresses(
 
 /* A node that has not served yet is not asked. One that was removed takes its address with it,
  * unless another node has that by now. */
-static void places_on_node(struct meta_client *meta, const struct meta_node *node)
+void meta_client_places_on_node(struct meta_client *meta, const struct meta_node *node)
 {
     bool is_removed = node->state == META_NODE_REMOVED;
     struct env_address address;
@@ -316,7 +256,7 @@ static void places_on_node(struct meta_client *meta, const struct meta_node *nod
 }
 
 /* The nodes' own addresses first; then those that were given and are no node's: a load balancer. */
-static void places_tell(struct meta_client *meta)
+void meta_client_places_tell(struct meta_client *meta)
 {
     char text[META_CLIENT_TEXT_BYTES] = "";
     uint32_t count = 0;
@@ -394,7 +334,7 @@ static bool leader_look_elsewhere(struct meta_client *meta, uint32_t asked, stru
 
     if (meta->leader != asked)
         return false; /* another call has moved it already */
-    meta->leader = address_after(meta, asked);
+    meta->leader = meta_client_address_after(meta, asked);
     if (!address_parse(hint, &address))
         return false;
     struct place *place = place_find(meta, &address);
@@ -592,205 +532,6 @@ void meta_client_call(struct meta_client *meta, struct meta_client_call *call)
     DL_APPEND(meta->calls, call);
     call->waiting = true;
     env_timer_start(meta->env, &call->timer, env_now_ns(meta->env), call_on_timer);
-}
-
-/* ---- watch ----------------------------------------------------------------------------------- */
-
-static void watch_ask(struct meta_client *meta);
-
-static void watch_on_timer(struct env_timer *timer)
-{
-    struct meta_client_watcher *watch = CONTAINER_OF(timer, struct meta_client_watcher, timer);
-    struct meta_client *meta = CONTAINER_OF(watch, struct meta_client, watch);
-
-    if (watch->asking) {
-        LOG_EVENT(meta->env, LOG_WARN, "meta.watch_silent", "index=%llu",
-            (unsigned long long)watch->index);
-        rpc_client_cancel(meta->places[watch->target].client, &watch->call);
-        watch->asking = false;
-        watch->target = address_after(meta, watch->target);
-    }
-    watch_ask(meta);
-}
-
-/* The stream has ended or is given up: another voter, a little later. */
-static void watch_retry(struct meta_client *meta)
-{
-    struct meta_client_watcher *watch = &meta->watch;
-    uint64_t ms = WATCH_BACKOFF_MS / 2 + env_random(meta->env) % WATCH_BACKOFF_MS;
-
-    ms <<= u64_min(watch->refused_count, WATCH_DOUBLINGS);
-    ASSERT(!watch->asking);
-    if (watch->in_snapshot)
-        watch->index = 0; /* half a snapshot is nothing to go on from */
-    watch->in_snapshot = false;
-    watch->target = address_after(meta, watch->target);
-    env_timer_after_ms(meta->env, &watch->timer, ms, watch_on_timer);
-}
-
-static void watch_on_done(struct rpc_call *call)
-{
-    struct meta_client *meta = (struct meta_client *)call->context;
-    struct meta_answer answer;
-
-    meta->watch.asking = false;
-    if (meta->closing)
-        return;
-    watch_retry(meta);
-    if (call->status == STATUS_UNAUTHENTICATED && meta->watch.on_revoked != NULL &&
-        meta_answer_decode(call->answer, &answer) == STATUS_OK)
-        meta->watch.on_revoked(answer.text, meta->watch.handlers->context);
-}
-
-/* Bytes of a peer that make no sense here: nothing of its stream is trusted any more. A row of a
- * later version comes again each time, until that version is started here. */
-static void watch_refuse(struct meta_client *meta, enum status status)
-{
-    struct meta_client_watcher *watch = &meta->watch;
-    uint64_t now_ns = env_now_ns(meta->env);
-
-    if (status != watch->said || now_ns - watch->said_at_ns >= WATCH_SAID_NS) {
-        LOG_EVENT(meta->env, LOG_WARN, "meta.watch_unreadable", "index=%llu reason=\"%s\"",
-            (unsigned long long)watch->index,
-            status == STATUS_VERSION ? "it is of a later version: start that version here"
-                                     : status_text(status));
-        watch->said = status;
-        watch->said_at_ns = now_ns;
-    }
-    rpc_client_cancel(meta->places[watch->target].client, &watch->call);
-    watch->asking = false;
-    watch->in_snapshot = true; /* begin again from nothing */
-    watch_retry(meta);
-    watch->refused_count++;
-}
-
-static bool watch_item_fits(const struct meta_client_watcher *watch, const struct meta_watch *item)
-{
-    if (item->kind != META_WATCH_SNAPSHOT_BEGIN && item->history != watch->history)
-        return false;
-    switch (item->kind) {
-    case META_WATCH_SNAPSHOT_BEGIN: /* in the midst of one too: changes have outrun it */
-        return true;
-    case META_WATCH_ROWS:
-        return watch->in_snapshot || (watch->index > 0 && item->index > watch->index);
-    case META_WATCH_SNAPSHOT_END:
-        return watch->in_snapshot;
-    case META_WATCH_TIME:
-        return watch->in_snapshot || (watch->index > 0 && item->index >= watch->index);
-    }
-    return false;
-}
-
-static void watch_take(struct meta_client *meta, const struct meta_watch *item)
-{
-    struct meta_client_watcher *watch = &meta->watch;
-    const struct meta_client_watch_handlers *handlers = watch->handlers;
-    struct reader rows = item->rows;
-    bool is_end = item->kind == META_WATCH_SNAPSHOT_END;
-
-    if (item->kind == META_WATCH_SNAPSHOT_BEGIN) {
-        watch->in_snapshot = true;
-        watch->history = item->history;
-        handlers->on_snapshot_begin(handlers->context);
-        return;
-    }
-    for (uint32_t i = 0; i < item->row_count; i++) {
-        struct meta_row row;
-        enum status status = meta_row_decode(&rows, &row);
-
-        ASSERT(status == STATUS_OK); /* meta_watch_decode() has checked them */
-        if (row.table == META_TABLE_NODE && !row.deleted)
-            places_on_node(meta, &row.node);
-        handlers->on_row(&row, handlers->context);
-    }
-    if (watch->in_snapshot && !is_end)
-        return;
-    watch->in_snapshot = false;
-    watch->refused_count = 0;
-    watch->index = watch->whole_index = item->index;
-    if (meta->has_news)
-        places_tell(meta);
-    handlers->on_index(item->index, item->time_ms, is_end, handlers->context);
-}
-
-/* The decoder has read every row; this node may be one of the version before (simulation). */
-static MUST_USE enum status watch_read(
-    const struct meta_client *meta, struct bytes payload, struct meta_watch *out)
-{
-    TRY(meta_watch_decode(payload, out));
-    struct reader rows = out->rows;
-    for (uint32_t i = 0; FORMAT_READ(meta->env) < FORMAT_LAST && i < out->row_count; i++) {
-        struct meta_row row;
-
-        TRY(meta_row_decode(&rows, &row));
-        if (meta_row_format(&row) > FORMAT_READ(meta->env))
-            return STATUS_VERSION;
-    }
-    return watch_item_fits(&meta->watch, out) ? STATUS_OK : STATUS_INVALID;
-}
-
-static void watch_on_item(struct rpc_call *call, struct bytes payload)
-{
-    struct meta_client *meta = (struct meta_client *)call->context;
-    struct meta_watch item;
-
-    enum status status = watch_read(meta, payload, &item);
-    if (status != STATUS_OK) {
-        watch_refuse(meta, status);
-        return;
-    }
-    env_timer_after_ms(meta->env, &meta->watch.timer, WATCH_SILENCE_MS, watch_on_timer);
-    watch_take(meta, &item);
-}
-
-static void watch_ask(struct meta_client *meta)
-{
-    struct meta_client_watcher *watch = &meta->watch;
-    struct meta_watch_request request = { watch->index, watch->with_secrets, watch->history };
-    uint8_t payload[32];
-    struct writer out = writer_make(payload, sizeof(payload));
-
-    if (meta->closing)
-        return;
-    if (watch->in_snapshot)
-        watch->index = 0;
-    /* A history that nobody has brings a snapshot, and the index keeps a voter that is cut off from
-     * giving an older one: what that lacks would be taken for deleted. */
-    if (watch->index == 0)
-        request = (struct meta_watch_request){ watch->whole_index, watch->with_secrets, 0 };
-    watch->in_snapshot = false;
-    meta_watch_request_encode(&out, &request);
-    memset(&watch->call, 0, sizeof(watch->call));
-    watch->call.method = META_WATCH;
-    watch->call.payload = writer_slice(&out);
-    watch->call.on_item = watch_on_item;
-    watch->call.done = watch_on_done;
-    watch->call.context = meta;
-    watch->asking = true;
-    env_timer_after_ms(meta->env, &watch->timer, WATCH_SILENCE_MS, watch_on_timer);
-    rpc_client_call(meta->places[watch->target].client, &watch->call);
-}
-
-void meta_client_watch(
-    struct meta_client *meta, const struct meta_client_watch_handlers *handlers, bool with_secrets)
-{
-    ASSERT(meta->watch.handlers == NULL);
-    meta->watch.handlers = handlers;
-    meta->watch.with_secrets = with_secrets;
-    if (!place_is_asked(&meta->places[meta->watch.target]))
-        meta->watch.target = meta->leader;
-    watch_ask(meta);
-}
-
-void meta_client_watch_revoked(
-    struct meta_client *meta, void (*on_revoked)(struct bytes why, void *context))
-{
-    meta->watch.on_revoked = on_revoked;
-}
-
-uint64_t meta_client_watch_index(const struct meta_client *meta)
-{
-    return meta->watch.in_snapshot ? 0 : meta->watch.index;
 }
 
 void meta_client_close(struct meta_client *meta, void (*closed)(void *context), void *context)

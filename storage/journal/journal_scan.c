@@ -1,9 +1,8 @@
 /* See journal_scan.h. */
 #include "storage/journal/journal_scan.h"
 
-#include <stdlib.h>
-
 #include "base/assert.h"
+#include "storage/journal/journal_salvage.h"
 
 #define HOLE_BLOCKS_MAX (1u << 20)
 
@@ -26,8 +25,7 @@ static uint64_t find_commit(const struct volume *volume, struct bytes bytes, uin
     return 0;
 }
 
-/* `bytes` begin at `position` with a valid commit, whose first entry is of this type. */
-static bool begins_with(const struct volume *volume, struct bytes bytes, uint64_t position,
+bool journal_scan_begins_with(const struct volume *volume, struct bytes bytes, uint64_t position,
     enum journal_entry_type type, struct bytes *payload)
 {
     struct journal_commit commit;
@@ -46,7 +44,7 @@ bool journal_scan_has_table(const struct volume *volume, struct bytes bytes)
 {
     struct bytes rows;
 
-    return begins_with(
+    return journal_scan_begins_with(
         volume, bytes_after(bytes, JOURNAL_PAGE_BYTES), JOURNAL_PAGE_BYTES, JOURNAL_TABLE, &rows);
 }
 
@@ -65,109 +63,6 @@ bool journal_scan_seems_later(struct bytes bytes, uint64_t seq, uint64_t generat
     for (uint64_t at = JOURNAL_PAGE_BYTES; at < bytes.size_bytes; at += JOURNAL_PAGE_BYTES) {
         if (journal_format_commit_guess(bytes_after(bytes, at), at, &commit) && commit.seq > seq &&
             commit.generation > generation)
-            return true;
-    }
-    return false;
-}
-
-/* ---- what can still be read of damaged bytes ----------------------------------------------------
- * An entry's crc is seeded with the life of the volume: it proves itself wherever it stands. A
- * block's checksum is no secret, and what a client sends may look like a block: one behind damage
- * counts only with those that follow, up to the entry's end. */
-
-/* The next entry; false: there is none, and `in` is as it was. *has_gap: something else than
- * padding was passed over. */
-static bool find_entry(struct reader *in, uint32_t seed, struct journal_entry *out, bool *has_gap)
-{
-    struct reader probe = *in;
-    bool is_padding = true;
-
-    while (reader_left(&probe) >= JOURNAL_ENTRY_HEADER_BYTES) {
-        const uint8_t *base = probe.rest.base; /* type u16, zero u16 */
-        bool can_be = base[0] >= JOURNAL_APPEND && base[0] <= JOURNAL_ENTRY_LAST && base[1] == 0 &&
-                      base[2] == 0 && base[3] == 0;
-
-        if (can_be && journal_format_entry_decode(&probe, seed, out) == STATUS_OK) {
-            *has_gap |= base != in->rest.base;
-            *in = probe;
-            return true;
-        }
-        is_padding = is_padding && base[0] == 0;
-        probe.rest = bytes_after(probe.rest, 1);
-    }
-    *has_gap |= !is_padding;
-    return false;
-}
-
-/* The blocks of an APPEND entry, one after the other. */
-struct journal_blocks {
-    const struct journal_entry *entry; /* borrowed */
-    bool is_trusted;                   /* a checksum over all of it was right */
-    struct bytes rest;
-    uint64_t next; /* the lowest index that may come */
-};
-
-static uint64_t end_of(const struct journal_blocks *blocks)
-{
-    return blocks->entry->first + blocks->entry->count;
-}
-
-/* A header of the entry's segment that can come now, and a payload within the entry. */
-static bool take_header(
-    const struct journal_blocks *blocks, struct bytes at, struct block_header *header)
-{
-    return block_header_decode(at, header) == STATUS_OK &&
-           header->payload_bytes <= at.size_bytes - BLOCK_HEADER_BYTES &&
-           segment_equal(header->segment, blocks->entry->segment) &&
-           header->index >= blocks->next && header->index < end_of(blocks);
-}
-
-/* From here on one header follows the other, chained, to the last block and the entry's last byte.
- * The last one alone has nobody behind it who says so. */
-static bool is_chained(const struct journal_blocks *blocks, struct bytes at)
-{
-    struct block_header header, next;
-
-    if (!take_header(blocks, at, &header) || header.index + 1 == end_of(blocks))
-        return false;
-    while (header.index + 1 < end_of(blocks)) {
-        at = bytes_after(at, BLOCK_HEADER_BYTES + (size_t)header.payload_bytes);
-        if (!take_header(blocks, at, &next) || next.index != header.index + 1 ||
-            next.chain != block_chain(header.chain, &next))
-            return false;
-        header = next;
-    }
-    return at.size_bytes == BLOCK_HEADER_BYTES + (size_t)header.payload_bytes;
-}
-
-/* The header that should stand here does not: the next one that proves itself. */
-static bool search(struct journal_blocks *blocks)
-{
-    while (blocks->rest.size_bytes > BLOCK_HEADER_BYTES) {
-        blocks->rest = bytes_after(blocks->rest, 1);
-        if (blocks->rest.base[0] == 'T' && is_chained(blocks, blocks->rest))
-            return true;
-    }
-    return false;
-}
-
-/* The next whole block; false: no further one. Indexes that are left out are lost. */
-static bool find_block(
-    struct journal_blocks *blocks, struct block_header *header, struct bytes *block)
-{
-    while (blocks->next < end_of(blocks)) {
-        struct bytes at = blocks->rest;
-
-        if (!take_header(blocks, at, header) || header->index != blocks->next) {
-            if (blocks->is_trusted || !search(blocks) || !take_header(blocks, blocks->rest, header))
-                return false;
-            at = blocks->rest;
-        }
-        size_t size_bytes = BLOCK_HEADER_BYTES + (size_t)header->payload_bytes;
-        *block = bytes_make(at.base, size_bytes);
-        blocks->rest = bytes_after(at, size_bytes);
-        blocks->next = header->index + 1;
-        if (blocks->is_trusted || block_verify(*block, header, &size_bytes) == STATUS_OK)
             return true;
     }
     return false;
@@ -270,7 +165,7 @@ static void apply_moved(struct journal_scan *scan, struct segment *segment, stru
         segment_fold(scan->table, segment);
         scan->run_count++;
     }
-    while (find_block(&blocks, &header, &block)) {
+    while (journal_salvage_block(&blocks, &header, &block)) {
         uint64_t at = position + (uint64_t)(block.base - entry->blocks.base);
 
         scan->run_count++; /* at most: those that follow each other are one */
@@ -311,7 +206,7 @@ static void apply_append(struct journal_scan *scan, struct volume *volume, uint6
         if (!make_hole(scan, segment, entry->first))
             return;
     }
-    while (find_block(&blocks, &header, &block)) {
+    while (journal_salvage_block(&blocks, &header, &block)) {
         if (header.index > segment->stored) { /* those before it are damaged */
             scan->run_count++;
             if (!make_hole(scan, segment, header.index))
@@ -429,7 +324,7 @@ static uint32_t apply_entries(struct journal_scan *scan, struct volume *volume, 
 
     while (is_trusted
                ? (status = journal_format_entry_decode(entries, volume->seed, &entry)) == STATUS_OK
-               : find_entry(entries, volume->seed, &entry, has_gap)) {
+               : journal_salvage_entry(entries, volume->seed, &entry, has_gap)) {
         if (apply_entry(scan, volume, position + JOURNAL_COMMIT_HEADER_BYTES, base, &entry,
                 is_trusted) != STATUS_OK) {
             *has_gap = true;
@@ -659,204 +554,4 @@ bool journal_scan_finish(struct journal_scan *scan)
         segment_runs_invariants(&segment->runs);
     }
     return is_proven;
-}
-
-/* ---- where the blocks of full volumes lie ---------------------------------------------------- */
-
-/* What a footer says of one segment, as far as the table knows these blocks. `rows` are its rows,
- * `rows_at` their place in the footer. */
-static void fill_run(struct journal_scan *scan, struct volume *volume,
-    const struct journal_run *row, struct reader rows, uint32_t rows_at)
-{
-    struct segment *segment = segment_table_find(scan->table, row->segment);
-    struct segment_run run = { .first = row->first, .volume = volume, .rows_at = rows_at };
-    uint64_t bytes = 0;
-
-    if (segment == NULL || row->first >= segment->tail_first ||
-        row->first + row->count <= segment->first)
-        return;
-    uint32_t count = (uint32_t)u64_min(row->count, segment->tail_first - row->first);
-    for (uint32_t i = 0; i < count; i++) {
-        struct volume_row item;
-        enum status status = journal_rows_block_decode(&rows, &item);
-
-        ASSERT(status == STATUS_OK); /* the run's header was checked against what is there */
-        bool is_last = run.first + run.count + 1 == segment->tail_first;
-        if (is_last && segment->tail_chain != 0 && segment->tail_chain != item.chain)
-            break; /* its chain is known: another life of that index */
-        run.count++;
-        run.chain = item.chain;
-        bytes += item.bytes;
-    }
-    run.bytes = (uint32_t)u64_min(bytes, volume->bytes);
-    if (run.count > 0 && segment_run_end(&run) > segment->first)
-        segment_table_put(scan->table, segment, &run);
-}
-
-bool journal_fill_is_footer(const struct volume *volume, struct bytes bytes, struct reader *runs,
-    struct journal_footer *footer)
-{
-    return begins_with(volume, bytes, volume->footer_position, JOURNAL_FOOTER, &runs->rest) &&
-           journal_rows_footer_decode(runs, footer) == STATUS_OK;
-}
-
-bool journal_fill_footer(struct journal_scan *scan, struct volume *volume, struct bytes bytes)
-{
-    struct journal_footer footer;
-    struct reader in;
-
-    if (!journal_fill_is_footer(volume, bytes, &in, &footer))
-        return false;
-    for (uint32_t i = 0; i < footer.run_count; i++) {
-        struct journal_run run;
-        struct bytes rows;
-
-        if (journal_rows_run_decode(&in, &run) != STATUS_OK ||
-            reader_bytes(&in, (size_t)run.count * VOLUME_ROW_BYTES, &rows) != STATUS_OK)
-            return false;
-        fill_run(scan, volume, &run, (struct reader){ rows }, (uint32_t)(rows.base - bytes.base));
-    }
-    return true;
-}
-
-typedef void (*scan_block_cb)(
-    const struct block_header *header, const struct volume_row *row, void *context);
-
-/* Every block of this life that can be read, in the order in which they were written. */
-static void scan_blocks(
-    struct volume *volume, struct bytes bytes, scan_block_cb on_block, void *context)
-{
-    struct reader entries = { bytes_after(bytes, JOURNAL_PAGE_BYTES) };
-    struct journal_entry entry;
-    bool has_gap = false; /* commits' headers and padding, at least */
-
-    while (find_entry(&entries, volume->seed, &entry, &has_gap)) {
-        struct journal_blocks blocks = { &entry, false, entry.blocks, entry.first };
-        struct block_header header;
-        struct bytes block;
-
-        while (entry.type == JOURNAL_APPEND && find_block(&blocks, &header, &block)) {
-            struct volume_row row = { (uint32_t)(block.base - bytes.base),
-                (uint32_t)block.size_bytes, header.chain };
-
-            on_block(&header, &row, context);
-        }
-    }
-}
-
-struct found_block {
-    struct segment *segment;
-    uint64_t index;
-    uint32_t order;
-    struct volume_row row;
-};
-
-struct found_blocks {
-    struct segment_table *table;
-    struct found_block *items;
-    uint32_t count, capacity;
-};
-
-static void take_block(
-    const struct block_header *header, const struct volume_row *row, void *context)
-{
-    struct found_blocks *found = (struct found_blocks *)context;
-    struct segment *segment = segment_table_find(found->table, header->segment);
-
-    if (segment == NULL || header->index < segment->first || header->index >= segment->tail_first)
-        return;
-    if (header->index + 1 == segment->tail_first && segment->tail_chain != 0 &&
-        segment->tail_chain != header->chain)
-        return; /* another life of that index */
-    if (found->count == found->capacity) {
-        found->capacity = found->capacity == 0 ? 1024 : found->capacity * 2;
-        found->items = (struct found_block *)mem_realloc(
-            found->table->mem, found->items, found->capacity * sizeof(struct found_block));
-    }
-    found->items[found->count] = (struct found_block){ segment, header->index, found->count, *row };
-    found->count++;
-}
-
-static int by_place(const void *left, const void *right)
-{
-    const struct found_block *a = (const struct found_block *)left;
-    const struct found_block *b = (const struct found_block *)right;
-    int order = a->segment == b->segment
-                    ? 0
-                    : memcmp(&a->segment->key, &b->segment->key, sizeof(a->segment->key));
-
-    if (order != 0)
-        return order;
-    if (a->index != b->index)
-        return a->index < b->index ? -1 : 1;
-    return a->order < b->order ? -1 : 1;
-}
-
-/* No footer: the rows are made again, and kept. */
-void journal_fill_blocks(struct journal_scan *scan, struct volume *volume, struct bytes bytes)
-{
-    struct found_blocks found = { .table = scan->table };
-
-    scan_blocks(volume, bytes, take_block, &found);
-    if (found.count > 0)
-        qsort(found.items, found.count, sizeof(struct found_block), by_place);
-    for (uint32_t i = 0; i < found.count; i++) {
-        const struct found_block *block = &found.items[i];
-        const struct found_block *next = i + 1 < found.count ? block + 1 : NULL;
-
-        if (next != NULL && next->segment == block->segment && next->index == block->index)
-            continue; /* written again in the same volume */
-        struct segment_run run = { .first = block->index,
-            .volume = volume,
-            .count = 1,
-            .rows_at = volume_rows_add(volume, &block->row, 1),
-            .chain = block->row.chain,
-            .bytes = block->row.bytes };
-
-        segment_table_put(scan->table, block->segment, &run);
-    }
-    mem_free(scan->table->mem, found.items);
-}
-
-struct found_rows {
-    struct segment_table *table;
-    struct volume *volume;
-    uint64_t count; /* blocks that are still looked for */
-};
-
-static void take_row(const struct block_header *header, const struct volume_row *row, void *context)
-{
-    struct found_rows *found = (struct found_rows *)context;
-    struct segment *segment = segment_table_find(found->table, header->segment);
-    const struct segment_run *run =
-        segment == NULL ? NULL : segment_runs_find(&segment->runs, header->index);
-
-    if (run == NULL || run->volume != found->volume)
-        return;
-    uint32_t rows_at = segment_run_row_at(run, header->index);
-    found->count -= volume_rows_get(found->volume, rows_at).position == 0;
-    volume_rows_set(found->volume, rows_at, row);
-}
-
-void journal_fill_rows(struct segment_table *table, struct volume *volume, struct bytes bytes)
-{
-    struct found_rows found = { table, volume, 0 };
-    const struct volume_row none = { 0 };
-
-    volume_rows_drop(volume);
-    for (struct segment *segment = table->segments; segment != NULL;
-         segment = (struct segment *)segment->hh.next) {
-        for (uint32_t i = 0; i < segment->runs.count; i++) {
-            struct segment_run *run = &segment->runs.items[i];
-
-            if (run->volume != volume)
-                continue;
-            found.count += run->count;
-            run->rows_at = volume_rows_add(volume, &none, 1);
-            for (uint32_t k = 1; k < run->count; k++)
-                (void)volume_rows_add(volume, &none, 1);
-        }
-    }
-    scan_blocks(volume, bytes, take_row, &found);
-    volume->has_lost_rows = found.count > 0;
 }

@@ -31,6 +31,10 @@ struct journal_scan {
     uint64_t gap_count;
 };
 
+/* Returns true if `bytes`, which lie at `position`, begin with a valid commit whose first entry has
+ * this type. */
+bool journal_scan_begins_with(const struct volume *volume, struct bytes bytes, uint64_t position,
+    enum journal_entry_type type, struct bytes *payload);
 /* The volume begins with a valid commit that holds a TABLE. */
 bool journal_scan_has_table(const struct volume *volume, struct bytes bytes);
 /* The seq of its first valid commit; 0: it has none. */
