@@ -4,9 +4,11 @@ execute_process(COMMAND git -C "${CMAKE_SOURCE_DIR}" rev-parse --short=12 HEAD
 if(NOT tide_commit)
     set(tide_commit unknown)
 endif()
+# Only its headers are used here: tool_http.c loads the library when a command needs it.
+pkg_check_modules(libcurl REQUIRED libcurl>=7.85)
 set(tide_libraries "")
 string(APPEND tide_libraries "libraft 0.22.1\\n")
-foreach(dep libuv libzstd sqlite3 libnghttp2 openssl libprotobuf-c jansson libmicrohttpd)
+foreach(dep libuv libzstd sqlite3 libnghttp2 openssl libprotobuf-c jansson libmicrohttpd libcurl)
     string(MAKE_C_IDENTIFIER ${dep} id)
     string(APPEND tide_libraries "${dep} ${${id}_VERSION}\\n")
 endforeach()
@@ -17,7 +19,9 @@ tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/cor
 tide_library(tide_ctl
     SOURCES *.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
     EXCEPT main.c
-    USES tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard)
+    USES tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
+        ${CMAKE_DL_LIBS})
+target_include_directories(tide_ctl SYSTEM PRIVATE ${libcurl_INCLUDE_DIRS})
 set_source_files_properties(main.c PROPERTIES COMPILE_DEFINITIONS
     "TIDE_COMMIT=\"${tide_commit}\";TIDE_LIBRARIES=\"${tide_libraries}\"")
 tide_program(tidectl SOURCES main.c USES tide_ctl)

@@ -1,11 +1,10 @@
-/* Plain sockets and /proc; see dev_probe.h. */
+/* Sockets, /proc and HTTP; see dev_probe.h. */
 #include "tools/tidectl/dev/dev_probe.h"
 
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,8 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "base/writer.h"
+#include "tools/tidectl/tool_http.h"
 
 #define REASON_BYTES 256
 
@@ -132,63 +133,31 @@ bool dev_probe_port_is_free(const char *address, int *pid)
 
 /* ---- ready ----------------------------------------------------------------------------------- */
 
-static bool wait_for(int descriptor, short events, uint64_t timeout_ms)
+static bool on_page(struct bytes part, void *context)
 {
-    struct pollfd watched = { descriptor, events, 0 };
+    struct writer *page = (struct writer *)context;
 
-    return poll(&watched, 1, (int)timeout_ms) == 1;
-}
-
-static bool connect_within(int descriptor, const struct place *to, uint64_t timeout_ms)
-{
-    int code = 0;
-    socklen_t code_bytes = sizeof(code);
-
-    if (connect(descriptor, &to->address.any, to->bytes) == 0)
-        return true;
-    return errno == EINPROGRESS && wait_for(descriptor, POLLOUT, timeout_ms) &&
-           getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &code_bytes) == 0 && code == 0;
-}
-
-static bool page_read(int descriptor, uint64_t timeout_ms, char *out, size_t out_bytes)
-{
-    size_t used = 0;
-
-    while (used + 1 < out_bytes && wait_for(descriptor, POLLIN, timeout_ms)) {
-        ssize_t got = recv(descriptor, out + used, out_bytes - 1 - used, 0);
-
-        if (got <= 0)
-            break;
-        used += (size_t)got;
-    }
-    out[used] = 0;
-    return used > 0;
+    writer_copy(page, part.base, part.size_bytes);
+    return !page->failed;
 }
 
 bool dev_probe_ready(const char *address, uint64_t timeout_ms, char *reason)
 {
-    static const char ask[] = "GET /readyz HTTP/1.1\r\nHost: tidectl\r\nConnection: close\r\n\r\n";
+    char url[128], page[2048] = "", error[TOOL_HTTP_ERROR_BYTES];
+    struct writer out = writer_make((uint8_t *)page, sizeof(page) - 1);
+    const struct tool_http_request request = {
+        .method = "GET", .url = url, .timeout_ms = timeout_ms, .on_body = on_page, .context = &out
+    };
     struct place to;
-    char page[2048];
-    bool is_ready = false;
+    uint64_t http_status = 0;
 
-    (void)text_format(reason, REASON_BYTES, "nobody answers on %.200s", address);
-    if (!place_parse(address, &to))
+    (void)text_format(reason, REASON_BYTES, "no response from %.200s", address);
+    if (!place_parse(address, &to) || !text_format(url, sizeof(url), "http://%s/readyz", address))
         return false;
-    int descriptor =
-        socket(to.address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (descriptor < 0)
-        return false;
-    if (connect_within(descriptor, &to, timeout_ms) &&
-        send(descriptor, ask, sizeof(ask) - 1, MSG_NOSIGNAL) == (ssize_t)(sizeof(ask) - 1) &&
-        page_read(descriptor, timeout_ms, page, sizeof(page))) {
-        const char *body = strstr(page, "\r\n\r\n");
-
-        is_ready = strncmp(page, "HTTP/1.1 200", 12) == 0;
-        if (body != NULL)
-            (void)text_format(
-                reason, REASON_BYTES, "%.*s", (int)strcspn(body + 4, "\r\n"), body + 4);
-    }
-    (void)close(descriptor);
-    return is_ready;
+    enum status status = tool_http_call(&request, &http_status, error);
+    if (status == STATUS_OK)
+        (void)text_format(reason, REASON_BYTES, "%.*s", (int)strcspn(page, "\r\n"), page);
+    else if (status != STATUS_UNAVAILABLE)
+        (void)text_copy(reason, REASON_BYTES, bytes_from_text(error));
+    return http_status == 200;
 }

@@ -3,23 +3,19 @@
 
 #include "base/text.h"
 #include "net/json.h"
-#include "net/tls_context.h"
-#include "tools/tidectl/core/http_response.h"
+#include "tools/tidectl/tool_http.h"
+#include "tools/tidectl/tool_limit.h"
 
 #define NAME_BYTES_LONGEST 253
-#define HEAD_BYTES         512 /* of a request, beside its names and its token */
+#define URL_BYTES          64 /* of a URL, beside its variable parts */
 #define ANSWER_BYTES_MAX   MIB(32)
 
 enum account_file { ACCOUNT_TOKEN, ACCOUNT_CA, ACCOUNT_NAMESPACE, ACCOUNT_FILES };
 
-struct exchange {
-    struct tool *tool;
-    struct bytes request; /* borrowed */
-    struct env_req connect;
-    struct conn *conn; /* NULL: closed */
-    enum status status;
-    uint8_t *answer;
-    size_t answer_bytes, answer_bytes_max; /* the connection is closed at the limit */
+struct response {
+    struct mem *mem;
+    uint8_t *body;
+    size_t body_bytes;
 };
 
 bool kubernetes_name_is_good(struct bytes name)
@@ -36,74 +32,17 @@ bool kubernetes_name_is_good(struct bytes name)
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
-static void on_connect(struct env_req *req)
+static bool on_body(struct bytes part, void *context)
 {
-    tool_wake(CONTAINER_OF(req, struct exchange, connect)->tool);
-}
+    struct response *response = (struct response *)context;
 
-static void on_secured(struct conn *conn, void *context)
-{
-    conn_write(conn, ((struct exchange *)context)->request);
-}
-
-static void on_data(struct conn *conn, struct bytes data, void *context)
-{
-    struct exchange *exchange = (struct exchange *)context;
-    size_t taken = u64_min(data.size_bytes, exchange->answer_bytes_max - exchange->answer_bytes);
-
-    if (taken == 0)
-        return;
-    exchange->answer = (uint8_t *)mem_realloc(
-        exchange->tool->mem, exchange->answer, exchange->answer_bytes + taken);
-    memcpy(exchange->answer + exchange->answer_bytes, data.base, taken);
-    exchange->answer_bytes += taken;
-    if (exchange->answer_bytes == exchange->answer_bytes_max)
-        conn_close(conn, 0);
-}
-
-static void on_close(struct conn *conn, enum status reason, void *context)
-{
-    struct exchange *exchange = (struct exchange *)context;
-
-    (void)conn;
-    exchange->conn = NULL;
-    exchange->status = reason;
-    tool_wake(exchange->tool);
-}
-
-static const struct conn_handlers handlers = {
-    .on_secured = on_secured, .on_data = on_data, .on_close = on_close
-};
-
-/* OK: an answer came, with the status of HTTP in `out`. */
-static enum status exchange_run(struct exchange *exchange, const struct env_address *address,
-    struct tls_context *tls, uint64_t *out)
-{
-    struct tool *tool = exchange->tool;
-    struct env_stream *stream = NULL;
-
-    env_connect(tool->env, &exchange->connect, address, &stream, on_connect);
-    (void)tool_wait(tool, 0); /* it gives each address up by itself */
-    TRY(exchange->connect.status);
-    exchange->conn = conn_create(&(struct conn_options){ .env = tool->env,
-        .stream = stream,
-        .tls = tls,
-        .is_client = true,
-        .server_name = address->host,
-        .handlers = &handlers,
-        .context = exchange });
-    bool is_late = !tool_wait(tool, tool_deadline_ns(tool));
-    if (exchange->conn != NULL) {
-        conn_close(exchange->conn, 0);
-        (void)tool_wait(tool, 0);
-    }
-    if (is_late)
-        return STATUS_TIMEOUT;
-    if (exchange->answer_bytes < HTTP_RESPONSE_STATUS_BYTES)
-        return exchange->status;
-    if (exchange->answer_bytes == ANSWER_BYTES_MAX)
-        return STATUS_TOO_LARGE;
-    return http_response_status(bytes_make(exchange->answer, exchange->answer_bytes), out);
+    if (part.size_bytes >= ANSWER_BYTES_MAX - response->body_bytes)
+        return false;
+    response->body = (uint8_t *)mem_realloc(
+        response->mem, response->body, response->body_bytes + part.size_bytes);
+    memcpy(response->body + response->body_bytes, part.base, part.size_bytes);
+    response->body_bytes += part.size_bytes;
+    return true;
 }
 
 /* `files` are the caller's to free, also after a failure. */
@@ -128,82 +67,75 @@ static int account_load(struct tool *tool, const char *account, char *files[ACCO
     return TOOL_DONE;
 }
 
-/* The text of a request, from tool->mem. */
-static char *request_format(struct tool *tool, const char *server, char *const files[ACCOUNT_FILES],
-    const struct kubernetes_request *request)
+/* If `response` is NULL, the body is not read. */
+static int call(struct tool *tool, const char *server, char *const files[ACCOUNT_FILES],
+    const struct kubernetes_request *request, struct response *response, uint64_t *out)
 {
-    char *json =
-        request->body != NULL ? json_print(tool->mem, request->body, JSON_STYLE_WIRE) : NULL;
-    const char *body = json != NULL ? json : "";
-    size_t size_bytes = HEAD_BYTES + strlen(files[ACCOUNT_NAMESPACE]) + strlen(request->path) +
-                        strlen(server) + strlen(files[ACCOUNT_TOKEN]) + strlen(body);
-    char *text = (char *)mem_alloc(tool->mem, size_bytes);
-
-    (void)text_format(text, size_bytes,
-        "%s /%s/namespaces/%s/%s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n"
-        "Content-Type: application/%s\r\nContent-Length: %zu\r\nConnection: close\r\n\r\n%s",
-        request->method, request->api, files[ACCOUNT_NAMESPACE], request->path, server,
-        files[ACCOUNT_TOKEN], strcmp(request->method, "PATCH") == 0 ? "merge-patch+json" : "json",
-        strlen(body), body);
-    mem_free(tool->mem, json);
-    return text;
-}
-
-static int call(struct exchange *exchange, const char *server, const char *ca, uint64_t *out)
-{
-    const struct tls_context_options options = { .ca_pem = bytes_from_text(ca) };
     struct env_address to;
-    struct tls_context *tls = NULL;
-    char error[256];
+    char error[TOOL_HTTP_ERROR_BYTES];
 
     if (text_parse_address(bytes_from_text(server), to.host, sizeof(to.host), &to.port) !=
         STATUS_OK)
-        return tool_fail(TOOL_USAGE, server, NULL, "it is not HOST:PORT");
-    if (tls_context_create(exchange->tool->env, &options, &tls, error) != STATUS_OK)
-        return tool_fail(TOOL_FAILED, "ca.crt", NULL, "%s", error);
-    enum status status = exchange_run(exchange, &to, tls, out);
-    const char *refusal = tls_context_refusal(tls);
-    int code = status == STATUS_OK ? TOOL_DONE
-                                   : tool_fail(TOOL_UNREACHABLE, server, NULL, "no answer: %s",
-                                         refusal[0] != 0 ? refusal : status_text(status));
-    tls_context_destroy(tls);
-    return code;
+        return tool_fail(TOOL_USAGE, server, NULL, "the address must be HOST:PORT");
+    size_t url_bytes = URL_BYTES + strlen(server) + strlen(request->api) +
+                       strlen(files[ACCOUNT_NAMESPACE]) + strlen(request->path);
+    char *url = (char *)mem_alloc(tool->mem, url_bytes);
+    (void)text_format(url, url_bytes, "https://%s/%s/namespaces/%s/%s", server, request->api,
+        files[ACCOUNT_NAMESPACE], request->path);
+    char *body =
+        request->body != NULL ? json_print(tool->mem, request->body, JSON_STYLE_WIRE) : NULL;
+    bool is_patch = strcmp(request->method, "PATCH") == 0;
+    const struct tool_http_request http = { .method = request->method,
+        .url = url,
+        .ca_pem = files[ACCOUNT_CA],
+        .bearer_token = files[ACCOUNT_TOKEN],
+        .content_type = is_patch ? "application/merge-patch+json" : "application/json",
+        .body = body,
+        .timeout_ms = tool_limit_call_ms(tool, tool->timeout_ms),
+        .tool = tool,
+        .on_body = response != NULL ? on_body : NULL,
+        .context = response };
+    enum status status = tool_http_call(&http, out, error);
+
+    mem_free(tool->mem, body);
+    mem_free(tool->mem, url);
+    if (status == STATUS_OK)
+        return TOOL_DONE;
+    if (status == STATUS_INVALID || status == STATUS_UNSUPPORTED)
+        return tool_fail(
+            TOOL_FAILED, status == STATUS_INVALID ? "ca.crt" : server, NULL, "%s", error);
+    return tool_fail(TOOL_UNREACHABLE, server, NULL, "no answer: %s", error);
 }
 
-static int answer_parse(
-    struct exchange *exchange, const char *server, uint64_t http_status, struct json_value **out)
+static int answer_parse(const struct response *response, const char *server, uint64_t http_status,
+    struct json_value **out)
 {
-    char error[JSON_ERROR_BYTES] = "it is cut off or malformed";
-    struct bytes body;
+    char error[JSON_ERROR_BYTES] = "it is empty";
 
-    if (http_response_body(exchange->answer, exchange->answer_bytes, &body) == STATUS_OK &&
-        json_parse(body, out, error) == STATUS_OK)
+    if (response->body != NULL &&
+        json_parse(bytes_make(response->body, response->body_bytes), out, error) == STATUS_OK)
         return TOOL_DONE;
     *out = NULL;
     return http_status >= 300
                ? TOOL_DONE
-               : tool_fail(TOOL_FAILED, server, NULL, "the answer cannot be read: %s", error);
+               : tool_fail(TOOL_FAILED, server, NULL, "the response cannot be read: %s", error);
 }
 
 int kubernetes_call(struct tool *tool, const struct kubernetes_server *server,
     const struct kubernetes_request *request, uint64_t *http_status, struct json_value **answer)
 {
-    struct exchange exchange = { .tool = tool,
-        .answer_bytes_max = answer != NULL ? ANSWER_BYTES_MAX : HTTP_RESPONSE_STATUS_BYTES };
-    char *files[ACCOUNT_FILES] = { NULL }, *text = NULL;
+    struct response response = { .mem = tool->mem };
+    char *files[ACCOUNT_FILES] = { NULL };
     int code = account_load(tool, server->account, files);
 
-    if (code == TOOL_DONE) {
-        text = request_format(tool, server->address, files, request);
-        exchange.request = bytes_from_text(text);
-        code = call(&exchange, server->address, files[ACCOUNT_CA], http_status);
-    }
+    if (code == TOOL_DONE)
+        code = call(
+            tool, server->address, files, request, answer != NULL ? &response : NULL, http_status);
     if (code == TOOL_DONE && answer != NULL)
-        code = answer_parse(&exchange, server->address, *http_status, answer);
+        code = answer_parse(&response, server->address, *http_status, answer);
     for (unsigned i = 0; i < ACCOUNT_FILES; i++)
         mem_free(tool->mem, files[i]);
-    mem_free(tool->mem, text);
-    mem_free(tool->mem, exchange.answer);
+    mem_free(tool->mem, response.body);
     return code;
 }
 
