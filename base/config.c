@@ -186,8 +186,8 @@ static enum status refuse_unknown(struct parse *parse, struct bytes name)
         }
     }
     if (nearest == NULL)
-        return refuse(
-            parse, "%s%s: there is no such setting; --help lists all", dashes(parse), shown);
+        return refuse(parse, "%s%s: there is no such setting; --help lists all settings",
+            dashes(parse), shown);
     return refuse(parse, "%s%s: there is no such setting; did you mean %s%s?", dashes(parse), shown,
         dashes(parse), nearest->name);
 }
@@ -208,17 +208,17 @@ static enum status set_number(
                              ? parse_units(value, durations, ARRAY_COUNT(durations), &number)
                              : parse_units(value, sizes, ARRAY_COUNT(sizes), &number);
     if (status != STATUS_OK)
-        return refuse(parse, "%s%s: '%s' is not %s; it takes %s to %s", dashes(parse), entry->name,
-            shown,
+        return refuse(parse, "%s%s: '%s' is not %s; the range is %s to %s", dashes(parse),
+            entry->name, shown,
             is_duration ? "a duration such as 250ms, 90s or 15m"
                         : "a number such as 4096, 64KiB or 1GiB",
             low, high);
     if (number < entry->minimum)
-        return refuse(parse, "%s%s: %s is below %s; it takes %s to %s", dashes(parse), entry->name,
-            shown, low, low, high);
+        return refuse(parse, "%s%s: %s is below %s; the range is %s to %s", dashes(parse),
+            entry->name, shown, low, low, high);
     if (number > entry->maximum)
-        return refuse(parse, "%s%s: %s is above %s; it takes %s to %s", dashes(parse), entry->name,
-            shown, high, low, high);
+        return refuse(parse, "%s%s: %s is above %s; the range is %s to %s", dashes(parse),
+            entry->name, shown, high, low, high);
     *out = number;
     return STATUS_OK;
 }
@@ -264,7 +264,7 @@ static enum status set_text(
             entry->name, shown, value.size_bytes, CONFIG_TEXT_BYTES_MAX - 1);
     for (size_t i = 0; i < value.size_bytes; i++) {
         if (value.base[i] < 0x20 || value.base[i] == 0x7F)
-            return refuse(parse, "%s%s: '%s' has a control character, none is allowed",
+            return refuse(parse, "%s%s: '%s' contains a control character, which is not allowed",
                 dashes(parse), entry->name, shown);
     }
     if (!text_is_utf8(value))
@@ -280,8 +280,7 @@ static enum status set_value(
     void *field = (uint8_t *)parse->target + entry->offset;
 
     if (parse->seen[index])
-        return refuse(
-            parse, "%s%s: it is given twice, once is allowed", dashes(parse), entry->name);
+        return refuse(parse, "%s%s: the setting is given twice", dashes(parse), entry->name);
     parse->seen[index] = true;
     switch (entry->type) {
     case CONFIG_TYPE_U64:
@@ -481,7 +480,7 @@ static enum status parse_line(struct parse *parse, struct bytes line)
 
     if (config_split_line(line, &name, &value) != STATUS_OK) {
         show(text_trim(line), shown);
-        return refuse(parse, "'%s' is not understood; settings look like name = value", shown);
+        return refuse(parse, "cannot parse '%s'; settings look like name = value", shown);
     }
     if (name.size_bytes == 0)
         return STATUS_OK;

@@ -172,7 +172,7 @@ static void tls_explain(struct tls *tls, unsigned long code)
     else if (verified != X509_V_OK)
         text = X509_verify_cert_error_string(verified);
     if (text == NULL)
-        text = "not a TLS peer";
+        text = "the peer does not use TLS";
     (void)text_copy(tls->error, sizeof(tls->error), bytes_from_text(text));
 }
 

@@ -230,7 +230,7 @@ static enum status tls_check_successor(const struct tls_context *context, SSL_CT
     if (next.peer.role != context->own.peer.role ||
         memcmp(next.peer.cluster_uuid, context->own.peer.cluster_uuid, 16) != 0 ||
         memcmp(next.peer.node_uuid, context->own.peer.node_uuid, 16) != 0)
-        return tls_say(error, "The certificate is of another node than the one in use");
+        return tls_say(error, "The certificate belongs to another node than the one in use");
     if (next.ends_ms <= now_ms || next.begins_ms > now_ms) {
         text_time(next.ends_ms <= now_ms ? next.ends_ms : next.begins_ms, date);
         text_format(error, TLS_ERROR_BYTES, "The certificate %s %s.",
@@ -238,7 +238,7 @@ static enum status tls_check_successor(const struct tls_context *context, SSL_CT
         return STATUS_INVALID;
     }
     if (context->verify_internal && !tls_certificate_is_signed(ssl))
-        return tls_say(error, "The certificate is not signed by the CA beside it");
+        return tls_say(error, "The certificate is not signed by the CA in its directory");
     return STATUS_OK;
 }
 

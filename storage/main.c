@@ -61,7 +61,7 @@ int main(int argc, char **argv)
     program_parse(program, &storage_config_table, &self.config, argc, argv);
     program_zone(program, self.config.zone);
     if (config->data[0] == 0)
-        program_die(program, "--data: names no directory; see --help");
+        program_die(program, "--data: specify a data directory; see --help");
     if (config->tls[0] == 0)
         program_die(program, PROGRAM_NO_TLS);
     program_open(

@@ -564,7 +564,7 @@ static void node_on_dir_synced(struct env_req *req)
     if (!node_goes_on(node))
         return;
     if (req->status != STATUS_OK && node->is_new) {
-        node_refuse(node, req->status, "--data: cannot make %s: %s", node->config->data,
+        node_refuse(node, req->status, "--data: cannot create %s: %s", node->config->data,
             refusal_of_file(req->status));
         return;
     }
@@ -579,7 +579,7 @@ static void node_on_dir_made(struct env_req *req)
     if (!node_goes_on(node))
         return;
     if (req->status != STATUS_OK && req->status != STATUS_EXISTS) {
-        node_refuse(node, req->status, "--data: cannot make %s: %s", node->config->data,
+        node_refuse(node, req->status, "--data: cannot create %s: %s", node->config->data,
             refusal_of_file(req->status));
         return;
     }

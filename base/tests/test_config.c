@@ -60,26 +60,30 @@ Test(config, refusals)
         const char *line;
         const char *expected;
     } rows[] = {
-        { "--port=70000", "--port: 70000 is above 65535; it takes 1 to 65535" },
-        { "--port|0", "--port: 0 is below 1; it takes 1 to 65535" },
-        { "--port=80x", "--port: '80x' is not a number such as 4096, 64KiB or 1GiB; it takes 1 to "
-                        "65535" },
-        { "--port=", "--port: '' is not a number such as 4096, 64KiB or 1GiB; it takes 1 to "
+        { "--port=70000", "--port: 70000 is above 65535; the range is 1 to 65535" },
+        { "--port|0", "--port: 0 is below 1; the range is 1 to 65535" },
+        { "--port=80x",
+            "--port: '80x' is not a number such as 4096, 64KiB or 1GiB; the range is 1 to "
+            "65535" },
+        { "--port=", "--port: '' is not a number such as 4096, 64KiB or 1GiB; the range is 1 to "
                      "65535" },
         { "--port=99999999999999999999", "--port: '99999999999999999999' is not a number such as "
-                                         "4096, 64KiB or 1GiB; it takes 1 to 65535" },
+                                         "4096, 64KiB or 1GiB; the range is 1 to 65535" },
         { "--port", "--port: its value is missing" },
-        { "--port=1|--port=1", "--port: it is given twice, once is allowed" },
+        { "--port=1|--port=1", "--port: the setting is given twice" },
         { "--prot=1", "--prot: there is no such setting; did you mean --port?" },
         { "--data_dir=x", "--data_dir: there is no such setting; did you mean --data-dir?" },
-        { "--zzzzzzzz=1", "--zzzzzzzz: there is no such setting; --help lists all" },
-        { "--PORT=1", "--PORT: there is no such setting; --help lists all" },
-        { "--journal-bytes=1KiB", "--journal-bytes: 1KiB is below 1MiB; it takes 1MiB to 1GiB" },
-        { "--lease=5", "--lease: '5' is not a duration such as 250ms, 90s or 15m; it takes 100ms "
-                       "to 1m" },
-        { "--lease=2h", "--lease: 2h is above 1m; it takes 100ms to 1m" },
+        { "--zzzzzzzz=1", "--zzzzzzzz: there is no such setting; --help lists all settings" },
+        { "--PORT=1", "--PORT: there is no such setting; --help lists all settings" },
+        { "--journal-bytes=1KiB",
+            "--journal-bytes: 1KiB is below 1MiB; the range is 1MiB to 1GiB" },
+        { "--lease=5",
+            "--lease: '5' is not a duration such as 250ms, 90s or 15m; the range is 100ms "
+            "to 1m" },
+        { "--lease=2h", "--lease: 2h is above 1m; the range is 100ms to 1m" },
         { "--allow-clear=yes", "--allow-clear: 'yes' is neither true nor false" },
-        { "--data-dir=a\nb", "--data-dir: 'a?b' has a control character, none is allowed" },
+        { "--data-dir=a\nb",
+            "--data-dir: 'a?b' contains a control character, which is not allowed" },
         { "--data-dir=\xFF", "--data-dir: '?' is not UTF-8 text" },
         { "8080", "unexpected argument '8080'; settings look like --name value" },
         { "-p|1", "unexpected argument '-p'; settings look like --name value" },
@@ -116,15 +120,15 @@ Test(config, files)
     } rows[] = {
         { "", NULL },
         { "# a comment\n\n  port = 5 \r\n\tdata-dir=/x#1 # y\nsync=false", NULL },
-        { "port = 1\nport = 2\n", "line 2: port: it is given twice, once is allowed" },
+        { "port = 1\nport = 2\n", "line 2: port: the setting is given twice" },
         { "\n\nprt = 1\n", "line 3: prt: there is no such setting; did you mean port?" },
-        { "port 1", "line 1: 'port 1' is not understood; settings look like name = value" },
-        { "= 1", "line 1: '= 1' is not understood; settings look like name = value" },
-        { "port = 66000", "line 1: port: 66000 is above 65535; it takes 1 to 65535" },
-        { "port = \"1", "line 1: 'port = \"1' is not understood; settings look like name = value" },
-        { "port: 1", "line 1: 'port: 1' is not understood; settings look like name = value" },
+        { "port 1", "line 1: cannot parse 'port 1'; settings look like name = value" },
+        { "= 1", "line 1: cannot parse '= 1'; settings look like name = value" },
+        { "port = 66000", "line 1: port: 66000 is above 65535; the range is 1 to 65535" },
+        { "port = \"1", "line 1: cannot parse 'port = \"1'; settings look like name = value" },
+        { "port: 1", "line 1: cannot parse 'port: 1'; settings look like name = value" },
         { "port = 1, 2",
-            "line 1: port: '1, 2' is not a number such as 4096, 64KiB or 1GiB; it takes "
+            "line 1: port: '1, 2' is not a number such as 4096, 64KiB or 1GiB; the range is "
             "1 to 65535" },
         { "Prt = 1", "line 1: Prt: there is no such setting; did you mean port?" },
         { "--port = 1", "line 1: --port: there is no such setting; did you mean port?" },

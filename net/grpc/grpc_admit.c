@@ -206,7 +206,8 @@ void grpc_admit_more(struct grpc_call_state *state, size_t read_bytes)
     state->unread_bytes += read_bytes;
     session->waiting_bytes += read_bytes;
     if (session->waiting_bytes > WAITING_BYTES_MAX)
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "too many bytes wait on this connection");
+        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED,
+            "too many bytes are waiting on this connection: retry later");
 }
 
 /* ---- what all connections may hold ----------------------------------------------------------- */
@@ -256,7 +257,7 @@ void grpc_admit_count(struct grpc_call_state *state)
         grpc_session_shed(oldest->call.session, "an unfinished request", server->unfinished_bytes);
         unfinished_unlink(oldest);
         grpc_call_fail(oldest, GRPC_RESOURCE_EXHAUSTED,
-            "this node holds too many unfinished requests: send it again");
+            "this node holds too many unfinished requests: retry the request");
         if (!oldest->is_dispatched)
             grpc_call_empty(server, oldest); /* its answer may wait for a reader */
     }

@@ -256,7 +256,8 @@ static void state_dispatch(struct grpc_call_state *state)
         return;
     }
     if (!grpc_admit_hold(state)) {
-        grpc_call_fail(state, GRPC_RESOURCE_EXHAUSTED, "this node holds too many requests: again");
+        grpc_call_fail(
+            state, GRPC_RESOURCE_EXHAUSTED, "this node holds too many requests: retry later");
         return;
     }
     state->is_dispatched = true;
@@ -324,7 +325,8 @@ static void state_take_compressed(struct grpc_call_state *state, struct bytes me
     size_t inflated_bytes;
 
     if (!state->is_gzip) {
-        grpc_call_fail(state, GRPC_INTERNAL, "a compressed message without grpc-encoding");
+        grpc_call_fail(
+            state, GRPC_INTERNAL, "the message is compressed, but grpc-encoding is missing");
         return;
     }
     enum status status = grpc_gunzip(
@@ -499,7 +501,7 @@ static const struct grpc_method *request_check(
     } else if (request->encoding.size_bytes > 0 && !bytes_equal_text(request->encoding, "gzip") &&
                !bytes_equal_text(request->encoding, "identity")) {
         answer_status(session->h2, stream, true, GRPC_UNIMPLEMENTED,
-            "grpc-encoding: only identity and gzip are understood", &accepted);
+            "grpc-encoding: only identity and gzip are supported", &accepted);
     } else {
         return method;
     }
@@ -569,7 +571,8 @@ static void call_on_headers(UNUSED struct h2 *h2, struct h2_stream *stream,
     }
     state->header_bytes = state->metadata->size_bytes;
     if (state_set_deadline(state, request.timeout) != STATUS_OK) {
-        grpc_call_fail(state, GRPC_INVALID_ARGUMENT, "grpc-timeout: 1 to 8 digits and a unit");
+        grpc_call_fail(state, GRPC_INVALID_ARGUMENT,
+            "grpc-timeout: the value must be 1 to 8 digits and a unit");
         return;
     }
     if (method->kind == GRPC_BIDI) {

@@ -112,7 +112,7 @@ static void call_on_message(struct grpc_client_call *call, struct bytes message,
 
     if (is_gzip) {
         if (grpc_gunzip(mem, message, MESSAGE_BYTES_MAX, &inflated, &inflated_bytes) != STATUS_OK) {
-            call_fail(call, GRPC_INTERNAL, "a compressed message that is not gzip");
+            call_fail(call, GRPC_INTERNAL, "the response is compressed, but not with gzip");
             return;
         }
         message = bytes_make(inflated, inflated_bytes);
@@ -136,7 +136,7 @@ static void client_on_body(struct h2 *h2, struct h2_stream *stream, struct bytes
         if (status == STATUS_AGAIN)
             return;
         if (status != STATUS_OK) {
-            call_fail(call, GRPC_INTERNAL, "a message that cannot be read");
+            call_fail(call, GRPC_INTERNAL, "the response cannot be decoded");
             return;
         }
         call_on_message(call, message, is_gzip);
@@ -154,7 +154,7 @@ static void call_end_by(struct grpc_client_call *call, enum status reason)
     if (call->code != CODE_NONE)
         call_tell_end(call, call->code, bytes_make(call->text, call->text_bytes));
     else if (reason == STATUS_DISCONNECTED || reason == STATUS_UNAVAILABLE)
-        call_tell_end(call, GRPC_UNAVAILABLE, BYTES_LITERAL("the connection is gone"));
+        call_tell_end(call, GRPC_UNAVAILABLE, BYTES_LITERAL("the connection was lost"));
     else if (reason == STATUS_CANCELLED)
         call_tell_end(call, GRPC_CANCELLED, BYTES_LITERAL("the stream was reset"));
     else

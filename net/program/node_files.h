@@ -37,4 +37,5 @@ void node_files_wipe(struct node_files *files); /* the keys, in memory */
 /* Makes `name = value` the one line of that name in a text of settings. An empty value changes
  * nothing. False: no space, or a value that no line can hold. */
 bool node_files_set(char text[NODE_FILES_CONF_BYTES], const char *name, struct bytes value);
-#define NODE_FILES_CONF_HEAD "# What this node remembers. Flags and --config FILE win over it.\n"
+#define NODE_FILES_CONF_HEAD                                                                       \
+    "# Saved settings of this node. Flags and --config FILE override them.\n"

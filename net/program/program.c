@@ -60,7 +60,7 @@ static void config_read(const struct program *program, const char *path, char *t
                   text_decode(bytes_make(raw, size_bytes), text, &size_bytes) != STATUS_OK;
     (void)fclose(file);
     if (is_bad)
-        config_die(program, path, "it is no text of less than 64 KiB. Name a file of settings");
+        config_die(program, path, "it is not a text file of less than 64 KiB. Check the path");
 }
 
 /* Returns only if neither --help nor --version is asked for. */
@@ -194,7 +194,8 @@ void program_zone(const struct program *program, char zone[CONFIG_TEXT_BYTES_MAX
         zone[u64_min(strspn(zone, letters), META_ZONE_BYTES_MAX)] = 0; /* no reason not to start */
     }
     if (zone[strspn(zone, letters)] != 0 || strlen(zone) > META_ZONE_BYTES_MAX)
-        program_die(program, "--zone: a zone has at most %u letters, digits, '.', '-' and '_'",
+        program_die(program,
+            "--zone: a zone name can have at most %u letters, digits, '.', '-' and '_'",
             META_ZONE_BYTES_MAX);
 }
 
@@ -227,10 +228,11 @@ void program_open(
         env_uv_process_seal();
     if (env_uv_descriptor_limit() < DESCRIPTORS_MIN)
         program_die(program,
-            "fewer than %d descriptors are allowed here: raise the limit (ulimit -n 1024)",
+            "this process may open fewer than %d descriptors: raise the limit (ulimit -n 1024)",
             DESCRIPTORS_MIN);
     if (env_wall_ms(program->env) < CLOCK_EARLIEST_MS)
-        program_die(program, "the clock says it is before 2020: set it first, %s depend on it",
+        program_die(program,
+            "the system clock is set to a time before 2020. Correct it, because %s depend on it",
             is_compute(program) ? "certificates and times" : "certificates");
     if (program->unreachable != NULL)
         LOG_EVENT(program->env, LOG_WARN, "node.unreachable", "setting=%s", program->unreachable);

@@ -10,7 +10,7 @@
 
 #define PROGRAM_PATH_BYTES   (ENV_PATH_BYTES_MAX + CONFIG_TEXT_BYTES_MAX)
 #define PROGRAM_REASON_BYTES (CONFIG_TEXT_BYTES_MAX + 128)
-#define PROGRAM_NO_TLS       "--tls: names no directory with node.pem, node.key and ca.pem; see --help"
+#define PROGRAM_NO_TLS       "--tls: specify a directory with node.pem, node.key and ca.pem; see --help"
 
 struct program {
     const char *name;                           /* in: "tidemq-storage" */

@@ -35,8 +35,8 @@ static struct env_address listen_for(const struct program_settings *settings,
 {
     if (!settings->has_ipv6 && strchr(reached->host, ':') != NULL)
         program_die(settings->program,
-            "%s: %s is an IPv6 address, and this host has no IPv6: give another, or say with %s "
-            "where to listen",
+            "%s: %s is an IPv6 address, and this host has no IPv6: use another address, or set the "
+            "listening address with %s",
             flag, reached->host, other);
     return address_to_listen(reached, settings->has_ipv6);
 }
@@ -50,7 +50,8 @@ static void hosts_make(
 
     if (more != NULL && more[0] != 0 &&
         address_parse_list(bytes_from_text(more), 1, names, ENROL_HOSTS_MAX, &count) != STATUS_OK)
-        program_die(program, "--public-names: at most %d names or addresses, with commas between",
+        program_die(program,
+            "--public-names: specify at most %d names or addresses, separated by commas",
             ENROL_HOSTS_MAX);
     (void)text_format(program->hosts, sizeof(program->hosts), "%s", host);
     for (uint32_t i = 0; i < count; i++) {
@@ -72,7 +73,10 @@ static const char *settle_rpc(
     if (is_told)
         reached = get(settings, "rpc-advertise", rpc.port);
     if (address_is_wildcard(reached.host))
-        program_die(settings->program, "--rpc-advertise: nobody can reach %s", reached.host);
+        program_die(settings->program,
+            "--rpc-advertise: other nodes cannot connect to %s; use a name or an address of this "
+            "host",
+            reached.host);
     if (!program_setting_is_said(settings, "rpc"))
         set(settings, "rpc",
             rpc = listen_for(
@@ -91,7 +95,8 @@ static const char *settle_raft(struct program_settings *settings,
     const struct env_address *advertised, struct env_address listen)
 {
     if (advertised->port != listen.port)
-        program_die(settings->program, "--advertise: its port is not that of --listen");
+        program_die(
+            settings->program, "--advertise: its port must be the same as the port of --listen");
     (void)text_format(
         text_of(settings, "advertise"), CONFIG_TEXT_BYTES_MAX, "%s", advertised->host);
     if (!program_setting_is_said(settings, "raft") && listen.port > 1) {
@@ -110,7 +115,7 @@ const char *program_address_settle(struct program *program, struct program_setti
         advertised = get(settings, "advertise", listen.port);
     if (address_is_wildcard(advertised.host))
         program_die(program,
-            "--advertise: nobody can reach %s; give a name or an address of this host",
+            "--advertise: other hosts cannot connect to %s; use a name or an address of this host",
             advertised.host);
     if (!program_setting_is_said(settings, "listen"))
         set(settings, "listen",

@@ -126,8 +126,8 @@ static NO_RETURN void refuse_without_key(const struct join *join)
             join->damage);
     if (program->role == TLS_ROLE_STORAGE)
         program_die(program,
-            "%s. Only its own key proves who this node is, so put a copy of node.key back. If "
-            "there is none, " REFUSAL_STORAGE,
+            "%s. This key is the only proof of the node's identity, so put a copy of node.key "
+            "back. If there is none, " REFUSAL_STORAGE,
             join->damage, text_of(join, "name"));
     program_die(program,
         "%s. A compute node stores no messages: run `tidectl compute remove %s`, empty %s, and "

@@ -31,14 +31,15 @@ static const char *token_read(const struct join *join, struct enrol_token *out)
 
     if (token[0] == 0) {
         if (env_uv_store_read(text_of(join, "token-file"), text, sizeof(text)) != STATUS_OK)
-            return "--token-file: it cannot be read, or holds more than a token";
+            return "--token-file: the file cannot be read, or contains more than a token";
         token = text;
     }
     enum status status = enrol_token_parse(bytes_from_text(token), out);
     if (status == STATUS_CORRUPT)
-        return "--token: it is cut off or mistyped; copy all of it";
-    return status == STATUS_OK ? NULL
-                               : "--token: this is no token; `tidectl token create` makes one";
+        return "--token: the token is truncated or mistyped; copy the whole token";
+    return status == STATUS_OK
+               ? NULL
+               : "--token: this is not a token; create one with `tidectl token create`";
 }
 
 static void token_take(struct join *join)
@@ -52,14 +53,15 @@ static void token_take(struct join *join)
         program_die(join->program, "%s", why);
     if (client->token.role != (uint8_t)join->program->role)
         program_die(join->program,
-            "--token: it is for the role %s; make one with `tidectl token create --role %s`",
+            "--token: the token is for the role %s; create one with `tidectl token create --role "
+            "%s`",
             enrol_role_name(client->token.role), role);
     if (where[0] == 0 && program_setting_is_said(&join->settings, "meta"))
         where = text_of(join, "meta");
     if (address_parse_list(bytes_from_text(where), PROGRAM_META_PORT, client->addresses,
             META_CLIENT_ADDRESSES_MAX, &client->address_count) != STATUS_OK)
-        program_die(
-            join->program, "--join: say where a metadata node is, HOST[:PORT][,HOST[:PORT]]");
+        program_die(join->program,
+            "--join: specify the address of a metadata node, as HOST[:PORT][,HOST[:PORT]]");
 }
 
 /* ---- enrolment ------------------------------------------------------------------------------- */
@@ -67,7 +69,7 @@ static void token_take(struct join *join)
 static void remember(struct join *join, const char *name, struct bytes value)
 {
     if (!node_files_set(join->conf, name, value))
-        program_die(join->program, "--%s: node.conf cannot hold this value", name);
+        program_die(join->program, "--%s: this value cannot be saved in node.conf", name);
 }
 
 static void remember_said(struct join *join)
@@ -93,7 +95,8 @@ static void on_enrolled(struct enrol_client *client)
 static void on_signal(void *context, int signal)
 {
     if (signal != SIGHUP)
-        program_die(((struct join *)context)->program, "stopped while it joins; a start goes on");
+        program_die(((struct join *)context)->program,
+            "stopped while joining; start the node again to continue");
 }
 
 static void ask(struct join *join, struct env *env)
@@ -104,7 +107,8 @@ static void ask(struct join *join, struct env *env)
     if (program_setting_is_said(&join->settings, "name"))
         client->name = bytes_from_text(name);
     if (client->name.size_bytes > 0 && !enrol_name_is_good(client->name))
-        program_die(join->program, "--name: at most %d letters, digits, '.', '-' and '_'",
+        program_die(join->program,
+            "--name: a name can have at most %d letters, digits, '.', '-' and '_'",
             ENROL_NAME_BYTES_MAX);
     client->env = env;
     client->local_flag = program_address_settle(join->program, &join->settings);
@@ -120,11 +124,11 @@ static void ask(struct join *join, struct env *env)
     if (client->status == STATUS_OK)
         return;
     program_die(join->program, "%s%s: %s%s", join->damage,
-        join->damage[0] != 0 ? ", and the node gets no new certificate" : "it cannot join",
+        join->damage[0] != 0 ? ", and the node gets no new certificate" : "the node cannot join",
         client->why,
         status_class(client->status) == STATUS_CLASS_FINAL
             ? ""
-            : "; --join-wait is over, and a start with the same --data goes on");
+            : "; --join-wait has expired. Start the node with the same --data to continue");
 }
 
 static void enrol(struct join *join, struct env *env)
@@ -189,8 +193,8 @@ static void check_owner(
     text_hex(cluster, sizeof(token.cluster.bytes), false, ours);
     text_hex(token.cluster.bytes, sizeof(token.cluster.bytes), false, theirs);
     program_die(join->program,
-        "%s/%s: this directory belongs to cluster %s, and the token is of %s: join that one with "
-        "an empty directory, or leave the token out",
+        "%s/%s: this directory belongs to cluster %s, but the token is for cluster %s. To join "
+        "that cluster, use an empty directory. Otherwise remove the token",
         join->data, file, ours, theirs);
 }
 
@@ -214,15 +218,15 @@ static void check_newcomer(const struct join *join, enum tls_flaw flaw)
 {
     if (has_file(join, "node.id"))
         program_die(join->program,
-            "%s: it has the data of a node, but no tls/node.pem and no node.conf: start that node "
-            "with its --tls DIR, put those files back, or join with an empty directory",
+            "%s: the directory has the data of a node, but no tls/node.pem and no node.conf. Start "
+            "that node with its --tls DIR, put those files back, or join with an empty directory",
             join->data);
     if (!has_token(join))
         program_die(join->program,
             "%s: no node has joined here: give --join HOST and --token TOKEN%s, or --tls DIR. If "
             "a node ran here before, check that its disk is mounted",
             join->data,
-            join->program->role == TLS_ROLE_META ? ", make a cluster with `tidectl cluster init`"
+            join->program->role == TLS_ROLE_META ? ", create a cluster with `tidectl cluster init`"
                                                  : "");
     if (flaw == TLS_FLAW_KEY && has_file(join, "tls/node.key"))
         program_die(join->program,
@@ -259,8 +263,8 @@ static bool needs_enrolment(struct join *join, struct env *env, enum tls_flaw fl
         "%s/node.pem: its certificate expired on %s", files->directory, date);
     if (!has_token(join))
         program_die(join->program,
-            "%s. If this host's clock is right, start it with --token and one from `tidectl token "
-            "create --role %s`: it keeps its name and its data",
+            "%s. If this host's clock is right, start the node with a new --token from `tidectl "
+            "token create --role %s`: it keeps its name and its data",
             join->damage, role);
     return true;
 }
@@ -365,10 +369,10 @@ void program_parse(
     bool has_tls = text_of(&join, "tls")[0] != 0;
     bool is_only = *(bool *)program_setting(&join.settings, "enrol-only");
     if (has_tls && (has_token(&join) || is_only))
-        program_die(program, "--tls: a node that enrols keeps its certificates in --data; leave "
-                             "out --tls, or --token and --enrol-only");
+        program_die(program, "--tls: a node that joins with a token keeps its certificates in "
+                             "--data. Remove either --tls, or --token and --enrol-only");
     if (!has_tls && join.data[0] == 0 && (has_token(&join) || is_only))
-        program_die(program, "--data: names no directory to keep the node's keys in; see --help");
+        program_die(program, "--data: specify a directory for the node's keys; see --help");
     if (!has_tls && join.data[0] != 0)
         join_directory(&join);
     else

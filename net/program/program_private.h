@@ -10,7 +10,8 @@
 #define PROGRAM_FLAW_BYTES       (2 * ENV_PATH_BYTES_MAX + 128)
 #define PROGRAM_META_PORT        9701
 #define PROGRAM_NO_LOOP                                                                            \
-    "the event loop could not be made: allow the process more descriptors (ulimit -n) or memory"
+    "the event loop could not be created: allow the process more descriptors (ulimit -n) or "      \
+    "memory"
 
 /* What the operator says, read once: --config may name a pipe. */
 struct program_sources {

@@ -184,7 +184,7 @@ struct filter_node *filter_condition(struct filter_build *build, struct filter_n
         return node;
     if (is_name(node))
         return filter_append(build, node_make(build, FILTER_CAST), node);
-    filter_refuse(build, "a value stands where a condition is needed, such as a = 'x'");
+    filter_refuse(build, "a value is used where a condition is needed, such as a = 'x'");
     return NULL;
 }
 
@@ -202,7 +202,7 @@ static void check_operands(struct filter_build *build, enum filter_operator what
         check_ordered(build, right);
     }
     if (what == FILTER_IN && !is_name(left))
-        filter_refuse(build, "the name of a property has to stand before IN");
+        filter_refuse(build, "IN must follow the name of a property");
     if (what != FILTER_EQUAL)
         return;
     if (left->what == FILTER_NULL || right->what == FILTER_NULL)

@@ -71,7 +71,7 @@ static const char *pair_why_not(
     if (pem.size_bytes == 0)
         return NULL;
     if (tls_certificate_read(pem, &certificate) != STATUS_OK || !tls_certificate_fits(pem, key, ca))
-        return "the new certificate is not for our key, or not of our CA";
+        return "the new certificate does not match our key, or is not signed by our CA";
     if (wall_ms < certificate.begins_ms || wall_ms >= certificate.ends_ms)
         return "the new certificate is not valid by this host's clock: is a clock wrong?";
     return NULL;
@@ -134,8 +134,8 @@ static bool clocks_agree(struct enrol_client *client, const struct enrol_greetin
     text_time(theirs_ms, theirs);
     if (behind_ms >= TLS_BACKDATE_MS || ahead_ms >= greeting->life_ms / 3) {
         note(client, STATUS_CONFLICT,
-            ": its clock says %s and this host's %s, further apart than certificates bear: set "
-            "the one that is wrong. The token is not used",
+            ": its clock says %s and this host's %s, which is too far apart for certificates. "
+            "Correct the wrong clock. The token was not used",
             theirs, ours);
         return false;
     }
@@ -154,7 +154,7 @@ static void on_greeting(struct enrol_client *client, struct bytes answer)
         tls_certificate_digest(greeting.ca, pin) != STATUS_OK ||
         (memcmp(pin, client->token.pin, sizeof(pin)) != 0 && !BUG(client->env, pin_not_checked))) {
         note(client, STATUS_DENIED,
-            " is not of the cluster that made this token: its CA is another one. Check the "
+            " does not belong to the cluster that created this token: it has another CA. Check the "
             "address; the token's secret was not sent");
         return;
     }
@@ -162,8 +162,8 @@ static void on_greeting(struct enrol_client *client, struct bytes answer)
         return;
     if (client->local_flag != NULL && !greeting.is_local) {
         note(client, STATUS_INVALID,
-            ": the cluster reaches beyond this host, and %s is a loopback address or not given: "
-            "say --advertise with a name or address at which the others reach this node",
+            ": the cluster is not limited to this host, but %s is a loopback address or is not "
+            "set. Set --advertise to a name or address at which other nodes reach this node",
             client->local_flag);
         return;
     }
@@ -200,7 +200,7 @@ static void on_refusal(struct enrol_client *client, enum status status, struct b
     struct meta_answer said;
 
     if (status == STATUS_NOT_LEADER) {
-        note(client, status, ": no metadata node leads");
+        note(client, status, ": the metadata service has no leader");
         client->is_told =
             text_parse_address(answer, leader.host, sizeof(leader.host), &leader.port) == STATUS_OK;
         if (client->is_told)
@@ -211,8 +211,8 @@ static void on_refusal(struct enrol_client *client, enum status status, struct b
         note(client, STATUS_UNAVAILABLE, ": %s", refusal);
     } else if (refusal[0] != 0 || status_class(status) == STATUS_CLASS_FINAL) {
         note(client, STATUS_UNAVAILABLE,
-            " does not enrol: it has to be the rpc port of a metadata node (9701), version 0.9 or "
-            "later");
+            " does not accept tokens: the address must be the RPC port of a metadata node (9701), "
+            "version 0.9 or later");
     } else {
         note(client, status, ": %s", status_text(status));
     }
@@ -330,7 +330,7 @@ static void on_timer(struct env_timer *timer)
     }
     if (status != STATUS_OK ||
         tls_context_create(client->env, &tls, &client->tls, error) != STATUS_OK) {
-        note(client, STATUS_INVALID, " is not asked. %s", error);
+        note(client, STATUS_INVALID, " was not contacted. %s", error);
         finish(client);
         return;
     }

@@ -117,9 +117,9 @@ void revoked_screen(struct revoked *revoked, struct rpc_server *server)
     struct writer out = writer_make(revoked->answer, sizeof(revoked->answer));
 
     meta_answer_encode_begin(&out, 0,
-        BYTES_LITERAL("its certificate is revoked, for it was removed from the cluster or "
-                      "another node has taken its name: join, or log in, anew with an empty "
-                      "directory and a token"),
+        BYTES_LITERAL(
+            "its certificate is revoked, because it was removed from the cluster or another node "
+            "has taken its name. Join or log in again, with an empty directory and a token"),
         0);
     ASSERT(!out.failed);
     if (server != NULL)

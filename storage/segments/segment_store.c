@@ -176,7 +176,7 @@ static void segment_store_on_dir_synced(struct env_req *req)
     struct segment_store *store = CONTAINER_OF(req, struct segment_store, req);
 
     if (req->status != STATUS_OK) {
-        (void)text_format(store->error, sizeof(store->error), "cannot make %s: %s",
+        (void)text_format(store->error, sizeof(store->error), "cannot create %s: %s",
             store->volumes.dir, refusal_of_file(req->status));
         store->state = SEGMENT_STORE_RECOVERED;
         segment_store_report(store, req->status);
@@ -339,7 +339,7 @@ static void segment_store_on_first(struct volumes *volumes, void *context)
 
     if (volumes->status != STATUS_OK) {
         (void)text_format(store->error, sizeof(store->error),
-            "cannot make the first volume in %s: %s", volumes->dir,
+            "cannot create the first volume in %s: %s", volumes->dir,
             refusal_of_file(volumes->status));
         segment_store_report(store, volumes->status);
         return;

@@ -16,18 +16,20 @@
 
 static const struct tool_flag global_flags[] = {
     { "dir", 0, TOOL_FLAG_TEXT, "DIR",
-        "directory of a cluster on this machine (default ./.tidemq, TIDEMQ_DIR)" },
-    { "context", 0, TOOL_FLAG_TEXT, "NAME", "cluster by its name in config.toml (TIDEMQ_CONTEXT)" },
+        "directory of a local cluster (default: TIDEMQ_DIR, or ./.tidemq)" },
+    { "context", 0, TOOL_FLAG_TEXT, "NAME",
+        "name of a cluster in config.toml (default: TIDEMQ_CONTEXT)" },
     { "meta", 0, TOOL_FLAG_TEXT, "HOST:PORT",
-        "metadata service, several with commas (TIDEMQ_META)" },
-    { "tls", 0, TOOL_FLAG_TEXT, "DIR", "an operator's node.pem, node.key, ca.pem (TIDEMQ_TLS)" },
+        "metadata nodes, separated by commas (default: TIDEMQ_META)" },
+    { "tls", 0, TOOL_FLAG_TEXT, "DIR",
+        "directory with an operator's node.pem, node.key and ca.pem (default: TIDEMQ_TLS)" },
     { "output", 'o', TOOL_FLAG_TEXT, "FORMAT", "table, wide or json" },
     { "timeout", 0, TOOL_FLAG_DURATION, "TIME",
-        "limit of the whole command (default: 10s for each wait; dev up: 30s)" },
-    { "yes", 0, TOOL_FLAG_BOOL, "", "ask nothing" },
-    { "dry-run", 0, TOOL_FLAG_BOOL, "", "say what would be changed, change nothing" },
-    { "no-color", 0, TOOL_FLAG_BOOL, "", "plain text (it always is)" },
-    { "verbose", 'v', TOOL_FLAG_BOOL, "", "log lines on stderr" },
+        "time limit of the whole command (default: 10s for each wait; dev up: 30s)" },
+    { "yes", 0, TOOL_FLAG_BOOL, "", "do not ask for confirmation" },
+    { "dry-run", 0, TOOL_FLAG_BOOL, "", "show what would change, and change nothing" },
+    { "no-color", 0, TOOL_FLAG_BOOL, "", "has no effect, because the output never has colours" },
+    { "verbose", 'v', TOOL_FLAG_BOOL, "", "print log lines on standard error" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -47,6 +49,8 @@ static const struct tool_command *noun_find(const char *noun)
 }
 
 /* ---- help, made from the tables -------------------------------------------------------------- */
+
+#define HELP_NAME_COLUMNS 20 /* of a noun with its verb */
 
 static const char *const mqadmin[][2] = {
     { "updateTopic -t T -r 8 -w 8", "tidectl topic create T --queues 8" },
@@ -76,14 +80,17 @@ static const char *const mqadmin[][2] = {
 static void noun_print(const struct tool_command *commands)
 {
     for (; commands->noun != NULL; commands++)
-        printf("  %s %-12s %s\n", commands->noun, commands->verb, commands->about);
+        printf("  %s %-*s  %s\n", commands->noun,
+            HELP_NAME_COLUMNS - 1 - (int)strlen(commands->noun), commands->verb, commands->about);
 }
 
 static int help_noun(const char *noun)
 {
     if (noun_find(noun) == NULL)
-        return tool_fail(TOOL_USAGE, noun, "tidectl help lists the commands", "no such command");
-    printf("usage: tidectl %s VERB [args] [flags]; -h behind a verb explains it\n\n", noun);
+        return tool_fail(TOOL_USAGE, noun, "`tidectl help` lists the commands", "no such command");
+    printf("usage: tidectl %s VERB [args] [flags]\nAdd -h after a verb to see its flags and an "
+           "example.\n\n",
+        noun);
     noun_print(noun_find(noun));
     return TOOL_DONE;
 }
@@ -91,23 +98,30 @@ static int help_noun(const char *noun)
 static int help_all(const char *topic)
 {
     if (topic != NULL && strcmp(topic, "mqadmin") == 0) {
-        printf("What mqadmin does, and the command that does it here:\n\n");
+        printf("Commands of RocketMQ's mqadmin, and their equivalents:\n\n");
         for (unsigned i = 0; i < ARRAY_COUNT(mqadmin); i++)
             printf("  %-36s %s\n", mqadmin[i][0], mqadmin[i][1]);
         return TOOL_DONE;
     }
     if (topic != NULL)
         return help_noun(topic);
-    printf("tidectl operates TideMQ: a RocketMQ 5 service, elastic, stored once.\n\n"
-           "usage: tidectl NOUN VERB [args] [flags]\n\n");
+    printf("tidectl is the command-line tool of TideMQ, an elastic message queue for the official\n"
+           "RocketMQ 5 clients.\n\n"
+           "usage: tidectl NOUN VERB [args] [flags]\n\n"
+           "To begin, start a cluster on this machine, send a message and receive it:\n\n"
+           "    tidectl dev up --detach\n"
+           "    tidectl message send demo hello\n"
+           "    tidectl message receive demo --group demo-group --ack\n"
+           "    tidectl dev down\n\n"
+           "commands:\n");
     for (unsigned i = 0; i < ARRAY_COUNT(nouns); i++) {
         noun_print(nouns[i]);
         printf("\n");
     }
-    printf("  status             what `cluster status` says\n"
-           "  help mqadmin       mqadmin's commands and their equivalents\n"
-           "  version            this program and its libraries\n\n"
-           "example: tidectl dev up --detach && tidectl message send demo hello\n");
+    printf("  status                Show the cluster's status (same as `cluster status`)\n"
+           "  help mqadmin          List the equivalents of RocketMQ's mqadmin commands\n"
+           "  version               Print the versions of tidectl and its libraries\n\n"
+           "Add -h to a command to see its flags and an example: tidectl topic create -h\n");
     return TOOL_DONE;
 }
 
@@ -132,11 +146,10 @@ static void help_command(const struct tool_command *command)
         printf("\nflags:\n");
         flags_print(command->flags);
     }
-    printf("\nflags of every command:\n");
+    printf("\nglobal flags:\n");
     flags_print(global_flags);
-    printf("\nexit: 0 done, 1 failed, 2 usage, 3 unreachable, 4 not found, 5 conflict, 6 not "
-           "allowed,\n"
-           "      7 refused by a limit, 8 outcome unknown, 9 check failed\n");
+    printf("\nexit codes: 0 done, 1 failed, 2 usage, 3 unreachable, 4 not found, 5 conflict, 6 not "
+           "allowed,\n            7 refused by a limit, 8 outcome unknown, 9 check failed\n");
 }
 
 static void help_version(void)
@@ -164,8 +177,8 @@ static int without_noun(const char *stopped)
     if (stopped == NULL || is_help(stopped))
         return help_all(NULL);
     if (strcmp(stopped, "--version") != 0)
-        return tool_fail(TOOL_USAGE, stopped, "flags of a command go behind it: tidectl NOUN VERB",
-            "it is not known here");
+        return tool_fail(TOOL_USAGE, stopped,
+            "put a command's flags after it: tidectl NOUN VERB [flags]", "unknown global flag");
     help_version();
     return TOOL_DONE;
 }
@@ -205,8 +218,8 @@ static const struct tool_command *choose(int *argc, char **argv, int *code)
     if (command == NULL) {
         char hint[64];
 
-        (void)text_format(hint, sizeof(hint), "tidectl %.20s -h lists what it can do", noun);
-        *code = tool_fail(TOOL_USAGE, noun, hint, "it has no verb %s", verb);
+        (void)text_format(hint, sizeof(hint), "`tidectl %.20s -h` lists the verbs", noun);
+        *code = tool_fail(TOOL_USAGE, noun, hint, "unknown verb %s", verb);
     }
     return command;
 }
@@ -223,10 +236,11 @@ static int check_place(const struct tool *tool)
         has_own_meta = has_own_meta || strcmp(own->name, "meta") == 0;
     if (tool->dir != NULL && tool->context != NULL)
         return tool_fail(
-            TOOL_USAGE, "--context", "leave out one of them", "--dir names a cluster too");
+            TOOL_USAGE, "--context", "remove one of them", "it cannot be combined with --dir");
     if (is_dev && (tool->context != NULL || (tool->meta != NULL && !has_own_meta)))
         return tool_fail(TOOL_USAGE, tool->context != NULL ? "--context" : "--meta",
-            "--dir DIR names the cluster", "`tidectl dev` works on a directory of this machine");
+            "select the cluster with --dir DIR",
+            "`tidectl dev` works only on a directory of this machine");
     return TOOL_DONE;
 }
 
@@ -237,7 +251,7 @@ static int configure(struct tool *tool, const struct tool_args *args)
     if (strcmp(output, "json") == 0)
         tool->output = TOOL_JSON;
     else if (strcmp(output, "table") != 0 && strcmp(output, "wide") != 0) /* they are the same */
-        return tool_fail(TOOL_USAGE, "-o", "table, wide or json", "%s is no format", output);
+        return tool_fail(TOOL_USAGE, "-o", "table, wide or json", "unknown format %s", output);
     tool->dir = tool_args_text(args, "dir", NULL);
     tool->meta = tool_args_text(args, "meta", NULL);
     tool->tls = tool_args_text(args, "tls", NULL);
@@ -274,15 +288,15 @@ int main(int argc, char **argv)
     (void)text_format(name, sizeof(name), "%s%s%s", tool.command->noun,
         tool.command->verb[0] != 0 ? " " : "", tool.command->verb);
     if (tool_args_parse(&args, tool.command->flags, global_flags, argc, argv, error) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, name, "-h shows what it takes", "%s", error);
+        return tool_fail(TOOL_USAGE, name, "-h lists the flags", "%s", error);
     if (args.wants_help) {
         help_command(tool.command);
         return TOOL_DONE;
     }
     if (args.word_count < tool.command->word_count_min ||
         args.word_count > tool.command->word_count_max)
-        return tool_fail(TOOL_USAGE, name, tool.command->example, "it takes: tidectl %s %s", name,
-            tool.command->synopsis);
+        return tool_fail(TOOL_USAGE, name, tool.command->example,
+            "wrong number of arguments; usage: tidectl %s %s", name, tool.command->synopsis);
     code = configure(&tool, &args);
     if (code != TOOL_DONE)
         return code;
@@ -291,7 +305,8 @@ int main(int argc, char **argv)
     };
     tls_process_init();
     if (env_uv_create(&env_options, &tool.env) != STATUS_OK)
-        return tool_fail(TOOL_FAILED, name, "raise ulimit -n", "no event loop can be made here");
+        return tool_fail(
+            TOOL_FAILED, name, "raise ulimit -n", "the event loop could not be created");
     tool.mem = tool.env->mem;
     if (tool_args_has(&args, "timeout") && tool_rules_is_limited(tool.command))
         tool_limit_start(&tool);

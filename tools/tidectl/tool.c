@@ -135,8 +135,9 @@ int tool_confirm(const struct tool_args *args, const char *what, const char *hin
     if (tool_args_has(args, "yes"))
         return TOOL_DONE;
     if (!isatty(STDIN_FILENO))
-        return tool_fail(TOOL_USAGE, what, hint, "%s for ever: say --yes", loss);
-    (void)fprintf(stderr, "%s, for ever? [y/N] ", question);
+        return tool_fail(
+            TOOL_USAGE, what, hint, "%s. This cannot be undone: add --yes to confirm", loss);
+    (void)fprintf(stderr, "%s? This cannot be undone. [y/N] ", question);
     if (fgets(answer, sizeof(answer), stdin) == NULL || (answer[0] != 'y' && answer[0] != 'Y'))
         return tool_fail(TOOL_FAILED, what, NULL, "nothing was changed");
     return TOOL_DONE;
@@ -274,7 +275,7 @@ int tool_dir_check(const char *dir)
         return TOOL_DONE; /* whoever opens it says why */
     if (!owner_is_fine(&link) || !owner_is_fine(&found))
         return tool_fail(TOOL_DENIED, dir,
-            "--dir or --context names a cluster of yours, or run tidectl as its owner",
+            "select your own cluster with --dir or --context, or run tidectl as the owner",
             "it belongs to another user (%u) and is not trusted",
             owner_is_fine(&link) ? found.st_uid : link.st_uid);
     if ((found.st_mode & (S_IWGRP | S_IWOTH)) == 0)
@@ -283,11 +284,12 @@ int tool_dir_check(const char *dir)
     if (contents.has_some && !contents.has_cluster)
         return TOOL_DONE; /* /tmp, say: no cluster, and nothing that is ours to change */
     if (found.st_uid != geteuid() || (found.st_mode & S_ISVTX) != 0 || contents.has_strangers)
-        return tool_fail(TOOL_DENIED, dir, "if all in it is yours: chmod go-w and chown it",
-            "other users may write there, so it is not trusted");
+        return tool_fail(TOOL_DENIED, dir,
+            "if you trust its contents, run chmod go-w and chown on it",
+            "other users can write to this directory, so it is not trusted");
     /* Some file systems have no modes: then there is nothing to take away. */
     if (chmod(dir, found.st_mode & 07777 & ~(mode_t)(S_IWGRP | S_IWOTH)) == 0)
-        tool_say("note: other users could write in %s: not any more", dir);
+        tool_say("note: other users could write to %s; their write permission was removed", dir);
     return TOOL_DONE;
 }
 

@@ -12,7 +12,7 @@ int tool_ask_check_format(const struct tool_meta *meta, const char *what)
     if (cluster != NULL && cluster->cluster.format >= ASK_FORMAT)
         return TOOL_DONE;
     return tool_fail(TOOL_CONFLICT, what,
-        "when all nodes run this version: tidectl cluster upgrade finalize",
+        "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",
         "this needs format %u, which the cluster does not have yet", ASK_FORMAT);
 }
 
@@ -114,10 +114,10 @@ static int report(
 
     if (is_uncertain && ask_manner(request->verb) != ASK_QUESTION)
         return tool_fail(TOOL_UNCERTAIN, what,
-            "it may or may not have happened: look before you try again", "%s: %s", who,
+            "it may or may not have happened: check before you retry", "%s: %s", who,
             status_text(status));
     if (is_uncertain || status == STATUS_UNAVAILABLE)
-        return tool_fail(TOOL_UNREACHABLE, what, "tidectl cluster health says what is missing",
+        return tool_fail(TOOL_UNREACHABLE, what, "run `tidectl cluster health` to find the cause",
             "%s did not answer in time", who);
     return tool_fail(tool_exit_of(status), what, NULL, "%s: %s", who, status_text(status));
 }

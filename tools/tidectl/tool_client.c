@@ -44,11 +44,12 @@ static int config_read(const char *path, struct tool_client_config *out)
     out->topic = json_get_text(out->file, "topic", "demo");
     out->group = json_get_text(out->file, "group", "demo-group");
     if (out->endpoint[0] == 0)
-        return tool_fail(TOOL_FAILED, path, NULL, "it names no endpoint");
+        return tool_fail(TOOL_FAILED, path, NULL, "the field \"endpoint\" is missing");
     if (!json_get_bool(out->file, "tls", true))
         return TOOL_DONE;
     if (ca[0] == 0)
-        return tool_fail(TOOL_FAILED, path, NULL, "tls is on and it names no ca");
+        return tool_fail(
+            TOOL_FAILED, path, NULL, "TLS is enabled, but the field \"ca\" is missing");
     if (ca[0] == '/' || slash == NULL)
         (void)text_copy(out->ca, sizeof(out->ca), bytes_from_text(ca));
     else
@@ -71,15 +72,15 @@ int tool_client_load(struct tool *tool, const char *path, struct tool_client_con
     }
     if (path[0] == 0)
         return tool_fail(TOOL_USAGE, "message",
-            "start a cluster here with `tidectl dev up --detach`, or say --client FILE",
-            "which cluster? There is no %s/client.json", tool_dir(tool));
+            "start a local cluster with `tidectl dev up --detach`, or use --client FILE",
+            "no cluster is selected: %s/client.json does not exist", tool_dir(tool));
     enum status status = tool_file_json(tool, path, &out->file, error);
     if (error[0] != 0)
         return tool_fail(TOOL_FAILED, path, NULL, "%s", error);
     if (status != STATUS_OK)
         return tool_fail(tool_exit_of(status), path,
-            "`tidectl dev up` writes it; for another cluster, put endpoint, accessKey, secretKey "
-            "and ca there",
+            "`tidectl dev up` writes this file; for another cluster, write it with endpoint, "
+            "accessKey, secretKey and ca",
             "%s", status_text(status));
     return config_read(path, out);
 }
@@ -151,7 +152,8 @@ int tool_client_open(struct tool *tool, const struct tool_client_config *config,
         (int)getpid(), (unsigned long long)env_random(tool->env));
     if (text_parse_address(bytes_from_text(config->endpoint), options.address.host,
             sizeof(options.address.host), &options.address.port) != STATUS_OK)
-        code = tool_fail(TOOL_FAILED, "client.json", NULL, "%s is no endpoint", config->endpoint);
+        code = tool_fail(
+            TOOL_FAILED, "client.json", NULL, "%s is not a valid endpoint", config->endpoint);
     if (code == TOOL_DONE && config->ca[0] != 0)
         code = load_ca(client, is_quiet);
     if (code != TOOL_DONE) {
@@ -175,8 +177,8 @@ int tool_client_open(struct tool *tool, const struct tool_client_config *config,
     if (is_quiet)
         return TOOL_UNREACHABLE;
     return tool_fail(TOOL_UNREACHABLE, config->endpoint,
-        "is the cluster running? `tidectl dev status` tells", "the endpoint cannot be reached: %s",
-        why);
+        "check that the cluster is running; for a local one, use `tidectl dev status`",
+        "the endpoint cannot be reached: %s", why);
 }
 
 void tool_client_close(struct tool_client *client)
@@ -306,7 +308,7 @@ bool tool_client_start(struct tool_client *client, struct tool_client_call *call
 void tool_client_run(struct tool_client *client, struct tool_client_call *call)
 {
     if (!tool_client_start(client, call)) {
-        (void)text_copy(call->text, sizeof(call->text), BYTES_LITERAL("the connection is gone"));
+        (void)text_copy(call->text, sizeof(call->text), BYTES_LITERAL("the connection was lost"));
         return;
     }
     while (!call->is_over)

@@ -183,7 +183,8 @@ enum status tool_context_select(struct tool *tool, const struct tool_context *co
     }
     if (tool_context_read(kept, context->name, "tls", before, sizeof(before)) &&
         strcmp(before, context->tls) != 0)
-        tool_say("note: context %s named another cluster; the keys for that one stay in %s",
+        tool_say(
+            "note: context %s referred to another cluster; the keys for that cluster remain in %s",
             context->name, before);
     char *edited = tool_context_edit(tool->mem, kept, context->name, context);
     status = tool_file_replace(path, bytes_from_text(edited), 0600);
@@ -231,7 +232,7 @@ static MUST_USE enum status context_of_dir(struct tool *tool, struct tool_contex
     (void)text_format(out->client, sizeof(out->client), "%.900s/client.json", tool_dir(tool));
     if (out->meta[0] != 0)
         return STATUS_OK;
-    (void)text_format(error, JSON_ERROR_BYTES, "it names no metadata service");
+    (void)text_format(error, JSON_ERROR_BYTES, "it lists no metadata node");
     return STATUS_INVALID;
 }
 
@@ -260,8 +261,9 @@ static int from_file(struct tool *tool, const char *name, struct tool_context *o
     if (name == NULL || is_found)
         return TOOL_DONE;
     return tool_fail(TOOL_USAGE, name == selected ? path : "--context",
-        "`tidectl dev up` writes one named dev", "there is no context %s%s%s", name,
-        name == selected ? "" : " in ", name == selected ? ", and it is selected" : path);
+        "`tidectl login` creates a context, and `tidectl dev up` creates one named dev",
+        "there is no context %s%s%s", name, name == selected ? "" : " in ",
+        name == selected ? ", although this file selects it" : path);
 }
 
 /* The cluster that is named first, as tool_context.h says. One that is named and is not there ends
@@ -283,9 +285,10 @@ static int find(struct tool *tool, struct tool_context *out)
         return from_file(tool, NULL, out);
     if (status == STATUS_NOT_FOUND)
         return tool_fail(TOOL_NOT_FOUND, tool_dir(tool),
-            "`tidectl dev up` makes one, --dir or TIDEMQ_DIR names another place",
-            "no cluster is there");
-    return tool_fail(tool_exit_of(status), tool_dir(tool), "--dir names another cluster",
+            "create one with `tidectl dev up`, or select another directory with --dir or "
+            "TIDEMQ_DIR",
+            "this directory contains no cluster");
+    return tool_fail(tool_exit_of(status), tool_dir(tool), "select another cluster with --dir",
         "cluster.json cannot be used: %s", error[0] != 0 ? error : status_text(status));
 }
 
@@ -369,6 +372,7 @@ int tool_context_client(struct tool *tool, struct tool_context *out)
     if (code != TOOL_DONE || tool->meta == NULL || addresses_meet(tool->meta, out->meta))
         return code;
     return tool_fail(TOOL_USAGE, "--meta",
-        "--client FILE names the client.json of that cluster, --context or --dir the cluster",
-        "%s says nothing about the public endpoint", tool->meta);
+        "give that cluster's client.json with --client FILE, or select the cluster with --context "
+        "or --dir",
+        "%s does not specify the endpoint for clients", tool->meta);
 }

@@ -10,9 +10,8 @@
 
 static void on_alarm(UNUSED int signal)
 {
-    static const char text[] =
-        "tidectl: --timeout: the command did not end in time (hint: a change "
-        "may or may not have happened: look before you try again)\n";
+    static const char text[] = "tidectl: --timeout: the command did not end in time (hint: a "
+                               "change may or may not have happened: check before you retry)\n";
 
     (void)!write(STDERR_FILENO, text, sizeof(text) - 1);
     _exit(TOOL_UNCERTAIN);

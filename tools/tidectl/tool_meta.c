@@ -21,7 +21,8 @@ static int load_pem(struct tool_meta *meta, const char *name, struct bytes *out)
     enum status status = tool_file_load(meta->tool, path, &text, &text_bytes);
     if (status != STATUS_OK)
         return tool_fail(status == STATUS_DENIED ? TOOL_DENIED : TOOL_FAILED, path,
-            "--tls names the directory of an operator's certificate", "%s", status_text(status));
+            "use --tls DIR with the directory of an operator's certificate", "%s",
+            status_text(status));
     *out = bytes_make(text, text_bytes);
     return TOOL_DONE;
 }
@@ -72,12 +73,14 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
         return code;
     if (meta->context.meta[0] == 0 || meta->context.tls[0] == 0)
         return tool_fail(TOOL_USAGE, tool->command->noun,
-            "start one here with `tidectl dev up --detach`, or say --meta HOST:PORT --tls DIR",
-            "which cluster? There is no %s/cluster.json and no context is selected",
+            "start a local cluster with `tidectl dev up --detach`, or use --meta HOST:PORT --tls "
+            "DIR",
+            "no cluster is selected: %s/cluster.json does not exist, and no context is selected",
             tool_dir(tool));
     if (meta_client_parse(meta->context.meta, &options) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--meta", "HOST:PORT, at most 8 with commas between",
-            "%s is no address", meta->context.meta);
+        return tool_fail(TOOL_USAGE, "--meta",
+            "use HOST:PORT, or at most 8 of them separated by commas", "%s is not a valid address",
+            meta->context.meta);
     code = open_tls(meta);
     if (code != TOOL_DONE)
         return code;
@@ -577,11 +580,12 @@ int tool_meta_report(enum status status, const char *what, const char *sentence)
     if (code == TOOL_DONE)
         return TOOL_DONE;
     if (code == TOOL_UNREACHABLE)
-        hint = "is the cluster running? `tidectl dev status` tells, `tidectl dev up` starts one";
+        hint = "check that the cluster is running; for a local one, use `tidectl dev status` or "
+               "`tidectl dev up`";
     else if (code == TOOL_UNCERTAIN)
-        hint = "it may or may not have happened: look before you try again";
+        hint = "it may or may not have happened: check before you retry";
     else if (status == STATUS_UNAUTHENTICATED)
-        hint = "was this certificate revoked? Another operator can make a token to log in with";
+        hint = "if this certificate was revoked, ask another operator for a token and log in again";
     return tool_fail(code, what, hint, "%s",
         sentence != NULL && sentence[0] != 0
             ? sentence
@@ -597,8 +601,9 @@ int tool_meta_look(struct tool_meta *meta, const char *what)
 
     if (status == STATUS_UNAVAILABLE && meta->barrier != 0)
         return tool_fail(TOOL_FAILED, what,
-            "is a later version there? Use the tidectl of that version; -v says more",
-            "the metadata service answers, but what it has cannot be read");
+            "if the cluster runs a later version, use the tidectl of that version; -v shows "
+            "details",
+            "the metadata service answers, but its data cannot be read");
     return tool_meta_report(status, what, tls_context_refusal(meta->tls));
 }
 
@@ -606,7 +611,7 @@ int tool_meta_unknown(const char *kind, const char *name)
 {
     char hint[64];
 
-    (void)text_format(hint, sizeof(hint), "tidectl %s list shows all", kind);
+    (void)text_format(hint, sizeof(hint), "`tidectl %s list` shows the names", kind);
     return tool_fail(TOOL_NOT_FOUND, kind, hint, "there is no %s %s", kind, name);
 }
 

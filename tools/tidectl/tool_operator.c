@@ -14,14 +14,14 @@ int tool_operator_check_name(const char *name)
 {
     if (name == NULL || (enrol_name_is_good(bytes_from_text(name)) && strchr(name, '.') == NULL))
         return TOOL_DONE;
-    return tool_fail(TOOL_USAGE, "--name", NULL, "at most %d letters, digits, '-' and '_'",
-        ENROL_NAME_BYTES_MAX);
+    return tool_fail(TOOL_USAGE, "--name", NULL,
+        "a name can have at most %d letters, digits, '-' and '_'", ENROL_NAME_BYTES_MAX);
 }
 
 int tool_operator_fail(const char *path, enum status status)
 {
     if (status == STATUS_IN_USE)
-        return tool_fail(TOOL_CONFLICT, path, NULL, "another process is at work there");
+        return tool_fail(TOOL_CONFLICT, path, NULL, "another process is using this directory");
     return tool_fail(
         status == STATUS_DENIED ? TOOL_DENIED : TOOL_FAILED, path, NULL, "%s", status_text(status));
 }
@@ -48,7 +48,8 @@ int tool_operator_select(struct tool *tool, const struct tool_context *context)
     if (status != STATUS_OK)
         return tool_operator_fail("config.toml", status);
     if (env_uv_store_exists(".tidemq/cluster.json"))
-        tool_say("note: in this directory tidectl means the cluster of ./.tidemq: say --context %s",
+        tool_say("note: in this directory, tidectl uses the cluster in ./.tidemq unless you add "
+                 "--context %s",
             context->name);
     return TOOL_DONE;
 }
@@ -98,10 +99,9 @@ void tool_operator_renew(struct tool_meta *meta)
         return;
     text_time(own.ends_ms, date);
     if (now_ms >= own.ends_ms) {
-        tool_say(
-            "note: your certificate expired on %s. Log in again with an operator's token. On a "
-            "metadata node's host one is made by: tidectl --tls DATA/operator --meta HOST:9701 "
-            "token create --role operator",
+        tool_say("note: your certificate expired on %s. Log in again with an operator's token. To "
+                 "create one, run this on a metadata node's host: tidectl --tls DATA/operator "
+                 "--meta HOST:9701 token create --role operator",
             date);
     } else if (now_ms >= tls_certificate_due_ms(&own) &&
                env_uv_store_lock(files.directory, &lock) == STATUS_OK) { /* else another run does */
@@ -109,7 +109,7 @@ void tool_operator_renew(struct tool_meta *meta)
 
         env_uv_store_unlock(lock);
         if (why != NULL)
-            tool_say("note: your certificate ends on %s and was not renewed: %s", date, why);
+            tool_say("note: your certificate expires on %s and was not renewed: %s", date, why);
     }
     node_files_wipe(&files);
 }

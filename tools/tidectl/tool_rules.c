@@ -19,9 +19,9 @@ struct rule {
 };
 
 static const struct rule rules[] = {
-    { "dev", "up", "dry-run", RULE_NEVER, "`tidectl dev status` shows what runs" },
-    { "dev", NULL, "tls", RULE_NEVER, "--dir DIR names the cluster" },
-    { "dev", "logs", "output", RULE_NOT_JSON, "a log has lines of key=value pairs" },
+    { "dev", "up", "dry-run", RULE_NEVER, "`tidectl dev status` shows the running nodes" },
+    { "dev", NULL, "tls", RULE_NEVER, "select the cluster with --dir DIR" },
+    { "dev", "logs", "output", RULE_NOT_JSON, "log lines consist of key=value pairs" },
     { "message", "receive", "dry-run", RULE_NEVER,
         "`tidectl message tail` shows messages and changes nothing" },
     { "message", "recall", "dry-run", RULE_NEVER,
@@ -64,16 +64,16 @@ static int rule_check(const struct rule *rule, const struct tool_args *args)
         return tool_fail(TOOL_USAGE, what, rule->text, "this command does not support it");
     case RULE_NOT_ZERO:
         if (tool_args_number(args, rule->flag, 0) == 0)
-            return tool_fail(TOOL_USAGE, what, "-h shows what it takes", "it cannot be 0");
+            return tool_fail(TOOL_USAGE, what, "-h lists the flags", "the value cannot be 0");
         break;
     case RULE_NOT_WITH:
         if (tool_args_has(args, rule->text))
-            return tool_fail(TOOL_USAGE, what, "leave out one of them",
+            return tool_fail(TOOL_USAGE, what, "remove one of them",
                 "it has no effect together with --%s", rule->text);
         break;
     case RULE_NO_WORD:
         if (args->word_count > 0)
-            return tool_fail(TOOL_USAGE, what, "leave out one of them",
+            return tool_fail(TOOL_USAGE, what, "remove one of them",
                 "it has no effect together with %s", rule->text);
         break;
     case RULE_NOT_JSON:

@@ -117,8 +117,8 @@ int tool_search_run(struct tool_search *search)
     if (search->query.by <= SEARCH_BY_KEY &&
         (search->query.text.size_bytes == 0 ||
             search->query.text.size_bytes > RECORD_TEXT_BYTES_MAX))
-        return tool_fail(
-            TOOL_USAGE, "message", NULL, "an id or a key has 1 to %u bytes", RECORD_TEXT_BYTES_MAX);
+        return tool_fail(TOOL_USAGE, "message", NULL, "an id or a key must have 1 to %u bytes",
+            RECORD_TEXT_BYTES_MAX);
     struct kept_cursor *cursors =
         (struct kept_cursor *)mem_alloc(tool->mem, SHARDS_PER_INSTANCE_MAX * sizeof(*cursors));
     int code = step(search, search->shard, BYTES_NONE, cursors);
@@ -145,13 +145,14 @@ int tool_search_check(const struct tool_search *search, int code)
     if (search->silent_count > 1)
         (void)text_format(count, sizeof(count), "%u shards such as", search->silent_count);
     if (search->silent_count > 0)
-        code =
-            tool_fail(TOOL_UNREACHABLE, search->what, "tidectl cluster health says what is missing",
-                "%s %.*s-s%u did not answer in time, so something may be missing", count,
-                (int)name.size_bytes, (const char *)name.base, search->silent_shard);
+        code = tool_fail(TOOL_UNREACHABLE, search->what,
+            "run `tidectl cluster health` to find the cause",
+            "%s %.*s-s%u did not answer in time, so something may be missing", count,
+            (int)name.size_bytes, (const char *)name.base, search->silent_shard);
     if (search->effort.unread_count == 0)
         return code;
-    return tool_fail(TOOL_FAILED, search->what, "tidectl cluster health names the damage",
+    return tool_fail(TOOL_FAILED, search->what,
+        "run `tidectl cluster health` to find the corrupt blocks",
         "%" PRIu64 " blocks could not be read, so something may be missing",
         search->effort.unread_count);
 }

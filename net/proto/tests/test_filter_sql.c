@@ -211,7 +211,7 @@ Test(filter_sql, refusals_say_what_to_do)
         { "a BETWEEN 1 AND 'b'", "compare numbers" }, { "a BETWEEN 2 AND 1", "lower number first" },
         { "a = NULL", "IS NULL" }, { "NULL <> a", "IS NULL" }, { "TRUE = 1", "TRUE and FALSE" },
         { "a IN (1)", "strings only" }, { "a IN ('a', 2)", "strings only" },
-        { "a IN ()", "cannot stand" }, { "'a' IN ('a')", "before IN" },
+        { "a IN ()", "cannot stand" }, { "'a' IN ('a')", "IN must follow" },
         { "a CONTAINS b", "cannot stand" }, { "7", "a condition" },
         { "'a' OR TRUE", "a condition" }, { "TRUE AND -a", "a condition" },
         { "NOT 1", "a condition" } };

@@ -90,7 +90,7 @@ Test(tool_meta, rows_of_a_later_version)
     ssize_t got = read(ends[0], said, sizeof(said) - 1);
     said[got > 0 ? got : 0] = 0;
     cr_expect_eq(code, TOOL_FAILED);
-    cr_expect_not_null(strstr(said, "Use the tidectl of that version"), "%s", said);
+    cr_expect_not_null(strstr(said, "use the tidectl of that version"), "%s", said);
 
     meta_client_close(meta.client, on_closed, &tool);
     (void)tool_wait(&tool, 0);

@@ -62,7 +62,8 @@ static int account_load(struct tool *tool, const char *account, char *files[ACCO
             files[i][strcspn(files[i], "\r\n")] = 0;
         if (files[i][0] == 0 ||
             (i == ACCOUNT_NAMESPACE && !kubernetes_name_is_good(bytes_from_text(files[i]))))
-            return tool_fail(TOOL_FAILED, path, NULL, "it is not that of a service account");
+            return tool_fail(
+                TOOL_FAILED, path, NULL, "this file of the service account is empty or invalid");
     }
     return TOOL_DONE;
 }
@@ -146,11 +147,14 @@ static int answer_report(const char *name, uint64_t code)
     if (code == 200)
         return TOOL_DONE;
     if (code == 401 || code == 403)
-        return tool_fail(TOOL_DENIED, name, "the service account needs the verb patch on it",
-            "Kubernetes does not let this Secret be changed (%u)", (unsigned)code);
+        return tool_fail(TOOL_DENIED, name,
+            "the service account needs the verb patch on this Secret",
+            "Kubernetes refuses to change this Secret (%u)", (unsigned)code);
     if (code == 404)
-        return tool_fail(TOOL_NOT_FOUND, name, "make it, empty", "Kubernetes has no such Secret");
-    return tool_fail(TOOL_FAILED, name, NULL, "Kubernetes answers %u", (unsigned)code);
+        return tool_fail(
+            TOOL_NOT_FOUND, name, "create it as an empty Secret", "Kubernetes has no such Secret");
+    return tool_fail(
+        TOOL_FAILED, name, NULL, "Kubernetes responded with HTTP status %u", (unsigned)code);
 }
 
 int kubernetes_secret_patch(struct tool *tool, const struct kubernetes_server *server,
