@@ -181,7 +181,7 @@ NET_SCENARIO(grpc_refusals)
         { { H("te", "") }, 1, B("\0\0\0\0\1x"), false, "200", "3",
             "the header \"te: trailers\" is missing: does a proxy strip it?" },
         { { H("grpc-timeout", "3 s") }, 1, B("\0\0\0\0\1x"), false, "200", "3",
-            "grpc-timeout: 1 to 8 digits and a unit" },
+            "grpc-timeout: the value must be 1 to 8 digits and a unit" },
         { { H("grpc-encoding", "zstd") }, 1, B("\0\0\0\0\1x"), false, "200", "12",
             "grpc-encoding: only identity and gzip are supported" },
         { { H("x-a", "b") }, 1, B(""), false, "200", "13", "the request ended without a message" },
