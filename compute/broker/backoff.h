@@ -21,9 +21,9 @@ struct backoff {
 };
 
 /* Returns the time of the retry, or 0 if the read has no time left to back off. The read began at
- * `begun_ns` and may wait until `until_ns`. If the node's share of the quota is about to be granted,
- * the read may wait a little longer, but not beyond `deadline_ns`.
- * Precondition: the read is not backing off. */
+ * `begun_ns` and may wait until `until_ns`. If the node's share of the quota is about to be
+ * granted, the read may wait a little longer, but not beyond `deadline_ns`. Precondition: the read
+ * is not backing off. */
 uint64_t backoff_begin(struct backoff *backoff, struct backoff_table *table,
     struct instance_id instance, const struct quota_refusal *refusal, uint64_t begun_ns,
     uint64_t until_ns, uint64_t deadline_ns);

@@ -1,5 +1,5 @@
-/* The broker holds the messaging rules that all client protocols share. A gateway decodes a request,
- * calls the broker, and encodes the result. The broker knows no wire format.
+/* The broker holds the messaging rules that all client protocols share. A gateway decodes a
+ * request, calls the broker, and encodes the result. The broker knows no wire format.
  *
  *   request.h      one client request: identity, memory, deadline, lookups, errors
  *   tenant.h       the share of this node that one instance may use
@@ -95,7 +95,8 @@ static inline bool broker_has_format(const struct broker *broker, uint32_t forma
     return *cluster_view_format(broker->view) >= format;
 }
 
-/* Records that a client has sent, received or acknowledged. A leaving node waits for such clients. */
+/* Records that a client has sent, received or acknowledged. A leaving node waits for such
+ * clients. */
 static inline uint64_t broker_mark_used(struct broker *broker)
 {
     return broker->self->used_ns = env_turn_ns(broker->env);

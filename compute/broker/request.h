@@ -1,8 +1,8 @@
 /* One request of a client, in any protocol. A gateway embeds it in its own struct.
  *
  * Work that a request has started can outlive the client's call. So code that expects a callback
- * first holds the request, and resumes it in the callback. The gateway releases a request when it is
- * abandoned and has no holds left.
+ * first holds the request, and resumes it in the callback. The gateway releases a request when it
+ * is abandoned and has no holds left.
  *
  * A function that takes a request and returns false or NULL has refused the request already. The
  * caller just returns. */

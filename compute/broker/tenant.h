@@ -32,8 +32,8 @@ void tenant_end_connection(struct broker *broker, struct tenant **owner);
 /* Returns true if the tenant's instance was deleted. `tenant` may be NULL. */
 bool tenant_is_deleted(const struct broker *broker, const struct tenant *tenant);
 
-/* Finds or creates the session of the request's client, and marks it as alive. Returns NULL, without
- * a refusal, if there are too many clients. */
+/* Finds or creates the session of the request's client, and marks it as alive. Returns NULL,
+ * without a refusal, if there are too many clients. */
 struct session *tenant_session(struct request *request);
 /* Refuses a request for which tenant_session() has returned NULL. */
 void tenant_refuse_session(struct request *request);

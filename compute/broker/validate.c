@@ -120,7 +120,8 @@ static bool is_blank(struct bytes text)
     return text.size_bytes > 0;
 }
 
-/* Returns Apache's text for a tag, key or message group that is blank or has a control character. */
+/* Returns Apache's text for a tag, key or message group that is blank or has a control
+ * character. */
 static const char *apache_text(struct bytes text)
 {
     return is_blank(text) ? "cannot be the char sequence of whitespace"

@@ -210,36 +210,13 @@ static void answer_text(struct rpc_request *rpc, enum status status, const char 
     rpc_request_answer(rpc, status, writer_slice(&out));
 }
 
-/* What a person calls the thing; empty where the command has none. */
-static struct bytes row_name(const struct meta_row *row)
-{
-    switch (row->table) {
-    case META_TABLE_NODE:
-        return row->node.name;
-    case META_TABLE_INSTANCE:
-        return row->instance.name;
-    case META_TABLE_TOPIC:
-        return row->topic.name;
-    case META_TABLE_GROUP:
-        return row->group.name;
-    case META_TABLE_USER:
-        return row->user.access_key;
-    case META_TABLE_CLUSTER:
-        return row->cluster.region;
-    case META_TABLE_SHARD:
-    case META_TABLE_SEGMENT:
-        break;
-    }
-    return BYTES_NONE;
-}
-
 /* Who changed what: one line for each command of an operator, refused ones too. Names alone: rows
  * hold secrets. */
 static void log_change(struct env *env, const struct tls_peer *peer,
     const struct meta_command *command, enum status status, uint64_t index)
 {
     const struct meta_row *row = &command->row;
-    struct bytes name = row_name(row);
+    struct bytes name = meta_row_name(row);
     uint64_t instance = meta_row_instance(row).value;
     char caller[TEXT_UUID_BYTES], shard[24];
 

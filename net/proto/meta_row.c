@@ -439,6 +439,28 @@ static void field_print(const struct field *field, const void *at, char *value, 
     }
 }
 
+struct bytes meta_row_name(const struct meta_row *row)
+{
+    switch (row->table) {
+    case META_TABLE_NODE:
+        return row->node.name;
+    case META_TABLE_INSTANCE:
+        return row->instance.name;
+    case META_TABLE_TOPIC:
+        return row->topic.name;
+    case META_TABLE_GROUP:
+        return row->group.name;
+    case META_TABLE_USER:
+        return row->user.access_key;
+    case META_TABLE_CLUSTER:
+        return row->cluster.region;
+    case META_TABLE_SHARD:
+    case META_TABLE_SEGMENT:
+        break;
+    }
+    return BYTES_NONE;
+}
+
 const char *meta_row_table_name(enum meta_table table)
 {
     return table_is_known(table) ? tables[table].name : "none";

@@ -321,6 +321,8 @@ struct bytes meta_row_sealed(const struct meta_row *row); /* empty for other kin
 void meta_row_set_sealed(struct meta_row *row, struct bytes sealed); /* in place of open ones */
 /* The instance that a shard, topic, group or user is of; 0 for the other kinds. */
 struct instance_id meta_row_instance(const struct meta_row *row);
+/* Returns the name by which users know the row, or an empty slice if its table has no names. */
+struct bytes meta_row_name(const struct meta_row *row);
 const char *meta_row_table_name(enum meta_table table);
 /* "topic id=7 name=orders ..." for people, without secrets; cut off at out_bytes. */
 void meta_row_text(const struct meta_row *row, char *out, size_t out_bytes);

@@ -1,11 +1,5 @@
-# A program of its own, so that tidectl and the nodes need no libcurl.
-pkg_check_modules(libcurl IMPORTED_TARGET libcurl)
-if(NOT libcurl_FOUND)
-    if(NOT TIDE_QUICK)
-        message(FATAL_ERROR "tidemq-provisioner needs libcurl: run tools/setup build")
-    endif()
-    return()
-endif()
+# A program of its own, so that the nodes need no libcurl.
+pkg_check_modules(libcurl REQUIRED IMPORTED_TARGET libcurl)
 tide_library(tide_provisioner SOURCES *.c core/*.c EXCEPT main.c USES tide_ctl PkgConfig::libcurl)
 tide_program(tidemq-provisioner SOURCES main.c USES tide_provisioner tide_program)
 tide_test(provisioner_tests SOURCES tests/*.c USES tide_provisioner)

@@ -113,27 +113,6 @@ static MUST_USE enum status row_copy(
     return meta_row_decode(&in, out);
 }
 
-static struct bytes row_name(const struct meta_row *row)
-{
-    switch (row->table) {
-    case META_TABLE_NODE:
-        return row->node.name;
-    case META_TABLE_INSTANCE:
-        return row->instance.name;
-    case META_TABLE_TOPIC:
-        return row->topic.name;
-    case META_TABLE_GROUP:
-        return row->group.name;
-    case META_TABLE_USER:
-        return row->user.access_key;
-    case META_TABLE_CLUSTER:
-    case META_TABLE_SHARD:
-    case META_TABLE_SEGMENT:
-        break;
-    }
-    return BYTES_NONE;
-}
-
 static struct instance_id row_instance(const struct meta_row *row)
 {
     switch (row->table) {
@@ -181,7 +160,7 @@ const struct meta_row *tool_view_find(const struct tool_view *view, enum meta_ta
 
     /* A node may have been given the name of one that is gone: the newest is meant. */
     while ((row = tool_view_next_of(view, table, instance, row)) != NULL) {
-        if (bytes_equal_text(row_name(row), name) &&
+        if (bytes_equal_text(meta_row_name(row), name) &&
             (found == NULL || (table == META_TABLE_NODE && row->node.id > found->node.id)))
             found = row;
     }

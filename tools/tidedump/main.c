@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/flags.h"
 #include "tools/tidedump/dump.h"
 
 static int usage(FILE *out, int code)
@@ -21,22 +22,24 @@ int main(int argc, char **argv)
 {
     bool only_verify = false;
     const char *what = NULL, *directory = NULL;
+    struct flags flags = { .argv = argv, .argc = argc, .next_index = 1 };
+    struct flags_argument argument;
 
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0)
+    while (flags_next(&flags, &argument)) {
+        if (flags_match_switch(&argument, "help", 'h'))
             return usage(stdout, 0);
-        if (strcmp(argv[i], "--version") == 0) {
+        if (flags_match_switch(&argument, "version", 0)) {
             (void)printf("tidedump %s\n", TIDE_VERSION);
             return 0;
         }
-        if (strcmp(argv[i], "--verify") == 0)
+        if (flags_match_switch(&argument, "verify", 0))
             only_verify = true;
-        else if (argv[i][0] == '-' || directory != NULL)
+        else if (argument.text[0] == '-' || directory != NULL)
             return usage(stderr, 1);
         else if (what == NULL)
-            what = argv[i];
+            what = argument.text;
         else
-            directory = argv[i];
+            directory = argument.text;
     }
     if (what == NULL || directory == NULL)
         return usage(stderr, 1);

@@ -7,7 +7,7 @@
 #include "base/env_sim/env_sim.h"
 #include "base/prng.h"
 #include "compute/shard/tests/sim_clients.h"
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 #include "net/rpc/meta_client.h"
 #include "net/proto/storage_rpc.h"
 #include "net/rpc/rpc_peers.h"

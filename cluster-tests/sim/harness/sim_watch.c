@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "compute/ownership.h"
 #include "compute/shard/shard_private.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define MS 1000000ull
 

@@ -8,7 +8,7 @@
 #include "cluster-tests/sim/harness/sim_options.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_years.h"
 #include "compute/compute_node.h"
-#include "meta/metadata_node.h"
+#include "meta/node/metadata_node.h"
 #include "net/tls_context.h"
 #include "storage/storage_node.h"
 

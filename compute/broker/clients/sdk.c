@@ -7,7 +7,8 @@
 #define ALL_VERSIONS                 0, UINT32_MAX
 #define BEFORE(major, minor, patch)  0, VERSION(major, minor, patch)
 
-/* A client gets the flags of all rows that match it. A client that names no version has version 0. */
+/* A client gets the flags of all rows that match it. A client that names no version has version
+ * 0. */
 static const struct {
     const char *language;
     uint32_t first_version, fixed_version;

@@ -1,5 +1,5 @@
-/* Workarounds for client SDKs. A client names its language and version, and the table in sdk.c turns
- * them into flags. No other code tests a language or a version.
+/* Workarounds for client SDKs. A client names its language and version, and the table in sdk.c
+ * turns them into flags. No other code tests a language or a version.
  *
  * Each flag names a behaviour of the client. An unknown client has no flags. */
 #pragma once

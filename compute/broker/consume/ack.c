@@ -54,8 +54,9 @@ static void apply_workarounds(struct ack_batch *batch)
 }
 
 /* Clients retry a move to the dead letters until it succeeds, and the message group is blocked
- * meanwhile. So the move succeeds whenever nothing is left to do: the message was moved, acknowledged
- * or redelivered, or its topic or group was deleted. Only a forged or misdirected handle fails. */
+ * meanwhile. So the move succeeds whenever nothing is left to do: the message was moved,
+ * acknowledged or redelivered, or its topic or group was deleted. Only a forged or misdirected
+ * handle fails. */
 static void accept_obsolete(struct ack_batch *batch, struct ack_entry *entry)
 {
     struct cluster_view *view = batch->request->broker->view;

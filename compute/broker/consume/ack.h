@@ -1,6 +1,6 @@
-/* Ends or changes deliveries by their receipt handles: acknowledge, change the invisible time, or move
- * to the dead letters. This node verifies each handle, and the shard's owner decides the rest. All
- * three operations are idempotent, so they are retried after a lost answer. */
+/* Ends or changes deliveries by their receipt handles: acknowledge, change the invisible time, or
+ * move to the dead letters. This node verifies each handle, and the shard's owner decides the rest.
+ * All three operations are idempotent, so they are retried after a lost answer. */
 #pragma once
 
 #include "compute/broker/request.h"

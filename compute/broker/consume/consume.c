@@ -8,8 +8,8 @@
  *                                         |  +------<-> BACKING_OFF    a quota
  *                                         +----------> DONE
  *
- * Interests exist only in PARKED, and the first hint removes all of them. A hint wakes only one poll
- * of a group, so a busy poll must not consume one. */
+ * Interests exist only in PARKED, and the first hint removes all of them. A hint wakes only one
+ * poll of a group, so a busy poll must not consume one. */
 #include "compute/broker/consume/consume.h"
 
 #include "base/list.h"
@@ -135,8 +135,8 @@ static void await_shards(struct consume_op *poll, enum state state, uint64_t unt
     router_wait_start(poll->broker->router, &poll->wait);
 }
 
-/* Even a poll that does not park waits here. An empty answer would be wrong if the sleeping instance
- * has messages. Returns true if the poll waits. */
+/* Even a poll that does not park waits here. An empty answer would be wrong if the sleeping
+ * instance has messages. Returns true if the poll waits. */
 static bool await_instance(struct consume_op *poll)
 {
     if (poll->is_cancelled || !sleeping_is_waking(poll->broker->sleeping, poll->instance))
@@ -179,7 +179,8 @@ static const struct view_shard *shard_at(
     return cluster_view_shard_by_number(poll->broker->view, poll->instance, *number);
 }
 
-/* Shard `number` has the queues first, first + shard_count, and so on. Returns false if it has none. */
+/* Shard `number` has the queues first, first + shard_count, and so on. Returns false if it has
+ * none. */
 static bool find_queues(
     const struct view_topic *topic, uint32_t shard_count, uint32_t number, uint32_t *first)
 {
@@ -193,8 +194,8 @@ static bool may_have_taken(enum status status)
            status_class(status) == STATUS_CLASS_UNCERTAIN;
 }
 
-/* The shard is moving, or its node is gone. The poll can wait for the next owner. Messages that were
- * lost on the way are redelivered after their invisible time. */
+/* The shard is moving, or its node is gone. The poll can wait for the next owner. Messages that
+ * were lost on the way are redelivered after their invisible time. */
 static bool is_absence(enum status status)
 {
     return status_class(status) == STATUS_CLASS_REROUTE ||
@@ -384,8 +385,8 @@ static bool ask_next(
     return false;
 }
 
-/* No shard that answered has a batch for the attempt id. Returns true if the poll waits for an absent
- * shard. Otherwise it continues as an ordinary poll. */
+/* No shard that answered has a batch for the attempt id. Returns true if the poll waits for an
+ * absent shard. Otherwise it continues as an ordinary poll. */
 static bool keep_seeking(struct consume_op *poll)
 {
     uint64_t now_ns = env_now_ns(poll->broker->env);
@@ -589,7 +590,8 @@ void consume_cancel(struct consume_op *poll)
     }
 }
 
-/* A poll by priority may take a higher message from another shard than the one that sent the hint. */
+/* A poll by priority may take a higher message from another shard than the one that sent the
+ * hint. */
 static bool has_used_hint(const struct consume_op *poll, enum status status)
 {
     uint32_t number;

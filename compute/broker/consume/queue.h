@@ -1,5 +1,5 @@
-/* Requests that name one queue: offsets and pulls. A pull reads from an offset and makes no delivery,
- * so the client keeps its own position. The shard's owner answers, wherever it is. */
+/* Requests that name one queue: offsets and pulls. A pull reads from an offset and makes no
+ * delivery, so the client keeps its own position. The shard's owner answers, wherever it is. */
 #pragma once
 
 #include "compute/broker/request.h"

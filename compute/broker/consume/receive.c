@@ -81,9 +81,9 @@ struct session *receive_join(struct receive *receive)
     return session;
 }
 
-/* A client with an unbounded cache would take a whole backlog from the other members, however slow it
- * is. So this node counts the messages that it holds. Behind an access point it cannot, because the
- * acknowledgements may go to another node. */
+/* A client with an unbounded cache would take a whole backlog from the other members, however slow
+ * it is. So this node counts the messages that it holds. Behind an access point it cannot, because
+ * the acknowledgements may go to another node. */
 static uint64_t cache_allowance(const struct request *request, struct session *session)
 {
     if (!sdk_has(&request->sdk, SDK_HAS_UNBOUNDED_CACHE) || session->kind != SESSION_PUSH)

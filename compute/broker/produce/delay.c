@@ -40,7 +40,8 @@ void delay_make_handle(const struct produce_op *send, uint32_t index, char out[R
     recall_encode(&recall, instance->receipt_keys, out);
 }
 
-/* A message that is not due yet can only be missing because its instance was restored without it. */
+/* A message that is not due yet can only be missing because its instance was restored without
+ * it. */
 static bool is_missing_from_backup(const struct recall_op *recall)
 {
     const struct view_instance *instance = request_instance(recall->request);

@@ -219,7 +219,8 @@ void produce_cancel(struct produce_op *send)
 
 /* ---- 4. the outcome -------------------------------------------------------------------------- */
 
-/* Returns true if a retry follows. The shard cannot detect the duplicate of a message without id. */
+/* Returns true if a retry follows. The shard cannot detect the duplicate of a message without
+ * id. */
 static bool retry_uncertain(struct produce_op *send)
 {
     for (uint32_t i = 0; i < send->message_count; i++) {

@@ -59,13 +59,14 @@ void produce_stamp(const struct request *request, struct record_message *message
  * Precondition: the messages have passed validate_message(). */
 void produce_start(
     struct request *request, struct produce_op *send, const struct view_topic *topic);
-/* The `done` of a started send calls this. Returns true if the gateway has to answer with success. */
+/* The `done` of a started send calls this. Returns true if the gateway has to answer with
+ * success. */
 MUST_USE bool produce_finish(struct request *request, const struct produce_op *send);
 
 /* Runs steps 2 to 4. Precondition: there are 1 to SEND_MESSAGES_MAX messages. */
 void produce_submit(struct broker *broker, struct produce_op *send);
-/* Gives up a send that waits for a shard, or for its quota. A send that a shard has taken continues,
- * but is not retried. `done` still runs. Does nothing if the send was not submitted. */
+/* Gives up a send that waits for a shard, or for its quota. A send that a shard has taken
+ * continues, but is not retried. `done` still runs. Does nothing if the send was not submitted. */
 void produce_cancel(struct produce_op *send);
 
 /* ---- produce_types.c ------------------------------------------------------------------------- */

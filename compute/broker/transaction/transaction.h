@@ -40,7 +40,8 @@ struct transaction_channel {
  * before the stream or the session ends. */
 struct transaction_producer *transaction_producer_begin(const struct request *request,
     struct session *session, const struct transaction_channel *channel, void *stream);
-/* The producer publishes to this topic, so it also takes those checks there whose sender is gone. */
+/* The producer publishes to this topic, so it also takes those checks there whose sender is
+ * gone. */
 void transaction_producer_add(struct transaction_producer *producer, struct bytes topic_name);
 /* Sets `*producer` to NULL. Does nothing if it is NULL already. */
 void transaction_producer_end(struct transaction_producer **producer);

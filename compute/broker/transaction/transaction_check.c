@@ -1,22 +1,22 @@
 /* Asks producers about transactions that stay open (transaction.h). A shard's owner cannot call
  * producers, so the node that has their connections fetches the checks that are due. A fetch names
- * its producer, and the shard returns that client's checks and those whose sender is gone. About once
- * a second, the node fetches for one producer of each topic, and for each sender that a shard has
- * named (transaction_senders.c). An errand handles one answer of one shard:
+ * its producer, and the shard returns that client's checks and those whose sender is gone. About
+ * once a second, the node fetches for one producer of each topic, and for each sender that a shard
+ * has named (transaction_senders.c). An errand handles one answer of one shard:
  *
  *   WAITING -> FETCHING -> SENDING -> ARRIVING -> COUNTING -> ANSWERING
  *
  * The shard counts a check only after it has arrived. A producer whose checks have not arrived gets
- * no more, and counts as disconnected. A stream can also outlive its producer: Go leaves it open when
- * it stops, and a proxy answers pings for a dead host. So a producer whose heartbeats have stopped
- * counts as disconnected, too. Its heartbeats may just go to other nodes, so it still gets some
- * checks, which do not count.
+ * no more, and counts as disconnected. A stream can also outlive its producer: Go leaves it open
+ * when it stops, and a proxy answers pings for a dead host. So a producer whose heartbeats have
+ * stopped counts as disconnected, too. Its heartbeats may just go to other nodes, so it still gets
+ * some checks, which do not count.
  *
  * A fetch wakes a sleeping instance, unless the topic had no open transaction a moment before.
  *
  * For a client with SDK_NEEDS_SERIAL_CHECKS, the errands run one at a time. Each is WAITING for the
- * earlier ones, fetches one check, and is ANSWERING until the client has resolved it. Other nodes do
- * not know about this order. */
+ * earlier ones, fetches one check, and is ANSWERING until the client has resolved it. Other nodes
+ * do not know about this order. */
 #define uthash_malloc(size)    mem_alloc(checks->broker->env->mem, size)
 #define uthash_free(ptr, size) mem_free(checks->broker->env->mem, ptr)
 

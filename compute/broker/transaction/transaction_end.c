@@ -1,6 +1,6 @@
-/* Commits or rolls back a transaction (transaction.h). The id names the queue, so any node finds the
- * shard, however late the request comes. The operation is idempotent, so it is retried after a lost
- * answer. */
+/* Commits or rolls back a transaction (transaction.h). The id names the queue, so any node finds
+ * the shard, however late the request comes. The operation is idempotent, so it is retried after a
+ * lost answer. */
 #include "compute/broker/transaction/transaction.h"
 #include "compute/router/ask_all.h"
 
@@ -13,8 +13,8 @@ struct end_op {
     struct ask_all ask;
 };
 
-/* The text is the same for a corrupt id and for one of another topic or instance, so that it reveals
- * nothing about other tenants. */
+/* The text is the same for a corrupt id and for one of another topic or instance, so that it
+ * reveals nothing about other tenants. */
 static void refuse_unknown(struct request *request, const struct end_op *op)
 {
     request_refuse_with(request, CODE_INVALID_TRANSACTION_ID,

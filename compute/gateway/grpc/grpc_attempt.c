@@ -1,11 +1,11 @@
-/* The attempt ids of ordered consumers. A client that got no answer asks again with the same id, and
- * must get the same batch. After any other batch it would forget the id, and the first batch would
- * block its message group for the invisible time. That batch can be in any shard, so the poll seeks
- * it in all shards before it takes new messages.
+/* The attempt ids of ordered consumers. A client that got no answer asks again with the same id,
+ * and must get the same batch. After any other batch it would forget the id, and the first batch
+ * would block its message group for the invisible time. That batch can be in any shard, so the poll
+ * seeks it in all shards before it takes new messages.
  *
  * Seeking is too expensive for every poll. A client has one poll at a time for each queue of its
- * assignment. So an id is new if this node has seen other ids for that queue on this connection, but
- * not this one. */
+ * assignment. So an id is new if this node has seen other ids for that queue on this connection,
+ * but not this one. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/checksum.h"

@@ -1,5 +1,6 @@
-/* QueryOffset, GetOffset, UpdateOffset and PullMessage (compute/broker/consume/queue.h). The frames of
- * a pull are the status, the messages, and next_offset. The last is sent even without a message. */
+/* QueryOffset, GetOffset, UpdateOffset and PullMessage (compute/broker/consume/queue.h). The frames
+ * of a pull are the status, the messages, and next_offset. The last is sent even without a
+ * message. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "compute/broker/consume/queue.h"

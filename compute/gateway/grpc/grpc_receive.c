@@ -1,6 +1,7 @@
 /* ReceiveMessage: the request to a poll (compute/broker/consume/receive.h), and its messages to
  * frames: the status, each message with its receipt, and the time. An empty poll is answered with
- * MESSAGE_NOT_FOUND. Some clients poll again at once after an error, so they get it a second late. */
+ * MESSAGE_NOT_FOUND. Some clients poll again at once after an error, so they get it a second
+ * late. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
@@ -164,8 +165,8 @@ static bool has_other_nodes(const PB(Broker) * told)
                told->endpoints->scheme == PB_ENUM(ADDRESS_SCHEME__DOMAIN_NAME));
 }
 
-/* Deliveries are renewed only while their client can still acknowledge them. Most clients acknowledge
- * at the node where they received, so their renewal depends on this node. */
+/* Deliveries are renewed only while their client can still acknowledge them. Most clients
+ * acknowledge at the node where they received, so their renewal depends on this node. */
 static uint64_t renewed_client(const struct grpc_op *op)
 {
     const struct request *base = &op->base;

@@ -3,7 +3,8 @@
  *
  * The second send is deliberate if the first was answered with OK, at least a second before the
  * client's timeout, and the connection is still open. Shards tell messages apart by id and client,
- * so each deliberate send counts as another client. A send whose slot was reused counts as a retry. */
+ * so each deliberate send counts as another client. A send whose slot was reused counts as a
+ * retry. */
 #include "base/checksum.h"
 #include "compute/broker/consume/renewal.h"
 #include "compute/gateway/grpc/grpc_private.h"

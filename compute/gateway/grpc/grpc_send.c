@@ -1,5 +1,5 @@
-/* SendMessage: protobuf to record_message, and the result back. compute/broker/produce/produce.h has
- * the steps in between. */
+/* SendMessage: protobuf to record_message, and the result back. compute/broker/produce/produce.h
+ * has the steps in between. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"

@@ -1,5 +1,5 @@
 /* Goal: settings come from node.conf, a file and the command line, in that order, and a refusal
- * exits 1. The rest is tried on the programs: cluster-tests/e2e/start. */
+ * exits 1. The rest is tried on the programs: cluster-tests/e2e/operations/start-and-stop. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -189,7 +189,7 @@ def write_fixture(wanted):
 def first_backup(user):
     os.mkdir(WORK + "/other")
     shutil.copy(WRONG, WORK + "/other")
-    refused("a directory with other files is refused", old, ("cluster", "backup", WORK + "/other"), 5, "it is no backup")
+    refused("a directory with other files is refused", old, ("cluster", "backup", WORK + "/other"), 5, "is not a backup")
     refused("secrets need a passphrase", old, ("cluster", "backup", BACKUP, "--with-secrets", "--passphrase-file", WORK + "/none"),
             2, "cannot be read")
     epochs = [shard["epoch"] for shard in old.ask("shard", "list")]
@@ -211,7 +211,7 @@ def killed_backup(load):
     before = sum(sizes().values())
     running = old.run(*patiently("backup", BACKUP, "--rate", "20KiB"), background=True)
     until("the backup copies", lambda: sum(sizes().values()) > before)
-    refused("two at once are refused", old, ("cluster", "backup", BACKUP), 5, "at work here")
+    refused("two at once are refused", old, ("cluster", "backup", BACKUP), 5, "is using this directory")
     running.kill()
     running.communicate()
     with open(max(glob.glob(BACKUP + "/*.blocks"), key=os.path.getmtime), "ab") as file:
@@ -286,7 +286,7 @@ def backup_without_storage():
     for name in ("storage-1", "storage-2", "storage-3", "compute-1", "compute-2"):
         old.do("dev", "kill", name)
     refused("without owners and storage nodes no backup is made", old, ("cluster", "backup", BACKUP, "--timeout", "2s"),
-            3, "less of it than the last backup has")
+            3, "less data than the last backup contains")
     expect("and the one before stays as it was", before == (sizes(), read(BACKUP + "/manifest.json")), sizes())
 
 
@@ -316,7 +316,7 @@ def restore():
     refused("a cluster in use is refused", new, ("cluster", "restore", loaded, *SECRETS), 5, "restore into a new cluster")
     refused("a backup is of one cluster", new, ("cluster", "backup", BACKUP), 5, "another cluster")
     empty()
-    refused("a wrong passphrase is refused", new, ("cluster", "restore", loaded, "--passphrase-file", WRONG), 6, "not the one")
+    refused("a wrong passphrase is refused", new, ("cluster", "restore", loaded, "--passphrase-file", WRONG), 6, "wrong passphrase for this backup")
     refused("so is a damaged backup", new, ("cluster", "restore", WORK + "/damaged"), 9, "--accept-loss")
     planned = new.ask("cluster", "restore", loaded, "--dry-run", *SECRETS)
     expect("a dry run warns of retention, and changes nothing", new.ask("instance", "list") == [] and

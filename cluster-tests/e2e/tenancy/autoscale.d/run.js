@@ -99,7 +99,7 @@ async function flags() {
   await refused('--elastic --max-compute 3', 0, 'already running');
   await refused('--elastic --max-compute 4', 5, '--max-compute');
   await must('dev down');
-  await refused('--max-compute 2', 2, 'goes with --elastic');
+  await refused('--max-compute 2', 2, 'requires --elastic');
   await refused('--elastic --max-compute 0', 2, '1 to 10');
   await refused('--elastic --compute 3 --max-compute 2', 2, '3 to 10');
   await refused('--elastic --node-tps 0', 2, '--node-tps');

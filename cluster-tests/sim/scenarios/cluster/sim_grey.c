@@ -8,7 +8,7 @@
 #include "compute/reach.h"
 #include "compute/router/router.h"
 #include "compute/shard/shard_private.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define MS            1000000ull
 #define US            1000ull

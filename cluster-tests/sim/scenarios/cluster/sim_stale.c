@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_nemesis.h"
 #include "compute/ownership.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 #include "storage/segments/segment_store.h"
 
 #define MS             UINT64_C(1000000)

@@ -2,7 +2,7 @@
 #include "cluster-tests/sim/scenarios/cluster/sim_voters.h"
 
 #include "base/text.h"
-#include "meta/metadata_node_private.h"
+#include "meta/node/metadata_node_private.h"
 
 #define MS           1000000ull
 #define PAUSE_US_MAX 700000u
@@ -76,7 +76,7 @@ static void look(struct sim_voters *voters)
         return;
     const struct raft_voters *members = raft_node_members(node->raft);
     for (uint32_t i = 0; i < members->count && members->list[i].id < SIM_VOTERS_IDS; i++) {
-        struct uuid disk = voters_disk(node, &members->list[i]);
+        struct uuid disk = voters_disk(&node->voters, &members->list[i]);
         struct uuid *known = &voters->disks[members->list[i].id];
 
         if (!uuid_is_zero(*known) && !uuid_equal(*known, disk))

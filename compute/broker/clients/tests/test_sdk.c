@@ -1,4 +1,5 @@
-/* The table of workarounds: both sides of each version boundary, and names that it must not match. */
+/* The table of workarounds: both sides of each version boundary, and names that it must not
+ * match. */
 #include "compute/broker/clients/sdk.h"
 
 #include <criterion/criterion.h>
