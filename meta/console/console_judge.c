@@ -218,7 +218,7 @@ static void judge_report(struct judge *judge, const struct judged_node *node)
         { report->is_time_apart, SEVERITY_CRITICAL, "clock.time_waits",
             "reports that most nodes' clocks are far from cluster time" },
         { report->is_full && is_meta, SEVERITY_CRITICAL, "meta.disk_full",
-            "has a nearly full disk, and refuses commands while it leads" },
+            "has less than 64 MiB of free disk space" },
         { report->has_expired_certificate, SEVERITY_CRITICAL, "certificate.expired",
             "has an expired certificate, so new connections fail" },
         { report->has_lost_blocks, SEVERITY_CRITICAL, "storage.blocks_lost",

@@ -243,7 +243,7 @@ struct record_consume {
     uint64_t client;         /* DELIVERY; 0: not renewed */
     uint64_t renew_until_ms; /* with a client */
     uint64_t
-        receive; /* with a client: the answer's number, see compute/broker/consume/arrivals.h; 0: none */
+        receive; /* with a client: the answer's number, see arrivals.h; 0: none */
     struct record_units units; /* DELIVERY; 0: not metered */
     uint32_t count;
     struct record_entry entries[RECORD_ENTRIES_MAX];

@@ -61,7 +61,7 @@ static void report_print(const struct health_report *report)
     if (health_worst(report) == HEALTH_INFO)
         printf("ok: no action is needed\n");
     else
-        printf("action is needed: %u critical, %u warning; see %s\n", counts[HEALTH_CRITICAL],
+        printf("a person is needed: %u critical, %u warning; see %s\n", counts[HEALTH_CRITICAL],
             counts[HEALTH_WARNING], health_rules[report->findings[0].kind].runbook);
 }
 
