@@ -1,6 +1,5 @@
 /* Goal: the parser classifies every form of argument. Method: a line is parsed, and what the parser
- * returned is written down in a notation that the test compares. Only --count and -n take
- * values. */
+ * returned is written in a notation that the test compares. Only --count and -n take values. */
 #include <criterion/criterion.h>
 
 #include "base/flags.h"
