@@ -21,7 +21,7 @@ static const struct {
         SDK_USES_ROUTES | SDK_KEEPS_ACCESS_POINT | SDK_NEEDS_ADDRESS_LISTS |
             SDK_HIDES_PUSH_CONSUMER | SDK_NEEDS_SINGLE_ORDERED | SDK_BACKS_OFF_IF_THROTTLED |
             SDK_RETRIES_INVALID_NACK },
-    /* Up to 5.1.3, Go reports its version as 5.0.1. */
+    /* Up to 5.1.3, Go reports its version as 5.0.1 or lower. */
     { "GO", BEFORE(5, 1, 4), SDK_MISHANDLES_REFUSED_SETTINGS | SDK_LIMITS_FRAMES },
 
     { "CPP", ALL_VERSIONS,
@@ -33,6 +33,7 @@ static const struct {
         SDK_USES_ROUTES | SDK_NEEDS_IPV6_BRACKETS | SDK_MISHANDLES_REFUSED_SETTINGS |
             SDK_LIMITS_FRAMES | SDK_HAS_UNBOUNDED_CACHE | SDK_NEEDS_SINGLE_ORDERED },
 
+    /* The flags for threads and invalid handles are needed only before 5.1.2, but do no harm. */
     { "PYTHON", ALL_VERSIONS,
         SDK_USES_ROUTES | SDK_KEEPS_ACCESS_POINT | SDK_NEEDS_IPV6_BRACKETS |
             SDK_HAS_FEW_POLL_THREADS | SDK_RETRIES_INVALID_ACK | SDK_RETRIES_INVALID_NACK |
@@ -48,6 +49,7 @@ static const struct {
     { "NODE_JS", ALL_VERSIONS,
         SDK_USES_ROUTES | SDK_KEEPS_FIRST_ROUTE | SDK_NEEDS_IPV6_BRACKETS |
             SDK_MISSES_FIRST_SETTINGS | SDK_NEEDS_EXPONENTIAL_RETRY | SDK_LIMITS_FRAMES },
+    /* 1.0.8 is the newest version that was checked. */
     { "NODE_JS", VERSION(0, 0, 1), VERSION(1, 0, 9), SDK_MISREADS_SECONDS },
 };
 

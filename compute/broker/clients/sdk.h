@@ -16,14 +16,15 @@ enum sdk_flag {
     SDK_KEEPS_ACCESS_POINT = 1u << 2,
     /* It spreads all calls over one list of addresses, and needs a single assignment. */
     SDK_HAS_ONE_ADDRESS_LIST = 1u << 3,
-    /* It sends all calls to any of its configured addresses, and to no other. */
+    /* A push consumer sends its calls to any of its configured addresses, and to no other. */
     SDK_USES_ACCESS_POINTS_ONLY = 1u << 4,
     /* With several configured IPv4 addresses, it needs such a list for each node of a route. */
     SDK_NEEDS_ADDRESS_LISTS = 1u << 5,
     /* It joins host and port with a colon, so an IPv6 address needs brackets. */
     SDK_NEEDS_IPV6_BRACKETS = 1u << 6,
 
-    /* Settings and heartbeats. */
+    /* Settings and heartbeats. The second to fourth are looked up by grpc_settings_has(), which
+     * recognizes only Node.js. */
     /* After refused settings it hangs, or runs without a retry policy. */
     SDK_MISHANDLES_REFUSED_SETTINGS = 1u << 7,
     /* With several topics, it can miss the first answer to its settings. */

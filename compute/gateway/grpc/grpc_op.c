@@ -98,10 +98,13 @@ static bool op_admit(struct grpc_op *op)
 {
     struct connection *connection = connection_of(op);
     char why[TENANT_TEXT_BYTES];
+    uint64_t owner = connection->tenant == NULL ? 0 : connection->tenant->instance.value;
 
     connection_group(op, connection);
     enum tenant_verdict verdict = tenant_admit(
         &op->base, &connection->tenant, grpc_call_held_bytes(op->call), op->rpc->is_preferred, why);
+    if (owner != 0 && (connection->tenant == NULL || connection->tenant->instance.value != owner))
+        connection->read_group = 0; /* the connection's instance was deleted */
     if (verdict == TENANT_ADMITTED)
         return true;
     if (verdict == TENANT_TOO_MANY_CONNECTIONS)
