@@ -1,0 +1,33 @@
+# Runs all tests at full length. The run enforces time limits and takes longer than GitHub's own runners allow, so it needs
+# a self-hosted runner. docs/internals/testing.md lists the requirements.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: nightly
+
+jobs:
+  nightly:
+    runs-on: [self-hosted, linux]
+    timeout-minutes: 900
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The upgrade tests build the previous release.
+          persist-credentials: false
+      - run: ./tools/test nightly
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: nightly-reports
+          path: |
+            build/test-logs
+            build/chaos
+            build-coverage/report
