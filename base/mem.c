@@ -35,6 +35,7 @@
 #define ALIGN_BYTES_MAX      4096
 #define FILL_NEW             0xA5 /* what was never written must not look like zero by luck */
 #define FILL_FREED           0xDD
+#define FILL_FREED_BYTES_MAX (64u << 10) /* ASan guards the rest, which is slow to touch */
 #define SLAB_BYTES           16384u
 #define FINE_BYTES           256u /* cells up to it: classes 16 bytes apart, above 64 */
 #define FINE_CLASSES         16u
@@ -464,7 +465,7 @@ static void block_release(struct mem_block *block)
     void *raw = (uint8_t *)block - block->padding_bytes;
 
     block->mark = BLOCK_MARK_FREED;
-    fill_slow(block + 1, FILL_FREED, block->size_bytes);
+    fill_slow(block + 1, FILL_FREED, (size_t)u64_min(block->size_bytes, FILL_FREED_BYTES_MAX));
     free(raw);
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/list.h"
 #include "base/prng.h"
+#include "base/tests/sweep.h"
 #include "storage/segments/segment_store_private.h"
 #include "storage/tests/segment_store_fixture.h"
 
@@ -423,7 +424,7 @@ Test(journal_recover, a_lost_volume_is_told_once)
  * at each of its writes. */
 Test(journal_recover, a_volume_of_which_only_the_head_is_left_is_a_loss_through_any_cut)
 {
-    for (uint64_t seed = 0; seed < 480; seed++) {
+    for (uint64_t seed = 0; seed < sweep_count(480); seed++) {
         struct story story;
 
         begin(&story, seed);
@@ -456,7 +457,7 @@ Test(journal_recover, a_volume_of_which_only_the_head_is_left_is_a_loss_through_
 /* None of this damage hits a block, however much of it there is. */
 Test(journal_recover, damaged_tables_in_any_order_cost_no_block)
 {
-    for (uint64_t seed = 0; seed < 40; seed++) {
+    for (uint64_t seed = 0; seed < sweep_count(40); seed++) {
         struct story story;
         struct prng prng;
         uint64_t first = 0;
@@ -543,7 +544,7 @@ static void check_segment(struct story *story, uint64_t seed)
 
 Test(journal_recover, damage_upon_damage_is_never_silent)
 {
-    for (uint64_t seed = 0; seed < 200; seed++) {
+    for (uint64_t seed = 0; seed < sweep_count(200); seed++) {
         struct story story;
         struct prng prng;
 
@@ -631,7 +632,7 @@ static void fail_and_go_on(uint64_t seed, uint32_t nth, uint32_t nth_of_boot)
  * that is used again. A start that builds on it has made it durable. */
 Test(journal_recover, a_failed_write_is_not_built_on, .timeout = 300)
 {
-    for (uint64_t seed = 1; seed <= 8; seed++) {
+    for (uint64_t seed = 1; seed <= sweep_count(8); seed++) {
         for (uint32_t nth = 1; nth <= 40; nth++) {
             for (uint32_t nth_of_boot = 0; nth_of_boot <= 2; nth_of_boot++)
                 fail_and_go_on(nth * 100 + seed, nth, nth_of_boot);

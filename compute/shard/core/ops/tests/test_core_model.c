@@ -6,6 +6,7 @@
 #include <criterion/criterion.h>
 
 #include "base/prng.h"
+#include "base/tests/sweep.h"
 #include "base/text.h"
 #include "compute/shard/core/tests/shard_harness.h"
 
@@ -453,13 +454,13 @@ Test(core_model, random_steps_from_memory)
 {
     uint32_t dead = 0;
 
-    for (uint64_t seed = 1; seed <= 20; seed++)
+    for (uint64_t seed = 1; seed <= sweep_count(20); seed++)
         dead += run(seed, 64u << 20);
-    cr_expect_gt(dead, 20);
+    cr_expect_gt(dead, sweep_count(20));
 }
 
 Test(core_model, random_steps_with_a_cache_of_a_few_blocks)
 {
-    for (uint64_t seed = 100; seed <= 120; seed++)
+    for (uint64_t seed = 100; seed < 100 + sweep_count(21); seed++)
         (void)run(seed, 24u << 10);
 }
