@@ -1,6 +1,6 @@
 # tide_base: no I/O of its own. tide_env_uv: linked by programs only. tide_env_sim: by tests and tools of proof.
 tide_library(tide_base
-    SOURCES *.c
+    SOURCES *.c config/*.c
     USES PkgConfig::libzstd PkgConfig::sqlite3 PkgConfig::libxxhash)
 tide_library(tide_env_uv
     SOURCES env_uv/*.c
@@ -9,7 +9,7 @@ tide_library(tide_env_uv
 tide_test(base_tests
     SOURCES
         tests/test_arena.c tests/test_assert.c tests/test_checksum.c tests/test_compress.c
-        tests/test_config.c tests/test_crc32c.c tests/test_flags.c tests/test_heap.c tests/test_log.c tests/test_mem.c
+        config/tests/test_config.c tests/test_crc32c.c config/tests/test_flags.c tests/test_heap.c tests/test_log.c tests/test_mem.c
         tests/test_metrics.c tests/test_prng.c tests/test_read_order.c tests/test_reader.c
         tests/test_sql.c tests/test_status.c tests/test_text.c tests/test_timers.c
         tests/test_window.c

@@ -4,4 +4,4 @@
 #define CONFIG_IMPLEMENT
 #define CONFIG_NAME compute_config
 #define CONFIG_DEF  "compute/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"

@@ -16,7 +16,7 @@ tide_fuzz(fuzz_seal SOURCES fuzz/fuzz_seal.c CORPUS fuzz/corpus_seal USES tide_s
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
-    SOURCES *.c node/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c elastic/*.c elastic/core/*.c billing/biller*.c
+    SOURCES *.c node/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c state/store/*.c elastic/*.c elastic/core/*.c billing/biller*.c
     EXCEPT main.c security/seal.c security/seal_row.c elastic/core/elastic.c
     USES tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
@@ -52,7 +52,7 @@ tide_test(voters_sim_tests COST 2
     SOURCES tests/meta_fixture.c tests/test_leader.c voters/tests/test_succession.c voters/tests/test_voters.c voters/tests/test_voters_bad.c voters/tests/test_voters_change.c tests/voters_fixture.c security/tests/test_seal_keeper.c
     USES tide_meta tide_env_sim LABEL sim)
 tide_test(meta_tests
-    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_fitness.c tests/test_lease.c tests/test_space_rule.c voters/tests/test_voters_rule.c
+    SOURCES replicas/core/tests/*.c raft/tests/*.c state/tests/*.c state/store/tests/*.c elastic/tests/*.c elastic/core/tests/*.c tests/meta_fixture.c tests/test_fitness.c tests/test_lease.c tests/test_space_rule.c voters/tests/test_voters_rule.c
     EXCEPT state/tests/test_fsm_bill.c elastic/tests/test_sleep.c
     USES tide_meta tide_env_sim)
 tide_fuzz(fuzz_raft SOURCES fuzz/fuzz_raft.c CORPUS fuzz/corpus_raft USES tide_meta)

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "meta/lease.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 #define CLUSTER_TIME_STEP_MS 60000
 #define CLUSTER_TIME_SHARE   1000 /* of the time that passes, one part is for following */

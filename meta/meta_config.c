@@ -4,4 +4,4 @@
 #define CONFIG_NAME meta_config
 #define CONFIG_DEF  "meta/config.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"

@@ -3,4 +3,4 @@
 
 #define CONFIG_NAME meta_config
 #define CONFIG_DEF  "meta/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"

@@ -2,7 +2,7 @@
  * are 0 elsewhere: a maximum over the voters is the cluster's. */
 #pragma once
 
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 struct summary {
     uint64_t format;

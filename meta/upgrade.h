@@ -9,7 +9,7 @@
 
 #include "meta/lease.h"
 #include "meta/state/command.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 struct upgrade {
     struct env *env;           /* in */

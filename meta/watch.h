@@ -7,7 +7,7 @@
 #pragma once
 
 #include "meta/security/seal_row.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/rpc/rpc_server.h"
 
 #define WATCH_WATCHERS_MAX 1024

@@ -4,4 +4,4 @@
 #define CONFIG_NAME storage_config
 #define CONFIG_DEF  "storage/config.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"

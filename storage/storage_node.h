@@ -14,7 +14,7 @@
 
 #define CONFIG_NAME storage_config
 #define CONFIG_DEF  "storage/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 struct storage_node;
 

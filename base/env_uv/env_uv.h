@@ -3,7 +3,7 @@
 
 #include <signal.h>
 
-#include "base/config.h"
+#include "base/config/config.h"
 #include "base/env.h"
 
 struct env_uv_options {

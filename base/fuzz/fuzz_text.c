@@ -4,17 +4,17 @@
 
 #include "base/assert.h"
 #include "base/compress.h"
-#include "base/config.h"
+#include "base/config/config.h"
 #include "base/reader.h"
 #include "base/text.h"
 
 #define CONFIG_NAME fuzz_config
 #define CONFIG_DEF  "base/tests/config_test.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_NAME fuzz_config
 #define CONFIG_DEF  "base/tests/config_test.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

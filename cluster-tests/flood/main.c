@@ -13,11 +13,11 @@
 
 #define CONFIG_NAME flood_config
 #define CONFIG_DEF  "cluster-tests/flood/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_IMPLEMENT
 #define CONFIG_NAME flood_config
 #define CONFIG_DEF  "cluster-tests/flood/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 #define TICK_MS           10
 #define TICKS_IN_A_SECOND 100

@@ -3,7 +3,7 @@
 
 #include "meta/billing/biller.h"
 #include "meta/billing/core/closing.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 #define BILLER_TICK_MS 250u
 

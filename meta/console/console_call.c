@@ -5,7 +5,7 @@
 #include "meta/billing/core/tallies.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/proto/sleep.h"
 
 #define WAITING_MAX   64u /* requests that wait for other nodes */

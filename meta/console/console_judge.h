@@ -5,7 +5,7 @@
  * shard that does not serve is `shard.closed`. That command has the causes and the remedies. */
 #pragma once
 
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/json.h"
 #include "net/proto/probe.h"
 

@@ -4,7 +4,7 @@
 #include "meta/console/api_json.h"
 #include "meta/console/console.h"
 #include "meta/console/console_access.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/rpc/rpc_peers.h"
 
 enum console_code {

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "meta/billing/core/ledger.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 #define SEAL_MS         5000u /* for owners to give their shards back: above what a release takes */
 #define HEARD_MS        5000u /* without a compute node for longer, the cluster is not up */

@@ -12,7 +12,7 @@
 #include "meta/voters/recover.h"
 #include "meta/replicas/replicator.h"
 #include "meta/space.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "meta/summary.h"
 #include "meta/node/metadata_node.h"
 #include "meta/voters/voters.h"

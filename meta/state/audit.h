@@ -2,7 +2,7 @@
  * never a payload, an answer or a refusal's sentence, for nothing here knows what is in those. */
 #pragma once
 
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/proto/events.h"
 
 /* Before the command is applied: what it deletes has no name afterwards. The outcome is left to the

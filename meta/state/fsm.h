@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 struct fsm;
 

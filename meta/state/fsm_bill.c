@@ -1,7 +1,7 @@
 /* The bill's commands: hours turn, take samples and close; prices wait for the next hour. */
 #include "meta/billing/core/ledger.h"
 #include "meta/state/fsm_call.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/proto/space.h"
 
 #define DROP_MAX 64u /* hours that go with one command */

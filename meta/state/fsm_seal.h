@@ -8,7 +8,7 @@
  * table u8, id u64, the sealed bytes as a blob. */
 #pragma once
 
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 #define FSM_SEAL_FORMAT 9u
 

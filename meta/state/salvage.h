@@ -3,7 +3,7 @@
  * reported as gone. salvage_shard.c rebuilds the segments; salvage.c does the rest. */
 #pragma once
 
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/proto/witness.h"
 
 /* Epochs and ids rise by this much beyond the highest known ones. The forgotten commands may have

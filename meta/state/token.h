@@ -2,7 +2,7 @@
  * never reaches the log; the state machine judges it again by the same rule, and that counts. */
 #pragma once
 
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/proto/enrol.h"
 
 #define TOKEN_MEMBERS_MAX 4096u

@@ -1,7 +1,7 @@
 /* The service over rpc in the simulated backend: creates that wait for the serving nodes, barriers
  * that share an entry, status, a full disk. */
 #include "base/tests/event_spy.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "meta/tests/meta_desk.h"
 #include "meta/node/metadata_node_private.h"
 #include "net/tests/net_fixture.h"

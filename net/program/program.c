@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/flags.h"
+#include "base/config/flags.h"
 #include "net/proto/meta_rpc.h"
 #include "net/program/refusal.h"
 

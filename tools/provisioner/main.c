@@ -10,7 +10,7 @@
 #define CONFIG_NAME provisioner_config
 #define CONFIG_DEF  "tools/provisioner/config.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 #define META_TIMEOUT_MS 10000u
 #define WATCH_PAUSE_MS  5u

@@ -9,7 +9,7 @@
 
 #define CONFIG_NAME provisioner_config
 #define CONFIG_DEF  "tools/provisioner/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 struct provisioner {
     struct provisioner_config config;

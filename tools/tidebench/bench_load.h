@@ -11,7 +11,7 @@
 
 #define CONFIG_NAME bench_config
 #define CONFIG_DEF  "tools/tidebench/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 struct tls_context;
 

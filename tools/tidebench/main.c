@@ -13,7 +13,7 @@
 #define CONFIG_IMPLEMENT
 #define CONFIG_NAME bench_config
 #define CONFIG_DEF  "tools/tidebench/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 #define PIDS_MAX 16
 

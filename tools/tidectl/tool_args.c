@@ -1,10 +1,10 @@
-/* Looks up what base/flags.h parses in the tables of a command; see tool_args.h. */
+/* Looks up what base/config/flags.h parses in the tables of a command; see tool_args.h. */
 #include "tools/tidectl/tool_args.h"
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/config.h"
-#include "base/flags.h"
+#include "base/config/config.h"
+#include "base/config/flags.h"
 #include "base/text.h"
 
 static void table_add(struct tool_args *args, const struct tool_flag *table)

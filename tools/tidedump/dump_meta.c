@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "meta/raft/raft_head.h"
 #include "meta/raft/raft_record.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "tools/tidedump/dump.h"
 
 #define PATH_BYTES 4096

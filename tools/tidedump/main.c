@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/flags.h"
+#include "base/config/flags.h"
 #include "tools/tidedump/dump.h"
 
 static int usage(FILE *out, int code)

@@ -1,6 +1,6 @@
 /* The rules for sends that are not of type NORMAL (produce.h). All messages of one send go to one
  * queue, so they must agree on whatever chooses that queue. */
-#include "base/config.h"
+#include "base/config/config.h"
 #include "compute/broker/consume/subscription.h"
 #include "compute/broker/produce/produce.h"
 #include "compute/broker/transaction/transaction.h"

@@ -1,7 +1,7 @@
 /* See throttled.h. */
 #include "compute/broker/produce/throttled.h"
 
-#include "base/config.h"
+#include "base/config/config.h"
 #include "base/text.h"
 
 /* Describes what happens to the instance's threshold next. */

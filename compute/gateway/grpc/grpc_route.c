@@ -26,6 +26,7 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "compute/broker/validate.h"
+#include "compute/broker/consume/receive.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "compute/gateway/grpc/grpc_route_go.h"

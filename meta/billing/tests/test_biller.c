@@ -5,7 +5,7 @@
 
 #include "base/text.h"
 #include "meta/billing/core/ledger.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "meta/tests/meta_fixture.h"
 #include "meta/node/metadata_node_private.h"
 

@@ -1,7 +1,7 @@
 /* Goal: the metadata node's settings decide what a command leaves open. Method: a node in the
  * simulated backend, in which each setting has a value that no other has. */
 #include "base/text.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "meta/tests/meta_fixture.h"
 
 static struct meta_fixture fixture;

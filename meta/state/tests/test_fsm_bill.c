@@ -2,7 +2,7 @@
  * closed hour; the ledger is bounded, hashed, and absent from a state that has no row of it.
  * Method: commands with the times that the test likes. */
 #include "meta/billing/core/ledger.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 

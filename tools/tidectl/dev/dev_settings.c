@@ -10,25 +10,25 @@
 
 #define CONFIG_NAME dev_meta_config
 #define CONFIG_DEF  "meta/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_NAME dev_meta_config
 #define CONFIG_DEF  "meta/config.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_NAME dev_storage_config
 #define CONFIG_DEF  "storage/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_NAME dev_storage_config
 #define CONFIG_DEF  "storage/config.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_NAME dev_compute_config
 #define CONFIG_DEF  "compute/config.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_NAME dev_compute_config
 #define CONFIG_DEF  "compute/config.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 #define HINT        "run `tidectl dev down` first, or omit the flag"
 #define ENTRIES_MAX 128 /* of one role */

@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "net/proto/events.h"
 
 #define MS       UINT64_C(1000000)

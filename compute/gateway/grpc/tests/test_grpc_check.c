@@ -48,8 +48,8 @@ Test(grpc_check, topics)
         cr_assert_eq((int)refusal.code, 40002);
     }
     cr_assert(topic_is_good("TBW1022", true));
-    cr_assert(!grpc_check_topic(NULL, &refusal));
-    cr_assert(!grpc_check_send_topic(NULL, &refusal));
+    cr_assert(!validate_topic(BYTES_NONE, &refusal));
+    cr_assert(!validate_send_topic(BYTES_NONE, &refusal));
 }
 
 Test(grpc_check, groups)

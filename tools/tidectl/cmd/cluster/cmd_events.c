@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/config.h"
+#include "base/config/config.h"
 #include "base/text.h"
 #include "net/proto/enrol.h"
 #include "net/proto/events.h"

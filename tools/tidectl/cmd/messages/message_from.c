@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/config.h"
+#include "base/config/config.h"
 #include "base/text.h"
 
 #define DIGITS "0123456789"

@@ -1,7 +1,7 @@
 /* tidectl group: create, list, show, update, reset, delete. */
 #include <inttypes.h>
 
-#include "base/config.h"
+#include "base/config/config.h"
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
 #include "tools/tidectl/cmd/tenants/capacity_text.h"

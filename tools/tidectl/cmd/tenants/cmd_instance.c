@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/config.h"
+#include "base/config/config.h"
 #include "base/text.h"
 #include "net/proto/space.h"
 #include "tools/tidectl/cmd/tenants/capacity_text.h"

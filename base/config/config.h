@@ -9,7 +9,7 @@
  *     CONFIG_DURATION(field, "name", default_ms, min_ms, max_ms, "help")   90s 15m 250ms; in ms
  *     CONFIG_BOOL(field, "name", default, "help")              --name, --name=false
  *     CONFIG_TEXT(field, "name", "default", "help")            at most CONFIG_TEXT_BYTES_MAX
- * and includes base/config_table.h to get its struct and its table. */
+ * and includes base/config/config_table.h to get its struct and its table. */
 #pragma once
 
 #include "base/bytes.h"

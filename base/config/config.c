@@ -1,13 +1,13 @@
 /* One table drives defaults, both parsers and the help. Refusals are written for the person who
  * typed the value: each names the setting, the value and what is allowed. */
-#include "base/config.h"
+#include "base/config/config.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/flags.h"
+#include "base/config/flags.h"
 #include "base/text.h"
 
 #define ENTRIES_MAX         256 /* of one table */

@@ -1,10 +1,10 @@
 /* See store.h. Tables of rows are alike: (a, b) is the key, (scope, name) a second unique one where
  * the kind has a name. */
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "meta/state/store_private.h"
+#include "meta/state/store/store_private.h"
 #include "net/proto/fields.h"
 
 #define CACHE_KIB      8192

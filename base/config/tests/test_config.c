@@ -2,15 +2,15 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "base/config.h"
+#include "base/config/config.h"
 
 #define CONFIG_NAME test_config
 #define CONFIG_DEF  "base/tests/config_test.def"
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 #define CONFIG_NAME test_config
 #define CONFIG_DEF  "base/tests/config_test.def"
 #define CONFIG_IMPLEMENT
-#include "base/config_table.h"
+#include "base/config/config_table.h"
 
 static struct test_config config;
 static struct config_error error;

@@ -1,6 +1,6 @@
 /* The whole state as a snapshot file: writes, verifies and restores it. See store.h. */
 #include "base/assert.h"
-#include "meta/state/store_private.h"
+#include "meta/state/store/store_private.h"
 
 #define COPY_CACHE_KIB 1024
 #define PAGES_PER_STEP 64

@@ -2,7 +2,7 @@
  * returned is written in a notation that the test compares. Only --count and -n take values. */
 #include <criterion/criterion.h>
 
-#include "base/flags.h"
+#include "base/config/flags.h"
 #include "base/text.h"
 
 #define LINE_BYTES 256

@@ -1,7 +1,7 @@
 /* The whole state as a file: whole as of its last step although commands go on, put in place of
  * another state, and refused when its rows are not what its hash says. */
 #include "base/text.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 #include "meta/state/tests/fsm_fixture.h"
 
 #define COPY "/copy.db"

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "base/sql.h"
-#include "meta/state/store.h"
+#include "meta/state/store/store.h"
 
 struct store {
     struct mem *mem;

@@ -1,5 +1,5 @@
 /* Splits a command line into flags and operands; see flags.h. */
-#include "base/flags.h"
+#include "base/config/flags.h"
 
 #include "base/assert.h"
 

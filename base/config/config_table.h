@@ -1,10 +1,10 @@
 /* Included with CONFIG_DEF set to the path of a config.def and CONFIG_NAME to the struct's name:
  *     #define CONFIG_NAME storage_config
  *     #define CONFIG_DEF "storage/config.def"
- *     #include "base/config_table.h"
+ *     #include "base/config/config_table.h"
  * In a header this gives `struct storage_config`; with CONFIG_IMPLEMENT also
  * `const struct config_table storage_config_table`. */
-#include "base/config.h"
+#include "base/config/config.h"
 
 #define CONFIG_PASTE_(a, b) a##b
 #define CONFIG_PASTE(a, b)  CONFIG_PASTE_(a, b)

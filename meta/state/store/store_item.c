@@ -1,7 +1,7 @@
 /* The store's table of items, by kind and key. It holds the bill, the events, the tokens and other
  * state that nodes do not watch. The table is created with its first item. */
 #include "base/checksum.h"
-#include "meta/state/store_private.h"
+#include "meta/state/store/store_private.h"
 
 static const char ledger_schema[] =
     "CREATE TABLE IF NOT EXISTS ledger(kind INTEGER NOT NULL, key INTEGER NOT NULL,"
