@@ -12,7 +12,7 @@
 
 /* The struct of `type` whose `member` is at `pointer`. */
 #define CONTAINER_OF(pointer, type, member)                                                        \
-    ((type *)(void *)((char *)(pointer)-offsetof(type, member)))
+    ((type *)(void *)((char *)(pointer) - offsetof(type, member)))
 #define ARRAY_COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 #define KIB(n) ((uint64_t)(n) << 10)

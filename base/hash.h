@@ -26,8 +26,8 @@ static inline unsigned hash_of(const void *key, size_t size_bytes)
 }
 
 #define HASH_FUNCTION(key, size_bytes, hash) ((hash) = hash_of(key, size_bytes))
-#define HASH_NONFATAL_OOM     0
-#define uthash_fatal(message) abort()
+#define HASH_NONFATAL_OOM                    0
+#define uthash_fatal(message)                abort()
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wsign-conversion"
 #include <uthash.h>

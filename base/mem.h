@@ -5,7 +5,7 @@
 
 #include "base/base.h"
 
-#define MEM_KEPT_LISTS 80
+#define MEM_KEPT_LISTS          80
 #define MEM_SLAB_CELL_BYTES_MAX 1024 /* of the caller's bytes */
 #define MEM_SLAB_CLASSES        29
 

@@ -44,7 +44,7 @@ MUST_USE enum status sql_run(struct sql_stmt *stmt);
 void sql_reset(struct sql_stmt *stmt);
 uint64_t sql_column_u64(struct sql_stmt *stmt, unsigned index);
 struct bytes sql_column_bytes(struct sql_stmt *stmt, unsigned index); /* until step or reset */
-MUST_USE enum status sql_checkpoint(struct sql *sql); /* passive WAL checkpoint */
+MUST_USE enum status sql_checkpoint(struct sql *sql);                 /* passive WAL checkpoint */
 /* Makes the tables that `text` creates if they are not there (nothing when it is read only).
  * CORRUPT: one of that name is made otherwise, and statements of ours would not fit. */
 MUST_USE enum status sql_schema(struct sql *sql, const char *text);

@@ -36,9 +36,9 @@ struct compute_node {
     struct storage_link *link;
     struct shard_pace pace;
     struct membership *membership;
-    struct ownership *ownership;     /* shards owned here */
-    struct reach *reach;             /* which other nodes answer */
-    struct forwarder *forwarder;     /* to other compute nodes */
+    struct ownership *ownership; /* shards owned here */
+    struct reach *reach;         /* which other nodes answer */
+    struct forwarder *forwarder; /* to other compute nodes */
     struct revoked revoked;
     struct forward_service *service; /* from them; NULL: not open */
     struct admission *admission;

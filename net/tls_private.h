@@ -12,7 +12,7 @@ struct evp_pkey_st;
 struct x509_st;
 struct x509_store_st;
 
-#define TLS_REFUSAL_BYTES 192
+#define TLS_REFUSAL_BYTES   192
 #define TLS_KEY_RECORDS_MAX (1u << 23) /* RFC 8446 5.5 allows 2^24.5 under one key of AES-GCM */
 
 struct tls_context {
@@ -24,11 +24,11 @@ struct tls_context {
     bool verify_internal;
     bool wants_h2;
     uint8_t cluster_uuid[16];
-    uint64_t time_ms;                /* last cluster time; 0: none yet */
-    struct tls_certificate own;      /* all zero: without one */
-    uint64_t ca_ends_ms;             /* the last of them; 0: none */
-    uint64_t key_records_max;        /* 0: TLS_KEY_RECORDS_MAX; tests lower it */
-    uint64_t refused_since_ns;       /* the minute that `refused_count` is of */
+    uint64_t time_ms;           /* last cluster time; 0: none yet */
+    struct tls_certificate own; /* all zero: without one */
+    uint64_t ca_ends_ms;        /* the last of them; 0: none */
+    uint64_t key_records_max;   /* 0: TLS_KEY_RECORDS_MAX; tests lower it */
+    uint64_t refused_since_ns;  /* the minute that `refused_count` is of */
     uint32_t refused_count;
     char refusal[TLS_REFUSAL_BYTES]; /* of the last session that failed */
 };

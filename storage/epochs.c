@@ -73,7 +73,7 @@ bool epochs_is_issued(struct epochs *epochs, struct shard_id id, uint64_t epoch)
 static bool is_behind(const struct epochs *epochs, const struct epochs_waiter *waiter)
 {
     for (const struct epochs_waiter *at = epochs->waiters; at != NULL && at != waiter;
-         at = at->next)
+        at = at->next)
         if (memcmp(&at->request->peer, &waiter->request->peer, sizeof(struct tls_peer)) == 0)
             return true;
     return false;

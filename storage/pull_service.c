@@ -49,8 +49,7 @@ static void pull_send(struct pull *pull, uint64_t now_ns)
     while (
         pull->sent_bytes < pull->size_bytes && u64_max(pull->next_ns, service->next_ns) <= now_ns) {
         size_t size_bytes = (size_t)u64_min(pull->size_bytes - pull->sent_bytes, PART_BYTES);
-        const struct disk_pull_item item = { (uint32_t)pull->size_bytes,
-            env_now_ns(service->env),
+        const struct disk_pull_item item = { (uint32_t)pull->size_bytes, env_now_ns(service->env),
             bytes_make(pull->blocks + pull->sent_bytes, size_bytes) };
         struct writer out = writer_make(bytes, sizeof(bytes));
 

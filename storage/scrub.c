@@ -375,7 +375,7 @@ static void on_lacks(struct rpc_request *request, void *context)
         return;
     }
     for (uint32_t count = 0; segment != NULL && count < DISK_LACKS_MAX;
-         segment = (const struct segment *)segment->hh.next) {
+        segment = (const struct segment *)segment->hh.next) {
         const struct disk_lack lack = { segment->id, segment_first_lacked(segment) };
 
         if (lack.index == SEGMENT_NOT_CORRUPT || (shard != 0 && shard != segment->id.shard.value))

@@ -8,11 +8,11 @@
 
 #define MAGIC        0x57514D54u /* "TMQW" */
 #define HEADER_BYTES 8u
-#define ROW_BYTES    512u /* a noted row has one name and a few numbers */
+#define ROW_BYTES    512u         /* a noted row has one name and a few numbers */
 #define PEERS_BYTES  (256u << 10) /* enough for thousands of storage nodes */
 #define FILE_BYTES                                                                                 \
     (HEADER_BYTES + WITNESS_HOLDINGS_BYTES + WITNESS_FILE_ROWS_MAX * ROW_BYTES + PEERS_BYTES)
-#define PAUSE_MS     250u /* between two writes: each one costs two syncs */
+#define PAUSE_MS 250u /* between two writes: each one costs two syncs */
 
 struct noted_row {
     struct noted_row *prev, *next;

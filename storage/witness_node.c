@@ -131,7 +131,7 @@ static const struct segment *find_forgotten(
         named->sealed_length == SEGMENT_OPEN && segment_table_find(table, next) == NULL)
         return NULL;
     for (const struct segment *segment = table->segments; segment != NULL;
-         segment = (const struct segment *)segment->hh.next) {
+        segment = (const struct segment *)segment->hh.next) {
         if (segment->id.shard.value != part->shard.value || segment->is_deleted ||
             segment->id.epoch > part->epoch || !is_later(segment->id, part->segment))
             continue;
@@ -174,7 +174,7 @@ enum status witness_node_check_fence(
 static void list_fences(const struct segment_table *table, struct writer *out)
 {
     for (const struct fence *fence = table->fences; fence != NULL;
-         fence = (const struct fence *)fence->hh.next)
+        fence = (const struct fence *)fence->hh.next)
         witness_fence_encode(
             out, &(struct witness_fence){ fence->shard, fence->epoch, fence->trim });
 }
@@ -182,7 +182,7 @@ static void list_fences(const struct segment_table *table, struct writer *out)
 static void list_copies(const struct segment_table *table, struct writer *out)
 {
     for (const struct segment *segment = table->segments; segment != NULL;
-         segment = (const struct segment *)segment->hh.next) {
+        segment = (const struct segment *)segment->hh.next) {
         struct witness_copy copy = { .id = segment->id,
             .base = segment->base,
             .first = segment->first,

@@ -3,8 +3,8 @@
  *   --name    --name=value    --name value    -n    -n value    operand
  *
  * The parser has no table of its own. The caller looks each flag up, for example among a program's
- * settings (base/config/config.h), and calls flags_take_value() if that flag has a value. Names are never
- * abbreviated, and short flags are never combined. All results borrow from argv. */
+ * settings (base/config/config.h), and calls flags_take_value() if that flag has a value. Names are
+ * never abbreviated, and short flags are never combined. All results borrow from argv. */
 #pragma once
 
 #include "base/bytes.h"

@@ -42,7 +42,7 @@ struct env_uv {
     struct prng prng;
     uv_loop_t loop;
     int log_descriptor;
-    bool is_log_cut;   /* the last line went out in part: the next begins a new one */
+    bool is_log_cut; /* the last line went out in part: the next begins a new one */
     uint64_t log_dropped_count, log_dropped_said; /* lines that nobody took; of them, reported */
 
     uv_prepare_t prepare;

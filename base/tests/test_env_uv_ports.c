@@ -116,7 +116,7 @@ Test(env_uv_ports, a_silent_address_holds_up_no_other)
     cr_assert_eq(connect(filler, (struct sockaddr *)&at, sizeof(at)), 0);
     SUBMIT(op, env_connect(fixture.env, &op->req, &address, &stream, fixture_on_op));
     for (uint64_t until_ms = env_now_ms(fixture.env) + 2000;
-         !op->is_done && env_now_ms(fixture.env) < until_ms;)
+        !op->is_done && env_now_ms(fixture.env) < until_ms;)
         fixture_pause(&fixture);
     cr_assert_eq(listen(silent, 8), 0);
     cr_assert_eq(fixture_wait(op), STATUS_OK);

@@ -57,7 +57,7 @@ bool check_is_resent(const struct check *check, check_ref event);
 /* The group's position may have been written somewhere: a message may be its dead letter twice. */
 bool check_is_reset(const struct check *check, uint32_t group);
 
-void check_offsets_run(struct check *check); /* C13 */
+void check_offsets_run(struct check *check);     /* C13 */
 void check_transaction_run(struct check *check); /* C10 */
 /* That consumer or group does not want the value. */
 bool check_filter_skips(check_ref chooser, uint64_t value);

@@ -97,14 +97,14 @@ struct history_event {
     uint32_t queue; /* of the topic; SEND: often unknown, HISTORY_NO_QUEUE */
     uint32_t attempt, told;
     uint32_t skips, rank; /* GOT; skips also of GROUP */
-    uint32_t max; /* GROUP; 0: none */
+    uint32_t max;         /* GROUP; 0: none */
     uint32_t code;
     uint64_t invoked_us, completed_us;
     uint64_t value, hash;
     uint64_t key, asked;           /* 0: none */
     uint64_t shard, offset, epoch; /* epoch 0: unknown */
     uint64_t hidden_ms;
-    uint64_t due_us, stored_us; /* SEND, GOT; 0: none */
+    uint64_t due_us, stored_us;  /* SEND, GOT; 0: none */
     uint64_t end, lag, inflight; /* LAG */
     uint64_t interval_ms;        /* HALF */
 };
@@ -115,8 +115,8 @@ struct history {
     size_t count, capacity;
     char **names; /* of topics and groups; 0 is "" */
     uint32_t name_count, name_capacity;
-    uint64_t slack_us;   /* of C6: how much a deadline may be early; 50 ms */
-    uint64_t late_us;    /* of C11: how late a message may become due; 0: it is not judged */
+    uint64_t slack_us; /* of C6: how much a deadline may be early; 50 ms */
+    uint64_t late_us;  /* of C11: how late a message may become due; 0: it is not judged */
     uint64_t
         overdue_us; /* of C11: a message that is seen so late may be out of order; 0: all may */
     /* Of C14: in this period every shard served, and every node reached it. Zeroed: not known. */

@@ -53,7 +53,7 @@ struct model {
     bool has_one_topic; /* in: equal sizes of different clients have the same shape */
     uint32_t refused_count, longest_wait_ms;
     uint32_t lent_ms; /* when a node last had a loan to repay */
-    char why[160]; /* the first breach of C16 */
+    char why[160];    /* the first breach of C16 */
 
     /* Units up to and with each millisecond, and the largest request admitted in it. */
     uint32_t offered[MODEL_MS_MAX], admitted[MODEL_MS_MAX], largest[MODEL_MS_MAX];

@@ -57,8 +57,8 @@ struct group_admin_members {
     void (*done)(struct group_admin_members *op); /* in */
     void *context;                                /* in */
     struct arena *keep_in; /* in, or NULL: gets the memory of `members`, which then outlive done */
-    struct group_members members;                 /* out */
-    uint32_t silent_count;                        /* out: nodes that did not answer */
+    struct group_members members; /* out */
+    uint32_t silent_count;        /* out: nodes that did not answer */
 
     /* private */
     struct group_admin *admin;

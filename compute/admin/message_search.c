@@ -14,7 +14,7 @@
 
 struct message_search_run {
     struct message_searcher *searcher; /* borrowed */
-    struct message_search *op; /* borrowed */
+    struct message_search *op;         /* borrowed */
     struct env_req req;
     struct ask_all ask;
     struct arena arena; /* of the requests, and of the answers that have messages */
@@ -252,7 +252,7 @@ static bool run_enter(struct message_search_run *run)
     uint32_t count = 0;
 
     for (const struct message_search_run *other = run->searcher->searches; other != NULL;
-         other = other->next)
+        other = other->next)
         count += other->op->instance.value == run->op->instance.value;
     if (count == MESSAGE_SEARCH_OPEN_MAX)
         return false;

@@ -11,8 +11,8 @@ enum access_action { ACCESS_PUBLISH, ACCESS_SUBSCRIBE, ACCESS_SESSION, ACCESS_RO
 /* Headers of one request as a gateway found them; empty when absent. */
 struct access_request {
     struct bytes authorization; /* MQv2-HMAC-SHA1 Credential=..., Signature=... */
-    struct bytes date_time; /* raw x-mq-date-time: signed as it came, never parsed */
-    bool is_secure;         /* TLS */
+    struct bytes date_time;     /* raw x-mq-date-time: signed as it came, never parsed */
+    bool is_secure;             /* TLS */
     bool is_loopback;
 };
 

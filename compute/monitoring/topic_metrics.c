@@ -196,7 +196,7 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
         metrics->next = figure < TALLY_FIGURES ? metrics->topics : metrics->instances;
     }
     for (; metrics->next != NULL;
-         metrics->next = (const struct topic_row *)metrics->next->hh.next) {
+        metrics->next = (const struct topic_row *)metrics->next->hh.next) {
         if (metrics_must_pause(page))
             return;
         if (labels_of(metrics->sources, metrics->next->id, figure, labels))

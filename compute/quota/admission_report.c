@@ -139,7 +139,7 @@ static void report(struct admission *admission)
     admission->reported_end = report.second_serial + report.second_count;
     admission->is_urgent = false;
     for (struct admission_quota *quota = admission->quotas; quota != NULL;
-         quota = (struct admission_quota *)quota->hh.next)
+        quota = (struct admission_quota *)quota->hh.next)
         report.claims[report.claim_count++] =
             throttle_claim(&quota->throttle, admission->reported_ms);
     add_loads(options, &report);

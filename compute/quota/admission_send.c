@@ -274,8 +274,8 @@ static bool send_release(struct admission *admission, struct admission_send *sen
 void admission_release(struct admission *admission)
 {
     for (struct admission_quota *quota = admission->quotas;
-         quota != NULL && admission->waiting_count > 0;
-         quota = (struct admission_quota *)quota->hh.next) {
+        quota != NULL && admission->waiting_count > 0;
+        quota = (struct admission_quota *)quota->hh.next) {
         struct admission_send *send, *next;
 
         while (quota->waiting != NULL && send_release(admission, quota->waiting))

@@ -33,8 +33,8 @@ struct ask_all_call {
 };
 
 struct ask_all_run {
-    struct asker *asker;       /* borrowed */
-    struct ask_all *op;        /* borrowed */
+    struct asker *asker; /* borrowed */
+    struct ask_all *op;  /* borrowed */
     struct sm sm;
     struct env_req req;
     struct arena arena; /* of the answers' bytes */

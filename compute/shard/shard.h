@@ -25,7 +25,7 @@ struct shard_options {
     struct shard_id id;
     struct owner_id owner;
     const char *owner_name; /* the node's, for the log; borrowed; NULL: none */
-    uint8_t replica_count; /* RF and ack quorum of the instance */
+    uint8_t replica_count;  /* RF and ack quorum of the instance */
     uint8_t ack_quorum;
     uint64_t retention_ms;     /* sealed segments older than this are trimmed; 0: never */
     struct meta_client *meta;  /* borrowed */

@@ -9,7 +9,7 @@
 #define PACE_STALL_NS      50000000u /* ... in sum: producers that stall come back all at once */
 #define PACE_PAUSE_MS      3u        /* if no block with sends closes meanwhile */
 #define PACE_MESSAGES_MAX  1024u     /* in a turn: by the rate, and of each group */
-#define PACE_LOAD_BYTES    KIB(32) /* packed */
+#define PACE_LOAD_BYTES    KIB(32)   /* packed */
 #define PACE_HELD_SHARE    2u    /* of the cache for loaded blocks: the rest is for the next load */
 #define PACE_ANSWER_COST   3u    /* beside its messages: as so many more */
 #define PACE_CREDIT        1000u /* of a message */

@@ -57,14 +57,14 @@ struct shard {
     struct log_replay replay;
 
     /* operations */
-    struct shard_waiter *waiters[WAITER_PACED];   /* by state, oldest first */
-    uint32_t pull_count;                          /* that are parked */
-    struct log_reader reader;                     /* for who is LOADING, else for `wanted` */
-    uint32_t load_bytes_max;                      /* packed */
-    uint64_t load_log_bytes;                      /* the log's `payload_bytes` at the last load */
-    uint32_t load_count;       /* index pages and their block count as one; it wraps */
-    uint32_t unreadable_count; /* loads in a row that failed */
-    bool has_wanted;           /* a block that a receive passed over */
+    struct shard_waiter *waiters[WAITER_PACED]; /* by state, oldest first */
+    uint32_t pull_count;                        /* that are parked */
+    struct log_reader reader;                   /* for who is LOADING, else for `wanted` */
+    uint32_t load_bytes_max;                    /* packed */
+    uint64_t load_log_bytes;                    /* the log's `payload_bytes` at the last load */
+    uint32_t load_count;        /* index pages and their block count as one; it wraps */
+    uint32_t unreadable_count;  /* loads in a row that failed */
+    bool has_wanted;            /* a block that a receive passed over */
     struct shard_waiter wanted; /* in no list */
     uint64_t load_for;          /* the block that is loaded, or for which an index page is */
     struct env_req turn;
@@ -72,9 +72,9 @@ struct shard {
     uint32_t hint_rounds; /* the open block is kept open for who was told of it */
     struct env_timer expiry;
     uint64_t expiry_at_ms;
-    uint64_t swept_waiting; /* 1 + log.durable at the last sweep of filters; 0: no block waited */
-    struct env_timer rest; /* of shard_filter.c */
-    bool is_lite_due; /* the sweep goes on when a block is durable */
+    uint64_t swept_waiting;  /* 1 + log.durable at the last sweep of filters; 0: no block waited */
+    struct env_timer rest;   /* of shard_filter.c */
+    bool is_lite_due;        /* the sweep goes on when a block is durable */
     uint64_t given_back_end; /* log position behind the delivery of a receive that was cancelled */
     uint64_t given_back_ns;  /* when it was */
 
@@ -87,12 +87,12 @@ struct shard {
     uint64_t checkpoint_begin;
     bool has_checkpoint_end; /* waits to be durable */
     bool wants_checkpoint;   /* retention needs one */
-    uint64_t announced_by;  /* position of a block whose header names it */
-    uint64_t trim_limit;    /* a later owner starts here or later: a durable block says so */
-    uint64_t held;          /* hold_lowest() by records that are durable: no trim passes it */
-    uint64_t held_next;     /* the same when the checkpoint that waits is durable */
-    uint64_t scanned;       /* nothing is held below it, by a scan's durable records */
-    uint64_t full_ns;       /* when storage was last seen to be full */
+    uint64_t announced_by;   /* position of a block whose header names it */
+    uint64_t trim_limit;     /* a later owner starts here or later: a durable block says so */
+    uint64_t held;           /* hold_lowest() by records that are durable: no trim passes it */
+    uint64_t held_next;      /* the same when the checkpoint that waits is durable */
+    uint64_t scanned;        /* nothing is held below it, by a scan's durable records */
+    uint64_t full_ns;        /* when storage was last seen to be full */
     uint64_t stuck_position,
         stuck_ns; /* the block that a trim waits for, and since when; 0: none */
     bool is_stuck_told;
@@ -133,7 +133,7 @@ struct shard {
 
     /* shard_pace.c */
     uint64_t paced_bytes; /* of the loaded blocks that answers hold while they wait */
-    bool is_hurried; /* the open block has more than records of groups that catch up */
+    bool is_hurried;      /* the open block has more than records of groups that catch up */
 
     /* shard_sleep.c */
     bool is_used;     /* by a client, since that was looked at */

@@ -9,7 +9,7 @@
 #define FIRE_BYTES   MIB(1) /* the window of due messages: consumers wait for these */
 #define STEPS_MAX    64u    /* in a turn */
 #define MESSAGES_MAX 2048u  /* read or written in a turn; the last block may add its own */
-#define LOOK_MS      1000u /* cluster time may leap */
+#define LOOK_MS      1000u  /* cluster time may leap */
 
 struct lane_work {
     enum status (*step)(struct shard_core *core, struct timer_want *want);

@@ -15,13 +15,13 @@ struct fake_meta_script {
     bool is_watch_held;    /* deltas stay back until it is false again and fake_meta_tell() */
     bool refuses_register; /* with FINAL and a sentence */
     bool refuses_groups;
-    bool forgets_node;        /* renew: is_known false */
-    struct uuid forgotten;    /* as well, for this one */
+    bool forgets_node;         /* renew: is_known false */
+    struct uuid forgotten;     /* as well, for this one */
     const struct env *unheard; /* the service is silent for the node on this machine alone */
-    struct uuid excluded;     /* renew: is_excluded for this one */
-    uint64_t ahead_ms;        /* cluster time, of the clock */
-    bool has_later_life;      /* registering an older one is FENCED */
-    enum status group_status; /* of META_GROUP_CREATE, beside the row that exists */
+    struct uuid excluded;      /* renew: is_excluded for this one */
+    uint64_t ahead_ms;         /* cluster time, of the clock */
+    bool has_later_life;       /* registering an older one is FENCED */
+    enum status group_status;  /* of META_GROUP_CREATE, beside the row that exists */
     enum status wake_status;
     enum status ensure_status; /* of META_TOPIC_ENSURE and META_GROUP_ENSURE */
     unsigned ensure_count;

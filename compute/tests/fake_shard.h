@@ -9,14 +9,14 @@
 #define FAKE_EPOCH 77u /* of every owner, whatever meta's rows say */
 
 struct fake_shard_script {
-    uint32_t unit_bytes;   /* out: as a shard was told last */
+    uint32_t unit_bytes;       /* out: as a shard was told last */
     uint64_t unsettled_second; /* that it was told last */
-    bool is_held;          /* shards do not begin to serve */
-    enum status next_send; /* of the next send, once; OK: none */
+    bool is_held;              /* shards do not begin to serve */
+    enum status next_send;     /* of the next send, once; OK: none */
     enum status next_receive, next_ack, next_invisible;
     uint64_t answer_ms; /* 0: 1 */
     unsigned create_count, close_count, cancel_count, send_count, receive_count;
-    uint32_t alike_count;  /* of the last that was created */
+    uint32_t alike_count;     /* of the last that was created */
     const uint64_t *drift_ms; /* likewise */
     uint64_t *lost_count;
     const struct shard_pace *pace;
@@ -52,9 +52,9 @@ struct fake_reads_script {
     unsigned ask_count;
     /* Answers a question or order. NULL: the answer is the request. */
     enum status (*on_ask)(struct shard_id shard, struct shard_ask *op);
-    struct group_queue queue; /* where each shard says that groups stand */
-    uint32_t group_count;     /* so many, from 201 on */
-    uint64_t buried_count;    /* once */
+    struct group_queue queue;        /* where each shard says that groups stand */
+    uint32_t group_count;            /* so many, from 201 on */
+    uint64_t buried_count;           /* once */
     struct topic_id tally_topic;     /* 0: shards tell of none */
     uint64_t tallies[TALLY_FIGURES]; /* totals are told once */
     struct shard_offset_set last_set;

@@ -83,8 +83,8 @@ struct cluster_view_handlers {
     void (*on_instance_gone)(const struct view_instance *instance, void *context);
     void (*on_row)(const struct meta_row *row, void *context); /* each, as it comes; may be NULL */
     void (*on_index)(void *context); /* behind the rows of each change; may be NULL */
-    void (*on_snapshot)(bool is_end, void *context);           /* around its rows; may be NULL */
-    void (*on_revoked)(struct bytes why, void *context);       /* as meta_client.h has it */
+    void (*on_snapshot)(bool is_end, void *context);     /* around its rows; may be NULL */
+    void (*on_revoked)(struct bytes why, void *context); /* as meta_client.h has it */
     void *context;
     /* Of segments, which are not kept here. May be NULL. */
     const struct meta_client_watch_handlers *segments;

@@ -203,7 +203,7 @@ struct json_value *api_json_seconds(const struct quota_usage *usage, uint64_t co
     uint32_t next = 0;
 
     for (uint64_t second = usage->end_second - u64_min(known, count); second < usage->end_second;
-         second++) {
+        second++) {
         const struct quota_second idle = { .second = second };
 
         while (next < usage->second_count && usage->seconds[next].second < second)

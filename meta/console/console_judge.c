@@ -247,7 +247,7 @@ static void judge_voters(struct judge *judge)
     uint32_t voter_count = 0, there_count = 0;
 
     for (const struct judged_node *node = judge->nodes; node < judge->nodes + judge->node_count;
-         node++) {
+        node++) {
         voter_count = u32_max(voter_count, node->report.voter_count);
         there_count += node->role == META_ROLE_META && !node->is_lost;
     }

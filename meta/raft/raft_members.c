@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "meta/raft/raft_node_private.h"
 
-#define AGAIN_MS 10 /* the log is being written */
+#define AGAIN_MS   10  /* the log is being written */
 #define GUARDED_MS 25u /* it may not campaign; the random part keeps two voters from a tie */
 
 /* ---- the configuration in the log ------------------------------------------------------------ */

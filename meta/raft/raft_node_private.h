@@ -38,21 +38,21 @@ struct raft_node {
     bool starts_again;  /* the core, when its new term is durable */
     uint64_t incarnation;
     bool is_leader;
-    bool is_voting;                 /* term or vote is on its way to disk: events wait */
-    struct raft_voters voters;      /* of the newest configuration in the log; empty: blank */
-    uint64_t voters_index;          /* of that entry */
+    bool is_voting;            /* term or vote is on its way to disk: events wait */
+    struct raft_voters voters; /* of the newest configuration in the log; empty: blank */
+    uint64_t voters_index;     /* of that entry */
     struct {
         uint64_t id, term; /* term 0: none, or it is committed */
     } second_voter;        /* that we promoted as the sole one */
     struct {
         uint64_t id; /* who is to lead; 0: nobody */
         uint64_t until_ms;
-        bool is_told; /* the core */
+        bool is_told;   /* the core */
         bool is_urgent; /* proposals under way are not waited for */
     } transfer;
-    struct raft_peers *peers;       /* NULL: alone */
+    struct raft_peers *peers;         /* NULL: alone */
     struct raft_bootstrap *bootstrap; /* while BOOTSTRAPPING */
-    struct raft_received *received; /* not fed yet */
+    struct raft_received *received;   /* not fed yet */
     uint32_t received_count;
     size_t received_bytes;
     struct raft_snapshots *snapshot;         /* NULL: alone */

@@ -71,7 +71,7 @@ struct replicator {
     uint64_t nodes_ms; /* when they were read */
     struct change *changes;
     uint32_t change_count, backlog_count;
-    struct wanted *backlog; /* the most urgent last; twice BACKLOG_MAX during a pass */
+    struct wanted *backlog;     /* the most urgent last; twice BACKLOG_MAX during a pass */
     struct segment_id *stalled; /* whose copies stalled, the latest last */
     uint32_t stalled_count;
     struct pass pass;

@@ -90,7 +90,7 @@ enum status fsm_segment_copied(struct fsm_call *call)
     int place = meta_segment_place(segment, segment->outgoing);
     ASSERT(place >= 0);
     segment->replicas[place] = segment->incoming;
-    segment->lost_without &= (uint8_t) ~(1u << place); /* that was said of the one that left */
+    segment->lost_without &= (uint8_t)~(1u << place); /* that was said of the one that left */
     segment->incoming = segment->outgoing = (struct uuid){ 0 };
     segment->set_index = call->index;
     return fsm_call_put(call, &row);

@@ -89,7 +89,7 @@ static void node_add(struct salvage *salvage, const struct witness_holdings *nod
         (salvage->fence_count + node->fences.size_bytes / WITNESS_FENCE_BYTES + 1) *
             sizeof(salvage->fences[0]));
     for (copies.rest = node->copies;
-         reader_left(&copies) > 0 && witness_copy_decode(&copies, &copy) == STATUS_OK;)
+        reader_left(&copies) > 0 && witness_copy_decode(&copies, &copy) == STATUS_OK;)
         salvage->copies[salvage->copy_count++] = (struct salvage_copy){ copy, node->node };
     while (reader_left(&fences) > 0 &&
            witness_fence_decode(&fences, &salvage->fences[salvage->fence_count]) == STATUS_OK)
@@ -267,8 +267,8 @@ static MUST_USE enum status shards_recover(struct salvage *salvage)
         if (!next.is_found)
             return STATUS_OK;
         for (;
-             fence < salvage->fence_count && salvage->fences[fence].shard.value <= shard->id.value;
-             fence++) {
+            fence < salvage->fence_count && salvage->fences[fence].shard.value <= shard->id.value;
+            fence++) {
             if (salvage->fences[fence].shard.value != shard->id.value)
                 continue;
             shard->epoch = u64_max(shard->epoch, salvage->fences[fence].epoch);

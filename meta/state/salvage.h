@@ -18,8 +18,8 @@ struct salvage_copy {
 struct salvage { /* zeroed but for the inputs */
     struct mem *mem;
     const char *bug;
-    struct store *store;      /* borrowed */
-    struct bytes holdings;    /* of a witness_order that was decoded; borrowed */
+    struct store *store;          /* borrowed */
+    struct bytes holdings;        /* of a witness_order that was decoded; borrowed */
     const struct uuid *reporters; /* storage nodes that have reported to this voter; borrowed */
     uint32_t reporter_count;
     struct witness_mark last; /* of this voter's log */

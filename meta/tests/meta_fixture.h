@@ -21,7 +21,7 @@ struct meta_fixture {
     struct meta_config config;
     struct uuid cluster;
     struct metadata_node *voter; /* NULL: closed, or its machine is down */
-    bool is_told;        /* on_open came */
+    bool is_told;                /* on_open came */
     bool is_open;
     bool is_failed;
     bool is_closed;

@@ -133,7 +133,7 @@ Test(leader, one_that_stops_hands_over)
         if (seed % 2 == 0)
             voters_fixture_kill(fixture, (leader + 1 + (seed % 4 == 0)) % VOTERS);
         for (uint64_t until_ns = env_sim_now_ns(fixture->world) + ELECTION_NS / 5;
-             env_sim_now_ns(fixture->world) < until_ns;) {
+            env_sim_now_ns(fixture->world) < until_ns;) {
             voters_fixture_issue(fixture, VOTERS_INFLIGHT_MAX);
             voters_fixture_step(fixture);
         }

@@ -76,10 +76,10 @@ struct voters {
     bool is_too_slow;
 
     /* voters_change.c */
-    uint32_t command_count;      /* in flight */
-    uint64_t swept_term;         /* rows of former members were looked for; 0: they have to be */
-    struct {                     /* that members are well: they have stored an entry made for it */
-        uint64_t term, index;    /* term 0: none is asked for */
+    uint32_t command_count;   /* in flight */
+    uint64_t swept_term;      /* rows of former members were looked for; 0: they have to be */
+    struct {                  /* that members are well: they have stored an entry made for it */
+        uint64_t term, index; /* term 0: none is asked for */
         uint64_t begun_ns, asked_ns;
         struct raft_proposal entry;
         bool has_entry;

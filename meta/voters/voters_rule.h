@@ -10,7 +10,7 @@
 struct voters_rule_member {
     uint64_t id;
     bool is_voter;
-    bool is_fit; /* it answers, has caught up, and serves */
+    bool is_fit;       /* it answers, has caught up, and serves */
     bool only_differs; /* it answers and has caught up, but its state is not the leader's */
     uint64_t match_index;
 };
@@ -32,9 +32,9 @@ uint64_t voters_rule_successor(const struct voters_rule *rule);
 
 /* What the other voters' states are beside ours; those that are not known count for neither. */
 struct voters_rule_tally {
-    uint32_t voter_count;                 /* with us, if we vote */
-    uint32_t same_count;                  /* we are among them, if we vote */
-    uint32_t rival_count;                 /* the most that agree on one other state */
+    uint32_t voter_count; /* with us, if we vote */
+    uint32_t same_count;  /* we are among them, if we vote */
+    uint32_t rival_count; /* the most that agree on one other state */
     bool leader_differs;
 };
 /* Ours is taken for wrong: a majority agrees on another, or the leader has another and no majority

@@ -16,15 +16,15 @@
 #include "base/list.h"
 #include "net/grpc/grpc_private.h"
 
-#define COMING_BYTES_MAX  MIB(4) /* declared, of admitted messages that are not whole */
+#define COMING_BYTES_MAX  MIB(4)  /* declared, of admitted messages that are not whole */
 #define WAITING_BYTES_MAX MIB(16) /* that came already, of messages that have to wait */
 #define TURN_LOOK_MS      30
 #define TURN_BYTES_MIN    KIB(128) /* have to come within so many PINGs, one a look */
 #define TURN_PINGS        2
 #define SLOW_BYTES_MAX    MIB(8) /* declared, of admitted ones: above it a slow turn goes on */
-#define UNFINISHED_SHARE  4       /* of the budget: a quarter */
-#define CALL_BYTES        12288   /* of all its objects, in all layers */
-#define BEGUN_BYTES       1024    /* the same before a handler has it, less its arena */
+#define UNFINISHED_SHARE  4      /* of the budget: a quarter */
+#define CALL_BYTES        12288  /* of all its objects, in all layers */
+#define BEGUN_BYTES       1024   /* the same before a handler has it, less its arena */
 
 /* ---- what a connection may hold -------------------------------------------------------------- */
 

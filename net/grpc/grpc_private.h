@@ -10,7 +10,7 @@
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/h2.h"
 
-#define GRPC_BACKLOG_BYTES MIB(4) /* above it no call of the session is writable */
+#define GRPC_BACKLOG_BYTES MIB(4)      /* above it no call of the session is writable */
 #define GRPC_NARROW_NS     1000000000u /* windows stay narrow so long after a wait */
 
 /* The object behind a struct grpc_call. */
@@ -24,8 +24,8 @@ struct grpc_call_state {
     struct grpc_reader reader;
     struct env_timer deadline;
     struct grpc_metadata *metadata; /* a reference */
-    struct bytes message; /* UNARY, SERVER_STREAM: the one */
-    uint8_t *owned;       /* what `message` may point into, if not into the arena */
+    struct bytes message;           /* UNARY, SERVER_STREAM: the one */
+    uint8_t *owned;                 /* what `message` may point into, if not into the arena */
     size_t header_bytes;
     size_t charged_bytes;   /* of the session's budget */
     size_t coming_bytes;    /* of these, while its message is not whole and has its turn */
@@ -66,14 +66,14 @@ struct grpc_session {
     void *closed_context;
     struct grpc_call_state *calls, *waiting;
     struct grpc_metadata *metadata; /* of its newest call */
-    struct grpc_arrival *arrivals; /* by ping; those of the next one last */
-    uint64_t ping;                 /* the newest that was sent */
+    struct grpc_arrival *arrivals;  /* by ping; those of the next one last */
+    uint64_t ping;                  /* the newest that was sent */
     uint32_t call_count;
-    size_t held_bytes;    /* charged to calls */
-    size_t coming_bytes;  /* of these, for messages that are not whole */
-    size_t waiting_bytes; /* unread, of those that wait */
-    uint64_t waited_ns;   /* when the last one began to */
-    size_t backlog_bytes; /* as of the last flush */
+    size_t held_bytes;        /* charged to calls */
+    size_t coming_bytes;      /* of these, for messages that are not whole */
+    size_t waiting_bytes;     /* unread, of those that wait */
+    uint64_t waited_ns;       /* when the last one began to */
+    size_t backlog_bytes;     /* as of the last flush */
     size_t answered_bytes;    /* of its calls that are answered and not over */
     size_t untaken_bytes;     /* the same as of the last flush: what the server counts */
     bool is_cut;              /* its answered calls are not counted any more */

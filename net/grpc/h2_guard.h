@@ -46,7 +46,7 @@ struct h2_guard {
     uint8_t header[9];
     uint32_t payload_left_bytes;
     uint32_t block_bytes;
-    uint64_t since_ns; /* of the open block, or of the connection until it is settled */
+    uint64_t since_ns;   /* of the open block, or of the connection until it is settled */
     uint64_t sent_count; /* frames of ours */
     struct {
         uint64_t level_milli;

@@ -45,13 +45,13 @@ struct h2_stream {
     bool is_end_sent;     /* END_STREAM was taken */
     bool is_reset;        /* by us */
     bool is_peer_reset;
-    bool is_widened;              /* it got what a narrow window lacks */
-    bool is_closed;               /* its END is recorded */
-    bool is_above;                /* H2_STREAM_QUEUE_BYTES */
-    uint32_t peer_error;          /* of its RST_STREAM */
-    uint32_t received_bytes;      /* that no WINDOW_UPDATE has given back */
-    uint32_t consumed_bytes;      /* of those */
-    int64_t window_bytes;         /* that we may send; SETTINGS can make it negative */
+    bool is_widened;         /* it got what a narrow window lacks */
+    bool is_closed;          /* its END is recorded */
+    bool is_above;           /* H2_STREAM_QUEUE_BYTES */
+    uint32_t peer_error;     /* of its RST_STREAM */
+    uint32_t received_bytes; /* that no WINDOW_UPDATE has given back */
+    uint32_t consumed_bytes; /* of those */
+    int64_t window_bytes;    /* that we may send; SETTINGS can make it negative */
     uint64_t opened_ns;
     uint64_t length_bytes;        /* of content-length that have not come, or H2_NO_LENGTH */
     struct h2_chunk *head, *tail; /* the body that is queued */
@@ -107,12 +107,12 @@ struct h2 {
     uint64_t goaway_at_ns; /* the second one; 0: none is due */
     uint64_t sent_ping, answered_ping;
     const char *reason;
-    bool is_dead;     /* takes nothing more; what is queued may still go out */
-    bool is_drained;  /* the last h2_take() had nothing */
-    bool is_broken;   /* nothing goes out either */
-    bool is_going;    /* h2_goaway() */
-    bool is_last;     /* a GOAWAY of the server allows no more streams */
-    bool is_narrow;   /* h2_narrow() */
+    bool is_dead;    /* takes nothing more; what is queued may still go out */
+    bool is_drained; /* the last h2_take() had nothing */
+    bool is_broken;  /* nothing goes out either */
+    bool is_going;   /* h2_goaway() */
+    bool is_last;    /* a GOAWAY of the server allows no more streams */
+    bool is_narrow;  /* h2_narrow() */
     bool is_delivering;
     bool is_proxy;          /* h2_peer_is_proxy() */
     uint32_t excused_count; /* charges above the limit of a proxy's connection */

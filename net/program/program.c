@@ -10,9 +10,9 @@
 #include "net/proto/meta_rpc.h"
 #include "net/program/refusal.h"
 
-#define DESCRIPTORS_MIN       256
-#define CLOCK_EARLIEST_MS     1577836800000u /* 2020: a clock before it was never set */
-#define ERROR_BYTES           256
+#define DESCRIPTORS_MIN   256
+#define CLOCK_EARLIEST_MS 1577836800000u /* 2020: a clock before it was never set */
+#define ERROR_BYTES       256
 #define TLS_REMEDY                                                                                 \
     "Put a good copy back, or issue the node a new certificate. In a cluster of `tidectl dev`, "   \
     "delete the file and run `dev down` and `dev up`"

@@ -34,11 +34,11 @@ struct program {
     const char *data;                 /* out, borrowed: where node.conf is; NULL: it has none */
     const char *meta;                 /* private: the setting */
     char hosts[ENROL_TEXT_BYTES_MAX]; /* private: of its public certificate */
-    const char *unreachable; /* private: the setting by which other hosts cannot reach it */
-    bool renews;                      /* private */
-    struct program_renewal *renewal;  /* private */
-    struct env_timer notify_timer; /* private */
-    const char *notified;          /* private */
+    const char *unreachable;         /* private: the setting by which other hosts cannot reach it */
+    bool renews;                     /* private */
+    struct program_renewal *renewal; /* private */
+    struct env_timer notify_timer;   /* private */
+    const char *notified;            /* private */
 };
 
 NO_RETURN void program_die(const struct program *program, const char *format, ...)

@@ -14,7 +14,7 @@
 #include "net/address.h"
 #include "net/program/program_join.h"
 
-#define TOKEN_FILE_BYTES 1024
+#define TOKEN_FILE_BYTES   1024
 #define TOKEN_FILE_LOOK_MS 200
 
 /* As they are said at the join: what follows from them is worked out at each start. */
@@ -286,8 +286,8 @@ static void token_file_wait(struct join *join, struct env *env)
         return;
     join->client.env = env;
     for (bool is_said = false;
-         !env_uv_store_exists(path) && !has_file(join, "node.conf") && env_now_ms(env) < until_ms;
-         is_said = true) {
+        !env_uv_store_exists(path) && !has_file(join, "node.conf") && env_now_ms(env) < until_ms;
+        is_said = true) {
         if (!is_said) {
             LOG_EVENT(env, LOG_INFO, "enrolment.no_token_yet", "file=%s", path);
             env_uv_on_signal(env, on_signal, join);

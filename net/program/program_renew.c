@@ -57,7 +57,7 @@ static void on_timer(struct env_timer *timer);
 static void close_if_idle(struct program_renewal *renewal)
 {
     struct program *program = renewal->program;
-    void (*closed)(struct program * program) = renewal->closed;
+    void (*closed)(struct program *program) = renewal->closed;
 
     if (renewal->sm.now != WAITING || renewal->meta != NULL)
         return;

@@ -58,9 +58,7 @@ struct capacity_rules {
     uint32_t lossless_percent, maximum_percent, dedicated_percent, step_percent;
 };
 #define CAPACITY_RULES_PUBLISHED                                                                   \
-    {                                                                                              \
-        CAPACITY_UNIT_BYTES, CAPACITY_ADVANCED_WEIGHT, 50000, 25000, 300000, 300, 1000, 150, 100   \
-    }
+    { CAPACITY_UNIT_BYTES, CAPACITY_ADVANCED_WEIGHT, 50000, 25000, 300000, 300, 1000, 150, 100 }
 
 void capacity_rules_encode(struct writer *out, const struct capacity_rules *rules);
 MUST_USE enum status capacity_rules_decode(struct reader *in, struct capacity_rules *out);

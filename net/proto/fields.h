@@ -20,18 +20,13 @@ struct fields_entry {
 };
 
 #define FIELDS_ENTRY(kind, type, member, wire_bytes)                                               \
-    {                                                                                              \
-        kind, offsetof(struct type, member), sizeof(((struct type *)NULL)->member), wire_bytes     \
-    }
+    { kind, offsetof(struct type, member), sizeof(((struct type *)NULL)->member), wire_bytes }
 #define FIXED_FIELD(type, member, wire_bytes) FIELDS_ENTRY(FIELDS_FIXED, type, member, wire_bytes)
 #define FLAG_FIELD(type, member)              FIELDS_ENTRY(FIELDS_FLAG, type, member, 1)
 #define NONZERO_FIELD(type, member)           FIELDS_ENTRY(FIELDS_NONZERO, type, member, 1)
 #define BLOB_FIELD(type, member, bytes_max)   FIELDS_ENTRY(FIELDS_BLOB, type, member, bytes_max)
-#define LATER_FIELDS                                                                               \
-    {                                                                                              \
-        FIELDS_LATER, 0, 0, 0                                                                      \
-    }
-#define FIELDS(table) (table), ARRAY_COUNT(table) /* the two arguments below */
+#define LATER_FIELDS                          { FIELDS_LATER, 0, 0, 0 }
+#define FIELDS(table)                         (table), ARRAY_COUNT(table) /* the two arguments below */
 
 void fields_encode(
     struct writer *out, const struct fields_entry *table, size_t count, const void *value);

@@ -4,14 +4,14 @@
 #include "base/checksum.h"
 #include "net/proto/filter_private.h"
 
-#define HAS_PARTS      0xFFFFu /* in place of a count of tags */
-#define PART_TAGS      (1u << 0)
-#define PART_SQL       (1u << 1)
-#define PART_PRIORITY  (1u << 2)
-#define PART_LITE      (1u << 3)
-#define PARTS_ALL      (PART_TAGS | PART_SQL | PART_PRIORITY | PART_LITE)
-#define FIXED_BYTES    24
-#define TAG_COST       8 /* of one comparison, in the units of filter_test() */
+#define HAS_PARTS     0xFFFFu /* in place of a count of tags */
+#define PART_TAGS     (1u << 0)
+#define PART_SQL      (1u << 1)
+#define PART_PRIORITY (1u << 2)
+#define PART_LITE     (1u << 3)
+#define PARTS_ALL     (PART_TAGS | PART_SQL | PART_PRIORITY | PART_LITE)
+#define FIXED_BYTES   24
+#define TAG_COST      8 /* of one comparison, in the units of filter_test() */
 
 uint64_t filter_id(const struct filter *filter)
 {
@@ -197,7 +197,7 @@ bool filter_describe(struct bytes encoded, struct writer *out)
     if (count == 0 || count == HAS_PARTS)
         (void)describe_part(out, count == 0 ? BYTES_LITERAL("*") : BYTES_LITERAL("?"));
     for (uint32_t i = 0; count != HAS_PARTS && i < count && text_read(&in, &text) == STATUS_OK;
-         i++) {
+        i++) {
         if ((i > 0 && !describe_part(out, BYTES_LITERAL(" || "))) || !describe_part(out, text))
             break;
     }

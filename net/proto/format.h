@@ -8,9 +8,9 @@
 
 #include "base/bug.h"
 
-#define FORMAT_FIRST     1
-#define FORMAT_FINALIZED 9u /* the first that a cluster gets by an operator's word alone */
-#define FORMAT_TYPES     10u /* the first with other types of messages than NORMAL */
+#define FORMAT_FIRST       1
+#define FORMAT_FINALIZED   9u  /* the first that a cluster gets by an operator's word alone */
+#define FORMAT_TYPES       10u /* the first with other types of messages than NORMAL */
 #define FORMAT_INDEX_PAGES 11u
 #define FORMAT_PARTITIONS  12u /* nodes report what they reach and what they have seen */
 #define FORMAT_MESSAGING   13u /* filters, timers and groups keep more of their state in the log */

@@ -93,7 +93,7 @@ struct meta_cluster {
     uint32_t nodes_wanted;           /* 0: one */
     struct pool_names nodes_desired; /* these should run; empty without a provisioner */
     struct bytes node_history;
-    uint64_t uptime_ms; /* grows while it runs and an instance sleeps, see fsm_cluster.c */
+    uint64_t uptime_ms;   /* grows while it runs and an instance sleeps, see fsm_cluster.c */
     struct bytes revoked; /* operators whose certificates are refused, see revoked.h */
 };
 #define META_REGION_DEFAULT "local"

@@ -148,13 +148,13 @@
 #define RECORD_SMALL_BYTES_MAX (RECORD_HEADER_BYTES + 116 + RECORD_ENTRIES_MAX * 15)
 #define RECORD_METER_BYTES_MAX (RECORD_HEADER_BYTES + 60)
 /* What a MOVE has more than the MESSAGE it moves: its source, a longer topic id, and where from. */
-#define RECORD_MOVE_BYTES_MAX (5 * 10 + 10 + 5 + NAME_BYTES_MAX)
-#define RECORD_OWNER_NAME_BYTES  64 /* with its NUL */
-#define RECORD_OWNER_BYTES_MAX   (30 + RECORD_OWNER_NAME_BYTES)
-#define RECORD_FILTER_LINE_BYTES 32u
-#define RECORD_FILTER_BYTES_MAX  (512u << 10)
+#define RECORD_MOVE_BYTES_MAX        (5 * 10 + 10 + 5 + NAME_BYTES_MAX)
+#define RECORD_OWNER_NAME_BYTES      64 /* with its NUL */
+#define RECORD_OWNER_BYTES_MAX       (30 + RECORD_OWNER_NAME_BYTES)
+#define RECORD_FILTER_LINE_BYTES     32u
+#define RECORD_FILTER_BYTES_MAX      (512u << 10)
 #define RECORD_LIVE_FILTER_BYTES_MAX (96u << 10)
-#define RECORD_PAGES_BYTES_MAX   (64u << 10)
+#define RECORD_PAGES_BYTES_MAX       (64u << 10)
 
 enum record_type {
 #define RECORD(number, NAME, ...) RECORD_##NAME = (number),
@@ -180,7 +180,7 @@ struct record_message {
     uint64_t invisible_until_ms; /* cluster time */
 
     uint64_t born_time_ms;
-    uint64_t client;       /* who sends it; 0 while the cluster's format is the first */
+    uint64_t client;           /* who sends it; 0 while the cluster's format is the first */
     uint64_t delivery_time_ms; /* of a DELAY message: not before then; 0: none */
     uint32_t priority;
     uint8_t message_type;  /* gRPC MessageType number */
@@ -240,10 +240,9 @@ struct record_consume {
     uint32_t queue;
     uint64_t next;
     uint64_t visible_at_ms;
-    uint64_t client;         /* DELIVERY; 0: not renewed */
-    uint64_t renew_until_ms; /* with a client */
-    uint64_t
-        receive; /* with a client: the answer's number, see arrivals.h; 0: none */
+    uint64_t client;           /* DELIVERY; 0: not renewed */
+    uint64_t renew_until_ms;   /* with a client */
+    uint64_t receive;          /* with a client: the answer's number, see arrivals.h; 0: none */
     struct record_units units; /* DELIVERY; 0: not metered */
     uint32_t count;
     struct record_entry entries[RECORD_ENTRIES_MAX];

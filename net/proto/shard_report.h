@@ -38,7 +38,7 @@ struct shard_report {
     uint64_t epoch;
     uint8_t state; /* enum shard_report_state */
     uint8_t loss_count;
-    bool has_more; /* than fit in here */
+    bool has_more;   /* than fit in here */
     bool is_stalled; /* it has taken no writes for two seconds or more; behind the losses */
     struct shard_report_loss losses[SHARD_REPORT_LOSSES_MAX];
 };

@@ -19,11 +19,11 @@
 
 #define TRANSACTION_ID_TEXT_BYTES 61u
 /* Of a message's id so much is kept in memory. Those of the official clients have 34. */
-#define TRANSACTION_MESSAGE_ID_BYTES  40u
-#define TRANSACTION_OPEN_BYTES_MAX    (26u + 20u + 1u + TRANSACTION_MESSAGE_ID_BYTES)
-#define TRANSACTION_REQUEST_BYTES_MAX 34u  /* an end or a list */
-#define TRANSACTION_LINES_MAX         256u /* open ones in one answer */
-#define TRANSACTION_CHECKS_MAX        32u  /* in one answer or request */
+#define TRANSACTION_MESSAGE_ID_BYTES   40u
+#define TRANSACTION_OPEN_BYTES_MAX     (26u + 20u + 1u + TRANSACTION_MESSAGE_ID_BYTES)
+#define TRANSACTION_REQUEST_BYTES_MAX  34u  /* an end or a list */
+#define TRANSACTION_LINES_MAX          256u /* open ones in one answer */
+#define TRANSACTION_CHECKS_MAX         32u  /* in one answer or request */
 #define TRANSACTION_SENDERS_HEAD_BYTES 9u
 #define TRANSACTION_SENDER_BYTES       9u
 #define TRANSACTION_SENDERS_MAX        28000u /* in one request */

@@ -22,8 +22,8 @@ struct meta_client_options {
     struct env *env;
     struct env_address addresses[META_CLIENT_ADDRESSES_MAX];
     uint32_t address_count;
-    struct tls_context *tls; /* borrowed */
-    struct uuid cluster;     /* zero: learned from the first answer (tools) */
+    struct tls_context *tls;               /* borrowed */
+    struct uuid cluster;                   /* zero: learned from the first answer (tools) */
     meta_client_addresses_cb on_addresses; /* whenever the watch shows others; may be NULL */
     void *addresses_context;
 };

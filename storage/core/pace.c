@@ -5,13 +5,13 @@
 
 #define RATE_MIN    MIB(4)       /* copies have to be made on a busy link, too */
 #define QUEUE_NS    1000000u     /* of delay above the least */
-#define LATE_PIECES 3u /* in a row: fewer may have met a busy processor */
+#define LATE_PIECES 3u           /* in a row: fewer may have met a busy processor */
 #define RISE_MS     3000u        /* from a fall until the rate is what it was */
 #define START_MS    250u         /* as that, before the first fall */
 #define SETTLE_NS   50000000u    /* after a fall: what comes was asked for before it */
 #define IDLE_NS     10000000000u /* then nothing is known of the link */
 #define DRIFT_PARTS 5000u /* the least delay rises by one in so many: clocks drift, routes change */
-#define RESTART_NS 2000000000u /* no queue is so long: that clock has begun anew */
+#define RESTART_NS  2000000000u /* no queue is so long: that clock has begun anew */
 
 uint64_t pace_rate(struct pace *pace, uint64_t now_ns)
 {

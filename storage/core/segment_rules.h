@@ -6,13 +6,13 @@
 #include "storage/core/segment_table.h"
 
 struct segment_limits {
-    bool is_failed;           /* the disk: IO */
-    bool is_full;             /* no space for new blocks: FULL */
-    bool has_copy_space;      /* for those that a recovery copies; else FULL */
-    bool has_segment_space;   /* for blocks of one more segment; else FULL */
-    bool has_queue_space;     /* else OVERLOAD */
-    bool has_table_space;     /* for one more segment or fence of FENCE; else OVERLOAD */
-    bool is_repair; /* the blocks are of a sealed segment, and come from another replica */
+    bool is_failed;         /* the disk: IO */
+    bool is_full;           /* no space for new blocks: FULL */
+    bool has_copy_space;    /* for those that a recovery copies; else FULL */
+    bool has_segment_space; /* for blocks of one more segment; else FULL */
+    bool has_queue_space;   /* else OVERLOAD */
+    bool has_table_space;   /* for one more segment or fence of FENCE; else OVERLOAD */
+    bool is_repair;         /* the blocks are of a sealed segment, and come from another replica */
     uint32_t block_bytes_max; /* what a volume can hold: TOO_LARGE */
 };
 

@@ -32,9 +32,9 @@ struct segment_table {
     struct fence *fences;
     uint32_t segment_count, fence_count;
     uint32_t copied_count; /* segments with `made_for` */
-    uint64_t index_bytes; /* of memory, for the places of blocks: runs and tails */
-    uint64_t runs_bytes;  /* of it, what stays until retention */
-    bool is_unverified;   /* the node may have lost data: see segment_store_unverified.c */
+    uint64_t index_bytes;  /* of memory, for the places of blocks: runs and tails */
+    uint64_t runs_bytes;   /* of it, what stays until retention */
+    bool is_unverified;    /* the node may have lost data: see segment_store_unverified.c */
 };
 
 void segment_table_deinit(struct segment_table *table);

@@ -48,9 +48,9 @@ struct volume {
     bool has_head;      /* recovery: its life is known, from its head or the footer before it */
     bool is_head_read;  /* recovery: its own head is whole */
     bool is_suspect;    /* its beginning is gone: a boot asks whether the log went on in it */
-    bool is_applied;   /* recovery: all that it says counts, not only where blocks lie */
-    bool is_dirty;     /* pieces of a torn commit may lie where the next one goes */
-    bool is_kept_back; /* FREE, and for a full disk */
+    bool is_applied;    /* recovery: all that it says counts, not only where blocks lie */
+    bool is_dirty;      /* pieces of a torn commit may lie where the next one goes */
+    bool is_kept_back;  /* FREE, and for a full disk */
     bool is_for_control; /* it was: it is again when it is empty */
     struct env_file *file;
     struct volume *prev, *next;

@@ -34,12 +34,12 @@ struct journal_recover {
     struct volumes *volumes;                  /* in: empty */
     struct segment_table *table;              /* in: empty */
     void (*done)(struct journal_recover *op); /* in: last touch */
-    enum status status;       /* out: OK, CORRUPT, DENIED (another disk's), VERSION, IO ... */
+    enum status status; /* out: OK, CORRUPT, DENIED (another disk's), VERSION, IO ... */
     char error[JOURNAL_ERROR_BYTES]; /* out: for a person, beside a status != OK */
-    struct journal_tail tail; /* out */
-    bool is_tail_lost; /* out: the volume that the log went on in is not there, or unreadable */
-    bool is_torn;             /* out: a tail was there that is not valid and not proven */
-    uint32_t unreadable;      /* out: pages that the disk did not give */
+    struct journal_tail tail;        /* out */
+    bool is_tail_lost;   /* out: the volume that the log went on in is not there, or unreadable */
+    bool is_torn;        /* out: a tail was there that is not valid and not proven */
+    uint32_t unreadable; /* out: pages that the disk did not give */
     struct journal_scan scan; /* out: counters */
 
     /* private */
@@ -54,7 +54,7 @@ struct journal_recover {
     struct volume *last_used; /* the newest with a valid commit */
     uint8_t *buffer;
     uint64_t buffer_bytes, read_bytes;
-    uint64_t step_bytes; /* of the next read: smaller around what cannot be read */
+    uint64_t step_bytes;  /* of the next read: smaller around what cannot be read */
     uint8_t *last_commit; /* a copy of the last valid one */
     uint64_t last_commit_position, last_commit_bytes;
     struct volume *last_commit_volume;

@@ -15,12 +15,12 @@
 #include "storage/journal/journal.h"
 
 struct journal_scan {
-    struct segment_table *table; /* borrowed */
-    struct volumes *volumes;     /* borrowed */
-    uint64_t last_seq;           /* 0: none yet */
+    struct segment_table *table;                      /* borrowed */
+    struct volumes *volumes;                          /* borrowed */
+    uint64_t last_seq;                                /* 0: none yet */
     uint64_t last_commit_position, last_commit_bytes; /* of the one with that seq */
-    bool has_table;              /* the base's was applied */
-    bool has_footer;             /* of the volume read last; `footer` is it */
+    bool has_table;                                   /* the base's was applied */
+    bool has_footer;                                  /* of the volume read last; `footer` is it */
     struct journal_footer footer;
     uint64_t end_position;           /* behind the last valid commit of the volume read last */
     uint32_t run_count, block_count; /* in the volume read last */

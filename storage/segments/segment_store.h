@@ -192,8 +192,8 @@ struct segment_store_missing {
     struct uuid replicas[REPLICAS_MAX];
     bool is_mend;     /* one block that is not marked as bad, perhaps of an open segment */
     uint8_t given_up; /* those of them, as bits, that nobody waits for */
-    bool is_away; /* in, when it was in vain: one of them could not be asked */
-    bool is_hole; /* in, when it was in vain: one of them may have blocks behind it */
+    bool is_away;     /* in, when it was in vain: one of them could not be asked */
+    bool is_hole;     /* in, when it was in vain: one of them may have blocks behind it */
 };
 
 /* A sealed segment that was given to this node: if it never heard of it, all of it is missing. */
@@ -211,9 +211,9 @@ void segment_store_repair_in_vain(
 
 /* Blocks from `index` on, as another replica gave them. */
 struct segment_store_repair {
-    struct segment_store_missing what;             /* in */
-    struct bytes blocks; /* in: borrowed until done(); out: those that it took */
-    uint32_t bytes_max;  /* in: it takes no further block then; 0: all */
+    struct segment_store_missing what; /* in */
+    struct bytes blocks;               /* in: borrowed until done(); out: those that it took */
+    uint32_t bytes_max;                /* in: it takes no further block then; 0: all */
     void (*done)(struct segment_store_repair *op); /* in: last touch */
     void *context;
     enum status status; /* out: OK, AGAIN (later), CORRUPT (not what is missing), FULL ... */

@@ -94,7 +94,7 @@ static void add_cursor(struct segment_store_check *op, struct segment_store_curs
 static void list_cursors(struct segment_store_check *op, const struct volume *volume)
 {
     for (const struct segment *segment = op->store->table.segments; segment != NULL;
-         segment = (const struct segment *)segment->hh.next) {
+        segment = (const struct segment *)segment->hh.next) {
         if (volume == NULL && segment->has_bad)
             add_cursor(op, (struct segment_store_cursor){ segment->id, 0, segment->durable });
         if (volume == NULL)
@@ -162,7 +162,7 @@ static void plan(struct segment_store_check *op)
     heap_init(&op->stretches, op->store->env->mem);
     op->is_planned = true;
     for (const struct segment *segment = op->store->table.segments; segment != NULL;
-         segment = (const struct segment *)segment->hh.next)
+        segment = (const struct segment *)segment->hh.next)
         plan_segment(op, segment);
 }
 
@@ -237,7 +237,7 @@ static enum status cursor_place(struct segment_store_check *op, struct segment_s
         return STATUS_END;
     cursor->index = u64_max(cursor->index, segment->first);
     for (; cursor->index < u64_min(cursor->end, segment_effective_length(segment));
-         cursor->index++) {
+        cursor->index++) {
         *out = (struct segment_place){ 0 };
         enum status status = segment_find(segment, cursor->index, out);
 

@@ -54,7 +54,7 @@ void bench_load_destroy(struct bench_load *load);
 #define BENCH_BODIES   1024
 #define BENCH_ID_BYTES 34
 #define BENCH_NUMBERED "%s-%04X" /* the name of one of --topics, or of its group */
-#define BENCH_CODE_OK  20000 /* of the public protocol */
+#define BENCH_CODE_OK  20000     /* of the public protocol */
 
 /* The load's messages: 1,024 order events of about one KB of JSON each, made from a fixed seed, so
  * that every run and every peer gets the same bytes. A request is encoded once; a send patches the

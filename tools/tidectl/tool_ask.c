@@ -23,8 +23,8 @@ static const struct meta_node *node_at(const struct tool_view *view, uint32_t tu
     uint32_t count = 0;
 
     for (const struct meta_row *row = tool_view_next(view, META_TABLE_NODE, NULL);
-         row != NULL && count < ARRAY_COUNT(nodes);
-         row = tool_view_next(view, META_TABLE_NODE, row)) {
+        row != NULL && count < ARRAY_COUNT(nodes);
+        row = tool_view_next(view, META_TABLE_NODE, row)) {
         if (row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE)
             nodes[count++] = &row->node;
     }

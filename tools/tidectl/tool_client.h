@@ -20,10 +20,10 @@ struct tool_client_config {
 };
 
 struct tool_client_call {
-    const char *method;                     /* in: "SendMessage" */
-    const struct ProtobufCMessage *request; /* in, borrowed until the call started */
+    const char *method;                              /* in: "SendMessage" */
+    const struct ProtobufCMessage *request;          /* in, borrowed until the call started */
     const struct ProtobufCMessageDescriptor *answer; /* in: the type of what comes back */
-    uint64_t timeout_ms;                    /* in */
+    uint64_t timeout_ms;                             /* in */
     /* Each message of the answer that can be read, of that type; borrowed until return. */
     void (*on_message)(void *context, const void *message);
     void (*on_end)(struct tool_client_call *call); /* last touch */

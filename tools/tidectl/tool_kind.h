@@ -14,9 +14,7 @@ struct tool_kind {
 };
 
 #define TOOL_FLAG_INSTANCE                                                                         \
-    {                                                                                              \
-        "instance", 0, TOOL_FLAG_TEXT, "NAME", "name of the instance (default: default)"           \
-    }
+    { "instance", 0, TOOL_FLAG_TEXT, "NAME", "name of the instance (default: default)" }
 extern const struct tool_flag tool_kind_flags[]; /* that one alone */
 
 /* Makes tool->service and takes a view. Its instance is the one that the command names: by

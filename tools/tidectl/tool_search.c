@@ -123,7 +123,7 @@ int tool_search_run(struct tool_search *search)
         (struct kept_cursor *)mem_alloc(tool->mem, SHARDS_PER_INSTANCE_MAX * sizeof(*cursors));
     int code = step(search, search->shard, BYTES_NONE, cursors);
     for (uint32_t k = 0, done_count = 0; code == TOOL_DONE && done_count < SHARDS_PER_INSTANCE_MAX;
-         k = (k + 1) % SHARDS_PER_INSTANCE_MAX) {
+        k = (k + 1) % SHARDS_PER_INSTANCE_MAX) {
         done_count = cursors[k].size_bytes == 0 ? done_count + 1 : 0;
         if (done_count == 0)
             code = step(search, k, bytes_make(cursors[k].bytes, cursors[k].size_bytes), cursors);
@@ -225,7 +225,7 @@ static void name_of(const struct tool_meta *meta, enum meta_table table, uint64_
 {
     (void)text_format(out, TOOL_SEARCH_NAME_BYTES, "%s(deleted, id %" PRIu64 ")", prefix, id);
     for (const struct meta_row *row = tool_view_next(&meta->view, table, NULL); row != NULL;
-         row = tool_view_next(&meta->view, table, row)) {
+        row = tool_view_next(&meta->view, table, row)) {
         bool is_topic = table == META_TABLE_TOPIC;
         struct bytes name = is_topic ? row->topic.name : row->group.name;
 

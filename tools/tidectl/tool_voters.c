@@ -6,7 +6,7 @@
 #include "base/text.h"
 
 #define STANDING_MS 1000u
-#define LEADER_NS 3000000000u /* an election is over by then */
+#define LEADER_NS   3000000000u /* an election is over by then */
 
 enum status tool_voters_get(struct tool_meta *meta, uint64_t deadline_ns, struct voters_list *out)
 {

@@ -24,7 +24,7 @@
     SEND(1) SEND(2) SEND(3) GROUP("\"ordered\":true,\"max\":3,\"t0\":3000000,\"t1\":3000000")
 #define POLL(at)                                                                                   \
     "{\"f\":\"poll\",\"t0\":" #at "000000,\"t1\":" #at "500000,\"topic\":\"t\",\"group\":\"a\"}\n"
-#define DEAD(n)                   LINE("got", 90, n, 1, "\"topic\":\"%DLQ%a\",\"queue\":0")
+#define DEAD(n) LINE("got", 90, n, 1, "\"topic\":\"%DLQ%a\",\"queue\":0")
 
 static const struct {
     const char *name, *lines;

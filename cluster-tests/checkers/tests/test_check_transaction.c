@@ -10,9 +10,9 @@
 #define HALF(o)                                                                                    \
     "{\"f\":\"half\",\"o\":\"" o "\"," AT(1) "," OF                                                \
                                              ",\"key\":1,\"ms\":1000,\"every\":2000,\"max\":2}\n"
-#define END(f, o, s)  "{\"f\":\"half_" f "\",\"o\":\"" o "\"," AT(s) "," OF "}\n"
-#define REFUSED(f, s) "{\"f\":\"half_" f "\",\"o\":\"fail\",\"code\":40008," AT(s) "," OF "}\n"
-#define CHECK(s)      "{\"f\":\"check\"," AT(s) "," OF "}\n"
+#define END(f, o, s)     "{\"f\":\"half_" f "\",\"o\":\"" o "\"," AT(s) "," OF "}\n"
+#define REFUSED(f, s)    "{\"f\":\"half_" f "\",\"o\":\"fail\",\"code\":40008," AT(s) "," OF "}\n"
+#define CHECK(s)         "{\"f\":\"check\"," AT(s) "," OF "}\n"
 #define ASKED(client, s) "{\"f\":\"check\",\"key\":" #client "," AT(s) "," OF "}\n"
 #define LISTEN(client, from, to)                                                                   \
     "{\"f\":\"listen\",\"key\":" #client ",\"t0\":" #from "000000,\"t1\":" #to "000000}\n"

@@ -20,7 +20,7 @@
 #define SIM_VALUES_MAX    (1u << 18)
 
 #define SIM_ID_FORMAT "01AABBCCDDEEFF%04X%016llX" /* of a sender and a number */
-#define SIM_VALUE "v" /* the property of a message whose id is another one's, too */
+#define SIM_VALUE     "v" /* the property of a message whose id is another one's, too */
 
 #define SIM_DATE "20260101T000000Z" /* that all calls sign */
 
@@ -138,10 +138,10 @@ struct sim_clients {
     uint64_t next_value;
     uint64_t filtered_from; /* sim_filter.h: the first value for which all filters were live */
     uint64_t ordered_us;    /* sim_fifo.h: when the groups last became ordered */
-    bool only_drain; /* no new sends; everything is acknowledged */
-    bool is_noise;   /* bodies do not compress */
-    uint64_t think_ms; /* a producer's pause, on average; the option's at first */
-    char refusal[256]; /* the sentence of the last send that was refused */
+    bool only_drain;        /* no new sends; everything is acknowledged */
+    bool is_noise;          /* bodies do not compress */
+    uint64_t think_ms;      /* a producer's pause, on average; the option's at first */
+    char refusal[256];      /* the sentence of the last send that was refused */
     uint64_t sends_ok, acks_ok, got, last_news_ns;
     /* by value: answered ok, or seen by somebody (bit 0), done in group g (bit 1 + g) */
     uint8_t *values;

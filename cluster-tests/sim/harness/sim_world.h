@@ -12,9 +12,9 @@
 #include "net/tls_context.h"
 #include "storage/storage_node.h"
 
-#define SIM_NODES_OF_CLUSTER 19     /* with all spares */
-#define SIM_MACHINES         2      /* of clients */
-#define SIM_PUSH_PROXIED     2u     /* --push: clients are behind an HTTP/2 proxy */
+#define SIM_NODES_OF_CLUSTER 19 /* with all spares */
+#define SIM_MACHINES         2  /* of clients */
+#define SIM_PUSH_PROXIED     2u /* --push: clients are behind an HTTP/2 proxy */
 #define SIM_PROXY_RENEW_MS   60000u
 #define SIM_PUSH_MS          20000u /* a push delivery's invisible time */
 

@@ -562,7 +562,7 @@ void consume_wake(struct broker *broker, struct topic_id topic)
 {
     /* A poll that stays or parks again goes to the end of the list, so each is visited once. */
     for (uint64_t count = broker->metrics->poll_parked; count > 0 && broker->parked != NULL;
-         count--) {
+        count--) {
         struct consume_op *poll = broker->parked;
 
         if (topic.value == 0 || poll->topic.value == topic.value) {

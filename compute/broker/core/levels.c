@@ -36,7 +36,7 @@ void levels_begin(struct levels *levels, uint32_t level_count, uint32_t shard_ba
     levels->ask_count = 0;
     memset(levels->ends, 0, count * sizeof(levels->ends[0]));
     for (uint32_t level = level_count - (uint32_t)u64_min(count, level_count); level < level_count;
-         level++)
+        level++)
         levels->ends[(shard_base % count + level) % count] = (uint16_t)(level + 1);
 }
 

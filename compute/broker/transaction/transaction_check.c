@@ -372,7 +372,7 @@ static void errand_send(struct errand *errand, struct bytes answer)
     arena_init(&arena, broker->env->mem, ARENA_BYTES);
     for (uint32_t i = 0; i < TRANSACTION_CHECKS_MAX && topic != NULL &&
                          transaction_check_decode(&in, &check) == STATUS_OK;
-         i++) {
+        i++) {
         if (check_send(errand->producer, &arena, topic, &check) == STATUS_OK) {
             check.message = BYTES_NONE;
             errand->awaited = check.id;
@@ -609,7 +609,7 @@ void transaction_checks_fetch(struct broker *broker, struct instance_id id, uint
             producer->session->instance.value != id.value)
             continue;
         for (uint32_t i = due_index(dues, count, producer->client);
-             i < count && dues[i].client == producer->client; i++) {
+            i < count && dues[i].client == producer->client; i++) {
             const struct view_topic *topic = cluster_view_topic_by_id(broker->view, dues[i].topic);
 
             dues[i].topic.value = 0; /* the client's older streams need not fetch it again */

@@ -184,7 +184,7 @@ static void audience_tell(struct broker *broker, struct transaction_audience *au
 
         shard->is_wanted = false;
         for (uint32_t first = 0; is_told && first < audience->sender_count;
-             first += TRANSACTION_SENDERS_MAX)
+            first += TRANSACTION_SENDERS_MAX)
             report_send(broker, audience, number, first, wants_dues);
     }
 }

@@ -16,7 +16,7 @@
 /* The name of a Resource or a Broker, which may be absent. */
 #define GRPC_NAME(named) bytes_from_text((named) == NULL ? "" : (named)->name)
 
-#define GATEWAY_MARGIN_SEND_MS 200   /* an answer leaves this long before the client gives up */
+#define GATEWAY_MARGIN_SEND_MS 200 /* an answer leaves this long before the client gives up */
 #define GATEWAY_MARGIN_POLL_MS 500
 
 PB(Message);
@@ -86,9 +86,9 @@ struct grpc_gateway {
     struct grpc_op *ops;        /* all that live */
     struct grpc_op *spare;
     uint32_t op_count, spare_count;
-    struct grpc_repeat *repeats;            /* grpc_repeat.c's; NULL: nothing yet */
-    struct grpc_asker *askers;              /* grpc_attempt.c's; NULL: none yet */
-    struct grpc_reflection *reflection;     /* NULL: it was not needed yet */
+    struct grpc_repeat *repeats;        /* grpc_repeat.c's; NULL: nothing yet */
+    struct grpc_asker *askers;          /* grpc_attempt.c's; NULL: none yet */
+    struct grpc_reflection *reflection; /* NULL: it was not needed yet */
     struct grpc_health_watch *health_watches;
     uint32_t standard_count; /* open streams of grpc_standard.h */
     bool is_stopping;

@@ -55,8 +55,8 @@ struct remoting_tenant {
 };
 
 struct remoting {
-    struct broker *broker;     /* borrowed */
-    struct env *env;           /* borrowed */
+    struct broker *broker; /* borrowed */
+    struct env *env;       /* borrowed */
     struct remoting_peer *peers;
     uint32_t op_count;
     uint64_t held_bytes;

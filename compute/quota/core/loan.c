@@ -1,8 +1,8 @@
 /* See loan.h. */
 #include "compute/quota/core/loan.h"
 
-#define RAMP_MS   500u /* for other traffic to leave the part that is kept for repaying */
-#define REPORT_MS 60u  /* for the leader to hear that a loan is repaid */
+#define RAMP_MS   500u  /* for other traffic to leave the part that is kept for repaying */
+#define REPORT_MS 60u   /* for the leader to hear that a loan is repaid */
 #define PEAK_MS   5000u /* a peak of other traffic is remembered for up to so long */
 
 static uint32_t narrow(uint64_t value)

@@ -19,9 +19,9 @@ struct loan {
     uint64_t debt;     /* what is left of it, in thousandths of a unit */
     uint64_t taken_ms; /* 0: never */
     uint64_t repaid_ms;
-    uint32_t rate;      /* units a second that are repaid from repaid_ms on */
-    uint32_t rate_min;  /* that the leader keeps free; it may take a second to become free */
-    uint32_t low_rate;  /* the lowest rate lately: estimates expect that traffic to return */
+    uint32_t rate;     /* units a second that are repaid from repaid_ms on */
+    uint32_t rate_min; /* that the leader keeps free; it may take a second to become free */
+    uint32_t low_rate; /* the lowest rate lately: estimates expect that traffic to return */
     uint64_t low_until_ms;
     uint64_t busy_ms;   /* when the quota was last known to have a loan */
     uint64_t asking_ms; /* until then a request here wants the permit */

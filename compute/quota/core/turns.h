@@ -43,8 +43,8 @@ struct turn {
 /* All 0 is empty. */
 struct turns {
     uint32_t count;
-    uint64_t due_ms; /* the latest of all */
-    uint64_t rank;   /* the last that was given */
+    uint64_t due_ms;          /* the latest of all */
+    uint64_t rank;            /* the last that was given */
     uint64_t spread_until_ms; /* in: until then, other nodes count as lending too */
     struct turn at[TURNS_MAX];
 };

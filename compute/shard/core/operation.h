@@ -53,8 +53,8 @@ struct shard_waiter {
     uint64_t load_page;     /* 1 + position of an index page that may spare it that; 0: none */
     uint8_t kind, state;
     uint8_t page_load_count; /* since a block was last loaded for it */
-    bool is_one_block; /* those behind load_position are of no use to it */
-    bool is_resting;   /* its filter has used much of this turn: it goes on in a later one */
+    bool is_one_block;       /* those behind load_position are of no use to it */
+    bool is_resting;         /* its filter has used much of this turn: it goes on in a later one */
     enum status status;
 };
 
@@ -173,7 +173,7 @@ struct shard_receive {
     uint64_t bytes_max;               /* in: stop above it; at least one message; 0: 4 MiB */
     uint64_t invisible_ms;            /* in */
     struct filter filter;             /* in, borrowed until done */
-    struct shard_retry retry; /* in */
+    struct shard_retry retry;         /* in */
     /* in: a push delivery's client, which is renewed for while it lives, renew_ms_max in all;
      * 0: none */
     uint64_t client;
@@ -202,9 +202,9 @@ struct shard_receive {
  * message wakes one interest of a group. A hint, never a promise. shard_close() forgets interests
  * silently. */
 struct shard_interest {
-    struct group_id group;    /* in */
-    struct topic_id topic;    /* in */
-    struct filter filter;     /* in, borrowed while added */
+    struct group_id group;                          /* in */
+    struct topic_id topic;                          /* in */
+    struct filter filter;                           /* in, borrowed while added */
     void (*ready)(struct shard_interest *interest); /* in */
     void *context;
 
@@ -295,13 +295,13 @@ struct shard_pull {
     /* Status: OK (>= 1 message), NOT_FOUND (nothing, up to next_offset), INVALID (outside the
      * queue; next_offset is inside), OVERLOAD, ... */
     struct shard_op head;
-    struct topic_id topic;    /* in */
-    uint32_t queue;           /* in */
-    uint64_t offset;          /* in */
-    uint32_t message_max;     /* in: 1..RECEIVE_MESSAGES_MAX */
-    struct filter filter;     /* in, borrowed until done */
-    bool is_waiting;          /* in: for a message at `offset`, or for shard_pull_cancel() */
-    uint64_t next_offset; /* out: pull from there next; unless it is another failure */
+    struct topic_id topic; /* in */
+    uint32_t queue;        /* in */
+    uint64_t offset;       /* in */
+    uint32_t message_max;  /* in: 1..RECEIVE_MESSAGES_MAX */
+    struct filter filter;  /* in, borrowed until done */
+    bool is_waiting;       /* in: for a message at `offset`, or for shard_pull_cancel() */
+    uint64_t next_offset;  /* out: pull from there next; unless it is another failure */
     const struct record_message *messages; /* out: valid until done returns */
     uint32_t message_count;
 

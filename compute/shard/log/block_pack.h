@@ -47,7 +47,7 @@ struct block_unpack {
     uint64_t index;
     uint64_t base;
     bool is_indexed; /* in: each becomes a raw_block, while it is in the worker's cache */
-    uint32_t count;             /* out */
+    uint32_t count;  /* out */
     struct block_unpacked *out; /* out: BLOCK_UNPACK_MAX of them, made by the caller */
     enum status status; /* out: CORRUPT, VERSION, INVALID: of the block behind the count-th */
 };

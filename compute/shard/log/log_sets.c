@@ -135,7 +135,7 @@ bool log_sets_follow(const struct log_sets *sets, struct meta_segment *segment)
         return false;
     for (uint8_t i = 0; i < REPLICAS_MAX; i++) {
         if (!uuid_equal(segment->replicas[i], set->replicas[i]))
-            segment->lost_without &= (uint8_t) ~(1u << i);
+            segment->lost_without &= (uint8_t)~(1u << i);
         segment->replicas[i] = set->replicas[i];
     }
     segment->set_index = set->set_index;

@@ -40,8 +40,8 @@ struct storage_link {
     uint64_t held_ns;       /* since then */
     struct append_rounds rounds;
     struct env_timer timer;
-    uint64_t timer_at_ns; /* 0: off */
-    uint64_t tidy_ns;     /* until then rolls that no client waits for have had their turn */
+    uint64_t timer_at_ns;    /* 0: off */
+    uint64_t tidy_ns;        /* until then rolls that no client waits for have had their turn */
     struct uuid silent_node; /* the last that did not answer a fence or a read in time */
     uint64_t silent_until_ns;
 };

@@ -63,8 +63,8 @@ struct fake {
     /* Of blocks that are not trimmed: from there on a node is nearly full, and full. 0: never. */
     uint64_t nearly_full_bytes, full_bytes;
     uint32_t full_count; /* appends that ended FULL */
-    uint32_t full_node; /* one alone is nearly full; 0: none, else 1 + replica */
-    bool is_cut;        /* storage says it cut a tail at boot */
+    uint32_t full_node;  /* one alone is nearly full; 0: none, else 1 + replica */
+    bool is_cut;         /* storage says it cut a tail at boot */
     uint8_t health;
     uint32_t lose_in_thousand; /* calls that end DISCONNECTED, with or without their effect */
     uint32_t delay_us_max;

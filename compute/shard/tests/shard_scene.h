@@ -27,10 +27,10 @@ struct scene {
     uint8_t ack_quorum;
     uint64_t retention_ms, lite_ttl_ms;
     uint64_t drift_ms, lost_count; /* see shard_options */
-    uint32_t format; /* the cluster's; 0: the first */
-    uint64_t lives;  /* of the storage nodes, together; 0: nobody knows */
+    uint32_t format;               /* the cluster's; 0: the first */
+    uint64_t lives;                /* of the storage nodes, together; 0: nobody knows */
     bool has_spare;
-    uint32_t left; /* bits of those that a spare came for, the first time */
+    uint32_t left;      /* bits of those that a spare came for, the first time */
     uint32_t misplaced; /* bits of those that a further zone has a spare for */
     uint32_t alike_count;
     bool is_serving, is_over, is_closed;

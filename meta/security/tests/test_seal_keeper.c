@@ -117,7 +117,7 @@ Test(seal_keeper, a_sole_voter_without_its_key)
 static void run_for(struct voters_fixture *three, uint64_t ms)
 {
     for (uint64_t until_ns = env_sim_now_ns(three->world) + ms * 1000000u;
-         env_sim_now_ns(three->world) < until_ns;)
+        env_sim_now_ns(three->world) < until_ns;)
         voters_fixture_step(three);
 }
 

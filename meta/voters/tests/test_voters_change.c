@@ -46,7 +46,7 @@ static void run_for(struct voters_fixture *fixture, uint64_t seconds)
 static void work(struct voters_fixture *fixture, unsigned count)
 {
     for (unsigned until = fixture->acked + fixture->barriers + count;
-         fixture->acked + fixture->barriers < until;) {
+        fixture->acked + fixture->barriers < until;) {
         cr_assert_lt(fixture->op_count, VOTERS_OPS_MAX, "nothing is answered");
         voters_fixture_issue(fixture, 1);
         UNTIL(fixture, fixture->inflight == 0);

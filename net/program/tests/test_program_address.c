@@ -10,9 +10,7 @@ struct settings {
 };
 
 #define TEXT(name, field, value)                                                                   \
-    {                                                                                              \
-        name, CONFIG_TYPE_TEXT, offsetof(struct settings, field), 0, 0, 0, value, ""               \
-    }
+    { name, CONFIG_TYPE_TEXT, offsetof(struct settings, field), 0, 0, 0, value, "" }
 
 static bool has_ipv6;
 

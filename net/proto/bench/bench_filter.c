@@ -7,11 +7,8 @@
 #include "base/assert.h"
 #include "net/proto/filter.h"
 
-#define RATE_MIN 1000000
-#define PROPERTY(key, value)                                                                       \
-    {                                                                                              \
-        BYTES_LITERAL(key), BYTES_LITERAL(value)                                                   \
-    }
+#define RATE_MIN             1000000
+#define PROPERTY(key, value) { BYTES_LITERAL(key), BYTES_LITERAL(value) }
 
 static const char *const expressions[] = { "region = 'Hangzhou'", "price > 30.5",
     "TAGS IS NOT NULL AND TAGS IN ('created', 'paid', 'shipped')",

@@ -8,12 +8,7 @@
 #include "net/proto/filter.h"
 
 #define PROPERTY(key, value)                                                                       \
-    {                                                                                              \
-        { (const uint8_t *)(key), sizeof(key) - 1 },                                               \
-        {                                                                                          \
-            (const uint8_t *)(value), sizeof(value) - 1                                            \
-        }                                                                                          \
-    }
+    { { (const uint8_t *)(key), sizeof(key) - 1 }, { (const uint8_t *)(value), sizeof(value) - 1 } }
 
 enum truth { NO, YES, UNKNOWN, FAILS };
 

@@ -179,7 +179,7 @@ static bool batch_fill(struct backup_restore *restore, struct backup_dir_file *f
     part->chain_prev = to->chain;
     for (part->count = 0; to->next < length && part->count < BATCH_BLOCKS &&
                           used_bytes < backup_pace_step_bytes(&restore->pace);
-         part->count++) {
+        part->count++) {
         if (backup_dir_file_next(file) != STATUS_OK ||
             file->header.base + file->header.index != to->base + to->next)
             return false;

@@ -186,7 +186,7 @@ static bool judge_compute(struct health_judge *judge)
     uint32_t there_count = 0;
 
     for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
-         node++) {
+        node++) {
         if (node->row.role != META_ROLE_COMPUTE)
             continue;
         there_count += health_is_there(node);

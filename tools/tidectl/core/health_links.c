@@ -57,7 +57,7 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
     char peers[NAMES_BYTES] = "";
 
     for (const struct health_node *peer = facts->nodes;
-         own_count > 0 && peer < facts->nodes + facts->node_count; peer++) {
+        own_count > 0 && peer < facts->nodes + facts->node_count; peer++) {
         if (!is_cut(node, peer))
             continue;
         uint32_t peer_count = cut_count(facts, peer);
@@ -74,7 +74,7 @@ static void judge_node(struct health_judge *judge, const struct health_node *nod
     if (own_count > 0 || !facts->has_leader || judge->is_stale || !health_is_unheard(node))
         return;
     for (first = facts->nodes;
-         first + 1 < facts->nodes + facts->node_count && first->row.role != META_ROLE_META;)
+        first + 1 < facts->nodes + facts->node_count && first->row.role != META_ROLE_META;)
         first++;
     say_cut(judge, node, "the metadata leader", first);
 }

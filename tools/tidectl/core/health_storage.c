@@ -143,7 +143,7 @@ static void judge_number(struct health_judge *judge)
     struct health_finding *finding;
 
     for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
-         node++) {
+        node++) {
         member_count += is_storage(node) && !meta_node_is_leaving(&node->row);
         if (takes_blocks(node) && health_is_unheard(node) && !unheard_counts)
             unheard = node;
@@ -208,7 +208,7 @@ struct shortage {
 static bool has_taker(const struct health_facts *facts, const struct meta_segment *segment)
 {
     for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
-         node++) {
+        node++) {
         if (takes_blocks(node) && node->row.state == META_NODE_ACTIVE &&
             !meta_node_is_leaving(&node->row) && meta_segment_place(segment, node->row.uuid) < 0)
             return true;

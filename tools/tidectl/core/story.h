@@ -63,7 +63,7 @@ struct story {
     struct bytes id; /* borrowed */
     struct story_event *events;
     uint32_t event_count;
-    bool is_cut; /* there were more events or copies than are kept */
+    bool is_cut;                              /* there were more events or copies than are kept */
     char lite_topic[LITE_NAME_BYTES_MAX + 1]; /* empty: none */
 
     /* private */

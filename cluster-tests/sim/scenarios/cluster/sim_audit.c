@@ -6,10 +6,10 @@
 #include "meta/state/store/store.h"
 #include "net/proto/events.h"
 
-#define MS       UINT64_C(1000000)
-#define PAUSE_MS 20u
+#define MS            UINT64_C(1000000)
+#define PAUSE_MS      20u
 #define BEHIND_MS_MAX 10000u /* C20: then a voter has what was answered */
-#define CALL_MS  1500u /* some calls are given up, with their outcome unknown */
+#define CALL_MS       1500u  /* some calls are given up, with their outcome unknown */
 
 /* ---- the operator ---------------------------------------------------------------------------- */
 

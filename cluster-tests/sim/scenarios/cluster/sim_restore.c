@@ -385,7 +385,7 @@ static void plan_rows(
     struct sim_restore *restore, enum meta_table table, enum meta_command_type type)
 {
     for (struct kept_row *kept = restore->saved; kept < restore->saved + restore->saved_count;
-         kept++) {
+        kept++) {
         if (kept->row.table != table)
             continue;
         struct meta_row *row = &step_add(restore, type)->command.row;
@@ -505,7 +505,7 @@ static void append(struct sim_restore *restore, const struct step *step)
     memcpy(part.replicas, restore->placed.replicas, sizeof(part.replicas));
     for (; part.blocks.size_bytes < BATCH_BYTES &&
            block_verify(rest, &header, &block_bytes) == STATUS_OK;
-         rest = bytes_after(rest, block_bytes)) {
+        rest = bytes_after(rest, block_bytes)) {
         if (header.index < restore->length) {
             part.first++;
             part.chain_prev = header.chain;
@@ -662,7 +662,7 @@ static void on_hours(struct meta_client_call *call)
            bill_take_text(&in, BILL_ROW_BYTES_MAX, &row) == STATUS_OK &&
            ledger_hour_decode(row, hour) == STATUS_OK) {
         for (const struct ledger_range *range = hour->ranges;
-             range < hour->ranges + hour->range_count; range++) {
+            range < hour->ranges + hour->range_count; range++) {
             restore->is_billed = true;
             if (range->from < restore->logs[range->shard - restore->first_shard].end)
                 (void)text_format(restore->why, sizeof(restore->why),

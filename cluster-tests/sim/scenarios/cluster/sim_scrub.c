@@ -5,12 +5,12 @@
 #include "cluster-tests/sim/harness/sim_nemesis.h"
 #include "net/proto/disk.h"
 
-#define MS        1000000ull
-#define PERIOD_MS 4000u
-#define ROT_TRIES 12u
+#define MS         1000000ull
+#define PERIOD_MS  4000u
+#define ROT_TRIES  12u
 #define ROT_US_MAX 1500000u
-#define SCRUB_MS  300000u
-#define QUIET_MS  15000u /* what a start has found is fetched after ten seconds */
+#define SCRUB_MS   300000u
+#define QUIET_MS   15000u /* what a start has found is fetched after ten seconds */
 
 struct call {
     struct rpc_call rpc;

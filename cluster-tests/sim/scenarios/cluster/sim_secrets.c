@@ -277,7 +277,7 @@ static void upgrade(struct sim_secrets *secrets)
     for (uint32_t ms = 0; secrets->serial <= SIM_SECRETS_USERS && ms < PATIENCE_MS; ms++)
         wait_ms(world, 1);
     for (uint32_t ms = 0;
-         sim_operator_command(secrets->op, &row, META_CLUSTER_FINALIZE) != STATUS_OK; ms += 100) {
+        sim_operator_command(secrets->op, &row, META_CLUSTER_FINALIZE) != STATUS_OK; ms += 100) {
         if (ms >= PATIENCE_MS) {
             wrong(secrets, "finalize is refused: %.150s", secrets->op->text);
             return;

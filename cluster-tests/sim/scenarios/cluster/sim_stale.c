@@ -316,7 +316,7 @@ static const struct metadata_node *sound_leader(struct sim_world *world)
         wait_ms(world, 100);
         leader = NULL;
         for (const struct sim_node *node = world->nodes; node < world->nodes + world->count;
-             node++) {
+            node++) {
             if (serving(node) != NULL && node->voter->reconcile.is_leading &&
                 witness_vouches(&node->voter->witnesses.standing))
                 leader = node->voter;

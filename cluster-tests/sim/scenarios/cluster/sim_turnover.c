@@ -304,7 +304,7 @@ void sim_turnover_heal(struct sim_turnover *turnover)
     while (turnover->is_calling)
         wait_ms(turnover, 1);
     for (uint32_t tries = 0;
-         lost != NULL && *state_of(turnover, lost) == SIM_TURNOVER_LOST && tries < 100; tries++) {
+        lost != NULL && *state_of(turnover, lost) == SIM_TURNOVER_LOST && tries < 100; tries++) {
         const struct meta_command command = about(META_NODE_REMOVE, lost);
 
         (void)sim_operator_command(turnover->op, &command.row, command.type);

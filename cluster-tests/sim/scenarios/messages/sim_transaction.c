@@ -15,7 +15,7 @@
 #define SILENCE_MS_MAX 4000u
 #define END_MS_MAX     120000u
 #define QUIET_MS       3000u /* no node has had an open one for so long: their gauges are late */
-#define SETTLE_MS      500u /* by then its node has reported a stream to all owners */
+#define SETTLE_MS      500u  /* by then its node has reported a stream to all owners */
 #define OTHER_SERVICE  SIM_MACHINES /* the index of its stream */
 #define CLIENT_ID      "producer@%llu"
 #define NEVER          UINT32_MAX
@@ -40,8 +40,8 @@ struct stream {
     struct sim_machine *machine;
     struct grpc_client_call *call; /* NULL: none */
     struct env_timer timer;
-    uint64_t until_ns; /* of the call, or of the silence */
-    uint64_t client;   /* the number in its client id */
+    uint64_t until_ns;                /* of the call, or of the silence */
+    uint64_t client;                  /* the number in its client id */
     uint32_t compute, compute_starts; /* the node that has the call, and its life */
     bool is_answered;                 /* the node has taken its settings */
     uint64_t usable_us, looked_us;    /* it could take checks between these times; 0: it cannot */

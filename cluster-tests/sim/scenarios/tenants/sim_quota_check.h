@@ -55,9 +55,9 @@ struct sim_quota_figures {
     uint64_t refusals_calm;    /* no fault could have excused them */
     uint64_t refusals_excused; /* at most 80 % were offered */
     uint64_t loans;
-    uint64_t loans_judged;     /* of those above the limit: no fault came before the next one */
-    uint64_t changes;          /* of thresholds */
-    uint64_t changes_unseen;   /* their rows were missed: only the history's chain is judged */
+    uint64_t loans_judged;   /* of those above the limit: no fault came before the next one */
+    uint64_t changes;        /* of thresholds */
+    uint64_t changes_unseen; /* their rows were missed: only the history's chain is judged */
 };
 
 struct sim_quota_check {

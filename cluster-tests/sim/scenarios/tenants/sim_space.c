@@ -68,7 +68,7 @@ static uint64_t disk_bytes(struct story *story)
         if (node->env == NULL || node->has_stopped || storage_node_not_ready(node->storage) != NULL)
             continue;
         for (const struct segment *segment = storage_node_store(node->storage)->table.segments;
-             segment != NULL; segment = (const struct segment *)segment->hh.next)
+            segment != NULL; segment = (const struct segment *)segment->hh.next)
             sum_bytes += segment->is_deleted ? 0 : segment_stored_bytes(segment);
         most_bytes = u64_max(most_bytes, sum_bytes);
     }
@@ -147,7 +147,7 @@ static uint64_t lag_of_page(char *page)
     char *rest;
 
     for (char *line = strtok_r(page, "\n", &rest); line != NULL;
-         line = strtok_r(NULL, "\n", &rest)) {
+        line = strtok_r(NULL, "\n", &rest)) {
         const char *last = strrchr(line, ' ');
 
         if (strncmp(line, name, strlen(name)) == 0 && strstr(line, "topic=\"t0\"") != NULL &&
@@ -200,7 +200,7 @@ static uint64_t fill(struct story *story, uint32_t topic, uint64_t size_bytes)
 
     set_clients(story, SIM_PRODUCER, topic, true);
     for (uint64_t ms = 0; ms < FILL_MS_MAX && disk_bytes(story) < before_bytes + size_bytes;
-         ms += 20)
+        ms += 20)
         wait_ms(story, 20);
     if (topic == JUNK_TOPIC) /* the instance is awake now; 0 if the other topic comes later */
         story->lag = scraped_lag(story);

@@ -159,7 +159,7 @@ Test(grpc_lite, who_polls_the_virtual_broker_is_served_in_order)
 
     finalize();
     cr_assert_eq(send_two(with_name("a"), NULL), 20000);
-    broker.name = (char *)(uintptr_t) "virtual-broker";
+    broker.name = (char *)(uintptr_t)"virtual-broker";
     request->message_queue->broker = &broker;
     request->message_queue->id = -1;
     cr_assert_eq(code_of("ReceiveMessage", &request->base), 20000);

@@ -129,7 +129,7 @@ Test(grpc_ordered, push_consumers_that_would_overtake_get_one_message_at_a_time)
         if (cases[i].has_attempt_id) {
             request->has_attempt_id_case =
                 V2_ENUM(RECEIVE_MESSAGE_REQUEST__HAS_ATTEMPT_ID_ATTEMPT_ID);
-            request->attempt_id = (char *)(uintptr_t) "one";
+            request->attempt_id = (char *)(uintptr_t)"one";
         }
         request->long_polling_timeout = make_duration(&r, 200);
         ask_start(&r, &asked, "ReceiveMessage", &request->base, &caller, 3000);

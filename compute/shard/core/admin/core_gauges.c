@@ -38,7 +38,7 @@ bool core_gauges_step(struct shard_core *core, struct state_key *at, uint32_t *l
 
     core_interest_on_time(core);
     for (uint32_t i = shard_state_queue_index(state, (struct topic_id){ at->topic }, at->queue);
-         i < state->queue_count; i++) {
+        i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
 
         if (!step_queue(core, queue, at, left, visit, context))

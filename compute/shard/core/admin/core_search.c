@@ -34,7 +34,7 @@ struct search {
     bool is_surveying;
     struct search_place surveyed; /* the queue where the survey goes on */
     uint64_t time_floor;          /* by time: all blocks before it are too old */
-    bool is_past_begin; /* by time: no index page moves it any more */
+    bool is_past_begin;           /* by time: no index page moves it any more */
     struct search_query query;
     struct search_cursor cursor;
     struct search_effort effort;
@@ -268,7 +268,7 @@ static bool time_find_begin(struct search *search, struct topic_id topic, struct
     bool is_known = true;
 
     for (uint32_t i = shard_state_queue_index(state, topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+        i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
         if (!has_time(search, state->queues[i]))
             continue;
         struct message_spot spot =
@@ -515,7 +515,7 @@ static enum status survey(struct search *search)
 
     for (uint32_t i =
              shard_state_queue_index(state, search->surveyed.topic, search->surveyed.queue);
-         i < state->queue_count; i++) {
+        i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
         const struct queue_index_entry *first = queue_index_first(&queue->index);
 

@@ -47,7 +47,7 @@ void core_tally_each(struct shard_core *core, core_tally_visit visit, void *cont
     }
     core->tally_count = 0;
     for (uint32_t i = shard_state_queue_index(state, topic_half((struct topic_id){ 0 }), 0);
-         i < state->queue_count && topic_is_half(state->queues[i]->topic); i++) {
+        i < state->queue_count && topic_is_half(state->queues[i]->topic); i++) {
         const struct shard_queue *queue = state->queues[i];
 
         if (queue->halves != NULL)

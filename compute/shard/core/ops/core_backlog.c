@@ -10,7 +10,7 @@ struct backlog_hindmost core_backlog_hindmost(
     struct backlog_hindmost found = { .position = position };
 
     for (uint32_t i = shard_state_queue_index(state, work->op->topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == work->op->topic.value; i++) {
+        i < state->queue_count && state->queues[i]->topic.value == work->op->topic.value; i++) {
         const struct shard_queue *queue = state->queues[i];
         struct consumption *group = shard_state_group(queue, work->op->group);
 

@@ -17,7 +17,7 @@
 
 #include "compute/shard/core/ops/shard_core.h"
 
-#define CORE_DEAD_LATER_MS  10000u /* while there is no space for messages */
+#define CORE_DEAD_LATER_MS 10000u /* while there is no space for messages */
 
 struct receive_taken {
     struct raw_block *block; /* a reference */
@@ -56,8 +56,8 @@ struct receive_work {
     struct shard_receive *op; /* borrowed */
     bool is_cancelled;
     bool is_started;
-    bool is_cold;           /* begins with `walk_queue`, which an earlier receive passed over */
-    enum status failure;    /* of a queue that was passed over */
+    bool is_cold;        /* begins with `walk_queue`, which an earlier receive passed over */
+    enum status failure; /* of a queue that was passed over */
     /* How far a walk came that stopped for a load: the blocks behind it may be gone by the next
      * call. */
     bool has_walk;
@@ -65,16 +65,16 @@ struct receive_work {
     struct message_walk walk;
     uint64_t visible_at_ms; /* of what it takes, the earliest */
     uint64_t renew_until_ms;
-    bool has_more;       /* due deliveries that were not looked at */
+    bool has_more;        /* due deliveries that were not looked at */
     bool waits_for_fresh; /* the block at its load_position has fresh messages */
-    bool is_throttled;   /* the allowance stopped it */
-    bool is_paused;      /* the budget for filters stopped it */
-    bool has_left;       /* it has met messages that wait for a filter */
-    bool has_released;   /* it has freed lanes of a group that is no longer ordered */
-    uint32_t bury_left;  /* dead letters that may still be written in this call */
-    uint64_t bytes;      /* taken so far */
-    uint32_t scan_left;  /* messages that may still be looked at in this call */
-    uint64_t expired_ms; /* older ones are passed over */
+    bool is_throttled;    /* the allowance stopped it */
+    bool is_paused;       /* the budget for filters stopped it */
+    bool has_left;        /* it has met messages that wait for a filter */
+    bool has_released;    /* it has freed lanes of a group that is no longer ordered */
+    uint32_t bury_left;   /* dead letters that may still be written in this call */
+    uint64_t bytes;       /* taken so far */
+    uint32_t scan_left;   /* messages that may still be looked at in this call */
+    uint64_t expired_ms;  /* older ones are passed over */
     uint64_t filter_id;
     /* The group's live filters, and the receive's among them. Borrowed for one call, or NULL. */
     struct filter_set *filters;

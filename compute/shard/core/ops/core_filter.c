@@ -75,7 +75,7 @@ bool core_filter_restate(struct shard_core *core, bool is_begin)
         return false;
     }
     for (uint32_t i = filter_sets_index(sets, sets->restate_topic, sets->restate_group);
-         sets->is_restating && i < sets->count; i++) {
+        sets->is_restating && i < sets->count; i++) {
         const struct filter_set *set = sets->at[i];
 
         sets->restate_topic = set->topic;
@@ -175,7 +175,7 @@ static void replace_oldest(struct shard_core *core, struct filter_set *set)
 static bool has_begun(const struct shard_state *state, struct topic_id topic, struct group_id group)
 {
     for (uint32_t i = shard_state_queue_index(state, topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+        i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
         if (shard_state_group(state->queues[i], group) != NULL)
             return true;
     }

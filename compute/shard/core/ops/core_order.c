@@ -188,7 +188,7 @@ static bool has_cache_left(const struct visit *visit)
     struct topic_id topic = visit->queue->topic;
 
     for (uint32_t i = shard_state_queue_index(state, topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+        i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
         const struct consumption *group =
             shard_state_consumption(state, visit->group->group, topic, state->queues[i]->queue);
         const struct order *order = group == NULL ? NULL : group->order;
@@ -496,9 +496,9 @@ static enum status take_free(struct visit *visit)
     uint32_t left = (uint32_t)u64_min(order->free_count, SHARD_SCAN_MAX);
     visit->scan_left = u32_max(visit->scan_left, SCAN_MIN);
     for (struct order_lane *lane = order->free, *next;
-         left > 0 && wants_more(visit->work) && batch_space(visit) > 0 &&
-         visit->miss_count < MISSES_MAX;
-         lane = next, left--) {
+        left > 0 && wants_more(visit->work) && batch_space(visit) > 0 &&
+        visit->miss_count < MISSES_MAX;
+        lane = next, left--) {
         uint64_t key = lane->key;
         enum status before = visit->work->failure;
 
@@ -721,7 +721,7 @@ static enum status each_repeated_in(
         return STATUS_OK;
     const struct order_table *table = &group->order->attempts;
     for (uint32_t k = order_table_index(table, attempt_id);
-         k < table->count && table->slots[k].key == attempt_id && count < ARRAY_COUNT(lanes); k++)
+        k < table->count && table->slots[k].key == attempt_id && count < ARRAY_COUNT(lanes); k++)
         lanes[count++] = table->slots[k].lane;
     struct visit visit = visit_make(core, work, group);
     for (uint32_t k = 0; k < count && wants_more(work); k++)
@@ -738,12 +738,12 @@ static enum status each_repeated(struct shard_core *core, struct receive_work *w
         lite_state_subscriber(state, op->topic, op->group, op->filter.lite_client);
 
     for (const struct lite_subscription *at = lite == NULL ? NULL : lite->subscriptions; at != NULL;
-         at = at->next)
+        at = at->next)
         TRY(each_repeated_in(core, work, lite_state_turn(at), step));
     for (uint32_t i = shard_state_queue_index(state, op->topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == op->topic.value &&
-         state->queues[i]->queue < LITE_QUEUE_FIRST;
-         i++)
+        i < state->queue_count && state->queues[i]->topic.value == op->topic.value &&
+        state->queues[i]->queue < LITE_QUEUE_FIRST;
+        i++)
         TRY(each_repeated_in(core, work,
             shard_state_consumption(state, op->group, op->topic, state->queues[i]->queue), step));
     return STATUS_OK;

@@ -7,12 +7,12 @@
 #include "compute/shard/core/ops/core_send.h"
 #include "compute/shard/core/admin/core_tally.h"
 
-#define CHECK_BYTES_MAX (1u << 20) /* of the messages in one answer; at least one */
-#define TRIES_MAX       64u        /* of one message within a minute, each rolled back */
-#define CARRY_MAX       64u        /* in one call */
-#define ARENA_BYTES_MAX (1u << 20) /* keys' and properties' slices */
+#define CHECK_BYTES_MAX   (1u << 20) /* of the messages in one answer; at least one */
+#define TRIES_MAX         64u        /* of one message within a minute, each rolled back */
+#define CARRY_MAX         64u        /* in one call */
+#define ARENA_BYTES_MAX   (1u << 20) /* keys' and properties' slices */
 #define BACKOFF_INTERVALS 4u         /* check intervals: two minutes by default */
-#define REPORT_MS_MAX   1000u      /* between two reports of a gateway */
+#define REPORT_MS_MAX     1000u      /* between two reports of a gateway */
 
 /* ---- finding --------------------------------------------------------------------------------- */
 
@@ -544,11 +544,11 @@ enum status core_ask_transaction_list(struct shard_core *core, struct ask_work *
     TRY(transaction_list_decode(work->request, &list));
     struct topic_id from = topic_half(list.from.topic);
     for (uint32_t i = shard_state_queue_index(&core->state, from, list.from.queue);
-         (queue = queue_next(&core->state, list.topic, &i)) != NULL;) {
+        (queue = queue_next(&core->state, list.topic, &i)) != NULL;) {
         bool is_first = queue->topic.value == from.value && queue->queue == list.from.queue;
 
         for (uint32_t k = is_first ? half_set_index(queue->halves, list.from.number) : 0;
-             k < queue->halves->count && count < TRANSACTION_LINES_MAX; k++) {
+            k < queue->halves->count && count < TRANSACTION_LINES_MAX; k++) {
             if (list.from.tag != 0 && queue->halves->open[k].tag != list.from.tag)
                 continue;
             answer_open(work, queue, &queue->halves->open[k]);
@@ -604,7 +604,7 @@ uint64_t core_transaction_lowest(const struct shard_state *state)
 static enum status carry_queue(
     struct shard_core *core, const struct shard_queue *queue, uint64_t position, uint32_t *left)
 {
-    for (uint32_t k = 0; k<queue->halves->count && * left> 0; k++) {
+    for (uint32_t k = 0; k < queue->halves->count && *left > 0; k++) {
         const struct half *half = &queue->halves->open[k];
         struct message_cursor cursor;
 
@@ -633,7 +633,7 @@ enum status core_transaction_carry(struct shard_core *core, uint64_t end, uint64
         if (left == 0)
             return STATUS_AGAIN;
         for (uint32_t i = 0;
-             (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
+            (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;) {
             enum status status = carry_queue(core, queue, position, &left);
 
             if (status == STATUS_AGAIN)

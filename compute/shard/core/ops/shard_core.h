@@ -13,31 +13,31 @@
 #include "compute/shard/core/operation.h"
 #include "compute/shard/core/ops/timer_merge.h"
 
-#define SHARD_PENDING_BYTES_DEFAULT    (32u << 20)
-#define SHARD_CACHE_BYTES_DEFAULT      (32u << 20)
-#define SHARD_UNACKED_DEFAULT          20000u
+#define SHARD_PENDING_BYTES_DEFAULT      (32u << 20)
+#define SHARD_CACHE_BYTES_DEFAULT        (32u << 20)
+#define SHARD_UNACKED_DEFAULT            20000u
 #define SHARD_LITE_TOPICS_DEFAULT        25000u
 #define SHARD_LITE_SUBSCRIPTIONS_DEFAULT 100000u
-#define SHARD_SEGMENT_BYTES_DEFAULT    (256u << 20)
-#define SHARD_TROUBLE_MS_DEFAULT       30000u
-#define SHARD_CHECKPOINT_BYTES_DEFAULT (8u << 20)
+#define SHARD_SEGMENT_BYTES_DEFAULT      (256u << 20)
+#define SHARD_TROUBLE_MS_DEFAULT         30000u
+#define SHARD_CHECKPOINT_BYTES_DEFAULT   (8u << 20)
 #define SHARD_INDEX_ENTRIES_DEFAULT      131072u
-#define SHARD_COMPRESS_INLINE_DEFAULT  (16u << 10)
-#define SHARD_FIRST_CHECK_MS_DEFAULT   6000u
-#define SHARD_CHECK_MS_DEFAULT         30000u
-#define SHARD_CHECK_COUNT_DEFAULT      15u
+#define SHARD_COMPRESS_INLINE_DEFAULT    (16u << 10)
+#define SHARD_FIRST_CHECK_MS_DEFAULT     6000u
+#define SHARD_CHECK_MS_DEFAULT           30000u
+#define SHARD_CHECK_COUNT_DEFAULT        15u
 /* Message ids do not compress, and there are as many as messages: a checkpoint that has them comes
  * less often. */
 #define SHARD_IDS_CHECKPOINT_SHARE 64u
 /* A block is a page of the journal at least, and a next owner reads them all: few messages a second
  * make a short log that takes long. */
-#define SHARD_BLOCK_LOG_BYTES 4096u
+#define SHARD_BLOCK_LOG_BYTES  4096u
 #define SHARD_SCAN_MAX         2048u      /* messages looked at before the loop gets its turn */
 #define SHARD_ANSWER_BYTES_MAX (8u << 20) /* for the lists of an answer's messages */
-#define SHARD_YOUNG_MS        3600000u
-#define SHARD_UNREADABLE_MS   5000u
-#define SHARD_AHEAD_MS        60000u /* more than that is no drift of clocks */
-#define SHARD_CANCEL_MS       1000u  /* what nobody waits for is visible again after it */
+#define SHARD_YOUNG_MS         3600000u
+#define SHARD_UNREADABLE_MS    5000u
+#define SHARD_AHEAD_MS         60000u /* more than that is no drift of clocks */
+#define SHARD_CANCEL_MS        1000u  /* what nobody waits for is visible again after it */
 
 struct core_client {
     uint64_t id;
@@ -116,14 +116,14 @@ struct shard_core {
     struct shard_limits limits; /* resolved: no zero */
     struct shard_state state;
     struct raw_cache cache;
-    uint64_t now_ms;        /* the log's time: never falls, but by shard_core_set_back() */
-    uint64_t ahead_ms;      /* it is so far ahead of cluster time */
-    uint64_t clock_ms;      /* cluster time when `ahead_ms` was looked at last; 0: not yet */
-    uint64_t cluster_ms;    /* the leader's time now: timers go by it; it may fall a little */
+    uint64_t now_ms;          /* the log's time: never falls, but by shard_core_set_back() */
+    uint64_t ahead_ms;        /* it is so far ahead of cluster time */
+    uint64_t clock_ms;        /* cluster time when `ahead_ms` was looked at last; 0: not yet */
+    uint64_t cluster_ms;      /* the leader's time now: timers go by it; it may fall a little */
     const uint64_t *drift_ms; /* borrowed: see shard_options */
-    const uint32_t *format; /* borrowed: see shard_options */
-    uint64_t retention_ms;  /* 0: for ever */
-    uint64_t kept_ms;       /* the time that retention goes by: shard_core_keep(); 0: now */
+    const uint32_t *format;   /* borrowed: see shard_options */
+    uint64_t retention_ms;    /* 0: for ever */
+    uint64_t kept_ms;         /* the time that retention goes by: shard_core_keep(); 0: now */
     uint64_t kept_at_ns;
     uint64_t slept_to_ms; /* it came so far while the shard slept, which is no pause */
     uint64_t carry_below; /* a trim waits for what is held below this position: hold.h */

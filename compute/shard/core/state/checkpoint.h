@@ -20,7 +20,7 @@
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/shard_state.h"
 
-#define CHECKPOINT_PART_BYTES (256u << 10) /* an object that is larger has a part of its own */
+#define CHECKPOINT_PART_BYTES      (256u << 10) /* an object that is larger has a part of its own */
 #define CHECKPOINT_QUEUE_BYTES_MAX (148 + QUEUE_INDEX_LINKED_BYTES_MAX * QUEUE_INDEX_ENTRIES_MAX)
 
 static_assert(CHECKPOINT_QUEUE_BYTES_MAX < RECORD_PART_BYTES_MAX, "a queue fits");

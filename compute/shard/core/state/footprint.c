@@ -280,7 +280,7 @@ void footprint_encode(
     const struct footprint *at = *next == NULL ? table->all : *next;
 
     for (; at != NULL && out->used_bytes + ENCODED_BYTES_MAX <= RECORD_PAGES_BYTES_MAX;
-         at = next_of(at)) {
+        at = next_of(at)) {
         writer_varint(out, at->key.topic.value);
         writer_varint(out, at->key.group.value);
         writer_varint(out, at->run_count);

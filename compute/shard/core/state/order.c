@@ -353,7 +353,7 @@ static void order_release(struct order *order)
     while ((first = heap_first(&order->busy)) != NULL)
         lane_release(CONTAINER_OF(first, struct order_lane, by_time));
     for (struct aside_item *item = aside == NULL ? NULL : aside->items, *next;
-         item != NULL && order->out_count > 0; item = next) {
+        item != NULL && order->out_count > 0; item = next) {
         next = item->next;
         if (item->lane != NULL && item->lane->out_count > 0)
             lane_release(item->lane);

@@ -19,12 +19,12 @@
 #include "base/reader.h"
 #include "base/writer.h"
 
-#define QUEUE_INDEX_ENTRIES_MAX 32768u
-#define QUEUE_INDEX_SHORT_MAX   128u
-#define QUEUE_INDEX_SHIFT_MAX   20u
+#define QUEUE_INDEX_ENTRIES_MAX      32768u
+#define QUEUE_INDEX_SHORT_MAX        128u
+#define QUEUE_INDEX_SHIFT_MAX        20u
 #define QUEUE_INDEX_LEVEL_MAX        15u
-#define QUEUE_INDEX_OFFSETS     16ull /* between entries */
-#define QUEUE_INDEX_RAW_BYTES   KIB(64)
+#define QUEUE_INDEX_OFFSETS          16ull /* between entries */
+#define QUEUE_INDEX_RAW_BYTES        KIB(64)
 #define QUEUE_INDEX_LINKED_BYTES_MAX 40u /* of an encoded entry with a link */
 
 struct queue_index_entry {

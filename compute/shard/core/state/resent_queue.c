@@ -25,7 +25,7 @@ struct consumption *resent_queue_of_level(
     if (level >= QUEUES_MAX)
         return NULL;
     for (uint32_t i = shard_state_queue_index(state, topic, first_of_level(level));
-         (queue = level_queue_at(state, i, topic, level)) != NULL; i++) {
+        (queue = level_queue_at(state, i, topic, level)) != NULL; i++) {
         struct consumption *found = shard_state_group(queue, group);
 
         if (found != NULL)
@@ -61,9 +61,9 @@ enum status resent_queue_for_priority(const struct shard_state *state,
     }
     uint32_t number = first_of_level(level);
     for (uint32_t i = shard_state_queue_index(state, from->topic, number);
-         (queue = level_queue_at(state, i, from->topic, level)) != NULL && queue->queue == number &&
-         queue->group_count > 0;
-         i++)
+        (queue = level_queue_at(state, i, from->topic, level)) != NULL && queue->queue == number &&
+        queue->group_count > 0;
+        i++)
         number++;
     if (number == first_of_level(level + 1))
         return STATUS_FULL;

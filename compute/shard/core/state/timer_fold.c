@@ -252,7 +252,7 @@ struct timer_page *timer_fold_page(
     uint32_t hour = timer_page_number(due_ms);
     uint32_t at = shard_state_queue_index(state, timers, hour + (TIMER_PAGE_OF_HOUR - 1));
 
-    for (at += at<state->queue_count; at> 0; at--) {
+    for (at += at < state->queue_count; at > 0; at--) {
         const struct shard_queue *queue = state->queues[at - 1];
 
         if (queue->topic.value < timers.value ||

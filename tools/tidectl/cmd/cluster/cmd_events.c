@@ -170,7 +170,7 @@ static void print(struct reading *reading, uint64_t limit, bool follows)
     char line[EVENTS_LINE_BYTES];
 
     for (uint32_t i = reading->count - (uint32_t)u64_min(limit, reading->count); i < reading->count;
-         i++)
+        i++)
         json_append(array, events_text_json(&reading->records[i],
                                operator_name(reading, reading->records[i].caller)));
     if (tool->output == TOOL_JSON && !follows) {

@@ -89,7 +89,7 @@ static void holdings_add_peers(struct recovery *run, bool pauses)
             return;
         at = run->holdings.used_bytes - reader_left(&in);
         for (in.rest = holdings.peers;
-             reader_left(&in) > 0 && witness_peer_decode(&in, &peer) == STATUS_OK;) {
+            reader_left(&in) > 0 && witness_peer_decode(&in, &peer) == STATUS_OK;) {
             struct meta_node node = { .role = META_ROLE_STORAGE, .uuid = peer.node };
 
             if (is_asked(run, peer.node))

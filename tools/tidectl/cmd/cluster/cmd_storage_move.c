@@ -8,11 +8,11 @@
 #include "tools/tidectl/cmd/cluster/cmd_storage.h"
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
 
-#define LOOK_MS  250u
-#define TELL_MS  2000u  /* between two lines of progress */
-#define BLOCKED_MS 10000u /* between two questions whether anything can still move */
-#define STILL_MS 30000u /* ... that say the same */
-#define SEARCH_MS  1000u  /* until lost blocks are looked for; it doubles up to BLOCKED_MS */
+#define LOOK_MS    250u
+#define TELL_MS    2000u   /* between two lines of progress */
+#define BLOCKED_MS 10000u  /* between two questions whether anything can still move */
+#define STILL_MS   30000u  /* ... that say the same */
+#define SEARCH_MS  1000u   /* until lost blocks are looked for; it doubles up to BLOCKED_MS */
 #define STUCK_MS   150000u /* nothing has moved: the leader has tried anew by then */
 
 struct progress {
@@ -20,7 +20,7 @@ struct progress {
     const char *what;
     uint64_t deadline_ns; /* UINT64_MAX: none */
     uint64_t begun_ms, told_ms, told_count;
-    uint64_t moved_bytes; /* of all nodes, when it began */
+    uint64_t moved_bytes;                        /* of all nodes, when it began */
     uint64_t still_ms, still_count, still_bytes; /* since then these have not changed */
     uint64_t search_ms;                          /* when lost blocks are looked for next */
     struct uuid node;                            /* that is emptied; zero: none */
@@ -306,7 +306,7 @@ static int wait_even(struct progress *progress)
         return tool_fail(
             TOOL_CONFLICT, progress->what, NULL, "another command disabled rebalancing");
     for (const struct meta_row *row = NULL;
-         code == TOOL_DONE && (row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
+        code == TOOL_DONE && (row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
         if (row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
             !cmd_storage_is_there(&row->node))
             return tool_fail(TOOL_CONFLICT, progress->what,

@@ -100,7 +100,7 @@ static bool is_everywhere(
 static uint64_t first_kept(const struct tool_view *view, const struct meta_segment *segment)
 {
     for (const struct meta_row *row = tool_view_next(view, META_TABLE_SHARD, NULL); row != NULL;
-         row = tool_view_next(view, META_TABLE_SHARD, row)) {
+        row = tool_view_next(view, META_TABLE_SHARD, row)) {
         if (row->shard.id.value == segment->id.shard.value)
             return row->shard.trim - u64_min(row->shard.trim, segment->base);
     }
@@ -303,8 +303,8 @@ static int find_targets(struct run *run, const char *name)
     if (code != TOOL_DONE)
         return code;
     for (const struct meta_row *row = tool_view_next(view, META_TABLE_NODE, NULL);
-         row != NULL && run->count < TOOL_META_NODES_MAX;
-         row = tool_view_next(view, META_TABLE_NODE, row)) {
+        row != NULL && run->count < TOOL_META_NODES_MAX;
+        row = tool_view_next(view, META_TABLE_NODE, row)) {
         if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED ||
             (name != NULL && !uuid_equal(row->node.uuid, named.uuid)))
             continue;

@@ -8,10 +8,10 @@
 #include "net/proto/ask.h"
 #include "net/proto/enrol.h"
 
-#define TEXT(slice) (int)(slice).size_bytes, (const char *)(slice).base
-#define SAY(...)    (void)text_format(out, out_bytes, __VA_ARGS__)
+#define TEXT(slice)     (int)(slice).size_bytes, (const char *)(slice).base
+#define SAY(...)        (void)text_format(out, out_bytes, __VA_ARGS__)
 #define IDENTITY_DIGITS 12 /* in a line; JSON has all */
-#define TEXT_BYTES  1024
+#define TEXT_BYTES      1024
 
 static void sentence(const struct events_record *record, char *out, size_t out_bytes)
 {

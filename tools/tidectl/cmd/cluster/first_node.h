@@ -25,9 +25,8 @@
             "Raft address for other voters (default: the RPC port minus 1)" },                     \
         { "http", 0, TOOL_FLAG_TEXT, "IP:PORT",                                                    \
             "address of the metrics and the console (default 127.0.0.1:9702)" },                   \
-    {                                                                                              \
-        "certificate-life", 0, TOOL_FLAG_DURATION, "TIME", "certificate lifetime (default 720h)"   \
-    }
+        { "certificate-life", 0, TOOL_FLAG_DURATION, "TIME",                                       \
+            "certificate lifetime (default 720h)" }
 
 /* Texts are borrowed; NULL is "not said". */
 struct first_node {

@@ -11,13 +11,13 @@
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
 #include "tools/tidectl/tool_voters.h"
 
-#define LEADER_MS       4000u /* an election fits */
-#define NODE_MS         2000u
+#define LEADER_MS        4000u /* an election fits */
+#define NODE_MS          2000u
 #define LOST_MS          500u /* for a node that the leader has given up: it is usually down */
 #define LOST_COMPUTE_MAX 4u   /* of them are asked */
 #define HUNG_SECONDS     2u
-#define META_FULL_BYTES MIB(64) /* below it a voter logs disk.full */
-#define CERTIFICATE     "tidemq_certificate_expires_seconds"
+#define META_FULL_BYTES  MIB(64) /* below it a voter logs disk.full */
+#define CERTIFICATE      "tidemq_certificate_expires_seconds"
 
 static uint64_t after_ms(const struct tool_meta *meta, uint64_t ms)
 {
@@ -77,7 +77,7 @@ static void copy_rows(struct tool_meta *meta, struct health_node *nodes, struct 
         (struct meta_segment *)array_for(meta, META_TABLE_SEGMENT, sizeof(*segments));
 
     for (const struct meta_row *row = meta->view.rows; row < meta->view.rows + meta->view.count;
-         row++) {
+        row++) {
         if (row->table == META_TABLE_CLUSTER)
             facts->cluster = row->cluster;
         else if (row->table == META_TABLE_NODE && row->node.state != META_NODE_REMOVED)
@@ -265,7 +265,7 @@ static void guess_members(
         member->rpc = node->rpc;
     }
     for (const char *at = meta->context.meta;
-         !facts->has_leader && *at != 0 && list->count < VOTERS_LISTED_MAX; at += strspn(at, ",")) {
+        !facts->has_leader && *at != 0 && list->count < VOTERS_LISTED_MAX; at += strspn(at, ",")) {
         struct voters_member *member = &list->members[list->count++];
 
         *member = voter;
@@ -289,7 +289,7 @@ static void ask_voters(struct tool_meta *meta, struct health_facts *facts)
     if (answer.status != STATUS_OK || voters_list_decode(answer.result, list) != STATUS_OK)
         guess_members(meta, facts, list);
     for (struct voters_member *member = list->members; member < list->members + list->count;
-         member++) {
+        member++) {
         if (member->name.size_bytes == 0) /* it never registered */
             member->name = member->raft;
         if (facts->has_leader && !member->is_alive)

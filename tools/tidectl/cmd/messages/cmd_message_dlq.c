@@ -18,7 +18,7 @@
 struct letter {
     uint64_t offset;
     uint32_t shard;
-    uint8_t fate; /* enum search_resent, as far as it is known before a shard is asked */
+    uint8_t fate;      /* enum search_resent, as far as it is known before a shard is asked */
     bool is_duplicate; /* a newer dead letter holds the same message */
     uint64_t identity; /* a hash of its message */
 };

@@ -46,7 +46,7 @@ static uint32_t lines_add(struct tool *tool, const struct ask_answer *page, stru
     lines->at = (struct line *)mem_realloc(
         tool->mem, lines->at, (lines->count + TRANSACTION_LINES_MAX) * sizeof(struct line));
     for (; count < TRANSACTION_LINES_MAX && transaction_open_decode(&in, &open) == STATUS_OK;
-         count++) {
+        count++) {
         struct line *line = &lines->at[lines->count++];
 
         *line = (struct line){ .open = open, .shard = page->shard };
@@ -125,7 +125,7 @@ static struct bytes topic_name(const struct tool *tool, struct topic_id id)
     const struct tool_view *view = &tool->service->view;
 
     for (const struct meta_row *row = tool_view_next(view, META_TABLE_TOPIC, NULL); row != NULL;
-         row = tool_view_next(view, META_TABLE_TOPIC, row)) {
+        row = tool_view_next(view, META_TABLE_TOPIC, row)) {
         if (row->topic.id.value == id.value)
             return row->topic.name;
     }

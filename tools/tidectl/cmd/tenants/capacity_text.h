@@ -12,10 +12,8 @@
         { "reserved", 0, TOOL_FLAG_NUMBER, "TPS",                                                  \
             "reserved TPS, for the modes reserved and dedicated" },                                \
         { "ratio", 0, TOOL_FLAG_TEXT, "R", "fraction of the threshold for sends, 0.05 to 0.95" },  \
-    {                                                                                              \
-        "max-tps", 0, TOOL_FLAG_NUMBER, "N",                                                       \
-            "upper bound on the threshold, in TPS; 0 means no bound"                               \
-    }
+        { "max-tps", 0, TOOL_FLAG_NUMBER, "N",                                                     \
+            "upper bound on the threshold, in TPS; 0 means no bound" }
 
 /* What CAPACITY_TEXT_FLAGS ask for; a field whose flag is not given is 0. `no_bound` stands for
  * --max-tps 0. An enum tool_exit: what is wrong was said. */

@@ -16,8 +16,8 @@ struct cmd_bill {
 
     struct ledger_hour hour; /* the one that is looked at */
     bool is_closed;
-    uint32_t silent_count;  /* of one that is not: shards whose owners said nothing */
-    struct rate_bill draft; /* ... and what it would cost if it closed now */
+    uint32_t silent_count;     /* of one that is not: shards whose owners said nothing */
+    struct rate_bill draft;    /* ... and what it would cost if it closed now */
     struct compress *compress; /* of a replay */
 };
 

@@ -80,7 +80,7 @@ static void make_well(void)
 #define STOP(i)         (members[i].is_alive = standings[i].has_answered = false, LOSE(i))
 #define CUT(node, peer) (nodes[node].cuts[nodes[node].cut_count++] = nodes[peer].row.uuid)
 #define LACK(voter)     (standings[voter].told.is_lacking = true)
-#define GONE       ((struct uuid){ { 99 } }) /* a node that was removed */
+#define GONE            ((struct uuid){ { 99 } }) /* a node that was removed */
 
 /* X(name, fault, ids and subjects of all findings but those of zones, the first one's command) */
 #define FAULTS(X)                                                                                  \
@@ -233,7 +233,7 @@ static void expect(const char *name, const char *wanted, const char *command)
 
     health_judge(&facts, &report);
     for (const struct health_finding *one = report.findings; one < report.findings + report.count;
-         one++) {
+        one++) {
         size_t used = strlen(found);
 
         is_seen[one->kind] = true;

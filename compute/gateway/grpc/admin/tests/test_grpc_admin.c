@@ -67,9 +67,9 @@ Test(grpc_admin, lag_of_all_topics_or_some)
     }
     cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40402);
     request.n_topics = 0;
-    request.deployment_name = (char *)(uintptr_t) "other";
+    request.deployment_name = (char *)(uintptr_t)"other";
     cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40300);
-    request.deployment_name = (char *)(uintptr_t) "default";
+    request.deployment_name = (char *)(uintptr_t)"default";
     request.group = make_resource(&r, "new");
     cr_expect_eq(call("Admin/DescribeGroupAccumulation", &request.base), 40403);
     cr_expect_eq(fake_meta.group_count, 0);

@@ -548,8 +548,8 @@ static void model_step(struct prng *prng)
         model_receive(prng);
     } else if (lot < 950) {
         for (uint64_t n = prng_below(prng, 40);
-             n > 0 && lane->done < lane->given && lane->visible_ms[lane->done] > h.now_ms;
-             n--, lane->done++)
+            n > 0 && lane->done < lane->given && lane->visible_ms[lane->done] > h.now_ms;
+            n--, lane->done++)
             cr_assert_eq(harness_ack(&h, GROUP, TOPIC, queue, lane->offsets[lane->done],
                              lane->attempts[lane->done]),
                 STATUS_OK);
