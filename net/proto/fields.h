@@ -26,7 +26,7 @@ struct fields_entry {
 #define NONZERO_FIELD(type, member)           FIELDS_ENTRY(FIELDS_NONZERO, type, member, 1)
 #define BLOB_FIELD(type, member, bytes_max)   FIELDS_ENTRY(FIELDS_BLOB, type, member, bytes_max)
 #define LATER_FIELDS                          { FIELDS_LATER, 0, 0, 0 }
-#define FIELDS(table)                         (table), ARRAY_COUNT(table) /* the two arguments below */
+#define FIELDS(table)                         (table), ARRAY_COUNT(table) /* two arguments */
 
 void fields_encode(
     struct writer *out, const struct fields_entry *table, size_t count, const void *value);

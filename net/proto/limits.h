@@ -14,7 +14,7 @@
 #define BLOCK_RAW_BYTES_TARGET    (1u << 20) /* a block under load; one message may exceed it */
 #define BLOCK_RAW_BYTES_MAX       (5u << 20)
 #define BLOCK_SMALL_BYTES         (256u << 10) /* below: one unacknowledged block per shard */
-#define BLOCK_BYTES_MAX           (BLOCK_RAW_BYTES_MAX + (64u << 10)) /* header and incompressible */
+#define BLOCK_BYTES_MAX           (BLOCK_RAW_BYTES_MAX + (64u << 10)) /* header, incompressible */
 #define COMMIT_BYTES_TARGET       (256u << 10)
 #define APPEND_BYTES_MAX          (12u << 20) /* blocks in one APPEND rpc */
 #define REPLICAS_MAX              3

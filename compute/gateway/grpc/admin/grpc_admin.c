@@ -262,7 +262,7 @@ static void send_on_topic(struct grpc_op *op, const struct view_topic *topic)
 
     if (topic->type == META_TOPIC_TRANSACTION) {
         request_refuse_with(&op->base, CODE_UNSUPPORTED,
-            "nobody would commit this message: send to topic \"%s\" by a producer", topic->name);
+            "no producer would commit this message: use a producer for topic \"%s\"", topic->name);
         return;
     }
     struct sending *sending = (struct sending *)request_alloc(&op->base, sizeof(*sending));

@@ -100,7 +100,7 @@ Test(grpc_delay, recall)
     cr_expect_eq(fake_reads.last_recall.due_ms, (uint64_t)due_s * 1000 + 2, "rounded up");
 
     cr_expect_eq(recall("delay2", entry->recall_handle), 50001);
-    cr_expect(strstr(asked_message(&asked, 0), "the topic that it was sent to") != NULL);
+    cr_expect(strstr(asked_message(&asked, 0), "the topic of the send") != NULL);
     cr_expect_eq(recall("orders", entry->recall_handle), 40014);
     cr_expect_eq(recall("nowhere", entry->recall_handle), 40402);
     cr_expect_eq(recall("delay", ""), 50001);
@@ -115,7 +115,7 @@ Test(grpc_delay, recall)
     cr_expect_eq(recall_as(&(struct caller){ .access_key = "AK2", .secret_key = "SK2" }, "delay",
                      entry->recall_handle),
         50001);
-    cr_expect(strstr(asked_message(&asked, 0), "give the one of the send's receipt") != NULL);
+    cr_expect(strstr(asked_message(&asked, 0), "the recall handle is not valid") != NULL);
     cr_expect_eq(fake_reads.recall_count, 1);
 
     fake_reads.next_recall = STATUS_EXPIRED;
