@@ -22,7 +22,7 @@ tide_fuzz(fuzz_access
 tide_fuzz(fuzz_forward SOURCES fuzz/fuzz_forward.c
     CORPUS fuzz/corpus_forward USES tide_compute)
 tide_fuzz(fuzz_check
-    SOURCES gateway/fuzz/fuzz_check.c CORPUS gateway/fuzz/corpus_check USES tide_compute)
+    SOURCES gateway/fuzz/fuzz_check.c CORPUS gateway/fuzz/corpus_check USES tide_compute tide_shard tide_clients)
 tide_fuzz(fuzz_port SOURCES gateway/fuzz/fuzz_port.c CORPUS gateway/fuzz/corpus_port USES tide_compute)
 tide_fuzz(fuzz_remoting
     SOURCES gateway/fuzz/fuzz_remoting.c CORPUS gateway/fuzz/corpus_remoting USES tide_compute)

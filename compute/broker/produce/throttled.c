@@ -14,7 +14,7 @@ static void outlook(const struct capacity *capacity, uint64_t now_ms, char *out,
             capacity->threshold, capacity->target);
     else if (capacity->target > capacity->threshold)
         (void)text_format(out, out_bytes, "the scale-out from %u to %u TPS lands in %llu s",
-            capacity->threshold, capacity->target, (unsigned long long)(left_ms / 1000 + 1));
+            capacity->threshold, capacity->target, (unsigned long long)left_ms / 1000 + 1);
     else if (capacity->threshold >= capacity->maximum)
         (void)text_format(
             out, out_bytes, "its threshold of %u TPS is at the maximum", capacity->threshold);

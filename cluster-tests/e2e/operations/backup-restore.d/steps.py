@@ -316,7 +316,8 @@ def restore():
     refused("a cluster in use is refused", new, ("cluster", "restore", loaded, *SECRETS), 5, "restore into a new cluster")
     refused("a backup is of one cluster", new, ("cluster", "backup", BACKUP), 5, "another cluster")
     empty()
-    refused("a wrong passphrase is refused", new, ("cluster", "restore", loaded, "--passphrase-file", WRONG), 6, "wrong passphrase for this backup")
+    refused("a wrong passphrase is refused", new, ("cluster", "restore", loaded, "--passphrase-file", WRONG), 6,
+            "wrong passphrase for this backup")
     refused("so is a damaged backup", new, ("cluster", "restore", WORK + "/damaged"), 9, "--accept-loss")
     planned = new.ask("cluster", "restore", loaded, "--dry-run", *SECRETS)
     expect("a dry run warns of retention, and changes nothing", new.ask("instance", "list") == [] and
