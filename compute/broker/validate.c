@@ -174,7 +174,8 @@ static bool check_properties(
 
         if (is_reserved_key(key))
             return refusal_set(out, CODE_ILLEGAL_MESSAGE_PROPERTY_KEY,
-                "the property key %.*s belongs to the system (property is used by system: %.*s)",
+                "the property name %.*s is reserved: use another name (property is used by system: "
+                "%.*s)",
                 TEXT(key), TEXT(key));
         if (has_control(key) || has_control(value))
             return refusal_set(out, CODE_ILLEGAL_MESSAGE_PROPERTY_KEY,
@@ -194,13 +195,13 @@ static bool check_tag_and_keys(
 
     if (tag.size_bytes > 0 && (is_blank(tag) || contains(tag, '|') || has_control(tag)))
         return refusal_set(out, CODE_ILLEGAL_MESSAGE_TAG,
-            "the tag may not be blank, nor have a | or a control character (tag %s)",
+            "a tag must not be blank, or contain a | or a control character (tag %s)",
             contains(tag, '|') ? "cannot contain '|'" : apache_text(tag));
     size_bytes += tag.size_bytes;
     for (uint32_t i = 0; i < message->key_count; i++) {
         if (is_blank(message->keys[i]) || has_control(message->keys[i]))
             return refusal_set(out, CODE_ILLEGAL_MESSAGE_KEY,
-                "key %u may not be blank, nor have a control character (key %s)", i + 1,
+                "key %u must not be blank, or contain a control character (key %s)", i + 1,
                 apache_text(message->keys[i]));
         size_bytes += message->keys[i].size_bytes;
     }
@@ -218,7 +219,7 @@ static bool check_message_group(struct bytes group, struct refusal *out)
 
     if (group.size_bytes > 0 && (is_long || is_blank(group) || has_control(group)))
         return refusal_set(out, CODE_ILLEGAL_MESSAGE_GROUP,
-            "the message group may not be blank, longer than %u bytes, nor have a control "
+            "the message group must not be blank, be longer than %u bytes, or contain a control "
             "character (message group %s)",
             VALIDATE_MESSAGE_GROUP_BYTES_MAX,
             is_long ? "exceed the max size 64" : apache_text(group));

@@ -31,7 +31,7 @@ static uint64_t born_time_ms(const Google__Protobuf__Timestamp *time)
 /* Rounds up, so that a message is never early. Returns 0 for an invalid time. */
 static uint64_t delivery_time_ms(const Google__Protobuf__Timestamp *time)
 {
-    if (time->seconds < 0 || time->seconds > SECONDS_MAX || time->nanos < 0 ||
+    if (time == NULL || time->seconds < 0 || time->seconds > SECONDS_MAX || time->nanos < 0 ||
         time->nanos > 999999999)
         return 0;
     return u64_max(
