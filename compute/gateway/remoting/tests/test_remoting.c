@@ -297,7 +297,7 @@ Test(remoting, no_credentials_where_none_are_asked_for, .fini = end)
     compute_fixture_config(&r);
     open_configured();
     access_destroy(r.node->access); /* the setting is for 127.0.0.1, which no simulated host has */
-    r.node->access = access_create(r.node->env, r.node->view, true, true);
+    r.node->broker.access = r.node->access = access_create(r.node->env, r.node->view, true, true);
     cr_expect_eq(call(about(105, NULL, "orders")), 0);
     cr_expect_eq(call(make_topic(NULL, "new")), 16);
     EXPECT_HAS("tidectl user create anonymous --admin");
