@@ -192,7 +192,7 @@ static struct bytes row_get(struct sim_bill *bill, uint64_t kind, uint64_t key)
 }
 
 /* Until the cursors have passed `wanted` units. */
-static bool settle(struct sim_bill *bill, uint64_t wanted)
+static bool settle(struct sim_bill *bill, uint64_t wanted, uint64_t delivered_min)
 {
     struct sim_world *world = bill->op->world;
     uint64_t until_ms = sim_world_now_ms(world) + SETTLE_MS_MAX, settled = 0;
@@ -202,10 +202,15 @@ static bool settle(struct sim_bill *bill, uint64_t wanted)
         if (ledger_account_decode(row_get(bill, LEDGER_ACCOUNT, bill->op->instance.value),
                 &bill->account) != STATUS_OK)
             continue;
+        uint64_t delivered = 0;
+
         settled = 0;
-        for (uint32_t i = 0; i < bill->account.cursor_count; i++)
+        for (uint32_t i = 0; i < bill->account.cursor_count; i++) {
             settled += bill->account.cursors[i].sent + bill->account.cursors[i].delivered;
-        if (settled >= wanted)
+            delivered += bill->account.cursors[i].delivered;
+        }
+        /* Stored sends of unknown outcome can complete the sum before the last deliveries do. */
+        if (settled >= wanted && delivered >= delivered_min)
             return true;
     }
     return wrong(
@@ -310,7 +315,7 @@ const char *sim_bill_check(struct sim_bill *bill, const struct history *history)
     const struct ledger_head *head = &bill->account.head;
     const struct rate_usage *sum = &bill->sum;
 
-    if (!settle(bill, u64_max(bill->logged, bounds.sent_min + bounds.got)))
+    if (!settle(bill, u64_max(bill->logged, bounds.sent_min + bounds.got), bounds.got))
         return bill->why;
     for (uint64_t seq = head->first_seq; seq < head->unsettled_seq; seq++) {
         if (!check_hour(bill, seq))
