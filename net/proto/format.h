@@ -14,13 +14,14 @@
 #define FORMAT_INDEX_PAGES 11u
 #define FORMAT_PARTITIONS  12u /* nodes report what they reach and what they have seen */
 #define FORMAT_MESSAGING   13u /* filters, timers and groups keep more of their state in the log */
+#define FORMAT_CLASSIC     14u /* access rules, and clients of the classic protocol */
 /* To test upgrades there is a made-up next format, with a command, a field and a record of its own.
  * Builds with TIDE_NEXT_VERSION or with planted bugs have it. */
 #ifdef TIDE_NEXT_FORMAT
-#define FORMAT_LAST       14u
+#define FORMAT_LAST       15u
 #define FORMAT_IS_MADE_UP true
 #else
-#define FORMAT_LAST       13u
+#define FORMAT_LAST       14u
 #define FORMAT_IS_MADE_UP false
 #endif
 /* The last format that a node reads. With planted bugs any node may be one of the version before:

@@ -92,6 +92,27 @@ static inline struct topic_id topic_of_half(struct topic_id half)
     return (struct topic_id){ half.value & ~TOPIC_HALF_BIT };
 }
 
+/* A classic consumer group's retries are a topic of their own, built like its dead letters. */
+#define TOPIC_RETRY_BIT (UINT64_C(1) << 60)
+
+static inline struct topic_id topic_retry(struct group_id group)
+{
+    return (struct topic_id){ group.value | TOPIC_RETRY_BIT };
+}
+
+static inline bool topic_is_retry(struct topic_id topic)
+{
+    return topic.value / TOPIC_RETRY_BIT == 1;
+}
+
+/* Returns the group whose retries or dead letters the topic holds, or group 0. */
+static inline struct group_id topic_owner_group(struct topic_id topic)
+{
+    bool is_owned = topic_is_retry(topic) || topic_is_dead(topic);
+
+    return (struct group_id){ is_owned ? topic.value & (TOPIC_RETRY_BIT - 1) : 0 };
+}
+
 /* A dead letter that is resent goes into a queue of its topic that only its group reads. No route
  * names such a queue. Its number is made of the group's id, and lies in this range. */
 #define QUEUE_RESENT_FIRST 4096u
