@@ -10,6 +10,8 @@
 #define FIELDS_MAX     11
 #define DELIVERY_BYTES 12 /* what the answer to a receive adds to a record */
 
+#define COUNT_LONG UINT8_MAX /* as a count of messages: the count follows as a u32 */
+
 #define FIELD(type, name)                                                                          \
     {                                                                                              \
         offsetof(struct type, name), sizeof(((struct type *)0)->name)                              \
@@ -18,7 +20,7 @@
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "fields travel as they are in memory");
 static_assert(sizeof(struct shard_op) == 168, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_send) == 304, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_send) == 312, "a new field has to travel");
 static_assert(
     FIELDS_BYTES(shard_receive) == 168 + sizeof(struct filter), "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
@@ -27,7 +29,7 @@ static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_recall) == 32, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_query) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_pull) == 80 + sizeof(struct filter), "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_pull) == 112 + sizeof(struct filter), "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ask) == 48, "a new field has to travel");
 
 /* A request behind its shard, or an answer. */
@@ -89,16 +91,20 @@ static size_t messages_bytes(const struct record_message *messages, uint32_t cou
 static enum status messages_decode(struct reader *in, struct arena *arena, uint32_t count_max,
     bool is_delivery, const struct record_message **out, uint32_t *out_count)
 {
-    uint8_t count;
+    uint8_t short_count;
 
-    TRY(reader_u8(in, &count));
-    if (count > count_max)
+    TRY(reader_u8(in, &short_count));
+    uint32_t count = short_count;
+    if (short_count == COUNT_LONG)
+        TRY(reader_u32_le(in, &count));
+    if (count > count_max || count > reader_left(in) / RECORD_HEADER_BYTES ||
+        (short_count == COUNT_LONG) != (count > SEND_MESSAGES_MAX))
         return STATUS_INVALID;
     struct record_message *messages =
         (struct record_message *)arena_alloc(arena, u32_max(count, 1) * sizeof(*messages));
     if (messages == NULL)
         return STATUS_OVERLOAD;
-    for (uint8_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         struct record_frame frame;
         uint64_t invisible_until_ms = 0;
         uint32_t attempt = 0;
@@ -147,21 +153,49 @@ static void send_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_send *op = (const struct shard_send *)head;
 
-    writer_u8(out, (uint8_t)op->message_count);
+    writer_u8(out, op->message_count > SEND_MESSAGES_MAX ? COUNT_LONG : (uint8_t)op->message_count);
+    if (op->message_count > SEND_MESSAGES_MAX)
+        writer_u32_le(out, op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++) {
         struct record_message message = op->messages[i];
 
         message.topic = op->topic;
         record_message_encode(out, &message);
     }
+    if (op->source == NULL)
+        return;
+    writer_u64_le(out, op->source->group.value);
+    writer_u64_le(out, op->source->topic.value);
+    writer_u32_le(out, op->source->queue);
+    writer_u64_le(out, op->source->offset);
+    writer_u32_le(out, op->source->attempt);
+}
+
+static enum status source_decode(struct reader *in, struct arena *arena, struct shard_send *op)
+{
+    struct record_receipt *source = (struct record_receipt *)arena_alloc(arena, sizeof(*source));
+
+    if (source == NULL)
+        return STATUS_OVERLOAD;
+    op->source = source;
+    TRY(reader_u64_le(in, &source->group.value));
+    TRY(reader_u64_le(in, &source->topic.value));
+    TRY(reader_u32_le(in, &source->queue));
+    TRY(reader_u64_le(in, &source->offset));
+    return reader_u32_le(in, &source->attempt);
 }
 
 static enum status send_decode(struct reader *in, struct arena *arena, struct shard_op *head)
 {
     struct shard_send *op = (struct shard_send *)head;
 
-    TRY(messages_decode(in, arena, SEND_MESSAGES_MAX, false, &op->messages, &op->message_count));
-    return op->message_count > 0 ? STATUS_OK : STATUS_INVALID;
+    TRY(messages_decode(
+        in, arena, SEND_BATCH_MESSAGES_MAX, false, &op->messages, &op->message_count));
+    if (op->message_count == 0)
+        return STATUS_INVALID;
+    if (op->messages[0].classic.serial == 0)
+        return op->message_count <= SEND_MESSAGES_MAX ? STATUS_OK : STATUS_INVALID;
+    return reader_left(in) > 0 ? source_decode(in, arena, op) : STATUS_OK;
 }
 
 static const struct layout send_layout = { .fields = { FIELD(shard_send, topic),
@@ -174,6 +208,10 @@ static void sent_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_send *op = (const struct shard_send *)head;
 
+    if (op->message_count > SEND_MESSAGES_MAX) {
+        writer_u64_le(out, op->first_offset);
+        return;
+    }
     for (uint32_t i = 0; i < op->message_count; i++)
         writer_u64_le(out, op->offsets[i]);
 }
@@ -183,6 +221,8 @@ static enum status sent_decode(struct reader *in, struct arena *arena, struct sh
     struct shard_send *op = (struct shard_send *)head;
 
     (void)arena;
+    if (op->message_count > SEND_MESSAGES_MAX)
+        return reader_u64_le(in, &op->first_offset);
     for (uint32_t i = 0; i < op->message_count; i++)
         TRY(reader_u64_le(in, &op->offsets[i]));
     op->first_offset = op->offsets[0];
@@ -375,7 +415,7 @@ static enum status query_decode(struct reader *in, struct arena *arena, struct s
 {
     (void)in;
     (void)arena;
-    return ((struct shard_query *)op)->kind <= SHARD_OFFSET_GROUP ? STATUS_OK : STATUS_INVALID;
+    return ((struct shard_query *)op)->kind <= SHARD_OFFSET_FIRST_TIME ? STATUS_OK : STATUS_INVALID;
 }
 
 static const struct layout query_layout = {
@@ -384,21 +424,62 @@ static const struct layout query_layout = {
     .decode = query_decode
 };
 
+static void queried_encode(struct writer *out, const struct shard_op *head)
+{
+    const struct shard_query *op = (const struct shard_query *)head;
+
+    if (op->kind == SHARD_OFFSET_START)
+        writer_u8(out, op->start);
+}
+
+static enum status queried_decode(
+    struct reader *in, UNUSED struct arena *arena, struct shard_op *head)
+{
+    struct shard_query *op = (struct shard_query *)head;
+
+    if (op->kind != SHARD_OFFSET_START)
+        return STATUS_OK;
+    TRY(reader_u8(in, &op->start));
+    return op->start <= SHARD_START_OLDEST ? STATUS_OK : STATUS_INVALID;
+}
+
 static const struct layout queried_layout = { .fields = { FIELD(shard_query, offset) },
+    .encode = queried_encode,
+    .decode = queried_decode,
     .is_open = true };
 
-static enum status set_decode(struct reader *in, struct arena *arena, struct shard_op *op)
+static void set_encode(struct writer *out, const struct shard_op *head)
 {
-    (void)in;
-    (void)arena;
-    return ((struct shard_offset_set *)op)->group.value != 0 ? STATUS_OK : STATUS_INVALID;
+    if (((const struct shard_offset_set *)head)->is_commit)
+        writer_u8(out, 1);
+}
+
+static enum status set_decode(struct reader *in, UNUSED struct arena *arena, struct shard_op *head)
+{
+    struct shard_offset_set *op = (struct shard_offset_set *)head;
+    uint8_t mark = 1;
+
+    op->is_commit = reader_left(in) > 0;
+    if (op->is_commit)
+        TRY(reader_u8(in, &mark));
+    return op->group.value != 0 && mark == 1 ? STATUS_OK : STATUS_INVALID;
 }
 
 static const struct layout set_layout = {
     .fields = { FIELD(shard_offset_set, group), FIELD(shard_offset_set, topic),
         FIELD(shard_offset_set, queue), FIELD(shard_offset_set, offset) },
+    .encode = set_encode,
     .decode = set_decode
 };
+
+#define PULL_HAS_COMMIT   1u
+#define PULL_BEGINS_GROUP 2u
+
+/* Whether the pull and its answer have the fields that came with format 14. */
+static bool pull_is_extended(const struct shard_pull *op)
+{
+    return op->mode != SHARD_PULL_PLAIN || op->bytes_max != 0;
+}
 
 static size_t pull_bytes(const struct shard_op *head)
 {
@@ -413,6 +494,31 @@ static void pull_encode(struct writer *out, const struct shard_op *head)
 
     writer_u8(out, op->is_waiting);
     filter_encode(out, &op->filter);
+    if (!pull_is_extended(op))
+        return;
+    writer_u8(out, op->mode);
+    writer_u8(
+        out, (op->has_commit ? PULL_HAS_COMMIT : 0) | (op->begins_group ? PULL_BEGINS_GROUP : 0));
+    writer_u32_le(out, op->bytes_max);
+    writer_u64_le(out, op->group.value);
+    writer_u64_le(out, op->commit_offset);
+}
+
+static enum status pull_extension_decode(struct reader *in, struct shard_pull *op)
+{
+    uint8_t flags;
+
+    TRY(reader_u8(in, &op->mode));
+    TRY(reader_u8(in, &flags));
+    TRY(reader_u32_le(in, &op->bytes_max));
+    TRY(reader_u64_le(in, &op->group.value));
+    TRY(reader_u64_le(in, &op->commit_offset));
+    op->has_commit = (flags & PULL_HAS_COMMIT) != 0;
+    op->begins_group = (flags & PULL_BEGINS_GROUP) != 0;
+    if (op->mode > SHARD_PULL_LOOKUP || flags > (PULL_HAS_COMMIT | PULL_BEGINS_GROUP) ||
+        (op->mode == SHARD_PULL_SHARED && op->group.value == 0))
+        return STATUS_INVALID;
+    return pull_is_extended(op) ? STATUS_OK : STATUS_INVALID;
 }
 
 static enum status pull_decode(struct reader *in, struct arena *arena, struct shard_op *head)
@@ -424,7 +530,8 @@ static enum status pull_decode(struct reader *in, struct arena *arena, struct sh
     if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || is_waiting > 1)
         return STATUS_INVALID;
     op->is_waiting = is_waiting == 1;
-    return filter_decode(in, arena, &op->filter);
+    TRY(filter_decode(in, arena, &op->filter));
+    return reader_left(in) > 0 ? pull_extension_decode(in, op) : STATUS_OK;
 }
 
 static const struct layout pull_layout = { .fields = { FIELD(shard_pull, topic),
@@ -448,13 +555,21 @@ static void pulled_encode(struct writer *out, const struct shard_op *head)
     writer_u8(out, (uint8_t)op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++)
         record_message_encode(out, &op->messages[i]);
+    if (pull_is_extended(op)) {
+        writer_u64_le(out, op->min_offset);
+        writer_u64_le(out, op->max_offset);
+    }
 }
 
 static enum status pulled_decode(struct reader *in, struct arena *arena, struct shard_op *head)
 {
     struct shard_pull *op = (struct shard_pull *)head;
 
-    return messages_decode(in, arena, op->message_max, false, &op->messages, &op->message_count);
+    TRY(messages_decode(in, arena, op->message_max, false, &op->messages, &op->message_count));
+    if (!pull_is_extended(op))
+        return STATUS_OK;
+    TRY(reader_u64_le(in, &op->min_offset));
+    return reader_u64_le(in, &op->max_offset);
 }
 
 static const struct layout pulled_layout = { .fields = { FIELD(shard_pull, next_offset) },

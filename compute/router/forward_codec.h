@@ -27,6 +27,14 @@
  *   retry     kind u8, fixed_ms u64, attempt_max, dead_queue u32, length u16, the topic's name
  *
  * From format 10 on ACK, DEAD and the answer to RECEIVE end with `given` u64, unless it is 0.
+ * Format 14 added the following. Each is left out where it would say nothing.
+ *   SEND      a count above SEND_MESSAGES_MAX is 255 and a u32, and its answer has one offset; a
+ *             classic send may end with its source: group, topic u64, queue u32, offset u64,
+ *             attempt u32
+ *   QUERY     the answer to SHARD_OFFSET_START ends with start u8
+ *   SET       a commit ends with the byte 1
+ *   PULL      ends with mode u8, flags u8 (1: has_commit, 2: begins_group), bytes_max u32, group,
+ *             commit_offset u64; its answer then ends with min_offset, max_offset u64
  * The call's status is the operation's. NOT_OWNER: nothing happened, the shard is not there.
  * THROTTLED comes with a refusal (net/proto/quota.h). */
 #pragma once

@@ -7,7 +7,9 @@
 
 #define BODY_BYTES_MAX            (4u << 20)  /* one message's body */
 #define PROPERTIES_BYTES_MAX      (16u << 10) /* user properties, tag and keys together */
+#define CLASSIC_PROPERTIES_BYTES_MAX 32767u      /* the same, of a classic client */
 #define SEND_MESSAGES_MAX         32          /* in one SendMessage */
+#define SEND_BATCH_MESSAGES_MAX      32768       /* in one batch of a classic client */
 #define RECEIVE_MESSAGES_MAX      32
 #define GRPC_REQUEST_BYTES_MAX    (16u << 20)
 #define GRPC_FRAME_OUT_BYTES_MAX  (5u << 20)

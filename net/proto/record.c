@@ -20,6 +20,15 @@
 #define FLAG_PRIORITY (1u << 6)
 #define FLAG_LITE     (1u << 7)
 
+#define TYPE_CLASSIC      (1u << 7) /* in a message's type byte */
+#define CLASSIC_VERSION   3
+#define CLASSIC_BYTES_MAX (3 * 5 + 1 + 8 + VARINT_BYTES_MAX)
+#define CLASSIC_CODEC     3u
+#define CLASSIC_FLAG      (1u << 2)
+#define CLASSIC_RECONSUME (1u << 3)
+#define CLASSIC_PRODUCER  (1u << 4)
+#define CLASSIC_ORIGIN    (1u << 5)
+
 static_assert(RECORD_SMALL_BYTES_MAX < 4096, "small records fit a buffer on the stack");
 static_assert(RECEIVE_MESSAGES_MAX <= RECORD_ENTRIES_MAX, "a receive of one queue is one record");
 static_assert(sizeof(struct record_property) == 2 * sizeof(struct bytes), "read as two slices");
@@ -60,6 +69,8 @@ static size_t message_measure(const struct record_message *message, size_t *text
         size_bytes += property->key.size_bytes + property->value.size_bytes;
         bits |= property->key.size_bytes | property->value.size_bytes;
     }
+    if (message->classic.serial != 0)
+        size_bytes += CLASSIC_BYTES_MAX;
     *text_bits = bits;
     return MESSAGE_FIXED_BYTES + size_bytes + message->body.size_bytes +
            blob_count * BLOB_LENGTH_BYTES;
@@ -105,7 +116,36 @@ static uint8_t message_version(const struct record_message *message)
     bool is_second = message->delivery_time_ms != 0 || message->has_priority ||
                      message->lite_topic.size_bytes > 0;
 
+    if (message->classic.serial != 0)
+        return CLASSIC_VERSION;
     return is_second ? 2 : 1;
+}
+
+static uint8_t classic_parts(const struct record_classic *classic)
+{
+    unsigned parts = classic->codec & CLASSIC_CODEC;
+
+    parts |= classic->flag != 0 ? CLASSIC_FLAG : 0;
+    parts |= classic->reconsume_count != 0 ? CLASSIC_RECONSUME : 0;
+    parts |= classic->producer_group != 0 ? CLASSIC_PRODUCER : 0;
+    parts |= classic->origin.value != 0 ? CLASSIC_ORIGIN : 0;
+    return (uint8_t)parts;
+}
+
+/* Takes and returns the writer by value, so that the caller's copy can stay in registers. */
+static struct writer classic_write(struct writer out, const struct record_classic *classic)
+{
+    writer_varint(&out, classic->serial);
+    writer_u8(&out, classic_parts(classic));
+    if (classic->flag != 0)
+        writer_varint(&out, classic->flag);
+    if (classic->reconsume_count != 0)
+        writer_varint(&out, classic->reconsume_count);
+    if (classic->producer_group != 0)
+        writer_u64_le(&out, classic->producer_group);
+    if (classic->origin.value != 0)
+        writer_varint(&out, classic->origin.value);
+    return out;
 }
 
 static void message_write(struct writer *to, const struct record_message *message)
@@ -121,7 +161,7 @@ static void message_write(struct writer *to, const struct record_message *messag
     writer_varint(out, message->store_time_ms);
     writer_varint(out, message->born_time_ms);
     writer_u8(out, message_flags(message));
-    writer_u8(out, message->message_type);
+    writer_u8(out, message->message_type | (message->classic.serial != 0 ? TYPE_CLASSIC : 0));
     writer_u8(out, message->body_encoding);
     writer_blob(out, message->message_id);
     if (message->has_tag)
@@ -149,6 +189,8 @@ static void message_write(struct writer *to, const struct record_message *messag
         writer_varint(out, message->priority);
     if (message->lite_topic.size_bytes > 0)
         writer_blob(out, message->lite_topic);
+    if (message->classic.serial != 0)
+        copy = classic_write(copy, &message->classic);
     writer_blob(out, message->body);
     *to = copy;
 }
@@ -225,6 +267,30 @@ static enum status read_typed(struct reader *in, uint8_t flags, struct record_me
     return message_flags(out) == flags ? STATUS_OK : STATUS_INVALID;
 }
 
+/* Reads what is left of a classic message: its classic part and its body. */
+static enum status read_classic_end(struct reader in, struct record_message *message)
+{
+    struct record_classic *out = &message->classic;
+    uint8_t parts;
+
+    message->message_type &= (uint8_t)~TYPE_CLASSIC;
+    TRY(read_u32(&in, &out->serial));
+    TRY(reader_u8(&in, &parts));
+    out->codec = parts & CLASSIC_CODEC;
+    if ((parts & CLASSIC_FLAG) != 0)
+        TRY(read_u32(&in, &out->flag));
+    if ((parts & CLASSIC_RECONSUME) != 0)
+        TRY(read_u32(&in, &out->reconsume_count));
+    if ((parts & CLASSIC_PRODUCER) != 0)
+        TRY(reader_u64_le(&in, &out->producer_group));
+    if ((parts & CLASSIC_ORIGIN) != 0)
+        TRY(reader_varint(&in, &out->origin.value));
+    if (out->serial == 0 || classic_parts(out) != parts)
+        return STATUS_INVALID;
+    TRY(reader_blob(&in, RECORD_BODY_BYTES_MAX, &message->body));
+    return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
+}
+
 enum status record_message_decode(
     struct bytes body, struct arena *arena, struct record_message *out)
 {
@@ -249,6 +315,8 @@ enum status record_message_decode(
         TRY(reader_blob(&in, RECORD_TEXT_BYTES_MAX, &out->origin_topic));
     if (flags >= FLAG_DELIVERY)
         TRY(read_typed(&in, flags, out));
+    if ((out->message_type & TYPE_CLASSIC) != 0)
+        return read_classic_end(in, out);
     TRY(reader_blob(&in, RECORD_BODY_BYTES_MAX, &out->body));
     return reader_left(&in) == 0 ? STATUS_OK : STATUS_INVALID;
 }
@@ -870,8 +938,11 @@ void record_encode(struct writer *out, const struct record *record)
     (void)writer_reserve(out, RECORD_HEADER_BYTES);
     fields_write(out, codec->fields, record);
     uint8_t version = codec->write == NULL ? RECORD_VERSION : codec->write(out, record);
-    if (types[record->type].has_message)
+    if (types[record->type].has_message) {
         message_write(out, &record->message);
+        if (record->message.classic.serial != 0)
+            version = CLASSIC_VERSION;
+    }
     header_write(out, at, record->type, version);
 }
 

@@ -10,11 +10,16 @@
  *   MESSAGE     topic queue offset store_time born_time flags:u8 type:u8 encoding:u8
  *               message_id [tag] [client:u64] key_count keys... property_count (key value)...
  *               born_host [trace_context] [message_group] [origin_topic]
- *               [delivery_time] [priority] [lite_topic] body
+ *               [delivery_time] [priority] [lite_topic] [classic] body
  *               flags say which of [] are there: 1 tag, 2 trace_context, 4 message_group,
  *               8 origin_topic, 16 client. `client` came with format 2: who sent it, so that
  *               resends are told from another client's message with the same id.
  *               32 delivery_time, 64 priority and 128 lite_topic make it version 2.
+ *               With 128 added to `type` it has a classic part, and every record that carries it
+ *               is of version 3:
+ *                 serial parts:u8 [flag] [reconsume_count] [producer_group:u64] [origin]
+ *               The low two bits of `parts` are the codec. 4, 8, 16 and 32 say which of [] are
+ *               there.
  *   DELIVERY    time group topic queue next visible_at [more] count (offset attempt)...
  *               Offsets between the group's next before and `next` that are not listed were
  *               filtered out: they are done. `more` goes by the version:
@@ -166,6 +171,21 @@ struct record_property {
     struct bytes key, value;
 };
 
+/* How a classic client has compressed a body. */
+enum record_codec { RECORD_CODEC_NONE, RECORD_CODEC_ZLIB, RECORD_CODEC_LZ4, RECORD_CODEC_ZSTD };
+
+/* What only a message from a client of the classic protocol has. */
+struct record_classic {
+    /* The message's number among those of its `client`. 0: the message has no classic part, and
+     * the other fields are not stored. */
+    uint32_t serial;
+    uint32_t flag; /* the application's */
+    uint32_t reconsume_count;
+    uint8_t codec;           /* enum record_codec */
+    uint64_t producer_group; /* a hash, of a half message; 0: none */
+    struct topic_id origin;  /* of a retry: the topic that it was first sent to; 0: unknown */
+};
+
 /* A message, from the gateway that takes it to the gateway that hands it out. Slices and arrays are
  * borrowed. What the server does not interpret is carried as it came. */
 struct record_message {
@@ -199,6 +219,7 @@ struct record_message {
     struct bytes origin_topic;  /* of a dead letter: where it was sent to */
     struct bytes lite_topic;    /* empty: none */
     struct bytes body;
+    struct record_classic classic;
 };
 
 /* How messages are counted; unit_bytes 0: they are not. */

@@ -115,7 +115,13 @@ static inline bool shard_op_may_take(struct shard_op *op, uint8_t type, size_t b
 /* ---- send: 1..SEND_MESSAGES_MAX messages to one queue ---------------------------------------- */
 
 /* All or nothing, also over a crash, up to BLOCK_RAW_BYTES_MAX of records: they are in one block.
- * Of a larger send whose outcome is uncertain, the first messages may be there. */
+ * Of a larger send whose outcome is uncertain, the first messages may be there.
+ *
+ * A classic batch (messages[0].classic.serial != 0) may have SEND_BATCH_MESSAGES_MAX messages. It
+ * has no timers and no half messages, gets consecutive offsets, and is in one block or TOO_LARGE.
+ *
+ * A send to topic_retry() or topic_dead() stores the copy of a message that a classic consumer has
+ * sent back. It is not throttled, billed or counted as sent. */
 
 struct shard_send {
     /* Status: OK, OVERLOAD, FULL, NOT_OWNER, TOO_LARGE, IN_USE (too many open transactions),
@@ -125,11 +131,13 @@ struct shard_send {
     uint32_t queue;                        /* in: must live in this shard; out: the first one's */
     const struct record_message *messages; /* in, borrowed until done */
     uint32_t message_count;                /* in */
+    /* in, borrowed until done: the original of a retry or a dead letter; NULL: not known */
+    const struct record_receipt *source;
     /* out: of each message. One that was stored already within a minute, by id and body, keeps its
      * place, also in another queue of this shard. One that waits for its time has none yet: this is
-     * the number of its timer, with SHARD_TIMER_BIT. */
+     * the number of its timer, with SHARD_TIMER_BIT. Not set for a larger batch. */
     uint64_t offsets[SEND_MESSAGES_MAX];
-    uint64_t first_offset;  /* out: offsets[0] */
+    uint64_t first_offset;  /* out: of the first message */
     uint64_t store_time_ms; /* out */
 };
 
@@ -263,6 +271,16 @@ enum shard_offset_kind {
     /* Below it everything is done by the group. One that stands nowhere begins, if there is a
      * time_ms: at the first message stored at or after it. */
     SHARD_OFFSET_GROUP,
+    SHARD_OFFSET_START,      /* where the group, which may be 0, would start: enum shard_start */
+    SHARD_OFFSET_TIME_UPPER, /* of the last message stored at or before time_ms, else as MIN */
+    SHARD_OFFSET_FIRST_TIME, /* no offset, but the store time of the oldest message; 0: none */
+};
+
+/* What the offset of a SHARD_OFFSET_START query is. */
+enum shard_start {
+    SHARD_START_GROUP,  /* the group's position */
+    SHARD_START_YOUNG,  /* 0: the group has no position, and the queue is empty or young */
+    SHARD_START_OLDEST, /* the queue's lowest: the group has no position */
 };
 
 /* Answered when a record of this owner is durable: an owner that was replaced answers nothing. */
@@ -272,8 +290,9 @@ struct shard_query {
     struct topic_id topic; /* in */
     uint32_t queue;        /* in */
     uint8_t kind;          /* in: enum shard_offset_kind */
-    uint64_t time_ms;      /* in: of TIME, GROUP; 0: none */
-    struct group_id group; /* in: of GROUP */
+    uint8_t start;         /* out, of START: enum shard_start */
+    uint64_t time_ms;      /* in: of TIME, TIME_UPPER, GROUP; 0: none */
+    struct group_id group; /* in: of GROUP, START */
     uint64_t offset;       /* out */
 
     /* private */
@@ -287,13 +306,25 @@ struct shard_offset_set {
     struct group_id group; /* in */
     struct topic_id topic;
     uint32_t queue;
+    /* in: a classic consumer reports its progress. The offset is clamped to the queue, and the
+     * commit is dropped, with OK, while a reset is pending. */
+    bool is_commit;
     uint64_t offset; /* in; below the oldest message: there */
 };
 
-/* Messages from an offset on, of one queue; nothing changes by it. */
+enum shard_pull_mode {
+    SHARD_PULL_PLAIN,     /* for no group */
+    SHARD_PULL_SHARED,    /* by a member of a classic clustering group */
+    SHARD_PULL_BROADCAST, /* it counts for the group's cap and metrics, but has no position */
+    /* The server reads one message to send it back. That is neither throttled nor metered, and also
+     * finds a message that has expired but is still there. */
+    SHARD_PULL_LOOKUP,
+};
+
+/* Messages from an offset on, of one queue. Only a SHARED pull changes its group's position. */
 struct shard_pull {
     /* Status: OK (>= 1 message), NOT_FOUND (nothing, up to next_offset), INVALID (outside the
-     * queue; next_offset is inside), OVERLOAD, ... */
+     * queue, or not at a pending reset; next_offset is where to go on), OVERLOAD, ... */
     struct shard_op head;
     struct topic_id topic; /* in */
     uint32_t queue;        /* in */
@@ -301,7 +332,16 @@ struct shard_pull {
     uint32_t message_max;  /* in: 1..RECEIVE_MESSAGES_MAX */
     struct filter filter;  /* in, borrowed until done */
     bool is_waiting;       /* in: for a message at `offset`, or for shard_pull_cancel() */
+    uint8_t mode;          /* in: enum shard_pull_mode */
+    bool has_commit;       /* in, SHARED: commit_offset is committed once, before the pull */
+    bool begins_group;     /* in, SHARED: a group without a position here gets `offset` as that */
+    uint32_t bytes_max;    /* in: of the answer, which has one message at least; 0: 4 MiB */
+    struct group_id group; /* in, SHARED and BROADCAST */
+    uint64_t commit_offset;
     uint64_t next_offset;  /* out: pull from there next; unless it is another failure */
+    /* out, like next_offset: the queue's bounds. Another node tells them only if `mode` or
+     * `bytes_max` is set. */
+    uint64_t min_offset, max_offset;
     const struct record_message *messages; /* out: valid until done returns */
     uint32_t message_count;
 
