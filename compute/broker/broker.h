@@ -54,6 +54,8 @@ struct broker {
     /* private to request_group.c */
     struct request *creators; /* requests that wait for their turn to create a group */
     uint32_t creating_count;
+    struct request *topic_creators; /* the same for topics */
+    uint32_t topic_creating_count;
 
     /* private to tenant.c */
     struct tenant *tenants;
