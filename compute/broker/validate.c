@@ -88,7 +88,7 @@ bool validate_group(struct bytes name, struct refusal *out)
 const char *validate_type_name(int type)
 {
     static const char *const names[] = { "UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION",
-        "LITE", "PRIORITY" };
+        "LITE", "PRIORITY", "MIXED" };
 
     return type >= 0 && type < (int)ARRAY_COUNT(names) ? names[type] : "UNKNOWN";
 }

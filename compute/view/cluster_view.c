@@ -42,6 +42,47 @@ static bool is_storage(const struct view_row *row)
     return row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE;
 }
 
+static struct view_row **numbered_rows(struct cluster_view *view, enum meta_table table)
+{
+    return table == META_TABLE_TOPIC ? &view->topics_by_number : &view->groups_by_number;
+}
+
+static struct view_row *row_by_number(
+    struct cluster_view *view, enum meta_table table, struct view_number_key key)
+{
+    struct view_row *row;
+
+    HASH_FIND(hh_number, *numbered_rows(view, table), &key, sizeof(key), row);
+    return row;
+}
+
+static void number_unlist(struct cluster_view *view, struct view_row *row)
+{
+    struct view_row **rows = numbered_rows(view, row->table);
+
+    if (row->number_key.number != 0)
+        HASH_DELETE(hh_number, *rows, row);
+    row->number_key.number = 0;
+}
+
+/* Lists a topic or group under its number. During a snapshot, a deleted row that is not dropped yet
+ * can still hold the number. */
+static void number_list(struct cluster_view *view, struct view_row *row)
+{
+    struct view_row **rows = numbered_rows(view, row->table);
+    const struct view_number_key key = { row->name_key.instance,
+        row->table == META_TABLE_TOPIC ? row->topic.number : row->group.number };
+
+    number_unlist(view, row);
+    if (key.number == 0)
+        return;
+    struct view_row *stale = row_by_number(view, row->table, key);
+    if (stale != NULL)
+        number_unlist(view, stale);
+    row->number_key = key;
+    HASH_ADD(hh_number, *rows, number_key, sizeof(row->number_key), row);
+}
+
 static void row_drop(struct cluster_view *view, struct view_row *row)
 {
     if (row->table == META_TABLE_SHARD && view->handlers.on_shard_gone != NULL)
@@ -58,8 +99,12 @@ static void row_drop(struct cluster_view *view, struct view_row *row)
         HASH_DELETE(hh_number, view->by_number, row);
         mem_free(view->env->mem, row->shard.gauges);
     }
+    if (row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP)
+        number_unlist(view, row);
     if (row->table == META_TABLE_USER && view->handlers.on_user != NULL)
         view->handlers.on_user(row->user.id, view->handlers.context);
+    if (row->table == META_TABLE_USER)
+        mem_free(view->env->mem, row->user.access);
     mem_free(view->env->mem, row);
 }
 
@@ -111,6 +156,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .lite_ttl_ms = row->topic.lite_ttl_ms,
             .created_ms = row->topic.created_ms,
             .max_send_tps = row->topic.max_send_tps,
+            .number = row->topic.number,
             .ordered_queue_count =
                 (uint32_t)u64_min(row->topic.ordered_queue_count, row->topic.queue_count) };
         (void)text_copy(to->topic.name, sizeof(to->topic.name), row->topic.name);
@@ -126,16 +172,32 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .retry_fixed_ms = group_retry_fixed_ms(&row->group),
             .max_renew_ms = row->group.max_renew_ms,
             .created_ms = row->group.created_ms,
+            .number = row->group.number,
             .max_receive_tps = row->group.max_receive_tps };
         (void)text_copy(to->group.name, sizeof(to->group.name), row->group.name);
-        return;
     }
-    to->user = (struct view_user){ .id = row->user.id,
-        .instance = row->user.instance,
-        .enabled = row->user.enabled,
-        .is_admin = row->user.is_admin };
-    (void)text_copy(to->user.access_key, sizeof(to->user.access_key), row->user.access_key);
-    (void)text_copy(to->user.secret_key, sizeof(to->user.secret_key), row->user.secret_key);
+}
+
+static void fill_user(struct mem *mem, struct view_user *to, const struct meta_user *row)
+{
+    size_t networks_bytes = row->networks.size_bytes, rules_bytes = row->rules.size_bytes;
+
+    mem_free(mem, to->access);
+    *to = (struct view_user){ .id = row->id,
+        .instance = row->instance,
+        .enabled = row->enabled,
+        .is_admin = row->is_admin,
+        .is_restricted = row->is_restricted };
+    (void)text_copy(to->access_key, sizeof(to->access_key), row->access_key);
+    (void)text_copy(to->secret_key, sizeof(to->secret_key), row->secret_key);
+    if (networks_bytes + rules_bytes == 0)
+        return;
+    to->access = (uint8_t *)mem_alloc(mem, networks_bytes + rules_bytes);
+    struct writer out = writer_make(to->access, networks_bytes + rules_bytes);
+    writer_bytes(&out, row->networks);
+    writer_bytes(&out, row->rules);
+    to->networks = bytes_make(to->access, networks_bytes);
+    to->rules = bytes_make(to->access + networks_bytes, rules_bytes);
 }
 
 static void fill_shard(struct mem *mem, struct view_shard *to, const struct meta_shard *row)
@@ -181,7 +243,10 @@ static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row
             .restored_ms = row->instance.restored_ms,
             .deleted_topic_max = row->instance.deleted_topic_max,
             .deleted_group_max = row->instance.deleted_group_max,
+            .auto_create_topics = row->instance.auto_create_topics,
             .capacity = row->instance.capacity };
+        (void)text_copy(to->instance.broker_name, sizeof(to->instance.broker_name),
+            meta_instance_broker_name(&row->instance));
         memcpy(to->instance.receipt_keys, row->instance.receipt_keys,
             sizeof(to->instance.receipt_keys));
         (void)text_copy(to->instance.name, sizeof(to->instance.name), row->instance.name);
@@ -191,8 +256,10 @@ static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row
         return;
     case META_TABLE_TOPIC:
     case META_TABLE_GROUP:
-    case META_TABLE_USER:
         fill_named(to, row);
+        return;
+    case META_TABLE_USER:
+        fill_user(mem, &to->user, &row->user);
         return;
     case META_TABLE_CLUSTER:
     case META_TABLE_SEGMENT:
@@ -284,6 +351,8 @@ static void view_on_row(const struct meta_row *from, void *context)
     if (row->table == META_TABLE_SHARD && row->shard.row.is_asleep && !from->shard.is_asleep)
         row->shard.woken_ns = env_now_ns(view->env);
     fill_row(view->env->mem, row, from);
+    if (row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP)
+        number_list(view, row);
     if (!was_storage && is_storage(row))
         LL_APPEND2(view->storages, row, next_storage);
     row_tell(view, row);
@@ -427,8 +496,9 @@ const struct view_instance *cluster_view_instance_by_name(
     return row == NULL ? NULL : &row->instance;
 }
 
-static const struct view_topic *dead_letters_of(
-    struct cluster_view *view, const struct view_group *found)
+/* Returns the topic of a group's dead letters or retries, or NULL if `found` is NULL. */
+static const struct view_topic *topic_of_group(
+    struct cluster_view *view, const struct view_group *found, bool is_dead)
 {
     struct view_group *group = (struct view_group *)(uintptr_t)found; /* the view's own, a memo */
     const struct view_instance *instance =
@@ -436,26 +506,42 @@ static const struct view_topic *dead_letters_of(
 
     if (instance == NULL)
         return NULL;
-    group->dead = (struct view_topic){ .id = topic_dead(group->id),
+    struct view_topic *topic = is_dead ? &group->dead : &group->retries;
+    *topic = (struct view_topic){ .id = is_dead ? topic_dead(group->id) : topic_retry(group->id),
+        .number = group->number,
         .instance = group->instance,
         .type = META_TOPIC_NORMAL,
         .permission = META_PERM_READ,
         .created_ms = group->created_ms,
         .queue_count = instance->shard_count };
-    (void)text_format(group->dead.name, sizeof(group->dead.name), "%s%.*s", DEAD_TOPIC_PREFIX,
-        GROUP_NAME_BYTES_MAX, group->name);
-    return &group->dead;
+    (void)text_format(topic->name, sizeof(topic->name), "%s%.*s",
+        is_dead ? DEAD_TOPIC_PREFIX : RETRY_TOPIC_PREFIX, GROUP_NAME_BYTES_MAX, group->name);
+    return topic;
+}
+
+/* Returns the group whose name follows `prefix` in `name`, or NULL. */
+static const struct view_group *group_behind(
+    struct cluster_view *view, struct instance_id instance, struct bytes name, struct bytes prefix)
+{
+    if (name.size_bytes <= prefix.size_bytes ||
+        memcmp(name.base, prefix.base, prefix.size_bytes) != 0)
+        return NULL;
+    return cluster_view_group(view, instance,
+        bytes_make(name.base + prefix.size_bytes, name.size_bytes - prefix.size_bytes));
 }
 
 const struct view_topic *cluster_view_topic(
     struct cluster_view *view, struct instance_id instance, struct bytes name)
 {
-    const size_t prefix_bytes = sizeof(DEAD_TOPIC_PREFIX) - 1;
+    if (name.size_bytes > 0 && name.base[0] == '%') { /* no row's name begins so */
+        const struct view_group *group =
+            group_behind(view, instance, name, BYTES_LITERAL(DEAD_TOPIC_PREFIX));
 
-    if (name.size_bytes > prefix_bytes && memcmp(name.base, DEAD_TOPIC_PREFIX, prefix_bytes) == 0)
-        return dead_letters_of(
-            view, cluster_view_group(view, instance,
-                      bytes_make(name.base + prefix_bytes, name.size_bytes - prefix_bytes)));
+        if (group != NULL)
+            return topic_of_group(view, group, true);
+        group = group_behind(view, instance, name, BYTES_LITERAL(RETRY_TOPIC_PREFIX));
+        return topic_of_group(view, group, false);
+    }
     struct view_row *row = row_by_name(view, META_TABLE_TOPIC, instance, name);
     return row == NULL ? NULL : &row->topic;
 }
@@ -463,8 +549,10 @@ const struct view_topic *cluster_view_topic(
 const struct view_topic *cluster_view_topic_by_id(struct cluster_view *view, struct topic_id id)
 {
     if (topic_is_dead(id))
-        return dead_letters_of(
-            view, cluster_view_group_by_id(view, (struct group_id){ id.value & ~TOPIC_DEAD_BIT }));
+        return topic_of_group(view,
+            cluster_view_group_by_id(view, (struct group_id){ id.value & ~TOPIC_DEAD_BIT }), true);
+    if (topic_is_retry(id))
+        return topic_of_group(view, cluster_view_group_by_id(view, topic_owner_group(id)), false);
     struct view_row *row = row_by_id(view, META_TABLE_TOPIC, &id, sizeof(id));
     return row == NULL ? NULL : &row->topic;
 }
@@ -514,6 +602,48 @@ const struct view_shard *cluster_view_shard_by_number(
 
     HASH_FIND(hh_number, view->by_number, &key, sizeof(key), row);
     return row == NULL ? NULL : &row->shard;
+}
+
+const struct view_topic *cluster_view_topic_by_number(
+    struct cluster_view *view, struct instance_id instance, uint32_t number)
+{
+    struct view_row *row =
+        row_by_number(view, META_TABLE_TOPIC, (struct view_number_key){ instance.value, number });
+
+    return row == NULL ? NULL : &row->topic;
+}
+
+const struct view_group *cluster_view_group_by_number(
+    struct cluster_view *view, struct instance_id instance, uint32_t number)
+{
+    struct view_row *row =
+        row_by_number(view, META_TABLE_GROUP, (struct view_number_key){ instance.value, number });
+
+    return row == NULL ? NULL : &row->group;
+}
+
+void cluster_view_each_topic(struct cluster_view *view, struct instance_id instance,
+    void (*visit)(const struct view_topic *topic, void *context), void *context)
+{
+    struct view_row *row, *next;
+
+    HASH_ITER(hh_id, view->by_id, row, next)
+    {
+        if (row->table == META_TABLE_TOPIC && row->topic.instance.value == instance.value)
+            visit(&row->topic, context);
+    }
+}
+
+void cluster_view_each_user(struct cluster_view *view,
+    void (*visit)(const struct view_user *user, void *context), void *context)
+{
+    struct view_row *row, *next;
+
+    HASH_ITER(hh_id, view->by_id, row, next)
+    {
+        if (row->table == META_TABLE_USER)
+            visit(&row->user, context);
+    }
 }
 
 void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,

@@ -7,7 +7,8 @@
 #include "base/env.h"
 #include "net/proto/meta_rpc.h"
 
-#define DEAD_TOPIC_PREFIX "%DLQ%"
+#define DEAD_TOPIC_PREFIX  "%DLQ%"
+#define RETRY_TOPIC_PREFIX "%RETRY%"
 
 struct meta_client;
 struct meta_client_watch_handlers;
@@ -34,6 +35,8 @@ struct view_instance {
     uint64_t deleted_topic_max, deleted_group_max; /* as of meta_instance */
     struct meta_receipt_key receipt_keys[2];
     struct capacity capacity;
+    char broker_name[NAME_BYTES_MAX + 1]; /* never empty */
+    bool auto_create_topics;
 };
 struct view_shard {
     struct meta_shard row;
@@ -51,6 +54,7 @@ struct view_topic {
     uint32_t max_send_tps; /* 0: no cap */
     uint64_t created_ms;
     uint32_t ordered_queue_count; /* as of meta_topic */
+    uint32_t number;              /* 0: none yet. Dead letters and retries have their group's */
 };
 struct view_group {
     struct group_id id;
@@ -61,14 +65,17 @@ struct view_group {
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms;
     uint32_t max_receive_tps; /* 0: no cap */
-    struct view_topic dead;   /* filled in when it is asked for */
+    uint32_t number;          /* 0: none yet */
+    struct view_topic dead, retries; /* filled in when they are asked for */
 };
 struct view_user {
     struct user_id id;
     struct instance_id instance;
     char access_key[NAME_BYTES_MAX + 1];
     char secret_key[NAME_BYTES_MAX + 1];
-    bool enabled, is_admin;
+    bool enabled, is_admin, is_restricted;
+    struct bytes networks, rules; /* as in meta_user; they point into `access` */
+    uint8_t *access;              /* owned */
 };
 
 struct cluster_view_handlers {
@@ -116,13 +123,25 @@ const struct view_instance *cluster_view_instance(struct cluster_view *view, str
 const struct view_instance *cluster_view_instance_by_name(
     struct cluster_view *view, struct bytes name);
 /* Dead letters included: "%DLQ%" and a group's name is the topic of what that group failed on. It
- * has no row and one queue in each shard, and lasts as long as the group. Only shards write it. */
+ * has no row and one queue in each shard, and lasts as long as the group. Only shards write it.
+ * The same holds for the group's retries, "%RETRY%" and its name. */
 const struct view_topic *cluster_view_topic(
     struct cluster_view *view, struct instance_id instance, struct bytes name);
 const struct view_topic *cluster_view_topic_by_id(struct cluster_view *view, struct topic_id id);
 const struct view_group *cluster_view_group(
     struct cluster_view *view, struct instance_id instance, struct bytes name);
 const struct view_group *cluster_view_group_by_id(struct cluster_view *view, struct group_id id);
+/* Return NULL if no row of the instance has that number. Dead letters and retries have no row. */
+const struct view_topic *cluster_view_topic_by_number(
+    struct cluster_view *view, struct instance_id instance, uint32_t number);
+const struct view_group *cluster_view_group_by_number(
+    struct cluster_view *view, struct instance_id instance, uint32_t number);
+/* Visits the instance's topics, without dead letters and retries. It walks all rows. */
+void cluster_view_each_topic(struct cluster_view *view, struct instance_id instance,
+    void (*visit)(const struct view_topic *topic, void *context), void *context);
+/* Visits the users of all instances. It walks all rows. */
+void cluster_view_each_user(struct cluster_view *view,
+    void (*visit)(const struct view_user *user, void *context), void *context);
 /* In the order in which they came. It walks all rows. */
 void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,
     void (*visit)(const struct view_group *group, void *context), void *context);

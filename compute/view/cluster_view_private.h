@@ -27,7 +27,7 @@ struct view_row {
     bool is_marked; /* not repeated by the snapshot so far */
     struct view_id_key id_key;
     struct view_name_key name_key;     /* name[0] == 0: no name */
-    struct view_number_key number_key; /* shards only */
+    struct view_number_key number_key; /* shards, topics and groups */
     union {
         struct view_node node;
         struct view_instance instance;
@@ -46,6 +46,7 @@ struct cluster_view {
     struct cluster_view_handlers handlers;
     struct meta_client_watch_handlers watch; /* the client borrows it */
     struct view_row *by_id, *by_name, *by_number;
+    struct view_row *topics_by_number, *groups_by_number; /* those that have one; hh_number */
     struct view_row *storages; /* nodes: asked for in turns of shards, where topics are many */
     bool is_ready;
     uint64_t index;

@@ -106,7 +106,9 @@ static MUST_USE enum status name_operator(
 
 struct bytes audit_user(const struct meta_command *command)
 {
-    if (command->type != META_TOPIC_ENSURE && command->type != META_GROUP_ENSURE)
+    if (command->type != META_TOPIC_ENSURE && command->type != META_GROUP_ENSURE &&
+        command->type != META_TOPIC_AUTO_CREATE && command->type != META_TOPIC_DROP &&
+        command->type != META_GROUP_DROP)
         return BYTES_NONE;
     return bytes_make(command->payload.base, u64_min(command->payload.size_bytes, NAME_BYTES_MAX));
 }

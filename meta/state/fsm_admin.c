@@ -1,10 +1,13 @@
-/* What an admin user asks for through a compute node: a topic or a group that is made if it is not
- * there, and changed if it is. Whether the user may is decided here, in the order of the log: a
- * compute node's view may be behind. What only operators set (caps, renewal) stays as it is. */
+/* What users ask for through a compute node: they create, change and delete topics and groups.
+ * Whether the user exists and is an admin is decided here, in the order of the log, because a
+ * compute node's view may be stale. Access rules are checked by the compute node alone. What only
+ * operators set (caps, renewal) stays as it is. */
 #include "meta/state/fsm_call.h"
 #include "net/proto/group_defaults.h"
 
-static MUST_USE enum status check_user(struct fsm_call *call, enum meta_table table)
+/* Reads the user that the command names. Refuses unless it is enabled and of the row's instance. */
+static MUST_USE enum status find_user(
+    struct fsm_call *call, enum meta_table table, struct meta_row *out)
 {
     const struct meta_command *command = call->command;
     struct meta_row user;
@@ -19,7 +22,16 @@ static MUST_USE enum status check_user(struct fsm_call *call, enum meta_table ta
         !user.user.enabled || user.user.instance.value != meta_row_instance(&command->row).value)
         return fsm_call_refuse(
             call, STATUS_UNAUTHENTICATED, "no user of this instance has this access key");
-    if (!user.user.is_admin)
+    *out = user;
+    return STATUS_OK;
+}
+
+static MUST_USE enum status check_user(struct fsm_call *call, enum meta_table table)
+{
+    struct meta_row user = { .table = META_TABLE_USER };
+
+    TRY(find_user(call, table, &user));
+    if (!user.user.is_admin && !user.user.is_restricted)
         return fsm_call_refuse(
             call, STATUS_UNAUTHENTICATED, "user %.*s is no admin", FSM_NAME(user.user.access_key));
     return STATUS_OK;
@@ -94,4 +106,54 @@ enum status fsm_group_ensure(struct fsm_call *call)
         wanted.group.retry_fixed_ms == before.group.retry_fixed_ms)
         return fsm_call_unchanged(call, &before);
     return run_with(call, fsm_group_update, &wanted);
+}
+
+/* Many clients may ask for the same topic at once, so one that exists is accepted as it is. */
+enum status fsm_topic_auto_create(struct fsm_call *call)
+{
+    const struct meta_command *command = call->command;
+    const struct meta_topic *asked = &command->row.topic;
+    struct meta_row wanted = { .table = META_TABLE_TOPIC }, row;
+    char flag[FSM_FLAG_BYTES];
+
+    if (command->row.table != META_TABLE_TOPIC)
+        return fsm_call_refuse(call, STATUS_INVALID, "the settings are missing");
+    if (command->position != 0)
+        TRY(find_user(call, META_TABLE_TOPIC, &row));
+    enum status status = store_find(
+        call->store, call->arena, META_TABLE_TOPIC, asked->instance.value, asked->name, &row);
+    if (status != STATUS_NOT_FOUND)
+        return status == STATUS_OK ? fsm_call_unchanged(call, &row) : status;
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, asked->instance.value, &row));
+    if (!row.instance.auto_create_topics) {
+        TRY(fsm_call_flag(call, asked->instance, flag));
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "this instance does not create topics automatically; run: tidectl topic create %.*s%s",
+            FSM_NAME(asked->name), flag);
+    }
+    /* Classic clients ask for the cluster's name as if it were a topic. */
+    if (bytes_equal_text(asked->name, "DefaultCluster"))
+        return fsm_call_refuse(call, STATUS_INVALID, "this topic name is reserved for the system");
+    wanted.topic = (struct meta_topic){ .instance = asked->instance,
+        .name = asked->name,
+        .type = META_TOPIC_MIXED,
+        .permission = META_PERM_READ_WRITE,
+        .queue_count = asked->queue_count };
+    return run_with(call, fsm_topic_create, &wanted);
+}
+
+enum status fsm_topic_drop(struct fsm_call *call)
+{
+    struct meta_row user;
+
+    TRY(find_user(call, META_TABLE_TOPIC, &user));
+    return fsm_topic_delete(call);
+}
+
+enum status fsm_group_drop(struct fsm_call *call)
+{
+    struct meta_row user;
+
+    TRY(find_user(call, META_TABLE_GROUP, &user));
+    return fsm_group_delete(call);
 }

@@ -23,7 +23,7 @@ static const char *lite_ttl_check(const struct meta_topic *topic)
 
 const char *fsm_topic_check(const struct meta_topic *topic)
 {
-    if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_PRIORITY)
+    if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_MIXED)
         return "a topic's type is NORMAL, FIFO, DELAY, TRANSACTION, LITE or PRIORITY";
     if (topic->permission < META_PERM_READ)
         return "a topic's permission is read, write or both";

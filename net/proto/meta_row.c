@@ -119,6 +119,8 @@ static const struct field instance_fields[] = {
     { "deleted_topic_max", FIELD_U64, AT(instance.deleted_topic_max), 0, 13 },
     { "deleted_group_max", FIELD_U64, AT(instance.deleted_group_max), 0, 13 },
     { "has_deletion", FIELD_BOOL, AT(instance.has_deletion), 0, 13 },
+    { "broker_name", FIELD_TEXT, AT(instance.broker_name), 0, 14 },
+    { "auto_create_topics", FIELD_BOOL, AT(instance.auto_create_topics), 0, 14 },
 };
 
 static const struct field shard_fields[] = {
@@ -171,7 +173,7 @@ static const struct field topic_fields[] = {
     { "id", FIELD_U64, AT(topic.id), 0, 1 },
     { "instance", FIELD_U64, AT(topic.instance), 0, 1 },
     { "name", FIELD_TEXT, AT(topic.name), 0, 1 },
-    { "type", FIELD_U8, AT(topic.type), META_TOPIC_PRIORITY, 1 },
+    { "type", FIELD_U8, AT(topic.type), META_TOPIC_MIXED, 1 },
     { "permission", FIELD_U8, AT(topic.permission), META_PERM_READ_WRITE, 1 },
     { "queue_count", FIELD_U32, AT(topic.queue_count), 0, 1 },
     { "shard_base", FIELD_U32, AT(topic.shard_base), 0, 1 },
@@ -179,6 +181,7 @@ static const struct field topic_fields[] = {
     { "max_send_tps", FIELD_U32, AT(topic.max_send_tps), 0, 7 },
     { "ordered_queue_count", FIELD_U32, AT(topic.ordered_queue_count), 0, 10 },
     { "lite_ttl_ms", FIELD_U64, AT(topic.lite_ttl_ms), 0, 10 },
+    { "number", FIELD_U32, AT(topic.number), 0, 14 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif
@@ -196,6 +199,7 @@ static const struct field group_fields[] = {
     { "created_ms", FIELD_U64, AT(group.created_ms), 0, 1 },
     { "max_receive_tps", FIELD_U32, AT(group.max_receive_tps), 0, 7 },
     { "is_lite_exclusive", FIELD_BOOL, AT(group.is_lite_exclusive), 0, 10 },
+    { "number", FIELD_U32, AT(group.number), 0, 14 },
 };
 
 static const struct field user_fields[] = {
@@ -207,6 +211,9 @@ static const struct field user_fields[] = {
     { "created_ms", FIELD_U64, AT(user.created_ms), 0, 1 },
     { "sealed", FIELD_BLOB, AT(user.sealed), META_SEALED_BYTES_MAX, 9 },
     { "admin", FIELD_BOOL, AT(user.is_admin), 0, 10 },
+    { "networks", FIELD_BLOB, AT(user.networks), META_USER_NETWORKS_BYTES_MAX, 14 },
+    { "rules", FIELD_BLOB, AT(user.rules), META_USER_RULES_BYTES_MAX, 14 },
+    { "restricted", FIELD_BOOL, AT(user.is_restricted), 0, 14 },
 };
 
 static const struct {
@@ -290,6 +297,8 @@ uint32_t meta_row_format(const struct meta_row *row)
     ASSERT(table_is_known(row->table));
     uint32_t format = u32_max(FORMAT_FIRST, tables[row->table].since);
 
+    if (row->table == META_TABLE_TOPIC && row->topic.type == META_TOPIC_MIXED)
+        format = FORMAT_CLASSIC;
     for (unsigned i = 0; i < tables[row->table].count; i++) {
         const struct field *field = &tables[row->table].fields[i];
 

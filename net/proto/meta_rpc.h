@@ -73,6 +73,7 @@ enum meta_topic_type { /* gRPC MessageType numbers */
     META_TOPIC_TRANSACTION = 4,
     META_TOPIC_LITE = 5,
     META_TOPIC_PRIORITY = 6,
+    META_TOPIC_MIXED = 7, /* not a gRPC number: it accepts messages of the first four types */
 };
 enum meta_permission { META_PERM_READ = 1, META_PERM_WRITE = 2, META_PERM_READ_WRITE = 3 };
 enum meta_route { META_ROUTE_DIRECT = 0, META_ROUTE_ACCESS_POINT = 1 };
@@ -175,7 +176,17 @@ struct meta_instance {
     /* A topic or group up to this id that has no row was deleted, and is not just new. */
     uint64_t deleted_topic_max, deleted_group_max;
     bool has_deletion; /* one was deleted during this sleep: the shards have to wake for it */
+    struct bytes broker_name; /* as classic clients see it; empty: the instance's name */
+    bool auto_create_topics;  /* a classic client's send creates a missing topic */
 };
+
+/* In `epoch` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */
+#define META_SETS_AUTO_CREATE 1u
+
+static inline struct bytes meta_instance_broker_name(const struct meta_instance *instance)
+{
+    return instance->broker_name.size_bytes > 0 ? instance->broker_name : instance->name;
+}
 
 /* What the last owner of a sleeping shard said of its log, see sleep.h. */
 struct meta_shard_sleep {
@@ -243,6 +254,10 @@ static inline int meta_segment_place(const struct meta_segment *segment, struct 
     return -1;
 }
 
+/* Topics and groups have a short number beside their id, because the classic protocol has only 14
+ * bits for them in a message's physical offset. See meta/state/fsm_number.c. */
+#define META_NUMBER_MAX 16383u
+
 #define META_LITE_TTL_NONE UINT64_MAX /* in an update, where 0 leaves it as it is */
 
 struct meta_topic {
@@ -259,6 +274,7 @@ struct meta_topic {
      * 0: they are in all. */
     uint32_t ordered_queue_count;
     uint64_t lite_ttl_ms; /* a lite topic without a message for so long expires; 0: never */
+    uint32_t number;      /* unique among the instance's topics; 0: none yet */
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
@@ -276,7 +292,11 @@ struct meta_group {
     uint64_t created_ms;
     uint32_t max_receive_tps; /* 0: no cap */
     bool is_lite_exclusive;   /* a lite topic has one subscriber, the newest */
+    uint32_t number;          /* unique among the instance's groups; 0: none yet */
 };
+
+#define META_USER_NETWORKS_BYTES_MAX 512u
+#define META_USER_RULES_BYTES_MAX    4096u
 
 struct meta_user {
     struct user_id id;
@@ -287,6 +307,9 @@ struct meta_user {
     uint64_t created_ms;
     struct bytes sealed; /* secret_key as stored, see meta/security/seal_row.h */
     bool is_admin;       /* it may make and change topics and groups of its instance */
+    struct bytes networks; /* requests without credentials from these networks act as this user */
+    struct bytes rules;    /* its access rules */
+    bool is_restricted;    /* it may do only what its rules allow */
 };
 
 struct meta_row {
@@ -311,7 +334,7 @@ MUST_USE enum status meta_row_decode(struct reader *in, struct meta_row *out);
 uint32_t meta_row_format(const struct meta_row *row);
 /* Takes out what a format does not have yet. */
 void meta_row_limit(struct meta_row *row, uint32_t format);
-#define META_ROW_BYTES_MAX     3072 /* the cluster's is the longest */
+#define META_ROW_BYTES_MAX     5632 /* a user's is the longest */
 #define META_SEALED_BYTES_MAX  320
 #define META_REVOKED_BYTES_MAX 1280
 /* Empties secret_key and receipt_keys, open or sealed: what only compute nodes may see. */
@@ -366,7 +389,7 @@ void meta_command_encode(struct writer *out, const struct meta_command *command)
 MUST_USE enum status meta_command_decode(struct reader *in, struct meta_command *out);
 /* The first format that has all that is in it: below it, it may not be written. */
 uint32_t meta_command_format(const struct meta_command *command);
-#define META_COMMAND_BYTES_MAX 4096
+#define META_COMMAND_BYTES_MAX 8192
 #define META_PAYLOAD_BYTES_MAX 3584u
 #define META_BATCH_SHARDS_MAX  480u                         /* they fit a command */
 const char *meta_command_name(enum meta_command_type type); /* "topic_create"; "unknown" */
