@@ -4,8 +4,7 @@ if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/shard/CMakeLists.txt")
 endif()
 tide_library(tide_compute
     SOURCES *.c admin/*.c broker/*.c broker/clients/*.c broker/consume/*.c broker/core/*.c
-        broker/produce/*.c broker/transaction/*.c gateway/*.c gateway/grpc/*.c gateway/grpc/admin/*.c gateway/remoting/*.c
-        gateway/remoting/admin/*.c gateway/remoting/core/*.c monitoring/*.c
+        broker/produce/*.c broker/transaction/*.c gateway/*.c gateway/grpc/*.c gateway/grpc/admin/*.c gateway/remoting/*.c monitoring/*.c
         quota/*.c quota/core/*.c router/*.c view/*.c
     EXCEPT main.c
     USES tide_bill_link tide_witness_link tide_revoked tide_json tide_grpc tide_proto tide_net)
@@ -13,7 +12,7 @@ tide_library(tide_compute
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
 tide_test(compute_tests
     SOURCES tests/*.c admin/tests/*.c broker/tests/*.c broker/*/tests/*.c gateway/tests/*.c gateway/grpc/tests/*.c gateway/grpc/admin/tests/*.c
-        gateway/remoting/tests/*.c gateway/remoting/*/tests/*.c monitoring/tests/*.c quota/tests/*.c quota/core/tests/*.c router/tests/*.c view/tests/*.c
+        gateway/remoting/tests/*.c monitoring/tests/*.c quota/tests/*.c quota/core/tests/*.c router/tests/*.c view/tests/*.c
         shard/core/ops/retry.c shard/core/sent_ids.c shard/log/log_sets.c ../net/rpc/probe_service.c ../net/rpc/rpc_peers.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c
     USES tide_compute tide_env_uv tide_env_sim)
 
