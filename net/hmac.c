@@ -93,16 +93,23 @@ void hmac_key_destroy(struct hmac_key *key)
     mem_free(mem, key);
 }
 
-void hmac_sign(struct hmac_key *key, struct bytes text, uint8_t *out)
+void hmac_sign_pair(struct hmac_key *key, struct bytes first, struct bytes second, uint8_t *out)
 {
     union hmac_state state = key->inner;
     uint8_t digest[HMAC_SHA256];
 
-    hmac_update(key->digest, &state, text.base, text.size_bytes);
+    hmac_update(key->digest, &state, first.base, first.size_bytes);
+    if (second.size_bytes > 0)
+        hmac_update(key->digest, &state, second.base, second.size_bytes);
     hmac_end(key->digest, &state, digest);
     state = key->outer;
     hmac_update(key->digest, &state, digest, (size_t)key->digest);
     hmac_end(key->digest, &state, out);
+}
+
+void hmac_sign(struct hmac_key *key, struct bytes text, uint8_t *out)
+{
+    hmac_sign_pair(key, text, BYTES_NONE, out);
 }
 
 void hmac_sha256(struct bytes secret, struct bytes text, uint8_t out[32])

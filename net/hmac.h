@@ -13,6 +13,8 @@ struct hmac_key *hmac_key_create(struct mem *mem, enum hmac_digest digest, struc
 void hmac_key_destroy(struct hmac_key *key); /* zeroises */
 /* `out` has `digest` bytes. */
 void hmac_sign(struct hmac_key *key, struct bytes text, uint8_t *out);
+/* Signs `first` followed by `second`. */
+void hmac_sign_pair(struct hmac_key *key, struct bytes first, struct bytes second, uint8_t *out);
 /* One signature with a key that is not kept: receipts. */
 void hmac_sha256(struct bytes secret, struct bytes text, uint8_t out[32]);
 /* Constant time. */

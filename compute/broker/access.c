@@ -35,12 +35,24 @@ struct access_proof {
     struct access_grant grant;
 };
 
+/* A network whose unsigned requests act as that user. */
+struct access_network {
+    struct network network;
+    struct user_id user;
+    UT_hash_handle hh;
+};
+
 struct access {
     struct env *env;
     struct cluster_view *view; /* borrowed */
     bool allow_clear, insecure;
     struct access_key *keys;
     uint64_t seed;
+    uint64_t version;          /* rises with each change of a user; never 0 */
+    uint64_t networks_version; /* the following fields are rebuilt when they are needed */
+    struct access_network *networks;
+    uint8_t lengths[129]; /* the prefix lengths that occur, the longest first */
+    uint32_t length_count;
     struct access_proof proofs[PROOF_COUNT]; /* by hash; all go when a user changes */
 };
 
@@ -53,6 +65,7 @@ struct access *access_create(
     access->view = view;
     access->allow_clear = allow_clear;
     access->insecure = insecure;
+    access->version = 1;
     env_secret(env, &access->seed, sizeof(access->seed));
     return access;
 }
@@ -64,10 +77,24 @@ static void key_drop(struct access *access, struct access_key *entry)
     mem_free(access->env->mem, entry);
 }
 
+static void drop_networks(struct access *access)
+{
+    struct access_network *entry = access->networks;
+
+    HASH_CLEAR(hh, access->networks);
+    while (entry != NULL) {
+        struct access_network *next = (struct access_network *)entry->hh.next;
+
+        mem_free(access->env->mem, entry);
+        entry = next;
+    }
+}
+
 void access_destroy(struct access *access)
 {
     struct access_key *entry, *next;
 
+    drop_networks(access);
     HASH_ITER(hh, access->keys, entry, next)
     {
         key_drop(access, entry);
@@ -79,6 +106,7 @@ void access_forget_user(struct access *access, struct user_id user)
 {
     struct access_key *entry;
 
+    access->version++;
     memset(access->proofs, 0, sizeof(access->proofs));
     HASH_FIND(hh, access->keys, &user.value, sizeof(user.value), entry);
     if (entry != NULL)
@@ -98,6 +126,57 @@ static struct hmac_key *key_of(struct access *access, const struct view_user *us
         HASH_ADD(hh, access->keys, user, sizeof(entry->user), entry);
     }
     return entry->key;
+}
+
+/* ---- users by network ------------------------------------------------------------------------ */
+
+static void add_networks(const struct view_user *user, void *context)
+{
+    struct access *access = (struct access *)context;
+    struct bytes rest = user->networks;
+
+    for (const struct network *network; (network = access_networks_next(&rest)) != NULL;) {
+        struct access_network *entry =
+            (struct access_network *)mem_alloc(access->env->mem, sizeof(*entry));
+
+        entry->network = *network;
+        entry->user = user->id;
+        HASH_ADD(hh, access->networks, network, sizeof(entry->network), entry);
+    }
+}
+
+static void index_networks(struct access *access)
+{
+    bool has_length[UINT8_MAX + 1] = { false };
+
+    drop_networks(access);
+    cluster_view_each_user(access->view, add_networks, access);
+    for (const struct access_network *entry = access->networks; entry != NULL;
+         entry = (const struct access_network *)entry->hh.next)
+        has_length[entry->network.bit_count] = true;
+    access->length_count = 0;
+    for (unsigned length = ARRAY_COUNT(access->lengths); length-- > 0;) {
+        if (has_length[length])
+            access->lengths[access->length_count++] = (uint8_t)length;
+    }
+    access->networks_version = access->version;
+}
+
+/* Returns the user with the longest network that contains the source, or NULL. */
+static const struct view_user *user_of_source(
+    struct access *access, const struct access_source *source)
+{
+    if (access->networks_version != access->version)
+        index_networks(access);
+    for (uint32_t i = 0; i < access->length_count && source->is_known; i++) {
+        struct network network = networks_around(source->address, access->lengths[i]);
+        struct access_network *entry;
+
+        HASH_FIND(hh, access->networks, &network, sizeof(network), entry);
+        if (entry != NULL)
+            return cluster_view_user_by_id(access->view, entry->user);
+    }
+    return NULL;
 }
 
 /* ---- proofs ---------------------------------------------------------------------------------- */
@@ -190,22 +269,54 @@ static uint64_t secret_hash(const struct access *access, const struct view_user 
     return checksum_xxh3_seeded(bytes_from_text(user->secret_key), access->seed);
 }
 
-bool access_holds(const struct access *access, const struct access_grant *grant)
+bool access_holds(struct access *access, const struct access_grant *grant)
 {
+    if (grant->version == access->version)
+        return true;
+    if (grant->is_unsigned) {
+        const struct view_user *user = user_of_source(access, &grant->source);
+
+        return user == NULL ? grant->user.value == 0
+                            : user->enabled && user->id.value == grant->user.value;
+    }
     if (grant->user.value == 0)
         return true;
     const struct view_user *user = cluster_view_user_by_id(access->view, grant->user);
     return user != NULL && user->enabled && secret_hash(access, user) == grant->secret;
 }
 
+const struct view_user *access_user(const struct access *access, const struct access_grant *grant)
+{
+    const struct view_user *user =
+        grant->user.value != 0 ? cluster_view_user_by_id(access->view, grant->user)
+                               : cluster_view_user(access->view, BYTES_LITERAL("anonymous"));
+
+    return user != NULL && user->instance.value == grant->instance.value ? user : NULL;
+}
+
+static bool has_no_rules(const struct view_user *user)
+{
+    return user == NULL || (!user->is_restricted && user->rules.size_bytes == 0);
+}
+
+static struct access_grant grant_of(const struct access *access, const struct view_user *user)
+{
+    return (struct access_grant){ .instance = user->instance,
+        .user = user->id,
+        .has_no_rules = has_no_rules(user),
+        .version = access->version };
+}
+
 /* A header without an access key is what clients send that were given none. */
-static bool names_nobody(struct bytes header)
+static bool names_nobody(const struct access *access, struct bytes header)
 {
     struct bytes access_key, signature;
     enum status status = parse(header, &access_key, &signature);
 
     MAYBE(status != STATUS_OK);
-    return access_key.size_bytes == 0;
+    bool has_empty_key = access_key.base != NULL && access_key.size_bytes == 0;
+    return header.size_bytes == 0 || has_empty_key ||
+           (access->insecure && access_key.size_bytes == 0);
 }
 
 static enum status grant_default(struct access *access, struct access_grant *out, char *text)
@@ -215,14 +326,43 @@ static enum status grant_default(struct access *access, struct access_grant *out
 
     if (instance == NULL)
         return refuse(text, "this cluster has no instance `default`");
-    *out = (struct access_grant){ .instance = instance->id };
+    *out = (struct access_grant){ .instance = instance->id, .version = access->version };
+    out->has_no_rules = has_no_rules(access_user(access, out));
+    return STATUS_OK;
+}
+
+/* `remedy` says how a client of this protocol gets credentials. */
+static enum status grant_unsigned(struct access *access, const struct access_source *source,
+    const char *remedy, struct access_grant *out, char *text)
+{
+    const struct view_user *user = user_of_source(access, source);
+
+    if (user != NULL && user->enabled) {
+        *out = grant_of(access, user);
+    } else if (user != NULL) {
+        return refuse(text, "no credentials, and the user of this client's network is disabled");
+    } else if (access->insecure) {
+        TRY(grant_default(access, out, text));
+    } else {
+        struct network client = networks_around(source->address, 128);
+        char address[NETWORK_TEXT_BYTES] = "NETWORK";
+
+        if (source->is_known)
+            networks_format(&client, address);
+        (void)text_format(text, ACCESS_TEXT_BYTES,
+            "no credentials: %s, or let the clients of a network act as a user: tidectl user "
+            "update USER --from %s",
+            remedy, address);
+        return STATUS_UNAUTHENTICATED;
+    }
+    out->is_unsigned = true;
     return STATUS_OK;
 }
 
 /* Who has seen a signed header can use it until its secret changes, and this one has crossed the
  * network. Said once for each secret; of a header that is wrong there is nothing to say. */
-static void note_exposed(
-    struct access *access, struct bytes access_key, struct bytes content, const uint8_t *theirs)
+static void note_exposed(struct access *access, struct bytes access_key, struct bytes content,
+    struct bytes body, const uint8_t *theirs)
 {
     uint8_t ours[HMAC_SHA1];
     struct access_key *kept;
@@ -230,7 +370,7 @@ static void note_exposed(
 
     if (user == NULL)
         return;
-    hmac_sign(key_of(access, user), content, ours);
+    hmac_sign_pair(key_of(access, user), content, body, ours);
     HASH_FIND(hh, access->keys, &user->id.value, sizeof(user->id.value), kept);
     ASSERT(kept != NULL);
     if (kept->is_exposed || !hmac_equal(ours, theirs, sizeof(ours)))
@@ -242,8 +382,8 @@ static void note_exposed(
 }
 
 static MUST_USE enum status verify(struct access *access, struct bytes access_key,
-    struct bytes content, const uint8_t *theirs, struct access_grant *out, bool *unknown_user,
-    char *text)
+    struct bytes content, struct bytes body, const uint8_t *theirs, struct access_grant *out,
+    bool *unknown_user, char *text)
 {
     const struct view_user *user = cluster_view_user(access->view, access_key);
     uint8_t ours[HMAC_SHA1];
@@ -254,48 +394,58 @@ static MUST_USE enum status verify(struct access *access, struct bytes access_ke
         *unknown_user = true;
         return refuse(text, "the access key or the signature is wrong");
     }
-    hmac_sign(key_of(access, user), content, ours);
+    hmac_sign_pair(key_of(access, user), content, body, ours);
     if (!hmac_equal(ours, theirs, sizeof(ours)) || !user->enabled)
         return refuse(text, "the access key or the signature is wrong");
-    *out = (struct access_grant){
-        .instance = user->instance, .user = user->id, .secret = secret_hash(access, user)
-    };
+    *out = grant_of(access, user);
+    out->secret = secret_hash(access, user);
     return BUG(access->env, tenant_crossed) ? grant_default(access, out, text) : STATUS_OK;
 }
 
-enum status access_authenticate(struct access *access, const struct access_request *request,
+/* Handles a header that is not known to be right. */
+static enum status authenticate_header(struct access *access, const struct access_request *request,
     struct access_grant *out, bool *unknown_user, char *text)
 {
     struct bytes access_key, signature;
     uint8_t theirs[HMAC_SHA1];
 
-    *unknown_user = false;
-    if (access->insecure && names_nobody(request->authorization))
-        return grant_default(access, out, text);
-    if (request->authorization.size_bytes == 0)
-        return refuse(text, "no credentials: set the access key and the secret key in the client");
+    if (names_nobody(access, request->authorization))
+        return grant_unsigned(access, &request->source,
+            "set the access key and the secret key in the client", out, text);
+    bool is_formed = parse(request->authorization, &access_key, &signature) == STATUS_OK &&
+                     text_parse_hex(signature, theirs, sizeof(theirs)) == STATUS_OK;
     if (!request->is_secure && !request->is_loopback && !access->allow_clear) {
-        if (parse(request->authorization, &access_key, &signature) == STATUS_OK &&
-            text_parse_hex(signature, theirs, sizeof(theirs)) == STATUS_OK)
-            note_exposed(access, access_key, request->date_time, theirs);
+        if (is_formed)
+            note_exposed(access, access_key, request->date_time, BYTES_NONE, theirs);
         return refuse(text, CLEAR_TEXT);
     }
     if (request->date_time.size_bytes == 0)
         return refuse(text, "the header x-mq-date-time is missing, so the request is not signed");
-    uint64_t hash = proof_hash(access, request);
-    struct access_proof *proof = &access->proofs[hash / 2 % PROOF_COUNT];
-    if (proof->hash == hash && proof_is(proof, request)) {
-        *out = proof->grant;
-        return STATUS_OK;
-    }
-    if (parse(request->authorization, &access_key, &signature) != STATUS_OK ||
-        text_parse_hex(signature, theirs, sizeof(theirs)) != STATUS_OK)
+    if (!is_formed)
         return refuse(text,
             "the authorization header is not of the form MQv2-HMAC-SHA1 Credential=..."
             ", SignedHeaders=..., Signature=...");
-    TRY(verify(access, access_key, request->date_time, theirs, out, unknown_user, text));
-    if (out->user.value != 0)
-        proof_keep(proof, request, hash, out);
+    return verify(
+        access, access_key, request->date_time, BYTES_NONE, theirs, out, unknown_user, text);
+}
+
+enum status access_authenticate(struct access *access, const struct access_request *request,
+    struct access_grant *out, bool *unknown_user, char *text)
+{
+    bool may_be_signed = request->authorization.size_bytes > 0 &&
+                         (request->is_secure || request->is_loopback || access->allow_clear);
+    uint64_t hash = may_be_signed ? proof_hash(access, request) : 0;
+    struct access_proof *proof = &access->proofs[hash / 2 % PROOF_COUNT];
+
+    *unknown_user = false;
+    if (may_be_signed && proof->hash == hash && proof_is(proof, request)) {
+        *out = proof->grant;
+    } else {
+        TRY(authenticate_header(access, request, out, unknown_user, text));
+        if (out->user.value != 0 && !out->is_unsigned)
+            proof_keep(proof, request, hash, out);
+    }
+    out->source = request->source;
     return STATUS_OK;
 }
 
@@ -312,38 +462,90 @@ static bool signature_decode(struct bytes text, uint8_t out[HMAC_SHA1])
     return text_parse_base64_url(bytes_make(url, sizeof(url)), out, &out_bytes) == STATUS_OK;
 }
 
-enum status access_authenticate_classic(struct access *access, const struct access_classic *request,
+static enum status authenticate_fields(struct access *access, const struct access_classic *request,
     struct access_grant *out, bool *unknown_user, char *text)
 {
     uint8_t theirs[HMAC_SHA1];
-    bool is_formed = signature_decode(request->signature, theirs);
 
-    *unknown_user = false;
-    if (request->access_key.size_bytes == 0 && access->insecure)
-        return grant_default(access, out, text);
     if (request->access_key.size_bytes == 0)
-        return refuse(text, "no credentials: give the client an AclClientRPCHook with the access"
-                            " key and the secret key");
+        return grant_unsigned(access, &request->source,
+            "give the client an AclClientRPCHook with the access key and the secret key", out,
+            text);
+    bool is_formed = signature_decode(request->signature, theirs);
     if (!request->is_secure && !request->is_loopback && !access->allow_clear) {
         if (is_formed)
-            note_exposed(access, request->access_key, request->content, theirs);
+            note_exposed(access, request->access_key, request->fields, request->body, theirs);
         return refuse(text, CLEAR_TEXT);
     }
     if (!is_formed)
         return refuse(text, "the field Signature is not an HMAC-SHA1 in Base64");
-    return verify(access, request->access_key, request->content, theirs, out, unknown_user, text);
+    return verify(access, request->access_key, request->fields, request->body, theirs, out,
+        unknown_user, text);
+}
+
+enum status access_authenticate_classic(struct access *access, const struct access_classic *request,
+    struct access_grant *out, bool *unknown_user, char *text)
+{
+    *unknown_user = false;
+    TRY(authenticate_fields(access, request, out, unknown_user, text));
+    out->source = request->source;
+    return STATUS_OK;
+}
+
+/* ---- rights ---------------------------------------------------------------------------------- */
+
+static struct access_policy policy_of(const struct view_user *user)
+{
+    if (user == NULL)
+        return (struct access_policy){ .is_restricted = false };
+    return (struct access_policy){
+        .rules = user->rules, .is_restricted = user->is_restricted, .is_admin = user->is_admin
+    };
+}
+
+bool access_allows(const struct access *access, const struct access_grant *grant, unsigned actions,
+    enum access_resource resource, struct bytes name)
+{
+    if (grant->has_no_rules && grant->version == access->version && (actions & ACCESS_USE) != 0)
+        return true;
+    const struct view_user *user = access_user(access, grant);
+    const struct access_policy policy = policy_of(user);
+    if (user == NULL && grant->user.value != 0)
+        return false;
+    return access_policy_allows(
+        &policy, (struct access_question){ actions, resource, name, grant->source });
+}
+
+void access_explain(const struct access *access, const struct access_grant *grant, unsigned actions,
+    enum access_resource resource, struct bytes name, char *text, size_t text_bytes)
+{
+    const struct view_instance *instance = cluster_view_instance(access->view, grant->instance);
+    const struct view_user *user = access_user(access, grant);
+    const struct access_policy policy = policy_of(user);
+
+    if (user != NULL && instance != NULL)
+        access_policy_explain(&policy,
+            (struct access_question){ actions, resource, name, grant->source }, user->access_key,
+            instance->name, text, text_bytes);
+    else if (grant->user.value != 0)
+        (void)text_format(text, text_bytes, "the user of this request was deleted");
+    else if (actions == ACCESS_DELETE)
+        (void)text_format(text, text_bytes,
+            "only a user with the right delete may do this; to allow it without credentials, "
+            "create the user anonymous, and give it rights with tidectl acl grant");
+    else
+        (void)text_format(text, text_bytes,
+            "only admin users may do this; to allow it without credentials, run: "
+            "tidectl user create anonymous --admin");
 }
 
 const struct view_user *access_admin(
-    const struct access *access, const struct access_grant *grant, char *text)
+    struct access *access, const struct access_grant *grant, char *text)
 {
     const struct view_instance *instance = cluster_view_instance(access->view, grant->instance);
-    const struct view_user *user =
-        grant->user.value != 0 ? cluster_view_user_by_id(access->view, grant->user)
-                               : cluster_view_user(access->view, BYTES_LITERAL("anonymous"));
+    const struct view_user *user = access_user(access, grant);
 
-    if (user != NULL && user->is_admin && user->instance.value == grant->instance.value &&
-        access_holds(access, grant))
+    if (user != NULL && user->is_admin && access_holds(access, grant))
         return user;
     if (grant->user.value == 0)
         (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
@@ -358,7 +560,7 @@ const struct view_user *access_admin(
     return NULL;
 }
 
-enum status access_authorize(const struct access_grant *grant, enum access_action action,
+enum status access_authorize(const struct access_grant *grant, enum access_use action,
     const struct view_topic *topic, const struct view_group *group)
 {
     if (topic != NULL && topic->instance.value != grant->instance.value)

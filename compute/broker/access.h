@@ -1,12 +1,13 @@
-/* The one authorisation choke point: who is asking (credential), and may they (tenant, resource,
- * action)? The tenant comes from the credential only. The texts for absent and forbidden are equal.
- */
+/* Decides who sends a request, and what that user may do (net/proto/access_rule.h). A signed
+ * request acts as the user of its access key. An unsigned one acts as the user with the longest
+ * network that contains its source. The instance always comes from the user. */
 #pragma once
 
 #include "base/status.h"
 #include "compute/view/cluster_view.h"
+#include "net/proto/access_rule.h"
 
-enum access_action { ACCESS_PUBLISH, ACCESS_SUBSCRIBE, ACCESS_SESSION, ACCESS_ROUTE };
+enum access_use { ACCESS_PUBLISH, ACCESS_SUBSCRIBE, ACCESS_SESSION, ACCESS_ROUTE };
 
 /* Headers of one request as a gateway found them; empty when absent. */
 struct access_request {
@@ -14,20 +15,28 @@ struct access_request {
     struct bytes date_time;     /* raw x-mq-date-time: signed as it came, never parsed */
     bool is_secure;             /* TLS */
     bool is_loopback;
+    struct access_source source;
 };
 
 /* A request of the classic protocol; empty when absent. */
 struct access_classic {
-    struct bytes access_key;
-    struct bytes signature; /* HMAC-SHA1 of the content, in Base64 */
-    struct bytes content;
+    struct bytes access_key; /* empty: the request is unsigned */
+    struct bytes signature;  /* HMAC-SHA1 of `fields` followed by `body`, in Base64 */
+    struct bytes fields, body;
     bool is_secure, is_loopback;
+    struct access_source source;
 };
 
 struct access_grant {
     struct instance_id instance;
     struct user_id user; /* 0: nobody, of a node that asks for no credentials */
-    uint64_t secret;     /* a hash of the secret that was shown; private */
+    struct access_source source;
+
+    /* private */
+    bool is_unsigned;
+    bool has_no_rules;
+    uint64_t secret;  /* a hash of the secret that was shown */
+    uint64_t version; /* while no user has changed, the grant needs no further lookup */
 };
 
 struct access;
@@ -36,13 +45,15 @@ struct access;
 struct access *access_create(
     struct env *env, struct cluster_view *view, bool allow_clear, bool insecure);
 void access_destroy(struct access *access);
-void access_forget_user(struct access *access, struct user_id user); /* prepared keys of it */
-/* Would it be given again? Not if its user is gone, disabled or has another secret. */
-bool access_holds(const struct access *access, const struct access_grant *grant);
+/* Must be called whenever a user is new, changed or gone. */
+void access_forget_user(struct access *access, struct user_id user);
+/* Returns true if the same request would get this grant again. It would not if its user is gone,
+ * is disabled or has another secret, or if its source now belongs to another user. */
+bool access_holds(struct access *access, const struct access_grant *grant);
 /* OK, or UNAUTHENTICATED with one sentence in `text` (ACCESS_TEXT_BYTES). An unknown key is
  * confirmed by the caller through cluster_view_confirm when *unknown_user is set: it may be younger
  * than this view. */
-#define ACCESS_TEXT_BYTES 192
+#define ACCESS_TEXT_BYTES 320
 MUST_USE enum status access_authenticate(struct access *access,
     const struct access_request *request, struct access_grant *out, bool *unknown_user, char *text);
 MUST_USE enum status access_authenticate_classic(struct access *access,
@@ -51,7 +62,16 @@ MUST_USE enum status access_authenticate_classic(struct access *access,
  * what to do. Where no credentials are asked for, who shows none is the user `anonymous`. */
 #define ACCESS_ADMIN_TEXT_BYTES 448
 const struct view_user *access_admin(
-    const struct access *access, const struct access_grant *grant, char *text);
+    struct access *access, const struct access_grant *grant, char *text);
+/* Returns the user that the grant acts as, or NULL. On a node that asks for no credentials, a
+ * request of no other user acts as the user `anonymous` of instance `default`, if that exists. */
+const struct view_user *access_user(const struct access *access, const struct access_grant *grant);
+/* Returns true if the grant has one of the actions, by the rules as they are now. */
+bool access_allows(const struct access *access, const struct access_grant *grant, unsigned actions,
+    enum access_resource resource, struct bytes name);
+/* Says which right is missing, and how to get it. Precondition: access_allows() is false. */
+void access_explain(const struct access *access, const struct access_grant *grant, unsigned actions,
+    enum access_resource resource, struct bytes name, char *text, size_t text_bytes);
 /* May this grant do `action` on `topic` or `group` (either may be NULL) of its instance? */
-MUST_USE enum status access_authorize(const struct access_grant *grant, enum access_action action,
+MUST_USE enum status access_authorize(const struct access_grant *grant, enum access_use action,
     const struct view_topic *topic, const struct view_group *group);

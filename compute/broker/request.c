@@ -161,3 +161,17 @@ bool request_may_read(struct request *request, const struct view_topic *topic)
            request_refuse_with(request, CODE_FORBIDDEN,
                "no readable queue: topic \"%s\" may not be read", topic->name);
 }
+
+/* ---- rights ---------------------------------------------------------------------------------- */
+
+bool request_may(
+    struct request *request, unsigned actions, enum access_resource resource, struct bytes name)
+{
+    char text[REFUSAL_TEXT_BYTES];
+
+    if (request_is_allowed(request, actions, resource, name))
+        return true;
+    access_explain(
+        request->broker->access, &request->grant, actions, resource, name, text, sizeof(text));
+    return request_refuse_with(request, CODE_FORBIDDEN, "%s", text);
+}

@@ -140,6 +140,27 @@ void request_find_group(struct request *request, struct bytes name, request_grou
 void request_refuse_missing(struct request *request, enum client_code code, const char *what);
 MUST_USE bool request_may_read(struct request *request, const struct view_topic *topic);
 
+/* ---- rights -------------------------------------------------------------------------------------
+ * `actions` are bits of enum access_action, and any one of them suffices. "%RETRY%g" and "%DLQ%g"
+ * follow the rules of group g. The topic's own read and write permission is not checked here. */
+
+/* Does not refuse. It is for lists, and for a check after a wait. */
+static inline bool request_is_allowed(const struct request *request, unsigned actions,
+    enum access_resource resource, struct bytes name)
+{
+    return access_allows(request->broker->access, &request->grant, actions, resource, name);
+}
+
+/* Refuses with CODE_FORBIDDEN, and names the missing right. */
+MUST_USE bool request_may(
+    struct request *request, unsigned actions, enum access_resource resource, struct bytes name);
+
+/* Returns the user that the request acts as, or NULL. */
+static inline const struct view_user *request_user(const struct request *request)
+{
+    return access_user(request->broker->access, &request->grant);
+}
+
 /* Returns NULL, without a refusal, if the instance was deleted meanwhile. */
 static inline const struct view_instance *request_instance(const struct request *request)
 {

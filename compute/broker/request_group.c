@@ -96,7 +96,9 @@ static void look_up_group(struct request *request)
         request->on_group(request, group);
     } else if (!has_created && request->may_create_group &&
                request->broker->config->auto_create_group) {
-        create_group(request); /* the command is idempotent, so a stale view does no harm */
+        /* The command is idempotent, so a stale view does no harm. */
+        if (request_may(request, ACCESS_SUB, ACCESS_GROUP, request->name))
+            create_group(request);
     } else if (!has_created && !request->is_confirmed) {
         request_confirm(request, look_up_group);
     } else {

@@ -2,7 +2,7 @@
  * networks is refused. Method: tables. */
 #include <criterion/criterion.h>
 
-#include "compute/networks.h"
+#include "net/proto/networks.h"
 
 Test(networks, peers)
 {

@@ -97,7 +97,7 @@ static enum status authenticate(const char *format, const char *secret, const ch
     else
         snprintf(header, sizeof(header), "%.*s%s%s", (int)(mark - format), format, hex, mark + 2);
     const struct access_request request = { bytes_from_text(header), bytes_from_text(date),
-        is_secure, is_loopback };
+        is_secure, is_loopback, { { 0 }, false } };
     text[0] = 0;
     return access_authenticate(access_, &request, &grant, &is_unknown, text);
 }
@@ -250,7 +250,7 @@ Test(access, permissions, .init = make, .fini = done)
     static const struct {
         uint64_t instance;
         uint8_t permission;
-        enum access_action action;
+        enum access_use action;
         enum status status;
     } cases[] = {
         { 9, META_PERM_READ_WRITE, ACCESS_PUBLISH, STATUS_OK },

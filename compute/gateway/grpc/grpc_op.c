@@ -21,6 +21,7 @@ struct connection {
     struct tenant *tenant;        /* NULL: no request was authenticated yet */
     uint64_t read_group;          /* 0: none yet */
     struct sdk sdk;               /* of its last request */
+    struct access_source source;
     struct session_connection clients;
     void (*closed)(void *context);
     void *context;
@@ -51,9 +52,12 @@ void grpc_gateway_accept(struct grpc_gateway *gateway, struct conn *conn, struct
 {
     struct connection *connection =
         (struct connection *)mem_alloc(gateway->env->mem, sizeof(*connection));
+    struct env_address peer;
 
     ASSERT(!gateway->is_stopping); /* the port takes no more before the gateway stops */
     *connection = (struct connection){ .gateway = gateway, .closed = closed, .context = context };
+    conn_peer_address(conn, &peer);
+    access_source_parse(peer.host, &connection->source);
     grpc_server_accept(gateway->server, conn, received, connection_on_closed, connection);
 }
 
@@ -372,6 +376,7 @@ static void op_authenticate(struct request *base)
         .date_time = grpc_call_metadata(op->call, HEADER_DATE_TIME),
         .is_secure = grpc_call_is_secure(op->call),
         .is_loopback = grpc_call_is_loopback(op->call),
+        .source = connection_of(op)->source,
     };
     char text[ACCESS_TEXT_BYTES];
     bool is_unknown;

@@ -1,5 +1,7 @@
 /* See networks.h. */
-#include "compute/networks.h"
+#include "net/proto/networks.h"
+
+#include <arpa/inet.h>
 
 #include "base/text.h"
 
@@ -85,17 +87,18 @@ enum status networks_parse(const char *text, struct networks *out)
     for (bool has_more = rest.size_bytes > 0 && !bytes_equal_text(rest, "none"); has_more;) {
         struct bytes item = text_trim(split(&rest, ',', &has_more));
         bool has_bits, is_v4;
+        uint8_t address[16];
 
         if (networks.count == NETWORKS_MAX)
             return STATUS_TOO_LARGE;
-        TRY(parse_address(
-            split(&item, '/', &has_bits), networks.items[networks.count].address, &is_v4));
+        TRY(parse_address(split(&item, '/', &has_bits), address, &is_v4));
         uint64_t bits_max = is_v4 ? 32 : 128, bits = bits_max;
         if (has_bits)
             TRY(text_parse_u64(item, &bits));
         if (bits > bits_max)
             return STATUS_INVALID;
-        networks.items[networks.count++].bit_count = (uint8_t)(128 - bits_max + bits);
+        networks.items[networks.count++] =
+            networks_around(address, (uint8_t)(128 - bits_max + bits));
     }
     *out = networks;
     return STATUS_OK;
@@ -110,13 +113,47 @@ bool networks_has(const struct networks *networks, const char *peer)
     if (parse_address(host, address, &is_v4) != STATUS_OK)
         return false;
     for (uint32_t i = 0; i < networks->count; i++) {
-        const uint8_t *network = networks->items[i].address;
-        unsigned whole = networks->items[i].bit_count / 8u,
-                 rest = networks->items[i].bit_count % 8u;
-
-        if (memcmp(address, network, whole) == 0 &&
-            (rest == 0 || (address[whole] ^ network[whole]) >> (8 - rest) == 0))
+        if (networks_contains(&networks->items[i], address))
             return true;
     }
     return false;
+}
+
+enum status networks_parse_address(struct bytes text, uint8_t out[16])
+{
+    bool is_v4;
+
+    return parse_address(text, out, &is_v4);
+}
+
+struct network networks_around(const uint8_t address[16], uint8_t bit_count)
+{
+    struct network network = { .bit_count = bit_count };
+    unsigned whole = bit_count < 128 ? bit_count / 8u : 16;
+
+    memcpy(network.address, address, whole);
+    if (whole < 16)
+        network.address[whole] = (uint8_t)(address[whole] & (0xFF00u >> (bit_count % 8u)));
+    return network;
+}
+
+bool networks_contains(const struct network *network, const uint8_t address[16])
+{
+    struct network around = networks_around(address, network->bit_count);
+
+    return memcmp(around.address, network->address, sizeof(around.address)) == 0;
+}
+
+void networks_format(const struct network *network, char out[NETWORK_TEXT_BYTES])
+{
+    static const uint8_t v4_prefix[12] = { [10] = 0xFF, [11] = 0xFF };
+    bool is_v4 = network->bit_count >= 96 && memcmp(network->address, v4_prefix, 12) == 0;
+
+    out[0] = 0;
+    (void)inet_ntop(
+        is_v4 ? AF_INET : AF_INET6, network->address + (is_v4 ? 12 : 0), out, NETWORK_TEXT_BYTES);
+    size_t used = strlen(out);
+    if (network->bit_count < 128)
+        (void)text_format(
+            out + used, NETWORK_TEXT_BYTES - used, "/%u", network->bit_count - (is_v4 ? 96u : 0u));
 }
