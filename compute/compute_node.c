@@ -19,7 +19,7 @@
 #include "compute/broker/consume/group_start.h"
 #include "compute/membership.h"
 #include "compute/quota/metering.h"
-#include "compute/networks.h"
+#include "net/proto/networks.h"
 #include "compute/ownership.h"
 #include "compute/reach.h"
 #include "compute/shard/log/log_sets.h"

@@ -17,7 +17,7 @@
 #include "compute/gateway/grpc/grpc_gateway.h"
 #include "compute/gateway/port_refuse.h"
 #include "compute/gateway/remoting/remoting.h"
-#include "compute/networks.h"
+#include "net/proto/networks.h"
 #include "compute/reach.h"
 #include "net/address.h"
 #include "net/conn.h"

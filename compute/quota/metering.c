@@ -8,7 +8,7 @@
 #include "base/hash.h"
 #include "base/metrics.h"
 #include "base/text.h"
-#include "compute/networks.h"
+#include "net/proto/networks.h"
 #include "compute/shard/shard_meter.h"
 #include "net/rpc/bill_link.h"
 #include "net/grpc/grpc_server.h"

@@ -365,11 +365,11 @@ static void op_authenticate(struct remoting_op *op)
     const struct access_classic request = {
         .access_key = remoting_frame_field(&op->request, "AccessKey"),
         .signature = remoting_frame_field(&op->request, "Signature"),
-        .content = remoting_frame_signed(&op->request, &op->base.arena),
+        .fields = remoting_frame_signed(&op->request, &op->base.arena),
         .is_secure = conn_is_secure(peer->conn),
         .is_loopback = peer_is_loopback(peer),
     };
-    if (request.content.base == NULL) {
+    if (request.fields.base == NULL) {
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, NO_MEMORY);
         return;
     }
@@ -385,7 +385,7 @@ static void op_authenticate(struct remoting_op *op)
         return;
     if (call == NULL)
         remoting_op_refuse(op, REMOTING_NOT_SUPPORTED, NOT_SUPPORTED);
-    else if (remoting_op_reserve(op, OP_BYTES + 3 * request.content.size_bytes))
+    else if (remoting_op_reserve(op, OP_BYTES + 3 * request.fields.size_bytes))
         call(op);
 }
 
