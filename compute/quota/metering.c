@@ -92,6 +92,21 @@ void metering_received(struct metering *metering, struct topic_id topic, struct 
     count_at(metering, (struct traffic_key){ topic.value, group.value }, messages, count);
 }
 
+void metering_each_counter(struct metering *metering,
+    void (*visit)(const struct metering_counter *counter, void *context), void *context)
+{
+    struct traffic_row *row, *next;
+
+    HASH_ITER(hh, metering->traffic, row, next)
+    {
+        bool is_sent = row->key.group == GROUP_OF_SENDS;
+        const struct metering_counter counter = { { row->key.topic },
+            { is_sent ? 0 : row->key.group }, is_sent, row->message_count, row->body_bytes };
+
+        visit(&counter, context);
+    }
+}
+
 struct metering_totals metering_totals(struct metering *metering, struct instance_id instance)
 {
     struct metering_totals totals = { 0, 0 };

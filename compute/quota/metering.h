@@ -34,6 +34,15 @@ void metering_sent(struct metering *metering, struct topic_id topic,
 /* A pull has no group: 0. */
 void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
     const struct record_message *messages, uint32_t count);
+/* What this node's clients have sent to a topic, or one group has received from it, so far. */
+struct metering_counter {
+    struct topic_id topic;
+    struct group_id group; /* 0: sends, or pulls without a group */
+    bool is_sent;
+    uint64_t message_count, body_bytes;
+};
+void metering_each_counter(struct metering *metering,
+    void (*visit)(const struct metering_counter *counter, void *context), void *context);
 /* Messages so far, of the instance's topics and groups that are there. */
 struct metering_totals {
     uint64_t sent_count, received_count;
