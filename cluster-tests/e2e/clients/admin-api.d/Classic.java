@@ -78,7 +78,7 @@ public final class Classic {
             return boss.examineTopicRouteInfo(normal).getQueueDatas().stream().mapToInt(queues -> queues.getWriteQueueNums()).sum();
         });
         check("but no other type", "29 .*type cannot be changed.*", () -> make(boss, normal, 9, "FIFO"));
-        check("a name that is none", "29 .*letters, digits.*", () -> make(boss, "a|b", 1, "NORMAL"));
+        check("a name that is none", "29 .*letters, digits.*", () -> make(boss, "|ab", 1, "NORMAL"));
         check("a group", "made at 1", () -> makeGroup(boss, prefix + "-plain", false));
         check("an ordered group", "made at 1", () -> makeGroup(boss, prefix + "-ordered", true));
         check("a user who is no admin reads offsets", "5", () ->
