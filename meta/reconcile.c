@@ -50,12 +50,18 @@ static void look_in_time(struct reconcile *reconcile, bool is_distrusting)
     env_timer_start(reconcile->env, &reconcile->timer, at_ns, on_timer);
 }
 
+static void note_cluster(struct reconcile *reconcile, const struct meta_cluster *cluster)
+{
+    reconcile->is_sweeping = cluster->sweep_table != 0;
+    reconcile->is_numbering = cluster->numbering_table != 0;
+}
+
 static bool start_visit(void *context, const struct meta_row *row)
 {
     struct reconcile *reconcile = (struct reconcile *)context;
 
     if (row->table == META_TABLE_CLUSTER)
-        reconcile->is_sweeping = row->cluster.sweep_table != 0;
+        note_cluster(reconcile, &row->cluster);
     else
         lease_set(&reconcile->lease, &row->node, env_now_ns(reconcile->env));
     return true;
@@ -139,7 +145,7 @@ void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
     } else if (row->table == META_TABLE_SHARD && uuid_is_zero(row->shard.desired)) {
         look_soon(reconcile);
     } else if (row->table == META_TABLE_CLUSTER) {
-        reconcile->is_sweeping = row->cluster.sweep_table != 0;
+        note_cluster(reconcile, &row->cluster);
     } else if (row->table == META_TABLE_SHARD &&
                (!uuid_is_zero(row->shard.standby) ||
                    !uuid_equal(row->shard.owner.node, row->shard.desired))) {
@@ -294,6 +300,16 @@ static void sweep_deleted(struct reconcile *reconcile)
         .row = { .table = META_TABLE_INSTANCE } };
 
     if (reconcile->is_sweeping && reconcile->inflight_count == 0)
+        command_submit(reconcile, &command);
+}
+
+/* Also one step in each turn. Rows grow by their numbers, so this waits while the disk is low. */
+static void assign_numbers(struct reconcile *reconcile)
+{
+    const struct meta_command command = { .type = META_NUMBER_ASSIGN };
+
+    if (reconcile->is_numbering && reconcile->inflight_count == 0 && !reconcile->is_disk_low &&
+        !reconcile->is_disk_full)
         command_submit(reconcile, &command);
 }
 
@@ -470,5 +486,6 @@ static void on_timer(struct env_timer *timer)
         assign_shards(reconcile);
     raise_format(reconcile);
     sweep_deleted(reconcile);
+    assign_numbers(reconcile);
     look_in_time(reconcile, is_distrusting);
 }

@@ -28,6 +28,7 @@ struct reconcile {
     bool is_disk_full; /* what can wait is not written */
     bool is_disk_low;  /* the ledger stands still: what is left is for failovers */
     bool is_sweeping;  /* deleted instances have left rows */
+    bool is_numbering; /* some topics or groups may have no number yet */
     uint64_t looked_ns;
     uint32_t loaded_seconds;   /* with loads that matter, since shards were looked at */
     uint64_t standby_until_ns; /* for all standbys that there are; 0: there are none */

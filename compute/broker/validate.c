@@ -53,7 +53,8 @@ static bool check_name(
     for (size_t i = 0; i < name.size_bytes; i++) {
         if (!is_name_character(name.base[i]))
             return refusal_set(out, code,
-                "the %s name may have letters, digits, _ and - only; character %zu is not allowed "
+                "the %s name may have letters, digits, _, -, %% and | only; character %zu is not "
+                "allowed "
                 "(it contains illegal characters)",
                 what, i + 1);
     }
@@ -68,8 +69,8 @@ bool validate_topic(struct bytes name, struct refusal *out)
 bool validate_send_topic(struct bytes name, struct refusal *out)
 {
     static const char *const reserved[] = { "TBW102", "SCHEDULE_TOPIC_XXXX", "BenchmarkTest",
-        "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC", "RMQ_SYS_TRACE_TOPIC",
-        "TRANS_CHECK_MAX_TIME_TOPIC", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC" };
+        "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC",
+        "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC" };
 
     if (!validate_topic(name, out))
         return false;

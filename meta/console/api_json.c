@@ -112,6 +112,12 @@ void api_json_put_wanted(struct json_value *object, const struct capacity *capac
     json_put_u64(object, "maxTps", capacity->max_tps);
 }
 
+void api_json_put_classic(struct json_value *object, const struct meta_instance *instance)
+{
+    json_put_bytes(object, "brokerName", meta_instance_broker_name(instance));
+    json_put_bool(object, "autoCreateTopics", instance->auto_create_topics);
+}
+
 struct json_value *api_json_change(const struct capacity_change *change)
 {
     char reason[REASON_BYTES];

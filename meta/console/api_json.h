@@ -29,6 +29,8 @@ struct json_value *api_json_pool_history(const struct meta_cluster *cluster);
 
 /* What an operator specifies: mode, policy, reserved, ratio and maxTps. */
 void api_json_put_wanted(struct json_value *object, const struct capacity *capacity);
+/* Adds the instance's settings for classic clients. */
+void api_json_put_classic(struct json_value *object, const struct meta_instance *instance);
 /* An entry of a threshold's history. */
 struct json_value *api_json_change(const struct capacity_change *change);
 /* Thresholds and history. `node_count` nodes own its shards. */

@@ -117,6 +117,7 @@ static bool instance_visit(void *context, const struct meta_row *row, struct byt
     json_put_u64(object, "shards", row->instance.shard_count);
     api_json_put_time(object, "created", row->instance.created_ms);
     json_put_text(object, "state", row->instance.is_asleep ? "asleep" : "awake");
+    api_json_put_classic(object, &row->instance);
     api_json_put_wanted(object, &row->instance.capacity);
     json_append((struct json_value *)context, object);
     return true;

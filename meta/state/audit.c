@@ -110,6 +110,8 @@ struct bytes audit_user(const struct meta_command *command)
         command->type != META_TOPIC_AUTO_CREATE && command->type != META_TOPIC_DROP &&
         command->type != META_GROUP_DROP)
         return BYTES_NONE;
+    if (command->type == META_TOPIC_AUTO_CREATE && command->position == 0)
+        return BYTES_LITERAL("(anonymous)"); /* no access key has parentheses */
     return bytes_make(command->payload.base, u64_min(command->payload.size_bytes, NAME_BYTES_MAX));
 }
 

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/elastic/core/elastic.h"
+#include "meta/state/name_rule.h"
 #include "net/proto/backup.h"
 #include "net/proto/group_defaults.h"
 
@@ -249,6 +250,20 @@ enum status command_prepare(struct env *env, const struct tls_peer *peer, bool i
     return STATUS_OK;
 }
 
+/* Returns true if the command creates a topic or group whose name only FORMAT_CLASSIC allows. The
+ * state machine would refuse it too, but without a word about the upgrade. */
+static bool creates_classic_name(const struct meta_command *command)
+{
+    const char *(*rule)(struct bytes name, uint32_t format) =
+        command->row.table == META_TABLE_TOPIC ? name_rule_topic : name_rule_group;
+
+    if (command->type != META_TOPIC_CREATE && command->type != META_TOPIC_ENSURE &&
+        command->type != META_GROUP_CREATE && command->type != META_GROUP_ENSURE)
+        return false;
+    struct bytes name = meta_row_name(&command->row);
+    return rule(name, FORMAT_CLASSIC) == NULL && rule(name, FORMAT_CLASSIC - 1) != NULL;
+}
+
 enum status command_fit(uint32_t cluster_format, struct meta_command *command,
     struct command_scratch *scratch, const char **why)
 {
@@ -269,6 +284,8 @@ enum status command_fit(uint32_t cluster_format, struct meta_command *command,
     if (cluster_format < 7) /* what asks for no capacity needs none */
         command->rules = (struct capacity_rules){ 0 };
     uint32_t format = meta_command_format(command);
+    if (creates_classic_name(command))
+        format = u32_max(format, FORMAT_CLASSIC);
     if (format <= cluster_format || command->type == META_CLUSTER_RAISE ||
         command->type == META_CLUSTER_FINALIZE)
         return STATUS_OK;

@@ -102,7 +102,7 @@ enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id ins
 
     for (unsigned i = 0; i < ARRAY_COUNT(whats); i++)
         TRY(store_count_drop(call->store, counter_name(name, whats[i], instance.value)));
-    return STATUS_OK;
+    return fsm_number_forget(call, instance);
 }
 
 enum status fsm_call_unchanged(struct fsm_call *call, const struct meta_row *row)

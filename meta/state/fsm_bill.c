@@ -106,7 +106,7 @@ enum status fsm_bill_observe(struct fsm_call *call)
     struct books *books;
     bool may_add = type == META_INSTANCE_UPDATE || type == META_TOPIC_CREATE ||
                    type == META_GROUP_CREATE || type == META_TOPIC_ENSURE ||
-                   type == META_GROUP_ENSURE;
+                   type == META_GROUP_ENSURE || type == META_TOPIC_AUTO_CREATE;
 
     if (call->format < BILL_FORMAT || call->status != STATUS_OK || !may_add ||
         meta_row_decode(&rows, &row) != STATUS_OK)

@@ -80,6 +80,17 @@ MUST_USE enum status fsm_bill_freed(
 /* After each command: if it deleted a topic or a group, the instance's row says so. */
 MUST_USE enum status fsm_deleted_observe(struct fsm_call *call);
 
+/* The numbers of topics and groups, see fsm_number.c. These functions never refuse, and the caller
+ * stores the row. */
+/* Gives a new row the next number, or 0 if none is free. */
+MUST_USE enum status fsm_number_give(struct fsm_call *call, struct meta_row *row);
+/* Reserves the number of a restored row. Sets it to 0 if it is taken or out of range. */
+MUST_USE enum status fsm_number_keep(struct fsm_call *call, struct meta_row *row);
+MUST_USE enum status fsm_number_release(struct fsm_call *call, struct meta_row *row);
+MUST_USE enum status fsm_number_forget(struct fsm_call *call, struct instance_id instance);
+/* Makes the leader look for rows without a number. Writes the cluster's row. */
+MUST_USE enum status fsm_number_start_search(struct fsm_call *call);
+
 /* What a create and a restore check alike. NULL, or what is wrong with the settings. */
 const char *fsm_topic_check(const struct meta_topic *topic);
 const char *fsm_group_check(const struct meta_group *group);

@@ -30,8 +30,10 @@ enum status fsm_cluster_raise(struct fsm_call *call)
     if (format <= row.cluster.format)
         return fsm_call_refuse(
             call, STATUS_CONFLICT, "the cluster is at format %u already", row.cluster.format);
+    bool brings_numbers = row.cluster.format < FORMAT_CLASSIC && format >= FORMAT_CLASSIC;
     row.cluster.format = format;
-    return fsm_call_put(call, &row);
+    TRY(fsm_call_put(call, &row));
+    return brings_numbers ? fsm_number_start_search(call) : STATUS_OK;
 }
 
 /* The same from format 9 on. The leader has checked the nodes: a refusal in the log would be an

@@ -43,7 +43,7 @@ enum status fsm_group_create(struct fsm_call *call)
 
     if (row.table != META_TABLE_GROUP)
         return fsm_call_refuse(call, STATUS_INVALID, "a group's settings are missing");
-    why = name_rule_group(row.group.name);
+    why = name_rule_group(row.group.name, call->format);
     if (why == NULL)
         why = fsm_group_check(&row.group);
     if (why != NULL)
@@ -63,6 +63,7 @@ enum status fsm_group_create(struct fsm_call *call)
     TRY(fsm_call_one_more(call, "groups", row.group.instance, FSM_GROUPS_MAX));
     TRY(store_count(call->store, BYTES_LITERAL("group"), 1, &row.group.id.value));
     row.group.created_ms = call->command->time_ms;
+    TRY(fsm_number_give(call, &row));
     return fsm_call_put(call, &row);
 }
 
@@ -81,6 +82,7 @@ enum status fsm_group_update(struct fsm_call *call)
     if (wanted.group.fifo != before.group.fifo && call->format < FORMAT_MESSAGING)
         return fsm_call_refuse(call, STATUS_CONFLICT, "a group's order cannot be changed");
     wanted.group.id = before.group.id;
+    wanted.group.number = before.group.number;
     wanted.group.created_ms = before.group.created_ms;
     return fsm_call_put(call, &wanted);
 }
@@ -92,5 +94,6 @@ enum status fsm_group_delete(struct fsm_call *call)
     TRY(fsm_call_find(call, META_TABLE_GROUP, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "groups", row.group.instance));
+    TRY(fsm_number_release(call, &row));
     return fsm_call_put(call, &row);
 }

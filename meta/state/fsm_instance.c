@@ -41,7 +41,9 @@ static bool has_same_settings(const struct meta_instance *a, const struct meta_i
     return a->shard_count == b->shard_count && a->replicas == b->replicas &&
            a->ack_quorum == b->ack_quorum && a->route == b->route &&
            a->retention_ms == b->retention_ms && a->max_storage_bytes == b->max_storage_bytes &&
-           a->max_delay_ms == b->max_delay_ms && elastic_is_same(&a->capacity, &b->capacity);
+           bytes_equal(a->broker_name, b->broker_name) &&
+           a->auto_create_topics == b->auto_create_topics && a->max_delay_ms == b->max_delay_ms &&
+           elastic_is_same(&a->capacity, &b->capacity);
 }
 
 static void add_without_secrets(struct fsm_call *call, struct meta_row row)
@@ -121,6 +123,20 @@ static MUST_USE enum status limit_delay(struct fsm_call *call, struct meta_insta
     return STATUS_OK;
 }
 
+/* The default, which is the instance's name, is stored as empty. */
+static MUST_USE enum status name_broker(struct fsm_call *call, struct meta_instance *instance)
+{
+    struct bytes wanted = call->command->row.instance.broker_name;
+
+    if (wanted.size_bytes == 0)
+        return STATUS_OK;
+    const char *why = name_rule_broker(wanted);
+    if (why != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    instance->broker_name = bytes_equal(wanted, instance->name) ? BYTES_NONE : wanted;
+    return STATUS_OK;
+}
+
 enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_t *history)
 {
     const char *why;
@@ -145,6 +161,7 @@ enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_
     row->instance.asleep_at_ms = 0;
     TRY(specify(call, &row->instance, history));
     TRY(limit_delay(call, &row->instance));
+    TRY(name_broker(call, &row->instance));
     return limit_storage(call, &row->instance);
 }
 
@@ -196,7 +213,12 @@ enum status fsm_instance_update(struct fsm_call *call)
     TRY(specify(call, &row.instance, history));
     TRY(limit_storage(call, &row.instance));
     TRY(limit_delay(call, &row.instance));
+    TRY(name_broker(call, &row.instance));
+    if ((call->command->position & META_SETS_AUTO_CREATE) != 0)
+        row.instance.auto_create_topics = wanted->auto_create_topics;
     if (row.instance.retention_ms == before.retention_ms &&
+        bytes_equal(row.instance.broker_name, before.broker_name) &&
+        row.instance.auto_create_topics == before.auto_create_topics &&
         row.instance.max_storage_bytes == before.max_storage_bytes &&
         row.instance.max_delay_ms == before.max_delay_ms &&
         row.instance.has_default_limit == before.has_default_limit &&

@@ -297,10 +297,18 @@ static MUST_USE enum status check_named(
     return is_taken ? refuse_unfit(call) : STATUS_OK;
 }
 
+static MUST_USE enum status put_named(struct fsm_call *call)
+{
+    struct meta_row row = call->command->row;
+
+    TRY(fsm_number_keep(call, &row));
+    return store_put(call->store, &row);
+}
+
 enum status fsm_restore_topic(struct fsm_call *call)
 {
     const struct meta_topic *topic = &call->command->row.topic;
-    const char *wrong = name_rule_topic(topic->name);
+    const char *wrong = name_rule_topic(topic->name, call->format);
     uint64_t queues;
     bool is_there;
 
@@ -313,13 +321,13 @@ enum status fsm_restore_topic(struct fsm_call *call)
         return fsm_call_unchanged(call, NULL);
     TRY(fsm_call_one_more(call, "topics", topic->instance, FSM_TOPICS_MAX));
     TRY(fsm_call_count(call, "queues", topic->instance.value, topic->queue_count, &queues));
-    return store_put(call->store, &call->command->row);
+    return put_named(call);
 }
 
 enum status fsm_restore_group(struct fsm_call *call)
 {
     const struct meta_group *group = &call->command->row.group;
-    const char *wrong = name_rule_group(group->name);
+    const char *wrong = name_rule_group(group->name, call->format);
     bool is_there;
 
     TRY(check_named(call, group->id.value, group->name,
@@ -327,7 +335,7 @@ enum status fsm_restore_group(struct fsm_call *call)
     if (is_there)
         return fsm_call_unchanged(call, NULL);
     TRY(fsm_call_one_more(call, "groups", group->instance, FSM_GROUPS_MAX));
-    return store_put(call->store, &call->command->row);
+    return put_named(call);
 }
 
 /* ---- segments -------------------------------------------------------------------------------- */
@@ -540,7 +548,8 @@ enum status fsm_restore_instance(struct fsm_call *call)
                 .next_seq = (uint32_t)shard.next_seq } };
         TRY(store_put(call->store, &made));
     }
-    return STATUS_OK;
+    /* The topics and groups of an older backup have no numbers. */
+    return call->format >= FORMAT_CLASSIC ? fsm_number_start_search(call) : STATUS_OK;
 }
 
 enum status fsm_restore_cursors(

@@ -14,6 +14,7 @@ static const struct phrase phrases[] = {
     { "(type 4,", "(type TRANSACTION," },
     { "(type 5,", "(type LITE," },
     { "(type 6,", "(type PRIORITY," },
+    { "(type 7,", "(type MIXED," },
     { " permission 1,", " permission read," },
     { " permission 2,", " permission write," },
     { " permission 3,", " permission read-write," },

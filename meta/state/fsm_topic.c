@@ -43,7 +43,7 @@ enum status fsm_topic_create(struct fsm_call *call)
 
     if (row.table != META_TABLE_TOPIC)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
-    why = name_rule_topic(row.topic.name);
+    why = name_rule_topic(row.topic.name, call->format);
     if (why == NULL)
         why = fsm_topic_check(&row.topic);
     if (why != NULL)
@@ -75,6 +75,7 @@ enum status fsm_topic_create(struct fsm_call *call)
     row.topic.shard_base =
         (uint32_t)((queues - row.topic.queue_count) % instance.instance.shard_count);
     row.topic.created_ms = call->command->time_ms;
+    TRY(fsm_number_give(call, &row));
     return fsm_call_put(call, &row);
 }
 
@@ -106,7 +107,8 @@ enum status fsm_topic_update(struct fsm_call *call)
         row.topic.permission = asked.permission;
     if (asked.queue_count > row.topic.queue_count && row.topic.ordered_queue_count == 0 &&
         call->format >= FORMAT_TYPES &&
-        (row.topic.type == META_TOPIC_FIFO || row.topic.type == META_TOPIC_LITE))
+        (row.topic.type == META_TOPIC_FIFO || row.topic.type == META_TOPIC_LITE ||
+            row.topic.type == META_TOPIC_MIXED))
         row.topic.ordered_queue_count = row.topic.queue_count;
     if (asked.queue_count != 0)
         row.topic.queue_count = asked.queue_count;
@@ -120,6 +122,7 @@ enum status fsm_topic_delete(struct fsm_call *call)
     TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "topics", row.topic.instance));
+    TRY(fsm_number_release(call, &row));
     return fsm_call_put(call, &row);
 }
 

@@ -1,9 +1,11 @@
 /* See name_rule.h. */
 #include "meta/state/name_rule.h"
 
+#include "net/proto/format.h"
 #include "net/proto/limits.h"
 
 #define ACCESS_KEY_BYTES_MAX NAME_BYTES_MAX
+#define AND_CLASSIC          ", and also '%' and '|' after its first character"
 
 static const char *const topic_reserved[] = { "TBW102", "BenchmarkTest", "SELF_TEST_TOPIC",
     "OFFSET_MOVED_EVENT", "SCHEDULE_TOPIC_XXXX", "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRACE_TOPIC",
@@ -67,12 +69,31 @@ const char *name_rule_instance(struct bytes name)
     return NULL;
 }
 
-const char *name_rule_topic(struct bytes name)
+const char *name_rule_broker(struct bytes name)
+{
+    if (name.size_bytes == 0 || name.size_bytes > NAME_RULE_INSTANCE_BYTES_MAX)
+        return "a broker name has 1 to 64 characters";
+    if (!consists_of(name, "_-."))
+        return "a broker name has only letters, digits, '_', '-' and '.'";
+    return NULL;
+}
+
+/* Names that begin with % belong to the system: dead letters and retries. */
+static bool is_classic_name(struct bytes name)
+{
+    return consists_of(bytes_make(name.base, 1), "_-") && consists_of(name, "_-%|");
+}
+
+const char *name_rule_topic(struct bytes name, uint32_t format)
 {
     if (name.size_bytes == 0 || name.size_bytes > TOPIC_NAME_BYTES_MAX)
         return "a topic's name has 1 to 128 characters";
-    if (!consists_of(name, "_-"))
+    if (format < FORMAT_CLASSIC && !consists_of(name, "_-"))
         return "a topic's name has letters, digits, '_' and '-' only";
+    if (!is_classic_name(name))
+        return "a topic's name has letters, digits, '_' and '-' only" AND_CLASSIC;
+    if (format >= FORMAT_CLASSIC && bytes_equal_text(name, "RMQ_SYS_TRACE_TOPIC"))
+        return NULL;
     if (is_one_of(name, topic_reserved, ARRAY_COUNT(topic_reserved)) ||
         begins_with_one_of(name, topic_reserved_prefixes, ARRAY_COUNT(topic_reserved_prefixes)) ||
         ends_with(name, bytes_make(topic_reserved_suffix, sizeof(topic_reserved_suffix) - 1)))
@@ -80,12 +101,14 @@ const char *name_rule_topic(struct bytes name)
     return NULL;
 }
 
-const char *name_rule_group(struct bytes name)
+const char *name_rule_group(struct bytes name, uint32_t format)
 {
     if (name.size_bytes == 0 || name.size_bytes > GROUP_NAME_BYTES_MAX)
         return "a group's name has 1 to 120 characters";
-    if (!consists_of(name, "_-"))
+    if (format < FORMAT_CLASSIC && !consists_of(name, "_-"))
         return "a group's name has letters, digits, '_' and '-' only";
+    if (!is_classic_name(name))
+        return "a group's name has letters, digits, '_' and '-' only" AND_CLASSIC;
     if (is_one_of(name, group_reserved, ARRAY_COUNT(group_reserved)) ||
         begins_with_one_of(name, group_reserved_prefixes, ARRAY_COUNT(group_reserved_prefixes)))
         return "this group name is reserved for the system";

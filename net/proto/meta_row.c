@@ -53,6 +53,8 @@ static const struct field cluster_fields[] = {
     { "node_history", FIELD_BLOB, AT(cluster.node_history), CAPACITY_HISTORY_BYTES, 8 },
     { "uptime_ms", FIELD_U64, AT(cluster.uptime_ms), 0, 8 },
     { "revoked", FIELD_BLOB, AT(cluster.revoked), META_REVOKED_BYTES_MAX, 9 },
+    { "numbering_table", FIELD_U8, AT(cluster.numbering_table), META_TABLE_GROUP, 14 },
+    { "numbering_id", FIELD_U64, AT(cluster.numbering_id), 0, 14 },
 };
 
 static const struct field node_fields[] = {

@@ -96,6 +96,9 @@ struct meta_cluster {
     struct bytes node_history;
     uint64_t uptime_ms;   /* grows while it runs and an instance sleeps, see fsm_cluster.c */
     struct bytes revoked; /* operators whose certificates are refused, see revoked.h */
+    /* Where the search for rows without a number continues, see meta/state/fsm_number.c. */
+    uint8_t numbering_table; /* enum meta_table; 0: done */
+    uint64_t numbering_id;
 };
 #define META_REGION_DEFAULT "local"
 
@@ -180,7 +183,7 @@ struct meta_instance {
     bool auto_create_topics;  /* a classic client's send creates a missing topic */
 };
 
-/* In `epoch` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */
+/* In `position` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */
 #define META_SETS_AUTO_CREATE 1u
 
 static inline struct bytes meta_instance_broker_name(const struct meta_instance *instance)

@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "meta/state/name_rule.h"
+#include "net/proto/format.h"
 
 Test(name_rule, what_may_be_created)
 {
@@ -30,18 +31,47 @@ Test(name_rule, what_may_be_created)
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         struct bytes bytes = bytes_from_text(cases[i].name);
 
-        cr_assert_eq(name_rule_topic(bytes) == NULL, cases[i].topic, "%s", cases[i].name);
-        cr_assert_eq(name_rule_group(bytes) == NULL, cases[i].group, "%s", cases[i].name);
+        cr_assert_eq(
+            name_rule_topic(bytes, FORMAT_MESSAGING) == NULL, cases[i].topic, "%s", cases[i].name);
+        cr_assert_eq(
+            name_rule_group(bytes, FORMAT_MESSAGING) == NULL, cases[i].group, "%s", cases[i].name);
         cr_assert_eq(name_rule_instance(bytes) == NULL, cases[i].instance, "%s", cases[i].name);
         cr_assert_eq(name_rule_access_key(bytes) == NULL, cases[i].key, "%s", cases[i].name);
     }
     memset(name, 'a', sizeof(name));
-    cr_assert_null(name_rule_topic(bytes_make(name, 128)));
-    cr_assert_not_null(name_rule_topic(bytes_make(name, 129)));
-    cr_assert_null(name_rule_group(bytes_make(name, 120)));
-    cr_assert_not_null(name_rule_group(bytes_make(name, 121)));
+    cr_assert_null(name_rule_topic(bytes_make(name, 128), FORMAT_LAST));
+    cr_assert_not_null(name_rule_topic(bytes_make(name, 129), FORMAT_LAST));
+    cr_assert_null(name_rule_group(bytes_make(name, 120), FORMAT_LAST));
+    cr_assert_not_null(name_rule_group(bytes_make(name, 121), FORMAT_LAST));
     cr_assert_null(name_rule_instance(bytes_make(name, 64)));
     cr_assert_not_null(name_rule_instance(bytes_make(name, 65)));
     cr_assert_null(name_rule_access_key(bytes_make(name, 255)));
     cr_assert_not_null(name_rule_access_key(bytes_make(name, 256)));
+}
+
+Test(name_rule, namespaces_and_the_trace_topic_are_allowed_from_the_classic_format_on)
+{
+    static const struct {
+        const char *name;
+        bool is_topic, is_group;
+    } cases[] = {
+        { "ns%orders", true, true },
+        { "a|b%", true, true },
+        { "%RETRY%g", false, false },
+        { "%DLQ%g", false, false },
+        { "|a", false, false },
+        { "a b", false, false },
+        { "RMQ_SYS_TRACE_TOPIC", true, true },
+        { "TBW102", false, true },
+        { "DefaultCluster_REPLY_TOPIC", false, true },
+    };
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        const char *text = cases[i].name;
+        struct bytes name = bytes_from_text(text);
+
+        cr_assert_eq(name_rule_topic(name, FORMAT_CLASSIC) == NULL, cases[i].is_topic, "%s", text);
+        cr_assert_eq(name_rule_group(name, FORMAT_CLASSIC) == NULL, cases[i].is_group, "%s", text);
+        cr_assert_not_null(name_rule_topic(name, FORMAT_MESSAGING), "%s", text);
+    }
 }

@@ -335,6 +335,9 @@ static int write_user(struct backup_restore *restore, const struct meta_user *sa
     command.row.user = (struct meta_user){ .instance = instance->id,
         .access_key = saved->access_key,
         .is_admin = saved->is_admin,
+        .networks = saved->networks,
+        .rules = saved->rules,
+        .is_restricted = saved->is_restricted,
         .secret_key = kept.size_bytes > 0 ? kept : bytes_from_text(drawn) };
     ask(restore->meta, &command, &answer);
     if (answer.status == STATUS_EXISTS) {

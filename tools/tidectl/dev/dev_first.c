@@ -40,7 +40,12 @@ static int make_instance(struct tool_meta *meta, const struct dev_cluster *clust
     instance->name = BYTES_LITERAL("default");
     choose_replicas(cluster, settings, instance);
     instance->route = META_ROUTE_DIRECT;
+    instance->auto_create_topics = true;
     tool_meta_command(meta, &command, deadline_ns, &answer);
+    if (answer.status == STATUS_VERSION) { /* an earlier version began this cluster */
+        instance->auto_create_topics = false;
+        tool_meta_command(meta, &command, deadline_ns, &answer);
+    }
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, "instance default", answer.text);
     if (answer.row.table != META_TABLE_INSTANCE)

@@ -48,6 +48,7 @@ static struct json_value *instance_json(const struct tool_view *view, const stru
     put_if(
         object, "maxStorageBytes", instance->max_storage_bytes, instance->max_storage_bytes != 0);
     json_put_bool(object, "storageFull", instance->is_full);
+    api_json_put_classic(object, instance);
     return object;
 }
 
@@ -106,6 +107,33 @@ static void keep_former_defaults(const struct meta_instance *found, struct meta_
         wanted->retention_ms = FORMER_RETENTION_MS;
 }
 
+static int wanted_classic(const struct tool_args *args, struct meta_instance *instance)
+{
+    const char *name = tool_args_text(args, "broker-name", NULL);
+    const char *creates = tool_args_text(args, "auto-create-topics", "false");
+
+    if (name != NULL && (name[0] == 0 || strlen(name) > NAME_BYTES_MAX))
+        return tool_fail(TOOL_USAGE, "--broker-name",
+            "to return to the default, give the instance's name",
+            "a broker name has 1 to 64 characters");
+    if (strcmp(creates, "true") != 0 && strcmp(creates, "false") != 0)
+        return tool_fail(TOOL_USAGE, "--auto-create-topics", "use true or false",
+            "invalid value \"%s\"", creates);
+    instance->broker_name = name == NULL ? BYTES_NONE : bytes_from_text(name);
+    instance->auto_create_topics = strcmp(creates, "true") == 0;
+    return TOOL_DONE;
+}
+
+/* A script that predates these flags repeats its create without them, which is no conflict. */
+static void keep_classic(
+    const struct tool_args *args, const struct meta_instance *found, struct meta_instance *wanted)
+{
+    if (!tool_args_has(args, "broker-name"))
+        wanted->broker_name = found->broker_name;
+    if (!tool_args_has(args, "auto-create-topics"))
+        wanted->auto_create_topics = found->auto_create_topics;
+}
+
 /* This is not an error, because the values are stored for a later change of the mode. */
 static void say_if_unused(const struct tool_args *args, const struct meta_instance *instance)
 {
@@ -135,6 +163,8 @@ static int create(struct tool *tool, const struct tool_args *args)
             TOOL_USAGE, "--replicas", "use 1, 2 or 3", "invalid value %" PRIu64, replicas);
     int code = capacity_text_wanted(args, 0, &instance->capacity);
     if (code == TOOL_DONE)
+        code = wanted_classic(args, instance);
+    if (code == TOOL_DONE)
         code = tool_meta_begin(tool, &meta);
     if (code != TOOL_DONE)
         return code;
@@ -148,8 +178,10 @@ static int create(struct tool *tool, const struct tool_args *args)
     instance->max_delay_ms = max_delay_ms(args);
     const struct meta_row *found =
         tool_view_find(&meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, args->words[0]);
-    if (found != NULL)
+    if (found != NULL) {
         keep_former_defaults(&found->instance, instance);
+        keep_classic(args, &found->instance, instance);
+    }
     code = tool_kind_change(&meta, &instances, &command, args->words[0], "created");
     if (code != TOOL_DONE)
         return code;
@@ -229,11 +261,15 @@ static int update(struct tool *tool, const struct tool_args *args)
         return tool_fail(
             TOOL_USAGE, "--retention", NULL, "the retention must be at least one minute");
     if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
-        command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args))
+        command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args) &&
+        !tool_args_has(args, "broker-name") && !tool_args_has(args, "auto-create-topics"))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "give at least one setting to change");
     int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
     command.row.instance.name = bytes_from_text(args->words[0]);
+    command.position = tool_args_has(args, "auto-create-topics") ? META_SETS_AUTO_CREATE : 0;
+    if (code == TOOL_DONE)
+        code = wanted_classic(args, &command.row.instance);
     if (code == TOOL_DONE)
         code = tool_meta_open(tool, &meta);
     if (code == TOOL_DONE)
@@ -281,8 +317,13 @@ static int show(struct tool *tool, const struct tool_args *args)
     put_if(object, "storageLimitBytes", stored.limit_bytes, stored.limit_bytes != 0);
     put_if(object, "deletedBytes", stored.deleted_bytes, stored.is_known);
     int code = tool_print(tool, columns, object, NULL);
-    if (tool->output != TOOL_JSON)
-        stored_print(&row.instance, stored);
+    if (tool->output == TOOL_JSON)
+        return code;
+    struct bytes broker = meta_instance_broker_name(&row.instance);
+    printf("classic clients: broker name %.*s; a send %s\n", (int)broker.size_bytes,
+        (const char *)broker.base,
+        row.instance.auto_create_topics ? "creates a missing topic" : "does not create topics");
+    stored_print(&row.instance, stored);
     return code;
 }
 
@@ -618,6 +659,10 @@ static const struct tool_flag flags[] = {
         "space if other instances store data" },
     { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
         "longest delay of a DELAY message (default: 40d)" },
+    { "broker-name", 0, TOOL_FLAG_TEXT, "NAME",
+        "broker name that classic clients see (default: the instance's name)" },
+    { "auto-create-topics", 0, TOOL_FLAG_TEXT, "BOOL",
+        "true: a classic client's send creates a missing topic (default: false)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -629,6 +674,10 @@ static const struct tool_flag update_flags[] = {
         "space if other instances store data" },
     { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
         "longest delay of a DELAY message (default: 40d)" },
+    { "broker-name", 0, TOOL_FLAG_TEXT, "NAME",
+        "broker name that classic clients see (default: the instance's name)" },
+    { "auto-create-topics", 0, TOOL_FLAG_TEXT, "BOOL",
+        "true: a classic client's send creates a missing topic (default: false)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

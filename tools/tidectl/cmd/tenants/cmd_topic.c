@@ -15,7 +15,8 @@ static const char *const type_names[] = { [META_TOPIC_NORMAL] = "normal",
     [META_TOPIC_DELAY] = "delay",
     [META_TOPIC_TRANSACTION] = "transaction",
     [META_TOPIC_LITE] = "lite",
-    [META_TOPIC_PRIORITY] = "priority" };
+    [META_TOPIC_PRIORITY] = "priority",
+    [META_TOPIC_MIXED] = "mixed" };
 static const char *const permission_names[] = {
     [META_PERM_READ] = "read", [META_PERM_WRITE] = "write", [META_PERM_READ_WRITE] = "read-write"
 };
@@ -106,11 +107,25 @@ static uint32_t levels_before_growth(
     return found->topic.queue_count;
 }
 
+/* Brokers refuse every send to these names, but the metadata service has always accepted them. A
+ * repeated create of a topic that exists stays valid. */
+static int check_sendable(const struct tool_meta *meta, const char *name)
+{
+    if ((strcmp(name, "TRANS_CHECK_MAX_TIME_TOPIC") != 0 &&
+            strcmp(name, "CHECKPOINT_TOPIC") != 0) ||
+        tool_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name) != NULL)
+        return TOOL_DONE;
+    return tool_fail(TOOL_USAGE, "topic create", "choose another name",
+        "the topic name %s is reserved for the system", name);
+}
+
 static int change(
     struct tool *tool, const struct tool_args *args, struct meta_command *command, const char *done)
 {
     int code = tool_kind_begin(tool, args, &topics);
 
+    if (code == TOOL_DONE && command->type == META_TOPIC_CREATE)
+        code = check_sendable(tool->service, args->words[0]);
     if (code != TOOL_DONE)
         return code;
     command->row.topic.name = bytes_from_text(args->words[0]);
@@ -135,7 +150,8 @@ static int create(struct tool *tool, const struct tool_args *args)
     command.row.topic.type = value_of(type_names, ARRAY_COUNT(type_names), type);
     if (command.row.topic.type == 0)
         return tool_fail(TOOL_USAGE, "--type",
-            "use normal, fifo, delay, transaction, priority or lite", "invalid value \"%s\"", type);
+            "use normal, fifo, delay, transaction, priority, lite or mixed", "invalid value \"%s\"",
+            type);
     int code = wanted_settings(args, 0, &command.row.topic);
     if (code == TOOL_DONE)
         code = change(tool, args, &command, "created");
@@ -232,7 +248,8 @@ static int show(struct tool *tool, const struct tool_args *args)
 
 static const struct tool_flag create_flags[] = {
     { "type", 0, TOOL_FLAG_TEXT, "TYPE",
-        "message type: normal (default), fifo, delay, transaction, priority or lite" },
+        "message type: normal (default), fifo, delay, transaction, priority, lite, or mixed, which "
+        "accepts the first four" },
     { "queues", 0, TOOL_FLAG_NUMBER, "N",
         "number of queues (default: 8, from the setting default-queues)" },
     { "permission", 0, TOOL_FLAG_TEXT, "P",
