@@ -320,6 +320,29 @@ static void answer_ensure(struct meta_client_call *call)
         fake_meta_put(&row);
 }
 
+static void answer_drop(struct meta_client_call *call)
+{
+    const struct meta_row *asked = &call->command.row;
+
+    fake_meta.ensure_user = call->command.position;
+    call->status = STATUS_NOT_FOUND;
+    for (unsigned i = 0; i < row_count && call->status != STATUS_OK; i++) {
+        struct reader in = { bytes_make(rows[i].bytes, rows[i].size_bytes) };
+        struct meta_row row;
+
+        ASSERT(meta_row_decode(&in, &row) == STATUS_OK);
+        if (row.table != asked->table || row.deleted ||
+            meta_row_instance(&row).value != meta_row_instance(asked).value ||
+            !bytes_equal(meta_row_name(&row), meta_row_name(asked)))
+            continue;
+        /* The stored bytes are about to be overwritten, so the name must not point into them. */
+        *(row.table == META_TABLE_TOPIC ? &row.topic.name : &row.group.name) = meta_row_name(asked);
+        row.deleted = true;
+        fake_meta_put(&row);
+        call->status = STATUS_OK;
+    }
+}
+
 static void answer_call(struct meta_client *client, struct meta_client_call *call)
 {
     call->status = STATUS_OK;
@@ -354,6 +377,12 @@ static void answer_call(struct meta_client *client, struct meta_client_call *cal
         answer_group(call);
     } else if (call->command.type == META_TOPIC_ENSURE || call->command.type == META_GROUP_ENSURE) {
         answer_ensure(call);
+    } else if (call->command.type == META_TOPIC_AUTO_CREATE) {
+        call->command.row.topic.type = META_TOPIC_MIXED;
+        call->command.row.topic.permission = META_PERM_READ_WRITE;
+        answer_ensure(call);
+    } else if (call->command.type == META_TOPIC_DROP || call->command.type == META_GROUP_DROP) {
+        answer_drop(call);
     } else {
         call->status = STATUS_UNSUPPORTED;
     }

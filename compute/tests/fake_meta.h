@@ -23,7 +23,7 @@ struct fake_meta_script {
     bool has_later_life;       /* registering an older one is FENCED */
     enum status group_status;  /* of META_GROUP_CREATE, beside the row that exists */
     enum status wake_status;
-    enum status ensure_status; /* of META_TOPIC_ENSURE and META_GROUP_ENSURE */
+    enum status ensure_status; /* of the two ENSURE commands and META_TOPIC_AUTO_CREATE */
     unsigned ensure_count;
     uint64_t ensure_named;                         /* the last one's `epoch` */
     uint64_t ensure_user;                          /* of the last one */

@@ -8,8 +8,11 @@
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
 
-#define ARENA_BYTES_MAX (4u << 20)
+#define ARENA_BYTES_MAX (16u << 20)
 #define COUNTER_BYTES   48
+
+static_assert(2 * FSM_USERS_MAX * META_ROW_BYTES_MAX <= ARENA_BYTES_MAX,
+    "the deletion of an instance copies all its users");
 
 enum remembered_kind { REMEMBERED_ANSWER = 0, REMEMBERED_EPOCH = 1 };
 

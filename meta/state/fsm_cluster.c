@@ -33,7 +33,11 @@ enum status fsm_cluster_raise(struct fsm_call *call)
     bool brings_numbers = row.cluster.format < FORMAT_CLASSIC && format >= FORMAT_CLASSIC;
     row.cluster.format = format;
     TRY(fsm_call_put(call, &row));
-    return brings_numbers ? fsm_number_start_search(call) : STATUS_OK;
+    if (!brings_numbers)
+        return STATUS_OK;
+    /* The search begins in a second write, so that an earlier tidectl can read the answer. */
+    row.cluster.numbering_table = META_TABLE_TOPIC;
+    return store_put(call->store, &row);
 }
 
 /* The same from format 9 on. The leader has checked the nodes: a refusal in the log would be an

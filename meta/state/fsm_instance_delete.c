@@ -69,6 +69,8 @@ static MUST_USE enum status row_delete(struct fsm_call *call, struct meta_row *r
     row->deleted = true;
     if (row->table == META_TABLE_SEGMENT)
         row->segment.state = META_SEGMENT_TRIMMED;
+    if (row->table == META_TABLE_USER) /* watchers get all rows of a command in one message */
+        row->user.networks = row->user.rules = BYTES_NONE;
     meta_row_hide_secrets(row);
     return store_put(call->store, row);
 }

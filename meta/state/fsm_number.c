@@ -116,6 +116,8 @@ enum status fsm_number_keep(struct fsm_call *call, struct meta_row *row)
 {
     struct number_pool pool;
 
+    if (call->format < FORMAT_CLASSIC) /* a recovery may have lost the finalization */
+        *number_of(row) = 0;
     if (*number_of(row) == 0)
         return STATUS_OK;
     TRY(pool_load(call, row, &pool));
@@ -164,7 +166,7 @@ static MUST_USE enum status move_search(struct fsm_call *call, uint8_t table, ui
 
 enum status fsm_number_start_search(struct fsm_call *call)
 {
-    return move_search(call, META_TABLE_TOPIC, 0);
+    return call->format < FORMAT_CLASSIC ? STATUS_OK : move_search(call, META_TABLE_TOPIC, 0);
 }
 
 /* The ids are collected first, because a visitor may not write. */

@@ -549,7 +549,7 @@ enum status fsm_restore_instance(struct fsm_call *call)
         TRY(store_put(call->store, &made));
     }
     /* The topics and groups of an older backup have no numbers. */
-    return call->format >= FORMAT_CLASSIC ? fsm_number_start_search(call) : STATUS_OK;
+    return fsm_number_start_search(call);
 }
 
 enum status fsm_restore_cursors(

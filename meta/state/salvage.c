@@ -334,27 +334,34 @@ static struct bytes name_of(const struct meta_row *row)
     return row->table == META_TABLE_GROUP ? row->group.name : row->user.access_key;
 }
 
-/* This row replaces a topic or group of the same name, which the forgotten commands deleted. */
+/* This row replaces a topic or group of the same name, which the forgotten commands deleted. It
+ * keeps its number, unless the state has given that number to another row. */
 static MUST_USE enum status row_restore(struct salvage *salvage, const struct meta_row *row)
 {
-    struct fsm_call call = { .store = salvage->store };
+    struct fsm_call call = { .store = salvage->store,
+        .arena = store_scratch(salvage->store),
+        .format = store_format(salvage->store) };
     uint64_t instance = meta_row_instance(row).value, count;
-    struct meta_row before;
+    struct meta_row before, restored = *row;
 
     if (salvage->index == 0)
         return STATUS_OK;
-    enum status status = store_find(
-        salvage->store, store_scratch(salvage->store), row->table, instance, name_of(row), &before);
+    enum status status =
+        store_find(salvage->store, call.arena, row->table, instance, name_of(row), &before);
     if (status == STATUS_NOT_FOUND) {
         TRY(fsm_call_count(
             &call, row->table == META_TABLE_TOPIC ? "topics" : "groups", instance, 1, &count));
     } else if (status != STATUS_OK) {
         return status;
-    } else if (witness_row_id(&before) != witness_row_id(row)) {
+    } else {
+        TRY(fsm_number_release(&call, &before));
         before.deleted = true;
-        TRY(store_put(salvage->store, &before));
+        if (witness_row_id(&before) != witness_row_id(row))
+            TRY(store_put(salvage->store, &before));
     }
-    return store_put(salvage->store, row);
+    TRY(fsm_number_keep(&call, &restored));
+    TRY(store_put(salvage->store, &restored));
+    return fsm_number_start_search(&call);
 }
 
 /* The state has this row already. Only a topic's new queues matter: they may hold messages. */
@@ -374,7 +381,9 @@ static MUST_USE enum status row_compare(
     salvage->outcome.missing_count++;
     salvage_say(
         salvage, WITNESS_RECOVERED, subject, "It has %u queues again.", row->topic.queue_count);
-    return salvage_put(salvage, row);
+    struct meta_row grown = *row;
+    grown.topic.number = before.topic.number; /* the state's pool of numbers knows only that one */
+    return salvage_put(salvage, &grown);
 }
 
 static MUST_USE enum status row_recover(

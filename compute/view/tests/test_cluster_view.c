@@ -312,3 +312,94 @@ Test(cluster_view, time_never_falls, .init = make, .fini = done)
     run_ms(100);
     cr_assert_eq(cluster_view_time_ms(view), first + 5100);
 }
+
+static void put_numbered(uint64_t id, const char *name, uint32_t number, bool is_deleted)
+{
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_TOPIC,
+        .deleted = is_deleted,
+        .topic = {
+            .id = { id }, .instance = { 1 }, .name = bytes_from_text(name), .number = number } });
+    run_ms(5);
+}
+
+static void count_topic(UNUSED const struct view_topic *found, void *context)
+{
+    ++*(unsigned *)context;
+}
+
+Test(cluster_view, topics_by_number, .init = make, .fini = done)
+{
+    const struct instance_id one = { 1 };
+    unsigned count = 0;
+
+    put_numbered(1, "a", 0, false);
+    cr_assert_null(cluster_view_topic_by_number(view, one, 0));
+    put_numbered(1, "a", 7, false);
+    cr_assert_eq(cluster_view_topic_by_number(view, one, 7), topic(1, "a"));
+    cr_assert_null(cluster_view_topic_by_number(view, (struct instance_id){ 2 }, 7));
+    cr_assert_null(cluster_view_group_by_number(view, one, 7));
+    cr_assert_eq(cluster_view_shard_count(view), 0);
+    /* A snapshot brings the number's next holder before it drops the previous one. */
+    put_numbered(2, "b", 7, false);
+    put_topic(3, 2, "c", false);
+    cluster_view_each_topic(view, one, count_topic, &count);
+    cr_assert_eq(count, 2);
+    put_numbered(1, "a", 7, true);
+    cr_assert_eq(cluster_view_topic_by_number(view, one, 7), topic(1, "b"));
+    put_numbered(2, "b", 7, true);
+    cr_assert_null(cluster_view_topic_by_number(view, one, 7));
+}
+
+Test(cluster_view, a_group_has_a_retry_topic, .init = make, .fini = done)
+{
+    const struct instance_id one = { 1 };
+
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_INSTANCE,
+        .instance = { .id = one, .name = BYTES_LITERAL("shop"), .shard_count = 3 } });
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_GROUP,
+        .group = { .id = { 5 }, .instance = one, .name = BYTES_LITERAL("ns%g"), .number = 9 } });
+    run_ms(5);
+    cr_expect_str_eq(cluster_view_instance(view, one)->broker_name, "shop");
+    const struct view_topic *retries = topic(1, "%RETRY%ns%g"), *dead = topic(1, "%DLQ%ns%g");
+    const struct view_group *group = cluster_view_group_by_number(view, one, 9);
+    cr_assert(retries != NULL && dead != NULL && group != NULL);
+    cr_expect_eq(cluster_view_topic_by_id(view, topic_retry(group->id)), retries);
+    cr_expect_str_eq(retries->name, "%RETRY%ns%g");
+    cr_expect_eq(retries->id.value, topic_retry(group->id).value);
+    cr_expect_eq(retries->permission, META_PERM_READ);
+    cr_expect_eq(retries->queue_count, 3);
+    cr_expect_eq(retries->number, 9);
+    cr_expect_eq(dead->id.value, topic_dead(group->id).value);
+    cr_expect_eq(dead->number, 9);
+    cr_expect_null(topic(1, "%RETRY%"));
+    cr_expect_null(topic(1, "%RETRY%other"));
+}
+
+static void copy_user(const struct view_user *user, void *context)
+{
+    *(struct view_user *)context = *user;
+}
+
+Test(cluster_view, a_user_keeps_copies_of_its_networks_and_rules, .init = make, .fini = done)
+{
+    struct meta_row row = { .table = META_TABLE_USER,
+        .user = { .id = { 1 },
+            .access_key = BYTES_LITERAL("AK"),
+            .networks = BYTES_LITERAL("networks"),
+            .rules = BYTES_LITERAL("rules"),
+            .is_restricted = true } };
+    struct view_user user = { .is_restricted = false };
+
+    fake_meta_put(&row);
+    run_ms(5);
+    cluster_view_each_user(view, copy_user, &user);
+    cr_expect(user.is_restricted);
+    cr_expect(bytes_equal_text(user.networks, "networks"));
+    cr_expect(bytes_equal_text(user.rules, "rules"));
+    row.user.networks = BYTES_NONE;
+    fake_meta_put(&row);
+    run_ms(5);
+    cluster_view_each_user(view, copy_user, &user);
+    cr_expect_eq(user.networks.size_bytes, 0);
+    cr_expect(bytes_equal_text(user.rules, "rules"));
+}

@@ -243,3 +243,138 @@ Test(fsm_admin, users_push_out_no_record_of_an_operator)
     cr_expect_eq(list(EVENTS_USERS).count, events_ring_limit(EVENTS_USERS));
     cr_expect_eq(list(EVENTS_AUDIT).count, count);
 }
+
+static enum status as_user(
+    enum meta_command_type type, const char *key, uint64_t id, struct meta_command command)
+{
+    command.type = type;
+    command.position = id;
+    command.payload = bytes_from_text(key);
+    return apply(command);
+}
+
+static enum status auto_create(const char *key, uint64_t id, const char *name)
+{
+    return as_user(META_TOPIC_AUTO_CREATE, key, id, meta_fixture_topic(1, name, 4));
+}
+
+static enum status set_classic(uint64_t sets, bool creates_topics, const char *broker_name)
+{
+    return apply((struct meta_command){ .type = META_INSTANCE_UPDATE,
+        .position = sets,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .name = BYTES_LITERAL("one"),
+                .broker_name = bytes_from_text(broker_name),
+                .auto_create_topics = creates_topics } } });
+}
+
+Test(fsm_admin, the_settings_for_classic_clients_change_only_when_they_are_named)
+{
+    const struct meta_instance *instance = &heard.rows[0].instance;
+
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    cr_assert_eq(set_classic(META_SETS_AUTO_CREATE, true, ""), STATUS_OK);
+    cr_assert_eq(set_classic(0, false, "broker-a"), STATUS_OK);
+    cr_expect(instance->auto_create_topics);
+    cr_assert_eq(set_classic(META_SETS_AUTO_CREATE, false, ""), STATUS_OK);
+    cr_expect_not(instance->auto_create_topics);
+    cr_expect(bytes_equal_text(meta_instance_broker_name(instance), "broker-a"));
+    cr_expect_eq(set_classic(0, false, "a b"), STATUS_INVALID);
+    cr_assert_eq(set_classic(0, false, "one"), STATUS_OK);
+    cr_expect_eq(instance->broker_name.size_bytes, 0);
+    cr_assert_eq(set_classic(0, false, "one"), STATUS_OK);
+    cr_expect_str_eq(heard.text, "unchanged");
+}
+
+Test(fsm_admin, a_send_creates_a_mixed_topic_if_the_instance_allows_it)
+{
+    static const char *const reserved[] = { "TBW102", "DefaultCluster",
+        "DefaultCluster_REPLY_TOPIC", "%RETRY%g" };
+
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    cr_expect_eq(auto_create("app", 2, "orders"), STATUS_CONFLICT);
+    cr_expect_not_null(strstr(heard.text, "tidectl topic create orders --instance one"));
+    cr_assert_eq(set_classic(META_SETS_AUTO_CREATE, true, ""), STATUS_OK);
+    cr_expect_eq(auto_create("stranger", 3, "orders"), STATUS_UNAUTHENTICATED);
+    cr_assert_eq(auto_create("app", 2, "orders"), STATUS_OK, "%s", heard.text);
+    cr_expect_eq(heard.rows[0].topic.type, META_TOPIC_MIXED);
+    cr_expect_eq(heard.rows[0].topic.queue_count, 4);
+    cr_expect_eq(heard.rows[0].topic.number, 1);
+    cr_assert_eq(auto_create("", 0, "RMQ_SYS_TRACE_TOPIC"), STATUS_OK, "%s", heard.text);
+    struct listing audit = list(EVENTS_USERS);
+    cr_expect_str_eq(audit.text, "app:one/orders:CONFLICT stranger:one/orders:UNAUTHENTICATED "
+                                 "app:one/orders:OK (anonymous):one/RMQ_SYS_TRACE_TOPIC:OK ");
+    for (unsigned i = 0; i < ARRAY_COUNT(reserved); i++)
+        cr_expect_eq(auto_create("app", 2, reserved[i]), STATUS_INVALID, "%s", reserved[i]);
+
+    cr_assert_eq(topic("boss", 1, 0, 8), STATUS_OK, "%s", heard.text);
+    cr_expect_eq(heard.rows[0].topic.type, META_TOPIC_MIXED);
+    cr_expect_eq(heard.rows[0].topic.ordered_queue_count, 4, "message groups keep their queues");
+    cr_assert_eq(auto_create("app", 2, "orders"), STATUS_OK);
+    cr_expect_str_eq(heard.text, "unchanged");
+    cr_expect_eq(heard.rows[0].topic.queue_count, 8);
+}
+
+Test(fsm_admin, a_user_drops_topics_and_groups_of_its_instance)
+{
+    const struct meta_command orders = meta_fixture_topic(1, "orders", 0);
+    struct meta_command billing = meta_fixture_group(1, "billing");
+    struct meta_row row;
+
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    billing.row.group.max_attempts = 1;
+    cr_assert_eq(apply(billing), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(topic("boss", 1, 0, 4), STATUS_OK);
+    cr_expect_eq(as_user(META_TOPIC_DROP, "stranger", 3, orders), STATUS_UNAUTHENTICATED);
+    cr_expect_eq(as_user(META_GROUP_DROP, "stranger", 3, billing), STATUS_UNAUTHENTICATED);
+    cr_expect_eq(as_user(META_TOPIC_DROP, "app", 2, orders), STATUS_OK);
+    cr_expect_eq(as_user(META_GROUP_DROP, "app", 2, billing), STATUS_OK);
+    cr_expect_eq(as_user(META_TOPIC_DROP, "app", 2, orders), STATUS_NOT_FOUND);
+    cr_expect_not_null(strstr(list(EVENTS_USERS).text, "app:one/orders:OK app:one/billing:OK"));
+    cr_assert_eq(
+        store_get(fixture.store, store_scratch(fixture.store), META_TABLE_INSTANCE, 1, 0, &row),
+        STATUS_OK);
+    cr_expect_eq(row.instance.deleted_topic_max, 1);
+    cr_expect_eq(row.instance.deleted_group_max, 1);
+}
+
+/* Writes the user's row directly, so that the layout of its rules does not matter here. */
+static void put_restricted(uint64_t id, const char *key)
+{
+    static const uint8_t blob[META_USER_RULES_BYTES_MAX] = { 1 };
+    const struct meta_row row = { .table = META_TABLE_USER,
+        .user = { .id = { id },
+            .instance = { 1 },
+            .access_key = bytes_from_text(key),
+            .enabled = true,
+            .networks = bytes_make(blob, META_USER_NETWORKS_BYTES_MAX),
+            .rules = bytes_make(blob, sizeof(blob)),
+            .is_restricted = true } };
+
+    cr_assert_eq(store_begin(fixture.store), STATUS_OK);
+    cr_assert_eq(store_put(fixture.store, &row), STATUS_OK);
+    cr_assert_eq(store_commit(fixture.store, ++fixture.index, 1), STATUS_OK);
+}
+
+Test(fsm_admin, a_restricted_user_need_not_be_an_admin)
+{
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    put_restricted(2, "app");
+    cr_expect_eq(topic("app", 2, 0, 4), STATUS_OK, "%s", heard.text);
+}
+
+Test(fsm_admin, an_instance_with_the_most_users_and_rules_can_be_deleted)
+{
+    struct meta_command command = meta_fixture_instance("one", 1);
+    char key[16];
+
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    for (uint32_t id = 4; id < 4 + 1022; id++) {
+        (void)text_format(key, sizeof(key), "user%u", id);
+        put_restricted(id, key);
+    }
+    command.type = META_INSTANCE_DELETE;
+    command.row.instance.id.value = 1;
+    cr_expect_eq(apply(command), STATUS_OK, "%s", heard.text);
+    cr_expect_lt(store_changes(fixture.store)->used_bytes, KIB(128));
+}

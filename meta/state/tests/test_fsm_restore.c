@@ -233,3 +233,38 @@ Test(fsm_restore, the_account_begins_behind_the_usage_of_the_logs)
                      ledger_key(instance, 0), &row),
         STATUS_NOT_FOUND);
 }
+
+static void numbered_topic(uint64_t id, const char *name, uint32_t number)
+{
+    struct meta_command command = meta_fixture_topic(instance, name, 1);
+
+    command.type = META_RESTORE_TOPIC;
+    command.row.topic.id.value = id;
+    command.row.topic.number = number;
+    cr_assert_eq(apply(command), STATUS_OK, "%s", heard.text);
+}
+
+static void assign_numbers(void)
+{
+    while (has(META_TABLE_CLUSTER, 1, 0) && heard.rows[0].cluster.numbering_table != 0)
+        cr_assert_eq(apply((struct meta_command){ .type = META_NUMBER_ASSIGN }), STATUS_OK);
+}
+
+Test(fsm_restore, numbers_are_kept_and_missing_or_wrong_ones_are_replaced)
+{
+    static const uint32_t expected[] = { [4] = 8, [5] = 7, [6] = 1, [7] = 9, [8] = 10 };
+
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    steps(); /* topic 4 has no number */
+    assign_numbers();
+    numbered_topic(5, "high", 7);
+    numbered_topic(6, "low", 1);
+    numbered_topic(7, "duplicate", 7);
+    numbered_topic(8, "too-high", META_NUMBER_MAX + 1);
+    cr_assert_eq(publish(), STATUS_OK, "%s", heard.text);
+    assign_numbers();
+    for (uint64_t id = 4; id < ARRAY_COUNT(expected); id++) {
+        cr_assert(has(META_TABLE_TOPIC, id, 0));
+        cr_expect_eq(heard.rows[0].topic.number, expected[id]);
+    }
+}

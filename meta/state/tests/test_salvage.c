@@ -261,3 +261,20 @@ Test(salvage, topics_come_back_and_what_needs_a_secret_is_named)
     cr_assert_eq(store_count_get(fixture.store, BYTES_LITERAL("topic"), &next), STATUS_OK);
     cr_assert_eq(next, 3 + SALVAGE_MARGIN);
 }
+
+Test(salvage, a_recovered_topic_keeps_its_number_and_no_other_topic_gets_it)
+{
+    struct meta_row topic = orders(6).row;
+    struct meta_command next = orders(1);
+
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    apply((struct meta_command){ .type = META_NUMBER_ASSIGN });
+    topic.topic.id.value = told.highest_ids[1] = 3;
+    topic.topic.number = 3;
+    meta_row_encode(&rows, &topic);
+    cr_assert_eq(run(ERA), STATUS_OK);
+    cr_expect_eq(get(META_TABLE_TOPIC, 3, 0).topic.number, 3);
+    next.row.topic.name = BYTES_LITERAL("next");
+    apply(next);
+    cr_expect_eq(heard.rows[0].topic.number, 4);
+}
