@@ -178,7 +178,8 @@ static bool labels_of(
     bool is_of_timers =
         figure == TALLY_TIMERS || figure == TALLY_TIMERS_SET || figure == TALLY_TIMERS_DUE;
     return topic != NULL &&
-           topic->type == (is_of_timers ? META_TOPIC_DELAY : META_TOPIC_TRANSACTION) &&
+           (topic->type == META_TOPIC_MIXED ||
+               topic->type == (is_of_timers ? META_TOPIC_DELAY : META_TOPIC_TRANSACTION)) &&
            group_metrics_labels(sources, topic->instance, topic->id, none, out);
 }
 

@@ -144,6 +144,8 @@ def use_shop(user):
     expect("the old cluster has what is to be kept", (len(held), len(pending), len(messages["%DLQ%strict"])) == (3, 20, 1))
     settings = {command: old.ask(*command.split()) for command in ("topic list --instance shop", "group list --instance shop")}
     settings["user list --instance shop"] = [{"accessKey": "shopapp", "admin": False}, {"accessKey": "shopdeploy", "admin": True}]
+    old.do("instance", "update", "shop", "--broker-name", "broker-a", "--auto-create-topics", "true")
+    settings["instance show shop"] = {"brokerName": "broker-a", "autoCreateTopics": True}
     shown = old.ask("instance", "capacity", "shop")
     settings["instance capacity shop"] = {name: shown[name] for name in ("mode", "reserved", "lossless", "maximum")}
     return {"users": [user], "settings": settings, "messages": {"shop": messages}, "inDoubt": {},
@@ -535,6 +537,8 @@ def restore_stored():
         checks.settings()
         checks.messages()
         checks.offsets()
+        until("the restored topics have numbers",
+              lambda: all(topic["number"] for topic in new.ask("topic", "list", "--instance", "shop")))
 
 
 def main():

@@ -68,7 +68,7 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
 static bool is_asked(struct bytes pair)
 {
     static const char *const left_out[] = { "id=", "uuid=", "name=", "instance=", "access_key=",
-        "role=", "key_", "created_ms=", "history=", "node_history=" };
+        "role=", "key_", "created_ms=", "history=", "node_history=", "number=" };
     const uint8_t *value = (const uint8_t *)memchr(pair.base, '=', pair.size_bytes);
     bool is_zero = true;
 
@@ -118,6 +118,9 @@ static void arguments(const struct events_record *record, char *out, size_t out_
                                                       : "undrain");
         return;
     }
+    if (record->type == META_INSTANCE_UPDATE && row.table == META_TABLE_INSTANCE &&
+        (record->to & META_SETS_AUTO_CREATE) != 0 && !row.instance.auto_create_topics)
+        SAY("auto_create_topics=0"); /* other fields that are 0 were not asked for */
     meta_row_text(&row, text, sizeof(text));
     for (const char *at = text; *at != 0; at += strspn(at, " ")) {
         struct bytes pair = bytes_make(at, strcspn(at, " "));

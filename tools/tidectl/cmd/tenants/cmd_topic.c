@@ -45,6 +45,7 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
         api_json_word(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
+    json_put_u64(object, "number", row->topic.number);
     if (row->topic.type == META_TOPIC_LITE)
         json_put_u64(object, "liteTtlMs", row->topic.lite_ttl_ms);
     if (row->topic.ordered_queue_count != 0)

@@ -64,3 +64,21 @@ Test(events_text, a_line_of_the_audit)
         .user = BYTES_LITERAL("deploy") };
     expect(record, AT "user:deploy   OK         topic_ensure shop/orders  queue_count=10");
 }
+
+Test(events_text, the_audit_shows_that_automatic_creation_was_turned_off)
+{
+    const struct meta_row row = { .table = META_TABLE_INSTANCE,
+        .instance = { .name = BYTES_LITERAL("shop"), .broker_name = BYTES_LITERAL("b") } };
+    uint8_t bytes[META_ROW_BYTES_MAX];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    meta_row_encode(&out, &row);
+    const struct events_record record = { .type = META_INSTANCE_UPDATE,
+        .to = META_SETS_AUTO_CREATE,
+        .caller = { { 1 } },
+        .subject = row.instance.name,
+        .instance = row.instance.name,
+        .detail = writer_slice(&out) };
+    expect(record,
+        AT "ann           OK         instance_update shop  auto_create_topics=0 broker_name=b");
+}
