@@ -4,6 +4,7 @@
  * once in a turn. So resting operations wait for a timer, and take turns: one of them in each. */
 #include "compute/shard/shard_filter.h"
 
+#include "compute/shard/core/ops/core_member.h"
 #include "compute/shard/shard_private.h"
 
 static struct shard_waiter *first_resting(const struct shard *shard)
@@ -47,7 +48,8 @@ void shard_filter_sweep(struct shard *shard, const struct core_filter_hooks *hoo
     const struct shard_core *core = &shard->core;
     uint64_t before_bytes = core->state.raw_bytes;
 
-    if (!shard_is_serving(shard) || (core->state.filters.count == 0 && core->interest_count == 0))
+    if (!shard_is_serving(shard) || (core->state.filters.count == 0 && core->interest_count == 0 &&
+                                        core->state.members.count == 0))
         return;
     /* A stalled shard does not hear of all polls, so no filter may expire. The next sweep takes the
      * gap for a pause, and does not count it. */
@@ -55,6 +57,7 @@ void shard_filter_sweep(struct shard *shard, const struct core_filter_hooks *hoo
         return;
     shard_look_at_time(shard);
     core_filter_sweep(&shard->core, hooks);
+    core_member_sweep(&shard->core);
     if (core->firing != NULL || core->state.raw_bytes != before_bytes)
         shard_turn_later(shard);
 }

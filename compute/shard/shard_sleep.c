@@ -86,7 +86,7 @@ bool shard_sleep_is_idle(
         return false;
     if (shard->sm.now != SHARD_SERVING || shard->core.pending_bytes > 0 ||
         shard->segments.count >= u64_min(SEGMENTS_MAX, shard->core.limits.age_segments_max) ||
-        has_renewals(shard) ||
+        has_renewals(shard) || shard->core.state.members.count > 0 ||
         shard_timer_next_ms(shard) <= shard_time_ms(shard) + 2 * SLEEP_DUE_LEAD_MS)
         return false;
     if (!shard_retention_is_done(shard, &oldest_ms)) {

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "net/proto/lite.h"
+#include "net/proto/member.h"
 
 #define VERSIONS_MAX      4
 #define FIELDS_MAX        7
@@ -706,6 +707,43 @@ static const struct codec filter_codec = { .fields = { FIELD(time_ms), FIELD(fil
     .write = filter_write,
     .read = filter_read };
 
+static uint8_t member_write(struct writer *out, const struct record *record)
+{
+    writer_blob(out, record->claim.client);
+    writer_blob(out, record->claim.description);
+    return RECORD_VERSION;
+}
+
+static enum status member_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    out->claim = (struct record_claim){ .group = out->claim.group };
+    TRY(reader_blob(in, MEMBER_CLIENT_BYTES_MAX, &out->claim.client));
+    TRY(reader_blob(in, MEMBER_DESCRIPTION_BYTES_MAX, &out->claim.description));
+    return out->claim.client.size_bytes > 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static const struct codec member_codec = {
+    .fields = { FIELD(time_ms), FIELD(claim.group) }, .write = member_write, .read = member_read
+};
+
+static uint8_t lock_write(struct writer *out, const struct record *record)
+{
+    writer_blob(out, record->claim.client);
+    return RECORD_VERSION;
+}
+
+static enum status lock_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    out->claim.description = BYTES_NONE;
+    TRY(reader_blob(in, MEMBER_CLIENT_BYTES_MAX, &out->claim.client));
+    return out->claim.topic.value != 0 ? STATUS_OK : STATUS_INVALID;
+}
+
+static const struct codec lock_codec = { .fields = { FIELD(time_ms), FIELD(claim.group),
+                                             FIELD(claim.topic), FIELD(claim.queue) },
+    .write = lock_write,
+    .read = lock_read };
+
 static bool wait_is_valid(const struct record *record)
 {
     const struct record_wait *wait = &record->wait;
@@ -910,6 +948,8 @@ size_t record_bytes(const struct record *record)
         return RECORD_SMALL_BYTES_MAX + record->index.filter.size_bytes;
     if (record->type == RECORD_FILTER)
         return RECORD_SMALL_BYTES_MAX + record->filter.encoded.size_bytes;
+    if (record->type == RECORD_MEMBER)
+        return RECORD_SMALL_BYTES_MAX + record->claim.description.size_bytes;
     if (record->type == RECORD_PAGES || record->type == RECORD_FOOTPRINT)
         return RECORD_SMALL_BYTES_MAX + record->pages.size_bytes;
     if (record->type == RECORD_CHECKPOINT)

@@ -78,6 +78,11 @@
  *   FILTER      time group topic id until filter
  *               The group polls the topic with this filter (filter.h), which is live until then,
  *               or (0) until another FILTER record. An empty filter ends the one with that id.
+ *   MEMBER      time group client description
+ *               A classic client is a member of the group (member.h). Without a description it has
+ *               left.
+ *   LOCK        time group topic queue client
+ *               That client of the group has locked the queue. Without a client the queue is free.
  *   WAIT        time group topic queue kind word bits
  *               Bit n stands for offset 64 * word + n. Kind 1: the DELIVERY before passed these
  *               offsets, but they wait for another filter. 2: they are out, by the DELIVERY that
@@ -303,6 +308,14 @@ struct record_filter {
     struct bytes encoded;
 };
 
+/* A MEMBER, whose topic is 0, or a LOCK. */
+struct record_claim {
+    struct group_id group;
+    struct topic_id topic;
+    uint32_t queue;
+    struct bytes client, description;
+};
+
 enum record_wait_kind { RECORD_WAIT_BEGIN = 1, RECORD_WAIT_TAKE, RECORD_WAIT_SKIP };
 
 struct record_wait {
@@ -448,6 +461,7 @@ struct record {
         struct record_line line;
         struct record_batch batch;
         struct record_filter filter;
+        struct record_claim claim;
         struct record_wait wait;
         struct record_offset offset;
         struct record_checkpoint checkpoint;

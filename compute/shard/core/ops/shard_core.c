@@ -6,6 +6,7 @@
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/ops/core_footprint.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_member.h"
 #include "compute/shard/core/ops/core_page.h"
 #include "compute/shard/core/ops/core_renew.h"
 #include "compute/shard/core/ops/core_timer.h"
@@ -524,7 +525,7 @@ bool shard_core_checkpoint_step(struct shard_core *core)
 
     if (is_begin && core_page_step(core))
         return false;
-    if (core_filter_restate(core, is_begin))
+    if (core_filter_restate(core, is_begin) || core_member_restate(core, is_begin))
         return false;
     tell_age(core); /* what follows is counted in it */
     if (is_begin) {

@@ -61,6 +61,7 @@ void shard_state_deinit(struct shard_state *state)
     mem_free(state->mem, state->queues);
     lite_state_deinit(state);
     filter_sets_deinit(&state->filters, state->mem);
+    member_set_deinit(&state->members, state->mem);
     sent_ids_deinit(&state->ids, state->mem);
     meter_deinit(&state->meter, state->mem);
     footprint_deinit(&state->footprints, state->mem);
@@ -306,6 +307,7 @@ uint64_t shard_state_memory(struct shard_state *state)
     state->memory_raw_bytes = state->raw_bytes;
     state->memory_bytes = 0;
     state->memory_bytes += lite_state_memory(state) + state->filters.memory_bytes;
+    state->memory_bytes += state->members.memory_bytes;
     state->memory_bytes += state->index.count * sizeof(uint32_t);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];

@@ -16,6 +16,7 @@
 #include "compute/shard/core/state/half_set.h"
 #include "compute/shard/core/state/lite_state.h"
 #include "compute/shard/core/state/log_index.h"
+#include "compute/shard/core/state/member_set.h"
 #include "compute/shard/core/state/meter.h"
 #include "compute/shard/core/state/queue_index.h"
 #include "compute/shard/core/state/queue_table.h"
@@ -90,6 +91,7 @@ struct shard_state {
     struct lite_state lite;
     struct log_index index;
     struct filter_sets filters;
+    struct member_set members;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it

@@ -199,6 +199,17 @@ static enum status fold_filter(
     return state->has_gap ? STATUS_OK : status;
 }
 
+/* MEMBER or LOCK. Each checkpoint repeats these records too. */
+static enum status fold_claim(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_claim *claim = &record->claim;
+
+    state->begun_part_bytes +=
+        RECORD_HEADER_BYTES + claim->client.size_bytes + claim->description.size_bytes;
+    return member_set_fold(&state->members, state->mem, claim);
+}
+
 /* Of an ordered group it gives what a lane has out, and nothing else. */
 static enum status fold_lane_delivery(
     struct shard_state *state, struct consumption *group, const struct record_consume *delivery)
