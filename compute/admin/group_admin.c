@@ -58,7 +58,7 @@ void group_admin_reset_submit(struct group_admin *admin, struct group_admin_rese
     (void)text_format(op->subject, sizeof(op->subject), "%s", op->group->name);
     op->ask = (struct ask_all){ .request = { .instance = op->group->instance,
                                     .shard = ASK_EVERY_SHARD,
-                                    .verb = ASK_GROUP_RESET,
+                                    .verb = op->is_plan ? ASK_GROUP_PLAN : ASK_GROUP_RESET,
                                     .note = { .subject = bytes_from_text(op->subject),
                                         .detail = bytes_from_text(op->detail) },
                                     .bytes = writer_slice(&out) },

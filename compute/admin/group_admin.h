@@ -39,12 +39,13 @@ struct group_admin_reset {
     const char *user;                           /* in: the same; the access key of who wants it */
     enum group_to to;                           /* in */
     uint64_t time_ms;                           /* in, with GROUP_TO_TIME */
+    bool is_plan;                               /* in: the shards only say what they would do */
     uint64_t until_ns;                          /* in */
     void (*done)(struct group_admin_reset *op); /* in */
     void *context;                              /* in */
     enum status status; /* out: as ask_all_status(); unless OK, some shards may have done it */
 
-    struct ask_all ask; /* for ask_all_cancel() */
+    struct ask_all ask; /* for ask_all_cancel() and group_moves_collect() */
     uint8_t request[GROUP_RESET_HEAD_BYTES + sizeof(struct group_topic)];
     char access_key[NAME_BYTES_MAX + 1], subject[NAME_BYTES_MAX + 1], detail[ASK_DETAIL_BYTES_MAX];
 };

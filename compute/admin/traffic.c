@@ -1,0 +1,296 @@
+/* See traffic.h. Samples are kept in four rings, newest first. A ring takes a sample whenever the
+ * cluster's time enters a new period. A counter that has no history was 0 at every sample. */
+#define uthash_malloc(size)    mem_alloc(traffic->options.env->mem, size)
+#define uthash_free(ptr, size) mem_free(traffic->options.env->mem, ptr)
+
+#include "compute/admin/traffic.h"
+
+#include "base/hash.h"
+#include "net/proto/format.h"
+
+#define QUERY_MS     UINT64_C(1000)
+#define SPAN_MS_MIN  1000u
+#define RING_COUNT   4
+#define SAMPLE_COUNT 41
+
+static_assert(sizeof(struct traffic_filter) == 24, "a part of the format");
+static_assert(sizeof(struct traffic_figures) == 512, "a part of the format");
+
+static const struct ring {
+    uint32_t period_s, first, count;
+} rings[RING_COUNT] = { { 10, 0, 7 }, { 600, 7, 7 }, { 3600, 14, 25 }, { 86400, 39, 2 } };
+
+/* The sample at which each window begins. The last one is never taken, and so stays 0. */
+static const uint8_t window_samples[TRAFFIC_WINDOW_COUNT] = {
+    [TRAFFIC_TEN_SECONDS] = 1,
+    [TRAFFIC_MINUTE] = 6,
+    [TRAFFIC_TEN_MINUTES] = 7 + 1,
+    [TRAFFIC_HOUR] = 7 + 6,
+    [TRAFFIC_DAY] = 14 + 24,
+    [TRAFFIC_TODAY] = 39,
+    [TRAFFIC_SINCE_YESTERDAY] = 39 + 1,
+    [TRAFFIC_SINCE_START] = SAMPLE_COUNT,
+};
+
+struct history_key {
+    uint64_t topic, group;
+};
+
+struct history {
+    struct history_key key;
+    uint64_t round; /* in which its counter was last seen */
+    uint64_t messages[SAMPLE_COUNT + 1], bytes[SAMPLE_COUNT + 1];
+    UT_hash_handle hh;
+};
+
+struct traffic {
+    struct traffic_options options;
+    struct history *histories; /* at most TRAFFIC_ROWS_MAX between two rounds */
+    uint64_t round;
+    uint64_t periods[RING_COUNT]; /* of each ring's newest sample; 0: it has none */
+    unsigned due_rings;           /* bits, during a round */
+    uint64_t times_ms[SAMPLE_COUNT + 1];
+};
+
+/* ---- samples --------------------------------------------------------------------------------- */
+
+static struct history_key key_of(const struct metering_counter *counter)
+{
+    return (struct history_key){ counter->topic.value,
+        counter->is_sent ? UINT64_MAX : counter->group.value };
+}
+
+static struct history *find_history(struct traffic *traffic, struct history_key key)
+{
+    struct history *history = NULL;
+
+    HASH_FIND(hh, traffic->histories, &key, sizeof(key), history);
+    return history;
+}
+
+static void drop_history(struct traffic *traffic, struct history *history)
+{
+    HASH_DEL(traffic->histories, history);
+    mem_free(traffic->options.env->mem, history);
+}
+
+static void push_sample(const struct traffic *traffic, uint64_t *samples, uint64_t value)
+{
+    for (unsigned i = 0; i < RING_COUNT; i++) {
+        uint64_t *newest = samples + rings[i].first;
+
+        if ((traffic->due_rings & 1u << i) == 0)
+            continue;
+        memmove(newest + 1, newest, (rings[i].count - 1) * sizeof(*newest));
+        *newest = value;
+    }
+}
+
+static void sample_counter(const struct metering_counter *counter, void *context)
+{
+    struct traffic *traffic = (struct traffic *)context;
+    struct history *history = find_history(traffic, key_of(counter));
+
+    if (history == NULL) {
+        history = (struct history *)mem_alloc(traffic->options.env->mem, sizeof(*history));
+        history->key = key_of(counter);
+        HASH_ADD(hh, traffic->histories, key, sizeof(history->key), history);
+    }
+    history->round = traffic->round;
+    push_sample(traffic, history->messages, counter->message_count);
+    push_sample(traffic, history->bytes, counter->body_bytes);
+}
+
+void traffic_sample(struct traffic *traffic)
+{
+    uint64_t now_s = cluster_view_time_ms(traffic->options.view) / 1000;
+    struct history *history, *next;
+
+    traffic->due_rings = 0;
+    for (unsigned i = 0; i < RING_COUNT; i++) {
+        uint64_t period = now_s / rings[i].period_s;
+
+        if (traffic->periods[i] != 0 && traffic->periods[i] != period)
+            traffic->due_rings |= 1u << i;
+        traffic->periods[i] = period;
+    }
+    if (traffic->due_rings == 0)
+        return;
+    traffic->round++;
+    push_sample(traffic, traffic->times_ms, env_now_ms(traffic->options.env));
+    metering_each_counter(traffic->options.metering, sample_counter, traffic);
+    HASH_ITER(hh, traffic->histories, history, next)
+    {
+        if (history->round != traffic->round)
+            drop_history(traffic, history);
+    }
+}
+
+/* ---- this node's figures --------------------------------------------------------------------- */
+
+struct measuring {
+    struct traffic *traffic;
+    struct traffic_filter filter;
+    struct traffic_figures figures;
+};
+
+static void measure_counter(const struct metering_counter *counter, void *context)
+{
+    struct measuring *measuring = (struct measuring *)context;
+    const struct traffic_filter *filter = &measuring->filter;
+
+    if ((filter->topic.value != 0 && filter->topic.value != counter->topic.value) ||
+        (filter->group.value != 0 && !counter->is_sent &&
+            filter->group.value != counter->group.value))
+        return;
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(measuring->traffic->options.view, counter->topic);
+    if (topic == NULL || topic->instance.value != filter->instance.value)
+        return;
+    const struct history *history = find_history(measuring->traffic, key_of(counter));
+    struct traffic_flow *flow =
+        counter->is_sent ? &measuring->figures.sent : &measuring->figures.received;
+    for (unsigned i = 0; i < TRAFFIC_WINDOW_COUNT; i++) {
+        uint64_t messages = history == NULL ? 0 : history->messages[window_samples[i]];
+        uint64_t bytes = history == NULL ? 0 : history->bytes[window_samples[i]];
+
+        flow->messages[i].total += u64_max(counter->message_count, messages) - messages;
+        flow->bytes[i].total += u64_max(counter->body_bytes, bytes) - bytes;
+    }
+}
+
+static void set_rates(const struct traffic *traffic, struct traffic_amount *amounts)
+{
+    uint64_t now_ms = env_now_ms(traffic->options.env);
+
+    for (unsigned i = 0; i < TRAFFIC_WINDOW_COUNT; i++) {
+        uint64_t span_ms = u64_max(now_ms - traffic->times_ms[window_samples[i]], SPAN_MS_MIN);
+        uint64_t total = amounts[i].total;
+
+        /* In two parts, because the product of a large total would overflow. */
+        amounts[i].per_1000_s = total / span_ms * 1000000 + total % span_ms * 1000000 / span_ms;
+    }
+}
+
+static struct traffic_figures measure(struct traffic *traffic, struct traffic_filter filter)
+{
+    struct measuring measuring = { .traffic = traffic, .filter = filter };
+
+    metering_each_counter(traffic->options.metering, measure_counter, &measuring);
+    set_rates(traffic, measuring.figures.sent.messages);
+    set_rates(traffic, measuring.figures.sent.bytes);
+    set_rates(traffic, measuring.figures.received.messages);
+    set_rates(traffic, measuring.figures.received.bytes);
+    return measuring.figures;
+}
+
+static void on_request(struct rpc_request *request, void *context)
+{
+    struct traffic_filter filter;
+
+    if (request->payload.size_bytes != sizeof(filter)) {
+        rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
+        return;
+    }
+    memcpy(&filter, request->payload.base, sizeof(filter));
+    const struct traffic_figures figures = measure((struct traffic *)context, filter);
+    rpc_request_answer(request, STATUS_OK, bytes_make(&figures, sizeof(figures)));
+}
+
+/* ---- all nodes' figures ---------------------------------------------------------------------- */
+
+struct node_call {
+    struct traffic_query *op;
+    struct rpc_call rpc;
+};
+
+static void add_flow(struct traffic_flow *sum, const struct traffic_flow *part)
+{
+    for (unsigned i = 0; i < TRAFFIC_WINDOW_COUNT; i++) {
+        sum->messages[i].total += part->messages[i].total;
+        sum->messages[i].per_1000_s += part->messages[i].per_1000_s;
+        sum->bytes[i].total += part->bytes[i].total;
+        sum->bytes[i].per_1000_s += part->bytes[i].per_1000_s;
+    }
+}
+
+static void take_part(struct traffic_query *op, const struct traffic_figures *part)
+{
+    add_flow(&op->figures.sent, &part->sent);
+    add_flow(&op->figures.received, &part->received);
+    if (--op->open_count == 0)
+        op->done(op);
+}
+
+static void on_answer(struct rpc_call *rpc)
+{
+    struct node_call *call = CONTAINER_OF(rpc, struct node_call, rpc);
+    struct mem *mem = call->op->traffic->options.env->mem;
+    struct traffic_figures part = { 0 };
+
+    if (rpc->status == STATUS_OK && rpc->answer.size_bytes == sizeof(part))
+        memcpy(&part, rpc->answer.base, sizeof(part));
+    take_part(call->op, &part);
+    mem_free(mem, call);
+}
+
+static void ask_node(const struct view_node *node, void *context)
+{
+    struct traffic_query *op = (struct traffic_query *)context;
+    const struct traffic_options *options = &op->traffic->options;
+
+    if (uuid_equal(node->uuid, options->self->uuid) ||
+        !forward_is_up(options->forwarder, node->uuid))
+        return;
+    struct node_call *call = (struct node_call *)mem_alloc(options->env->mem, sizeof(*call));
+    call->op = op;
+    call->rpc = (struct rpc_call){ .method = TRAFFIC_QUERY,
+        .payload = bytes_make(&op->filter, sizeof(op->filter)),
+        .deadline_ns = env_now_ns(options->env) + QUERY_MS * 1000000u,
+        .done = on_answer };
+    op->open_count++;
+    forward_call_node(options->forwarder, node->uuid, &call->rpc);
+}
+
+static void on_begun(struct env_req *req)
+{
+    struct traffic_query *op = CONTAINER_OF(req, struct traffic_query, req);
+    struct cluster_view *view = op->traffic->options.view;
+    const struct traffic_figures here = measure(op->traffic, op->filter);
+
+    if (*cluster_view_format(view) >= FORMAT_CLASSIC)
+        cluster_view_each_compute(view, ask_node, op);
+    take_part(op, &here);
+}
+
+void traffic_query_submit(struct traffic *traffic, struct traffic_query *op)
+{
+    op->traffic = traffic;
+    op->figures = (struct traffic_figures){ 0 };
+    op->open_count = 1; /* this node */
+    env_defer(traffic->options.env, &op->req, on_begun);
+}
+
+/* ---- lifetime -------------------------------------------------------------------------------- */
+
+struct traffic *traffic_create(const struct traffic_options *options)
+{
+    struct traffic *traffic = (struct traffic *)mem_alloc(options->env->mem, sizeof(*traffic));
+
+    traffic->options = *options;
+    for (unsigned i = 0; i <= SAMPLE_COUNT; i++)
+        traffic->times_ms[i] = env_now_ms(options->env);
+    return traffic;
+}
+
+void traffic_destroy(struct traffic *traffic)
+{
+    while (traffic->histories != NULL)
+        drop_history(traffic, traffic->histories);
+    mem_free(traffic->options.env->mem, traffic);
+}
+
+void traffic_serve(struct traffic *traffic, struct rpc_server *server)
+{
+    rpc_server_handle(server, TRAFFIC_QUERY, 1u << TLS_ROLE_COMPUTE, on_request, traffic);
+}
