@@ -18,6 +18,7 @@
 #include "compute/monitoring/group_metrics.h"
 #include "compute/broker/consume/group_start.h"
 #include "compute/membership.h"
+#include "compute/admin/traffic.h"
 #include "compute/quota/metering.h"
 #include "net/proto/networks.h"
 #include "compute/ownership.h"
@@ -166,6 +167,7 @@ void compute_node_destroy(struct compute_node *node)
     forget_destroy(node->forget);
     transactions_destroy(node->transactions);
     group_filters_destroy(node->filters);
+    traffic_destroy(node->traffic);
     metering_destroy(node->metering);
     sleeping_destroy(node->sleeping);
     group_metrics_destroy(node->group_metrics);
@@ -408,6 +410,7 @@ static void compute_sweep(struct env_timer *timer)
     struct compute_node *node = CONTAINER_OF(timer, struct compute_node, sweep_timer);
 
     broker_sweep(&node->broker);
+    traffic_sample(node->traffic);
     env_timer_after_ms(node->env, &node->sweep_timer, COMPUTE_SWEEP_MS, compute_sweep);
 }
 
@@ -617,6 +620,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     ask_service_serve(&node->ask_service, server);
     group_admin_serve(&node->group_admin, server);
     metering_serve(node->metering, server);
+    traffic_serve(node->traffic, server);
     committed_serve(&node->committed, server);
     reach_serve(node->reach, server);
     compute_screen(node);
@@ -887,6 +891,8 @@ static void compute_make_operations(struct compute_node *node)
         .admission = node->admission,
         .asker = &node->asker,
         .backoffs = &node->broker.backoffs };
+    node->traffic = traffic_create(&(struct traffic_options){
+        node->env, &node->self, node->view, node->forwarder, node->metering });
 }
 
 /* Connects the broker to the other parts, and creates the gateway on top of it. */
@@ -912,6 +918,9 @@ static void compute_make_gateway(struct compute_node *node)
     broker->membership = node->membership;
     broker->sleeping = node->sleeping;
     broker->metering = node->metering;
+    broker->traffic = node->traffic;
+    broker->group_admin = &node->group_admin;
+    broker->searcher = &node->searcher;
     broker->access = node->access;
     broker->sessions = node->sessions;
     broker->renewal = node->renewal;

@@ -53,6 +53,7 @@ struct compute_node {
     struct transactions *transactions;
     struct group_filters *filters;
     struct metering *metering;
+    struct traffic *traffic;
     struct sleeping *sleeping;
     struct arrivals arrivals; /* of push consumers, through this node */
     struct group_start *starts;

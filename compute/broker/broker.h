@@ -40,6 +40,9 @@ struct broker {
     struct membership *membership;
     struct sleeping *sleeping;
     struct metering *metering;
+    struct traffic *traffic;
+    struct group_admin *group_admin;
+    struct message_searcher *searcher;
     struct access *access;
     struct session_table *sessions;
     struct renewal *renewal;
