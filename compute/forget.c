@@ -36,6 +36,8 @@ static bool is_there(struct cluster_view *view, struct topic_id topic, struct gr
 {
     if (topic_is_half(topic))
         topic = topic_of_half(topic);
+    if (topic_is_retry(topic))
+        return cluster_view_group_by_id(view, topic_owner_group(topic)) != NULL;
     return topic.value != 0 ? cluster_view_topic_by_id(view, topic) != NULL
                             : cluster_view_group_by_id(view, group) != NULL;
 }
@@ -44,8 +46,8 @@ static bool is_there(struct cluster_view *view, struct topic_id topic, struct gr
 static bool is_old(
     const struct view_instance *instance, struct topic_id topic, struct group_id group)
 {
-    if (topic_is_dead(topic))
-        return (topic.value & ~TOPIC_DEAD_BIT) <= instance->deleted_group_max;
+    if (topic_owner_group(topic).value != 0)
+        return topic_owner_group(topic).value <= instance->deleted_group_max;
     return topic.value != 0 ? topic_of_half(topic).value <= instance->deleted_topic_max
                             : group.value <= instance->deleted_group_max;
 }

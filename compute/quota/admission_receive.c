@@ -44,7 +44,7 @@ static void receive_defer(struct admission *admission, struct shard_op *op,
         receive_count_throttled(admission, quota, message->units);
 }
 
-/* True: the message is charged. Each group waits as one client, and so do all pulls together. */
+/* True: the message is charged. Each group waits as one client, and so do all other pulls. */
 static bool receive_pass(struct admission *admission, struct shard_op *op,
     struct admission_quota *quotas[2], uint32_t units)
 {
@@ -92,12 +92,20 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
     return true;
 }
 
+static const struct view_group *receive_group(struct admission *admission, struct shard_op *op)
+{
+    struct cluster_view *view = admission->options.view;
+
+    if (op->kind == SHARD_OP_RECEIVE)
+        return cluster_view_group_by_id(view, ((struct shard_receive *)op)->group);
+    if (op->kind == SHARD_OP_PULL && shard_pull_has_group((struct shard_pull *)op))
+        return cluster_view_group_by_id(view, ((struct shard_pull *)op)->group);
+    return NULL;
+}
+
 void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op)
 {
-    const struct view_group *group = op->kind != SHARD_OP_RECEIVE
-                                         ? NULL
-                                         : cluster_view_group_by_id(admission->options.view,
-                                               ((struct shard_receive *)op)->group);
+    const struct view_group *group = receive_group(admission, op);
 
     op->allowance = (struct shard_allowance){ .take = receive_take,
         .context = admission,

@@ -116,8 +116,8 @@ static enum status send_judge(
         admission, topic != NULL ? topic->instance : admission_instance_of(admission, send->shard));
     struct admission_quota *quotas[2];
 
-    if (tenant == NULL)
-        return STATUS_OK;
+    if (tenant == NULL || topic_owner_group(op->topic).value != 0)
+        return STATUS_OK; /* what a consumer sends back is free */
     if (!admission_find_quotas(admission, tenant,
             (struct quota_key){ QUOTA_TOPIC_SEND, op->topic.value },
             topic == NULL ? 0 : topic->max_send_tps, quotas))

@@ -14,7 +14,7 @@
 
 #define SEND_HOLD_MS            250u
 #define FORWARD_REQUESTS_MAX    65536
-#define FORWARD_INTERESTS_MAX   (FORWARD_REQUESTS_MAX / 4 * 3) /* parked polls of other nodes */
+#define FORWARD_INTERESTS_MAX   (FORWARD_REQUESTS_MAX / 4 * 3) /* parked polls and pulls */
 #define FORWARD_OP_ARENA_BYTES  (64u << 20)
 #define FORWARD_WAIT_MS_MAX     20000 /* for a request without a deadline */
 
@@ -23,7 +23,8 @@ struct forward_op {
     struct forward_service *service;
     struct rpc_request *request;
     struct router_request route;
-    uint32_t *interest_count; /* of its instance, where it is an interest that counts */
+    uint32_t *interest_count; /* of its instance, where it may park and so counts */
+    bool may_not_park;        /* a pull that wanted to, when too many were parked */
     struct arena arena;
     union {
         union forward_any_op any;
@@ -68,6 +69,9 @@ static void op_on_done(struct shard_op *head)
 
     if (!op->request->is_cancelled && router_request_retry(&op->route, head->status))
         return;
+    if (op->may_not_park && head->status == STATUS_NOT_FOUND &&
+        op->any.pull.next_offset == op->any.pull.offset)
+        head->status = STATUS_OVERLOAD; /* or its gateway would ask again at once */
     forward_buffer_init(&buffer, mem, forward_codec_answer_bytes(head));
     forward_codec_answer_encode(&buffer.out, head);
     op_answer(op, head->status, writer_slice(&buffer.out));
@@ -222,6 +226,10 @@ static void service_on_request(struct rpc_request *request, void *context)
     enum status status = op_decode(op);
     if (status == STATUS_OK && request->method == FORWARD_INTEREST)
         status = op_count_interest(op);
+    if (status == STATUS_OK && request->method == FORWARD_PULL && op->any.pull.is_waiting) {
+        op->may_not_park = op_count_interest(op) != STATUS_OK; /* it still gets what is there */
+        op->any.pull.is_waiting = !op->may_not_park;
+    }
     if (status != STATUS_OK)
         op_answer(op, status, BYTES_NONE);
     else

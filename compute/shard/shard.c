@@ -2,7 +2,7 @@
  *
  *   submit -> op_step -> the core decides: its records are in the open block when submit returns
  *                |-> APPENDED  for that block to be durable -> shard_on_durable -> op_tell
- *                |     '-> PACED  a receive of old messages, for its turn          -> op_tell
+ *                |     '-> PACED  a receive or pull of old messages, for its turn  -> op_tell
  *                |-> FINISHED  for the next turn: refused, or nothing to write  -> op_tell
  *                |-> LOADING   for a block that is in no memory, or for a turn  -> op_step
  *                '-> PARKED    a pull, for messages                             -> op_step
@@ -14,6 +14,8 @@
 #include "base/list.h"
 #include "base/prefetch.h"
 #include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/classic/core_park.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/admin/core_group.h"
 #include "compute/shard/core/ops/core_lite.h"
@@ -25,7 +27,7 @@
 #include "compute/shard/core/ops/core_transaction.h"
 
 #define HINT_ROUNDS_MAX 6u    /* a poll that was told asks other shards first, perhaps */
-#define PULLS_MAX       1024u /* that are parked, per shard */
+#define PULLS_MAX               65536u     /* that are parked, per shard */
 #define CARRY_PENDING_BYTES_MAX (8u << 20) /* above it half messages wait: sends go first */
 
 bool shard_is_serving(const struct shard *shard)
@@ -116,9 +118,12 @@ void shard_op_wait(struct shard_op *op, enum shard_waiter_state state, enum stat
     DL_APPEND(op->shard->waiters[state], &op->wait);
     if (state == WAITER_APPENDED)
         shard_pace_appended(op);
-    if (state == WAITER_PARKED)
+    if (state == WAITER_PARKED) {
         op->shard->pull_count++;
-    else
+        core_park_add(&op->shard->core, ((struct shard_pull *)op)->work);
+    }
+    /* The pull of a group may have written a commit, or begun a use whose end needs a timer. */
+    if (state != WAITER_PARKED || ((struct shard_pull *)op)->mode == SHARD_PULL_SHARED)
         shard_turn_later(op->shard);
 }
 
@@ -130,8 +135,10 @@ struct shard_op *shard_op_leave(struct shard_waiter *waiter)
         shard_pace_leave(op->shard->options.pace, waiter);
     else
         DL_DELETE(op->shard->waiters[waiter->state], waiter);
-    if (waiter->state == WAITER_PARKED)
+    if (waiter->state == WAITER_PARKED) {
         op->shard->pull_count--;
+        core_park_remove(&op->shard->core, ((struct shard_pull *)op)->work);
+    }
     waiter->state = WAITER_NOWHERE;
     return op;
 }
@@ -162,6 +169,17 @@ static enum status receive_decide(struct shard *shard, struct shard_receive *op)
     return status;
 }
 
+static enum status pull_decide(struct shard *shard, struct shard_pull *op)
+{
+    if (op->is_cancelled)
+        return STATUS_NOT_FOUND;
+    enum status status = core_read_pull(&shard->core, op->work);
+    if (status == STATUS_OK && op->head.wait.load_position != SHARD_NO_POSITION &&
+        shard_pull_has_group(op))
+        shard_fetch_ahead(shard, &op->head.wait);
+    return status;
+}
+
 /* A receipt that is refused may be known to a later owner alone, and clients drop what is refused.
  * So the refusal is told when this one has shown that it still owns the shard. */
 static enum shard_waiter_state receipt_refused(struct shard_op *op, enum status status)
@@ -176,7 +194,6 @@ static enum shard_waiter_state receipt_refused(struct shard_op *op, enum status 
 static enum status decide(struct shard *shard, struct shard_op *op)
 {
     struct shard_core *core = &shard->core;
-    struct shard_pull *pull = (struct shard_pull *)op;
 
     if (op->given < core->state.reset_mark && core_group_is_ended(core, op))
         return STATUS_EXPIRED;
@@ -204,7 +221,7 @@ static enum status decide(struct shard *shard, struct shard_op *op)
     case SHARD_OP_PULL:
         break;
     }
-    return pull->is_cancelled ? STATUS_NOT_FOUND : core_read_pull(core, pull->work);
+    return pull_decide(shard, (struct shard_pull *)op);
 }
 
 /* One that has passed over messages does not wait: a node that has forwarded it would never learn
@@ -252,6 +269,8 @@ void shard_op_step(struct shard_op *op)
                       (status != STATUS_NOT_FOUND && status != STATUS_NOT_OWNER);
     if (BUG(shard->env, head_released_on_info_ack) && op->wait.kind == SHARD_OP_ACK)
         is_early = true;
+    if (op->wait.kind == SHARD_OP_OFFSET_SET && op->wait.position == SHARD_NO_POSITION)
+        is_early = true; /* a commit that changes nothing */
     if (status == STATUS_OK) {
         shard_op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
     } else if (status == STATUS_AGAIN) {
@@ -324,6 +343,7 @@ void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op)
 void shard_pull_submit(struct shard *shard, struct shard_pull *op)
 {
     op->is_cancelled = false;
+    op->min_offset = op->max_offset = 0;
     op->work = (struct pull_work *)mem_alloc(shard->env->mem, sizeof(*op->work));
     core_read_pull_init(op->work, op, shard->env->mem);
     op_submit(shard, &op->head, SHARD_OP_PULL);
@@ -457,7 +477,8 @@ void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_byte
     while ((waiter = shard->waiters[WAITER_APPENDED]) != NULL && waiter->position < durable) {
         prefetch_behind(waiter);
         struct shard_op *op = shard_op_leave(waiter);
-        if (op->wait.kind != SHARD_OP_RECEIVE || !shard_pace_holds(op))
+        if ((op->wait.kind != SHARD_OP_RECEIVE && op->wait.kind != SHARD_OP_PULL) ||
+            !shard_pace_holds(op))
             shard_op_tell(op);
     }
     if (shard->is_lite_due)
@@ -585,18 +606,13 @@ void shard_lite_sweep(struct shard *shard)
 
 static void step_waiting(struct shard *shard)
 {
-    struct shard_waiter *waiter, *next;
-
     if (!shard_is_serving(shard)) {
         fail_all(shard, WAITER_LOADING, STATUS_NOT_OWNER);
         fail_all(shard, WAITER_PARKED, STATUS_NOT_OWNER);
     }
     shard_fetch_step(shard, SHARD_NO_POSITION, 1, SHARD_NO_POSITION);
-    DL_FOREACH_SAFE(shard->waiters[WAITER_PARKED], waiter, next)
-    {
-        if (core_read_pull_is_due(&shard->core, ((struct shard_pull *)shard_op_of(waiter))->work))
-            shard_op_step(shard_op_leave(waiter));
-    }
+    while (shard->core.due_pulls != NULL)
+        shard_op_step(shard_op_leave(&shard->core.due_pulls->op->head.wait));
 }
 
 /* A turn follows each step: when its block is loaded, or its records are durable. After a failure,
@@ -660,6 +676,8 @@ static void on_expiry(struct env_timer *timer)
     shard->expiry_at_ms = 0;
     look_at_time(shard);
     core_interest_on_time(&shard->core);
+    if (shard_is_serving(shard))
+        core_use_on_time(&shard->core);
     shard_turn_later(shard);
 }
 
@@ -667,7 +685,7 @@ static void arm_expiry(struct shard *shard)
 {
     uint64_t at_ms = shard_is_serving(shard) ? shard_core_wake_at_ms(&shard->core) : UINT64_MAX;
 
-    if (at_ms == UINT64_MAX || at_ms == shard->expiry_at_ms)
+    if (at_ms == UINT64_MAX || (at_ms == shard->expiry_at_ms && at_ms != 0))
         return;
     uint64_t now_ms = shard_core_time_at(&shard->core, shard_time_ms(shard));
     shard->expiry_at_ms = at_ms;
@@ -697,7 +715,8 @@ static void on_turn(struct env_req *req)
     arm_expiry(shard);
     shard_retention_turn(shard);
     shard_roll_turn(shard);
-    if (shard->waiters[WAITER_FINISHED] != NULL || shard->core.firing != NULL)
+    if (shard->waiters[WAITER_FINISHED] != NULL || shard->core.firing != NULL ||
+        shard->core.due_pulls != NULL)
         shard_turn_later(shard);
     if (shard->is_closing && !shard->is_turning)
         (void)shard_life_close_step(shard); /* the shard may be gone */

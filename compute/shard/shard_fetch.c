@@ -6,7 +6,7 @@
 #define BY_AGE_LOADS 4u /* one in so many is for who has waited longest, whatever it is */
 
 /* Who is between two index pages goes on, or the loads of others would push the first one out. Then
- * come receives, but not always: a backlog would keep all others waiting until its end. */
+ * come consumers, but not always: a backlog would keep all others waiting until its end. */
 static struct shard_waiter *first_loading(const struct shard *shard)
 {
     struct shard_waiter *waiter, *first = NULL;
@@ -21,7 +21,7 @@ static struct shard_waiter *first_loading(const struct shard *shard)
         if (shard_pace_defers_load(shard, waiter))
             continue;
         if (first == NULL ||
-            (!is_by_age && waiter->kind == SHARD_OP_RECEIVE && first->kind != SHARD_OP_RECEIVE))
+            (!is_by_age && shard_waiter_is_consumer(waiter) && !shard_waiter_is_consumer(first)))
             first = waiter;
     }
     return first;

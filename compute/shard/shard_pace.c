@@ -2,6 +2,7 @@
 #include "compute/shard/shard_pace.h"
 
 #include "base/list.h"
+#include "compute/shard/core/ops/core_read.h"
 #include "compute/shard/shard_private.h"
 
 #define PACE_AFTER_SEND_NS 1000000000u
@@ -32,20 +33,58 @@ void shard_pace_sent(struct shard *shard, uint32_t message_count)
     pace->sent_count += message_count;
 }
 
+/* ---- what receives and the pulls of groups have in common ------------------------------------ */
+
+static struct shard_receive *receive_of(struct shard_waiter *waiter)
+{
+    return (struct shard_receive *)shard_op_of(waiter);
+}
+
+static struct shard_pull *pull_of(struct shard_waiter *waiter)
+{
+    return (struct shard_pull *)shard_op_of(waiter);
+}
+
+static struct group_id consumer_group(struct shard_waiter *waiter)
+{
+    return waiter->kind == SHARD_OP_RECEIVE ? receive_of(waiter)->group : pull_of(waiter)->group;
+}
+
+static uint32_t taken_count(struct shard_waiter *waiter)
+{
+    return waiter->kind == SHARD_OP_RECEIVE ? receive_of(waiter)->work->taken_count
+                                            : pull_of(waiter)->work->taken_count;
+}
+
+static struct raw_block *taken_block(struct shard_waiter *waiter, uint32_t i)
+{
+    return waiter->kind == SHARD_OP_RECEIVE ? receive_of(waiter)->work->taken[i].block
+                                            : pull_of(waiter)->work->blocks[i];
+}
+
+/* What it took had left the cache, and was loaded from storage. */
+static bool takes_backlog(struct shard_waiter *waiter)
+{
+    if (waiter->kind == SHARD_OP_RECEIVE)
+        return core_receive_is_behind(receive_of(waiter)->work);
+    return shard_waiter_is_consumer(waiter) && taken_count(waiter) > 0 &&
+           taken_block(waiter, 0)->is_cold;
+}
+
+/* ---- pacing ---------------------------------------------------------------------------------- */
+
 /* At least as many as there are: a group counts again if others stand between its receives. */
 static uint64_t reader_count(const struct shard *shard)
 {
-    const struct shard_receive *last = NULL;
     struct shard_waiter *waiter;
-    uint64_t count = 0;
+    uint64_t count = 0, last = 0;
 
     DL_FOREACH(shard->waiters[WAITER_LOADING], waiter)
     {
-        const struct shard_receive *receive =
-            waiter->kind == SHARD_OP_RECEIVE ? (struct shard_receive *)shard_op_of(waiter) : NULL;
+        uint64_t group = shard_waiter_is_consumer(waiter) ? consumer_group(waiter).value : 0;
 
-        count += receive == NULL || last == NULL || receive->group.value != last->group.value;
-        last = receive;
+        count += group == 0 || group != last;
+        last = group;
     }
     return u64_max(count, 1);
 }
@@ -62,11 +101,6 @@ uint32_t shard_pace_load_bytes(struct shard *shard)
         shard->load_bytes_max, PACE_LOAD_BYTES + 2 * grown_bytes * reader_count(shard));
 }
 
-static struct shard_receive *receive_of(struct shard_waiter *waiter)
-{
-    return (struct shard_receive *)shard_op_of(waiter);
-}
-
 static struct shard_pace_group *group_of(struct shard_pace *pace, struct group_id group)
 {
     return &pace->groups[group.value % SHARD_PACE_GROUPS];
@@ -76,10 +110,9 @@ static struct shard_pace_group *group_of(struct shard_pace *pace, struct group_i
 static void count_held(struct shard_waiter *waiter, bool is_held)
 {
     struct shard *shard = shard_op_of(waiter)->shard;
-    const struct receive_work *work = receive_of(waiter)->work;
 
-    for (uint32_t i = 0; i < work->taken_count; i++) {
-        struct raw_block *block = work->taken[i].block;
+    for (uint32_t i = 0; i < taken_count(waiter); i++) {
+        struct raw_block *block = taken_block(waiter, i);
 
         if (!block->is_cold)
             continue;
@@ -100,8 +133,8 @@ bool shard_pace_defers_load(const struct shard *shard, struct shard_waiter *wait
     if (!holds_much(shard))
         return false;
     return waiter == NULL ||
-           (waiter->kind == SHARD_OP_RECEIVE &&
-               group_of(shard->options.pace, receive_of(waiter)->group)->waiting_count > 0);
+           (shard_waiter_is_consumer(waiter) &&
+               group_of(shard->options.pace, consumer_group(waiter))->waiting_count > 0);
 }
 
 void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter)
@@ -110,7 +143,7 @@ void shard_pace_leave(struct shard_pace *pace, struct shard_waiter *waiter)
 
     DL_DELETE(pace->waiters, waiter);
     pace->waiting_count--;
-    group_of(pace, receive_of(waiter)->group)->waiting_count--;
+    group_of(pace, consumer_group(waiter))->waiting_count--;
     count_held(waiter, false);
     if (shard_is_serving(shard))
         shard_fetch_next(shard); /* a load may have waited for this */
@@ -141,16 +174,16 @@ static struct shard_waiter *next_due(struct shard_pace *pace)
 
     DL_FOREACH(pace->waiters, waiter)
     {
-        struct shard_pace_group *group = group_of(pace, receive_of(waiter)->group);
+        struct shard_pace_group *group = group_of(pace, consumer_group(waiter));
 
         if (group->credit > 0) {
-            group->credit -= (int32_t)receive_of(waiter)->work->taken_count;
+            group->credit -= (int32_t)taken_count(waiter);
             return waiter;
         }
     }
     if (pace->waiters == NULL || pace->credit <= 0)
         return NULL;
-    uint32_t cost = PACE_ANSWER_COST + receive_of(pace->waiters)->work->taken_count;
+    uint32_t cost = PACE_ANSWER_COST + taken_count(pace->waiters);
     pace->credit -= (int32_t)(cost * PACE_CREDIT);
     return pace->waiters;
 }
@@ -183,8 +216,8 @@ void shard_pace_appended(struct shard_op *op)
     struct shard_pace *pace = op->shard->options.pace;
     bool is_behind = false;
 
-    if (op->wait.kind == SHARD_OP_RECEIVE)
-        is_behind = core_receive_is_behind(((struct shard_receive *)op)->work);
+    if (op->wait.kind == SHARD_OP_RECEIVE || op->wait.kind == SHARD_OP_PULL)
+        is_behind = takes_backlog(&op->wait);
     else if (op->wait.kind == SHARD_OP_ACK && pace != NULL)
         is_behind = group_of(pace, ((struct shard_ack *)op)->group)->waiting_count > 0;
     op->shard->is_hurried |= !is_behind;
@@ -204,8 +237,7 @@ bool shard_pace_holds(struct shard_op *op)
     struct env *env = op->shard->env;
 
     if (pace == NULL || pace->sent_ns == 0 ||
-        env_turn_ns(env) >= pace->sent_ns + PACE_AFTER_SEND_NS ||
-        !core_receive_is_behind(((struct shard_receive *)op)->work))
+        env_turn_ns(env) >= pace->sent_ns + PACE_AFTER_SEND_NS || !takes_backlog(&op->wait))
         return false;
     if (pace->waiters == NULL) {
         pace->sent_count = u64_min(pace->sent_count, RECEIVE_MESSAGES_MAX); /* pays a debt */
@@ -215,7 +247,7 @@ bool shard_pace_holds(struct shard_op *op)
     DL_APPEND(pace->waiters, &op->wait);
     count_held(&op->wait, true);
     pace->paced_count++;
-    group_of(pace, ((struct shard_receive *)op)->group)->waiting_count++;
+    group_of(pace, consumer_group(&op->wait))->waiting_count++;
     if (++pace->waiting_count > SHARD_PACE_WAITERS_MAX)
         shard_op_tell(shard_op_leave(pace->waiters));
     return true;

@@ -168,6 +168,14 @@ static inline struct shard_op *shard_op_of(struct shard_waiter *waiter)
     return CONTAINER_OF(waiter, struct shard_op, wait);
 }
 
+/* Whether it takes messages for a group: a receive, or the pull of a classic consumer. */
+static inline bool shard_waiter_is_consumer(struct shard_waiter *waiter)
+{
+    return waiter->kind == SHARD_OP_RECEIVE ||
+           (waiter->kind == SHARD_OP_PULL &&
+               shard_pull_has_group((const struct shard_pull *)shard_op_of(waiter)));
+}
+
 /* shard.c */
 void shard_turn_later(struct shard *shard);
 uint64_t shard_time_ms(struct shard *shard);
@@ -223,7 +231,7 @@ void shard_pace_sent(struct shard *shard, uint32_t message_count);
 void shard_pace_appended(struct shard_op *op);         /* it waits for the open block */
 bool shard_pace_is_patient(const struct shard *shard); /* that block may wait for a send's */
 void shard_pace_closed(struct shard *shard);           /* it has closed */
-/* A receive that is durable. True: it is told later. */
+/* A receive or a pull that is durable. True: it is told later. */
 bool shard_pace_holds(struct shard_op *op);
 /* How much the load that begins now may bring, packed. */
 uint32_t shard_pace_load_bytes(struct shard *shard);

@@ -16,7 +16,8 @@ static bool has_waiters(const struct shard *shard)
         if (shard->core.interests[i]->parked_count > 0)
             return true;
     }
-    return shard->pull_count > 0;
+    /* A use that has not ended would hold up receives after the shard wakes. */
+    return shard->pull_count > 0 || shard->core.uses != NULL;
 }
 
 static bool is_renewed(const struct consumption *consumption, uint64_t now_ms)

@@ -9,7 +9,7 @@
 
 #include "net/proto/filter_private.h"
 
-#define KEYS_BYTES_MAX (PROPERTIES_BYTES_MAX + RECORD_KEYS_MAX) /* with a blank between two */
+#define KEYS_BYTES_MAX (CLASSIC_PROPERTIES_BYTES_MAX + RECORD_KEYS_MAX) /* with their blanks */
 
 /* Costs, in the units of filter_test(). */
 #define NODE_COST     10

@@ -515,6 +515,16 @@ static const struct codec reset_codec = { .fields = { FIELD(time_ms), FIELD(offs
                                               FIELD(offset.offset) },
     .read = reset_read };
 
+static bool marks_is_valid(const struct record *record)
+{
+    return record->marks.marks <= RECORD_MARKS_ALL;
+}
+
+static const struct codec marks_codec = { .fields = { FIELD(time_ms), FIELD(marks.group),
+                                              FIELD(marks.topic), FIELD(marks.queue),
+                                              FIELD(marks.marks) },
+    .is_valid = marks_is_valid };
+
 static void entries_write(struct writer *out, const struct record_consume *consume)
 {
     for (uint32_t i = 0; i < consume->count; i++) {

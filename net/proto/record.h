@@ -46,6 +46,7 @@
  *   MOVE        group topic queue offset attempt, then a MESSAGE's body
  *               The source is done, and the message is one of another queue of this shard, the
  *               group's dead letters: one record, so it is in one place. Versions as MESSAGE.
+ *               In version 3 the group may have no position, and `offset` may be RECORD_NO_OFFSET.
  *   RENEW       as INVISIBLE; they are renewed further
  *   BARRIER     time
  *               Says nothing: who wrote it still owned the shard.
@@ -128,10 +129,14 @@
  *               says what a filter is.
  *   RESEND      group queue offset, then a MESSAGE's body
  *               That dead letter of the group is a message of its topic again (resent_queue.h).
+ *               With `queue` RECORD_NO_LETTER it is a copy that was moved (core_retries.h).
  *   PAGES       time content
  *               Entries of queues' indexes leave the state, and stand here (index_page.h).
  *   FOOTPRINT   time content
  *               How many bytes of the log belong to each topic (footprint.h).
+ *   MARKS       time group topic queue marks
+ *               The marks of the group's position are these from now on (core_use.h). 1: classic
+ *               consumers use the queue. 2: they have yet to follow a reset; a DELIVERY clears it.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -334,6 +339,20 @@ struct record_offset {
     bool is_reset;
 };
 
+#define RECORD_MARK_USED  1u
+#define RECORD_MARK_RESET 2u
+#define RECORD_MARKS_ALL  3u
+
+struct record_marks {
+    struct group_id group;
+    struct topic_id topic;
+    uint32_t queue;
+    uint32_t marks;
+};
+
+#define RECORD_NO_OFFSET (UINT64_MAX - 1) /* no message has it */
+#define RECORD_NO_LETTER UINT32_MAX
+
 /* One delivery, as its receipt names it. Of a MOVE: the one that it ends. */
 struct record_receipt {
     struct group_id group;
@@ -464,6 +483,7 @@ struct record {
         struct record_claim claim;
         struct record_wait wait;
         struct record_offset offset;
+        struct record_marks marks;
         struct record_checkpoint checkpoint;
         struct record_receipt move; /* of a RESEND: group, queue and offset of the dead letter */
         struct record_owner owner;

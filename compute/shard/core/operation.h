@@ -350,6 +350,11 @@ struct shard_pull {
     bool is_cancelled;
 };
 
+static inline bool shard_pull_has_group(const struct shard_pull *op)
+{
+    return op->mode == SHARD_PULL_SHARED || op->mode == SHARD_PULL_BROADCAST;
+}
+
 /* ---- questions and orders: core_ask.h -------------------------------------------------------- */
 
 struct shard_ask {

@@ -36,9 +36,14 @@ uint64_t sent_ids_key(const struct record_message *message)
     if (message->message_id.size_bytes == 0)
         return 0;
     uint64_t body = checksum_xxh3(message->body) ^ message->delivery_time_ms;
-    if (sent_ids_is_placed(message))
+    if (sent_ids_is_placed(message)) {
+        uint64_t seed = (uint64_t)message->classic.serial << 32 | message->priority;
+
+        if (message->classic.serial != 0)
+            seed ^= message->classic.reconsume_count;
         body ^= checksum_xxh3_seeded(
-            message->lite_topic, checksum_xxh3_seeded(message->message_group, message->priority));
+            message->lite_topic, checksum_xxh3_seeded(message->message_group, seed));
+    }
     struct bytes sender = message->client != 0
                               ? bytes_make(&message->client, sizeof(message->client))
                               : host_of(message->born_host);

@@ -63,9 +63,10 @@ void sent_ids_encode(struct writer *out, const struct sent_ids *ids);
 MUST_USE enum status sent_ids_decode(
     struct bytes content, struct mem *mem, uint64_t time_ms, struct sent_ids *ids);
 
-/* Its message group, priority or lite topic chooses its queue. So they belong to its key. */
+/* Its message group, priority or lite topic chooses its queue, or a classic client has chosen it.
+ * So they belong to its key. */
 static inline bool sent_ids_is_placed(const struct record_message *message)
 {
     return message->has_message_group || message->has_priority ||
-           message->lite_topic.size_bytes > 0;
+           message->lite_topic.size_bytes > 0 || message->classic.serial != 0;
 }

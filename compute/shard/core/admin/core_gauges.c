@@ -129,7 +129,7 @@ static bool add_groups(struct snapshot *snapshot, bool with_lag)
             pair->inflight += row.inflight;
             pair->lag_ms = u64_max(pair->lag_ms, row.lag_ms);
             pair->ready_ms = u64_max(pair->ready_ms, row.ready_ms);
-            if (row.inflight > 0)
+            if (row.inflight > 0 && group->unacked_count > 0)
                 add_deliveries(snapshot->core, pair, group);
         }
     }

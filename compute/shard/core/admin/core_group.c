@@ -1,6 +1,7 @@
 /* See core_group.h. */
 #include "compute/shard/core/admin/core_group.h"
 
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/state/order.h"
 
@@ -23,6 +24,20 @@ static uint64_t waiting_of(const struct consumption *group)
     uint64_t open_count = group->next - consumption_committed(group);
 
     return u64_min(consumption_waiting(group), open_count - group->unacked_count);
+}
+
+/* What classic consumers have pulled and not committed yet is in flight. */
+static void count_pulled(
+    const struct shard_core *core, const struct consumption *group, struct group_queue *row)
+{
+    const struct core_use *use = core_use_find(core, group->group, row->topic, group->queue->queue);
+    uint64_t end = use == NULL ? 0 : u64_min(use->read_offset, row->max_offset);
+
+    if (end <= row->next)
+        return;
+    uint32_t count = (uint32_t)u64_min(end - row->next, UINT32_MAX - row->inflight);
+    row->inflight += count;
+    row->next += count;
 }
 
 struct group_queue core_group_counts(
@@ -49,6 +64,7 @@ struct group_queue core_group_counts(
         row.ready += waiting_of(group);
         row.inflight = group->unacked_count - visible_count;
         row.ready_ms = age_ms(core, visible_ms);
+        count_pulled(core, group, &row);
     }
     row.ready += row.max_offset - row.next;
     return row;

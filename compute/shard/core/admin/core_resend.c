@@ -7,6 +7,9 @@
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/admin/core_search.h"
+#include "compute/shard/core/classic/core_park.h"
+#include "compute/shard/core/classic/core_retries.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/admin/resent_trace.h"
 
@@ -52,6 +55,10 @@ static enum status original_is_pending(
         &core->state, resending->order.group, origin->at.topic, origin->at.queue);
     if (group == NULL || core_search_is_done(core, group, origin->at.offset, origin->lane))
         return STATUS_NOT_FOUND;
+    const struct core_use *use =
+        core_use_find(core, group->group, origin->at.topic, origin->at.queue);
+    if (use != NULL && origin->at.offset < use->read_offset)
+        return STATUS_NOT_FOUND; /* a classic consumer has had it, and its commit comes later */
     return resent_trace_check(core, work, origin);
 }
 
@@ -65,7 +72,10 @@ static enum status queue_choose(const struct shard_core *core, const struct reco
 
     *outcome = SEARCH_RESENT;
     *number = queue_resent(from->group);
-    if (from->queue >= LITE_QUEUE_FIRST) { /* the lite topic may have ended; its name still holds */
+    if (from->topic.value == topic_retry(from->group).value) { /* its first topic is not known */
+        *number = message->queue;
+    } else if (from->queue >=
+               LITE_QUEUE_FIRST) { /* the lite topic may have ended; its name still holds */
         if (!lite_is_name(message->lite_topic))
             return STATUS_CORRUPT;
         *outcome = has_format ? SEARCH_RESENT : SEARCH_OF_LITE;
@@ -101,6 +111,7 @@ static enum status letter_copy(struct shard_core *core, struct ask_work *work,
             core, shard_state_consumption(&core->state, move.move.group, move.move.topic, number));
     else
         core_interest_offer(core, move.move.topic, move.move.group);
+    core_park_wake(core, topic_retry(move.move.group), 0); /* see core_retries_to_pulls() */
     return STATUS_OK;
 }
 

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "compute/shard/core/admin/core_group.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/state/order.h"
@@ -262,9 +263,10 @@ static void position_write(struct shard_core *core, struct ask_work *work,
     (void)core_ask_spend(work, open_count / MESSAGES_PER_COST);
     work->has_written = true;
     core_lite_cancel_start(core, group);
-    (void)shard_core_write(
-        core, &(struct record){ .type = RECORD_RESET,
-                  .offset = { resetting->reset.group, move->topic, move->queue, offset, true } });
+    struct record record = { .type = RECORD_RESET,
+        .offset = { resetting->reset.group, move->topic, move->queue, offset, true } };
+    (void)shard_core_write(core, &record);
+    core_use_on_moved(core, &record.offset, true);
 }
 
 static enum status move_copies(struct shard_core *core, struct ask_work *work,

@@ -49,6 +49,8 @@ enum status resent_trace_origin(
         struct message_cursor cursor = { 0 };
         struct record record = { .type = RECORD_BARRIER };
 
+        if (trace->at.offset == RECORD_NO_OFFSET)
+            return STATUS_NOT_FOUND; /* it died as a retry of a classic consumer */
         if (queue != NULL && !trace->is_letter && !resent_queue_holds_copies(queue))
             return STATUS_OK;
         TRY(resent_trace_read(core, work, trace, &cursor, &record));
@@ -100,6 +102,7 @@ static enum status copy_write(
     if (record->type == RECORD_MOVE) {
         message->topic = record->move.topic;
         message->has_origin_topic = topic_is_dead(message->topic);
+        message->classic.reconsume_count = 0;
         record->type = RECORD_RESEND;
         record->move = (struct record_receipt){
             .group = group, .queue = message->queue, .offset = message->offset

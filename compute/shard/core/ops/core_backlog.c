@@ -1,6 +1,7 @@
 /* See core_backlog.h. */
 #include "compute/shard/core/ops/core_backlog.h"
 
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_plan.h"
 
 struct backlog_hindmost core_backlog_hindmost(
@@ -15,7 +16,7 @@ struct backlog_hindmost core_backlog_hindmost(
         struct consumption *group = shard_state_group(queue, work->op->group);
 
         if (group == NULL || group->next >= queue->next_offset ||
-            group->unacked_count >= shard_core_unacked_max(core))
+            group->unacked_count >= shard_core_unacked_max(core) || core_use_holds(core, group))
             continue;
         uint64_t own = u64_max(core_plan_fresh(queue, group).position, state->trim);
         if (own >= found.position || position - own > BACKLOG_NEAR_BLOCKS)

@@ -4,6 +4,8 @@
 
 #include "base/assert.h"
 #include "compute/shard/core/admin/core_group.h"
+#include "compute/shard/core/classic/core_retries.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_backlog.h"
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/ops/core_interest.h"
@@ -118,7 +120,8 @@ static enum status group_start(
 
     if (shard_state_group(queue, op->group) != NULL)
         return STATUS_OK;
-    if (!queue_is_for(queue->queue, op->group))
+    if (!queue_is_for(queue->queue, op->group) ||
+        core_use_find(core, op->group, op->topic, queue->queue) != NULL)
         return STATUS_OK;
     if (core->restriction == SHARD_NO_GROWTH)
         return STATUS_OVERLOAD;
@@ -518,6 +521,8 @@ void core_receive_take(struct shard_core *core, struct receive_work *work,
 
     if (group == NULL || !core_plan_may_take(work))
         return; /* it could not start, or was deleted while a block was loaded */
+    if (core_use_holds(core, group))
+        return;
     enum status status = take_from_queue(core, work, group, kind);
     if (group->aside != NULL)
         core_waiting_tidy(group);
@@ -567,7 +572,7 @@ static void choose_cold(struct shard_core *core, struct receive_work *work, uint
         const struct shard_queue *queue = queue_at(core, work->op->topic, (first + i) % count);
         struct consumption *group = shard_state_group(queue, work->op->group);
 
-        if (group == NULL || !group->is_cold)
+        if (group == NULL || !group->is_cold || core_use_holds(core, group))
             continue;
         if (!is_followed(&last, group->cold_position) && looks_left > 0) {
             looks_left--;
@@ -595,8 +600,11 @@ static bool take_cold(struct shard_core *core, struct receive_work *work)
 /* AGAIN: nothing is taken yet. */
 static enum status take_from_topic(struct shard_core *core, struct receive_work *work)
 {
+    if (core->has_classic) {
+        core_use_note_locks(core, work->op->group, work->op->topic);
+        TRY(core_retries_to_receives(core, work->op));
+    }
     uint32_t count = queue_count(core, work->op->topic);
-
     TRY(start_each(core, work, count));
     if (work->op->filter.is_by_priority && !BUG(core, priorities_take_turns)) {
         core_priority_take(core, work);

@@ -3,6 +3,8 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "compute/shard/core/classic/core_retries.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/ops/core_order.h"
@@ -108,6 +110,8 @@ bool core_interest_is_available(
     const struct unacked *due =
         order_laneless_count(group) > 0 ? consumption_first_due(group) : NULL;
 
+    if (core_use_holds(core, group))
+        return false;
     return (due != NULL && due->by_time.key <= core->now_ms) || has_fresh(core, group) ||
            core_filter_has_unseen(core, group, filter_id);
 }
@@ -123,14 +127,17 @@ static bool is_available(const struct shard_core *core, const struct shard_inter
         const struct shard_queue *queue = state->queues[i];
         const struct consumption *consumption = shard_state_group(queue, interest->group);
 
-        if (consumption == NULL && !queue_is_for(queue->queue, interest->group))
+        if (consumption == NULL &&
+            (!queue_is_for(queue->queue, interest->group) ||
+                core_use_find(core, interest->group, queue->topic, queue->queue) != NULL))
             continue;
         if (consumption == NULL
                 ? queue->next_offset > queue->min_offset && core->restriction != SHARD_NO_GROWTH
                 : core_interest_is_available(core, consumption, interest->filter_id))
             return true;
     }
-    return false;
+    return core->has_classic && !topic_is_retry(interest->topic) &&
+           core_retries_are_movable(core, interest->group);
 }
 
 /* Polls of lite topics differ in what they subscribe to: each is asked. */
@@ -251,8 +258,9 @@ static struct shard_interest *first_wanting(
 
 void core_interest_on_message(struct shard_core *core, const struct record_message *message)
 {
+    if (core->has_classic && topic_is_retry(message->topic))
+        core_retries_offer(core, topic_owner_group(message->topic));
     uint32_t i = set_index(core, message->topic, (struct group_id){ 0 });
-
     if (message->queue >= LITE_QUEUE_FIRST) {
         const struct shard_queue *queue =
             shard_state_queue(&core->state, message->topic, message->queue);
@@ -262,10 +270,12 @@ void core_interest_on_message(struct shard_core *core, const struct record_messa
         return;
     }
     while (i < core->interest_count && core->interests[i]->topic.value == message->topic.value) {
-        struct shard_interest *interest = first_wanting(core->interests[i], message);
+        const struct interest_set *set = core->interests[i];
+        struct shard_interest *interest = first_wanting(set, message);
         uint32_t count = core->interest_count;
 
-        if (interest != NULL)
+        if (interest != NULL && (core->uses == NULL || core_use_find(core, set->group, set->topic,
+                                                           message->queue) == NULL))
             fire(core, interest);
         if (core->interest_count == count) /* else the set is gone, the next one is here */
             i++;
@@ -314,6 +324,19 @@ void core_interest_offer(struct shard_core *core, struct topic_id topic, struct 
 
     if (set != NULL)
         offer(core, set);
+}
+
+void core_interest_offer_group(struct shard_core *core, struct group_id group)
+{
+    for (uint32_t i = 0; i < core->interest_count; i++) {
+        const struct interest_set *set = core->interests[i];
+
+        if (set->group.value == group.value && set->parked->filter.lite_client == 0 &&
+            !topic_is_retry(set->topic)) {
+            fire(core, set->parked);
+            return;
+        }
+    }
 }
 
 void core_interest_offer_each(struct shard_core *core, struct topic_id topic, struct group_id group)

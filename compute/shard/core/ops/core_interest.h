@@ -19,6 +19,8 @@ void core_interest_on_ack(
     struct shard_core *core, struct topic_id topic, struct group_id group, uint32_t queue);
 /* Who was told takes nothing: somebody else of the group, if something is there. */
 void core_interest_offer(struct shard_core *core, struct topic_id topic, struct group_id group);
+/* One poll of the group, of any topic. */
+void core_interest_offer_group(struct shard_core *core, struct group_id group);
 /* For each filter of the group's polls: one of them, if it could get something. */
 void core_interest_offer_each(
     struct shard_core *core, struct topic_id topic, struct group_id group);

@@ -2,18 +2,20 @@
 #include "compute/shard/core/ops/core_read.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/classic/core_retries.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_judge.h"
 
 /* ---- offsets ------------------------------------------------------------------------- */
 
-/* The first message stored at or after op->time_ms, or where the queue ends. */
-static enum status by_time(
-    struct shard_core *core, const struct shard_queue *queue, struct shard_query *op)
+/* The first message stored at or after `time_ms`, or where the queue ends. */
+static enum status by_time(struct shard_core *core, const struct shard_queue *queue,
+    struct shard_query *op, uint64_t time_ms)
 {
     struct message_walk walk = { op->walk_offset, op->walk_position };
     uint32_t left = SHARD_SCAN_MAX;
-    enum status status = core_find_time(core, queue, op->time_ms, &walk, &left);
+    enum status status = core_find_time(core, queue, time_ms, &walk, &left);
 
     op->offset = op->walk_offset = walk.offset;
     op->walk_position = walk.position;
@@ -24,6 +26,13 @@ static enum status by_time(
     return status;
 }
 
+/* Nothing was trimmed from it yet, and its first message is recent or still to come. */
+static bool is_young(const struct shard_core *core, const struct shard_queue *queue)
+{
+    return queue == NULL || queue->next_offset == 0 ||
+           (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms);
+}
+
 /* The group stands nowhere in this queue: it begins at the first message stored at or after
  * op->time_ms, in a young queue at the first of all. */
 static enum status begin_group(
@@ -32,12 +41,37 @@ static enum status begin_group(
     if (core->restriction == SHARD_NO_GROWTH)
         return STATUS_OVERLOAD;
     op->offset = 0;
-    if (queue != NULL &&
-        (queue->min_offset > 0 || queue->created_ms + SHARD_YOUNG_MS <= core->now_ms))
-        TRY(by_time(core, queue, op));
-    (void)shard_core_write(
-        core, &(struct record){ .type = RECORD_OFFSET,
-                  .offset = { op->group, op->topic, op->queue, op->offset, false } });
+    if (!is_young(core, queue))
+        TRY(by_time(core, queue, op, op->time_ms));
+    struct record record = { .type = RECORD_OFFSET,
+        .offset = { op->group, op->topic, op->queue, op->offset, false } };
+    (void)shard_core_write(core, &record);
+    core_use_on_moved(core, &record.offset, false);
+    return STATUS_OK;
+}
+
+static void tell_start(
+    const struct shard_core *core, const struct shard_queue *queue, struct shard_query *op)
+{
+    const struct consumption *group = queue == NULL ? NULL : shard_state_group(queue, op->group);
+
+    if (group != NULL) {
+        op->start = SHARD_START_GROUP;
+        op->offset = consumption_committed(group);
+    } else if (is_young(core, queue)) {
+        op->start = SHARD_START_YOUNG;
+    } else {
+        op->start = SHARD_START_OLDEST;
+        op->offset = queue->min_offset;
+    }
+}
+
+/* The last message stored at or before op->time_ms, or where the queue begins. */
+static enum status by_time_upper(
+    struct shard_core *core, const struct shard_queue *queue, struct shard_query *op)
+{
+    TRY(by_time(core, queue, op, u64_min(op->time_ms, UINT64_MAX - 1) + 1));
+    op->offset = u64_max(op->offset, queue->min_offset + 1) - 1;
     return STATUS_OK;
 }
 
@@ -59,7 +93,18 @@ enum status core_read_query(struct shard_core *core, struct shard_query *op)
         break;
     case SHARD_OFFSET_TIME:
         if (queue != NULL)
-            TRY(by_time(core, queue, op));
+            TRY(by_time(core, queue, op, op->time_ms));
+        break;
+    case SHARD_OFFSET_TIME_UPPER:
+        if (queue != NULL)
+            TRY(by_time_upper(core, queue, op));
+        break;
+    case SHARD_OFFSET_FIRST_TIME:
+        if (queue != NULL && queue->index.count > 0)
+            op->offset = queue_index_first(&queue->index)->time_ms;
+        break;
+    case SHARD_OFFSET_START:
+        tell_start(core, queue, op);
         break;
     case SHARD_OFFSET_GROUP:
         group = shard_state_consumption(&core->state, op->group, op->topic, op->queue);
@@ -81,16 +126,22 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
     uint64_t min = queue == NULL ? 0 : queue->min_offset;
     uint64_t next = queue == NULL ? 0 : queue->next_offset;
 
-    if (op->offset > next)
+    if (op->offset > next && !op->is_commit)
         return STATUS_INVALID;
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return STATUS_OVERLOAD;
+    if (op->is_commit)
+        return shard_core_format(core) < FORMAT_CLASSIC ? STATUS_UNAVAILABLE
+                                                        : core_use_commit(core, op);
     if (core->restriction == SHARD_NO_GROWTH &&
         shard_state_consumption(&core->state, op->group, op->topic, op->queue) == NULL)
         return STATUS_OVERLOAD;
-    op->head.wait.position = shard_core_write(
-        core, &(struct record){ .type = RECORD_OFFSET,
-                  .offset = { op->group, op->topic, op->queue, u64_max(op->offset, min), true } });
+    struct record record = { .type = RECORD_OFFSET,
+        .offset = { op->group, op->topic, op->queue, u64_max(op->offset, min), true } };
+    (void)shard_core_write(core, &record);
+    if (core_use_find(core, op->group, op->topic, op->queue) != NULL)
+        core_use_on_moved(core, &record.offset, true); /* or the next commit would undo it */
+    op->head.wait.position = shard_core_position(core);
     core_interest_offer(core, op->topic, op->group);
     return STATUS_OK;
 }
@@ -112,21 +163,30 @@ void core_read_pull_deinit(struct pull_work *work)
     arena_deinit(&work->arena);
 }
 
-static bool is_full(const struct pull_work *work, uint64_t bytes)
+/* Both sizes include the next message: of all that it has looked at, and of the answer. */
+static bool is_full(const struct pull_work *work, uint64_t seen_bytes, uint64_t answer_bytes)
 {
-    return work->taken_count == work->op->message_max ||
-           (work->taken_count > 0 && bytes > BODY_BYTES_MAX);
+    const struct shard_pull *op = work->op;
+    bool is_large =
+        seen_bytes > BODY_BYTES_MAX || (op->bytes_max != 0 && answer_bytes > op->bytes_max);
+
+    return work->taken_count == op->message_max || (work->taken_count > 0 && is_large);
 }
 
 static enum filter_verdict judge(const struct shard_core *core, struct pull_work *work,
     const struct record_message *message, int64_t *budget)
 {
-    if (message->store_time_ms < shard_core_expired_ms(core))
+    if (message->store_time_ms < shard_core_expired_ms(core) && work->op->mode != SHARD_PULL_LOOKUP)
         return FILTER_MISS;
+    if (filter_takes_all(&work->op->filter))
+        return FILTER_MATCH;
+    if (work->memo == NULL)
+        work->memo = (struct filter_memo *)arena_space(&work->arena, sizeof(*work->memo));
+    ASSERT(work->memo != NULL); /* it is the first thing in the arena */
     if (work->memo_end != message->offset + 1)
-        filter_memo_clear(&work->memo, &work->op->filter);
+        filter_memo_clear(work->memo, &work->op->filter);
     work->memo_end = message->offset + 1;
-    return filter_test(&work->op->filter, message, budget, &work->memo);
+    return filter_test(&work->op->filter, message, budget, work->memo);
 }
 
 /* The filter's budget is used up. A pull that has come further answers; any other goes on later. */
@@ -146,7 +206,8 @@ static enum status take_from(
 {
     struct message_cursor cursor = core_find_from(queue, work->at);
     int64_t budget = CORE_JUDGE_BUDGET;
-    uint64_t bytes = 0;
+    bool is_free = work->op->mode == SHARD_PULL_LOOKUP;
+    uint64_t seen_bytes = 0, taken_bytes = 0;
 
     cursor.position = u64_max(cursor.position, work->walk_position);
     for (uint32_t left = SHARD_SCAN_MAX; left > 0 && work->at < queue->next_offset; left--) {
@@ -154,79 +215,124 @@ static enum status take_from(
         enum status status = core_find(core, queue, work->at, &cursor);
 
         work->walk_position = cursor.position;
-        core_find_wait(core, &work->op->head.wait, cursor.position);
-        if (status == STATUS_AGAIN)
-            return shard_core_unreadable(core, cursor.position);
+        if (status == STATUS_AGAIN) {
+            status = shard_core_unreadable(core, cursor.position);
+            if (status == STATUS_AGAIN)
+                core_find_wait(core, &work->op->head.wait, cursor.position);
+            return status;
+        }
         if (status != STATUS_OK) { /* the last ones were lost, and given up */
             work->at = queue->next_offset;
             break;
         }
         struct bytes body = core_find_body(&cursor);
         TRY(record_message_peek(body, &message));
-        bytes += body.size_bytes;
-        if (is_full(work, bytes))
+        seen_bytes += body.size_bytes;
+        if (is_full(work, seen_bytes, taken_bytes + body.size_bytes))
             return STATUS_OK;
         enum filter_verdict verdict =
             budget > 0 ? judge(core, work, &message, &budget) : FILTER_PAUSED;
         if (verdict == FILTER_PAUSED)
             return rest(work);
         bool is_wanted = verdict == FILTER_MATCH;
-        if (is_wanted &&
+        if (is_wanted && !is_free &&
             !shard_op_may_take(&work->op->head, message.message_type, message.body.size_bytes))
             return STATUS_THROTTLED;
         work->at = message.offset + 1;
         if (!is_wanted)
             continue;
-        record_units_add(&work->units, core->rules, &message);
+        taken_bytes += body.size_bytes;
+        if (!is_free)
+            record_units_add(&work->units, core->rules, &message);
         work->blocks[work->taken_count] = raw_block_ref(cursor.block);
         work->indexes[work->taken_count++] = cursor.message;
     }
     return STATUS_OK;
 }
 
+/* What a member of a classic group does before it reads. INVALID: work->at is where to go on. */
+static enum status enter_shared(struct shard_core *core, struct pull_work *work)
+{
+    bool is_first = !work->is_begun;
+
+    work->is_begun = true;
+    TRY(core_use_pull(core, work->op, is_first, &work->at));
+    return core_retries_to_pulls(core, work->op);
+}
+
+/* A group's next pull begins where this one stops, so it need not walk from the index again. */
+static enum status take_shared(
+    struct shard_core *core, struct pull_work *work, const struct shard_queue *queue)
+{
+    const struct shard_pull *op = work->op;
+    struct core_use *use = core_use_find(core, op->group, op->topic, op->queue);
+
+    ASSERT(use != NULL);
+    if (work->at >= use->read_offset)
+        work->walk_position = u64_max(work->walk_position, use->read_position);
+    enum status status = take_from(core, work, queue);
+    use->read_offset = work->at;
+    use->read_position = u64_min(work->walk_position, queue->last_position);
+    return status;
+}
+
+/* Tells the queue's bounds. INVALID: the pull is outside of them, and work->at is inside now. */
+static enum status check_bounds(struct pull_work *work, const struct shard_queue *queue)
+{
+    struct shard_pull *op = work->op;
+    uint64_t wanted = work->at;
+
+    op->min_offset = queue == NULL ? 0 : queue->min_offset;
+    op->max_offset = queue == NULL ? 0 : queue->next_offset;
+    work->at = u64_min(u64_max(wanted, op->min_offset), op->max_offset);
+    return work->at == wanted ? STATUS_OK : STATUS_INVALID;
+}
+
 enum status core_read_pull(struct shard_core *core, struct pull_work *work)
 {
     struct shard_pull *op = work->op;
-    const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
-    uint64_t min = queue == NULL ? 0 : queue->min_offset;
-    uint64_t next = queue == NULL ? 0 : queue->next_offset;
+    bool is_shared = op->mode == SHARD_PULL_SHARED;
 
     ASSERT(op->message_max >= 1);
     ASSERT(op->message_max <= RECEIVE_MESSAGES_MAX);
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return STATUS_OVERLOAD;
-    if (work->at < min || work->at > next) {
-        work->at = work->at < min ? min : next;
+    if (is_shared && shard_core_format(core) < FORMAT_CLASSIC)
+        return STATUS_UNAVAILABLE; /* the gateway's view is a moment ahead of this node's */
+    op->head.wait.load_position = SHARD_NO_POSITION;
+    enum status status = is_shared ? enter_shared(core, work) : STATUS_OK;
+    if (status != STATUS_OK && status != STATUS_INVALID)
+        return status;
+    const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
+    if (check_bounds(work, queue) != STATUS_OK || status == STATUS_INVALID) {
         op->head.wait.position = shard_core_barrier(core);
         return STATUS_INVALID;
     }
-    enum status status = STATUS_OK;
     if (queue != NULL)
-        status = take_from(core, work, queue);
+        status = is_shared ? take_shared(core, work, queue) : take_from(core, work, queue);
     if (status == STATUS_AGAIN && work->at > op->offset && ++work->load_count == PULL_LOADS_MAX)
         status = STATUS_OK; /* the client learns how far it came before its deadline */
     if (status != STATUS_OK && work->taken_count == 0)
         return status == STATUS_INVALID ? STATUS_CORRUPT : status;
     if (work->taken_count == 0)
         return STATUS_NOT_FOUND;
+    if (shard_pull_has_group(op))
+        core->delivery_count += work->taken_count;
     op->head.wait.position = shard_core_pulled(core, work->units);
     return STATUS_OK;
 }
 
-bool core_read_pull_is_due(const struct shard_core *core, const struct pull_work *work)
-{
-    const struct shard_queue *queue =
-        shard_state_queue(&core->state, work->op->topic, work->op->queue);
-
-    return queue != NULL && (work->at < queue->next_offset || work->at < queue->min_offset);
-}
-
 enum status core_read_pull_answer(struct pull_work *work)
 {
+    struct record_message *messages =
+        (struct record_message *)arena_space(&work->arena, work->taken_count * sizeof(*messages));
+
+    if (messages == NULL)
+        return STATUS_OVERLOAD;
     for (uint32_t i = 0; i < work->taken_count; i++)
         TRY(record_message_decode(
-            raw_block_body(work->blocks[i], work->indexes[i]), &work->arena, &work->messages[i]));
-    work->op->messages = work->messages;
+            raw_block_body(work->blocks[i], work->indexes[i]), &work->arena, &messages[i]));
+    work->op->messages = messages;
     work->op->message_count = work->taken_count;
     return STATUS_OK;
 }

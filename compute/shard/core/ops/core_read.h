@@ -9,15 +9,20 @@ struct pull_work {
     struct shard_pull *op; /* borrowed */
     uint64_t at;           /* offset to look at next */
     uint64_t walk_position;
+    bool is_begun;                                  /* it has had a step */
     struct raw_block *blocks[RECEIVE_MESSAGES_MAX]; /* a reference each */
     uint32_t indexes[RECEIVE_MESSAGES_MAX];
     struct record_units units; /* of what was taken */
     uint32_t taken_count;
     uint32_t load_count; /* waited for since it passed over its first message */
     uint64_t memo_end;   /* 1 + the offset of the message that the memo is of; 0: none */
-    struct filter_memo memo;
+    /* Many pulls may be parked, so what is large is in the arena, from its first use on. */
+    struct filter_memo *memo;
     struct arena arena;
-    struct record_message messages[RECEIVE_MESSAGES_MAX];
+
+    /* core_park.c's */
+    struct parked_queue *parked_in; /* NULL: it is due, or not parked */
+    struct pull_work *prev, *next;
 };
 
 /* All: AGAIN: wait.load_position has to be loaded first, if there is one; then the same call again
@@ -26,15 +31,14 @@ struct pull_work {
 
 /* OK: op->offset and wait.position are set. NOT_FOUND: the group has no offset; it waits too. */
 MUST_USE enum status core_read_query(struct shard_core *core, struct shard_query *op);
-/* OK: a record says so. INVALID. */
+/* OK: a record says so; for a commit see core_use_commit(). INVALID. */
 MUST_USE enum status core_read_set(struct shard_core *core, struct shard_offset_set *op);
 
 void core_read_pull_init(struct pull_work *work, struct shard_pull *op, struct mem *mem);
 void core_read_pull_deinit(struct pull_work *work);
 /* OK: something is taken. NOT_FOUND: nothing up to work->at, which is behind op->offset if what is
- * there is filtered. INVALID: outside; work->at is inside. CORRUPT, UNAVAILABLE. */
+ * there is filtered. INVALID: outside, or a reset is pending; work->at is where to go on. CORRUPT,
+ * UNAVAILABLE. With OK, wait.load_position is a block that the next pull will need, if it knows one. */
 MUST_USE enum status core_read_pull(struct shard_core *core, struct pull_work *work);
-/* There is something from work->at on. */
-bool core_read_pull_is_due(const struct shard_core *core, const struct pull_work *work);
 /* Fills op->messages; blocks are closed by now. */
 MUST_USE enum status core_read_pull_answer(struct pull_work *work);

@@ -2,6 +2,7 @@
 #include "compute/shard/core/ops/core_send.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "compute/shard/core/ops/core_timer.h"
@@ -43,7 +44,130 @@ static bool send_one(struct shard_core *core, struct shard_send *op, uint32_t i,
     return true;
 }
 
-enum status core_send(struct shard_core *core, struct shard_send *op)
+static enum status check_space(const struct shard_core *core, struct shard_send *op)
+{
+    if (core->is_full)
+        return STATUS_FULL;
+    if (core->restriction == SHARD_NO_GROWTH) {
+        op->head.refusal = (struct quota_refusal){ .kind = QUOTA_INSTANCE_SEND };
+        return STATUS_THROTTLED;
+    }
+    return STATUS_OK;
+}
+
+/* ---- batches of classic clients -------------------------------------------------------------- */
+
+/* The message with the place that it gets as the i-th of the batch. */
+static struct record_message batch_message(const struct shard_send *op, uint32_t i)
+{
+    struct record_message message = op->messages[i];
+
+    message.topic = op->topic;
+    message.queue = op->queue;
+    message.offset = op->first_offset + i;
+    message.store_time_ms = op->store_time_ms;
+    return message;
+}
+
+/* The usual bound of a record's size is far too high for thousands of small messages. This is their
+ * true size, plus the most by which the bound of one of them is higher: each append asks for that. */
+static uint64_t batch_measure(
+    const struct shard_core *core, const struct shard_send *op, size_t largest_bytes)
+{
+    uint8_t *buffer = (uint8_t *)mem_realloc(core->mem, NULL, largest_bytes);
+    uint64_t size_bytes = 0, slack_bytes = 0;
+
+    for (uint32_t i = 0; i < op->message_count && size_bytes <= BLOCK_RAW_BYTES_MAX; i++) {
+        const struct record_message message = batch_message(op, i);
+        struct writer out = writer_make(buffer, largest_bytes);
+
+        record_message_encode(&out, &message);
+        ASSERT(!out.failed);
+        size_bytes += out.used_bytes;
+        slack_bytes = u64_max(slack_bytes, record_message_bytes(&message) - out.used_bytes);
+    }
+    mem_free(core->mem, buffer);
+    return size_bytes + slack_bytes;
+}
+
+static enum status batch_check(
+    const struct shard_core *core, const struct shard_send *op, uint64_t *size_bytes)
+{
+    const uint64_t bytes_max = BLOCK_RAW_BYTES_MAX - RECORD_METER_BYTES_MAX;
+    size_t largest_bytes = 0;
+
+    *size_bytes = 0;
+    for (uint32_t i = 0; i < op->message_count; i++) {
+        size_t own_bytes = record_message_check(&op->messages[i]);
+
+        if (own_bytes == 0)
+            return STATUS_TOO_LARGE;
+        if (core_timer_is_wanted(core, op->messages[i].delivery_time_ms))
+            return STATUS_INVALID;
+        largest_bytes = u64_max(largest_bytes, own_bytes);
+        *size_bytes += own_bytes;
+    }
+    if (*size_bytes > bytes_max)
+        *size_bytes = batch_measure(core, op, largest_bytes);
+    return *size_bytes <= bytes_max ? STATUS_OK : STATUS_TOO_LARGE;
+}
+
+/* A batch is stored whole or not at all, so one message proves it. The last is remembered longest. */
+static bool batch_is_repeated(const struct shard_core *core, struct shard_send *op)
+{
+    uint32_t last = op->message_count - 1;
+    const struct record_message message = batch_message(op, last);
+    const struct sent_id *before =
+        sent_ids_find(&core->state.ids, sent_ids_key(&message), op->store_time_ms);
+
+    if (before == NULL || before->queue != op->queue || before->offset < last)
+        return false;
+    op->first_offset = before->offset - last;
+    return true;
+}
+
+static void batch_write(struct shard_core *core, struct shard_send *op)
+{
+    struct record record = { .type = RECORD_MESSAGE, .time_ms = op->store_time_ms };
+
+    for (uint32_t i = 0; i < op->message_count; i++) {
+        record.message = batch_message(op, i);
+        shard_core_write_sent(
+            core, &record, record_message_bytes(&record.message), sent_ids_key(&record.message));
+        if (core->interest_count > 0)
+            core_interest_on_message(core, &record.message);
+    }
+    core->message_count += op->message_count;
+    op->head.wait.position = shard_core_position(core);
+}
+
+static enum status send_batch(struct shard_core *core, struct shard_send *op)
+{
+    const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
+    uint64_t size_bytes;
+
+    ASSERT(op->message_count <= SEND_BATCH_MESSAGES_MAX);
+    op->first_offset = queue == NULL ? 0 : queue->next_offset;
+    op->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
+    TRY(check_space(core, op));
+    TRY(batch_check(core, op, &size_bytes));
+    if (shard_core_is_overloaded(core, size_bytes, true))
+        return STATUS_OVERLOAD;
+    if (batch_is_repeated(core, op)) {
+        core->duplicate_count += op->message_count;
+        op->head.wait.position = shard_core_barrier(core);
+    } else {
+        shard_core_batch(core, size_bytes);
+        batch_write(core, op);
+    }
+    for (uint32_t i = 0; i < u64_min(op->message_count, SEND_MESSAGES_MAX); i++)
+        op->offsets[i] = op->first_offset + i;
+    return STATUS_OK;
+}
+
+/* ---- all other sends ------------------------------------------------------------------------- */
+
+static enum status send_each(struct shard_core *core, struct shard_send *op)
 {
     size_t sizes[SEND_MESSAGES_MAX];
     uint64_t size_bytes = 0;
@@ -51,12 +175,7 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
     ASSERT(op->message_count >= 1);
     ASSERT(op->message_count <= SEND_MESSAGES_MAX);
     queue_table_prefetch_slot(&core->state.table, op->topic, op->queue);
-    if (core->is_full)
-        return STATUS_FULL;
-    if (core->restriction == SHARD_NO_GROWTH) {
-        op->head.refusal = (struct quota_refusal){ .kind = QUOTA_INSTANCE_SEND };
-        return STATUS_THROTTLED;
-    }
+    TRY(check_space(core, op));
     for (uint32_t i = 0; i < op->message_count; i++) {
         sizes[i] = record_message_check(&op->messages[i]);
         if (sizes[i] == 0)
@@ -84,4 +203,28 @@ enum status core_send(struct shard_core *core, struct shard_send *op)
     op->head.wait.position =
         appended_count > 0 ? shard_core_position(core) : shard_core_barrier(core);
     return STATUS_OK;
+}
+
+enum status core_send_copy(
+    struct shard_core *core, struct shard_send *op, const struct record_message *copy)
+{
+    const struct record_message *given = op->messages;
+    uint64_t sent_count = core->message_count;
+
+    op->messages = copy;
+    enum status status = send_each(core, op);
+    op->messages = given;
+    core->message_count = sent_count;
+    return status;
+}
+
+enum status core_send(struct shard_core *core, struct shard_send *op)
+{
+    if (op->messages[0].classic.serial == 0)
+        return send_each(core, op);
+    if (shard_core_format(core) < FORMAT_CLASSIC)
+        return STATUS_UNAVAILABLE; /* the gateway's view is a moment ahead of this node's */
+    if (core_retries_is_sent_back(op))
+        return core_retries_send(core, op);
+    return op->message_count > 1 ? send_batch(core, op) : send_each(core, op);
 }

@@ -9,3 +9,6 @@
  * leave the first blocks. OK: op->offsets, first_offset, store_time_ms and wait.position are set.
  * Else FULL, OVERLOAD, TOO_LARGE, and nothing happened. */
 MUST_USE enum status core_send(struct shard_core *core, struct shard_send *op);
+/* The same for a send of one message, with `copy` in its place. It does not count as sent. */
+MUST_USE enum status core_send_copy(
+    struct shard_core *core, struct shard_send *op, const struct record_message *copy);

@@ -309,7 +309,7 @@ enum status core_transaction_send(struct shard_core *core, struct shard_send *op
     struct record_message message = op->messages[0];
     struct shard_send half = *op;
 
-    if (op->message_count != 1 || op->topic.value >= TOPIC_HALF_BIT)
+    if (op->message_count != 1 || op->topic.value >= TOPIC_RETRY_BIT)
         return STATUS_INVALID;
     if (shard_core_format(core) < FORMAT_TYPES)
         return STATUS_UNAVAILABLE; /* the gateway's view is a moment ahead of this node's */

@@ -3,6 +3,8 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "compute/shard/core/classic/core_park.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/ops/core_footprint.h"
 #include "compute/shard/core/ops/core_interest.h"
@@ -85,6 +87,7 @@ void shard_core_deinit(struct shard_core *core)
     mem_free(core->mem, core->part);
     mem_free(core->mem, core->tallies);
     core_renew_deinit(core);
+    core_use_deinit(core);
     for (uint32_t i = 0; i < core->interest_count; i++)
         mem_free(core->mem, core->interests[i]);
     mem_free(core->mem, core->interests);
@@ -98,6 +101,7 @@ void shard_core_start(struct shard_core *core, uint64_t next_position)
     core->now_ms = u64_max(core->now_ms, core->state.time_ms); /* time in the log never falls */
     core->clock_ms = 0;
     core->state.timers.lost.count = 0; /* earlier owners have reported them */
+    core_use_start(core);
     if (BUG(core, meter_lost_at_failover))
         meter_deinit(&core->state.meter, core->mem);
 }
@@ -160,6 +164,8 @@ static uint64_t append(struct shard_core *core, struct record *record, size_t si
 
     ASSERT(status == STATUS_OK);
     core->pending_bytes += raw.size_bytes;
+    if (core->parked_queues != NULL && record_has_message(record->type))
+        core_park_wake(core, record->message.topic, record->message.queue);
     return core->open->position;
 }
 
@@ -243,7 +249,8 @@ bool shard_core_set_back(struct shard_core *core)
     open_for(core, RECORD_SMALL_BYTES_MAX);
     core->now_ms -= core->ahead_ms;
     core->kept_ms = u64_min(core->kept_ms, core->now_ms);
-    core->unreadable_until_ms = 0;
+    core->unreadable_until_ms = core->unmovable_until_ms = 0;
+    core_use_set_back(core, core->ahead_ms);
     for (uint32_t i = 0; i < core->client_count; i++)
         core->clients[i].seen_ms -= u64_min(core->clients[i].seen_ms, core->ahead_ms);
     core->ahead_ms = 0;
@@ -379,6 +386,8 @@ void shard_core_write_sent(
     ASSERT_SLOW(record_message_peek(bytes_after(raw, RECORD_HEADER_BYTES),
                     &(struct record_message){ 0 }) == STATUS_OK);
     core->pending_bytes += raw.size_bytes;
+    if (core->parked_queues != NULL)
+        core_park_wake(core, record->message.topic, record->message.queue);
 }
 
 uint64_t shard_core_write_ack(struct shard_core *core, const struct record_receipt *delivery)
@@ -577,6 +586,7 @@ void shard_core_trim(struct shard_core *core, uint64_t position)
 uint64_t shard_core_wake_at_ms(const struct shard_core *core)
 {
     const struct heap_node *first = heap_first(&core->state.due);
+    uint64_t at_ms = first == NULL || core->interest_count == 0 ? UINT64_MAX : first->key;
 
-    return first == NULL || core->interest_count == 0 ? UINT64_MAX : first->key;
+    return core->uses == NULL ? at_ms : u64_min(at_ms, core_use_wake_at_ms(core));
 }

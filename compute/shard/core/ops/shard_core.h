@@ -160,6 +160,14 @@ struct shard_core {
     uint64_t turn;                 /* of receives that took something */
     bool is_refusing;              /* a receive was refused as OVERLOAD, and it still is */
 
+    /* What the files of core/classic keep. It is not of the log. */
+    struct parked_queue *parked_queues; /* owned: core_park.c's hash table */
+    struct pull_work *due_pulls;        /* parked pulls that are to be stepped in this turn */
+    struct core_use *uses,
+        *uses_by_time;           /* owned: core_use.c's hash table, and the same as a list */
+    bool has_classic;            /* there was a use or a retry; until then receives need not look */
+    uint64_t unmovable_until_ms; /* copies could not be moved: core_retries.c waits */
+
     /* A block that could not be loaded: passed over, as if it were not there, for a while. */
     uint64_t unreadable_position, unreadable_until_ms;
     enum status unreadable_status;
@@ -322,5 +330,5 @@ void shard_core_forget(struct shard_core *core, struct topic_id topic, struct gr
 /* A TRIM record: blocks below `position` are gone. */
 void shard_core_trim(struct shard_core *core, uint64_t position);
 
-/* Earliest time at which an expiry may wake an interest; UINT64_MAX: none. */
+/* Earliest time at which an expiry may wake an interest or end a use; UINT64_MAX: none. */
 uint64_t shard_core_wake_at_ms(const struct shard_core *core);

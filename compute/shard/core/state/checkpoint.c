@@ -9,6 +9,7 @@
 enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJECT_TIMERS = 12 };
 #define OBJECT_LAST (OBJECT_GROUP + (int)CONSUMPTION_RECEIVES)
 #define OBJECT_RESET 24 /* with a group's reset_mark, before its kind */
+#define OBJECT_MARKS   40 /* with a group's marks, before its reset_mark */
 #define OBJECT_WAITING 9  /* a group, and the offsets that wait for a filter */
 #define OBJECT_HALVES 16 /* a queue, and its transactions */
 
@@ -49,6 +50,10 @@ void checkpoint_object_encode(
 
     if (queue->lite_name != NULL)
         lite_state_object_encode(out, queue, consumption);
+    if (consumption != NULL && consumption->marks != 0) {
+        writer_u8(out, OBJECT_MARKS);
+        writer_u8(out, consumption->marks);
+    }
     if (consumption != NULL && consumption->reset_mark != 0) {
         writer_u8(out, OBJECT_RESET);
         writer_varint(out, consumption->reset_mark);
@@ -322,7 +327,7 @@ static enum status object_decode(
     return STATUS_OK;
 }
 
-enum status checkpoint_object_decode(
+static enum status reset_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     uint64_t mark;
@@ -339,6 +344,24 @@ enum status checkpoint_object_decode(
         return STATUS_INVALID;
     group->reset_mark = mark;
     state->reset_mark = u64_max(state->reset_mark, mark);
+    return STATUS_OK;
+}
+
+enum status checkpoint_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint8_t kind, marks;
+
+    if (reader_left(in) == 0 || in->rest.base[0] != OBJECT_MARKS)
+        return reset_object_decode(in, state, key);
+    TRY(reader_u8(in, &kind));
+    TRY(reader_u8(in, &marks));
+    TRY(reset_object_decode(in, state, key));
+    struct consumption *group = shard_state_consumption(
+        state, (struct group_id){ key->group }, (struct topic_id){ key->topic }, key->queue);
+    if (group == NULL || marks == 0 || marks > RECORD_MARKS_ALL)
+        return STATUS_INVALID;
+    group->marks = marks;
     return STATUS_OK;
 }
 

@@ -13,7 +13,8 @@
  *   9           as 4; then the offsets that wait for a filter (offset_set.h)
  *   12          as 1, then a page of timers (timer_page.h)
  *   16          as 1, for a queue of half messages; then what half_set.h encodes
- * Before a group that was reset stand 24:u8 and its reset_mark.
+ * Before a group that was reset stand 24:u8 and its reset_mark. Before that, a group with marks
+ * (record.h) has 40:u8 and marks:u8.
  * Kinds 20 and 21 are in lite_state.h. */
 #pragma once
 

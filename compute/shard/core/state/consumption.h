@@ -50,6 +50,7 @@ struct consumption {
     struct shard_queue *queue; /* borrowed: it holds this */
     uint64_t next;
     uint64_t reset_mark; /* 1 + the position of the block with its last RESET; 0: it had none */
+    uint8_t marks;       /* of its last MARKS record */
     uint32_t unacked_count;
     uint32_t renewed_count; /* of them, those with a client */
     uint32_t unsure_count;  /* of those, the ones that may not have arrived */

@@ -79,6 +79,8 @@ enum status resent_queue_fold(
 
     if (queue_is_resent(message->queue) && queue_is_for(message->queue, id))
         return STATUS_OK;
+    if (id.value != 0 && message->topic.value == topic_retry(id).value)
+        return STATUS_OK;
     if (message->queue < RESENT_LEVELS_FIRST || id.value == 0)
         return STATUS_CORRUPT;
     if (!has_queue)

@@ -109,12 +109,12 @@ static enum status add_half(struct shard_state *state, const struct record_messa
     return state->has_gap ? STATUS_OK : status; /* it may have lost the ends of many */
 }
 
-/* A client has sent it. `key`: its sent_ids_key(). */
+/* A client has sent it. `key`: its sent_ids_key(). A retry is not billed. */
 static inline void count_sent(struct shard_state *state, const struct record_message *message,
     uint64_t key, uint64_t position)
 {
     state->message_count++;
-    if (meter_has_block(&state->meter, position)) {
+    if (meter_has_block(&state->meter, position) && !topic_is_retry(message->topic)) {
         struct record_units units = { 0 };
 
         record_units_add(&units, state->meter.rules, message);
@@ -241,6 +241,7 @@ static enum status fold_delivery(
     TRY(fold_group(state, delivery->group, delivery->topic, delivery->queue, false, &group));
     if (group == NULL)
         return STATUS_OK;
+    group->marks &= (uint8_t)~RECORD_MARK_RESET;
     if (group->order != NULL)
         return fold_lane_delivery(state, group, delivery);
     if (state->has_gap)
@@ -349,6 +350,32 @@ static enum status fold_reset(
     return STATUS_OK;
 }
 
+static enum status fold_marks(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_marks *marks = &record->marks;
+    struct consumption *group =
+        shard_state_consumption(state, marks->group, marks->topic, marks->queue);
+
+    if (group != NULL) /* else it comes with a later part, or began in a gap */
+        group->marks = (uint8_t)marks->marks;
+    return STATUS_OK;
+}
+
+/* A classic consumer sends its dead letters like messages, so it may repeat one. It needs no
+ * position for that. */
+static struct consumption *fold_classic_move(struct shard_state *state, const struct record *record)
+{
+    const struct record_message *message = &record->message;
+    const struct record_receipt *move = &record->move;
+
+    if (message->message_id.size_bytes > 0)
+        sent_ids_add(&state->ids, state->mem,
+            &(struct sent_id){
+                sent_ids_key(message), state->time_ms, message->offset, message->queue });
+    return shard_state_consumption(state, move->group, move->topic, move->queue);
+}
+
 /* The source is done, the dead letter is there: at once. */
 static enum status fold_move(
     struct shard_state *state, const struct record *record, uint64_t position)
@@ -359,7 +386,10 @@ static enum status fold_move(
     if (record->message.topic.value != topic_dead(move->group).value)
         return STATUS_CORRUPT;
     TRY(add_message(state, &record->message, position));
-    TRY(fold_group(state, move->group, move->topic, move->queue, false, &group));
+    if (record->message.classic.serial != 0)
+        group = fold_classic_move(state, record);
+    else
+        TRY(fold_group(state, move->group, move->topic, move->queue, false, &group));
     if (group == NULL)
         return STATUS_OK;
     consumption_remove(group, move->offset);
@@ -505,6 +535,8 @@ static enum status fold_resend(
         is_loaded(state, shard_state_key(message->topic, message->queue, (struct group_id){ 0 })),
         is_loaded(state, shard_state_key(message->topic, message->queue, record->move.group))));
     TRY(add_message(state, message, position));
+    if (record->move.queue == RECORD_NO_LETTER)
+        return STATUS_OK;
     sent_ids_add(&state->ids, state->mem,
         &(struct sent_id){ sent_ids_resend_key(record->move.group, record->move.offset),
             state->time_ms, message->offset, message->queue });

@@ -216,7 +216,7 @@ Test(core_read, pulls)
         cr_expect_eq(work.at, cases[i].next, "case %zu", i);
         if (cases[i].count > 0)
             cr_expect_eq(op.messages[0].attempt, 0, "not a delivery");
-        cr_expect_eq(core_read_pull_is_due(&harness.core, &work), cases[i].next < COUNT);
+        cr_expect_eq(op.max_offset, COUNT);
         core_read_pull_deinit(&work);
         cr_expect_eq(harness.core.state.delivery_count, 0);
         harness_deinit(&harness);

@@ -1,0 +1,270 @@
+/* See core_use.h. Uses are in a hash table, and in a list by the time at which they end. */
+#include "compute/shard/core/classic/core_use.h"
+
+#include "base/assert.h"
+#include "base/list.h"
+#include "compute/shard/core/classic/core_park.h"
+#include "compute/shard/core/classic/core_retries.h"
+#include "compute/shard/core/ops/core_interest.h"
+
+#define ENDS_MAX 1024u /* in one turn of the loop */
+
+/* ---- the table ------------------------------------------------------------------------------- */
+
+/* The key is hashed as bytes, so its padding has to be zero. */
+static void key_set(
+    struct state_key *key, struct group_id group, struct topic_id topic, uint32_t queue)
+{
+    memset(key, 0, sizeof(*key));
+    key->topic = topic.value;
+    key->queue = queue;
+    key->group = group.value;
+}
+
+struct core_use *core_use_find(
+    const struct shard_core *core, struct group_id group, struct topic_id topic, uint32_t queue)
+{
+    struct core_use *found;
+    struct state_key key;
+
+    if (core->uses == NULL)
+        return NULL;
+    key_set(&key, group, topic, queue);
+    HASH_FIND(hh, core->uses, &key, sizeof(key), found);
+    return found;
+}
+
+static struct core_use *use_add(
+    struct shard_core *core, struct group_id group, struct topic_id topic, uint32_t queue)
+{
+    struct core_use *use = (struct core_use *)mem_alloc(core->mem, sizeof(*use));
+
+    key_set(&use->key, group, topic, queue);
+    HASH_ADD(hh, core->uses, key, sizeof(use->key), use);
+    DL_APPEND(core->uses_by_time, use);
+    core->has_classic = true;
+    return use;
+}
+
+static void use_drop(struct shard_core *core, struct core_use *use)
+{
+    ASSERT(core->uses != NULL);
+    HASH_DELETE(hh, core->uses, use);
+    DL_DELETE(core->uses_by_time, use);
+    mem_free(core->mem, use);
+}
+
+static void use_renew(struct shard_core *core, struct core_use *use)
+{
+    use->until_ms = core->now_ms + CORE_USE_MS;
+    DL_DELETE(core->uses_by_time, use);
+    DL_APPEND(core->uses_by_time, use);
+}
+
+void core_use_start(struct shard_core *core)
+{
+    for (uint32_t i = 0; i < core->state.queue_count; i++) {
+        const struct shard_queue *queue = core->state.queues[i];
+
+        core->has_classic |= topic_is_retry(queue->topic);
+        for (uint32_t k = 0; k < queue->group_count; k++) {
+            if ((queue->groups[k]->marks & RECORD_MARK_USED) != 0)
+                (void)use_add(core, queue->groups[k]->group, queue->topic, queue->queue);
+        }
+    }
+}
+
+void core_use_deinit(struct shard_core *core)
+{
+    while (core->uses_by_time != NULL)
+        use_drop(core, core->uses_by_time);
+}
+
+/* ---- marks ----------------------------------------------------------------------------------- */
+
+static struct consumption *position_of(const struct shard_core *core, struct state_key key)
+{
+    return shard_state_consumption(
+        &core->state, (struct group_id){ key.group }, (struct topic_id){ key.topic }, key.queue);
+}
+
+/* Writes a record only if the group has a position, and its marks change. */
+static void marks_change(
+    struct shard_core *core, const struct consumption *group, uint32_t set, uint32_t clear)
+{
+    uint32_t marks = group == NULL ? 0 : (group->marks & ~clear) | set;
+
+    if (group == NULL || marks == group->marks)
+        return;
+    (void)shard_core_write(
+        core, &(struct record){ .type = RECORD_MARKS,
+                  .marks = { group->group, group->queue->topic, group->queue->queue, marks } });
+}
+
+/* Begins or renews a use. Returns NULL if the shard has too many. */
+static struct core_use *use_touch(
+    struct shard_core *core, struct group_id group, struct topic_id topic, uint32_t queue)
+{
+    struct core_use *use = core_use_find(core, group, topic, queue);
+
+    if (use == NULL) {
+        if (HASH_COUNT(core->uses) >= CORE_USE_COUNT_MAX)
+            return NULL;
+        use = use_add(core, group, topic, queue);
+        if (shard_state_queue(&core->state, topic, queue_resent(group)) != NULL)
+            core_park_wake(core, topic_retry(group), 0); /* see core_retries_to_pulls() */
+    }
+    use_renew(core, use);
+    marks_change(core, position_of(core, use->key), RECORD_MARK_USED, 0);
+    return use;
+}
+
+void core_use_on_moved(struct shard_core *core, const struct record_offset *moved, bool is_reset)
+{
+    if (shard_core_format(core) < FORMAT_CLASSIC || moved->queue >= QUEUES_MAX)
+        return;
+    struct core_use *use = core_use_find(core, moved->group, moved->topic, moved->queue);
+    uint32_t marks = (use != NULL ? RECORD_MARK_USED : 0) | (is_reset ? RECORD_MARK_RESET : 0);
+
+    marks_change(core,
+        shard_state_consumption(&core->state, moved->group, moved->topic, moved->queue), marks, 0);
+    if (use == NULL || !is_reset)
+        return;
+    use->read_offset = use->read_position = 0;
+    core_park_wake(core, moved->topic, moved->queue);
+}
+
+/* ---- locks and time -------------------------------------------------------------------------- */
+
+static bool is_locked(const struct shard_core *core, struct state_key key)
+{
+    (void)core;
+    (void)key;
+    return false;
+}
+
+void core_use_note_locks(struct shard_core *core, struct group_id group, struct topic_id topic)
+{
+    const struct shard_state *state = &core->state;
+
+    for (uint32_t i = shard_state_queue_index(state, topic, 0);
+         i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+        uint32_t queue = state->queues[i]->queue;
+
+        if (is_locked(core, shard_state_key(topic, queue, group)) &&
+            core_use_find(core, group, topic, queue) == NULL)
+            (void)use_touch(core, group, topic, queue);
+    }
+}
+
+static void use_end(struct shard_core *core, struct core_use *use)
+{
+    const struct group_id group = { use->key.group };
+    const struct topic_id topic = { use->key.topic };
+
+    marks_change(core, position_of(core, use->key), 0, RECORD_MARK_USED);
+    use_drop(core, use);
+    core_interest_offer_each(core, topic, group);
+    if (topic_is_retry(topic))
+        core_retries_offer(core, group);
+}
+
+void core_use_on_time(struct shard_core *core)
+{
+    for (uint32_t left = ENDS_MAX; left > 0 && core_use_wake_at_ms(core) <= core->now_ms; left--) {
+        struct core_use *use = core->uses_by_time;
+
+        if (use->until_ms == 0 || use->parked_count > 0 || is_locked(core, use->key))
+            use_renew(core, use);
+        else
+            use_end(core, use);
+    }
+}
+
+uint64_t core_use_wake_at_ms(const struct shard_core *core)
+{
+    return core->uses_by_time == NULL ? UINT64_MAX : core->uses_by_time->until_ms;
+}
+
+void core_use_set_back(struct shard_core *core, uint64_t back_ms)
+{
+    for (struct core_use *use = core->uses_by_time; use != NULL; use = use->next)
+        use->until_ms -= u64_min(use->until_ms, back_ms);
+}
+
+/* ---- commits and pulls ----------------------------------------------------------------------- */
+
+/* Sets the position of a queue that is in use. *is_written is false if that changes nothing, or if
+ * a reset is pending. */
+static enum status commit(
+    struct shard_core *core, const struct core_use *use, uint64_t offset, bool *is_written)
+{
+    const struct topic_id topic = { use->key.topic };
+    const struct shard_queue *queue = shard_state_queue(&core->state, topic, use->key.queue);
+    const struct consumption *group = position_of(core, use->key);
+
+    *is_written = false;
+    offset = queue == NULL ? 0 : u64_min(u64_max(offset, queue->min_offset), queue->next_offset);
+    if (group == NULL && core->restriction == SHARD_NO_GROWTH)
+        return STATUS_OVERLOAD;
+    if (group != NULL) {
+        uint64_t before = consumption_committed(group);
+
+        if (offset == before)
+            return STATUS_OK;
+        if ((group->marks & RECORD_MARK_RESET) != 0 && !BUG(core, commit_overrides_reset))
+            return STATUS_OK;
+        core->ack_count += offset - u64_min(offset, before);
+    }
+    (void)shard_core_write(
+        core, &(struct record){ .type = RECORD_OFFSET,
+                  .offset = { { use->key.group }, topic, use->key.queue, offset, true } });
+    marks_change(core, position_of(core, use->key), RECORD_MARK_USED, 0);
+    *is_written = true;
+    return STATUS_OK;
+}
+
+enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op)
+{
+    const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
+    bool is_written;
+
+    if (use == NULL)
+        return STATUS_OVERLOAD;
+    TRY(commit(core, use, op->offset, &is_written));
+    op->head.wait.position = is_written ? shard_core_position(core) : SHARD_NO_POSITION;
+    return STATUS_OK;
+}
+
+enum status core_use_pull(
+    struct shard_core *core, const struct shard_pull *op, bool is_first, uint64_t *position)
+{
+    const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
+    bool is_written;
+
+    if (use == NULL)
+        return STATUS_OVERLOAD;
+    /* A later step must not commit again: a newer commit may have come while the pull waited. */
+    if (op->has_commit && (is_first || BUG(core, pull_commits_again)))
+        TRY(commit(core, use, op->commit_offset, &is_written));
+    if (op->begins_group && position_of(core, use->key) == NULL)
+        TRY(commit(core, use, op->offset, &is_written));
+    const struct consumption *group = position_of(core, use->key);
+    if (group == NULL || (group->marks & RECORD_MARK_RESET) == 0)
+        return STATUS_OK;
+    if (consumption_committed(group) != op->offset) {
+        *position = consumption_committed(group);
+        return STATUS_INVALID;
+    }
+    marks_change(core, group, 0, RECORD_MARK_RESET);
+    return STATUS_OK;
+}
+
+void core_use_park(struct shard_core *core, const struct shard_pull *op, bool is_parked)
+{
+    struct core_use *use = core_use_find(core, op->group, op->topic, op->queue);
+
+    ASSERT(use != NULL); /* the pull's step has begun it, and it lasts while a pull is parked */
+    use->parked_count = is_parked ? use->parked_count + 1 : use->parked_count - 1;
+    use_renew(core, use);
+}
