@@ -31,13 +31,15 @@ static void send(struct bytes in, struct arena *arena)
 
     if (forward_codec_request_decode(FORWARD_SEND, in, arena, &shard, &op) != STATUS_OK)
         return;
-    ASSERT(op.send.message_count >= 1 && op.send.message_count <= SEND_MESSAGES_MAX);
+    ASSERT(op.send.message_count >= 1 && op.send.message_count <= SEND_BATCH_MESSAGES_MAX);
+    ASSERT(op.send.messages[0].classic.serial != 0 || op.send.message_count <= SEND_MESSAGES_MAX);
     struct again again = begin(forward_codec_request_bytes(&op.head));
     forward_codec_request_encode(&again.out, shard, &op.head);
     ASSERT(writer_done(&again.out) == STATUS_OK);
     ASSERT(forward_codec_request_decode(
                FORWARD_SEND, writer_slice(&again.out), arena, &shard, &same) == STATUS_OK);
     ASSERT(same.send.message_count == op.send.message_count);
+    ASSERT((same.send.source == NULL) == (op.send.source == NULL));
     ASSERT(bytes_equal(same.send.messages[0].body, op.send.messages[0].body));
     free(again.bytes);
 }
@@ -149,6 +151,35 @@ static void recall(struct bytes in)
     ASSERT(bytes_equal(writer_slice(&out), in));
 }
 
+/* Queries, commits and pulls: any input may be one of them, or the answer to one. */
+static void reads(struct bytes in, struct arena *arena)
+{
+    static const uint16_t methods[] = { FORWARD_QUERY, FORWARD_SET, FORWARD_PULL };
+    struct shard_query query = { .head.kind = SHARD_OP_QUERY, .kind = SHARD_OFFSET_START };
+    struct shard_pull pull = {
+        .head.kind = SHARD_OP_PULL, .mode = SHARD_PULL_SHARED, .message_max = RECEIVE_MESSAGES_MAX
+    };
+    struct shard_id shard;
+
+    for (size_t i = 0; i < ARRAY_COUNT(methods); i++) {
+        union forward_any_op op;
+
+        memset(&op, 0, sizeof(op));
+        if (forward_codec_request_decode(methods[i], in, arena, &shard, &op) != STATUS_OK)
+            continue;
+        struct again again = begin(forward_codec_request_bytes(&op.head));
+        forward_codec_request_encode(&again.out, shard, &op.head);
+        ASSERT(writer_done(&again.out) == STATUS_OK);
+        ASSERT(methods[i] == FORWARD_PULL ? op.pull.mode <= SHARD_PULL_LOOKUP
+                                          : bytes_equal(writer_slice(&again.out), in));
+        free(again.bytes);
+    }
+    if (forward_codec_answer_decode(in, arena, &query.head) == STATUS_OK)
+        ASSERT(query.start <= SHARD_START_OLDEST);
+    if (forward_codec_answer_decode(in, arena, &pull.head) == STATUS_OK)
+        ASSERT(pull.message_count <= pull.message_max);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct arena arena;
@@ -178,6 +209,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         break;
     }
     asked(in, &arena);
+    reads(in, &arena);
     arena_deinit(&arena);
     mem_deinit(&mem);
     return 0;

@@ -76,6 +76,7 @@ void shard_query_submit(struct shard *shard, struct shard_query *op)
 {
     fake_reads.last_query = *op;
     op->offset = fake_reads.offset;
+    op->start = fake_reads.start;
     fake_reads.query_count++;
     if (fake_reads.query_count == fake_reads.fail_query_at ||
         (fake_reads.silent_queue != 0 && op->queue == fake_reads.silent_queue))
@@ -90,6 +91,7 @@ void shard_query_submit(struct shard *shard, struct shard_query *op)
 void shard_offset_set_submit(struct shard *shard, struct shard_offset_set *op)
 {
     fake_reads.last_set = *op;
+    fake_reads.set_count++;
     op->head.status = scripted(shard, &fake_reads.next_set);
     later(shard, &op->head);
 }
@@ -121,20 +123,36 @@ void shard_group_each(UNUSED struct shard *shard, core_group_visit visit, void *
     }
 }
 
+/* A classic consumer learns the queue's bounds, and is sent back to its end if it is beyond. */
+static void pull_bound(struct shard *shard, struct shard_pull *op)
+{
+    op->min_offset = op->max_offset = 0;
+    while (stored_message(shard, op->topic, op->queue, op->max_offset) != NULL)
+        op->max_offset++;
+    if (op->mode == SHARD_PULL_PLAIN || op->head.status != STATUS_NOT_FOUND ||
+        op->offset <= op->max_offset)
+        return;
+    op->head.status = STATUS_INVALID;
+    op->next_offset = op->max_offset;
+}
+
 void shard_pull_submit(struct shard *shard, struct shard_pull *op)
 {
+    fake_reads.last_pull = *op;
+    fake_reads.pull_count++;
     op->head.shard = shard;
     op->is_cancelled = false;
     op->head.status = scripted(shard, &fake_reads.next_pull);
     bool is_passed = op->offset < fake_reads.unwanted_below;
     op->messages = is_passed ? NULL : stored_message(shard, op->topic, op->queue, op->offset);
-    if (op->messages != NULL && op->head.status == STATUS_OK &&
+    if (op->messages != NULL && op->head.status == STATUS_OK && op->mode != SHARD_PULL_LOOKUP &&
         !shard_op_may_take(&op->head, META_TOPIC_NORMAL, op->messages->body.size_bytes))
         op->head.status = STATUS_THROTTLED;
     op->message_count = op->messages != NULL && op->head.status == STATUS_OK;
     op->next_offset = op->offset + op->message_count + is_passed;
     if (op->head.status == STATUS_OK && op->message_count == 0)
         op->head.status = STATUS_NOT_FOUND;
+    pull_bound(shard, op);
     if (op->head.status == STATUS_NOT_FOUND && op->is_waiting && !is_passed) {
         fake_reads.waiting_count++;
         fake_reads.waiting = op;

@@ -277,6 +277,7 @@ static void do_send(struct shard *shard, struct shard_send *op)
         op->head.status = STATUS_NOT_OWNER;
     fake_shard.last_shard = shard->options.id;
     fake_shard.last_client = op->messages[0].client;
+    fake_shard.last_source = op->source != NULL ? *op->source : (struct record_receipt){ 0 };
     for (unsigned i = 0; i < shard->log->message_count; i++)
         offset += shard->log->messages[i].topic.value == op->topic.value &&
                   shard->log->messages[i].message.queue == op->queue;
@@ -289,7 +290,8 @@ static void do_send(struct shard *shard, struct shard_send *op)
         to->topic = op->topic;
         keep_message(shard, &to->message, &op->messages[i]);
         to->message.queue = op->queue;
-        op->offsets[i] = offset;
+        if (i < SEND_MESSAGES_MAX)
+            op->offsets[i] = offset;
         to->message.offset = offset++;
         to->message.store_time_ms = op->store_time_ms;
     }

@@ -29,6 +29,7 @@ struct fake_shard_script {
     struct shard_id last_shard; /* of the last send */
     struct shard_report report; /* while it does not serve */
     uint64_t last_client;       /* of its message */
+    struct record_receipt last_source; /* of that send; zeroes: it had none */
 };
 
 extern struct fake_shard_script fake_shard;
@@ -58,6 +59,9 @@ struct fake_reads_script {
     struct topic_id tally_topic;     /* 0: shards tell of none */
     uint64_t tallies[TALLY_FIGURES]; /* totals are told once */
     struct shard_offset_set last_set;
+    struct shard_pull last_pull; /* as it was submitted */
+    unsigned set_count, pull_count;
+    uint8_t start;                     /* the answer to SHARD_OFFSET_START, beside `offset` */
     struct topic_id differing_topic;   /* each sweep of filters reports it, */
     struct group_id differing_group;   /* unless this is 0 */
     unsigned hopeless_count;           /* transactions, in each shard */

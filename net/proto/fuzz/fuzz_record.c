@@ -24,6 +24,9 @@ static void try_message(struct bytes body, struct arena *arena)
     ASSERT(record_next(&in, &frame) == STATUS_OK);
     ASSERT(record_message_peek(frame.body, &again) == STATUS_OK);
     ASSERT(again.offset == message.offset);
+    ASSERT(again.message_type == message.message_type);
+    ASSERT(again.classic.serial == message.classic.serial);
+    ASSERT(again.classic.origin.value == message.classic.origin.value);
     ASSERT(bytes_equal(again.body, message.body));
     free(bytes);
 }

@@ -35,9 +35,8 @@ static void count_pulled(
 
     if (end <= row->next)
         return;
-    uint32_t count = (uint32_t)u64_min(end - row->next, UINT32_MAX - row->inflight);
-    row->inflight += count;
-    row->next += count;
+    row->inflight += end - row->next;
+    row->next = end;
 }
 
 struct group_queue core_group_counts(

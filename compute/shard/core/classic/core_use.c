@@ -6,6 +6,7 @@
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_lock.h"
 
 #define ENDS_MAX 1024u /* in one turn of the loop */
 
@@ -138,9 +139,8 @@ void core_use_on_moved(struct shard_core *core, const struct record_offset *move
 
 static bool is_locked(const struct shard_core *core, struct state_key key)
 {
-    (void)core;
-    (void)key;
-    return false;
+    return core_lock_is_held(
+        core, (struct group_id){ key.group }, (struct topic_id){ key.topic }, key.queue);
 }
 
 void core_use_note_locks(struct shard_core *core, struct group_id group, struct topic_id topic)

@@ -600,10 +600,10 @@ static bool take_cold(struct shard_core *core, struct receive_work *work)
 /* AGAIN: nothing is taken yet. */
 static enum status take_from_topic(struct shard_core *core, struct receive_work *work)
 {
-    if (core->has_classic) {
+    if (core->state.members.count > 0)
         core_use_note_locks(core, work->op->group, work->op->topic);
+    if (core->has_classic)
         TRY(core_retries_to_receives(core, work->op));
-    }
     uint32_t count = queue_count(core, work->op->topic);
     TRY(start_each(core, work, count));
     if (work->op->filter.is_by_priority && !BUG(core, priorities_take_turns)) {
