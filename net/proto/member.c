@@ -2,7 +2,12 @@
 #include "net/proto/member.h"
 
 #include "base/assert.h"
+#include "base/text.h"
 #include "net/proto/ids_codec.h"
+
+/* Each release has two version numbers, the first for its snapshot. */
+#define VERSION_4_0_0   212u
+#define VERSION_UNKNOWN 612u
 
 static enum status read_client(struct reader *in, struct bytes *out)
 {
@@ -43,6 +48,24 @@ const char *member_start_name(uint8_t start)
 
     ASSERT(start < MEMBER_START_COUNT);
     return names[start];
+}
+
+const char *member_language_name(uint8_t language)
+{
+    static const char *const names[] = { "JAVA", "CPP", "DOTNET", "PYTHON", "DELPHI", "ERLANG",
+        "RUBY", "OTHER", "HTTP", "GO", "PHP", "OMS", "RUST", "NODE_JS" };
+
+    return language < ARRAY_COUNT(names) ? names[language] : "OTHER";
+}
+
+void member_version_text(uint32_t version, char out[MEMBER_VERSION_TEXT_BYTES])
+{
+    out[0] = 0;
+    if (version < VERSION_4_0_0 || version >= VERSION_UNKNOWN)
+        return;
+    uint32_t release = 400 + (version - VERSION_4_0_0) / 2;
+    (void)text_format(
+        out, MEMBER_VERSION_TEXT_BYTES, "%u.%u.%u", release / 100, release / 10 % 10, release % 10);
 }
 
 void member_description_encode(struct writer *out, const struct member_description *description)

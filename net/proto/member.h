@@ -65,6 +65,14 @@ enum member_start {
  * Precondition: the value is below its count. */
 const char *member_type_name(uint8_t type);
 const char *member_start_name(uint8_t start);
+/* Returns the protocol's name, such as "JAVA". */
+const char *member_language_name(uint8_t language);
+
+#define MEMBER_VERSION_TEXT_BYTES 16
+
+/* Writes the RocketMQ release that a version number stands for, such as "4.9.3". The text is empty
+ * for a number before 4.0.0. */
+void member_version_text(uint32_t version, char out[MEMBER_VERSION_TEXT_BYTES]);
 
 struct member_subscription {
     struct bytes topic; /* its name */

@@ -8,7 +8,7 @@
 #define CMD_GROUP_WHAT_BYTES  (NAME_BYTES_MAX + 8)
 #define CMD_GROUP_ARENA_BYTES ((size_t)1 << 30)
 
-/* A topic of the view, or a group's dead letters, which have no row. */
+/* A topic of the view, or a group's dead letters or retries, which have no row. */
 struct cmd_group_topic {
     struct group_topic topic;
     char name[NAME_BYTES_MAX + 1];
@@ -35,3 +35,10 @@ int cmd_group_reset(struct tool *tool, const struct tool_args *args);
 void cmd_group_filters_put(struct tool_meta *meta, const struct meta_group *group,
     struct topic_id only, const char *what, struct json_value *object);
 void cmd_group_filters_print(const struct json_value *object);
+
+/* cmd_group_classic.c */
+/* Appends the classic members to "members", and adds "subscriptionsDiffer" and "locks". */
+int cmd_group_classic_put(struct tool_meta *meta, const struct meta_group *group,
+    struct topic_id only, const char *what, struct json_value *object);
+/* Prints what is wrong with the classic members, if anything is. */
+void cmd_group_classic_print(const struct json_value *object);

@@ -60,6 +60,7 @@ static int topics_find(struct run *run)
         struct cmd_group_topic found;
 
         if ((i == 0 || lag.queues[i].topic.value != lag.queues[i - 1].topic.value) &&
+            !topic_is_retry(lag.queues[i].topic) && /* only if --topic names it */
             cmd_group_topic(meta, lag.queues[i].topic, &found))
             writer_copy(&out, &found.topic, sizeof(found.topic));
     }

@@ -7,34 +7,42 @@
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 
 #define DEAD_PREFIX     "%DLQ%"
+#define RETRY_PREFIX    "%RETRY%"
 #define MEMBERS_CALL_MS 3000u
 #define CELL_BYTES      200u
 
 /* ---- topics ---------------------------------------------------------------------------------- */
 
-static void topic_of_row(
-    const struct tool_meta *meta, const struct meta_row *row, struct cmd_group_topic *out)
+/* With a group's row it is the group's retries, or else its dead letters. */
+static void topic_of_row(const struct tool_meta *meta, const struct meta_row *row, bool is_retry,
+    struct cmd_group_topic *out)
 {
-    bool is_dead = row->table == META_TABLE_GROUP;
-    struct bytes name = is_dead ? row->group.name : row->topic.name;
+    struct bytes name = row->table == META_TABLE_GROUP ? row->group.name : row->topic.name;
+    const char *prefix = "";
 
-    out->topic =
-        is_dead
-            ? (struct group_topic){ topic_dead(row->group.id), meta->instance.shard_count, 0 }
-            : (struct group_topic){ row->topic.id, row->topic.queue_count, row->topic.shard_base };
-    (void)text_format(out->name, sizeof(out->name), "%s%.*s", is_dead ? DEAD_PREFIX : "",
-        (int)name.size_bytes, (const char *)name.base);
+    if (row->table == META_TABLE_GROUP) {
+        out->topic =
+            (struct group_topic){ is_retry ? topic_retry(row->group.id) : topic_dead(row->group.id),
+                meta->instance.shard_count, 0 };
+        prefix = is_retry ? RETRY_PREFIX : DEAD_PREFIX;
+    } else {
+        out->topic =
+            (struct group_topic){ row->topic.id, row->topic.queue_count, row->topic.shard_base };
+    }
+    (void)text_format(out->name, sizeof(out->name), "%s%.*s", prefix, (int)name.size_bytes,
+        (const char *)name.base);
 }
 
 bool cmd_group_topic(const struct tool_meta *meta, struct topic_id id, struct cmd_group_topic *out)
 {
-    enum meta_table table = topic_is_dead(id) ? META_TABLE_GROUP : META_TABLE_TOPIC;
+    struct group_id group = topic_owner_group(id);
+    enum meta_table table = group.value != 0 ? META_TABLE_GROUP : META_TABLE_TOPIC;
     const struct meta_row *row = NULL;
 
     while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL) {
-        if ((topic_is_dead(id) ? topic_dead(row->group.id) : row->topic.id).value != id.value)
+        if (group.value != 0 ? row->group.id.value != group.value : row->topic.id.value != id.value)
             continue;
-        topic_of_row(meta, row, out);
+        topic_of_row(meta, row, topic_is_retry(id), out);
         return true;
     }
     return false;
@@ -49,12 +57,14 @@ int cmd_group_topic_named(
     if (name == NULL)
         return TOOL_DONE;
     bool is_dead = strncmp(name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
+    bool is_retry = strncmp(name, RETRY_PREFIX, strlen(RETRY_PREFIX)) == 0;
+    size_t prefix_bytes = is_dead ? strlen(DEAD_PREFIX) : is_retry ? strlen(RETRY_PREFIX) : 0;
     const struct meta_row *row =
-        tool_view_find(&meta->view, is_dead ? META_TABLE_GROUP : META_TABLE_TOPIC,
-            meta->instance.id, name + (is_dead ? strlen(DEAD_PREFIX) : 0));
+        tool_view_find(&meta->view, prefix_bytes > 0 ? META_TABLE_GROUP : META_TABLE_TOPIC,
+            meta->instance.id, name + prefix_bytes);
     if (row == NULL)
         return tool_meta_unknown("topic", name);
-    topic_of_row(meta, row, out);
+    topic_of_row(meta, row, is_retry, out);
     return TOOL_DONE;
 }
 
@@ -210,6 +220,7 @@ static struct json_value *member_json(const struct group_member *member)
     struct group_subscription subscription;
 
     put_told(object, "clientId", member->client_id);
+    json_put_text(object, "protocol", "grpc");
     json_put_text(object, "type", kinds[member->kind]);
     put_told(object, "language", member->language);
     put_told(object, "version", member->version);
@@ -299,6 +310,9 @@ static void print_tables(struct tool *tool, const struct json_value *object, boo
         { "LANGUAGE", "language", cell_told }, { "VERSION", "version", cell_told },
         { "CONNECTED", "connected", NULL }, { "SILENT", "silentMs", cell_age },
         { "SUBSCRIPTIONS", "subscriptions", cell_subscriptions }, { 0 } };
+    static const struct tool_column lock_columns[] = { { "LOCKED TOPIC", "topic", NULL },
+        { "QUEUE", "queue", NULL }, { "MEMBER", "clientId", cell_told },
+        { "EXPIRES IN", "expiresMs", cell_age }, { 0 } };
     const struct json_value *topics = json_get(object, "topics"),
                             *members = json_get(object, "members");
     bool is_complete = json_get_bool(object, "complete", false);
@@ -317,6 +331,11 @@ static void print_tables(struct tool *tool, const struct json_value *object, boo
         tool_print_table(tool, member_columns, members);
     else
         printf("The group has no known members.\n");
+    if (json_count(json_get(object, "locks")) > 0) {
+        printf("\n");
+        tool_print_table(tool, lock_columns, json_get(object, "locks"));
+    }
+    cmd_group_classic_print(object);
     cmd_group_filters_print(object);
     if (!is_complete)
         printf("\nThis output is incomplete: some shards or nodes did not respond.\n");
@@ -343,6 +362,10 @@ static int gather(struct tool_meta *meta, const struct meta_group *group, struct
     json_put(object, "members", list);
     if (code == TOOL_DONE) /* a silent shard has used up the time already */
         cmd_group_filters_put(meta, group, only, what, object);
+    if (code == TOOL_DONE)
+        code = cmd_group_classic_put(meta, group, only, what, object);
+    if (code != TOOL_DONE)
+        json_put_bool(object, "complete", false);
     arena_deinit(&arena);
     return code != TOOL_DONE ? code : members_code;
 }
