@@ -25,6 +25,7 @@
 #include "compute/reach.h"
 #include "compute/shard/log/log_sets.h"
 #include "compute/broker/consume/renewal.h"
+#include "compute/broker/clients/classic_groups.h"
 #include "compute/router/forward_service.h"
 #include "compute/router/router.h"
 #include "compute/shard/log/storage_link.h"
@@ -617,6 +618,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     rpc_server_handle(server, PROBE_GAUGES, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META,
         compute_on_gauges, node);
     renewal_serve(node->renewal, server);
+    classic_groups_serve(&node->broker, server);
     ask_service_serve(&node->ask_service, server);
     group_admin_serve(&node->group_admin, server);
     metering_serve(node->metering, server);

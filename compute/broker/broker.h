@@ -49,6 +49,7 @@ struct broker {
     struct arrivals *arrivals;
     struct group_start *starts;
     struct group_filters *filters;
+    struct classic_groups *classic_groups; /* the classic gateway's; NULL when that has closed */
 
     struct backoff_table backoffs;
     struct receipt_signer signer;
