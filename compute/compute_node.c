@@ -915,6 +915,7 @@ static void compute_make_gateway(struct compute_node *node)
     broker->view = node->view;
     broker->meta = node->meta;
     broker->router = node->router;
+    broker->admission = node->admission;
     broker->forwarder = node->forwarder;
     broker->ownership = node->ownership;
     broker->membership = node->membership;

@@ -34,6 +34,7 @@ struct broker {
     struct cluster_view *view;
     struct meta_client *meta;
     struct router *router;
+    struct admission *admission;
     struct asker *asker;
     struct forwarder *forwarder;
     struct ownership *ownership;
@@ -73,6 +74,9 @@ struct broker {
     /* private to transaction/ */
     struct transaction_checks *checks;
     struct transaction_audience *audiences;
+
+    /* private to the classic gateway; NULL: it is not open */
+    struct remoting_relay *relay;
 
     /* private to broker.c */
     uint32_t task_count;

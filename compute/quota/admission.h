@@ -36,6 +36,10 @@ void admission_on_instance(struct admission *admission, const struct view_instan
  * later, or ends THROTTLED, OVERLOAD, UNAVAILABLE or NOT_OWNER. */
 MUST_USE bool admission_send(
     struct admission *admission, struct shard_id id, struct shard_send *op, uint64_t deadline_ns);
+/* Charges a reply of the classic protocol like a send, although it goes to no shard. `op` has no
+ * topic. Its done runs in a later turn, with OK or with a refusal as above. */
+void admission_reply(struct admission *admission, struct instance_id instance,
+    struct shard_send *op, uint64_t deadline_ns);
 /* Gives a receive or a pull its allowance. */
 void admission_receive(struct admission *admission, struct shard_id id, struct shard_op *op);
 /* Charges a message that a search gives out, as a pull's. False: it does not fit now. */

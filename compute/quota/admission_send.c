@@ -15,6 +15,7 @@
 struct admission_send {
     struct shard_send *op;
     struct shard_id shard;
+    struct instance_id reply_of; /* it is a reply in this instance, and has no shard; 0: a send */
     uint64_t until_ms; /* it may wait */
     bool is_hurried;   /* its deadline leaves too little time for a share to arrive */
     uint32_t units;
@@ -106,14 +107,21 @@ static enum status send_pass(struct admission *admission, struct admission_send 
     return STATUS_OK;
 }
 
+/* Returns the instance of a send whose topic is not known. */
+static struct instance_id payer(struct admission *admission, const struct admission_send *send)
+{
+    return send->reply_of.value != 0 ? send->reply_of
+                                     : admission_instance_of(admission, send->shard);
+}
+
 /* OK: it is charged. AGAIN: it has to wait for *blocker. */
 static enum status send_judge(
     struct admission *admission, struct admission_send *send, struct blocker *blocker)
 {
     const struct shard_send *op = send->op;
     const struct view_topic *topic = cluster_view_topic_by_id(admission->options.view, op->topic);
-    struct admission_tenant *tenant = admission_tenant_find(
-        admission, topic != NULL ? topic->instance : admission_instance_of(admission, send->shard));
+    struct admission_tenant *tenant =
+        admission_tenant_find(admission, topic != NULL ? topic->instance : payer(admission, send));
     struct admission_quota *quotas[2];
 
     if (tenant == NULL || topic_owner_group(op->topic).value != 0)
@@ -246,13 +254,32 @@ bool admission_send(
     return false;
 }
 
+void admission_reply(struct admission *admission, struct instance_id instance,
+    struct shard_send *op, uint64_t deadline_ns)
+{
+    struct admission_send *send =
+        (struct admission_send *)mem_alloc(admission->env->mem, sizeof(*send));
+    struct blocker blocker = { 0 };
+
+    send->op = op;
+    send->reply_of = instance;
+    send->until_ms = send_until_ms(admission, deadline_ns);
+    enum status status =
+        admission->is_stopped ? STATUS_NOT_OWNER : send_judge(admission, send, &blocker);
+    if (status == STATUS_AGAIN)
+        send_wait(admission, send, blocker);
+    else
+        send_end(admission, send, status);
+}
+
 /* One that waits for a loan, or the first that waits for space. False: it still does. */
 static bool send_release(struct admission *admission, struct admission_send *send)
 {
     struct shard *shard = ownership_serving(admission->options.ownership, send->shard);
     struct shard_send *op = send->op;
     struct blocker blocker = { 0 };
-    enum status status = shard == NULL || admission->is_stopped
+    bool is_reply = send->reply_of.value != 0;
+    enum status status = (shard == NULL && !is_reply) || admission->is_stopped
                              ? STATUS_NOT_OWNER
                              : send_judge(admission, send, &blocker);
 
@@ -262,7 +289,7 @@ static bool send_release(struct admission *admission, struct admission_send *sen
     send_unwait(admission, send);
     if (status == STATUS_AGAIN) {
         send_wait(admission, send, blocker);
-    } else if (status != STATUS_OK) {
+    } else if (status != STATUS_OK || is_reply) {
         send_end(admission, send, status);
     } else {
         mem_free(admission->env->mem, send);

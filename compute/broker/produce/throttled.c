@@ -34,7 +34,7 @@ void throttled_refuse(
     bool is_cap = refusal->kind == QUOTA_TOPIC_SEND;
     char more[96] = "`tidectl topic update --max-send-tps` changes the cap";
 
-    if (instance == NULL || topic == NULL) {
+    if (instance == NULL || (topic == NULL && is_cap)) {
         request_fail(request, STATUS_NOT_FOUND, ANSWER_SEND);
         return;
     }
