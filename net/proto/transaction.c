@@ -223,3 +223,63 @@ enum status transaction_due_decode(struct reader *in, struct transaction_due *ou
     *out = due;
     return STATUS_OK;
 }
+
+uint64_t transaction_group(struct bytes name)
+{
+    return u64_max(checksum_xxh3(name), 1);
+}
+
+void transaction_member_encode(struct writer *out, const struct transaction_member *member)
+{
+    writer_u64_le(out, member->group);
+    writer_u64_le(out, member->client);
+}
+
+static enum status member_decode(struct reader *in, struct transaction_member *out)
+{
+    TRY(reader_u64_le(in, &out->group));
+    TRY(reader_u64_le(in, &out->client));
+    return out->group == 0 ? STATUS_INVALID : STATUS_OK;
+}
+
+/* The search passes both neighbours of the place where the sender would stand. So it meets the
+ * group, if the list has it. */
+bool transaction_members_find(
+    struct bytes members, uint64_t group, uint64_t of_message, struct transaction_member *out)
+{
+    size_t low = 0, high = members.size_bytes / TRANSACTION_MEMBER_BYTES;
+    bool has_group = false;
+
+    *out = (struct transaction_member){ group, 0 };
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        struct reader in = { bytes_after(members, middle * TRANSACTION_MEMBER_BYTES) };
+        struct transaction_member member;
+
+        if (member_decode(&in, &member) != STATUS_OK)
+            return false;
+        has_group |= member.group == group;
+        if (member.group == group && member.client != 0 &&
+            transaction_is_sender(member.client, of_message)) {
+            *out = member;
+            return true;
+        }
+        if (member.group < group || (member.group == group && member.client < of_message))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return has_group;
+}
+
+void transaction_group_due_encode(struct writer *out, const struct transaction_group_due *due)
+{
+    writer_u64_le(out, due->topic.value);
+    transaction_member_encode(out, &due->member);
+}
+
+enum status transaction_group_due_decode(struct reader *in, struct transaction_group_due *out)
+{
+    TRY(reader_u64_le(in, &out->topic.value));
+    return member_decode(in, &out->member);
+}

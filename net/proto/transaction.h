@@ -8,6 +8,8 @@
  *   check  id, attempt u32, message blob
  *   senders  wait_ms u64, wants_dues u8, then by rising client: client u64, takes_checks u8
  *   due    topic u64, client u64
+ *   members    by rising group, and then by rising client: group u64, client u64
+ *   group due  topic u64, group u64, client u64
  *
  * An id says all that any node needs to find the transaction, however late. It is no secret: it
  * counts only with a request for its own topic, by a user who may write that. */
@@ -28,6 +30,8 @@
 #define TRANSACTION_SENDER_BYTES       9u
 #define TRANSACTION_SENDERS_MAX        28000u /* in one request */
 #define TRANSACTION_DUES_MAX           256u   /* in one answer */
+#define TRANSACTION_MEMBER_BYTES       16u
+#define TRANSACTION_MEMBERS_MAX        16000u /* in one request */
 /* A shard with an open transaction does not sleep sooner after its last use. */
 #define TRANSACTION_AWAKE_MS 10000u
 
@@ -90,6 +94,18 @@ struct transaction_due {
     uint64_t client;
 };
 
+/* A classic producer that is connected to a gateway. */
+struct transaction_member {
+    uint64_t group;  /* the hash of its producer group; never 0 */
+    uint64_t client; /* the id of its connection; 0: it is the sender of no message */
+};
+
+/* A check in this topic is due for this member. Client 0: for any producer of the group. */
+struct transaction_group_due {
+    struct topic_id topic;
+    struct transaction_member member;
+};
+
 /* Was a message with this `client` field sent by that client? The field is the client's hash plus
  * a small count, which tells deliberate repetitions of a message from resends. */
 static inline bool transaction_is_sender(uint64_t client, uint64_t of_message)
@@ -118,5 +134,15 @@ MUST_USE bool transaction_senders_find(
     const struct transaction_senders *senders, uint64_t of_message, struct transaction_sender *out);
 void transaction_due_encode(struct writer *out, const struct transaction_due *due);
 MUST_USE enum status transaction_due_decode(struct reader *in, struct transaction_due *out);
+/* Returns the hash that stands for a classic producer group. It is never 0. */
+uint64_t transaction_group(struct bytes name);
+void transaction_member_encode(struct writer *out, const struct transaction_member *member);
+/* Looks in an encoded list of members for the producer group of a message. Returns false if no
+ * member is in that group. `out->client` is 0 unless the message's sender is one of them. */
+MUST_USE bool transaction_members_find(
+    struct bytes members, uint64_t group, uint64_t of_message, struct transaction_member *out);
+void transaction_group_due_encode(struct writer *out, const struct transaction_group_due *due);
+MUST_USE enum status transaction_group_due_decode(
+    struct reader *in, struct transaction_group_due *out);
 void transaction_open_encode(struct writer *out, const struct transaction_open *open);
 MUST_USE enum status transaction_open_decode(struct reader *in, struct transaction_open *out);

@@ -121,7 +121,8 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (access_authorize(&request->grant, ACCESS_PUBLISH, topic, NULL) != STATUS_OK) {
         request_refuse_with(
             request, CODE_FORBIDDEN, "topic \"%s\" may not be written", topic->name);
-    } else if (topic->type != META_TOPIC_DELAY) {
+    } else if (topic->type != META_TOPIC_DELAY && topic->type != META_TOPIC_MIXED &&
+               shard == NULL) {
         request_refuse_with(request, CODE_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
             "only DELAY messages can be recalled, topic \"%s\" takes %s", topic->name,
             validate_type_name(topic->type));

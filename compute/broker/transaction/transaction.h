@@ -9,6 +9,13 @@
 #include "compute/broker/request.h"
 #include "net/proto/transaction.h"
 
+/* Returns true if gRPC producers can begin transactions in this topic. Classic producers can in
+ * other topics too, and their gateway fetches their checks itself. */
+static inline bool transaction_is_offered(const struct view_topic *topic)
+{
+    return topic->type == META_TOPIC_TRANSACTION || topic->type == META_TOPIC_MIXED;
+}
+
 /* ---- ending a transaction -------------------------------------------------------------------- */
 
 enum transaction_resolution { RESOLUTION_UNKNOWN, RESOLUTION_COMMIT, RESOLUTION_ROLLBACK };
@@ -21,7 +28,7 @@ void transaction_resolve(struct request *request, struct bytes topic_name, struc
 /* Precondition: the request is abandoned. */
 void transaction_resolve_cancel(struct request *request);
 
-/* ---- producers ------------------------------------------------------------------------------- */
+/* ---- gRPC producers -------------------------------------------------------------------------- */
 
 /* A gateway's way to send checks to a producer. `stream` is the gateway's own pointer. */
 struct transaction_channel {

@@ -52,6 +52,7 @@ struct transaction_producer {
     struct session *session; /* NULL: the producer has ended, and is freed with its last errand */
     const struct transaction_channel *channel;
     void *stream;
+    struct access_grant grant;
     struct bytes *names; /* owned, with their bytes */
     uint32_t name_count;
     uint32_t errand_count, unheard_count;
@@ -66,7 +67,7 @@ struct watched_shard {
     uint32_t fetching_count;
 };
 
-/* A topic of type TRANSACTION that has a producer here. */
+/* A topic with transactions that has a producer here. */
 struct watch {
     struct topic_id topic;
     struct transaction_producer *chosen; /* in this round; NULL: no producer is ready */
@@ -142,6 +143,7 @@ struct transaction_producer *transaction_producer_begin(const struct request *re
     producer->session = session;
     producer->channel = channel;
     producer->stream = stream;
+    producer->grant = request->grant;
     producer->client = renewal_client(session->instance, bytes_from_text(session->client_id));
     producer->serial_client =
         sdk_has(&request->sdk, SDK_NEEDS_SERIAL_CHECKS) ? producer->client : 0;
@@ -159,7 +161,7 @@ void transaction_producer_add(struct transaction_producer *producer, struct byte
         cluster_view_topic(broker->view, producer->session->instance, name);
     struct mem *mem = broker->env->mem;
 
-    if ((topic != NULL && topic->type != META_TOPIC_TRANSACTION) || name.size_bytes == 0 ||
+    if ((topic != NULL && !transaction_is_offered(topic)) || name.size_bytes == 0 ||
         name.size_bytes > TOPIC_NAME_BYTES_MAX)
         return;
     for (uint32_t i = 0; i < producer->name_count; i++) {
@@ -227,6 +229,13 @@ static bool producer_is_ready(const struct transaction_producer *producer)
 {
     return producer_is_open(producer) && producer->unheard_count == 0 &&
            !producer_is_silent(producer);
+}
+
+/* A check shows the message, and its answer needs this right too. */
+static bool producer_may(const struct transaction_producer *producer, const struct view_topic *topic)
+{
+    return access_allows(producer->checks->broker->access, &producer->grant, ACCESS_PUB,
+        ACCESS_TOPIC, bytes_from_text(topic->name));
 }
 
 bool transaction_checks_reach(const struct session *session)
@@ -311,6 +320,16 @@ void transaction_checks_heard(struct broker *broker, const struct transaction_id
     }
 }
 
+/* Most producers of a MIXED topic have no checker, and must not use up the checks of others. */
+static bool errand_may_have_checker(const struct errand *errand)
+{
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(errand->producer->checks->broker->view, errand->watch->topic);
+
+    return errand->producer->session->has_sent_half ||
+           (topic != NULL && topic->type == META_TOPIC_TRANSACTION);
+}
+
 static void errand_on_arrival(void *context, bool has_arrived)
 {
     struct errand *errand = (struct errand *)context;
@@ -319,7 +338,7 @@ static void errand_on_arrival(void *context, bool has_arrived)
     errand->producer->unheard_count--;
     /* The producer may have left the stream meanwhile. */
     if (!has_arrived || !producer_is_open(errand->producer) ||
-        producer_is_silent(errand->producer)) {
+        producer_is_silent(errand->producer) || !errand_may_have_checker(errand)) {
         errand_end(errand);
         return;
     }
@@ -545,7 +564,7 @@ static void checks_on_round(struct env_timer *timer)
             const struct view_topic *topic =
                 cluster_view_topic(broker->view, instance->id, producer->names[i]);
 
-            if (topic != NULL && topic->type == META_TOPIC_TRANSACTION)
+            if (topic != NULL && transaction_is_offered(topic) && producer_may(producer, topic))
                 round_offer(checks, producer, topic, instance->shard_count);
         }
     }
@@ -613,7 +632,7 @@ void transaction_checks_fetch(struct broker *broker, struct instance_id id, uint
             const struct view_topic *topic = cluster_view_topic_by_id(broker->view, dues[i].topic);
 
             dues[i].topic.value = 0; /* the client's older streams need not fetch it again */
-            if (topic != NULL && topic->instance.value == id.value)
+            if (topic != NULL && topic->instance.value == id.value && producer_may(producer, topic))
                 errand_begin(
                     producer, watch_of(broker->checks, topic, instance->shard_count), shard);
         }

@@ -1,7 +1,7 @@
 /* Tells the shards which producers are connected to this node, so that a transaction is checked at
  * its sender (compute/shard/core/ops/core_transaction.h). A report goes to each awake shard that
- * has a queue of a TRANSACTION topic. It names all connected producers of the instance: after a
- * restart of this node, a heartbeat is all that is known of some, and it names no topic.
+ * has a queue of a TRANSACTION or MIXED topic. It names all connected producers of the instance:
+ * after a restart of this node, a heartbeat is all that is known of some, and it names no topic.
  *
  * The shard answers with the senders for which a check is due. That answer waits for storage. If it
  * is late, further reports go out without that question: a slow disk must not make a sender look
@@ -196,6 +196,7 @@ void transaction_senders_report(struct broker *broker)
     if (!broker_has_format(broker, FORMAT_MESSAGING) || broker->self->is_stopping)
         return;
     cluster_view_each_topic_of_type(broker->view, META_TOPIC_TRANSACTION, add_topic, broker);
+    cluster_view_each_topic_of_type(broker->view, META_TOPIC_MIXED, add_topic, broker);
     if (broker->audiences != NULL)
         session_each(broker->sessions, add_session, broker);
     HASH_ITER(hh, broker->audiences, audience, next)

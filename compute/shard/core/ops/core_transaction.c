@@ -142,8 +142,16 @@ static enum status sender_learn(
         return STATUS_OK;
     TRY(message_find(core, queue, half, &cursor));
     TRY(record_message_peek(core_find_body(&cursor), &message));
-    half->sender = (struct half_sender){ true, message.client, core->now_ms, core->now_ms };
+    half->sender = (struct half_sender){ true, message.client, message.classic.producer_group,
+        core->now_ms, core->now_ms };
     return STATUS_OK;
+}
+
+/* `group` is 0 for a gRPC producer. A message that is not read yet may be of any group. */
+static bool is_of_group(UNUSED const struct shard_core *core, const struct half *half, uint64_t group)
+{
+    return !half->sender.is_known || half->sender.group == group ||
+           BUG(core, check_asks_other_group);
 }
 
 struct dues {
@@ -181,7 +189,7 @@ static void senders_hear(
         if (is_wanted && sender_learn(core, queue, half) == STATUS_AGAIN &&
             half->position >= dues->load_from)
             dues->load_position = u64_min(dues->load_position, half->position);
-        if (!half->sender.is_known ||
+        if (!half->sender.is_known || half->sender.group != 0 ||
             !transaction_senders_find(&dues->senders, half->sender.client, &sender))
             continue;
         if (sender.takes_checks)
@@ -261,6 +269,26 @@ static enum status write_at_end(struct shard_core *core, struct record *record)
     return STATUS_OK;
 }
 
+/* Removes what a classic client has added for the checks. A consumer that sends the message on
+ * must not begin a transaction by that. */
+static void drop_half_properties(struct record_message *message)
+{
+    /* The decoder has put the array into our arena. */
+    struct record_property *kept = (struct record_property *)(uintptr_t)message->properties;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < message->property_count; i++) {
+        struct bytes key = kept[i].key;
+
+        if (!bytes_equal(key, bytes_from_text("PGROUP")) &&
+            !bytes_equal(key, bytes_from_text("TRAN_MSG")) &&
+            !bytes_equal(key, bytes_from_text("CHECK_IMMUNITY_TIME_IN_SECONDS")))
+            kept[count++] = kept[i];
+    }
+    message->property_count = count;
+    message->classic.producer_group = 0;
+}
+
 /* Writes the message under the cursor again, in `record`. */
 static enum status write_again(
     struct shard_core *core, const struct message_cursor *cursor, struct record *record)
@@ -274,6 +302,9 @@ static enum status write_again(
         shard_core_close(core); /* what is written below moves an open block's bytes */
     arena_init(&arena, core->mem, ARENA_BYTES_MAX);
     enum status status = record_message_decode(core_find_body(cursor), &arena, &record->message);
+    if (status == STATUS_OK && record->type == RECORD_COMMIT &&
+        record->message.classic.producer_group != 0)
+        drop_half_properties(&record->message);
     if (status == STATUS_OK)
         status = write_at_end(core, record);
     arena_deinit(&arena);
@@ -388,11 +419,12 @@ enum status core_ask_transaction_end(struct shard_core *core, struct ask_work *w
 
 struct offer {
     uint64_t client; /* that will get the checks; 0: not told */
+    uint64_t group;  /* of that client, if it is a classic one */
     uint32_t count, count_max;
     uint64_t size_bytes;
     uint64_t load_from;     /* this ask has tried the blocks below it */
     uint64_t load_position; /* of the first behind them that is due, and not in memory */
-    bool is_open;           /* some transaction of the topic */
+    bool is_open;           /* some transaction of the topic and group */
 };
 
 static bool offer_is_full(const struct offer *offer)
@@ -420,16 +452,19 @@ static void offer_one(struct shard_core *core, struct ask_work *work, struct off
 static void offer_queue(struct shard_core *core, struct ask_work *work,
     const struct shard_queue *queue, struct offer *offer)
 {
-    offer->is_open |= queue->halves->count > 0;
     listen_on(core, queue->halves);
     for (uint32_t i = 0; i < queue->halves->count && !offer_is_full(offer); i++) {
         struct half *half = &queue->halves->open[i];
         struct message_cursor cursor;
 
+        if (!is_of_group(core, half, offer->group))
+            continue;
+        offer->is_open = true;
         if (!is_due(core, half) || !has_checks_left(core, half))
             continue;
         enum status status = sender_learn(core, queue, half);
-        if (status == STATUS_OK && !may_ask(core, queue->halves, half, offer->client))
+        if (status == STATUS_OK && (!is_of_group(core, half, offer->group) ||
+                                       !may_ask(core, queue->halves, half, offer->client)))
             continue;
         if (status == STATUS_OK)
             status = message_find(core, queue, half, &cursor);
@@ -458,6 +493,8 @@ enum status core_ask_transaction_check(struct shard_core *core, struct ask_work 
         TRY(reader_u32_le(&in, &offer.count_max));
     if (reader_left(&in) > 0)
         TRY(reader_u64_le(&in, &offer.client));
+    if (reader_left(&in) > 0)
+        TRY(reader_u64_le(&in, &offer.group));
     if (topic.value == 0 || reader_left(&in) != 0 || offer.count_max == 0 ||
         offer.count_max > TRANSACTION_CHECKS_MAX)
         return STATUS_INVALID;
@@ -472,6 +509,85 @@ enum status core_ask_transaction_check(struct shard_core *core, struct ask_work 
         return core_ask_load(core, work, offer.load_position);
     }
     return offer.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
+}
+
+struct group_dues {
+    struct bytes members;
+    struct transaction_group_due list[TRANSACTION_DUES_MAX];
+    uint32_t count;
+    uint64_t load_from, load_position; /* as in struct offer */
+    bool is_open;                      /* a transaction that is, or may be, of one of the groups */
+    bool has_written;
+};
+
+static void group_dues_add(struct group_dues *dues, struct transaction_group_due due)
+{
+    if (dues->count == TRANSACTION_DUES_MAX)
+        return;
+    for (uint32_t i = dues->count; i > 0; i--) {
+        const struct transaction_group_due *other = &dues->list[i - 1];
+
+        if (other->topic.value == due.topic.value && other->member.group == due.member.group &&
+            other->member.client == due.member.client)
+            return;
+    }
+    dues->list[dues->count++] = due;
+}
+
+/* It reads every message whose group is not known, because a gateway lets the shard sleep only if
+ * none of them is for its producers. */
+static void members_hear(
+    struct shard_core *core, const struct shard_queue *queue, struct group_dues *dues)
+{
+    struct half_set *set = queue->halves;
+
+    listen_on(core, set);
+    for (uint32_t i = 0; i < set->count; i++) {
+        struct half *half = &set->open[i];
+        enum status status = sender_learn(core, queue, half);
+        struct transaction_member member;
+
+        if (status == STATUS_AGAIN && half->position >= dues->load_from)
+            dues->load_position = u64_min(dues->load_position, half->position);
+        dues->is_open |= status != STATUS_OK;
+        if (status == STATUS_NOT_FOUND && !core->is_full) {
+            write_rollback(core, id_of(queue, half), TRANSACTION_BY_LOSS);
+            dues->has_written = true;
+        }
+        if (status != STATUS_OK || !transaction_members_find(dues->members, half->sender.group,
+                                       half->sender.client, &member))
+            continue;
+        dues->is_open = true;
+        if (member.client != 0)
+            half->sender.heard_ms = core->now_ms;
+        if (!core->is_full && is_due(core, half) && has_checks_left(core, half) &&
+            may_ask(core, set, half, member.client))
+            group_dues_add(
+                dues, (struct transaction_group_due){ topic_of_half(queue->topic), member });
+    }
+}
+
+enum status core_ask_transaction_members(struct shard_core *core, struct ask_work *work)
+{
+    uint64_t *load_from = (uint64_t *)core_ask_state(work, sizeof(*load_from));
+    struct group_dues dues = {
+        .members = work->request, .load_from = *load_from, .load_position = SHARD_NO_POSITION
+    };
+    const struct shard_queue *queue;
+
+    if (work->request.size_bytes % TRANSACTION_MEMBER_BYTES != 0)
+        return STATUS_INVALID;
+    for (uint32_t i = 0; (queue = queue_next(&core->state, (struct topic_id){ 0 }, &i)) != NULL;)
+        members_hear(core, queue, &dues);
+    for (uint32_t i = 0; i < dues.count; i++)
+        transaction_group_due_encode(core_ask_answer(work, sizeof(dues.list[i])), &dues.list[i]);
+    if (dues.count > 0 || dues.has_written)
+        return STATUS_OK;
+    if (dues.load_position != SHARD_NO_POSITION) {
+        *load_from = dues.load_position + 1;
+        return core_ask_load(core, work, dues.load_position);
+    }
+    return dues.is_open ? STATUS_IN_USE : STATUS_NOT_FOUND;
 }
 
 /* The last check has a whole interval for its answer, however long it was on its way. */

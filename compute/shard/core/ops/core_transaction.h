@@ -14,6 +14,9 @@
  * once a second. The owner counts silence only while it could have heard these reports: a new owner
  * begins the wait anew, and so does one that was paused or overloaded.
  *
+ * A half message of a classic client also names a producer group. Only producers of that group are
+ * asked about it, and they are asked about no other message. Its sender is one connection.
+ *
  * All but the send are verbs of net/proto/ask.def, with the layouts of net/proto/transaction.h. */
 #pragma once
 

@@ -102,8 +102,8 @@ enum status half_set_put(struct half_set *set, struct mem *mem, uint64_t number,
             memcpy(half->id, message->message_id.base, half->id_bytes);
     }
     if (!half->sender.is_known)
-        half->sender = (struct half_sender){ true, message->client, message->store_time_ms,
-            message->store_time_ms };
+        half->sender = (struct half_sender){ true, message->client, message->classic.producer_group,
+            message->store_time_ms, message->store_time_ms };
     half->offset = message->offset;
     half->position = position;
     return STATUS_OK;

@@ -27,6 +27,7 @@
 struct half_sender {
     bool is_known;      /* false after a checkpoint was loaded, until the message is read */
     uint64_t client;    /* as the message has it */
+    uint64_t group;     /* its classic producer group; 0: it speaks gRPC */
     uint64_t heard_ms;  /* when it last counted as present */
     uint64_t stream_ms; /* when it last could take checks */
 };
