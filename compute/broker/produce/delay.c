@@ -118,6 +118,9 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     struct recall_op *recall = (struct recall_op *)request->state;
     const struct view_shard *shard = find_shard(recall, topic);
 
+    if (!request_may(request, ACCESS_PUB, ACCESS_TOPIC, bytes_from_text(topic->name)))
+        return;
+    /* A classic producer can delay a message in a topic of any type, so a valid handle suffices. */
     if (access_authorize(&request->grant, ACCESS_PUBLISH, topic, NULL) != STATUS_OK) {
         request_refuse_with(
             request, CODE_FORBIDDEN, "topic \"%s\" may not be written", topic->name);

@@ -232,7 +232,8 @@ static bool producer_is_ready(const struct transaction_producer *producer)
 }
 
 /* A check shows the message, and its answer needs this right too. */
-static bool producer_may(const struct transaction_producer *producer, const struct view_topic *topic)
+static bool producer_may(
+    const struct transaction_producer *producer, const struct view_topic *topic)
 {
     return access_allows(producer->checks->broker->access, &producer->grant, ACCESS_PUB,
         ACCESS_TOPIC, bytes_from_text(topic->name));

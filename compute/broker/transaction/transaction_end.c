@@ -60,6 +60,8 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     struct writer out = writer_make(op->bytes, sizeof(op->bytes));
     struct transaction_id *id = &op->end.id;
 
+    if (!request_may(request, ACCESS_PUB, ACCESS_TOPIC, op->topic_name))
+        return;
     /* A topic that accepts no more sends still lets its open transactions end. */
     if (access_authorize(&request->grant, ACCESS_SESSION, topic, NULL) != STATUS_OK ||
         transaction_id_parse(op->id_text, id) != STATUS_OK || id->topic.value != topic->id.value ||

@@ -39,6 +39,8 @@ static void try_transaction(struct bytes bytes)
     struct transaction_list list;
     struct transaction_end end;
     struct transaction_id id;
+    struct transaction_group_due due;
+    struct transaction_member member;
 
     (void)!transaction_id_parse(bytes, &id);
     (void)!transaction_end_decode(bytes, &end);
@@ -47,6 +49,11 @@ static void try_transaction(struct bytes bytes)
         ASSERT(check.message.size_bytes < bytes.size_bytes);
     if (transaction_open_decode(&(struct reader){ bytes }, &open) == STATUS_OK)
         ASSERT(open.message_id.size_bytes <= TRANSACTION_MESSAGE_ID_BYTES);
+    if (transaction_group_due_decode(&(struct reader){ bytes }, &due) == STATUS_OK &&
+        transaction_members_find(bytes, due.topic.value, due.member.client, &member)) {
+        ASSERT(member.group == due.topic.value);
+        ASSERT(member.client == 0 || transaction_is_sender(member.client, due.member.client));
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)

@@ -148,7 +148,8 @@ static enum status sender_learn(
 }
 
 /* `group` is 0 for a gRPC producer. A message that is not read yet may be of any group. */
-static bool is_of_group(UNUSED const struct shard_core *core, const struct half *half, uint64_t group)
+static bool is_of_group(
+    UNUSED const struct shard_core *core, const struct half *half, uint64_t group)
 {
     return !half->sender.is_known || half->sender.group == group ||
            BUG(core, check_asks_other_group);

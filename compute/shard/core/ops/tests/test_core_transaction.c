@@ -524,3 +524,145 @@ Test(core_transaction, the_sender_is_known_behind_a_checkpoint)
     cr_assert_eq(stranger_is_asked_after(LISTENING, 100), 0);
     cr_assert_eq(fetch_for(SENDER), STATUS_OK);
 }
+
+/* ---- producer groups of classic clients ------------------------------------------------------ */
+
+#define OUR_GROUP   70
+#define OTHER_GROUP 90
+#define CONNECTION  (UINT64_C(7) << 40)
+#define COLLEAGUE   (UINT64_C(9) << 40)
+
+static struct transaction_id classic_half(const char *name, uint64_t group)
+{
+    const struct record_property properties[] = {
+        { bytes_from_text("PGROUP"), bytes_from_text("payers") },
+        { bytes_from_text("color"), bytes_from_text("red") },
+        { bytes_from_text("CHECK_IMMUNITY_TIME_IN_SECONDS"), bytes_from_text("6") },
+    };
+    struct record_message message = { .message_id = bytes_from_text(name),
+        .body = bytes_from_text(name),
+        .client = CONNECTION,
+        .message_type = META_TOPIC_TRANSACTION,
+        .properties = properties,
+        .property_count = ARRAY_COUNT(properties),
+        .classic = { .serial = 1, .flag = 3, .producer_group = group } };
+    struct shard_send op = {
+        .topic = { TOPIC }, .queue = 1, .messages = &message, .message_count = 1
+    };
+
+    format = FORMAT_CLASSIC;
+    shard_core_time(&h.core, h.now_ms);
+    cr_assert_eq(core_transaction_send(&h.core, &op), STATUS_OK);
+    return (struct transaction_id){ op.topic, op.queue, op.first_offset,
+        transaction_tag(message.message_id) };
+}
+
+static enum status fetch_as(uint64_t group, uint64_t client)
+{
+    uint8_t bytes[32];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    writer_u64_le(&out, TOPIC);
+    writer_u32_le(&out, 1);
+    writer_u64_le(&out, client);
+    writer_u64_le(&out, group);
+    return harness_ask(&h, ASK_TRANSACTION_CHECK, writer_slice(&out), &(struct bytes){ 0 });
+}
+
+/* Reports one member between two of other groups. */
+static enum status report_member(uint64_t group, uint64_t client, struct transaction_group_due *due)
+{
+    uint8_t bytes[3 * TRANSACTION_MEMBER_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct reader in;
+
+    transaction_member_encode(&out, &(struct transaction_member){ group - 1, CONNECTION });
+    transaction_member_encode(&out, &(struct transaction_member){ group, client });
+    transaction_member_encode(&out, &(struct transaction_member){ group + 1, CONNECTION });
+    TRY(harness_ask(&h, ASK_TRANSACTION_MEMBERS, writer_slice(&out), &in.rest));
+    return transaction_group_due_decode(&in, due);
+}
+
+/* Reports that member once a second. Returns the seconds until a check is due for it, or 0. */
+static uint32_t member_is_due_after(uint64_t group, uint64_t client, uint32_t limit_s)
+{
+    struct transaction_group_due due;
+
+    for (uint32_t second = 1; second <= limit_s; second++) {
+        h.now_ms += 1000;
+        if (report_member(group, client, &due) != STATUS_OK)
+            continue;
+        cr_assert_eq(due.topic.value, TOPIC);
+        cr_assert_eq(due.member.group, group);
+        cr_assert_eq(due.member.client, client == CONNECTION ? CONNECTION : 0);
+        return second;
+    }
+    return 0;
+}
+
+Test(core_transaction, a_classic_check_goes_to_the_sender_and_then_to_its_group)
+{
+    struct transaction_group_due due;
+
+    (void)classic_half("a", OUR_GROUP);
+    cr_assert_eq(member_is_due_after(OUR_GROUP, CONNECTION, 10), 6);
+    for (uint32_t second = 0; second < 100; second++) {
+        cr_assert_eq(member_is_due_after(OUR_GROUP, CONNECTION, 1), 1);
+        cr_assert_eq(report_member(OUR_GROUP, COLLEAGUE, &due), STATUS_IN_USE);
+        cr_assert_eq(fetch_as(OUR_GROUP, COLLEAGUE), STATUS_IN_USE);
+    }
+    cr_assert_eq(member_is_due_after(OUR_GROUP, COLLEAGUE, 100), 31);
+    cr_assert_eq(fetch_as(OUR_GROUP, COLLEAGUE), STATUS_OK);
+    cr_assert_eq(fetch_as(OUR_GROUP, COLLEAGUE), STATUS_IN_USE, "not before the next interval");
+}
+
+Test(core_transaction, no_check_goes_to_another_group_or_protocol)
+{
+    struct transaction_group_due due;
+    struct transaction_id id = classic_half("a", OUR_GROUP);
+
+    take_over(); /* the new owner has to read the group from the message */
+    cr_assert_eq(report_member(OTHER_GROUP, CONNECTION, &due), STATUS_NOT_FOUND, "it may sleep");
+    cr_assert_eq(member_is_due_after(OTHER_GROUP, CONNECTION, 100), 0);
+    cr_assert_eq(fetch_as(OTHER_GROUP, CONNECTION), STATUS_NOT_FOUND);
+    cr_assert_eq(fetch_for(COLLEAGUE), STATUS_NOT_FOUND, "a gRPC producer");
+    cr_assert_eq(fetch_as(OUR_GROUP, COLLEAGUE), STATUS_OK);
+    cr_assert_eq(end(id, false), STATUS_OK);
+
+    sender = CONNECTION;
+    (void)half("of gRPC");
+    cr_assert_eq(member_is_due_after(OUR_GROUP, CONNECTION, 100), 0);
+    cr_assert_eq(fetch_as(OUR_GROUP, CONNECTION), STATUS_NOT_FOUND);
+    cr_assert_eq(fetch_for(COLLEAGUE), STATUS_OK);
+}
+
+#ifdef TIDE_BUGS
+Test(core_transaction, the_planted_bug_asks_another_group)
+{
+    (void)classic_half("a", OUR_GROUP);
+    cr_assert_eq(member_is_due_after(OTHER_GROUP, COLLEAGUE, 100), 0);
+    h.core.bug = "check_asks_other_group";
+    cr_assert_eq(fetch_as(OTHER_GROUP, COLLEAGUE), STATUS_OK);
+}
+#endif
+
+Test(core_transaction, a_commit_drops_the_properties_of_a_classic_half)
+{
+    struct transaction_id a = classic_half("a", OUR_GROUP), b = classic_half("b", OUR_GROUP);
+    struct shard_receive op = {
+        .group = { 1 }, .topic = { TOPIC }, .message_max = 8, .invisible_ms = 86400000
+    };
+    struct receive_work work;
+
+    b.number = a.number;
+    cr_assert_eq(end(b, false), STATUS_NOT_FOUND, "the offset of another message");
+    cr_assert_eq(end(a, true), STATUS_OK);
+    cr_assert_eq(end(a, true), STATUS_OK);
+    cr_assert_eq(harness_receive(&h, &work, &op), STATUS_OK);
+    cr_assert_eq(op.message_count, 1);
+    cr_assert_eq(op.messages[0].property_count, 1);
+    cr_assert(bytes_equal(op.messages[0].properties[0].key, bytes_from_text("color")));
+    cr_assert_eq(op.messages[0].classic.producer_group, 0);
+    cr_assert_eq(op.messages[0].classic.flag, 3);
+    core_receive_deinit(&work);
+}
