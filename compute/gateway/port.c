@@ -29,7 +29,9 @@
 #define PORT_LINGER_MS      1000         /* for a refusal to leave */
 #define PORT_WRITE_BYTES    (256u << 10) /* what waits beyond it waits in its stream */
 #define PORT_USUAL          8081
-#define PORT_USUAL_FURTHER  "9876,8080" /* Apache's name server, and its proxy */
+#define PORT_USUAL_FURTHER  "9876,8080,8079" /* Apache's name server and proxy; the VIP channel */
+#define PORT_NODE_STEP      100 /* between the ports of a host's nodes */
+#define PORT_VIP_DISTANCE   2   /* some classic clients connect to the broker's port less this */
 #define HTTP2_PREFACE_BYTES 24
 #define HTTP2_FRAME_BYTES   9
 /* The first frame is SETTINGS, of some dozens of bytes: a longer one is not waited for. */
@@ -384,16 +386,22 @@ static MUST_USE enum status port_open_one(
 }
 
 /* A node on another port is one of several on its host, or of a second cluster there: by default
- * it leaves the usual ports to the first. */
+ * it leaves the usual ports to the first. It opens its VIP port only in the usual layout of a host's
+ * nodes, because elsewhere that port may be meant for another program. */
 enum status port_open_further(struct port *port, const char *list, uint32_t *holder_pid)
 {
     bool is_auto = strcmp(list, "auto") == 0;
     struct env_address address;
+    char vip[16];
 
     listener_address(port->listener, &address);
-    if (strcmp(list, "none") == 0 || (is_auto && address.port != PORT_USUAL))
+    if (strcmp(list, "none") == 0 ||
+        (is_auto && (address.port < PORT_USUAL || (address.port - PORT_USUAL) % PORT_NODE_STEP != 0)))
         return STATUS_OK;
-    for (const char *at = is_auto ? PORT_USUAL_FURTHER : list; *at != 0; at += strspn(at, ", ")) {
+    (void)text_format(vip, sizeof(vip), "%d", address.port - PORT_VIP_DISTANCE);
+    if (is_auto)
+        list = address.port == PORT_USUAL ? PORT_USUAL_FURTHER : vip;
+    for (const char *at = list; *at != 0; at += strspn(at, ", ")) {
         struct bytes number = bytes_make(at, strcspn(at, ", "));
 
         *holder_pid = 0;

@@ -188,18 +188,16 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
 
 /* ---- for the bill ---------------------------------------------------------------------------- */
 
-void metering_answered(struct metering *metering, struct instance_id instance,
-    const struct grpc_call *call, uint64_t size_bytes)
+bool metering_is_internal(const struct metering *metering, const char *address)
 {
-    uint64_t connection = grpc_call_connection(call) + 1, slot = connection % PEERS_KNOWN;
+    return networks_has(&metering->internal, address);
+}
+
+void metering_outbound(struct metering *metering, struct instance_id instance, uint64_t size_bytes)
+{
     struct outbound *entry;
 
-    if (metering->peers[slot].connection != connection) {
-        metering->peers[slot].connection = connection;
-        metering->peers[slot].is_internal = networks_has(&metering->internal, grpc_call_peer(call));
-    }
-    if (metering->peers[slot].is_internal || instance.value == 0 ||
-        *metering->link.format < BILL_FORMAT)
+    if (instance.value == 0 || *metering->link.format < BILL_FORMAT)
         return;
     HASH_FIND(hh, metering->outbound, &instance.value, sizeof(instance.value), entry);
     if (entry == NULL) {
@@ -208,6 +206,19 @@ void metering_answered(struct metering *metering, struct instance_id instance,
         HASH_ADD(hh, metering->outbound, tally.id, sizeof(entry->tally.id), entry);
     }
     entry->tally.value += size_bytes;
+}
+
+void metering_answered(struct metering *metering, struct instance_id instance,
+    const struct grpc_call *call, uint64_t size_bytes)
+{
+    uint64_t connection = grpc_call_connection(call) + 1, slot = connection % PEERS_KNOWN;
+
+    if (metering->peers[slot].connection != connection) {
+        metering->peers[slot].connection = connection;
+        metering->peers[slot].is_internal = metering_is_internal(metering, grpc_call_peer(call));
+    }
+    if (!metering->peers[slot].is_internal)
+        metering_outbound(metering, instance, size_bytes);
 }
 
 static void outbound_drop(struct metering *metering, struct outbound *entry)

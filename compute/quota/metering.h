@@ -48,6 +48,10 @@ struct metering_totals {
     uint64_t sent_count, received_count;
 };
 struct metering_totals metering_totals(struct metering *metering, struct instance_id instance);
+/* Returns true if traffic to this "host:port" is not billed. */
+bool metering_is_internal(const struct metering *metering, const char *address);
+/* Bills bytes that were sent to a client outside the internal networks. */
+void metering_outbound(struct metering *metering, struct instance_id instance, uint64_t size_bytes);
 /* So much was answered to a call of the instance's. */
 void metering_answered(struct metering *metering, struct instance_id instance,
     const struct grpc_call *call, uint64_t size_bytes);

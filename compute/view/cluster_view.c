@@ -223,6 +223,7 @@ static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row
             .surplus = row->node.surplus,
             .is_leaving = meta_node_is_leaving(&row->node),
             .format = row->node.format,
+            .dedicated_to = row->node.dedicated_to,
             .incarnation = row->node.incarnation };
         (void)text_copy(to->node.name, sizeof(to->node.name), row->node.name);
         (void)text_copy(to->node.rpc, sizeof(to->node.rpc), row->node.rpc);

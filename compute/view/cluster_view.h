@@ -22,6 +22,7 @@ struct view_node {
     bool is_leaving; /* storage: drained or removed */
     uint32_t format; /* the last that it reads; 0: not known */
     uint64_t incarnation;
+    struct instance_id dedicated_to; /* compute; 0: it is shared */
     char name[64], rpc[ENV_HOST_BYTES_MAX + 8], advertise[ENV_HOST_BYTES_MAX + 8];
     char zone[META_ZONE_BYTES_MAX + 1]; /* empty: one of its own */
 };
@@ -64,8 +65,8 @@ struct view_group {
     uint32_t max_attempts;
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms;
-    uint32_t max_receive_tps; /* 0: no cap */
-    uint32_t number;          /* 0: none yet */
+    uint32_t max_receive_tps;        /* 0: no cap */
+    uint32_t number;                 /* 0: none yet */
     struct view_topic dead, retries; /* filled in when they are asked for */
 };
 struct view_user {

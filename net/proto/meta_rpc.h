@@ -308,8 +308,8 @@ struct meta_user {
     struct bytes secret_key; /* only to compute nodes and to the command that made it */
     bool enabled;
     uint64_t created_ms;
-    struct bytes sealed; /* secret_key as stored, see meta/security/seal_row.h */
-    bool is_admin;       /* it may make and change topics and groups of its instance */
+    struct bytes sealed;   /* secret_key as stored, see meta/security/seal_row.h */
+    bool is_admin;         /* it may make and change topics and groups of its instance */
     struct bytes networks; /* requests without credentials from these networks act as this user */
     struct bytes rules;    /* its access rules */
     bool is_restricted;    /* it may do only what its rules allow */

@@ -3,7 +3,8 @@
 
 #include "compute/broker/validate.h"
 
-#define PULL_MARGIN_NS UINT64_C(200000000) /* for the answer of a pull that waited to its end */
+#define PULL_MARGIN_NS  UINT64_C(200000000)  /* for the answer of a pull that waited to its end */
+#define COMMIT_FRESH_NS UINT64_C(1000000000) /* a pull's commit follows a shard that moves */
 
 static void on_pull_timer(struct env_timer *timer);
 
@@ -19,14 +20,38 @@ struct queue_op *queue_create(
         return NULL;
     }
     struct queue_op *op = (struct queue_op *)request_alloc(request, sizeof(*op));
-    if (op == NULL)
-        return NULL;
+    if (op != NULL)
+        queue_init(op, request, name, done);
+    return op;
+}
+
+void queue_init(
+    struct queue_op *op, struct request *request, const struct queue_name *name, request_next done)
+{
     op->request = request;
     op->name = *name;
     op->done = done;
     op->route.until_ns = request->until_ns;
     request->state = op;
-    return op;
+}
+
+static bool locate_classic(struct queue_op *op, const struct view_topic *topic)
+{
+    struct request *request = op->request;
+    const struct view_instance *instance = request_instance(request);
+    const struct view_shard *row = NULL;
+
+    op->topic = topic->id;
+    op->queue = (uint32_t)op->name.id;
+    if (instance != NULL && op->queue < topic->queue_count)
+        row = cluster_view_shard_by_number(request->broker->view, instance->id,
+            cluster_view_shard_number(topic, instance->shard_count, op->queue));
+    if (row == NULL)
+        return request_refuse_with(request, CODE_BAD_REQUEST,
+            "topic \"%s\" has %u queues, so it has no queue %d", topic->name, topic->queue_count,
+            (int)op->name.id);
+    op->route.shard = row->row.id;
+    return true;
 }
 
 static bool locate(struct queue_op *op, const struct view_topic *topic)
@@ -56,7 +81,13 @@ static void on_topic(struct request *request, const struct view_topic *topic)
 {
     struct queue_op *op = (struct queue_op *)request->state;
 
-    if (!request_may_read(request, topic) || !locate(op, topic))
+    /* A classic request has its rights checked by its gateway, because they depend on the call. */
+    if (op->name.is_classic && op->is_pull && (topic->permission & META_PERM_READ) == 0) {
+        request_refuse_with(request, CODE_FORBIDDEN, "topic \"%s\" may not be read", topic->name);
+        return;
+    }
+    if (op->name.is_classic ? !locate_classic(op, topic)
+                            : !request_may_read(request, topic) || !locate(op, topic))
         return;
     if (op->is_pull)
         env_timer_start(request->broker->env, &op->timer, op->poll_until_ns, on_pull_timer);
@@ -148,7 +179,8 @@ static void attempt_update(struct router_request *route)
         .group = op->group,
         .topic = op->topic,
         .queue = op->queue,
-        .offset = (uint64_t)op->offset
+        .offset = (uint64_t)op->offset,
+        .is_commit = op->has_commit
     };
     router_request_submit(route, &op->set.head, route->until_ns);
 }
@@ -186,6 +218,10 @@ static void on_pull_outcome(struct shard_op *head)
     struct request *request = op->request;
 
     op->is_at_shard = false;
+    /* A commit that is repeated later could overwrite a newer one. */
+    if (status_class(head->status) != STATUS_CLASS_REROUTE ||
+        env_turn_ns(request->broker->env) > request->begun_ns + COMMIT_FRESH_NS)
+        op->has_commit = false;
     /* The filter has rejected some messages, and the pull has time to wait behind them. */
     if (head->status == STATUS_NOT_FOUND && op->pull.next_offset > (uint64_t)op->offset &&
         op->pull.is_waiting && !op->is_over && router_request_has_time(&op->route)) {
@@ -222,6 +258,12 @@ static void attempt_pull(struct router_request *route)
         .message_max = op->message_max,
         .filter = op->filter,
         .is_waiting = has_time && !op->is_over && !broker->self->is_stopping,
+        .mode = (uint8_t)op->mode,
+        .group = op->group,
+        .bytes_max = op->bytes_max,
+        .has_commit = op->has_commit,
+        .commit_offset = op->commit_offset,
+        .begins_group = op->begins_group,
         .next_offset = (uint64_t)op->offset
     };
     op->is_at_shard = true;
@@ -243,6 +285,7 @@ static void finish_pull(struct router_request *route, enum status status)
     if (status == STATUS_OK && topic != NULL && (topic->permission & META_PERM_READ) == 0)
         status = STATUS_DENIED; /* the topic was closed while the pull waited */
     op->status = status;
+    op->pull.offset = op->first_offset;
     if (status == STATUS_OK || status == STATUS_NOT_FOUND || status == STATUS_INVALID)
         op->done(op->request);
     else
@@ -257,6 +300,7 @@ void queue_pull(struct queue_op *op)
     ASSERT(op->message_max <= RECEIVE_MESSAGES_MAX);
     op->route.steps = &pull_steps;
     op->is_pull = true;
+    op->first_offset = (uint64_t)op->offset;
     if (check_offset(op))
         request_find_topic(op->request, op->name.topic, on_topic);
 }

@@ -9,8 +9,9 @@
 struct queue_name {
     struct bytes topic;
     const char *broker;
-    uint32_t shard; /* the number in the broker's name; UINT32_MAX: it has none */
-    int32_t id;     /* among the topic's queues in that shard */
+    uint32_t shard;  /* the number in the broker's name; UINT32_MAX: it has none */
+    int32_t id;      /* among the topic's queues in that shard */
+    bool is_classic; /* `id` is among all of the topic's queues, and the broker does not count */
 };
 
 struct queue_op {
@@ -21,6 +22,13 @@ struct queue_op {
     uint32_t message_max;               /* of a pull, like the next two */
     struct filter filter;
     uint64_t poll_until_ns;
+
+    /* Inputs of classic consumers, as in shard_pull. With `has_commit`, an update is a commit. */
+    struct group_id group;
+    enum shard_pull_mode mode;
+    uint32_t bytes_max;
+    bool has_commit, begins_group;
+    uint64_t commit_offset;
 
     /* Outputs. */
     enum status status; /* of a pull: OK, NOT_FOUND (no message) or INVALID (outside the queue) */
@@ -36,8 +44,8 @@ struct queue_op {
     request_next done;
     struct router_request route;
     struct topic_id topic;
-    struct group_id group;
     uint32_t queue;
+    uint64_t first_offset; /* of a pull, whose `offset` moves behind filtered messages */
     bool is_pull, is_at_shard, is_over;
     struct backoff backoff;
     struct env_timer timer;
@@ -47,6 +55,9 @@ struct queue_op {
  * abandoned. The caller sets the inputs, and then calls one of the next four functions. */
 MUST_USE struct queue_op *queue_create(
     struct request *request, const struct queue_name *name, request_next done);
+/* The same in zeroed memory of the caller. Precondition: the topic's name is valid. */
+void queue_init(
+    struct queue_op *op, struct request *request, const struct queue_name *name, request_next done);
 /* The result is in `query.offset`. */
 void queue_query_offset(struct queue_op *op);
 /* Queries the group's offset. The result is in `query.offset`. */

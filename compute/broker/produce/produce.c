@@ -5,7 +5,6 @@
 #include "compute/broker/consume/subscription.h"
 #include "compute/broker/produce/throttled.h"
 #include "compute/broker/consume/renewal.h"
-#include "compute/broker/validate.h"
 #include "compute/quota/metering.h"
 #include "compute/shard/core/sent_ids.h"
 
@@ -33,15 +32,13 @@ void produce_stamp(const struct request *request, struct record_message *message
         message->born_time_ms = cluster_view_time_ms(broker->view);
 }
 
-static void refuse_type(
-    struct request *request, uint32_t index, int type, const struct view_topic *topic)
+static bool is_plain(const struct produce_op *send, const struct view_topic *topic)
 {
-    const char *actual = validate_type_name(type), *expected = validate_type_name(topic->type);
-
-    request_refuse_with(request, CODE_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
-        "message %u is of type %s, topic \"%s\" takes %s: send it to a topic of type %s "
-        "(TopicMessageType validate failed, the expected type is %s, but actual type is %s)",
-        index + 1, actual, topic->name, expected, actual, expected, actual);
+    for (uint32_t i = 0; i < send->message_count; i++) {
+        if (send->messages[i].message_type != META_TOPIC_NORMAL)
+            return false;
+    }
+    return topic->type == META_TOPIC_NORMAL || topic->type == META_TOPIC_MIXED;
 }
 
 void produce_start(struct request *request, struct produce_op *send, const struct view_topic *topic)
@@ -51,13 +48,7 @@ void produce_start(struct request *request, struct produce_op *send, const struc
             "no writable queue: topic \"%s\" may not be written", topic->name);
         return;
     }
-    for (uint32_t i = 0; i < send->message_count; i++) {
-        if (send->messages[i].message_type != topic->type) {
-            refuse_type(request, i, send->messages[i].message_type, topic);
-            return;
-        }
-    }
-    if (topic->type != META_TOPIC_NORMAL && !produce_check_type(request, send, topic))
+    if (!is_plain(send, topic) && !produce_check_type(request, send, topic))
         return;
     send->instance = request->grant.instance;
     send->topic = topic->id;
@@ -89,8 +80,9 @@ static struct router_target choose_queue(
 {
     struct broker *broker = send->broker;
     const struct record_message *first = &send->messages[0];
-    bool is_fixed = topic->type == META_TOPIC_FIFO || topic->type == META_TOPIC_LITE ||
-                    topic->type == META_TOPIC_PRIORITY;
+    bool is_fixed = first->message_type == META_TOPIC_FIFO ||
+                    first->message_type == META_TOPIC_LITE ||
+                    first->message_type == META_TOPIC_PRIORITY;
     struct router_target best = { .place = ROUTER_NOWHERE };
     uint32_t start = first->message_id.size_bytes > 0 ? (uint32_t)checksum_xxh3(first->message_id)
                                                       : (uint32_t)env_random(broker->env);
@@ -118,6 +110,16 @@ static struct router_target choose_queue(
     return best;
 }
 
+static struct router_target find_queue(
+    const struct produce_op *send, const struct view_topic *topic, uint32_t shard_count)
+{
+    const struct view_shard *row = cluster_view_shard_by_number(send->broker->view, send->instance,
+        cluster_view_shard_number(topic, shard_count, send->queue));
+
+    return row == NULL ? (struct router_target){ .place = ROUTER_NOWHERE }
+                       : router_find(send->broker->router, row->row.id);
+}
+
 static enum status find_shard(struct router_request *route, struct router_target *out)
 {
     struct produce_op *send = CONTAINER_OF(route, struct produce_op, route);
@@ -134,6 +136,8 @@ static enum status find_shard(struct router_request *route, struct router_target
     }
     if (is_uncertain && !BUG(broker->env, uncertain_sent_again))
         *out = router_find(broker->router, route->target.id);
+    else if (send->is_classic)
+        *out = find_queue(send, topic, instance->shard_count);
     else
         *out = choose_queue(send, topic, instance->shard_count);
     /* After the deadline, only a rejection by a local shard is worth one more attempt. */
@@ -168,6 +172,7 @@ static void attempt(struct router_request *route)
         .topic = send->topic,
         .queue = send->queue,
         .messages = send->messages,
+        .source = send->source,
         .message_count = send->message_count };
     send->is_at_shard = true;
     router_request_submit(route, &send->attempt.head, send->deadline_ns);
@@ -198,7 +203,7 @@ static const struct router_steps steps = { .find = find_shard,
 void produce_submit(struct broker *broker, struct produce_op *send)
 {
     ASSERT(send->message_count >= 1);
-    ASSERT(send->message_count <= SEND_MESSAGES_MAX);
+    ASSERT(send->message_count <= (send->is_classic ? SEND_BATCH_MESSAGES_MAX : SEND_MESSAGES_MAX));
     send->broker = broker;
     send->retry_until_ns =
         u64_min(send->deadline_ns, broker_mark_used(broker) + RETRY_MS * NS_PER_MS);

@@ -25,7 +25,10 @@ struct produce_op {
     /* Inputs. */
     const struct record_message *messages; /* all go to one queue; valid until `done` */
     uint32_t message_count;
-    bool follows_routes;                   /* the client sends to the owners that its route names */
+    bool follows_routes; /* the client sends to the owners that its route names */
+    /* The client has chosen `queue`, and the messages need not have the topic's type. */
+    bool is_classic;
+    const struct record_receipt *source;   /* as in shard_send */
     void (*done)(struct produce_op *send); /* runs once, never inside a call of this header */
     void *context;
 
@@ -39,7 +42,7 @@ struct produce_op {
     enum status status;
     struct quota_refusal throttled; /* with THROTTLED */
     bool is_instance_full;          /* with FULL: the instance's limit is reached, not the disks' */
-    uint32_t queue;
+    uint32_t queue;                 /* also an input, with `is_classic` */
     uint64_t first_offset;
     const uint64_t *offsets; /* one for each message; valid until `done` returns */
 
@@ -63,7 +66,7 @@ void produce_start(
  * success. */
 MUST_USE bool produce_finish(struct request *request, const struct produce_op *send);
 
-/* Runs steps 2 to 4. Precondition: there are 1 to SEND_MESSAGES_MAX messages. */
+/* Runs steps 2 to 4. Precondition: there are 1 to SEND_MESSAGES_MAX messages, or a classic batch. */
 void produce_submit(struct broker *broker, struct produce_op *send);
 /* Gives up a send that waits for a shard, or for its quota. A send that a shard has taken
  * continues, but is not retried. `done` still runs. Does nothing if the send was not submitted. */
@@ -71,10 +74,10 @@ void produce_cancel(struct produce_op *send);
 
 /* ---- produce_types.c ------------------------------------------------------------------------- */
 
-/* Applies the rules of the topic's type. */
+/* Checks that the topic takes the messages' type, and applies the rules of that type. */
 MUST_USE bool produce_check_type(
     struct request *request, const struct produce_op *send, const struct view_topic *topic);
 /* Returns the only queue that the message may go to.
- * Precondition: the topic's type is FIFO, LITE or PRIORITY. */
+ * Precondition: the message's type is FIFO, LITE or PRIORITY. */
 uint32_t produce_fixed_queue(const struct broker *broker, const struct record_message *message,
     const struct view_topic *topic, uint32_t shard_count);

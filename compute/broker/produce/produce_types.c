@@ -4,6 +4,7 @@
 #include "compute/broker/consume/subscription.h"
 #include "compute/broker/produce/produce.h"
 #include "compute/broker/transaction/transaction.h"
+#include "compute/broker/validate.h"
 #include "compute/shard/core/state/order.h"
 
 /* A topic has one priority level for each queue. The last queue takes all higher priorities. */
@@ -15,11 +16,11 @@ static uint32_t priority_queue(const struct view_topic *topic, const struct reco
 uint32_t produce_fixed_queue(UNUSED const struct broker *broker,
     const struct record_message *message, const struct view_topic *topic, uint32_t shard_count)
 {
-    if (topic->type == META_TOPIC_LITE)
+    if (message->message_type == META_TOPIC_LITE)
         return lite_queue_of(message->lite_topic, shard_count);
-    if (topic->type == META_TOPIC_PRIORITY)
+    if (message->message_type == META_TOPIC_PRIORITY)
         return priority_queue(topic, message);
-    ASSERT(topic->type == META_TOPIC_FIFO);
+    ASSERT(message->message_type == META_TOPIC_FIFO);
 
     /* A message group keeps its queue when the topic gets more queues. */
     bool has_grown = topic->ordered_queue_count != 0 && !BUG(broker->env, group_moves_on_growth);
@@ -98,22 +99,70 @@ static bool check_transaction(
     return true;
 }
 
+static bool refuse_type(
+    struct request *request, uint32_t index, int type, const struct view_topic *topic)
+{
+    const char *actual = validate_type_name(type), *expected = validate_type_name(topic->type);
+
+    return request_refuse_with(request, CODE_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
+        "message %u is of type %s, topic \"%s\" takes %s: send it to a topic of type %s "
+        "(TopicMessageType validate failed, the expected type is %s, but actual type is %s)",
+        index + 1, actual, topic->name, expected, actual, expected, actual);
+}
+
+/* A MIXED topic takes the four types that classic producers can send, one type in each send. */
+static bool check_types(
+    struct request *request, const struct produce_op *send, const struct view_topic *topic)
+{
+    uint8_t first = send->messages[0].message_type;
+    bool is_mixed = topic->type == META_TOPIC_MIXED;
+
+    for (uint32_t i = 0; i < send->message_count; i++) {
+        uint8_t type = send->messages[i].message_type;
+
+        if (is_mixed ? type < META_TOPIC_NORMAL || type > META_TOPIC_TRANSACTION
+                     : type != topic->type)
+            return refuse_type(request, i, type, topic);
+        if (type != first)
+            return request_refuse_with(request, CODE_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
+                "the messages of one send must have one type: send each type separately");
+    }
+    return true;
+}
+
+/* The queues of LITE and PRIORITY topics have a meaning that a classic producer does not know. */
+static bool check_classic(
+    struct request *request, const struct produce_op *send, const struct view_topic *topic)
+{
+    if (topic->type == META_TOPIC_LITE || topic->type == META_TOPIC_PRIORITY)
+        return request_refuse_with(request, CODE_MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
+            "topic \"%s\" is of type %s, which only gRPC clients can send to", topic->name,
+            validate_type_name(topic->type));
+    return send->messages[0].message_type != META_TOPIC_DELAY || check_delay(request, send);
+}
+
 bool produce_check_type(
     struct request *request, const struct produce_op *send, const struct view_topic *topic)
 {
-    if (topic->type == META_TOPIC_FIFO)
+    uint8_t type = send->messages[0].message_type;
+
+    if (send->is_classic)
+        return check_classic(request, send, topic);
+    if (!check_types(request, send, topic))
+        return false;
+    if (type == META_TOPIC_FIFO)
         return request_has_format(request, FORMAT_TYPES, "FIFO messages") &&
                check_fifo(request, send);
-    if (topic->type == META_TOPIC_PRIORITY)
+    if (type == META_TOPIC_PRIORITY)
         return request_has_format(request, FORMAT_TYPES, "PRIORITY messages") &&
                check_priority(request, send, topic);
-    if (topic->type == META_TOPIC_LITE)
+    if (type == META_TOPIC_LITE)
         return check_lite(request, send) &&
                request_has_format(request, FORMAT_TYPES, "lite topics");
-    if (topic->type == META_TOPIC_DELAY)
+    if (type == META_TOPIC_DELAY)
         return request_has_format(request, FORMAT_TYPES, "DELAY messages") &&
                check_delay(request, send);
-    if (topic->type == META_TOPIC_TRANSACTION)
+    if (type == META_TOPIC_TRANSACTION)
         return request_has_format(request, FORMAT_TYPES, "transactions") &&
                check_transaction(request, send, topic);
     return true;

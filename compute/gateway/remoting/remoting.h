@@ -1,30 +1,41 @@
-/* RocketMQ's classic protocol, as far as programs use it to make topics and groups before they
- * speak gRPC: connections, who asks, and limits. remoting_admin.c has the calls. Every other
- * request is told that it is not supported. */
+/* The gateway for RocketMQ's classic protocol, remoting. Each compute node is both the name server
+ * and the broker of the caller's instance.
+ *
+ *   remoting_calls.def   the requests that are served
+ *   remoting_peer.h      connections: reading frames, writing answers, and their limits
+ *   remoting_op.h        one request: authentication, deadline, errors
+ *   remoting_route.h     what an instance looks like to a classic client
+ *   remoting_client.h    heartbeats, and the members of groups
+ *   core/                the bytes of frames and messages
+ *   admin/               the requests of mqadmin and other tools */
 #pragma once
 
 #include "compute/broker/broker.h"
 #include "net/conn.h"
 
-#define REMOTING_REQUESTS_MAX    64u     /* of a connection at once; further ones are not read */
-#define REMOTING_CONNECTIONS_MAX 256u    /* of an instance, or an eighth of connection-limit */
-#define REMOTING_STRANGER_MAX    100u    /* requests without good credentials on a connection */
-#define REMOTING_FRAME_MS        5000u   /* for a frame; between those of a stranger */
-#define REMOTING_READ_MS         30000u  /* for a client to take a part of an answer */
-#define REMOTING_IDLE_MS         130000u /* clients close theirs after 120 s */
-#define REMOTING_CHANGES_BURST   500u    /* of an instance at this node */
-#define REMOTING_CHANGES_PER_S   100u
+#define REMOTING_REQUESTS_MAX 16384u /* of one connection at once; most of them are parked pulls */
+#define REMOTING_BUSY_BYTES   (8u << 20) /* of its other requests; above it, reading pauses */
+/* A longer frame is refused, and its body is skipped. */
+#define REMOTING_REQUEST_BYTES_MAX (BODY_BYTES_MAX + (512u << 10))
+#define REMOTING_UNREAD_BYTES      (16u << 20) /* of answers; above it, pulls get no messages */
+#define REMOTING_STRANGER_MAX      100u    /* requests without good credentials on a connection */
+#define REMOTING_STRANGER_MS       5000u   /* for a stranger's frame, and between its frames */
+#define REMOTING_TRANSFER_MS       30000u  /* to send a frame, or to read a part of an answer */
+#define REMOTING_IDLE_MS           130000u /* clients close their connections after 120 s */
+#define REMOTING_CHANGES_BURST     500u    /* metadata commands of an instance at this node */
+#define REMOTING_CHANGES_PER_S     100u
 
 struct remoting;
 
 struct remoting *remoting_create(struct broker *broker);
-/* Takes over an open conn; `received` are plain bytes that came already. `closed` fires when the
- * conn is gone. */
+/* Takes over an open connection. `received` are its first bytes, after decryption. `closed` runs
+ * when the connection is gone. */
 void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes received,
     void (*closed)(void *context), void *context);
-/* Closes the connection of `host` (NULL: any) that was idle for longest, if it was for a while. */
+/* Closes the connection of `host` (NULL: any) that has been idle for longest. Returns false if none
+ * has been idle for a while. */
 bool remoting_drop_idle(struct remoting *remoting, const char *host);
-/* Each connection closes when the requests that it has begun are answered. */
+/* Ends parked pulls, and closes each connection when its requests are answered. */
 void remoting_drop_all(struct remoting *remoting);
-/* What runs is answered, and connections close. `done` comes from the loop; `remoting` is gone. */
+/* The same, and then frees the gateway. `done` runs from the event loop. */
 void remoting_close(struct remoting *remoting, void (*done)(void *context), void *context);

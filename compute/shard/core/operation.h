@@ -338,7 +338,7 @@ struct shard_pull {
     uint32_t bytes_max;    /* in: of the answer, which has one message at least; 0: 4 MiB */
     struct group_id group; /* in, SHARED and BROADCAST */
     uint64_t commit_offset;
-    uint64_t next_offset;  /* out: pull from there next; unless it is another failure */
+    uint64_t next_offset; /* out: pull from there next; unless it is another failure */
     /* out, like next_offset: the queue's bounds. Another node tells them only if `mode` or
      * `bytes_max` is set. */
     uint64_t min_offset, max_offset;

@@ -9,7 +9,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_fit.h"
-#include "compute/gateway/remoting_route.h"
+#include "compute/gateway/grpc/admin/grpc_admin_route.h"
 #include "compute/admin/message_search.h"
 #include "compute/quota/metering.h"
 
@@ -113,7 +113,7 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
         return;
     }
     answer.status = &ok;
-    answer.topic_route_data = remoting_route_topic(op->base.broker, instance, topic);
+    answer.topic_route_data = grpc_admin_route(op->base.broker, instance, topic);
     grpc_op_answer(op, &answer.base);
     mem_free(op->base.broker->env->mem, answer.topic_route_data);
 }

@@ -11,10 +11,12 @@
  * A program makes its call at each broker. The second finds what the first has made. */
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/gateway/remoting/remoting_private.h"
-#include "compute/gateway/remoting_route.h"
-#include "compute/gateway/remoting/remoting_wish.h"
+#include "compute/gateway/remoting/remoting_op.h"
+#include "compute/gateway/remoting/remoting_route.h"
+#include "compute/gateway/remoting/admin/remoting_wish.h"
 #include "compute/router/ask_all.h"
+#include "compute/broker/validate.h"
+#include "net/json.h"
 #include "net/rpc/meta_client.h"
 
 #define ROUTE_BYTES_PER_SHARD 1024u
@@ -22,23 +24,11 @@
 
 #define TEXT(slice) (int)u64_min((slice).size_bytes, NAME_BYTES_MAX), (const char *)(slice).base
 
-/* NULL: it was deleted meanwhile, and the op was refused. */
-static const struct view_instance *instance_of(struct remoting_op *op)
-{
-    const struct view_instance *instance = cluster_view_instance(op->base.broker->view,
-        BUG(op->base.broker->env, classic_crossed) ? (struct instance_id){ 1 }
-                                                   : op->base.grant.instance);
-
-    if (instance == NULL)
-        remoting_op_refuse(op, REMOTING_NO_PERMISSION, "the instance of this client was deleted");
-    return instance;
-}
-
 /* NULL: the op was refused, or `again` runs when it is known whether the topic is there. */
 static const struct view_topic *topic_of(
     struct remoting_op *op, const struct view_instance *instance, remoting_op_next again)
 {
-    struct bytes name = remoting_frame_field(&op->request, "topic");
+    struct bytes name = remoting_frame_field(&op->frame, "topic");
     const struct view_topic *topic = cluster_view_topic(op->base.broker->view, instance->id, name);
 
     if (topic == NULL && !op->base.is_confirmed)
@@ -49,45 +39,23 @@ static const struct view_topic *topic_of(
     return topic;
 }
 
-/* ---- routes ---------------------------------------------------------------------------------- */
-
-/* createTopic(key, ...) goes to the brokers of the topic `key`. Programs give the cluster's name,
- * or that of Apache's pattern for new topics. */
-static bool names_all_brokers(struct bytes name)
+void remoting_admin_topic_config(struct remoting_op *op)
 {
-    return bytes_equal_text(name, REMOTING_CLUSTER) || bytes_equal_text(name, "TBW102");
-}
+    const struct view_instance *instance = remoting_op_instance(op);
+    const struct view_topic *topic =
+        instance == NULL ? NULL : topic_of(op, instance, remoting_admin_topic_config);
 
-static void route_run(struct remoting_op *op)
-{
-    struct bytes name = remoting_frame_field(&op->request, "topic");
-    const struct view_instance *instance = instance_of(op);
-
-    if (instance == NULL)
+    if (topic == NULL)
         return;
-    const struct view_topic *topic = cluster_view_topic(op->base.broker->view, instance->id, name);
-    if (topic == NULL && !names_all_brokers(name) && topic_of(op, instance, route_run) == NULL)
-        return;
-    if (remoting_op_reserve(op, (size_t)instance->shard_count * ROUTE_BYTES_PER_SHARD))
-        remoting_op_answer(op, "", remoting_route_topic(op->base.broker, instance, topic));
-}
-
-static void cluster_run(struct remoting_op *op)
-{
-    const struct view_instance *instance = instance_of(op);
-
-    if (instance != NULL &&
-        remoting_op_reserve(op, (size_t)instance->shard_count * ROUTE_BYTES_PER_SHARD))
-        remoting_op_answer(op, "", remoting_route_cluster(op->base.broker, instance));
-}
-
-static void config_run(struct remoting_op *op)
-{
-    const struct view_instance *instance = instance_of(op);
-    const struct view_topic *topic = instance == NULL ? NULL : topic_of(op, instance, config_run);
-
-    if (topic != NULL)
-        remoting_op_answer(op, "", remoting_route_config(op->base.broker, topic));
+    struct json_value *config = json_make_object(), *attributes = json_make_object();
+    json_put_u64(config, "perm", remoting_route_permission(topic->permission));
+    json_put_u64(config, "readQueueNums", topic->queue_count);
+    json_put_u64(config, "topicSysFlag", 0);
+    json_put_u64(config, "writeQueueNums", topic->queue_count);
+    json_put_text(attributes, "message.type", validate_type_name(topic->type));
+    json_put(config, "attributes", attributes);
+    json_put_text(config, "topicName", topic->name);
+    remoting_op_answer_json(op, config);
 }
 
 /* ---- a topic's offsets ----------------------------------------------------------------------- */
@@ -138,11 +106,10 @@ static char *stats_print(const struct stats *stats, const struct stats_queue *qu
 
     for (uint32_t i = 0; i < topic->queue_count; i++) {
         fits &= text_format(text + used_bytes, size_bytes - used_bytes,
-            "%s{\"brokerName\":\"%.64s-s%u\",\"queueId\":%u,\"topic\":\"%.160s\"}:"
+            "%s{\"brokerName\":\"%.64s\",\"queueId\":%u,\"topic\":\"%.160s\"}:"
             "{\"lastUpdateTimestamp\":0,\"maxOffset\":%llu,\"minOffset\":%llu}",
-            i == 0 ? "" : ",", stats->instance,
-            cluster_view_shard_number(topic, stats->shard_count, i), i / stats->shard_count,
-            topic->name, (unsigned long long)queues[i].next, (unsigned long long)queues[i].first);
+            i == 0 ? "" : ",", stats->instance, i, topic->name, (unsigned long long)queues[i].next,
+            (unsigned long long)queues[i].first);
         used_bytes += strlen(text + used_bytes);
     }
     fits &= text_format(text + used_bytes, size_bytes - used_bytes, "}}");
@@ -159,28 +126,34 @@ static void stats_on_answers(struct ask_all *ask)
         (struct stats_queue *)mem_alloc(mem, stats->topic.queue_count * sizeof(*queues));
     enum status status = stats_gather(stats, queues);
 
-    if (status == STATUS_OK)
-        remoting_op_answer(op, "", stats_print(stats, queues));
+    char *text = status == STATUS_OK ? stats_print(stats, queues) : NULL;
+
+    if (!request_resume(&op->base))
+        (void)0;
+    else if (status == STATUS_OK)
+        remoting_op_answer_body(op, bytes_from_text(text));
     else if (status == STATUS_VERSION)
         remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
             "this needs a later format of the cluster: tidectl cluster upgrade finalize");
     else
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, "a shard does not answer (%s): try again",
             status_text(status));
+    mem_free(mem, text);
     mem_free(mem, queues);
 }
 
 /* The request names no broker, and each has the same address: the answer has all queues. */
-static void stats_run(struct remoting_op *op)
+void remoting_admin_topic_stats(struct remoting_op *op)
 {
-    const struct view_instance *instance = instance_of(op);
-    const struct view_topic *topic = instance == NULL ? NULL : topic_of(op, instance, stats_run);
+    const struct view_instance *instance = remoting_op_instance(op);
+    const struct view_topic *topic =
+        instance == NULL ? NULL : topic_of(op, instance, remoting_admin_topic_stats);
 
     if (topic == NULL ||
         !remoting_op_reserve(op, (size_t)topic->queue_count * STATS_BYTES_PER_QUEUE +
                                      (size_t)instance->shard_count * ROUTE_BYTES_PER_SHARD))
         return;
-    struct stats *stats = (struct stats *)remoting_op_alloc(op, sizeof(*stats));
+    struct stats *stats = (struct stats *)request_alloc(&op->base, sizeof(*stats));
     if (stats == NULL)
         return;
     struct writer request = writer_make(stats->request, sizeof(stats->request));
@@ -188,13 +161,15 @@ static void stats_run(struct remoting_op *op)
     stats->op = op;
     stats->topic = *topic;
     stats->shard_count = instance->shard_count;
-    (void)text_copy(stats->instance, sizeof(stats->instance), bytes_from_text(instance->name));
+    (void)text_copy(
+        stats->instance, sizeof(stats->instance), bytes_from_text(instance->broker_name));
     stats->ask = (struct ask_all){ .request = { .instance = instance->id,
                                        .shard = ASK_EVERY_SHARD,
                                        .verb = ASK_QUEUES,
                                        .bytes = writer_slice(&request) },
         .until_ns = op->base.until_ns,
         .done = stats_on_answers };
+    request_hold(&op->base);
     ask_all_submit(op->base.broker->asker, &stats->ask);
 }
 
@@ -223,7 +198,10 @@ static const struct view_user *admin_of(struct remoting_op *op, remoting_op_next
 /* It is made, whether this node's view shows it or not. */
 static void change_on_reached(struct cluster_view_confirm *reach)
 {
-    remoting_op_answer(CONTAINER_OF(reach, struct change, reach)->op, "", NULL);
+    struct remoting_op *op = CONTAINER_OF(reach, struct change, reach)->op;
+
+    if (request_resume(&op->base))
+        remoting_op_answer_body(op, BYTES_NONE);
 }
 
 static void change_on_answer(struct meta_client_call *call)
@@ -235,10 +213,13 @@ static void change_on_answer(struct meta_client_call *call)
                             ? call->answer.text
                             : bytes_from_text(status_text(call->status));
 
+    if (!request_resume(&op->base))
+        return;
     if (outcome != STATUS_CLASS_FINAL && BUG(op->base.broker->env, unanswered_is_made)) {
-        remoting_op_answer(op, "", NULL);
+        remoting_op_answer_body(op, BYTES_NONE);
     } else if (outcome == STATUS_CLASS_OK) {
         change->reach.done = change_on_reached;
+        request_hold(&op->base);
         cluster_view_confirm_reach(op->base.broker->view, &change->reach, call->answer.index);
     } else if (call->status == STATUS_UNAUTHENTICATED) {
         remoting_op_refuse(op, REMOTING_NO_PERMISSION, "%.*s", TEXT(text));
@@ -256,7 +237,7 @@ static void change_submit(struct remoting_op *op, const struct view_user *user,
 {
     if (!remoting_op_may_change(op))
         return;
-    struct change *change = (struct change *)remoting_op_alloc(op, sizeof(*change));
+    struct change *change = (struct change *)request_alloc(&op->base, sizeof(*change));
     if (change == NULL)
         return;
     change->op = op;
@@ -269,18 +250,19 @@ static void change_submit(struct remoting_op *op, const struct view_user *user,
         .row = *row };
     change->call.deadline_ns = op->base.until_ns;
     change->call.done = change_on_answer;
+    request_hold(&op->base);
     meta_client_call(op->base.broker->meta, &change->call);
 }
 
-static void topic_run(struct remoting_op *op)
+void remoting_admin_topic(struct remoting_op *op)
 {
-    const struct view_user *user = admin_of(op, topic_run);
+    const struct view_user *user = admin_of(op, remoting_admin_topic);
     struct meta_row row = { .table = META_TABLE_TOPIC };
     char why[REMOTING_WHY_BYTES];
 
     if (user == NULL)
         return;
-    if (!remoting_wish_topic(&op->request, &row.topic, why)) {
+    if (!remoting_wish_topic(&op->frame, &row.topic, why)) {
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);
         return;
     }
@@ -288,39 +270,19 @@ static void topic_run(struct remoting_op *op)
     change_submit(op, user, META_TOPIC_ENSURE, &row, 0);
 }
 
-static void group_run(struct remoting_op *op)
+void remoting_admin_group(struct remoting_op *op)
 {
-    const struct view_user *user = admin_of(op, group_run);
+    const struct view_user *user = admin_of(op, remoting_admin_group);
     struct meta_row row = { .table = META_TABLE_GROUP };
     uint64_t named;
     char why[REMOTING_WHY_BYTES];
 
     if (user == NULL)
         return;
-    if (!remoting_wish_group(&op->request, &op->base.arena, &row.group, &named, why)) {
+    if (!remoting_wish_group(&op->frame, &op->base.arena, &row.group, &named, why)) {
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);
         return;
     }
     row.group.instance = user->instance;
     change_submit(op, user, META_GROUP_ENSURE, &row, named);
-}
-
-remoting_op_next remoting_admin_call(int32_t code)
-{
-    switch (code) {
-    case 17:
-        return topic_run;
-    case 105:
-        return route_run;
-    case 106:
-        return cluster_run;
-    case 200:
-        return group_run;
-    case 202:
-        return stats_run;
-    case 351:
-        return config_run;
-    default:
-        return NULL;
-    }
 }

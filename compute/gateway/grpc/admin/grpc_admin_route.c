@@ -1,8 +1,7 @@
-/* See remoting_route.h. */
-#include "compute/gateway/remoting_route.h"
+/* See grpc_admin_route.h. */
+#include "compute/gateway/grpc/admin/grpc_admin_route.h"
 
 #include "base/text.h"
-#include "compute/broker/validate.h"
 #include "compute/membership.h"
 #include "net/json.h"
 
@@ -27,7 +26,7 @@ static struct json_value *broker_json(const char *name, const char *address)
     json_put_text(addresses, "0", address); /* 0 is the master */
     json_put(broker, "brokerAddrs", addresses);
     json_put_text(broker, "brokerName", name);
-    json_put_text(broker, "cluster", REMOTING_CLUSTER);
+    json_put_text(broker, "cluster", "DefaultCluster");
     return broker;
 }
 
@@ -44,27 +43,15 @@ static struct json_value *queues_json(uint8_t permission, uint32_t count)
     return queues;
 }
 
-/* Go splits the text by hand, and wants no spaces in it. */
-static char *finish(struct broker *broker, struct json_value *object)
-{
-    char *text = json_print(broker->env->mem, object, JSON_STYLE_WIRE);
-
-    json_release(object);
-    return text;
-}
-
-char *remoting_route_topic(
+char *grpc_admin_route(
     struct broker *broker, const struct view_instance *instance, const struct view_topic *topic)
 {
-    const struct view_topic everywhere = { .permission = META_PERM_READ_WRITE,
-        .queue_count = instance->shard_count };
     struct json_value *route = json_make_object();
     struct json_value *brokers = json_make_array(), *queues = json_make_array();
     const char *address = route_address(broker);
     uint32_t shard_count = instance->shard_count;
     char name[BROKER_NAME_BYTES];
 
-    topic = topic == NULL ? &everywhere : topic;
     for (uint32_t i = 0; i < topic->queue_count && i < shard_count; i++) {
         uint32_t count = (topic->queue_count - i + shard_count - 1) / shard_count;
         struct json_value *of_broker = queues_json(topic->permission, count);
@@ -78,34 +65,7 @@ char *remoting_route_topic(
     json_put(route, "brokerDatas", brokers);
     json_put(route, "filterServerTable", json_make_object());
     json_put(route, "queueDatas", queues);
-    return finish(broker, route);
-}
-
-char *remoting_route_cluster(struct broker *broker, const struct view_instance *instance)
-{
-    struct json_value *info = json_make_object(), *brokers = json_make_object();
-    struct json_value *clusters = json_make_object(), *names = json_make_array();
-    const char *address = route_address(broker);
-    char name[BROKER_NAME_BYTES];
-
-    for (uint32_t i = 0; i < instance->shard_count; i++) {
-        (void)text_format(name, sizeof(name), "%s-s%u", instance->name, i);
-        json_put(brokers, name, broker_json(name, address));
-        json_append_bytes(names, bytes_from_text(name));
-    }
-    json_put(clusters, REMOTING_CLUSTER, names);
-    json_put(info, "brokerAddrTable", brokers);
-    json_put(info, "clusterAddrTable", clusters);
-    return finish(broker, info);
-}
-
-char *remoting_route_config(struct broker *broker, const struct view_topic *topic)
-{
-    struct json_value *config = queues_json(topic->permission, topic->queue_count);
-    struct json_value *attributes = json_make_object();
-
-    json_put_text(attributes, "message.type", validate_type_name(topic->type));
-    json_put(config, "attributes", attributes);
-    json_put_text(config, "topicName", topic->name);
-    return finish(broker, config);
+    char *text = json_print(broker->env->mem, route, JSON_STYLE_WIRE);
+    json_release(route);
+    return text;
 }

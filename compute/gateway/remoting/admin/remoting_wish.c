@@ -1,6 +1,6 @@
 /* See remoting_wish.h. A wish that would change what happens to messages, and cannot be met, is
  * refused: none is dropped in silence. */
-#include "compute/gateway/remoting/remoting_wish.h"
+#include "compute/gateway/remoting/admin/remoting_wish.h"
 
 #include "base/text.h"
 #include "net/json.h"
@@ -75,12 +75,12 @@ static bool attributes_take(struct bytes rest, struct meta_topic *topic, char *w
     return true;
 }
 
-static bool number_of(const struct remoting_request *request, const char *key, uint64_t *out)
+static bool number_of(const struct remoting_frame *request, const char *key, uint64_t *out)
 {
     return text_parse_u64(remoting_frame_field(request, key), out) == STATUS_OK;
 }
 
-bool remoting_wish_topic(const struct remoting_request *request, struct meta_topic *out, char *why)
+bool remoting_wish_topic(const struct remoting_frame *request, struct meta_topic *out, char *why)
 {
     struct meta_topic topic = { .name = remoting_frame_field(request, "topic") };
     uint64_t read_count, write_count, perm;
@@ -196,7 +196,7 @@ static bool group_take(
     return retry_take(json_get(config, "groupRetryPolicy"), group, why);
 }
 
-bool remoting_wish_group(const struct remoting_request *request, struct arena *arena,
+bool remoting_wish_group(const struct remoting_frame *request, struct arena *arena,
     struct meta_group *out, uint64_t *named, char *why)
 {
     struct group_attributes attributes = { .why = why };

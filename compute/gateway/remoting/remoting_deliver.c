@@ -1,0 +1,171 @@
+/* See remoting_deliver.h. This file also serves 33, which looks up a message by its id. */
+#include "compute/gateway/remoting/remoting_deliver.h"
+
+#include "compute/broker/consume/queue.h"
+#include "compute/quota/metering.h"
+
+/* ---- answering with messages ----------------------------------------------------------------- */
+
+struct remoting_delivery remoting_deliver_from(
+    struct remoting *remoting, const struct view_topic *topic)
+{
+    return (struct remoting_delivery){ .topic_name = bytes_from_text(topic->name),
+        .number = topic->number,
+        .store_host = remoting_store_host(remoting),
+        .region = BYTES_LITERAL(REMOTING_REGION) };
+}
+
+void remoting_deliver_add(struct remoting *remoting, struct remoting_body *body,
+    const struct remoting_delivery *delivery, const struct record_message *messages, uint32_t count)
+{
+    size_t more_bytes = 0;
+
+    if (count == 0)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        more_bytes += remoting_message_bytes(delivery, &messages[i]);
+    body->base =
+        (uint8_t *)mem_realloc(remoting->env->mem, body->base, body->size_bytes + more_bytes);
+    struct writer out = writer_make(body->base + body->size_bytes, more_bytes);
+    for (uint32_t i = 0; i < count; i++)
+        body->has_gzip |= remoting_message_encode(&out, delivery, &messages[i]);
+    ASSERT(!out.failed);
+    body->size_bytes += out.used_bytes;
+}
+
+void remoting_deliver(
+    struct remoting_op *op, struct remoting_out *answer, struct remoting_body *body)
+{
+    struct mem *mem = op->remoting->env->mem;
+    uint8_t *base = body->base;
+
+    answer->body = bytes_make(base, body->size_bytes);
+    remoting_op_answer(op, answer);
+    mem_free(mem, base);
+}
+
+/* ---- finding a message by its physical offset ------------------------------------------------ */
+
+struct lookup {
+    struct remoting_place place;
+    struct bytes topic_name;
+    bool is_billed, is_widened;
+    remoting_found next;
+    struct queue_op queue;
+};
+
+static void lookup_read(struct remoting_op *op, struct lookup *lookup);
+
+static void refuse_missing(struct remoting_op *op)
+{
+    remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
+        "no message is stored at this physical offset: it has expired, it is still delayed, or "
+        "this instance did not issue the offset");
+}
+
+static void on_read(struct request *request)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    struct lookup *lookup = CONTAINER_OF(request->state, struct lookup, queue);
+    const struct shard_pull *pull = &lookup->queue.pull;
+    const struct view_topic *topic = cluster_view_topic_by_id(request->broker->view, pull->topic);
+    uint64_t offset = remoting_place_widen(lookup->place.offset, pull->max_offset);
+
+    if (!lookup->is_widened && offset != lookup->place.offset) {
+        lookup->is_widened = true;
+        lookup->place.offset = offset;
+        lookup_read(op, lookup);
+        return;
+    }
+    if (topic == NULL || lookup->queue.status != STATUS_OK ||
+        pull->messages[0].offset != lookup->place.offset) {
+        refuse_missing(op);
+        return;
+    }
+    if (lookup->is_billed)
+        metering_received(
+            request->broker->metering, topic->id, (struct group_id){ 0 }, pull->messages, 1);
+    lookup->next(op, topic, &pull->messages[0]);
+}
+
+static void on_cancel(struct remoting_op *op)
+{
+    queue_cancel(&op->base);
+}
+
+/* Each read has a lookup of its own, because the shard's answer to the one before is in use. */
+static void lookup_read(struct remoting_op *op, struct lookup *from)
+{
+    const struct queue_name name = {
+        .topic = from->topic_name, .id = (int32_t)from->place.queue, .is_classic = true
+    };
+    struct lookup *lookup = (struct lookup *)request_alloc(&op->base, sizeof(*lookup));
+
+    if (lookup == NULL)
+        return;
+    memcpy(lookup, from, offsetof(struct lookup, queue));
+    queue_init(&lookup->queue, &op->base, &name, on_read);
+    lookup->queue.offset = (int64_t)lookup->place.offset;
+    lookup->queue.message_max = 1;
+    lookup->queue.bytes_max = BODY_BYTES_MAX;
+    lookup->queue.mode = lookup->is_billed ? SHARD_PULL_PLAIN : SHARD_PULL_LOOKUP;
+    lookup->queue.poll_until_ns = op->base.begun_ns;
+    op->cancel = on_cancel;
+    queue_pull(&lookup->queue);
+}
+
+/* A half message is not found, because it is not visible. */
+static const struct view_topic *topic_at(struct request *request, struct remoting_place place)
+{
+    struct cluster_view *view = request->broker->view;
+
+    if (place.number == 0 || place.kind == REMOTING_PLACE_HALF)
+        return NULL;
+    if (place.kind == REMOTING_PLACE_TOPIC)
+        return cluster_view_topic_by_number(view, request->grant.instance, place.number);
+    const struct view_group *group =
+        cluster_view_group_by_number(view, request->grant.instance, place.number);
+    if (group == NULL)
+        return NULL;
+    return cluster_view_topic_by_id(
+        view, place.kind == REMOTING_PLACE_RETRY ? topic_retry(group->id) : topic_dead(group->id));
+}
+
+void remoting_deliver_find(
+    struct remoting_op *op, int64_t physical, unsigned actions, bool is_billed, remoting_found next)
+{
+    struct lookup lookup = { .is_billed = is_billed, .next = next };
+    const struct view_topic *topic = NULL;
+
+    if (remoting_place_decode(physical, &lookup.place))
+        topic = topic_at(&op->base, lookup.place);
+    if (topic == NULL || lookup.place.queue >= topic->queue_count) {
+        refuse_missing(op);
+        return;
+    }
+    lookup.topic_name = arena_copy(&op->base.arena, bytes_from_text(topic->name));
+    if (lookup.topic_name.base == NULL)
+        request_fail(&op->base, STATUS_OVERLOAD, ANSWER_RECEIVE);
+    else if (request_may(&op->base, actions, ACCESS_TOPIC, lookup.topic_name))
+        lookup_read(op, &lookup);
+}
+
+/* ---- 33 -------------------------------------------------------------------------------------- */
+
+static void on_found(
+    struct remoting_op *op, const struct view_topic *topic, const struct record_message *message)
+{
+    const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    struct remoting_body body = { 0 };
+    struct remoting_out answer;
+
+    remoting_out_init(&answer, REMOTING_SUCCESS);
+    remoting_deliver_add(op->remoting, &body, &delivery, message, 1);
+    remoting_deliver(op, &answer, &body);
+}
+
+void remoting_deliver_by_id(struct remoting_op *op)
+{
+    remoting_deliver_find(op, remoting_frame_number(&op->frame, "offset", -1),
+        ACCESS_SUB | ACCESS_GET, true, on_found);
+}

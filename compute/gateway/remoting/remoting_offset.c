@@ -1,0 +1,198 @@
+/* The offsets of classic consumers: where a group starts (14), its commits (15), and the bounds of a
+ * queue (29 to 32). A group has one position in a queue, whichever protocol it uses. */
+#include "compute/broker/consume/queue.h"
+#include "compute/broker/validate.h"
+#include "compute/gateway/remoting/remoting_client.h"
+
+#define ANY_USE (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
+
+static void on_cancel(struct remoting_op *op)
+{
+    queue_cancel(&op->base);
+}
+
+/* The user needs one of `actions` on the topic. */
+static struct queue_op *begin(struct remoting_op *op, unsigned actions, request_next done)
+{
+    struct queue_name name = { .topic = remoting_op_field(op, "topic"), .is_classic = true };
+    int64_t id;
+
+    if (!remoting_op_number(op, "queueId", 0, INT32_MAX, &id))
+        return NULL;
+    name.id = (int32_t)id;
+    struct queue_op *queue = queue_create(&op->base, &name, done);
+    if (queue == NULL || !request_may(&op->base, actions, ACCESS_TOPIC, name.topic))
+        return NULL;
+    op->cancel = on_cancel;
+    return queue;
+}
+
+static bool check_group(struct remoting_op *op, unsigned actions)
+{
+    struct bytes name = remoting_op_field(op, "consumerGroup");
+    struct refusal refusal;
+
+    if (validate_group(name, &refusal))
+        return request_may(&op->base, actions, ACCESS_GROUP, name);
+    request_refuse(&op->base, &refusal);
+    return false;
+}
+
+static const struct shard_query *query_of(const struct remoting_op *op)
+{
+    return &((const struct queue_op *)op->base.state)->query;
+}
+
+static void answer_number(struct remoting_op *op, const char *key, int64_t number)
+{
+    struct remoting_out answer;
+
+    remoting_out_init(&answer, REMOTING_SUCCESS);
+    remoting_out_put_number(&answer, key, number);
+    remoting_op_answer(op, &answer);
+}
+
+static void answer_offset(struct request *request)
+{
+    struct remoting_op *op = remoting_op_of(request);
+
+    answer_number(op, "offset", (int64_t)query_of(op)->offset);
+}
+
+/* ---- 29 to 32: a queue ----------------------------------------------------------------------- */
+
+static void query(
+    struct remoting_op *op, enum shard_offset_kind kind, uint64_t time_ms, request_next done)
+{
+    struct queue_op *queue = begin(op, ANY_USE, done);
+
+    if (queue == NULL)
+        return;
+    queue->offset_kind = kind;
+    queue->time_ms = time_ms;
+    queue_query_offset(queue);
+}
+
+void remoting_offset_by_time(struct remoting_op *op)
+{
+    struct bytes boundary = remoting_op_field(op, "boundaryType");
+    bool is_upper = boundary.size_bytes > 0 && (boundary.base[0] | 0x20) == 'u';
+    int64_t time_ms;
+
+    if (remoting_op_number(op, "timestamp", INT64_MIN, INT64_MAX, &time_ms))
+        query(op, is_upper ? SHARD_OFFSET_TIME_UPPER : SHARD_OFFSET_TIME,
+            time_ms < 0 ? 0 : (uint64_t)time_ms, answer_offset);
+}
+
+void remoting_offset_max(struct remoting_op *op)
+{
+    query(op, SHARD_OFFSET_MAX, 0, answer_offset);
+}
+
+void remoting_offset_min(struct remoting_op *op)
+{
+    query(op, SHARD_OFFSET_MIN, 0, answer_offset);
+}
+
+static void answer_first_time(struct request *request)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    uint64_t time_ms = query_of(op)->offset;
+
+    answer_number(op, "timestamp", time_ms == 0 ? -1 : (int64_t)time_ms);
+}
+
+void remoting_offset_first_time(struct remoting_op *op)
+{
+    query(op, SHARD_OFFSET_FIRST_TIME, 0, answer_first_time);
+}
+
+/* ---- 14: where a group starts ---------------------------------------------------------------- */
+
+/* After this answer the client applies its own rule: it asks for the end, or for a time. */
+static void answer_no_offset(struct remoting_op *op)
+{
+    remoting_op_refuse(op, REMOTING_QUERY_NOT_FOUND, "the group has no offset in this queue");
+}
+
+/* A group that starts at the end still reads a young queue from its beginning, as with Apache.
+ * Programs that send first and then start their consumer depend on that. */
+static void answer_by_rule(struct remoting_op *op, const struct remoting_consumer *consumer)
+{
+    enum remoting_start start = consumer == NULL ? REMOTING_START_LAST : consumer->start;
+
+    if (start == REMOTING_START_FIRST ||
+        (start == REMOTING_START_LAST && query_of(op)->start == SHARD_START_YOUNG))
+        answer_offset(&op->base);
+    else
+        answer_no_offset(op);
+}
+
+static void on_start(struct request *request)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    const struct shard_query *found = query_of(op);
+    struct bytes topic = remoting_op_field(op, "topic");
+    struct bytes wants_zero = remoting_op_field(op, "setZeroIfNotFound");
+    struct remoting_consumer consumer;
+
+    op->cancel = NULL;
+    if (found->start == SHARD_START_GROUP)
+        answer_offset(request);
+    else if (wants_zero.size_bytes > 0 && !remoting_parse_bool(wants_zero))
+        answer_no_offset(op);
+    else if (topic_is_retry(found->topic)) /* no rule may skip a group's own retries */
+        answer_offset(request);
+    else if (found->group.value == 0)
+        answer_by_rule(op, NULL);
+    else if (op->peer != NULL && remoting_client_consumer(op->peer, found->group, topic, &consumer))
+        answer_by_rule(op, &consumer);
+    else
+        remoting_client_ask_group(op, found->group, topic, answer_by_rule);
+}
+
+/* A query creates no group. But a group that this node does not know yet may have an offset. */
+static void find_start(struct remoting_op *op)
+{
+    struct queue_op *queue = (struct queue_op *)op->base.state;
+    const struct view_group *group = cluster_view_group(
+        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
+
+    if (group == NULL && !op->base.is_confirmed) {
+        remoting_op_confirm(op, find_start);
+        return;
+    }
+    if (group != NULL)
+        queue->group = group->id;
+    queue->offset_kind = SHARD_OFFSET_START;
+    queue_query_offset(queue);
+}
+
+void remoting_offset_start(struct remoting_op *op)
+{
+    if (check_group(op, ACCESS_SUB | ACCESS_GET) &&
+        begin(op, ACCESS_SUB | ACCESS_GET, on_start) != NULL)
+        find_start(op);
+}
+
+/* ---- 15: a commit ---------------------------------------------------------------------------- */
+
+static void on_committed(struct request *request)
+{
+    remoting_op_answer_body(remoting_op_of(request), BYTES_NONE);
+}
+
+void remoting_offset_commit(struct remoting_op *op)
+{
+    int64_t offset;
+
+    if (!check_group(op, ACCESS_SUB) ||
+        !remoting_op_number(op, "commitOffset", 0, INT64_MAX, &offset))
+        return;
+    struct queue_op *queue = begin(op, ACCESS_SUB, on_committed);
+    if (queue == NULL)
+        return;
+    queue->offset = offset;
+    queue->has_commit = true;
+    queue_update_offset(queue, remoting_op_field(op, "consumerGroup"));
+}

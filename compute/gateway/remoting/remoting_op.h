@@ -1,0 +1,119 @@
+/* One request of a classic client. remoting_calls.def names the function that serves each code.
+ *
+ *   decode -> authenticate -> admit -> the call's function -> answer -> release
+ *
+ * A function answers exactly once, at once or from a callback, and does not touch the op after
+ * that. Before it waits for a callback, it holds the request (request.h). If request_resume() then
+ * returns false, the gateway has already answered, because the call's time was over.
+ *
+ * A closed connection abandons nothing: clients close right behind their one-way requests. The
+ * answer to such a request, and to a one-way request, is dropped. */
+#pragma once
+
+#include "compute/broker/request.h"
+#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "compute/gateway/remoting/core/remoting_message.h"
+#include "compute/gateway/remoting/remoting_peer.h"
+
+/* For "%.*s", with a name that a client sent. */
+#define REMOTING_TEXT(slice)                                                                       \
+    (int)u64_min((slice).size_bytes, NAME_BYTES_MAX),                                              \
+        (slice).size_bytes == 0 ? "" : (const char *)(slice).base
+
+struct json_value;
+struct remoting_op;
+typedef void (*remoting_op_next)(struct remoting_op *op);
+
+/* Flags of a call. */
+#define REMOTING_CALL_SEND  1u /* its refusals use the codes of a send */
+#define REMOTING_CALL_BASIC 2u /* it works below format 14 too */
+#define REMOTING_CALL_GROUP 4u /* it creates a missing group */
+#define REMOTING_CALL_OPEN  8u /* it also runs without credentials, as `is_stranger` */
+
+struct remoting_call {
+    remoting_op_next run;
+    uint32_t timeout_ms; /* shorter than the client's, which would close its connection */
+    uint32_t flags;
+};
+
+struct remoting_op {
+    struct request base; /* `until_ns` is a little before the call's timeout */
+    struct remoting_frame frame;
+    struct remoting *remoting;
+    struct remoting_peer *peer; /* NULL: the connection is gone */
+    bool is_stranger;           /* it has no grant, and `context` is a text that says why */
+
+    /* The call's function may set these. `hurry` ends a wait for messages, because the connection
+     * has closed, the node stops, or the client's subscription has changed. It may be called more
+     * than once, and may answer. `cancel` is called when the op has been abandoned. */
+    remoting_op_next hurry, cancel;
+    void *context;
+    enum remoting_code refusal_code; /* for the broker's next refusal; SUCCESS: the usual one */
+
+    /* private */
+    const struct remoting_call *call;
+    struct remoting_peer *origin; /* stays when the connection is gone */
+    remoting_op_next on_confirmed;
+    size_t busy_bytes, counted_bytes; /* its shares of the peer's and the gateway's memory */
+    struct env_timer timer;
+    struct remoting_op *prev, *next;
+};
+
+#define CALL(code, function, timeout_ms, flags) void remoting_##function(struct remoting_op *op);
+#include "compute/gateway/remoting/remoting_calls.def"
+#undef CALL
+
+static inline struct remoting_op *remoting_op_of(struct request *request)
+{
+    return CONTAINER_OF(request, struct remoting_op, base);
+}
+
+static inline struct bytes remoting_op_field(const struct remoting_op *op, const char *key)
+{
+    return remoting_frame_field(&op->frame, key);
+}
+
+/* ---- answering ------------------------------------------------------------------------------- */
+
+/* The answer is copied. */
+void remoting_op_answer(struct remoting_op *op, const struct remoting_out *answer);
+/* Answers with success and this body, which may be empty. */
+void remoting_op_answer_body(struct remoting_op *op, struct bytes body);
+/* The same with JSON. It releases `json`. */
+void remoting_op_answer_json(struct remoting_op *op, struct json_value *json);
+/* Always returns false, so that a check can end with `return remoting_op_refuse(...)`. */
+bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const char *format, ...)
+    PRINTF_LIKE(3, 4);
+/* Gives up a held op without an answer, and calls its `cancel`.
+ * Precondition: the connection is gone. */
+void remoting_op_abandon(struct remoting_op *op);
+
+/* ---- helpers ------------------------------------------------------------------------------------
+ * As in request.h, a function that returns false or NULL has refused the op already. */
+
+/* Reads a field that must be present, and must be a number from `min` to `max`. */
+MUST_USE bool remoting_op_number(
+    struct remoting_op *op, const char *key, int64_t min, int64_t max, int64_t *out);
+/* Parses the body as JSON. The caller releases the result. */
+MUST_USE struct json_value *remoting_op_json(struct remoting_op *op);
+MUST_USE const struct view_instance *remoting_op_instance(struct remoting_op *op);
+/* Runs `next` when the view has everything that the leader has now. */
+void remoting_op_confirm(struct remoting_op *op, remoting_op_next next);
+/* Counts memory that the op is about to use, such as a large answer, against its instance. */
+MUST_USE bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes);
+/* Counts a metadata command against the instance's rate of changes. */
+MUST_USE bool remoting_op_may_change(struct remoting_op *op);
+/* Parses a subscription. The filter lives as long as the op, and so must `expression`. */
+MUST_USE bool remoting_op_filter(
+    struct remoting_op *op, bool is_sql, struct bytes expression, struct filter *out);
+
+/* ---- for remoting_peer.c --------------------------------------------------------------------- */
+
+/* Why the body of a frame was not read. */
+enum remoting_cut { REMOTING_WHOLE, REMOTING_CUT_TOO_LARGE, REMOTING_CUT_NO_MEMORY };
+
+/* Handles one frame, which is copied. Returns false if it is malformed. */
+MUST_USE bool remoting_op_begin(
+    struct remoting_peer *peer, struct bytes frame, enum remoting_cut cut);
+/* Calls the `hurry` of each op of the connection. */
+void remoting_op_hurry_all(struct remoting_peer *peer);

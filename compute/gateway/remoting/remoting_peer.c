@@ -1,0 +1,503 @@
+/* A classic connection (remoting_peer.h).
+ *
+ * Reading pauses while answers wait for the client, and while the connection's requests hold much
+ * memory. A producer that is too fast is therefore slowed down by TCP, and its one-way sends are not
+ * refused. Parked pulls do not count, so they never keep a heartbeat from being read.
+ *
+ * The struct outlives its connection until its last op has ended. */
+#include "base/list.h"
+#include "base/text.h"
+#include "compute/gateway/remoting/remoting_client.h"
+#include "compute/quota/metering.h"
+#include "net/address.h"
+
+#define NS_PER_MS         UINT64_C(1000000)
+#define PIECE_BYTES       (256u << 10) /* that are given to the connection's buffer at once */
+#define INPUT_BYTES_FIRST 4096u
+#define SMALL_FRAME_BYTES (16u << 10) /* such a frame is read even if memory is short */
+#define SMALL_HEAD_BYTES  2048u
+#define LINGER_MS         1000u
+#define IDLE_TO_DROP_MS   1000u
+
+/* A frame, or its rest, that waits for space in the connection's buffer. Its bytes follow. */
+struct remoting_output {
+    size_t size_bytes, written_bytes;
+    struct remoting_output *prev, *next;
+};
+
+static void peer_step(struct remoting_peer *peer);
+
+static bool is_stranger(const struct remoting_peer *peer)
+{
+    return peer->grant.instance.value == 0;
+}
+
+/* ---- time ------------------------------------------------------------------------------------ */
+
+static bool may_read(const struct remoting_peer *peer)
+{
+    return !peer->is_ending && !peer->is_closing && peer->output == NULL &&
+           peer->busy_bytes < REMOTING_BUSY_BYTES && (!is_stranger(peer) || peer->op_count == 0);
+}
+
+static uint64_t deadline_ns(const struct remoting_peer *peer)
+{
+    bool is_hurried = is_stranger(peer) && peer->op_count == 0;
+
+    if (peer->output != NULL)
+        return peer->wrote_ns + REMOTING_TRANSFER_MS * NS_PER_MS;
+    if (peer->frame_ns != 0 && may_read(peer))
+        return peer->frame_ns +
+               (is_hurried ? REMOTING_STRANGER_MS : REMOTING_TRANSFER_MS) * NS_PER_MS;
+    return peer->active_ns + (is_hurried ? REMOTING_STRANGER_MS : REMOTING_IDLE_MS) * NS_PER_MS;
+}
+
+static void peer_close(struct remoting_peer *peer, uint64_t linger_ms)
+{
+    if (peer->is_closing)
+        return;
+    peer->is_closing = true;
+    env_timer_stop(peer->remoting->env, &peer->timer);
+    conn_close(peer->conn, linger_ms);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct remoting_peer *peer = CONTAINER_OF(timer, struct remoting_peer, timer);
+
+    peer->timer_ns = 0;
+    if (env_now_ns(peer->remoting->env) >= deadline_ns(peer))
+        peer_close(peer, 0);
+    else
+        peer_step(peer);
+}
+
+/* Most events only move the deadline further away. The timer then stays, and looks again. */
+static void wake_by(struct remoting_peer *peer, uint64_t at_ns)
+{
+    if (peer->is_closing || (peer->timer_ns != 0 && peer->timer_ns <= at_ns))
+        return;
+    peer->timer_ns = u64_max(at_ns, 1);
+    env_timer_start(peer->remoting->env, &peer->timer, peer->timer_ns, on_timer);
+}
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+static void output_free_first(struct remoting_peer *peer)
+{
+    struct remoting_output *first = peer->output;
+
+    peer->output_bytes -= first->size_bytes;
+    peer->remoting->output_bytes -= first->size_bytes;
+    DL_DELETE(peer->output, first);
+    mem_free(peer->remoting->env->mem, first);
+}
+
+static void output_flush(struct remoting_peer *peer)
+{
+    while (peer->output != NULL && conn_is_writable(peer->conn)) {
+        struct remoting_output *first = peer->output;
+        size_t size_bytes = (size_t)u64_min(first->size_bytes - first->written_bytes, PIECE_BYTES);
+
+        conn_write(
+            peer->conn, bytes_make((uint8_t *)(first + 1) + first->written_bytes, size_bytes));
+        peer->wrote_ns = env_turn_ns(peer->remoting->env);
+        first->written_bytes += size_bytes;
+        if (first->written_bytes == first->size_bytes)
+            output_free_first(peer);
+    }
+}
+
+static void output_add(struct remoting_peer *peer, struct bytes head, struct bytes body)
+{
+    size_t size_bytes = head.size_bytes + body.size_bytes;
+    struct remoting_output *output = (struct remoting_output *)mem_realloc(
+        peer->remoting->env->mem, NULL, sizeof(*output) + size_bytes);
+    struct writer copy = writer_make(output + 1, size_bytes);
+
+    *output = (struct remoting_output){ .size_bytes = size_bytes };
+    writer_bytes(&copy, head);
+    writer_bytes(&copy, body);
+    if (peer->output == NULL)
+        peer->wrote_ns = env_turn_ns(peer->remoting->env);
+    DL_APPEND(peer->output, output);
+    peer->output_bytes += size_bytes;
+    peer->remoting->output_bytes += size_bytes;
+    output_flush(peer);
+    wake_by(peer, deadline_ns(peer));
+}
+
+void remoting_peer_write(struct remoting_peer *peer, const struct remoting_out *frame,
+    int32_t opaque, uint32_t flags, bool is_binary)
+{
+    struct remoting *remoting = peer->remoting;
+    size_t bound_bytes = remoting_frame_head_bytes(frame);
+    uint8_t small[SMALL_HEAD_BYTES];
+
+    if (peer->is_closing)
+        return;
+    struct writer head = writer_make(
+        bound_bytes <= sizeof(small) ? small : mem_realloc(remoting->env->mem, NULL, bound_bytes),
+        bound_bytes);
+    remoting_frame_encode_head(&head, frame, opaque, flags, is_binary);
+    ASSERT(!head.failed);
+    size_t size_bytes = head.used_bytes + frame->body.size_bytes;
+    if (peer->output == NULL && size_bytes <= 2 * PIECE_BYTES && conn_is_writable(peer->conn)) {
+        conn_write(peer->conn, writer_slice(&head));
+        if (frame->body.size_bytes > 0)
+            conn_write(peer->conn, frame->body);
+    } else {
+        output_add(peer, writer_slice(&head), frame->body);
+    }
+    if (head.base != small)
+        mem_free(remoting->env->mem, head.base);
+    if (peer->is_billed)
+        metering_outbound(remoting->broker->metering, peer->grant.instance, size_bytes);
+}
+
+/* When the node's memory for answers is used up, only clients that read at once get messages. */
+bool remoting_peer_is_congested(const struct remoting_peer *peer)
+{
+    const struct remoting *remoting = peer->remoting;
+
+    return peer->is_closing || peer->output_bytes > REMOTING_UNREAD_BYTES ||
+           (remoting->output_bytes > remoting->broker->config->request_bytes &&
+               (peer->output != NULL || !conn_is_writable(peer->conn)));
+}
+
+/* ---- requests to the client ------------------------------------------------------------------ */
+
+bool remoting_peer_tell(struct remoting_peer *peer, const struct remoting_out *request)
+{
+    if (peer->is_ending || remoting_peer_is_congested(peer))
+        return false;
+    peer->opaque = (int32_t)((uint32_t)peer->opaque + 1);
+    remoting_peer_write(peer, request, peer->opaque, REMOTING_FLAG_ONEWAY, peer->is_binary);
+    return true;
+}
+
+static void call_on_timer(struct env_timer *timer)
+{
+    struct remoting_peer_call *call = CONTAINER_OF(timer, struct remoting_peer_call, timer);
+
+    if (call->peer != NULL)
+        DL_DELETE(call->peer->calls, call);
+    call->done(call, NULL);
+}
+
+void remoting_peer_call(
+    struct remoting_peer *peer, const struct remoting_out *request, struct remoting_peer_call *call)
+{
+    struct env *env = peer->remoting->env;
+
+    call->peer = NULL;
+    call->timer = (struct env_timer){ 0 };
+    if (peer->is_ending || remoting_peer_is_congested(peer)) {
+        env_timer_after_ms(env, &call->timer, 0, call_on_timer);
+        return;
+    }
+    call->peer = peer;
+    call->opaque = peer->opaque = (int32_t)((uint32_t)peer->opaque + 1);
+    DL_APPEND(peer->calls, call);
+    env_timer_start(env, &call->timer, call->until_ns, call_on_timer);
+    remoting_peer_write(peer, request, call->opaque, 0, peer->is_binary);
+}
+
+void remoting_peer_on_response(struct remoting_peer *peer, const struct remoting_frame *response)
+{
+    struct remoting_peer_call *call;
+
+    DL_SEARCH_SCALAR(peer->calls, call, opaque, response->opaque);
+    if (call == NULL) /* it has timed out */
+        return;
+    DL_DELETE(peer->calls, call);
+    env_timer_stop(peer->remoting->env, &call->timer);
+    call->done(call, response);
+}
+
+static void calls_fail(struct remoting_peer *peer)
+{
+    while (peer->calls != NULL) {
+        struct remoting_peer_call *call = peer->calls;
+
+        DL_DELETE(peer->calls, call);
+        call->peer = NULL;
+        env_timer_after_ms(peer->remoting->env, &call->timer, 0, call_on_timer);
+    }
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static void input_resize(struct remoting_peer *peer, size_t capacity)
+{
+    struct remoting *remoting = peer->remoting;
+
+    remoting->input_bytes = remoting->input_bytes - peer->input_capacity + capacity;
+    peer->input_capacity = capacity;
+    if (capacity > 0) {
+        peer->input = (uint8_t *)mem_realloc(remoting->env->mem, peer->input, capacity);
+        return;
+    }
+    mem_free(remoting->env->mem, peer->input);
+    peer->input = NULL;
+}
+
+/* The buffer grows with the bytes that arrive, never with the size that a frame claims. */
+static void input_add(struct remoting_peer *peer, struct bytes data)
+{
+    size_t needed_bytes = peer->input_bytes + data.size_bytes;
+
+    if (data.size_bytes == 0)
+        return;
+    if (needed_bytes > peer->input_capacity)
+        input_resize(peer, (size_t)u64_max(needed_bytes + needed_bytes / 2, INPUT_BYTES_FIRST));
+    memcpy(peer->input + peer->input_bytes, data.base, data.size_bytes);
+    peer->input_bytes = needed_bytes;
+}
+
+/* Incomplete frames may use a quarter of request-bytes, and strangers only half of that. */
+static bool is_memory_short(const struct remoting_peer *peer)
+{
+    const struct remoting *remoting = peer->remoting;
+    uint64_t limit_bytes = remoting->broker->config->request_bytes / (is_stranger(peer) ? 8 : 4);
+
+    return remoting->input_bytes - peer->input_capacity > limit_bytes;
+}
+
+/* Handles the first frame of `rest`, if enough of it is there. Returns the bytes that it has used. */
+static size_t read_frame(struct remoting_peer *peer, struct bytes rest)
+{
+    struct remoting_prefix prefix;
+    enum status status = remoting_frame_prefix(rest, &prefix);
+    enum remoting_cut cut = REMOTING_WHOLE;
+
+    if (status != STATUS_OK) {
+        peer->is_ending = status != STATUS_AGAIN;
+        return 0;
+    }
+    if (prefix.frame_bytes > REMOTING_REQUEST_BYTES_MAX)
+        cut = REMOTING_CUT_TOO_LARGE;
+    else if (prefix.frame_bytes > u64_max(rest.size_bytes, SMALL_FRAME_BYTES) &&
+             is_memory_short(peer))
+        cut = REMOTING_CUT_NO_MEMORY;
+    size_t used_bytes =
+        cut == REMOTING_WHOLE ? prefix.frame_bytes : REMOTING_PREFIX_BYTES + prefix.header_bytes;
+    if (used_bytes > rest.size_bytes) {
+        /* Not even the header fits, so the request cannot be answered. */
+        peer->is_ending =
+            cut != REMOTING_WHOLE && used_bytes > SMALL_FRAME_BYTES && is_memory_short(peer);
+        return 0;
+    }
+    peer->active_ns = env_turn_ns(peer->remoting->env);
+    peer->frame_ns = 0;
+    peer->skip_bytes = prefix.frame_bytes - used_bytes;
+    if (!remoting_op_begin(peer, bytes_make(rest.base, used_bytes), cut))
+        peer->is_ending = true;
+    return used_bytes;
+}
+
+/* Returns what is left. */
+static struct bytes read_frames(struct remoting_peer *peer, struct bytes rest)
+{
+    peer->is_reading = true;
+    while (rest.size_bytes > 0 && may_read(peer)) {
+        size_t used_bytes = (size_t)u64_min(peer->skip_bytes, rest.size_bytes);
+
+        peer->skip_bytes -= used_bytes;
+        if (used_bytes == 0)
+            used_bytes = read_frame(peer, rest);
+        if (used_bytes == 0)
+            break;
+        rest = bytes_after(rest, used_bytes);
+    }
+    peer->is_reading = false;
+    return rest;
+}
+
+static void read_input(struct remoting_peer *peer)
+{
+    struct bytes rest = read_frames(peer, bytes_make(peer->input, peer->input_bytes));
+
+    if (rest.size_bytes > 0 && rest.size_bytes < peer->input_bytes)
+        memmove(peer->input, rest.base, rest.size_bytes);
+    peer->input_bytes = rest.size_bytes;
+    if (rest.size_bytes == 0 || peer->input_capacity > 4 * rest.size_bytes + INPUT_BYTES_FIRST)
+        input_resize(peer, rest.size_bytes);
+}
+
+/* Pauses, resumes or closes the connection, as its state demands. */
+static void peer_settle(struct remoting_peer *peer)
+{
+    /* A node that stops does not wait for a client that reads slowly. */
+    if (peer->is_ending && peer->ops == NULL &&
+        (peer->output == NULL || peer->remoting->done != NULL))
+        peer_close(peer, LINGER_MS);
+    if (peer->is_closing)
+        return;
+    bool is_paused = !may_read(peer);
+    if (is_paused && !peer->is_paused)
+        conn_read_pause(peer->conn);
+    else if (!is_paused && peer->is_paused)
+        conn_read_resume(peer->conn);
+    peer->is_paused = is_paused;
+    if (is_paused || (peer->input_bytes == 0 && peer->skip_bytes == 0))
+        peer->frame_ns = 0;
+    else if (peer->frame_ns == 0)
+        peer->frame_ns = env_turn_ns(peer->remoting->env);
+    wake_by(peer, deadline_ns(peer));
+}
+
+static void peer_step(struct remoting_peer *peer)
+{
+    if (peer->input_bytes > 0)
+        read_input(peer);
+    peer_settle(peer);
+}
+
+static void on_data(UNUSED struct conn *conn, struct bytes data, void *context)
+{
+    struct remoting_peer *peer = (struct remoting_peer *)context;
+
+    if (peer->is_ending || peer->is_closing)
+        return;
+    if (peer->input_bytes == 0) { /* the usual case: whole frames need no copy here */
+        input_add(peer, read_frames(peer, data));
+        peer_settle(peer);
+        return;
+    }
+    input_add(peer, data);
+    peer_step(peer);
+}
+
+static void on_drain(UNUSED struct conn *conn, void *context)
+{
+    struct remoting_peer *peer = (struct remoting_peer *)context;
+
+    if (peer->is_closing)
+        return;
+    output_flush(peer);
+    if (peer->output == NULL)
+        wake_by(peer, 0);
+}
+
+/* ---- life cycle ------------------------------------------------------------------------------ */
+
+void remoting_peer_on_admitted(struct remoting_peer *peer)
+{
+    if (!peer->is_closing && cluster_view_instance_count(peer->remoting->broker->view) > 1)
+        conn_read_group(peer->conn, compute_read_group(peer->grant.instance, peer->is_producer));
+}
+
+/* An op may end deep inside a shard's callback, so further frames are read in the next turn. */
+void remoting_peer_on_op_end(struct remoting_peer *peer)
+{
+    struct remoting *remoting = peer->remoting;
+
+    if (peer->conn != NULL) {
+        if (!peer->is_reading && (peer->is_ending || (peer->is_paused && may_read(peer))))
+            wake_by(peer, 0);
+    } else if (peer->op_count == 0) {
+        tenant_end_connection(remoting->broker, &peer->tenant);
+        mem_free(remoting->env->mem, peer);
+    }
+    remoting_step_close(remoting);
+}
+
+static void on_close(UNUSED struct conn *conn, UNUSED enum status reason, void *context)
+{
+    struct remoting_peer *peer = (struct remoting_peer *)context;
+    struct remoting *remoting = peer->remoting;
+    bool is_by_client = !peer->is_closing && !peer->is_ending;
+    struct remoting_op *op;
+
+    peer->is_closing = true;
+    env_timer_stop(remoting->env, &peer->timer);
+    DL_DELETE(remoting->peers, peer);
+    DL_FOREACH(peer->ops, op)
+    {
+        op->peer = NULL;
+    }
+    remoting_op_hurry_all(peer);
+    calls_fail(peer);
+    remoting_client_on_close(peer, is_by_client);
+    input_resize(peer, 0);
+    while (peer->output != NULL)
+        output_free_first(peer);
+    peer->conn = NULL;
+    peer->closed(peer->context);
+    remoting_peer_on_op_end(peer);
+}
+
+void remoting_peer_end(struct remoting_peer *peer)
+{
+    peer->is_ending = true;
+    calls_fail(peer);
+    remoting_op_hurry_all(peer);
+    wake_by(peer, 0);
+}
+
+/* A consumer that has parked no pull at the moment still has its place in a group to lose. */
+bool remoting_peer_drop_idle(
+    struct remoting *remoting, const char *host, const struct tenant *tenant)
+{
+    uint64_t host_hash = checksum_xxh3(bytes_from_text(host));
+    struct remoting_peer *peer, *oldest = NULL;
+
+    DL_FOREACH(remoting->peers, peer)
+    {
+        if (!peer->is_closing && peer->op_count == 0 && peer->client == NULL &&
+            (host == NULL || host_hash == peer->host_hash) &&
+            (tenant == NULL || tenant == peer->tenant) &&
+            (oldest == NULL || peer->active_ns < oldest->active_ns))
+            oldest = peer;
+    }
+    if (oldest == NULL ||
+        env_now_ns(remoting->env) < oldest->active_ns + IDLE_TO_DROP_MS * NS_PER_MS)
+        return false;
+    tenant_end_connection(remoting->broker, &oldest->tenant);
+    peer_close(oldest, 0);
+    return true;
+}
+
+static const struct conn_handlers handlers = {
+    .on_data = on_data,
+    .on_drain = on_drain,
+    .on_close = on_close,
+};
+
+/* A listener on both IPv4 and IPv6 reports an IPv4 client with this prefix. */
+static void peer_set_address(struct remoting_peer *peer, struct env_address address)
+{
+    static const char mapped[] = "::ffff:";
+    const size_t mapped_bytes = sizeof(mapped) - 1;
+
+    if (strncmp(address.host, mapped, mapped_bytes) == 0 && strchr(address.host, '.') != NULL)
+        memmove(address.host, address.host + mapped_bytes, sizeof(address.host) - mapped_bytes);
+    address_format(&address, peer->address, sizeof(peer->address));
+    access_source_parse(address.host, &peer->source);
+    peer->host_hash = checksum_xxh3(bytes_from_text(address.host));
+    peer->is_loopback = address_is_loopback(address.host);
+    peer->is_billed = !metering_is_internal(peer->remoting->broker->metering, peer->address);
+}
+
+void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes received,
+    void (*closed)(void *context), void *context)
+{
+    struct remoting_peer *peer =
+        (struct remoting_peer *)mem_alloc(remoting->env->mem, sizeof(*peer));
+    struct env_address address;
+
+    ASSERT(remoting->done == NULL);
+    peer->remoting = remoting;
+    peer->id = env_random(remoting->env) | 1;
+    peer->conn = conn;
+    peer->is_secure = conn_is_secure(conn);
+    peer->closed = closed;
+    peer->context = context;
+    peer->active_ns = env_now_ns(remoting->env);
+    conn_peer_address(conn, &address);
+    peer_set_address(peer, address);
+    DL_APPEND(remoting->peers, peer);
+    conn_set_handlers(conn, &handlers, peer);
+    on_data(conn, received, peer);
+}

@@ -1,0 +1,125 @@
+/* The classic gateway of a node, and its connections. A connection belongs to the instance of its
+ * first authenticated request. Until then it is a stranger, which gets little time and memory. */
+#pragma once
+
+#include "compute/broker/tenant.h"
+#include "compute/compute_tenants.h"
+#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "compute/gateway/remoting/core/remoting_message.h"
+#include "compute/gateway/remoting/remoting.h"
+
+#define REMOTING_ADDRESS_BYTES 56 /* "[IPv6]:port" */
+
+struct remoting {
+    struct broker *broker; /* borrowed */
+    struct env *env;       /* borrowed */
+    struct remoting_peer *peers;
+    struct remoting_host store_host; /* see remoting_store_host() */
+
+    /* The state of the gateway's parts. Each is created and ended in remoting.c. */
+    struct remoting_clients *clients;
+    struct remoting_checks *checks;
+    struct remoting_relay *relay;
+
+    /* private */
+    uint32_t op_count, task_count;
+    uint64_t request_bytes;                    /* of all ops */
+    uint64_t input_bytes;                      /* of incomplete frames */
+    uint64_t output_bytes;                     /* of answers that wait for their clients */
+    uint64_t changes_ns[COMPUTE_TENANT_SLOTS]; /* an instance has used its rate until then */
+    uint64_t unreachable_count;                /* routes that named a loopback address in vain */
+    void (*done)(void *context);               /* set while the gateway closes */
+    void *done_context;
+    struct env_timer finishing;
+};
+
+/* A request to a client that expects a response. It is the caller's memory until `done`. */
+struct remoting_peer_call {
+    uint64_t until_ns; /* in */
+    /* in: runs once, never inside remoting_peer_call(). `response` is valid until it returns, and is
+     * NULL after a timeout or if the connection has closed. */
+    void (*done)(struct remoting_peer_call *call, const struct remoting_frame *response);
+
+    /* private */
+    struct remoting_peer *peer; /* NULL: the connection has closed */
+    int32_t opaque;
+    struct env_timer timer;
+    struct remoting_peer_call *prev, *next;
+};
+
+struct remoting_peer {
+    struct remoting *remoting;
+    uint64_t id; /* random and not 0, so no other connection of the cluster has it */
+    char address[REMOTING_ADDRESS_BYTES];
+    uint64_t host_hash; /* of the address without its port */
+    struct access_source source;
+    bool is_loopback, is_secure;
+    bool is_billed;            /* the client is outside internal-networks */
+    bool is_closing;           /* no more frames are read or written */
+    struct access_grant grant; /* of its last authenticated request; instance 0: a stranger */
+    uint8_t language;          /* of its last request, like the next two */
+    int32_t version;
+    bool is_binary;
+    uint32_t serial;                /* of the last message that it sent */
+    struct remoting_client *client; /* what its heartbeats say; NULL: it has sent none */
+    struct remoting_peer *prev, *next;
+
+    /* private to remoting_op.c */
+    struct tenant *tenant;
+    struct remoting_op *ops;
+    uint32_t op_count, stranger_count;
+    uint64_t busy_bytes; /* of its ops that do not wait for messages */
+    bool is_producer;    /* its first request was a send */
+
+    /* private to remoting_peer.c */
+    struct conn *conn; /* NULL: closed */
+    uint8_t *input;    /* the beginning of a frame, or whole frames while reading is paused */
+    size_t input_bytes, input_capacity;
+    size_t skip_bytes; /* the rest of a frame that was refused */
+    struct remoting_output *output;
+    size_t output_bytes;
+    struct remoting_peer_call *calls;
+    int32_t opaque;
+    uint64_t active_ns; /* when a frame was last read */
+    uint64_t frame_ns;  /* when the incomplete frame began */
+    uint64_t wrote_ns;  /* when waiting output last made progress */
+    bool is_reading, is_paused;
+    bool is_ending; /* it reads no more, and closes behind its answers */
+    struct env_timer timer;
+    uint64_t timer_ns; /* when that fires; 0: it is not running */
+    void (*closed)(void *context);
+    void *context;
+};
+
+/* ---- remoting.c ------------------------------------------------------------------------------ */
+
+/* Returns the address that tools dial when they look up a message by its id. */
+struct remoting_host remoting_store_host(struct remoting *remoting);
+/* A task is work that belongs to no op, and delays the close of the gateway. */
+void remoting_task_begin(struct remoting *remoting);
+void remoting_task_end(struct remoting *remoting);
+/* Finishes the close of the gateway, if it is closing and nothing is left. */
+void remoting_step_close(struct remoting *remoting);
+
+/* ---- remoting_peer.c ------------------------------------------------------------------------- */
+
+/* Sends a one-way request to the client. Returns false if the connection is closing or congested. */
+bool remoting_peer_tell(struct remoting_peer *peer, const struct remoting_out *request);
+void remoting_peer_call(struct remoting_peer *peer, const struct remoting_out *request,
+    struct remoting_peer_call *call);
+/* Returns true if the client has so much to read that it should get no more messages now. */
+bool remoting_peer_is_congested(const struct remoting_peer *peer);
+
+/* For remoting_op.c and remoting.c. */
+void remoting_peer_write(struct remoting_peer *peer, const struct remoting_out *frame,
+    int32_t opaque, uint32_t flags, bool is_binary);
+void remoting_peer_on_response(struct remoting_peer *peer, const struct remoting_frame *response);
+/* An op has ended. If the connection has closed, the peer may be freed. */
+void remoting_peer_on_op_end(struct remoting_peer *peer);
+/* The connection has been authenticated for the first time. */
+void remoting_peer_on_admitted(struct remoting_peer *peer);
+/* Stops reading. The connection closes when its requests are answered. */
+void remoting_peer_end(struct remoting_peer *peer);
+/* Closes the connection that has been idle for longest, of that host and tenant (NULL: any). */
+bool remoting_peer_drop_idle(
+    struct remoting *remoting, const char *host, const struct tenant *tenant);

@@ -1,0 +1,235 @@
+/* The pulls of classic consumers: 11, and 361 for lite pull consumers. A pull names a queue and an
+ * offset, may commit the group's offset, and may wait for messages.
+ *
+ * A push consumer sends its filter in its heartbeats, not with each pull. A stale filter would skip
+ * messages for good. So if this node is unsure about a tag filter, it sends all messages: clients
+ * check the tags again themselves. They cannot do that for SQL92, so such a pull is refused until
+ * the filter is known. */
+#include "compute/broker/consume/queue.h"
+#include "compute/broker/validate.h"
+#include "compute/gateway/remoting/remoting_client.h"
+#include "compute/gateway/remoting/remoting_deliver.h"
+#include "compute/quota/metering.h"
+
+#define NS_PER_MS    UINT64_C(1000000)
+#define WAIT_MS_MAX  25000u /* clients time out after 30 s */
+#define BYTES_USUAL  (256u << 10)
+#define TOOLS_GROUP  "TOOLS_CONSUMER" /* mqadmin reads with this group, which needs no row */
+#define READ_ACTIONS (ACCESS_SUB | ACCESS_GET)
+
+/* Bits of a pull's sysFlag. */
+#define PULL_COMMITS    1u
+#define PULL_MAY_WAIT   2u
+#define PULL_HAS_FILTER 4u
+
+static uint32_t flags_of(const struct remoting_op *op)
+{
+    return (uint32_t)remoting_frame_number(&op->frame, "sysFlag", 0);
+}
+
+static bool is_tool(const struct remoting_op *op)
+{
+    return bytes_equal_text(remoting_op_field(op, "consumerGroup"), TOOLS_GROUP);
+}
+
+static bool may_pull(struct remoting_op *op)
+{
+    struct request *request = &op->base;
+    struct bytes topic = remoting_op_field(op, "topic");
+
+    if (is_tool(op))
+        return request_may(request, READ_ACTIONS, ACCESS_TOPIC, topic);
+    return request_may(request, ACCESS_SUB, ACCESS_TOPIC, topic) &&
+           request_may(request, ACCESS_SUB, ACCESS_GROUP, remoting_op_field(op, "consumerGroup"));
+}
+
+/* ---- answering ------------------------------------------------------------------------------- */
+
+/* `next_offset` is where the client pulls next. */
+static void answer_init(struct remoting_out *answer, enum remoting_code code,
+    const struct shard_pull *pull, uint64_t next_offset)
+{
+    remoting_out_init(answer, code);
+    remoting_out_put_number(answer, "suggestWhichBrokerId", 0);
+    remoting_out_put_number(answer, "nextBeginOffset", (int64_t)next_offset);
+    remoting_out_put_number(answer, "minOffset", (int64_t)pull->min_offset);
+    remoting_out_put_number(answer, "maxOffset", (int64_t)u64_max(pull->max_offset, next_offset));
+}
+
+static void answer_messages(struct remoting_op *op, const struct shard_pull *pull)
+{
+    struct broker *broker = op->base.broker;
+    const struct view_topic *topic = cluster_view_topic_by_id(broker->view, pull->topic);
+    struct remoting_body body = { 0 };
+    struct remoting_out answer;
+
+    /* The user's rights may have changed while the pull waited. */
+    if (!access_holds(broker->access, &op->base.grant)) {
+        remoting_op_refuse(op, REMOTING_NO_PERMISSION, "the credentials are no longer valid");
+        return;
+    }
+    if (!may_pull(op))
+        return;
+    if (topic == NULL || op->peer == NULL || remoting_peer_is_congested(op->peer)) {
+        answer_init(&answer, REMOTING_PULL_RETRY_IMMEDIATELY, pull, pull->offset);
+        remoting_op_answer(op, &answer);
+        return;
+    }
+    const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    metering_received(
+        broker->metering, topic->id, pull->group, pull->messages, pull->message_count);
+    answer_init(&answer, REMOTING_SUCCESS, pull, pull->next_offset);
+    answer.remark = BYTES_LITERAL("FOUND");
+    remoting_deliver_add(op->remoting, &body, &delivery, pull->messages, pull->message_count);
+    remoting_deliver(op, &answer, &body);
+}
+
+static void on_pulled(struct request *request)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    const struct queue_op *queue = (const struct queue_op *)request->state;
+    const struct shard_pull *pull = &queue->pull;
+    enum remoting_code code = REMOTING_PULL_NOT_FOUND;
+    struct remoting_out answer;
+
+    op->hurry = op->cancel = NULL;
+    if (queue->status == STATUS_OK) {
+        answer_messages(op, pull);
+        return;
+    }
+    if (queue->status == STATUS_INVALID)
+        code = REMOTING_PULL_OFFSET_MOVED;
+    else if (pull->next_offset > pull->offset && pull->next_offset < pull->max_offset)
+        code = REMOTING_PULL_RETRY_IMMEDIATELY; /* the filter has passed over messages */
+    answer_init(&answer, code, pull, pull->next_offset);
+    remoting_op_answer(op, &answer);
+}
+
+/* ---- starting -------------------------------------------------------------------------------- */
+
+static void on_hurry(struct remoting_op *op)
+{
+    queue_stop_pull(&op->base);
+}
+
+static void on_cancel(struct remoting_op *op)
+{
+    queue_cancel(&op->base);
+}
+
+/* The expression is copied, because the next heartbeat may replace it. */
+static void start_with(struct remoting_op *op, bool is_sql, struct bytes expression)
+{
+    struct queue_op *queue = (struct queue_op *)op->base.state;
+
+    if (expression.size_bytes > 0)
+        expression = arena_copy(&op->base.arena, expression);
+    if (!remoting_op_filter(op, is_sql, expression, &queue->filter))
+        return;
+    if (op->peer == NULL || op->peer->is_ending)
+        queue->poll_until_ns = op->base.begun_ns;
+    broker_mark_used(op->base.broker);
+    op->cancel = on_cancel;
+    queue_pull(queue);
+}
+
+static void set_consumer(struct remoting_op *op, const struct remoting_consumer *consumer)
+{
+    struct queue_op *queue = (struct queue_op *)op->base.state;
+
+    if (consumer->is_broadcast) {
+        queue->mode = SHARD_PULL_BROADCAST;
+        queue->has_commit = false;
+    }
+    /* A push consumer that starts at the end commits nothing for a while. If its queue went to
+     * another member meanwhile, that one would start at a later end, and skip messages. */
+    queue->begins_group = consumer->is_push && !consumer->is_broadcast;
+}
+
+static void on_members(struct remoting_op *op, const struct remoting_consumer *consumer)
+{
+    if (consumer == NULL || !consumer->has_subscription || !consumer->is_sql) {
+        remoting_op_refuse(op,
+            consumer == NULL ? REMOTING_SUBSCRIPTION_NOT_EXIST : REMOTING_SUBSCRIPTION_NOT_LATEST,
+            "the consumer's SQL92 filter is not known here until its next heartbeat");
+        return;
+    }
+    set_consumer(op, consumer);
+    start_with(op, true, consumer->expression);
+}
+
+static void choose_filter(struct remoting_op *op, struct group_id group)
+{
+    struct bytes topic = remoting_op_field(op, "topic");
+    bool is_sql = bytes_equal_text(remoting_op_field(op, "expressionType"), "SQL92");
+    struct remoting_consumer consumer = { 0 };
+    bool is_known = group.value != 0 && op->peer != NULL &&
+                    remoting_client_consumer(op->peer, group, topic, &consumer);
+
+    if (is_known)
+        set_consumer(op, &consumer);
+    if ((flags_of(op) & PULL_HAS_FILTER) != 0)
+        start_with(op, is_sql, remoting_op_field(op, "subscription"));
+    else if (is_known && consumer.has_subscription &&
+             remoting_frame_number(&op->frame, "subVersion", 0) <= consumer.version)
+        start_with(op, consumer.is_sql, consumer.expression);
+    else if (!is_sql || group.value == 0)
+        start_with(op, false, BYTES_NONE);
+    else if (!is_known)
+        remoting_client_ask_group(op, group, topic, on_members);
+    else
+        remoting_op_refuse(op, REMOTING_SUBSCRIPTION_NOT_LATEST,
+            "the consumer's SQL92 filter is newer than its last heartbeat");
+}
+
+static void on_group(struct request *request, const struct view_group *group)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    struct queue_op *queue = (struct queue_op *)request->state;
+    int64_t commit_offset = remoting_frame_number(&op->frame, "commitOffset", -1);
+
+    queue->group = group->id;
+    queue->mode = SHARD_PULL_SHARED;
+    queue->has_commit = (flags_of(op) & PULL_COMMITS) != 0 && commit_offset >= 0;
+    queue->commit_offset = queue->has_commit ? (uint64_t)commit_offset : 0;
+    choose_filter(op, group->id);
+}
+
+/* Returns the field's number within these bounds, or `usual` if it is missing or not positive. */
+static uint32_t bounded(const struct remoting_op *op, const char *key, uint32_t usual, uint32_t max)
+{
+    int64_t number = remoting_frame_number(&op->frame, key, 0);
+
+    return number <= 0 ? usual : (uint32_t)u64_min((uint64_t)number, max);
+}
+
+void remoting_pull(struct remoting_op *op)
+{
+    struct queue_name name = { .topic = remoting_op_field(op, "topic"), .is_classic = true };
+    struct bytes group = remoting_op_field(op, "consumerGroup");
+    struct refusal refusal;
+    int64_t id, offset;
+
+    if (!validate_group(group, &refusal)) {
+        request_refuse(&op->base, &refusal);
+        return;
+    }
+    if (!remoting_op_number(op, "queueId", 0, INT32_MAX, &id) ||
+        !remoting_op_number(op, "queueOffset", 0, INT64_MAX, &offset))
+        return;
+    name.id = (int32_t)id;
+    struct queue_op *queue = queue_create(&op->base, &name, on_pulled);
+    if (queue == NULL || !may_pull(op))
+        return;
+    queue->offset = offset;
+    queue->message_max = bounded(op, "maxMsgNums", RECEIVE_MESSAGES_MAX, RECEIVE_MESSAGES_MAX);
+    queue->bytes_max = bounded(op, "maxMsgBytes", BYTES_USUAL, BODY_BYTES_MAX);
+    queue->poll_until_ns = op->base.begun_ns;
+    if ((flags_of(op) & PULL_MAY_WAIT) != 0)
+        queue->poll_until_ns += bounded(op, "suspendTimeoutMillis", 0, WAIT_MS_MAX) * NS_PER_MS;
+    op->hurry = on_hurry;
+    if (is_tool(op))
+        choose_filter(op, (struct group_id){ 0 });
+    else
+        request_find_group(&op->base, group, on_group);
+}

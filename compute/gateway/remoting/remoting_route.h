@@ -1,0 +1,34 @@
+/* An instance as classic clients see it: one cluster with one broker, whose queue ids are the
+ * topic's queue numbers. Any node serves all queues, so a shard that moves changes no route.
+ *
+ * The broker's address is the client's home node, chosen by a rendezvous hash of the client's
+ * address. Clients retry a failed send at another broker name. So a route also names a write-only
+ * spare broker, with the same queues, at the second node of that hash. */
+#pragma once
+
+#include "compute/gateway/remoting/remoting_op.h"
+
+#define REMOTING_NEW_QUEUES_MAX 8u /* of a topic that a send creates */
+
+/* The addresses point into the view, so they are valid only in this turn. */
+struct remoting_homes {
+    const char *home;
+    const char *spare; /* NULL: there is none */
+    bool is_spare;     /* this node is the spare */
+};
+
+/* Precondition: the op is not a stranger's. */
+struct remoting_homes remoting_route_homes(const struct remoting_op *op);
+/* Returns the protocol's bits for an enum meta_permission. */
+uint32_t remoting_route_permission(uint8_t permission);
+
+/* Returns the name of the group whose retry topic this is, or an empty slice. */
+static inline struct bytes remoting_retry_group(struct bytes topic_name)
+{
+    const size_t prefix_bytes = sizeof(RETRY_TOPIC_PREFIX) - 1;
+
+    if (topic_name.size_bytes <= prefix_bytes ||
+        memcmp(topic_name.base, RETRY_TOPIC_PREFIX, prefix_bytes) != 0)
+        return BYTES_NONE;
+    return bytes_after(topic_name, prefix_bytes);
+}
