@@ -8,6 +8,12 @@
 #include "net/hmac.h"
 #include "net/json.h"
 
+static struct bytes body_of(const struct classic_request *request)
+{
+    return request->body_bytes > 0 ? bytes_make(request->body, request->body_bytes)
+                                   : bytes_from_text(request->body);
+}
+
 static void sign(struct mem *mem, const struct classic_request *request, char out[32])
 {
     uint8_t content[CLASSIC_REQUEST_BYTES], digest[HMAC_SHA1];
@@ -18,7 +24,7 @@ static void sign(struct mem *mem, const struct classic_request *request, char ou
     for (unsigned i = 0; request->fields[i] != NULL; i += 2)
         writer_bytes(&all, bytes_from_text(request->fields[i + 1]));
     if (request->body != NULL)
-        writer_bytes(&all, bytes_from_text(request->body));
+        writer_bytes(&all, body_of(request));
     hmac_sign(key, writer_slice(&all), digest);
     hmac_key_destroy(key);
     enum status status = text_base64_url(bytes_make(digest, sizeof(digest)), out, 32);
@@ -39,9 +45,15 @@ static void field_put(struct writer *out, bool is_binary, const char *key, const
         writer_bytes(out, bytes_from_text(value));
         return;
     }
-    (void)text_format(
-        text, sizeof(text), "%s\"%s\":\"%s\"", out->used_bytes > 0 ? "," : "", key, value);
+    (void)text_format(text, sizeof(text), "%s\"%s\":\"", out->used_bytes > 0 ? "," : "", key);
     writer_bytes(out, bytes_from_text(text));
+    for (; *value != 0; value++) {
+        bool is_plain = (uint8_t)*value >= ' ' && *value != '"' && *value != '\\';
+
+        (void)text_format(text, sizeof(text), is_plain ? "%c" : "\\u%04x", *value);
+        writer_bytes(out, bytes_from_text(text));
+    }
+    writer_u8(out, '"');
 }
 
 struct bytes classic_encode(struct mem *mem, const struct classic_request *request, uint8_t *out)
@@ -76,7 +88,7 @@ struct bytes classic_encode(struct mem *mem, const struct classic_request *reque
     writer_bytes(&frame, bytes_from_text(request->is_binary ? "" : "}}"));
     uint32_t mark = (uint32_t)request->is_binary << 24 | (uint32_t)(frame.used_bytes - 8);
     if (request->body != NULL)
-        writer_bytes(&frame, bytes_from_text(request->body));
+        writer_bytes(&frame, body_of(request));
     ASSERT(!frame.failed);
     writer_u32_be(&prefix, (uint32_t)frame.used_bytes - 4);
     writer_u32_be(&prefix, mark);
@@ -96,6 +108,7 @@ static MUST_USE enum status header_decode(struct bytes header, struct classic_an
         TRY(json_parse(header, &object, error));
         out->code = (int)json_get_i64(object, "code", -1);
         out->opaque = (int)json_get_i64(object, "opaque", -1);
+        out->flag = (int)json_get_i64(object, "flag", -1);
         (void)text_copy(
             out->remark, sizeof(out->remark), bytes_from_text(json_get_text(object, "remark", "")));
         json_release(object);
@@ -110,7 +123,8 @@ static MUST_USE enum status header_decode(struct bytes header, struct classic_an
     out->code = code;
     out->opaque = (int)opaque;
     (void)text_copy(out->remark, sizeof(out->remark), remark);
-    return flag == 1 ? STATUS_OK : STATUS_INVALID;
+    out->flag = (int)flag;
+    return flag <= 2 ? STATUS_OK : STATUS_INVALID;
 }
 
 bool classic_decode(struct bytes in, struct classic_answer *out)
@@ -128,6 +142,7 @@ bool classic_decode(struct bytes in, struct classic_answer *out)
     *out = (struct classic_answer){
         .is_binary = mark >> 24 == 1, .body = frame.rest, .frame_bytes = (size_t)rest_bytes + 4
     };
+    out->header = header;
     enum status status = header_decode(header, out);
     ASSERT(status == STATUS_OK);
     return true;
@@ -137,4 +152,17 @@ bool classic_has(const struct classic_answer *answer, const char *text)
 {
     return strstr(answer->remark, text) != NULL ||
            memmem(answer->body.base, answer->body.size_bytes, text, strlen(text)) != NULL;
+}
+
+const char *classic_field(const struct classic_answer *answer, const char *key, char out[256])
+{
+    struct json_value *object;
+    char error[JSON_ERROR_BYTES];
+    enum status status = json_parse(answer->header, &object, error);
+
+    ASSERT(status == STATUS_OK);
+    (void)text_copy(
+        out, 256, bytes_from_text(json_get_text(json_get(object, "extFields"), key, "")));
+    json_release(object);
+    return out;
 }

@@ -5,21 +5,23 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 
-#define CLASSIC_REQUEST_BYTES 2048
+#define CLASSIC_REQUEST_BYTES 8192
 
 struct classic_request {
     int code, opaque, flag;
     bool is_binary;
     const char *access_key, *secret_key; /* NULL: it is not signed */
-    const char *fields[12];              /* key, value, ..., NULL; sorted, and behind "AccessKey" */
+    const char *fields[32];              /* key, value, ..., NULL; sorted, and behind "AccessKey" */
     const char *body;                    /* may be NULL */
+    size_t body_bytes;                   /* 0: the body is a text */
 };
 
 struct classic_answer {
     int code, opaque;
+    int flag; /* without bit 0, it is a request from the server */
     bool is_binary;
     char remark[512];
-    struct bytes body; /* borrowed */
+    struct bytes header, body; /* borrowed */
     size_t frame_bytes;
 };
 
@@ -28,3 +30,5 @@ struct bytes classic_encode(struct mem *mem, const struct classic_request *reque
 /* False: the first frame is not whole yet. */
 bool classic_decode(struct bytes in, struct classic_answer *out);
 bool classic_has(const struct classic_answer *answer, const char *text); /* in remark or body */
+/* Returns a field of a JSON header, which is copied to `out`, or "" if it is missing. */
+const char *classic_field(const struct classic_answer *answer, const char *key, char out[256]);

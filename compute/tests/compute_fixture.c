@@ -116,6 +116,7 @@ void compute_fixture_topic(const char *name, uint64_t id, enum meta_topic_type t
             .type = (uint8_t)type,
             .permission = (uint8_t)permission,
             .queue_count = queues,
+            .number = (uint32_t)(id % 16384),
             .shard_base = 1 } };
 
     fake_meta_put(&row);

@@ -1,66 +1,105 @@
-/* A frame of the classic protocol: whatever is decoded has sorted fields, can be signed and read as
- * a wish, and gets an answer that decodes again, with its `opaque` and in its form. */
+/* A frame of the classic protocol. Whatever is decoded can be signed, read as a wish and as messages,
+ * and echoed in an answer that decodes again. */
 #include "base/assert.h"
-#include "compute/gateway/remoting/remoting_wish.h"
+#include "base/text.h"
+#include "compute/gateway/remoting/admin/remoting_wish.h"
+#include "compute/gateway/remoting/core/remoting_message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
 static void check_answer(
-    const struct remoting_request *request, const char *remark, struct arena *arena)
+    const struct remoting_frame *request, struct bytes remark, struct arena *arena)
 {
-    struct bytes head = remoting_frame_head(request, REMOTING_INVALID_PARAMETER, remark, 0, arena);
-    struct remoting_request answer;
-    size_t frame_bytes = 0;
+    struct remoting_frame decoded;
+    struct remoting_out answer;
 
-    ASSERT(remoting_frame_size(head, &frame_bytes) == STATUS_OK);
-    ASSERT(frame_bytes == head.size_bytes);
-    ASSERT(remoting_frame_decode(head, arena, &answer) == STATUS_OK);
-    ASSERT(answer.code == REMOTING_INVALID_PARAMETER);
-    ASSERT(answer.opaque == request->opaque);
-    ASSERT(answer.is_binary == request->is_binary);
-    ASSERT(!answer.wants_answer);
+    remoting_out_init(&answer, REMOTING_INVALID_PARAMETER);
+    answer.remark = remark;
+    remoting_out_put(&answer, "k", remark);
+    size_t size_bytes = remoting_frame_head_bytes(&answer);
+    struct writer out = writer_make(arena_space(arena, size_bytes), size_bytes);
+    remoting_frame_encode_head(
+        &out, &answer, request->opaque, REMOTING_FLAG_RESPONSE, request->is_binary);
+    ASSERT(!out.failed);
+    if (out.used_bytes > REMOTING_HEADER_BYTES_MAX)
+        return;
+    ASSERT(remoting_frame_decode(out.base, out.used_bytes, arena, &decoded) == STATUS_OK);
+    ASSERT(decoded.code == REMOTING_INVALID_PARAMETER);
+    ASSERT(decoded.opaque == request->opaque);
+    ASSERT(decoded.is_binary == request->is_binary);
+    ASSERT(!text_is_utf8(remark) || bytes_equal(remoting_frame_field(&decoded, "k"), remark));
 }
 
-static void check_request(const struct remoting_request *request, struct arena *arena)
+static void check_message(const struct remoting_element *element, struct arena *arena)
+{
+    const struct remoting_delivery delivery = { .topic_name = BYTES_LITERAL("t") };
+    struct record_message message = { .body = element->body, .born_host = element->body };
+    struct refusal why;
+
+    if (!remoting_message_read_codec(element->flag, &message) ||
+        !remoting_message_read_properties(element->properties, 1, arena, &message, &why))
+        return;
+    size_t size_bytes = remoting_message_bytes(&delivery, &message);
+    struct writer out = writer_make(arena_space(arena, size_bytes), size_bytes);
+    (void)remoting_message_encode(&out, &delivery, &message);
+    ASSERT(!out.failed);
+}
+
+static void check_wishes(const struct remoting_frame *request, struct arena *arena)
 {
     char why[REMOTING_WHY_BYTES] = "";
     struct meta_topic topic;
     struct meta_group group;
 
-    ASSERT(request->field_count <= REMOTING_FIELDS_MAX);
-    for (uint32_t i = 1; i < request->field_count; i++)
-        ASSERT(strcmp((const char *)request->fields[i - 1].key.base,
-                   (const char *)request->fields[i].key.base) <= 0);
-    ASSERT(remoting_frame_signed(request, arena).size_bytes >= request->body.size_bytes);
     if (remoting_wish_topic(request, &topic, why)) {
         ASSERT(topic.name.size_bytes <= NAME_BYTES_MAX);
         ASSERT(topic.queue_count - 1 < QUEUES_MAX);
         ASSERT(topic.permission - 1u < META_PERM_READ_WRITE);
     }
-    check_answer(request, why, arena);
+    check_answer(request, bytes_from_text(why), arena);
     if (remoting_wish_group(request, arena, &group, &(uint64_t){ 0 }, why)) {
         ASSERT(group.name.size_bytes <= NAME_BYTES_MAX);
         ASSERT(group.max_attempts > 0);
     }
-    check_answer(request, why, arena);
+}
+
+static void check_request(const struct remoting_frame *request, struct arena *arena)
+{
+    struct remoting_element element = { .body = request->body,
+        .properties = remoting_frame_field(request, "i") };
+    struct reader batch = { request->body };
+    struct bytes values;
+
+    ASSERT(request->field_count <= REMOTING_FIELDS_MAX);
+    for (int signing = 0; signing < REMOTING_SIGNING_COUNT; signing++)
+        ASSERT(remoting_frame_signed(request, (enum remoting_signing)signing, arena, &values) !=
+               STATUS_OVERLOAD);
+    check_answer(request, request->remark, arena);
+    check_wishes(request, arena);
+    do
+        check_message(&element, arena);
+    while (remoting_batch_next(&batch, &element) == STATUS_OK);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
-    struct remoting_request request;
+    struct remoting_prefix prefix;
+    struct remoting_frame request;
     struct arena arena;
     struct mem mem;
-    size_t frame_bytes;
 
-    if (remoting_frame_size(bytes_make(data, size_bytes), &frame_bytes) != STATUS_OK ||
-        frame_bytes > size_bytes)
+    if (remoting_frame_prefix(bytes_make(data, size_bytes), &prefix) != STATUS_OK ||
+        prefix.frame_bytes > size_bytes)
         return 0;
     mem_init(&mem, 0);
     arena_init(&arena, &mem, (size_t)8 * REMOTING_FRAME_BYTES_MAX);
-    enum status status = remoting_frame_decode(bytes_make(data, frame_bytes), &arena, &request);
+    uint8_t *copy = (uint8_t *)mem_alloc(&mem, prefix.frame_bytes);
+    memcpy(copy, data, prefix.frame_bytes);
+    enum status status = remoting_frame_decode(copy, prefix.frame_bytes, &arena, &request);
     ASSERT(status == STATUS_OK || status == STATUS_INVALID);
     if (status == STATUS_OK)
         check_request(&request, &arena);
+    mem_free(&mem, copy);
     arena_deinit(&arena);
     mem_deinit(&mem);
     return 0;

@@ -1,16 +1,15 @@
-/* Goal: frames as Apache's clients write them are read, lies are refused, and a wish is taken or
- * refused with its reason. Method: bytes by hand, and tables. */
+/* Goal: frames are read as Apache's clients write them, and malformed ones are refused. Method: bytes
+ * by hand. */
 #include <criterion/criterion.h>
 
 #include "base/text.h"
 #include "base/writer.h"
-#include "compute/gateway/remoting/remoting_wish.h"
+#include "compute/gateway/remoting/core/remoting_frame.h"
 
 static struct mem mem;
 static struct arena arena;
-static struct remoting_request request;
-static uint8_t frame[2 * REMOTING_FRAME_BYTES_MAX];
-static char why[REMOTING_WHY_BYTES];
+static struct remoting_frame request;
+static uint8_t frame[4096];
 
 static void begin(void)
 {
@@ -34,56 +33,110 @@ static enum status decode(const char *header, const char *body)
     writer_u32_be(&out, (uint32_t)strlen(header));
     writer_bytes(&out, bytes_from_text(header));
     writer_bytes(&out, bytes_from_text(body));
-    return remoting_frame_decode(writer_slice(&out), &arena, &request);
+    return remoting_frame_decode(frame, out.used_bytes, &arena, &request);
 }
 
-/* As C++ writes it: numbers as numbers, and a line feed. */
+static bool signs(enum remoting_signing signing, const char *expected)
+{
+    struct bytes values;
+
+    return remoting_frame_signed(&request, signing, &arena, &values) == STATUS_OK &&
+           bytes_equal_text(values, expected);
+}
+
+/* C++ writes numbers without quotes, and ends with a line break. */
 Test(remoting_frame, json_and_what_is_signed)
 {
-    cr_assert_eq(decode("{\"code\":105,\"language\":7,\"opaque\":-2147483648,\"new\":[1],"
+    cr_assert_eq(decode("{\"code\":105,\"language\":9,\"opaque\":-2147483648,\"new\":[1,{\"]\":2}],"
                         "\"extFields\":{\"topic\":\"T\",\"n\":-8,\"b\":true,\"Signature\":\"s\","
-                        "\"AccessKey\":\"AK\",\"__ZONE_NAME\":\"z\",\"none\":null}}\n",
+                        "\"AccessKey\":\"AK\",\"__ZONE_NAME\":\"z\",\"none\":null,"
+                        "\"SecurityToken\":\"tok\"}, \"flag\" : 2}\n",
                      "body"),
         STATUS_OK);
-    cr_expect_eq(request.code, 105);
-    cr_expect(request.wants_answer);
-    cr_expect(bytes_equal_text(remoting_frame_signed(&request, &arena), "AKtrue-8Tbody"));
-    struct bytes head = remoting_frame_head(&request, REMOTING_SYSTEM_BUSY, "\"a\\\n", 3, &arena);
-    cr_expect(bytes_equal_text(bytes_after(head, 8),
-        "{\"code\":2,\"language\":\"JAVA\",\"version\":479,\"opaque\":-2147483648,\"flag\":1,"
-        "\"remark\":\"\\\"a\\\\?\",\"extFields\":{}}"));
-    cr_expect_eq(head.base[3], head.size_bytes - 4 + 3);
-    cr_assert_eq(decode("{\"code\":15,\"flag\":2}", ""), STATUS_OK);
-    cr_expect_not(request.wants_answer);
-    cr_expect_eq(decode("{\"code\":15", ""), STATUS_INVALID);
+    cr_expect(request.code == 105 && request.opaque == INT32_MIN && request.flags == 2);
+    cr_expect_str_eq(remoting_language_name(request.language), "GO");
+    cr_expect(bytes_equal_text(request.body, "body"));
+    cr_expect_eq(remoting_frame_number(&request, "n", 0), -8);
+    cr_expect(remoting_frame_bool(&request, "b"));
+    cr_expect(signs(REMOTING_SIGNS_ALL, "AKtoktrue-8T"));
+    cr_expect(signs(REMOTING_SIGNS_WITHOUT_TOKEN, "AKtrue-8T"));
+    cr_expect(signs(REMOTING_SIGNS_MARKED_TOPIC, "AKtoktrue-8\1T"));
+    cr_expect_not(signs(REMOTING_SIGNS_WITHOUT_QUERY_KIND, "AKtoktrue-8T"), "it has no such field");
 }
 
+Test(remoting_frame, escapes)
+{
+    cr_assert_eq(
+        decode("{\"extFields\":{\"i\":\"a\\u0001\\\"\\n\\/\\u00e9\\u8BA2\\ud83d\\ude00\\ud83dx\"}}",
+            ""),
+        STATUS_OK);
+    cr_expect(bytes_equal_text(remoting_frame_field(&request, "i"), "a\1\"\n/é订😀?x"));
+}
+
+Test(remoting_frame, malformed_json)
+{
+    static const char *const headers[] = { "{\"code\":15", "[]", "{\"code\":}", "{\"a\":1}x",
+        "{\"a\":1,}", "{\"a\" 1}", "{\"a\":\"\\q\"}", "{\"a\":\"\\u00\"}", "{\"a\":\"open}",
+        "{\"a\":[1}", "{\"extFields\":{\"k\":\"1\",\"k\":\"2\"}}",
+        "{\"a\":[[[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]]]}" };
+
+    for (unsigned i = 0; i < ARRAY_COUNT(headers); i++)
+        cr_expect_eq(decode(headers[i], ""), STATUS_INVALID, "%s", headers[i]);
+}
+
+Test(remoting_frame, an_answer_in_json)
+{
+    struct writer out = writer_make(frame, sizeof(frame));
+    struct remoting_out answer;
+
+    remoting_out_init(&answer, REMOTING_SYSTEM_BUSY);
+    answer.remark = BYTES_LITERAL("\"a\\\né\xff");
+    answer.body = BYTES_LITERAL("abc");
+    remoting_out_put_number(&answer, "n", INT64_MIN);
+    remoting_out_put(&answer, "t", BYTES_NONE);
+    remoting_frame_encode_head(&out, &answer, INT32_MIN, REMOTING_FLAG_RESPONSE, false);
+    cr_expect(bytes_equal_text(bytes_after(writer_slice(&out), 8),
+        "{\"code\":2,\"language\":\"JAVA\",\"version\":479,\"opaque\":-2147483648,\"flag\":1,"
+        "\"remark\":\"\\\"a\\\\\\u000aé?\",\"extFields\":{\"n\":\"-9223372036854775808\",\"t\":"
+        "\"\"}}"));
+    cr_expect_eq(frame[3], out.used_bytes - 4 + 3);
+}
+
+/* Apache's own classes made these bytes. */
 Test(remoting_frame, binary)
 {
     static const char hex[] =
         "0000002d0100002900690001df000000010000000000000000000000140005746f7069"
         "6300000009546f70696354657374";
     const size_t size_bytes = sizeof(hex) / 2;
-    size_t frame_bytes;
+    uint8_t again[256];
+    struct writer out = writer_make(again, sizeof(again));
+    struct remoting_prefix prefix;
+    struct remoting_out same;
 
     cr_assert_eq(text_parse_hex(BYTES_LITERAL(hex), frame, size_bytes), STATUS_OK);
-    cr_expect_eq(remoting_frame_size(bytes_make(frame, 7), &frame_bytes), STATUS_AGAIN);
-    cr_assert_eq(remoting_frame_size(bytes_make(frame, 8), &frame_bytes), STATUS_OK);
-    cr_assert_eq(frame_bytes, size_bytes);
-    cr_assert_eq(remoting_frame_decode(bytes_make(frame, size_bytes), &arena, &request), STATUS_OK);
+    cr_expect_eq(remoting_frame_prefix(bytes_make(frame, 7), &prefix), STATUS_AGAIN);
+    cr_assert_eq(remoting_frame_prefix(bytes_make(frame, 8), &prefix), STATUS_OK);
+    cr_assert_eq(prefix.frame_bytes, size_bytes);
+    cr_assert_eq(remoting_frame_decode(frame, size_bytes, &arena, &request), STATUS_OK);
     cr_expect(request.is_binary && request.code == 105 && request.opaque == 1);
     cr_expect(bytes_equal_text(remoting_frame_field(&request, "topic"), "TopicTest"));
+    remoting_out_init(&same, 105);
+    remoting_out_put(&same, "topic", BYTES_LITERAL("TopicTest"));
+    remoting_frame_encode_head(&out, &same, 1, 0, true);
+    cr_expect(bytes_equal(writer_slice(&out), bytes_make(frame, size_bytes)));
     frame[size_bytes - 10]++; /* the value is longer than the fields */
-    cr_expect_eq(
-        remoting_frame_decode(bytes_make(frame, size_bytes), &arena, &request), STATUS_INVALID);
+    cr_expect_eq(remoting_frame_decode(frame, size_bytes, &arena, &request), STATUS_INVALID);
     frame[4] = 2;
-    cr_expect_eq(remoting_frame_size(bytes_make(frame, 8), &frame_bytes), STATUS_INVALID);
+    cr_expect_eq(remoting_frame_prefix(bytes_make(frame, 8), &prefix), STATUS_INVALID);
 }
 
 Test(remoting_frame, limits)
 {
+    static const char *const prefixes[] = { "\1\0\0\0\0\0\0\x20", "\0\x40\0\0\0\x04\0\x01",
+        "\0\0\0\x20\0\0\0\x1d" };
     char header[2048] = "{\"extFields\":{\"a\":1";
-    size_t frame_bytes;
+    struct remoting_prefix prefix;
 
     for (unsigned i = 1; i <= REMOTING_FIELDS_MAX; i++) {
         size_t used = strlen(header);
@@ -92,75 +145,6 @@ Test(remoting_frame, limits)
         cr_assert_eq(decode(header, ""), i < REMOTING_FIELDS_MAX ? STATUS_OK : STATUS_INVALID);
         header[strlen(header) - 2] = 0;
     }
-    cr_assert_eq(
-        remoting_frame_size(BYTES_LITERAL("\0\x40\0\0\0\0\0\x20"), &frame_bytes), STATUS_OK);
-    cr_expect_eq(frame_bytes, 8 + 0x20, "of a long one the header alone");
-    cr_expect_eq(
-        remoting_frame_size(BYTES_LITERAL("\0\x40\0\0\0\x01\0\x01"), &frame_bytes), STATUS_INVALID);
-    cr_expect_eq(
-        remoting_frame_size(BYTES_LITERAL("\0\0\0\x20\0\0\0\x1d"), &frame_bytes), STATUS_INVALID);
-}
-
-Test(remoting_frame, wishes_for_topics)
-{
-    static const struct {
-        const char *read, *perm, *attributes;
-        const char *said; /* "type permission queues TTL", or a part of the refusal */
-    } cases[] = {
-        { "8", "6", "", "0 3 8" },
-        { "0", "2", "+message.type=FIFO", "2 2 4" },
-        { "4096", "5", "+queue.type=SimpleCQ,+message.type=TRANSACTION,", "4 1 4096" },
-        { "4097", "6", "", "1 to 4096 queues" },
-        { "-1", "6", "", "1 to 4096 queues" },
-        { "8", "1", "", "perm:" },
-        { "8", "6", "+message.type=MIXED", "\"+message.type=MIXED\" is not supported" },
-        { "8", "6", "+cleanup.policy=COMPACTION", "is not supported" },
-        { "8", "6", "+message.type=LITE,+lite.topic.expiration=30", "5 3 8 1800000" },
-        { "8", "6", "+lite.topic.expiration=-1", "0 3 8 -1" },
-        { "8", "6", "-lite.topic.expiration", "0 3 8 -1" },
-        { "8", "6", "+lite.topic.expiration=soon", "minutes" },
-        { "8", "6", "+lite.topic.expiration=307445734561826", "minutes" },
-    };
-    struct meta_topic topic;
-    char header[256];
-
-    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
-        (void)text_format(header, sizeof(header),
-            "{\"extFields\":{\"topic\":\"t\",\"writeQueueNums\":4,\"readQueueNums\":\"%s\","
-            "\"perm\":\"%s\",\"attributes\":\"%s\"}}",
-            cases[i].read, cases[i].perm, cases[i].attributes);
-        cr_assert_eq(decode(header, ""), STATUS_OK);
-        if (remoting_wish_topic(&request, &topic, why))
-            (void)text_format(why, sizeof(why), "%u %u %u %lld", topic.type, topic.permission,
-                topic.queue_count, (long long)topic.lite_ttl_ms);
-        cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);
-    }
-}
-
-Test(remoting_frame, wishes_for_groups)
-{
-    static const struct {
-        const char *members;
-        const char *said; /* "fifo attempts retry ms", or a part of the refusal */
-    } cases[] = {
-        { "\"groupRetryPolicy\":{\"type\":\"CUSTOMIZED\"}", "0 17 0 0" },
-        { "\"consumeMessageOrderly\":true,\"retryMaxTimes\":0", "1 1 0 0" },
-        { "\"groupRetryPolicy\":{\"type\":\"EXPONENTIAL\"}", "0 17 1 0" },
-        { "\"groupRetryPolicy\":{\"customizedRetryPolicy\":{\"next\":[70,70]}}", "0 17 2 70" },
-        { "\"groupRetryPolicy\":{\"customizedRetryPolicy\":{\"next\":[70,80]}}", "one interval" },
-        { "\"retryMaxTimes\":-1", "0 to 999" },
-        { "\"consumeEnable\":false", "cannot be disabled" },
-        { "\"a\":", "no SubscriptionGroupConfig" },
-    };
-    struct meta_group group;
-    char body[256];
-
-    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
-        (void)text_format(body, sizeof(body), "{\"groupName\":\"g\",%s}", cases[i].members);
-        cr_assert_eq(decode("{}", body), STATUS_OK);
-        if (remoting_wish_group(&request, &arena, &group, &(uint64_t){ 0 }, why))
-            (void)text_format(why, sizeof(why), "%d %u %u %llu", group.fifo, group.max_attempts,
-                group.retry, (unsigned long long)group.retry_fixed_ms);
-        cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);
-    }
+    for (unsigned i = 0; i < ARRAY_COUNT(prefixes); i++)
+        cr_expect_eq(remoting_frame_prefix(bytes_make(prefixes[i], 8), &prefix), STATUS_INVALID);
 }

@@ -1,0 +1,101 @@
+/* Goal: a wish for a topic or group is taken, or refused with its reason. Method: tables. */
+#include <criterion/criterion.h>
+
+#include "base/text.h"
+#include "base/writer.h"
+#include "compute/gateway/remoting/admin/remoting_wish.h"
+
+static struct mem mem;
+static struct arena arena;
+static struct remoting_frame request;
+static uint8_t frame[4096];
+static char why[REMOTING_WHY_BYTES];
+
+static void begin(void)
+{
+    mem_init(&mem, 0);
+    arena_init(&arena, &mem, 8u << 20);
+}
+
+static void end(void)
+{
+    arena_deinit(&arena);
+    mem_deinit(&mem);
+}
+
+TestSuite(remoting_wish, .init = begin, .fini = end);
+
+static enum status decode(const char *header, const char *body)
+{
+    struct writer out = writer_make(frame, sizeof(frame));
+
+    writer_u32_be(&out, (uint32_t)(4 + strlen(header) + strlen(body)));
+    writer_u32_be(&out, (uint32_t)strlen(header));
+    writer_bytes(&out, bytes_from_text(header));
+    writer_bytes(&out, bytes_from_text(body));
+    return remoting_frame_decode(frame, out.used_bytes, &arena, &request);
+}
+
+Test(remoting_wish, wishes_for_topics)
+{
+    static const struct {
+        const char *read, *perm, *attributes;
+        const char *said; /* "type permission queues TTL", or a part of the refusal */
+    } cases[] = {
+        { "8", "6", "", "0 3 8" },
+        { "0", "2", "+message.type=FIFO", "2 2 4" },
+        { "4096", "5", "+queue.type=SimpleCQ,+message.type=TRANSACTION,", "4 1 4096" },
+        { "4097", "6", "", "1 to 4096 queues" },
+        { "-1", "6", "", "1 to 4096 queues" },
+        { "8", "1", "", "perm:" },
+        { "8", "6", "+message.type=MIXED", "\"+message.type=MIXED\" is not supported" },
+        { "8", "6", "+cleanup.policy=COMPACTION", "is not supported" },
+        { "8", "6", "+message.type=LITE,+lite.topic.expiration=30", "5 3 8 1800000" },
+        { "8", "6", "+lite.topic.expiration=-1", "0 3 8 -1" },
+        { "8", "6", "-lite.topic.expiration", "0 3 8 -1" },
+        { "8", "6", "+lite.topic.expiration=soon", "minutes" },
+        { "8", "6", "+lite.topic.expiration=307445734561826", "minutes" },
+    };
+    struct meta_topic topic;
+    char header[256];
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)text_format(header, sizeof(header),
+            "{\"extFields\":{\"topic\":\"t\",\"writeQueueNums\":4,\"readQueueNums\":\"%s\","
+            "\"perm\":\"%s\",\"attributes\":\"%s\"}}",
+            cases[i].read, cases[i].perm, cases[i].attributes);
+        cr_assert_eq(decode(header, ""), STATUS_OK);
+        if (remoting_wish_topic(&request, &topic, why))
+            (void)text_format(why, sizeof(why), "%u %u %u %lld", topic.type, topic.permission,
+                topic.queue_count, (long long)topic.lite_ttl_ms);
+        cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);
+    }
+}
+
+Test(remoting_wish, wishes_for_groups)
+{
+    static const struct {
+        const char *members;
+        const char *said; /* "fifo attempts retry ms", or a part of the refusal */
+    } cases[] = {
+        { "\"groupRetryPolicy\":{\"type\":\"CUSTOMIZED\"}", "0 17 0 0" },
+        { "\"consumeMessageOrderly\":true,\"retryMaxTimes\":0", "1 1 0 0" },
+        { "\"groupRetryPolicy\":{\"type\":\"EXPONENTIAL\"}", "0 17 1 0" },
+        { "\"groupRetryPolicy\":{\"customizedRetryPolicy\":{\"next\":[70,70]}}", "0 17 2 70" },
+        { "\"groupRetryPolicy\":{\"customizedRetryPolicy\":{\"next\":[70,80]}}", "one interval" },
+        { "\"retryMaxTimes\":-1", "0 to 999" },
+        { "\"consumeEnable\":false", "cannot be disabled" },
+        { "\"a\":", "no SubscriptionGroupConfig" },
+    };
+    struct meta_group group;
+    char body[256];
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        (void)text_format(body, sizeof(body), "{\"groupName\":\"g\",%s}", cases[i].members);
+        cr_assert_eq(decode("{}", body), STATUS_OK);
+        if (remoting_wish_group(&request, &arena, &group, &(uint64_t){ 0 }, why))
+            (void)text_format(why, sizeof(why), "%d %u %u %llu", group.fifo, group.max_attempts,
+                group.retry, (unsigned long long)group.retry_fixed_ms);
+        cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);
+    }
+}
