@@ -16,8 +16,8 @@ struct admission_send {
     struct shard_send *op;
     struct shard_id shard;
     struct instance_id reply_of; /* it is a reply in this instance, and has no shard; 0: a send */
-    uint64_t until_ms; /* it may wait */
-    bool is_hurried;   /* its deadline leaves too little time for a share to arrive */
+    uint64_t until_ms;           /* it may wait */
+    bool is_hurried;             /* its deadline leaves too little time for a share to arrive */
     uint32_t units;
     bool is_offered[2], has_turn[2]; /* at the cap, at the instance */
     bool is_borrower;                /* it waits for a loan */

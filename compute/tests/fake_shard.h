@@ -26,9 +26,9 @@ struct fake_shard_script {
     uint64_t last_invisible_ms, last_change_ms; /* of a receive, of a change */
     uint32_t change_count;
     uint32_t last_message_max, last_tag_count;
-    struct shard_id last_shard; /* of the last send */
-    struct shard_report report; /* while it does not serve */
-    uint64_t last_client;       /* of its message */
+    struct shard_id last_shard;        /* of the last send */
+    struct shard_report report;        /* while it does not serve */
+    uint64_t last_client;              /* of its message */
     struct record_receipt last_source; /* of that send; zeroes: it had none */
 };
 

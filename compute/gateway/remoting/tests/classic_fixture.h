@@ -17,6 +17,7 @@ struct classic_fixture {
     struct compute_fixture r;
     struct classic_link first;
     struct classic_answer heard; /* the last frame that was read */
+    char field[256];
 };
 
 extern struct classic_fixture classic;
@@ -44,5 +45,5 @@ struct classic_request classic_about(int code, const char *key, const char *topi
     cr_expect(classic_has(&classic.heard, text), "%s %.*s", classic.heard.remark,                  \
         (int)u64_min(classic.heard.body.size_bytes, 900), classic.heard.body.base)
 #define CLASSIC_EXPECT_FIELD(key, value)                                                           \
-    cr_expect_str_eq(classic_field(&classic.heard, key, (char[256]){ 0 }), value, "%.*s",          \
+    cr_expect_str_eq(classic_field(&classic.heard, key, classic.field), value, "%.*s",             \
         (int)classic.heard.header.size_bytes, classic.heard.header.base)

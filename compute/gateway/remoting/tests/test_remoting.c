@@ -187,7 +187,7 @@ Test(remoting, below_its_format_only_admin_calls_work, .fini = classic_end)
 Test(remoting, an_oversized_body_is_skipped, .init = classic_begin, .fini = classic_end)
 {
     static const char head[] = "\0\x50\0\x1b\0\0\0\x17{\"code\":310,\"opaque\":5}";
-    static const uint8_t zeroes[64u << 10];
+    static uint8_t zeroes[64u << 10];
 
     cr_assert_eq(classic_call(classic_about(105, "AK", "orders")), 0);
     net_end_write(&classic.first.end, head, sizeof(head) - 1);

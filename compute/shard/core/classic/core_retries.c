@@ -79,9 +79,9 @@ static void letter_count(struct shard_core *core, const struct record_receipt *f
 
     core->dead_count++;
     for (uint32_t i = shard_state_queue_index(state, from->topic, 0);
-         group == NULL && i < state->queue_count &&
-         state->queues[i]->topic.value == from->topic.value;
-         i++)
+        group == NULL && i < state->queue_count &&
+        state->queues[i]->topic.value == from->topic.value;
+        i++)
         group = shard_state_group(state->queues[i], from->group);
     if (group == NULL && retries != NULL)
         group = shard_state_group(retries, from->group);
@@ -319,7 +319,7 @@ static bool is_left_to_pulls(const struct shard_core *core, const struct consump
     if (copies->unacked_count > consumption_visible(copies, &since_ms))
         return false;
     for (uint32_t i = shard_state_queue_index(state, topic, 0); state->queues[i] != copies->queue;
-         i++) {
+        i++) {
         if (core_use_find(core, copies->group, topic, state->queues[i]->queue) != NULL)
             return true;
     }

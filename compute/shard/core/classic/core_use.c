@@ -148,7 +148,7 @@ void core_use_note_locks(struct shard_core *core, struct group_id group, struct 
     const struct shard_state *state = &core->state;
 
     for (uint32_t i = shard_state_queue_index(state, topic, 0);
-         i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
+        i < state->queue_count && state->queues[i]->topic.value == topic.value; i++) {
         uint32_t queue = state->queues[i]->queue;
 
         if (is_locked(core, shard_state_key(topic, queue, group)) &&
