@@ -1,0 +1,210 @@
+/* See remoting_heartbeat.h. */
+#include "compute/gateway/remoting/core/remoting_heartbeat.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+
+static_assert(REMOTING_HEARTBEAT_GROUPS_MAX == 1024, "the sentences below name the limit");
+static_assert(REMOTING_HEARTBEAT_SUBSCRIPTIONS_MAX == 1024, "the sentences below name the limit");
+static_assert(MEMBER_DESCRIPTION_BYTES_MAX == 96 * 1024, "the sentences below name the limit");
+static_assert(NAME_BYTES_MAX == 255, "the sentences below name the limit");
+
+struct subscription {
+    struct member_subscription base;
+    int64_t version;
+    uint32_t index; /* in the client's list */
+};
+
+static struct bytes text_of(const struct json_value *object, const char *key)
+{
+    return bytes_from_text(json_get_text(object, key, ""));
+}
+
+static bool is_name(struct bytes name)
+{
+    for (size_t i = 0; i < name.size_bytes; i++) {
+        if (name.base[i] < ' ' || name.base[i] == 0x7F)
+            return false;
+    }
+    return name.size_bytes > 0 && name.size_bytes <= NAME_BYTES_MAX && text_is_utf8(name);
+}
+
+const char *remoting_heartbeat_client_fault(struct bytes client)
+{
+    return is_name(client) ? NULL : "a client id must have 1 to 255 bytes and no control character";
+}
+
+const char *remoting_heartbeat_filter(
+    const struct json_value *json, struct member_subscription *out)
+{
+    const char *type = json_get_text(json, "expressionType", "");
+
+    out->is_sql = strcmp(type, "SQL92") == 0;
+    out->expression = text_of(json, "subString");
+    if (!out->is_sql && out->expression.size_bytes == 0)
+        out->expression = BYTES_LITERAL("*");
+    return out->is_sql || type[0] == 0 || strcmp(type, "TAG") == 0
+               ? NULL
+               : "the type of a subscription must be TAG or SQL92";
+}
+
+static const char *model_name(uint8_t ordinal)
+{
+    return ordinal == 0 ? "BROADCASTING" : "CLUSTERING";
+}
+
+/* Returns the ordinal, or `fallback` for a value that is missing or unknown. */
+static uint8_t enum_of(const struct json_value *object, const char *key,
+    const char *(*name_of)(uint8_t ordinal), uint8_t count, uint8_t fallback)
+{
+    const char *name = json_get_text(object, key, "");
+    uint64_t ordinal = json_get_u64(object, key, count);
+
+    for (uint8_t i = 0; i < count; i++) {
+        if (ordinal == i || strcasecmp(name, name_of(i)) == 0)
+            return i;
+    }
+    return fallback;
+}
+
+static int64_t version_of(const struct json_value *json)
+{
+    uint64_t version;
+
+    if (text_parse_u64(text_of(json, "subVersion"), &version) != STATUS_OK)
+        version = json_get_u64(json, "subVersion", 0);
+    return version <= INT64_MAX ? (int64_t)version : 0;
+}
+
+static int compare_subscriptions(const void *left, const void *right)
+{
+    const struct subscription *a = (const struct subscription *)left;
+    const struct subscription *b = (const struct subscription *)right;
+    int order = member_compare(a->base.topic, b->base.topic);
+
+    return order != 0 ? order : (a->index > b->index) - (a->index < b->index);
+}
+
+/* Returns NULL or a fault. `size_bytes` grows by an upper bound for the encoded list. */
+static const char *read_subscriptions(
+    const struct json_value *set, uint32_t count, struct subscription *list, size_t *size_bytes)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct json_value *json = json_at(set, i);
+        struct member_subscription *base = &list[i].base;
+        const char *fault = remoting_heartbeat_filter(json, base);
+
+        base->topic = text_of(json, "topic");
+        if (fault != NULL)
+            return fault;
+        if (!is_name(base->topic))
+            return "a subscribed topic's name must have 1 to 255 bytes and no control character";
+        list[i].version = version_of(json);
+        list[i].index = i;
+        *size_bytes +=
+            MEMBER_SUBSCRIPTION_EXTRA_BYTES + base->topic.size_bytes + base->expression.size_bytes;
+    }
+    qsort(list, count, sizeof(*list), compare_subscriptions);
+    return *size_bytes <= MEMBER_DESCRIPTION_BYTES_MAX
+               ? NULL
+               : "a consumer's topics and expressions may have 96 KiB together";
+}
+
+static enum status read_consumer(const struct json_value *json,
+    struct member_description description, struct arena *arena,
+    struct remoting_heartbeat_consumer *out)
+{
+    const struct json_value *set = json_get(json, "subscriptionDataSet");
+    size_t count = json_count(set), size_bytes = MEMBER_DESCRIPTION_HEAD_BYTES;
+
+    if (count > REMOTING_HEARTBEAT_SUBSCRIPTIONS_MAX) {
+        out->fault = "a consumer may subscribe to 1024 topics";
+        return STATUS_OK;
+    }
+    struct subscription *list =
+        (struct subscription *)arena_alloc(arena, (count + 1) * sizeof(*list));
+    int64_t *versions = (int64_t *)arena_alloc(arena, (count + 1) * sizeof(*versions));
+    if (list == NULL || versions == NULL)
+        return STATUS_OVERLOAD;
+    out->fault = read_subscriptions(set, (uint32_t)count, list, &size_bytes);
+    if (out->fault != NULL)
+        return STATUS_OK;
+    struct writer writer = writer_make(arena_space(arena, size_bytes), size_bytes);
+    if (writer.base == NULL)
+        return STATUS_OVERLOAD;
+    description.is_broadcast = enum_of(json, "messageModel", model_name, 2, 1) == 0;
+    description.type =
+        enum_of(json, "consumeType", member_type_name, MEMBER_TYPE_COUNT, MEMBER_PUSHED);
+    description.start =
+        enum_of(json, "consumeFromWhere", member_start_name, MEMBER_START_COUNT, MEMBER_START_LAST);
+    member_description_encode(&writer, &description);
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 < count && bytes_equal(list[i].base.topic, list[i + 1].base.topic))
+            continue; /* the last subscription of a topic counts */
+        member_subscription_encode(&writer, &list[i].base);
+        versions[out->version_count++] = list[i].version;
+    }
+    ASSERT(!writer.failed);
+    out->description = writer_slice(&writer);
+    out->versions = versions;
+    return STATUS_OK;
+}
+
+static enum status copy_text(struct arena *arena, struct bytes text, struct bytes *out)
+{
+    *out = arena_copy(arena, text);
+    return out->base != NULL ? STATUS_OK : STATUS_OVERLOAD;
+}
+
+static enum status read_producers(
+    const struct json_value *set, struct arena *arena, struct remoting_heartbeat *out)
+{
+    struct bytes *names =
+        (struct bytes *)arena_alloc(arena, (json_count(set) + 1) * sizeof(*names));
+
+    if (names == NULL)
+        return STATUS_OVERLOAD;
+    for (size_t i = 0; i < json_count(set); i++) {
+        struct bytes name = text_of(json_at(set, i), "groupName");
+
+        if (is_name(name)) /* no transaction can belong to another name */
+            TRY(copy_text(arena, name, &names[out->producer_count++]));
+    }
+    out->producers = names;
+    return STATUS_OK;
+}
+
+enum status remoting_heartbeat_decode(const struct json_value *json, uint8_t language,
+    uint32_t version, struct arena *arena, struct remoting_heartbeat *out, const char **why)
+{
+    const struct json_value *producers = json_get(json, "producerDataSet");
+    const struct json_value *set = json_get(json, "consumerDataSet");
+    struct remoting_heartbeat heartbeat = { .is_partial =
+                                                json_get_bool(json, "withoutSub", false) };
+
+    *why = remoting_heartbeat_client_fault(text_of(json, "clientID"));
+    if (u64_max(json_count(producers), json_count(set)) > REMOTING_HEARTBEAT_GROUPS_MAX)
+        *why = "a client may have 1024 consumer groups and 1024 producer groups";
+    if (*why != NULL)
+        return STATUS_INVALID;
+    TRY(copy_text(arena, text_of(json, "clientID"), &heartbeat.client));
+    TRY(read_producers(producers, arena, &heartbeat));
+    heartbeat.consumer_count = (uint32_t)json_count(set);
+    struct remoting_heartbeat_consumer *consumers =
+        (struct remoting_heartbeat_consumer *)arena_alloc(
+            arena, (heartbeat.consumer_count + 1) * sizeof(*consumers));
+    if (consumers == NULL)
+        return STATUS_OVERLOAD;
+    for (uint32_t i = 0; i < heartbeat.consumer_count; i++) {
+        TRY(copy_text(arena, text_of(json_at(set, i), "groupName"), &consumers[i].group));
+        TRY(read_consumer(json_at(set, i),
+            (struct member_description){ .language = language, .version = version }, arena,
+            &consumers[i]));
+    }
+    heartbeat.consumers = consumers;
+    *out = heartbeat;
+    return STATUS_OK;
+}

@@ -1,0 +1,55 @@
+/* What remoting_client.c keeps of a connection's heartbeats, for the calls in remoting_group.c. */
+#pragma once
+
+#include "compute/broker/clients/classic_groups.h"
+#include "compute/gateway/remoting/core/remoting_heartbeat.h"
+#include "compute/gateway/remoting/remoting_client.h"
+
+/* For the clients of one node. Among several instances, each may use half of it. */
+#define REMOTING_CLIENT_BYTES_MAX (128u << 20)
+
+/* A connection's part in one consumer group. */
+struct remoting_seat {
+    struct classic_seat base;
+    struct remoting_client *client;
+    struct member_description description;
+    struct bytes name, encoded; /* of the group, and the description; they point into `memory` */
+    uint64_t heartbeat;         /* the client's `heartbeat` that has last named the group */
+
+    /* private */
+    int64_t *memory; /* begins with the subVersion of each subscription */
+    size_t memory_bytes;
+    struct remoting_seat *prev, *next;
+};
+
+struct remoting_client {
+    struct remoting_peer *peer;
+    struct instance_id instance;
+    struct bytes id;
+    uint64_t heartbeat; /* a number of this node; a new one makes older heartbeats stale */
+    struct remoting_seat *seats;
+
+    /* private */
+    struct bytes *producers; /* their texts follow the array */
+    uint32_t producer_count;
+    size_t producer_bytes;
+    struct remoting_client *prev, *next; /* in its bucket, the newest heartbeat first */
+    uint8_t id_text[MEMBER_CLIENT_BYTES_MAX];
+};
+
+/* Takes the client's id and producer groups from a heartbeat. Returns NULL if a limit is reached,
+ * and has refused the op then. Precondition: the op's connection is open. */
+struct remoting_client *remoting_client_hear(
+    struct remoting_op *op, const struct remoting_heartbeat *heartbeat);
+/* Creates or updates a seat, but calls no shard. `*has_new_filter` becomes true if an expression has
+ * changed. Returns NULL if the memory for clients is used up. */
+struct remoting_seat *remoting_client_seat(struct remoting_client *client, struct group_id group,
+    const struct remoting_heartbeat_consumer *consumer, bool *has_new_filter);
+/* Gives up the seats that the newest heartbeat has not named. */
+void remoting_client_leave_unnamed(struct remoting_client *client);
+/* Forgets a group of the client, but calls no shard. Heartbeats in progress become stale. */
+void remoting_client_drop_consumer(struct remoting_client *client, struct bytes group_name);
+void remoting_client_drop_producer(struct remoting_client *client, struct bytes group_name);
+/* `peer` may be NULL. */
+struct remoting_seat *remoting_client_find_seat(
+    const struct remoting_peer *peer, struct group_id group);
