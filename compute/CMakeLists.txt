@@ -25,6 +25,8 @@ tide_fuzz(fuzz_forward SOURCES fuzz/fuzz_forward.c
 tide_fuzz(fuzz_check
     SOURCES gateway/fuzz/fuzz_check.c CORPUS gateway/fuzz/corpus_check USES tide_compute tide_shard tide_clients)
 tide_fuzz(fuzz_port SOURCES gateway/fuzz/fuzz_port.c CORPUS gateway/fuzz/corpus_port USES tide_compute)
+tide_fuzz(fuzz_heartbeat
+    SOURCES gateway/fuzz/fuzz_heartbeat.c CORPUS gateway/fuzz/corpus_heartbeat USES tide_compute)
 tide_fuzz(fuzz_remoting
     SOURCES gateway/fuzz/fuzz_remoting.c CORPUS gateway/fuzz/corpus_remoting USES tide_compute)
 tide_fuzz(fuzz_receipt SOURCES fuzz/fuzz_receipt.c CORPUS fuzz/corpus_receipt USES tide_compute)
