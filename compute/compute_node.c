@@ -29,6 +29,7 @@
 #include "compute/router/forward_service.h"
 #include "compute/router/router.h"
 #include "compute/shard/log/storage_link.h"
+#include "compute/gateway/remoting/remoting_relay.h"
 #include "compute/monitoring/sleep_gauges.h"
 #include "compute/sleeping.h"
 #include "net/program/refusal.h"
@@ -625,6 +626,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     traffic_serve(node->traffic, server);
     committed_serve(&node->committed, server);
     reach_serve(node->reach, server);
+    remoting_relay_serve(&node->broker, server);
     compute_screen(node);
 }
 

@@ -62,6 +62,7 @@ struct remoting_peer {
     bool is_binary;
     uint32_t serial;                /* of the last message that it sent */
     struct remoting_client *client; /* what its heartbeats say; NULL: it has sent none */
+    uint64_t requester;             /* see remoting_relay_note_requester(); 0: none */
     struct remoting_peer *prev, *next;
 
     /* private to remoting_op.c */

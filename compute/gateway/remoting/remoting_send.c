@@ -3,10 +3,12 @@
 #include "compute/gateway/remoting/remoting_send.h"
 
 #include "base/text.h"
-#include "compute/broker/produce/delay.h"
 #include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/remoting_recall.h"
+#include "compute/gateway/remoting/remoting_relay.h"
 #include "compute/gateway/remoting/remoting_route.h"
+#include "compute/gateway/remoting/remoting_transaction.h"
 
 #define NEW_QUEUES_DEFAULT 4
 
@@ -185,7 +187,7 @@ void remoting_send_answer(struct remoting_send *send)
 {
     const struct produce_op *produce = &send->produce;
     struct mem *mem = send->op->remoting->env->mem;
-    char one_id[REMOTING_ID_BYTES], handle[RECALL_TEXT_BYTES];
+    char one_id[REMOTING_ID_BYTES], handle[REMOTING_RECALL_BYTES];
     char *ids = produce->message_count == 1
                     ? one_id
                     : (char *)mem_alloc(mem, (size_t)produce->message_count * REMOTING_ID_BYTES);
@@ -199,7 +201,7 @@ void remoting_send_answer(struct remoting_send *send)
     if (send->messages[0].message_type == META_TOPIC_TRANSACTION)
         remoting_out_put(&answer, "transactionId", send->messages[0].message_id);
     if (send->messages[0].message_type == META_TOPIC_DELAY) {
-        delay_make_handle(produce, 0, handle);
+        remoting_recall_handle(produce, handle);
         remoting_out_put(&answer, "recallHandle", bytes_from_text(handle));
     }
     remoting_out_put(&answer, "MSG_REGION", BYTES_LITERAL(REMOTING_REGION));
@@ -250,6 +252,10 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     /* A message that a consumer has received as a retry may be sent again as a new one. */
     for (uint32_t i = 0; i < send->produce.message_count; i++)
         send->messages[i].origin_topic = BYTES_NONE;
+    if (send->messages[0].message_type == META_TOPIC_TRANSACTION)
+        remoting_checks_note_sender(op->origin, send->messages[0].classic.producer_group);
+    if (op->origin->client == NULL)
+        remoting_relay_note_requester(op->origin, &send->messages[0]);
     send->number = topic->number;
     send->produce.queue =
         queue >= 0 ? (uint32_t)queue : send->messages[0].classic.serial % topic->queue_count;
