@@ -224,11 +224,6 @@ enum status transaction_due_decode(struct reader *in, struct transaction_due *ou
     return STATUS_OK;
 }
 
-uint64_t transaction_group(struct bytes name)
-{
-    return u64_max(checksum_xxh3(name), 1);
-}
-
 void transaction_member_encode(struct writer *out, const struct transaction_member *member)
 {
     writer_u64_le(out, member->group);

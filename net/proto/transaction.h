@@ -134,8 +134,6 @@ MUST_USE bool transaction_senders_find(
     const struct transaction_senders *senders, uint64_t of_message, struct transaction_sender *out);
 void transaction_due_encode(struct writer *out, const struct transaction_due *due);
 MUST_USE enum status transaction_due_decode(struct reader *in, struct transaction_due *out);
-/* Returns the hash that stands for a classic producer group. It is never 0. */
-uint64_t transaction_group(struct bytes name);
 void transaction_member_encode(struct writer *out, const struct transaction_member *member);
 /* Looks in an encoded list of members for the producer group of a message. Returns false if no
  * member is in that group. `out->client` is 0 unless the message's sender is one of them. */
