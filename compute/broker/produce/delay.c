@@ -10,6 +10,7 @@ struct recall_op {
     struct request *request;
     struct bytes text;
     void (*done)(struct request *request, const char *message_id);
+    request_next on_hopeless; /* may be NULL */
     struct recall handle;
     struct router_request route;
     struct shard_recall attempt;
@@ -59,6 +60,8 @@ static void finish(struct router_request *route, enum status status)
     request->broker->metrics->recall_count += status == STATUS_OK;
     if (!request_resume(request))
         return;
+    if (status == STATUS_EXPIRED && !recall->is_uncertain && recall->on_hopeless != NULL)
+        recall->on_hopeless(request);
     if (status == STATUS_OK)
         recall->done(request, recall->handle.message_id);
     else if (recall->is_uncertain || status != STATUS_EXPIRED)
@@ -120,6 +123,8 @@ static void on_topic(struct request *request, const struct view_topic *topic)
 
     if (!request_may(request, ACCESS_PUB, ACCESS_TOPIC, bytes_from_text(topic->name)))
         return;
+    if (shard == NULL && recall->on_hopeless != NULL)
+        recall->on_hopeless(request);
     /* A classic producer can delay a message in a topic of any type, so a valid handle suffices. */
     if (access_authorize(&request->grant, ACCESS_PUBLISH, topic, NULL) != STATUS_OK) {
         request_refuse_with(
@@ -148,6 +153,12 @@ static void on_topic(struct request *request, const struct view_topic *topic)
 void delay_recall(struct request *request, struct bytes topic_name, struct bytes handle,
     void (*done)(struct request *request, const char *message_id))
 {
+    delay_recall_with(request, topic_name, handle, NULL, done);
+}
+
+void delay_recall_with(struct request *request, struct bytes topic_name, struct bytes handle,
+    request_next on_hopeless, void (*done)(struct request *request, const char *message_id))
+{
     struct refusal refusal;
 
     if (!validate_send_topic(topic_name, &refusal)) {
@@ -160,6 +171,7 @@ void delay_recall(struct request *request, struct bytes topic_name, struct bytes
     recall->request = request;
     recall->text = handle;
     recall->done = done;
+    recall->on_hopeless = on_hopeless;
     request->state = recall;
     request_find_topic(request, topic_name, on_topic);
 }

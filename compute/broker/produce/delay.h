@@ -12,5 +12,9 @@ void delay_make_handle(const struct produce_op *send, uint32_t index, char out[R
  * state. The names must stay valid as long as the request. */
 void delay_recall(struct request *request, struct bytes topic_name, struct bytes handle,
     void (*done)(struct request *request, const char *message_id));
+/* The same for a protocol that has a code of its own for a recall that can never succeed.
+ * `on_hopeless` runs right before such a refusal. */
+void delay_recall_with(struct request *request, struct bytes topic_name, struct bytes handle,
+    request_next on_hopeless, void (*done)(struct request *request, const char *message_id));
 /* Precondition: the request is abandoned. */
 void delay_cancel(struct request *request);
