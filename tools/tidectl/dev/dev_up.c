@@ -599,6 +599,8 @@ static int bring_up(struct up *up)
     }
     remember_context(up);
     tool_say("ready                   %5" PRIu64 " ms", ms_since(up, up->begun_ns));
+    tool_say("name server             %s  (also the gRPC endpoint)",
+        dev_node_endpoint(&up->cluster)->grpc);
     tool_say("console                 http://%s/", up->cluster.nodes[0].http);
     say_open(&up->cluster);
     dev_elastic_advise(&up->cluster);
