@@ -49,12 +49,54 @@ struct access {
     struct access_key *keys;
     uint64_t seed;
     uint64_t version;          /* rises with each change of a user; never 0 */
-    uint64_t networks_version; /* the following fields are rebuilt when they are needed */
     struct access_network *networks;
-    uint8_t lengths[129]; /* the prefix lengths that occur, the longest first */
+    uint8_t lengths[129]; /* the prefix lengths that occur there, the longest first */
     uint32_t length_count;
     struct access_proof proofs[PROOF_COUNT]; /* by hash; all go when a user changes */
 };
+
+static void add_networks(const struct view_user *user, void *context)
+{
+    struct access *access = (struct access *)context;
+    struct bytes rest = user->networks;
+
+    for (const struct network *network; (network = access_networks_next(&rest)) != NULL;) {
+        struct access_network *entry =
+            (struct access_network *)mem_alloc(access->env->mem, sizeof(*entry));
+
+        entry->network = *network;
+        entry->user = user->id;
+        HASH_ADD(hh, access->networks, network, sizeof(entry->network), entry);
+    }
+}
+
+/* Drops the networks of that user, or those of all users if it is 0. */
+static void drop_networks(struct access *access, struct user_id user)
+{
+    struct access_network *entry, *next;
+
+    HASH_ITER(hh, access->networks, entry, next)
+    {
+        if (user.value != 0 && entry->user.value != user.value)
+            continue;
+        HASH_DELETE(hh, access->networks, entry);
+        mem_free(access->env->mem, entry);
+    }
+}
+
+static void list_lengths(struct access *access)
+{
+    bool has_length[UINT8_MAX + 1] = { false };
+
+    for (const struct access_network *entry = access->networks; entry != NULL;
+        entry = (const struct access_network *)entry->hh.next)
+        has_length[entry->network.bit_count] = true;
+    access->length_count = 0;
+    for (unsigned length = ARRAY_COUNT(access->lengths); length-- > 0;) {
+        if (has_length[length])
+            access->lengths[access->length_count++] = (uint8_t)length;
+    }
+}
 
 struct access *access_create(
     struct env *env, struct cluster_view *view, bool allow_clear, bool insecure)
@@ -66,6 +108,8 @@ struct access *access_create(
     access->allow_clear = allow_clear;
     access->insecure = insecure;
     access->version = 1;
+    cluster_view_each_user(view, add_networks, access);
+    list_lengths(access);
     env_secret(env, &access->seed, sizeof(access->seed));
     return access;
 }
@@ -77,24 +121,11 @@ static void key_drop(struct access *access, struct access_key *entry)
     mem_free(access->env->mem, entry);
 }
 
-static void drop_networks(struct access *access)
-{
-    struct access_network *entry = access->networks;
-
-    HASH_CLEAR(hh, access->networks);
-    while (entry != NULL) {
-        struct access_network *next = (struct access_network *)entry->hh.next;
-
-        mem_free(access->env->mem, entry);
-        entry = next;
-    }
-}
-
 void access_destroy(struct access *access)
 {
     struct access_key *entry, *next;
 
-    drop_networks(access);
+    drop_networks(access, (struct user_id){ 0 });
     HASH_ITER(hh, access->keys, entry, next)
     {
         key_drop(access, entry);
@@ -104,9 +135,14 @@ void access_destroy(struct access *access)
 
 void access_forget_user(struct access *access, struct user_id user)
 {
+    const struct view_user *row = cluster_view_user_by_id(access->view, user);
     struct access_key *entry;
 
     access->version++;
+    drop_networks(access, user);
+    if (row != NULL)
+        add_networks(row, access);
+    list_lengths(access);
     memset(access->proofs, 0, sizeof(access->proofs));
     HASH_FIND(hh, access->keys, &user.value, sizeof(user.value), entry);
     if (entry != NULL)
@@ -128,46 +164,10 @@ static struct hmac_key *key_of(struct access *access, const struct view_user *us
     return entry->key;
 }
 
-/* ---- users by network ------------------------------------------------------------------------ */
-
-static void add_networks(const struct view_user *user, void *context)
-{
-    struct access *access = (struct access *)context;
-    struct bytes rest = user->networks;
-
-    for (const struct network *network; (network = access_networks_next(&rest)) != NULL;) {
-        struct access_network *entry =
-            (struct access_network *)mem_alloc(access->env->mem, sizeof(*entry));
-
-        entry->network = *network;
-        entry->user = user->id;
-        HASH_ADD(hh, access->networks, network, sizeof(entry->network), entry);
-    }
-}
-
-static void index_networks(struct access *access)
-{
-    bool has_length[UINT8_MAX + 1] = { false };
-
-    drop_networks(access);
-    cluster_view_each_user(access->view, add_networks, access);
-    for (const struct access_network *entry = access->networks; entry != NULL;
-         entry = (const struct access_network *)entry->hh.next)
-        has_length[entry->network.bit_count] = true;
-    access->length_count = 0;
-    for (unsigned length = ARRAY_COUNT(access->lengths); length-- > 0;) {
-        if (has_length[length])
-            access->lengths[access->length_count++] = (uint8_t)length;
-    }
-    access->networks_version = access->version;
-}
-
 /* Returns the user with the longest network that contains the source, or NULL. */
 static const struct view_user *user_of_source(
     struct access *access, const struct access_source *source)
 {
-    if (access->networks_version != access->version)
-        index_networks(access);
     for (uint32_t i = 0; i < access->length_count && source->is_known; i++) {
         struct network network = networks_around(source->address, access->lengths[i]);
         struct access_network *entry;

@@ -31,9 +31,9 @@ struct access_grant {
     struct instance_id instance;
     struct user_id user; /* 0: nobody, of a node that asks for no credentials */
     struct access_source source;
+    bool is_unsigned; /* a change of any user's networks can end the grant */
 
     /* private */
-    bool is_unsigned;
     bool has_no_rules;
     uint64_t secret;  /* a hash of the secret that was shown */
     uint64_t version; /* while no user has changed, the grant needs no further lookup */

@@ -115,6 +115,10 @@ void request_refuse_missing(struct request *request, enum client_code code, cons
     const char *apache_text =
         code == CODE_TOPIC_NOT_FOUND ? " (No topic route info in name server for the topic)" : "";
 
+    /* A user without any right to the name does not learn whether it exists. */
+    if (!request_may(request, ACCESS_ALL,
+            code == CODE_TOPIC_NOT_FOUND ? ACCESS_TOPIC : ACCESS_GROUP, request->name))
+        return;
     request_refuse_with(request, code,
         "%s \"%.*s\" does not exist in instance \"%s\"%s; to create it: tidectl %s create %.*s%s%s",
         what, name_bytes, name, instance, apache_text, what, name_bytes, name,

@@ -155,6 +155,14 @@ static inline bool request_is_allowed(const struct request *request, unsigned ac
 MUST_USE bool request_may(
     struct request *request, unsigned actions, enum access_resource resource, struct bytes name);
 
+/* A consumer needs `sub` on both. */
+static inline MUST_USE bool request_may_consume(
+    struct request *request, struct bytes topic, struct bytes group)
+{
+    return request_may(request, ACCESS_SUB, ACCESS_TOPIC, topic) &&
+           request_may(request, ACCESS_SUB, ACCESS_GROUP, group);
+}
+
 /* Returns the user that the request acts as, or NULL. */
 static inline const struct view_user *request_user(const struct request *request)
 {

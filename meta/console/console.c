@@ -6,6 +6,7 @@
 #include "meta/security/seal_keeper.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
+#include "net/proto/access_rule.h"
 
 #define LOOP_PARTS  20u /* one address may use this part of the loop, in the long run */
 #define ARENA_BYTES (4u << 20)
@@ -62,7 +63,7 @@ static bool is_open(const struct console *console, const struct http_admin_reque
 }
 
 static bool login_fits(
-    struct console *console, const struct http_admin_request *request, struct instance_id *out)
+    struct console *console, const struct http_admin_request *request, struct meta_user *out)
 {
     struct bytes key = bytes_from_text(request->user), secret = bytes_from_text("");
     struct seal_row_scratch scratch;
@@ -77,14 +78,15 @@ static bool login_fits(
                    STATUS_OK &&
                row.user.enabled && row.user.instance.value != 0) {
         secret = row.user.secret_key;
-        *out = row.user.instance;
+        *out = row.user;
+        out->secret_key = BYTES_NONE; /* it lies in `scratch` */
     }
     return console_access_is_secret(secret, bytes_from_text(request->password));
 }
 
-/* False: it was refused. `out` stays 0 for an operator. */
+/* False: it was refused. `out` stays all zeros for an operator. */
 static bool log_in(
-    struct console *console, struct http_admin_request *request, struct instance_id *out)
+    struct console *console, struct http_admin_request *request, struct meta_user *out)
 {
     uint64_t now_ms = env_now_ms(console->env);
     bool has_login = request->user != NULL && request->password != NULL;
@@ -119,9 +121,31 @@ static MUST_USE enum status instance_find(
     return user.value == 0 || user.value == out->instance.id.value ? STATUS_OK : STATUS_NOT_FOUND;
 }
 
-static void serve(struct console *console, struct http_admin_request *request,
-    const struct console_route *route, struct instance_id user)
+/* An instance's figures are sums over all its topics, so they need the right to see all of them.
+ * Returns false if the request was refused. */
+static bool may_see_figures(struct console *console, struct http_admin_request *request,
+    const struct meta_user *user, struct bytes instance)
 {
+    const struct access_policy policy = { user->rules, user->is_restricted, user->is_admin };
+    struct access_question question = {
+        .actions = ACCESS_GET, .resource = ACCESS_TOPIC, .name = BYTES_LITERAL("*")
+    };
+    char name[NAME_BYTES_MAX + 1];
+    char text[4 * NAME_BYTES_MAX];
+
+    access_source_parse(request->peer, &question.source);
+    if (access_policy_allows(&policy, question))
+        return true;
+    (void)text_copy(name, sizeof(name), instance);
+    access_policy_explain(&policy, question, request->user, name, text, sizeof(text));
+    console_refuse(console, request, CONSOLE_FORBIDDEN, text);
+    return false;
+}
+
+static void serve(struct console *console, struct http_admin_request *request,
+    const struct console_route *route, const struct meta_user *login)
+{
+    struct instance_id user = login->instance;
     struct json_value *value = NULL;
     struct meta_row row;
     enum status status = route->noun < CONSOLE_CAPACITY
@@ -136,6 +160,9 @@ static void serve(struct console *console, struct http_admin_request *request,
         console_refuse_unreadable(console, request);
         return;
     }
+    if (route->noun >= CONSOLE_CAPACITY &&
+        !may_see_figures(console, request, login, route->instance))
+        return;
     switch (route->noun) {
     case CONSOLE_CLUSTER:
         status = console_rows_cluster(console, user, &value);
@@ -175,14 +202,14 @@ static void serve(struct console *console, struct http_admin_request *request,
 static void serve_login(
     struct console *console, struct http_admin_request *request, const struct console_route *route)
 {
-    struct instance_id user = { 0 };
+    struct meta_user user = { .enabled = false };
     uint64_t begun_ns = env_now_ns(console->env);
     char peer[ENV_HOST_BYTES_MAX];
 
     (void)text_copy(peer, sizeof(peer), bytes_from_text(request->peer)); /* an answer ends it */
     if (!log_in(console, request, &user))
         return;
-    serve(console, request, route, user);
+    serve(console, request, route, &user);
     console_access_charge(&console->debts, peer, env_now_ms(console->env),
         (env_now_ns(console->env) - begun_ns) * LOOP_PARTS / 1000000u);
 }
@@ -210,7 +237,7 @@ void console_on_request(struct console *console, struct http_admin_request *requ
     else if (request->is_secure)
         serve_login(console, request, &route);
     else
-        serve(console, request, &route, (struct instance_id){ 0 });
+        serve(console, request, &route, &(struct meta_user){ .enabled = false });
     arena_reset(&console->arena);
 }
 

@@ -1,7 +1,147 @@
-/* The networks and access rules of users. */
-#include "meta/state/fsm_call.h"
+/* The networks and access rules of users (net/proto/access_rule.h). The `position` of USER_ACCESS
+ * is an enum access_change, and its row carries the rule or the networks. The audit keeps both, so
+ * it shows what was asked for. */
+#include "base/text.h"
+#include "meta/state/fsm_user.h"
+#include "net/proto/access_rule.h"
+
+/* ---- networks -------------------------------------------------------------------------------- */
+
+struct network_search {
+    const struct meta_user *user;
+    char network[NETWORK_TEXT_BYTES]; /* empty: no other user has one of the networks */
+    char holder[NAME_BYTES_MAX + 1];
+};
+
+static bool find_holder(void *context, const struct meta_row *row)
+{
+    struct network_search *search = (struct network_search *)context;
+    const struct network *common =
+        access_networks_common(search->user->networks, row->user.networks);
+
+    if (common == NULL || bytes_equal(row->user.access_key, search->user->access_key))
+        return true;
+    networks_format(common, search->network);
+    (void)text_copy(search->holder, sizeof(search->holder), row->user.access_key);
+    return false;
+}
+
+/* The source alone decides an unsigned request's instance, so a network is unique in the cluster. */
+static MUST_USE enum status check_networks(struct fsm_call *call, const struct meta_user *user)
+{
+    struct network_search search = { .user = user };
+
+    if (user->networks.size_bytes == 0)
+        return STATUS_OK;
+    if (!access_networks_are_valid(user->networks))
+        return fsm_call_refuse(call, STATUS_INVALID, "the list of networks cannot be read");
+    TRY(store_all(call->store, META_TABLE_USER, find_holder, &search));
+    if (search.network[0] == 0)
+        return STATUS_OK;
+    return fsm_call_refuse(call, STATUS_CONFLICT,
+        "network %s already belongs to user %s: name a smaller network, or take it from that user "
+        "with `tidectl user update --from`",
+        search.network, search.holder);
+}
+
+enum status fsm_acl_check(struct fsm_call *call, const struct meta_user *user)
+{
+    if (!access_rules_are_valid(user->rules))
+        return fsm_call_refuse(call, STATUS_INVALID, "the access rules cannot be read");
+    return check_networks(call, user);
+}
+
+/* ---- rules ----------------------------------------------------------------------------------- */
+
+static bool has_same_pattern(const struct access_rule *a, const struct access_rule *b)
+{
+    return a->resource == b->resource && bytes_equal(a->pattern, b->pattern);
+}
+
+static void write_rule(struct writer *out, const struct access_rule *rule)
+{
+    uint8_t encoded[ACCESS_RULE_BYTES_MAX];
+
+    writer_bytes(out, bytes_make(encoded, access_rule_encode(rule, encoded)));
+}
+
+/* A rule that differs from an existing one only in its actions is merged into that rule. */
+static void grant_rule(struct bytes rules, const struct access_rule *asked, struct writer *out)
+{
+    bool is_merged = false;
+
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        if (has_same_pattern(&rule, asked) && rule.is_deny == asked->is_deny &&
+            bytes_equal(rule.networks, asked->networks)) {
+            rule.actions |= asked->actions;
+            is_merged = true;
+        }
+        write_rule(out, &rule);
+    }
+    if (!is_merged)
+        write_rule(out, asked);
+}
+
+static void revoke_rule(struct bytes rules, const struct access_rule *asked, struct writer *out)
+{
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        if (has_same_pattern(&rule, asked) && (rule.is_deny || !asked->is_deny))
+            rule.actions &= ~asked->actions;
+        if (rule.actions != 0)
+            write_rule(out, &rule);
+    }
+}
+
+/* The new rules of `user` lie in `out`. */
+static MUST_USE enum status change_rules(
+    struct fsm_call *call, struct meta_user *user, struct writer *out)
+{
+    struct bytes rest = call->command->row.user.rules;
+    struct access_rule asked;
+
+    if (!access_rules_are_valid(rest) || !access_rule_next(&rest, &asked) || rest.size_bytes > 0)
+        return fsm_call_refuse(call, STATUS_INVALID, "the access rule cannot be read");
+    if (call->command->position == ACCESS_CHANGE_GRANT) {
+        grant_rule(user->rules, &asked, out);
+        user->is_restricted |= !asked.is_deny;
+    } else {
+        revoke_rule(user->rules, &asked, out);
+        /* A mistyped pattern must not look as if a right had been taken away. */
+        if (bytes_equal(user->rules, writer_slice(out)))
+            return fsm_call_refuse(call, STATUS_NOT_FOUND,
+                "the user has no such rule for %s %.*s: `tidectl acl list` shows the patterns",
+                access_resource_name(asked.resource), FSM_NAME(asked.pattern));
+    }
+    if (out->failed)
+        return fsm_call_refuse(call, STATUS_TOO_LARGE,
+            "the rules of one user may take %u bytes: replace several names with a prefix that "
+            "ends in *",
+            META_USER_RULES_BYTES_MAX);
+    user->rules = writer_slice(out);
+    return STATUS_OK;
+}
 
 enum status fsm_user_access(struct fsm_call *call)
 {
-    return fsm_call_refuse(call, STATUS_UNSUPPORTED, "this version has no access rules");
+    uint64_t change = call->command->position;
+    uint8_t rules[META_USER_RULES_BYTES_MAX];
+    struct writer out = writer_make(rules, sizeof(rules));
+    struct meta_row row;
+
+    TRY(fsm_user_find(call, &row));
+    const struct meta_user before = row.user;
+    if (change == ACCESS_CHANGE_NETWORKS) {
+        row.user.networks = call->command->row.user.networks;
+        TRY(check_networks(call, &row.user));
+    } else if (change == ACCESS_CHANGE_GRANT || change == ACCESS_CHANGE_REVOKE) {
+        TRY(change_rules(call, &row.user, &out));
+    } else {
+        return fsm_call_refuse(call, STATUS_INVALID, "this change of access is not known");
+    }
+    if (!bytes_equal(before.networks, row.user.networks) ||
+        !bytes_equal(before.rules, row.user.rules) ||
+        before.is_restricted != row.user.is_restricted)
+        return fsm_call_put(call, &row);
+    meta_row_hide_secrets(&row);
+    return fsm_call_unchanged(call, &row);
 }

@@ -3,7 +3,7 @@
  * what another one has is not there. Secrets come inside the command: the leader draws them,
  * and from format 9 on it seals them. */
 #include "meta/security/seal.h"
-#include "meta/state/fsm_call.h"
+#include "meta/state/fsm_user.h"
 #include "meta/state/name_rule.h"
 
 #define SECRET_BYTES_MIN 8u
@@ -20,8 +20,8 @@ static MUST_USE enum status find(struct fsm_call *call, struct meta_row *out)
         call->store, call->arena, META_TABLE_USER, 0, call->command->row.user.access_key, out);
 }
 
-/* Refuses unless it is of the command's instance; the first format looked at the key alone. */
-static MUST_USE enum status find_own(struct fsm_call *call, struct meta_row *out)
+/* The first format looked at the key alone. */
+enum status fsm_user_find(struct fsm_call *call, struct meta_row *out)
 {
     const struct meta_row *asked = &call->command->row;
     enum status status = asked->table == META_TABLE_USER ? find(call, out) : STATUS_NOT_FOUND;
@@ -73,6 +73,7 @@ enum status fsm_user_create(struct fsm_call *call)
         return refuse_taken(call, before.user.instance);
     if (status != STATUS_NOT_FOUND)
         return status;
+    TRY(fsm_acl_check(call, &row.user));
     TRY(fsm_call_one_more(call, "users", row.user.instance, FSM_USERS_MAX));
     TRY(store_count(call->store, BYTES_LITERAL("user"), 1, &row.user.id.value));
     row.user.enabled = true;
@@ -84,7 +85,7 @@ enum status fsm_user_rotate(struct fsm_call *call)
 {
     struct meta_row row;
 
-    TRY(find_own(call, &row));
+    TRY(fsm_user_find(call, &row));
     if (is_too_short(&call->command->row.user))
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
     row.user.secret_key = call->command->row.user.secret_key;
@@ -96,7 +97,7 @@ enum status fsm_user_update(struct fsm_call *call)
 {
     struct meta_row row;
 
-    TRY(find_own(call, &row));
+    TRY(fsm_user_find(call, &row));
     if (row.user.is_admin == call->command->row.user.is_admin) {
         meta_row_hide_secrets(&row);
         return fsm_call_unchanged(call, &row);
@@ -109,7 +110,7 @@ enum status fsm_user_delete(struct fsm_call *call)
 {
     struct meta_row row;
 
-    TRY(find_own(call, &row));
+    TRY(fsm_user_find(call, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "users", row.user.instance));
     return fsm_call_put(call, &row);

@@ -217,7 +217,8 @@ bool access_rules_are_valid(struct bytes rules)
     return rules.size_bytes == 0;
 }
 
-void access_rule_format(const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES])
+static void format_rule(
+    const char *verb, const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES])
 {
     char actions[ACCESS_ACTIONS_TEXT_BYTES];
     char networks[ACCESS_NETWORKS_TEXT_BYTES];
@@ -225,9 +226,23 @@ void access_rule_format(const struct access_rule *rule, char out[ACCESS_RULE_TEX
     access_actions_format(rule->actions, actions);
     access_networks_format(rule->networks, networks);
     (void)text_format(out, ACCESS_RULE_TEXT_BYTES, "%s %s on %s %.*s%s%s",
-        rule->is_deny ? "deny" : "allow", actions, access_resource_name(rule->resource),
+        verb, actions, access_resource_name(rule->resource),
         (int)rule->pattern.size_bytes, (const char *)rule->pattern.base,
         networks[0] != 0 ? " from " : "", networks);
+}
+
+void access_rule_format(const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES])
+{
+    format_rule(rule->is_deny ? "deny" : "allow", rule, out);
+}
+
+void access_change_format(
+    enum access_change change, const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES])
+{
+    if (change == ACCESS_CHANGE_GRANT)
+        access_rule_format(rule, out);
+    else
+        format_rule(rule->is_deny ? "revoke deny" : "revoke", rule, out);
 }
 
 /* ---- the decision ---------------------------------------------------------------------------- */
@@ -318,8 +333,13 @@ void access_policy_explain(const struct access_policy *policy, struct access_que
     struct access_rule cause = { .is_deny = false };
 
     access_question_resolve(&question);
-    question.actions &= ~question.actions + 1; /* any one suffices, so the text names the first */
-    access_actions_format(question.actions, action);
+    /* Any one action suffices, so the text names the first. A route serves both kinds of client. */
+    const unsigned both = ACCESS_PUB | ACCESS_SUB;
+    bool is_route = (question.actions & both) == both && question.resource == ACCESS_TOPIC;
+    if (question.resource == ACCESS_GROUP && (question.actions & ACCESS_SUB) != 0)
+        question.actions = ACCESS_SUB;
+    question.actions = is_route ? both : question.actions & (~question.actions + 1);
+    access_actions_format(is_route ? ACCESS_PUB : question.actions, action);
     (void)text_copy(name, sizeof(name), question.name);
     if (strcmp(instance, "default") != 0)
         (void)text_format(flag, sizeof(flag), " --instance %s", instance);
@@ -332,7 +352,7 @@ void access_policy_explain(const struct access_policy *policy, struct access_que
     }
     const char *resource = access_resource_name(question.resource);
     (void)text_format(text, text_bytes, "user \"%s\" lacks the right %s on %s \"%s\"%s", user,
-        action, resource, name, from);
+        is_route ? "pub or sub" : action, resource, name, from);
 
     size_t used = strlen(text);
     bool is_of_admins = (question.actions & (ACCESS_CREATE | ACCESS_UPDATE)) != 0;
@@ -347,6 +367,7 @@ void access_policy_explain(const struct access_policy *policy, struct access_que
             user, flag, user, resource, name, action, flag);
     else
         (void)text_format(text + used, text_bytes - used,
-            "; to give it: tidectl acl grant %s --%s '%s' --actions %s%s", user, resource, name,
+            "; to give it%s: tidectl acl grant %s --%s '%s' --actions %s%s",
+            is_route ? " (for a consumer, write sub)" : "", user, resource, name,
             action, flag);
 }

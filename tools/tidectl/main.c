@@ -36,7 +36,7 @@ static const struct tool_flag global_flags[] = {
 static const struct tool_command *const nouns[] = { tool_cmd_dev, tool_cmd_cluster, tool_cmd_token,
     tool_cmd_login, tool_cmd_operator, tool_cmd_upgrade, tool_cmd_audit, tool_cmd_instance,
     tool_cmd_shard, tool_cmd_meta, tool_cmd_compute, tool_cmd_storage, tool_cmd_topic,
-    tool_cmd_group, tool_cmd_user, tool_cmd_message, tool_cmd_bill, tool_cmd_whatif };
+    tool_cmd_group, tool_cmd_user, tool_cmd_acl, tool_cmd_message, tool_cmd_bill, tool_cmd_whatif };
 
 /* Its commands, or NULL. */
 static const struct tool_command *noun_find(const char *noun)
@@ -68,6 +68,9 @@ static const char *const mqadmin[][2] = {
     { "listUser", "tidectl user list" },
     { "updateUser -u U -p P", "tidectl user rotate U" },
     { "deleteUser -u U", "tidectl user delete U" },
+    { "createAcl -s User:U -r Topic:T -a Pub", "tidectl acl grant U --topic T --actions pub" },
+    { "deleteAcl -s User:U -r Topic:T", "tidectl acl revoke U --topic T" },
+    { "listAcl", "tidectl acl list" },
     { "sendMessage -t T -p BODY", "tidectl message send T BODY" },
     { "printMsg -t T", "tidectl message tail T --from earliest" },
     { "queryMsgByUniqueKey -i ID", "tidectl message show ID" },

@@ -23,8 +23,7 @@ enum sdk_flag {
     /* It joins host and port with a colon, so an IPv6 address needs brackets. */
     SDK_NEEDS_IPV6_BRACKETS = 1u << 6,
 
-    /* Settings and heartbeats. The second to fourth are looked up by grpc_settings_has(), which
-     * recognizes only Node.js. */
+    /* Settings and heartbeats. */
     /* After refused settings it hangs, or runs without a retry policy. */
     SDK_MISHANDLES_REFUSED_SETTINGS = 1u << 7,
     /* With several topics, it can miss the first answer to its settings. */

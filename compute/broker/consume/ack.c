@@ -210,8 +210,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     const struct view_instance *instance = request_instance(request);
     const struct view_group *group =
         cluster_view_group(broker->view, request->grant.instance, batch->group_name);
-    bool is_allowed = topic != NULL && group != NULL &&
-                      access_authorize(&request->grant, ACCESS_SESSION, topic, group) == STATUS_OK;
+    bool is_known = topic != NULL && group != NULL;
     struct router_target target = { .place = ROUTER_NOWHERE };
 
     if (batch->kind == SHARD_OP_INVISIBLE)
@@ -227,7 +226,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         struct ack_entry *entry = &batch->entries[i];
         const struct receipt *receipt = &entry->receipt;
 
-        if (!is_allowed || !decode(batch, instance, entry) ||
+        if (!is_known || !decode(batch, instance, entry) ||
             receipt->topic.value != topic->id.value || receipt->group.value != group->id.value) {
             entry->status = STATUS_EXPIRED;
             continue;
@@ -254,6 +253,8 @@ struct ack_batch *ack_create(struct request *request, enum shard_op_kind kind,
         request_refuse(request, &refusal);
         return NULL;
     }
+    if (!request_may_consume(request, topic_name, group_name))
+        return NULL;
     if (entry_count == 0 || entry_count > ACK_ENTRIES_MAX) {
         request_refuse_with(request, CODE_BAD_REQUEST,
             "%zu entries in one request: 1 to %u are allowed", entry_count, ACK_ENTRIES_MAX);

@@ -17,7 +17,8 @@ bool receive_set_topic(struct receive *receive, const struct view_topic *topic)
     struct request *request = receive->request;
     struct consume_op *poll = &receive->poll;
 
-    if (!request_may_read(request, topic))
+    if (!request_may(request, ACCESS_SUB, ACCESS_TOPIC, bytes_from_text(topic->name)) ||
+        !request_may_read(request, topic))
         return false;
     poll->instance = request->grant.instance;
     poll->topic = topic->id;
@@ -48,7 +49,8 @@ bool receive_set_group(struct receive *receive, const struct view_group *group)
     const struct view_instance *instance = request_instance(receive->request);
     struct consume_op *poll = &receive->poll;
 
-    if (!receive_check_group(receive->request, group))
+    if (!request_may(receive->request, ACCESS_SUB, ACCESS_GROUP, bytes_from_text(group->name)) ||
+        !receive_check_group(receive->request, group))
         return false;
     if (instance == NULL || instance->receipt_keys[0].id == 0) {
         request_fail(receive->request, STATUS_UNAVAILABLE, ANSWER_RECEIVE);

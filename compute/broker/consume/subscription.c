@@ -189,10 +189,6 @@ static void on_group(struct request *request, const struct view_group *group)
 {
     struct subscription_op *op = (struct subscription_op *)request->state;
 
-    if (access_authorize(&request->grant, ACCESS_SESSION, NULL, group) != STATUS_OK) {
-        request_refuse_with(request, CODE_FORBIDDEN, "group \"%s\" may not be used", group->name);
-        return;
-    }
     op->sync.group = group->id;
     op->sync.is_exclusive = group->is_lite_exclusive;
     request_find_topic(request, op->topic_name, on_topic);
@@ -201,6 +197,8 @@ static void on_group(struct request *request, const struct view_group *group)
 void subscription_sync(struct request *request, struct subscription_op *op)
 {
     ASSERT(op->name_count <= LITE_CLIENT_MAX);
+    if (!request_may_consume(request, op->topic_name, op->group_name))
+        return;
     for (uint32_t i = 0; i < op->name_count; i++) {
         if (!subscription_check_name(request, op->names[i]))
             return;

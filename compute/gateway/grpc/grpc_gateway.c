@@ -156,11 +156,25 @@ void grpc_gateway_user_changed(struct grpc_gateway *gateway, struct user_id user
 
     DL_FOREACH(gateway->ops, op)
     {
-        if (op->base.grant.user.value == user.value && op->call != NULL &&
-            op->call->method->kind != GRPC_UNARY &&
-            !access_holds(op->base.broker->access, &op->base.grant))
-            request_refuse_with(&op->base, CODE_UNAUTHORIZED,
-                "the user of this request was deleted, disabled or given another secret");
+        const struct access_grant *grant = &op->base.grant;
+        bool is_affected =
+            grant->user.value == user.value || grant->user.value == 0 || grant->is_unsigned;
+
+        if (!is_affected || op->call == NULL || op->call->method->kind == GRPC_UNARY ||
+            op->is_answered)
+            continue;
+        /* A refusal must end the call now: a delayed one would leave its poll parked. */
+        void (*on_refuse)(struct grpc_op *, const struct refusal *) = op->on_refuse;
+        op->on_refuse = NULL;
+        if (!access_holds(op->base.broker->access, grant))
+            request_refuse_with(&op->base, CODE_UNAUTHORIZED, "%s",
+                grant->is_unsigned
+                    ? "this client's network no longer belongs to the same user"
+                    : "the user of this request was deleted, disabled or given another secret");
+        else if (op->rpc->recheck != NULL)
+            op->rpc->recheck(op);
+        if (!op->is_answered)
+            op->on_refuse = on_refuse;
     }
 }
 

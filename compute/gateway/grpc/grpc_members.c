@@ -71,7 +71,9 @@ void grpc_members_subscribe(
         struct refusal refusal;
 
         arena_reset(&arena);
-        if (topic == NULL || !grpc_check_filter(entry->expression, &arena, &filter, &refusal))
+        if (topic == NULL ||
+            !request_is_allowed(&op->base, ACCESS_SUB, ACCESS_TOPIC, subscription_of(entry).topic) ||
+            !grpc_check_filter(entry->expression, &arena, &filter, &refusal))
             continue;
         session_filters_polled(&session->filters, env->mem, session->group, topic->id, &filter,
             env_turn_ns(env) / 1000000u);

@@ -14,6 +14,7 @@ struct frame {
     struct arena *arena;           /* borrowed */
     struct receipt_signer *signer; /* borrowed */
     bool is_short;                 /* of memory */
+    bool is_classic;               /* its texts may not be UTF-8 */
     PB(Message) message;
     PB(SystemProperties) system;
     PB(Digest) digest;
@@ -36,6 +37,18 @@ static Google__Protobuf__Timestamp frame_time(uint64_t ms)
     return time;
 }
 
+/* Protobuf libraries drop a whole response if one of its strings is not UTF-8. */
+static void repair_text(char *text, size_t size_bytes)
+{
+    for (size_t at = 0; at < size_bytes;) {
+        size_t character_bytes = text_utf8_size(bytes_make(text + at, size_bytes - at));
+
+        if (character_bytes == 0)
+            text[at++] = '?';
+        at += character_bytes;
+    }
+}
+
 /* A copy with a NUL behind. */
 static char *frame_text(struct frame *frame, struct bytes text)
 {
@@ -43,6 +56,8 @@ static char *frame_text(struct frame *frame, struct bytes text)
         text.size_bytes == 0 ? (const void *)"" : arena_copy(frame->arena, text).base;
 
     frame->is_short |= copy == NULL;
+    if (frame->is_classic && copy != NULL)
+        repair_text((char *)(uintptr_t)copy, text.size_bytes);
     return (char *)(uintptr_t)copy;
 }
 
@@ -129,7 +144,7 @@ static void frame_fill_system(struct frame *frame, const struct record_message *
     frame->born = frame_time(from->born_time_ms);
     frame->stored = frame_time(from->store_time_ms);
     system->message_id = frame_text(frame, from->message_id);
-    system->body_encoding = (Apache__Rocketmq__V2__Encoding)from->body_encoding;
+    system->body_encoding = from->body_encoding == PB_ENUM(ENCODING__GZIP) ? PB_ENUM(ENCODING__GZIP) : PB_ENUM(ENCODING__IDENTITY);
     system->message_type = (Apache__Rocketmq__V2__MessageType)from->message_type;
     system->born_timestamp = &frame->born;
     system->born_host = frame_text(frame, from->born_host);
@@ -173,6 +188,7 @@ static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
     if (frame == NULL)
         return NULL;
     frame->arena = arena;
+    frame->is_classic = from->classic.serial != 0;
     frame->signer = &op->base.broker->signer;
     frame->message = (PB(Message))PB_INIT(MESSAGE);
     frame->system = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);

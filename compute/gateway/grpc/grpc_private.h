@@ -47,6 +47,9 @@ struct grpc_op_rpc {
     void (*stop)(struct request *base);
     /* Last touch: what `state` owns beyond the arena. May be NULL. */
     void (*release)(struct grpc_op *op);
+    /* The access rules of an open stream may have changed: refuses it if it has lost a right. May
+     * be NULL. */
+    void (*recheck)(struct grpc_op *op);
     /* Taken up to three quarters of a limit of the node, not half: some clients never finish a
      * start whose Telemetry was refused, and what is not acknowledged is delivered again. */
     bool is_preferred;

@@ -11,7 +11,7 @@
 
 #define NS_PER_MS UINT64_C(1000000)
 
-static struct queue_op *begin(struct grpc_op *op, const PB(MessageQueue) * queue, request_next done)
+static struct queue_op *begin(struct grpc_op *op, const PB(MessageQueue) * queue, unsigned actions, request_next done)
 {
     struct queue_name name = { 0 };
 
@@ -20,17 +20,20 @@ static struct queue_op *begin(struct grpc_op *op, const PB(MessageQueue) * queue
             .broker = queue->broker == NULL ? "" : queue->broker->name,
             .shard = grpc_check_shard_number(queue),
             .id = queue->id };
-    return queue_create(&op->base, &name, done);
+    struct queue_op *created = queue_create(&op->base, &name, done);
+    return created != NULL && request_may(&op->base, actions, ACCESS_TOPIC, name.topic) ? created
+                                                                                        : NULL;
 }
 
 static struct queue_op *begin_of_group(struct grpc_op *op, const PB(Resource) * group,
-    const PB(MessageQueue) * queue, request_next done)
+    const PB(MessageQueue) * queue, unsigned actions, request_next done)
 {
     struct refusal refusal;
 
-    if (validate_group(GRPC_NAME(group), &refusal))
-        return begin(op, queue, done);
-    grpc_op_refuse(op, &refusal);
+    if (!validate_group(GRPC_NAME(group), &refusal))
+        grpc_op_refuse(op, &refusal);
+    else if (request_may(&op->base, actions, ACCESS_GROUP, GRPC_NAME(group)))
+        return begin(op, queue, actions, done);
     return NULL;
 }
 
@@ -75,7 +78,7 @@ static bool decode_policy(
 static void query_run(struct grpc_op *op)
 {
     const PB(QueryOffsetRequest) *request = (const PB(QueryOffsetRequest) *)op->request;
-    struct queue_op *queue = begin(op, request->message_queue, offset_answer);
+    struct queue_op *queue = begin(op, request->message_queue, ACCESS_SUB | ACCESS_GET, offset_answer);
 
     if (queue != NULL && decode_policy(&op->base, request, queue))
         queue_query_offset(queue);
@@ -89,7 +92,7 @@ static void get_run(struct grpc_op *op)
 {
     const PB(GetOffsetRequest) *request = (const PB(GetOffsetRequest) *)op->request;
     struct queue_op *queue =
-        begin_of_group(op, request->group, request->message_queue, offset_answer);
+        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB | ACCESS_GET, offset_answer);
 
     if (queue != NULL)
         queue_get_offset(queue, GRPC_NAME(request->group));
@@ -103,7 +106,7 @@ static void update_run(struct grpc_op *op)
 {
     const PB(UpdateOffsetRequest) *request = (const PB(UpdateOffsetRequest) *)op->request;
     struct queue_op *queue =
-        begin_of_group(op, request->group, request->message_queue, grpc_op_answer_ok);
+        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB, grpc_op_answer_ok);
 
     if (queue == NULL)
         return;
@@ -151,7 +154,7 @@ static void pull_run(struct grpc_op *op)
     const PB(PullMessageRequest) *request = (const PB(PullMessageRequest) *)op->request;
     struct request *base = &op->base;
     struct queue_op *queue =
-        begin_of_group(op, request->group, request->message_queue, pull_answer);
+        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB, pull_answer);
     uint64_t wanted_ms =
         u64_min(grpc_duration_ms(request->long_polling_timeout), base->broker->config->poll_max_ms);
     struct refusal refusal;
@@ -171,7 +174,18 @@ static void pull_run(struct grpc_op *op)
     queue_pull(queue);
 }
 
+static void pull_recheck(struct grpc_op *op)
+{
+    const PB(PullMessageRequest) *request = (const PB(PullMessageRequest) *)op->request;
+
+    if (request != NULL && request->message_queue != NULL &&
+        !request_may_consume(
+            &op->base, GRPC_NAME(request->message_queue->topic), GRPC_NAME(request->group)))
+        queue_stop_pull(&op->base);
+}
+
 const struct grpc_op_rpc grpc_queue_pull_rpc = { .request = PB_DESCRIPTOR(pull_message_request),
     .run = pull_run,
     .cancel = queue_cancel,
-    .stop = queue_stop_pull };
+    .stop = queue_stop_pull,
+    .recheck = pull_recheck };

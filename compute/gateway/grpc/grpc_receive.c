@@ -319,6 +319,20 @@ static void cancel(struct request *base)
     }
 }
 
+static void recheck(struct grpc_op *op)
+{
+    const PB(ReceiveMessageRequest) *request = request_of(op);
+
+    if (request != NULL && request->message_queue != NULL &&
+        !request_may_consume(
+            &op->base, GRPC_NAME(request->message_queue->topic), GRPC_NAME(request->group)))
+        cancel(&op->base);
+}
+
 const struct grpc_op_rpc grpc_receive_rpc = {
-    .request = PB_DESCRIPTOR(receive_message_request), .run = run, .cancel = cancel, .stop = cancel
+    .request = PB_DESCRIPTOR(receive_message_request),
+    .run = run,
+    .cancel = cancel,
+    .stop = cancel,
+    .recheck = recheck,
 };

@@ -56,7 +56,6 @@ struct route_broker {
 
 struct route_queue {
     PB(MessageQueue) queue;
-    Apache__Rocketmq__V2__MessageType accept[1];
     struct route_endpoint *endpoint;
     uint32_t rank;
 };
@@ -404,13 +403,13 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     const PB(QueryRouteRequest) *request = (const PB(QueryRouteRequest) *)op->request;
     PB(QueryRouteResponse) answer = PB_INIT(QUERY_ROUTE_RESPONSE);
+    Apache__Rocketmq__V2__MessageType single = (Apache__Rocketmq__V2__MessageType)topic->type;
+    Apache__Rocketmq__V2__MessageType mixed[] = { PB_ENUM(MESSAGE_TYPE__NORMAL),
+        PB_ENUM(MESSAGE_TYPE__FIFO), PB_ENUM(MESSAGE_TYPE__DELAY),
+        PB_ENUM(MESSAGE_TYPE__TRANSACTION) };
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
     struct route route;
 
-    if (access_authorize(&op->base.grant, ACCESS_ROUTE, topic, NULL) != STATUS_OK) {
-        request_refuse_with(&op->base, CODE_FORBIDDEN, "topic \"%s\" is not yours", topic->name);
-        return;
-    }
     if (!route_make(op, topic, request->endpoints, false, &route))
         return;
     struct route_queue *queues =
@@ -431,15 +430,13 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
         queue->id = (int32_t)(i / route.shard_count);
         queue->permission = route_permission(topic->permission);
         queue->broker = &broker->broker;
-        queues[i].accept[0] = (Apache__Rocketmq__V2__MessageType)topic->type;
-        queue->n_accept_message_types = 1;
+        queue->accept_message_types = topic->type == META_TOPIC_MIXED ? mixed : &single;
+        queue->n_accept_message_types = topic->type == META_TOPIC_MIXED ? ARRAY_COUNT(mixed) : 1;
     }
     if (!sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) || route_kind(op) == SESSION_PRODUCER)
         qsort(queues, topic->queue_count, sizeof(*queues), route_compare_queues);
-    for (uint32_t i = 0; i < topic->queue_count; i++) {
-        queues[i].queue.accept_message_types = queues[i].accept; /* it was moved */
+    for (uint32_t i = 0; i < topic->queue_count; i++)
         list[i] = &queues[i].queue;
-    }
     answer.status = &ok;
     answer.n_message_queues = topic->queue_count;
     answer.message_queues = list;
@@ -455,7 +452,8 @@ static void route_run(struct grpc_op *op)
         grpc_op_refuse(op, &refusal);
         return;
     }
-    grpc_op_topic(op, bytes_from_text(request->topic->name), route_on_topic);
+    if (request_may(&op->base, ACCESS_USE, ACCESS_TOPIC, GRPC_NAME(request->topic)))
+        grpc_op_topic(op, bytes_from_text(request->topic->name), route_on_topic);
 }
 
 const struct grpc_op_rpc grpc_route_rpc = { .request = PB_DESCRIPTOR(query_route_request),
@@ -558,7 +556,8 @@ static void assignment_run(struct grpc_op *op)
         grpc_op_refuse(op, &refusal);
         return;
     }
-    grpc_op_group(op, bytes_from_text(request->group->name), assignment_on_group);
+    if (request_may_consume(&op->base, GRPC_NAME(request->topic), GRPC_NAME(request->group)))
+        grpc_op_group(op, bytes_from_text(request->group->name), assignment_on_group);
 }
 
 const struct grpc_op_rpc grpc_route_assignment_rpc = {

@@ -24,6 +24,7 @@
 #include "compute/broker/consume/group_filters.h"
 #include "compute/broker/consume/renewal.h"
 #include "net/grpc/grpc.h"
+#include "net/proto/group.h"
 
 #define TELEMETRY_BYTES_MAX   (256u << 10) /* of one command: 900 topics with filters */
 #define TELEMETRY_AGAIN_MS    1500
@@ -43,6 +44,7 @@ struct telemetry {
     struct env_timer again;
     PB(TelemetryCommand) * command;
     uint64_t session_number;
+    uint32_t denied_count; /* subscribed topics that its user may not read */
     struct transaction_producer *producer; /* NULL: it is no producer's stream */
     struct telemetry *next; /* an older one of the same client */
 };
@@ -139,6 +141,47 @@ void grpc_session_notify(const struct session *session, const struct ProtobufCMe
     mem_free(mem, packed);
 }
 
+/* ---- access rules ---------------------------------------------------------------------------- */
+
+static uint32_t count_denied_topics(const struct telemetry *telemetry)
+{
+    struct reader in = { telemetry->profile.subscriptions };
+    struct group_subscription subscription;
+    uint32_t count = 0;
+
+    while (group_subscription_next(&in, &subscription) == STATUS_OK)
+        count +=
+            !request_is_allowed(&telemetry->op->base, ACCESS_SUB, ACCESS_TOPIC, subscription.topic);
+    return count;
+}
+
+/* Returns false, after a refusal, if the session is in a group that the request may not use. */
+static bool may_use_session(struct grpc_op *op, const struct session *session)
+{
+    const struct view_group *group =
+        cluster_view_group_by_id(op->base.broker->view, session->group);
+
+    return group == NULL ||
+           request_may(&op->base, ACCESS_SUB, ACCESS_GROUP, bytes_from_text(group->name));
+}
+
+/* A push consumer that has lost a right cannot acknowledge the messages that it holds. Their
+ * renewal must end, or the other consumers of its group would wait for them for hours. */
+static void telemetry_recheck(struct grpc_op *op)
+{
+    struct telemetry *telemetry = (struct telemetry *)op->base.state;
+    struct session *session = telemetry == NULL ? NULL : telemetry_session(telemetry);
+
+    if (session == NULL)
+        return;
+    uint32_t denied_count = count_denied_topics(telemetry);
+    bool has_lost = !may_use_session(op, session) || denied_count > telemetry->denied_count;
+    telemetry->denied_count = denied_count;
+    if (has_lost && session->kind == SESSION_PUSH)
+        renewal_goodbye(
+            op->base.broker->renewal, session->instance, bytes_from_text(session->client_id));
+}
+
 /* ---- settings -------------------------------------------------------------------------------- */
 
 /* The command that came while none could be looked at. */
@@ -174,6 +217,7 @@ static void telemetry_answer(struct telemetry *telemetry)
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
 
     grpc_members_profile(&telemetry->profile, mem, command->settings);
+    telemetry->denied_count = count_denied_topics(telemetry);
     command->status = &ok;
     mem_free(mem, telemetry->answer);
     telemetry->answer_bytes = grpc_packed_bytes(&command->base);
@@ -184,7 +228,7 @@ static void telemetry_answer(struct telemetry *telemetry)
         env_timer_after_ms(
             op->gateway->env, &telemetry->again, TELEMETRY_PROXIED_MS, telemetry_on_again);
     grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
-    if (!telemetry->was_answered && grpc_settings_has(command->settings, SDK_MISSES_FIRST_SETTINGS))
+    if (!telemetry->was_answered && sdk_has(&op->base.sdk, SDK_MISSES_FIRST_SETTINGS))
         env_timer_after_ms(
             op->gateway->env, &telemetry->again, TELEMETRY_AGAIN_MS, telemetry_on_again);
     telemetry->was_answered = true;
@@ -237,7 +281,7 @@ static void telemetry_accept(struct telemetry *telemetry, const struct view_grou
         tenant_refuse_session(&op->base);
         return;
     }
-    if (!grpc_settings_merge(telemetry->command->settings, group,
+    if (!grpc_settings_merge(telemetry->command->settings, &op->base.sdk, group,
             instance != NULL && capacity_mode(&instance->capacity) != CAPACITY_UNLIMITED,
             &op->base.arena)) {
         request_refuse_with(&op->base, CODE_TOO_MANY_REQUESTS, "out of memory for these settings");
@@ -261,7 +305,8 @@ static const struct view_group *telemetry_named_group(const struct telemetry *te
     const struct view_group *group = cluster_view_group(op->base.broker->view,
         op->base.grant.instance, bytes_from_text(settings->subscription->group->name));
     return group != NULL &&
-                   access_authorize(&op->base.grant, ACCESS_SESSION, NULL, group) == STATUS_OK
+                   request_is_allowed(
+                       &op->base, ACCESS_SUB, ACCESS_GROUP, bytes_from_text(group->name))
                ? group
                : NULL;
 }
@@ -279,9 +324,9 @@ static void telemetry_on_group(struct grpc_op *op, const struct view_group *grou
     struct telemetry *telemetry = (struct telemetry *)op->base.state;
     bool is_push = grpc_settings_kind(telemetry->command->settings) == SESSION_PUSH;
 
-    if (access_authorize(&op->base.grant, ACCESS_SESSION, NULL, group) != STATUS_OK)
-        request_refuse_with(&op->base, CODE_FORBIDDEN, "group \"%s\" may not be used", group->name);
-    else if (!is_push || !telemetry_can_fail(op) || receive_check_group(&op->base, group))
+    if (!request_may(&op->base, ACCESS_SUB, ACCESS_GROUP, bytes_from_text(group->name)))
+        return;
+    if (!is_push || !telemetry_can_fail(op) || receive_check_group(&op->base, group))
         telemetry_accept(telemetry, group);
 }
 
@@ -372,7 +417,11 @@ static void telemetry_stop(struct request *base)
 }
 
 const struct grpc_op_rpc grpc_session_telemetry_rpc = {
-    .run = telemetry_run, .stop = telemetry_stop, .release = telemetry_release, .is_preferred = true
+    .run = telemetry_run,
+    .stop = telemetry_stop,
+    .release = telemetry_release,
+    .recheck = telemetry_recheck,
+    .is_preferred = true,
 };
 
 static void telemetry_keep(struct telemetry *telemetry, struct bytes message)
@@ -469,6 +518,8 @@ static void heartbeat_run(struct grpc_op *op)
             grpc_op_refuse(op, &refusal);
             return;
         }
+        if (!request_may(&op->base, ACCESS_SUB, ACCESS_GROUP, GRPC_NAME(request->group)))
+            return;
         group = cluster_view_group(
             op->base.broker->view, op->base.grant.instance, bytes_from_text(request->group->name));
     }
@@ -504,6 +555,13 @@ static void goodbye_run(struct grpc_op *op)
     struct session *session =
         session_find(op->base.broker->sessions, op->base.grant.instance, client_id);
 
+    /* A client may always end its own session, but another's only with the right to its group. */
+    if (session != NULL && session->connection != op->base.connection + 1 &&
+        !may_use_session(op, session))
+        return;
+    if (session == NULL && GRPC_NAME(request->group).size_bytes > 0 &&
+        !request_may(&op->base, ACCESS_SUB, ACCESS_GROUP, GRPC_NAME(request->group)))
+        return;
     /* The goodbye ends a push consumer's renewals, and a lite consumer's place as a subscriber. */
     if (session == NULL ? request->group != NULL
                         : session->kind == SESSION_PUSH || (session->kind == SESSION_SIMPLE &&

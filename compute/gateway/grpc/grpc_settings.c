@@ -80,16 +80,16 @@ static bool settings_customized(
 }
 
 static bool settings_consumer_backoff(
-    PB(Settings) * settings, const struct view_group *group, struct arena *arena)
+    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, struct arena *arena)
 {
     PB(RetryPolicy) *policy = settings->backoff_policy;
-    bool is_exponential = grpc_settings_has(settings, SDK_NEEDS_EXPONENTIAL_RETRY);
+    bool is_exponential = sdk_has(sdk, SDK_NEEDS_EXPONENTIAL_RETRY);
     uint64_t steps_ms[RETRY_LADDER_STEPS];
 
     if (group->retry == META_RETRY_FIXED && group->retry_fixed_ms > 0) {
         steps_ms[0] = group->retry_fixed_ms;
         /* An ordered consumer waits by itself, so no call of it can be corrected. */
-        if (group->fifo && grpc_settings_has(settings, SDK_MISREADS_SECONDS))
+        if (group->fifo && sdk_has(sdk, SDK_MISREADS_SECONDS))
             steps_ms[0] *= 1000;
         return is_exponential ? settings_exponential(policy, arena, steps_ms[0], steps_ms[0])
                               : settings_customized(policy, arena, steps_ms, 1);
@@ -102,7 +102,7 @@ static bool settings_consumer_backoff(
 }
 
 static bool settings_merge_subscription(
-    PB(Settings) * settings, const struct view_group *group, struct arena *arena)
+    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, struct arena *arena)
 {
     PB(Subscription) *subscription = settings->subscription;
     const struct view_group ordered = consume_lite_group(group);
@@ -123,11 +123,11 @@ static bool settings_merge_subscription(
     subscription->max_lite_topic_size = LITE_NAME_BYTES_MAX;
     settings->backoff_policy = settings_policy(arena, (int32_t)group->max_attempts);
     return subscription->long_polling_timeout != NULL && settings->backoff_policy != NULL &&
-           settings_consumer_backoff(settings, group, arena);
+           settings_consumer_backoff(settings, sdk, group, arena);
 }
 
 bool grpc_settings_merge(
-    PB(Settings) * settings, const struct view_group *group, bool has_quota, struct arena *arena)
+    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, bool has_quota, struct arena *arena)
 {
     static const struct view_group fresh = { .max_attempts = GROUP_ATTEMPTS_DEFAULT,
         .retry = META_RETRY_LADDER };
@@ -138,7 +138,7 @@ bool grpc_settings_merge(
     *metric = (PB(Metric))PB_INIT(METRIC);
     settings->metric = metric; /* off */
     if (settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_SUBSCRIPTION))
-        return settings_merge_subscription(settings, group == NULL ? &fresh : group, arena);
+        return settings_merge_subscription(settings, sdk, group == NULL ? &fresh : group, arena);
     settings->publishing->max_body_size = BODY_BYTES_MAX;
     settings->publishing->validate_message_type = true;
     /* Go replaces what its user has set by what it hears. */
@@ -165,14 +165,4 @@ bool grpc_settings_is_lite(unsigned type)
 {
     return type == PB_ENUM(CLIENT_TYPE__LITE_PUSH_CONSUMER) ||
            type == PB_ENUM(CLIENT_TYPE__LITE_SIMPLE_CONSUMER);
-}
-
-bool grpc_settings_has(const PB(Settings) * settings, enum sdk_flag flag)
-{
-    const PB(UA) *agent = settings->user_agent;
-    struct sdk sdk = { 0 };
-
-    if (agent != NULL && agent->language == PB_ENUM(LANGUAGE__NODE_JS))
-        sdk_identify(&sdk, BYTES_LITERAL("NODE_JS"), bytes_from_text(agent->version));
-    return sdk_has(&sdk, flag);
 }

@@ -15,9 +15,7 @@ PB(Settings);
  * of a group that is not known: they get the values of a new one. `has_quota`: the client's
  * instance has. False: no memory. */
 MUST_USE bool grpc_settings_merge(
-    PB(Settings) * settings, const struct view_group *group, bool has_quota, struct arena *arena);
+    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, bool has_quota, struct arena *arena);
 /* What kind of client these settings are of. */
 enum session_kind grpc_settings_kind(const PB(Settings) * settings);
-/* Looks up a workaround by the user agent in the settings. Only Node.js needs such workarounds. */
-bool grpc_settings_has(const PB(Settings) * settings, enum sdk_flag flag);
 bool grpc_settings_is_lite(unsigned type); /* of the protocol's ClientType */

@@ -24,7 +24,7 @@ static void end_run(struct grpc_op *op)
     else if ((unsigned)request->resolution > RESOLUTION_ROLLBACK)
         request_refuse_with(&op->base, CODE_BAD_REQUEST,
             "resolution %d is not known: give COMMIT or ROLLBACK", (int)request->resolution);
-    else
+    else if (request_may(&op->base, ACCESS_PUB, ACCESS_TOPIC, GRPC_NAME(request->topic)))
         transaction_resolve(&op->base, GRPC_NAME(request->topic),
             bytes_from_text(request->transaction_id),
             (enum transaction_resolution)request->resolution, grpc_op_answer_ok);
@@ -65,6 +65,9 @@ static enum status stream_send(void *stream, struct arena *arena, const struct v
     const struct ProtobufCMessage *frame = &command.base;
     char id_text[TRANSACTION_ID_TEXT_BYTES];
 
+    /* A check carries the message, and a client chooses its own id and the topics that it names. */
+    if (!request_is_allowed(&op->base, ACCESS_PUB, ACCESS_TOPIC, bytes_from_text(topic->name)))
+        return STATUS_DENIED;
     resource.name = (char *)(uintptr_t)topic->name;
     if (sdk_has(&op->base.sdk, SDK_LIMITS_FRAMES) && !grpc_fit_check(op, arena, &resource, message))
         return STATUS_TOO_LARGE;

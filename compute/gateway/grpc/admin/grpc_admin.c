@@ -21,6 +21,19 @@
 
 /* ---- what all calls share -------------------------------------------------------------------- */
 
+static bool may_name(struct grpc_op *op, PB(Resource) *const *group, PB(Resource) *const *topic)
+{
+    unsigned on_group = op->rpc == &grpc_admin_reset_rpc ? ACCESS_UPDATE : ACCESS_SUB | ACCESS_GET;
+    unsigned on_topic = ACCESS_USE;
+
+    if (op->rpc == &grpc_admin_send_rpc)
+        on_topic = ACCESS_PUB;
+    else if (op->rpc == &grpc_admin_query_rpc)
+        on_topic = ACCESS_SUB; /* it returns messages */
+    return (group == NULL || request_may(&op->base, on_group, ACCESS_GROUP, GRPC_NAME(*group))) &&
+           (topic == NULL || request_may(&op->base, on_topic, ACCESS_TOPIC, GRPC_NAME(*topic)));
+}
+
 /* The credential alone says whose a request is. Another name is refused, be it an instance's or
  * not. */
 bool grpc_admin_begin(struct grpc_op *op, const char *deployment, PB(Resource) *const *group,
@@ -37,7 +50,7 @@ bool grpc_admin_begin(struct grpc_op *op, const char *deployment, PB(Resource) *
             instance->name);
     else if ((group == NULL || validate_group(GRPC_NAME(*group), &refusal)) &&
              (topic == NULL || validate_topic(GRPC_NAME(*topic), &refusal)))
-        return true;
+        return may_name(op, group, topic);
     grpc_op_refuse(op, &refusal);
     return false;
 }
@@ -84,7 +97,7 @@ static void topic_on_topic(struct grpc_op *op, const struct view_topic *topic)
 
     grpc_admin_time(topic->created_ms, &created);
     answer.status = &ok;
-    answer.topic_message_type = (Apache__Rocketmq__V2__MessageType)topic->type;
+    answer.topic_message_type = topic->type == META_TOPIC_MIXED ? PB_ENUM(MESSAGE_TYPE__MESSAGE_TYPE_UNSPECIFIED) : (Apache__Rocketmq__V2__MessageType)topic->type;
     answer.create_timestamp = &created;
     grpc_op_answer(op, &answer.base);
 }
@@ -182,8 +195,10 @@ static void stats_on_timer(struct env_timer *timer)
 /* Rates are measured while the call waits, so that no message pays for them. */
 static void stats_run(struct grpc_op *op)
 {
+    /* The figures are sums over all topics. */
+    if (!request_may(&op->base, ACCESS_GET, ACCESS_TOPIC, BYTES_LITERAL("*")))
+        return;
     struct stats *stats = (struct stats *)request_alloc(&op->base, sizeof(*stats));
-
     if (stats == NULL)
         return;
     op->base.state = stats;
@@ -259,8 +274,10 @@ static void send_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     const PB(AdminSendMessageRequest) *request = (const PB(AdminSendMessageRequest) *)op->request;
     size_t count = request->n_user_properties;
+    bool is_half = request->system_properties != NULL &&
+                   request->system_properties->message_type == PB_ENUM(MESSAGE_TYPE__TRANSACTION);
 
-    if (topic->type == META_TOPIC_TRANSACTION) {
+    if (topic->type == META_TOPIC_TRANSACTION || (topic->type == META_TOPIC_MIXED && is_half)) {
         request_refuse_with(&op->base, CODE_UNSUPPORTED,
             "no producer would commit this message: use a producer for topic \"%s\"", topic->name);
         return;

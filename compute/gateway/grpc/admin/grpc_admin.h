@@ -1,6 +1,6 @@
-/* The service Admin of RocketMQ's gRPC protocol, as the caller's instance sees it. Every user may
- * ask; only an admin user resets a group. grpc_admin.c has the calls about topics, messages and the
- * node, grpc_admin_group.c those about groups. */
+/* The service Admin of RocketMQ's gRPC protocol, as the caller's instance sees it. Its lists
+ * leave out what the caller has no right to see. grpc_admin.c has the calls about topics, messages
+ * and the node, grpc_admin_group.c those about groups. */
 #pragma once
 
 #include "compute/gateway/grpc/grpc_private.h"
@@ -17,7 +17,8 @@ extern const struct grpc_op_rpc grpc_admin_connections_rpc, grpc_admin_running_r
 /* ChangeLogLevel: its answer has no status, so gRPC's own refuses it. */
 void grpc_admin_on_log_level(struct grpc_call *call, struct bytes message, void *context);
 
-/* Checks the request's deployment_name, and the resources that are not NULL. False: refused. */
+/* Checks the request's deployment_name, and the names of and rights to the resources that are not
+ * NULL. False: refused. */
 MUST_USE bool grpc_admin_begin(struct grpc_op *op, const char *deployment,
     PB(Resource) *const *group, PB(Resource) *const *topic);
 /* What ask_all.h says went wrong. */

@@ -93,7 +93,7 @@ static bool is_asked_for(const struct state *state, struct bytes topic)
 
     for (size_t i = 0; i < state->topic_count; i++)
         is_named = is_named || bytes_equal_text(topic, state->topics[i]->name);
-    return is_named;
+    return is_named && request_is_allowed(&state->op->base, ACCESS_USE, ACCESS_TOPIC, topic);
 }
 
 /* ---- the steps that all calls take ----------------------------------------------------------- */
@@ -181,6 +181,9 @@ static void walk_visit(const struct view_group *group, void *context)
 {
     struct state *state = (struct state *)context;
 
+    if (!request_is_allowed(
+            &state->op->base, ACCESS_SUB | ACCESS_GET, ACCESS_GROUP, bytes_from_text(group->name)))
+        return;
     if (state->walk_count++ < WALK_GROUPS_MAX)
         state->walk[state->walk_count - 1] = group->id;
 }
@@ -209,7 +212,9 @@ static void on_topic(struct grpc_op *op, UNUSED const struct view_topic *topic)
 
 static void on_group(struct grpc_op *op, const struct view_group *group)
 {
-    walk_visit(group, op->base.state);
+    struct state *state = (struct state *)op->base.state;
+
+    state->walk[state->walk_count++] = group->id;
     on_topic(op, NULL);
 }
 
@@ -523,9 +528,10 @@ static void running_answer(struct state *state, const struct group_member *membe
         list[i] = &entries[i];
     }
     while (group_subscription_next(&in, &subscription) == STATUS_OK) {
+        if (!is_asked_for(state, subscription.topic))
+            continue;
         struct running_subscription *to =
             (struct running_subscription *)item_add(state, sizeof(*to));
-
         if (to == NULL)
             return;
         filter_fill(state->op, &subscription, &to->filter);
@@ -689,20 +695,17 @@ static void reset_on_topic(struct grpc_op *op, const struct view_topic *topic)
 {
     struct state *state = (struct state *)op->base.state;
     const struct view_group *group = cluster_view_group_by_id(op->base.broker->view, state->group);
-    char text[ACCESS_ADMIN_TEXT_BYTES];
-    const struct view_user *user = access_admin(op->base.broker->access, &op->base.grant, text);
 
-    if (user == NULL) {
-        request_refuse_with(&op->base, CODE_FORBIDDEN, "%s", text);
-        return;
-    }
     if (group == NULL) {
         on_group_gone(state);
         return;
     }
+    /* The lookups may have waited. Only a user that exists has this right. */
+    if (!request_may(&op->base, ACCESS_UPDATE, ACCESS_GROUP, bytes_from_text(group->name)))
+        return;
     state->reset.group = group;
     state->reset.topic = topic;
-    state->reset.user = user->access_key;
+    state->reset.user = request_user(&op->base)->access_key;
     state->asking = &state->reset.ask;
     request_hold(&op->base);
     group_admin_reset_submit(op->gateway->options.group_admin, &state->reset);

@@ -164,7 +164,8 @@ static enum status write_entry(struct grpc_admin_list *list, const struct listed
 
 static bool is_wanted(const struct grpc_admin_list *list, struct bytes topic)
 {
-    return list->wanted.size_bytes == 0 || bytes_equal(topic, list->wanted);
+    return (list->wanted.size_bytes == 0 || bytes_equal(topic, list->wanted)) &&
+           request_is_allowed(&list->op->base, ACCESS_USE, ACCESS_TOPIC, topic);
 }
 
 /* Finds or adds. NULL: there are too many. */

@@ -33,11 +33,6 @@ static V2(TelemetryCommand) * make_settings(bool is_producer, const char *topic,
     settings->client_type =
         is_producer ? V2_ENUM(CLIENT_TYPE__PRODUCER) : V2_ENUM(CLIENT_TYPE__PUSH_CONSUMER);
     settings->request_timeout = make_duration(&r, 7000);
-    if (is_producer) { /* producers of these tests are Node's, consumers are nobody's */
-        settings->user_agent = (V2(UA) *)arena_alloc(&r.arena, sizeof(*settings->user_agent));
-        *settings->user_agent = (V2(UA))V2_INIT(UA);
-        settings->user_agent->language = V2_ENUM(LANGUAGE__NODE_JS);
-    }
     topics[0] = make_resource(&r, topic);
     if (is_producer) {
         *publishing = (V2(Publishing))V2_INIT(PUBLISHING);
@@ -96,7 +91,8 @@ static int goodbye(const char *client_id)
 /* Opens a stream, says its settings, and expects their answer. */
 static void start(struct asked *stream, const char *client_id, bool is_producer)
 {
-    const struct caller caller = { .client_id = client_id };
+    /* The producers of these tests are Node.js clients, and the consumers name no language. */
+    const struct caller caller = { .client_id = client_id, .language = is_producer ? "HTTP" : NULL };
 
     ask_stream(&r, stream, "Telemetry", &caller);
     say(stream, make_settings(is_producer, "orders", "g"));

@@ -12,6 +12,7 @@ static PB(Settings) settings;
 static PB(Publishing) publishing;
 static PB(Subscription) subscription;
 static PB(UA) agent;
+static struct sdk sdk;
 static struct view_group group;
 
 static void make(void)
@@ -40,7 +41,7 @@ Test(grpc_settings, producer, .init = make, .fini = done)
 {
     settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
     settings.publishing = &publishing;
-    cr_assert(grpc_settings_merge(&settings, NULL, false, &arena));
+    cr_assert(grpc_settings_merge(&settings, &sdk, NULL, false, &arena));
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_PRODUCER);
     cr_assert_eq(publishing.max_body_size, 4194304);
     cr_assert_eq(publishing.validate_message_type, 1);
@@ -63,14 +64,14 @@ Test(grpc_settings, retries_outlast_the_second_of_a_quota, .init = make, .fini =
     settings.backoff_policy = &own;
     settings.pub_sub_case = PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING);
     settings.publishing = &publishing;
-    cr_assert(grpc_settings_merge(&settings, NULL, true, &arena));
+    cr_assert(grpc_settings_merge(&settings, &sdk, NULL, true, &arena));
     cr_assert_eq(settings.backoff_policy->max_attempts, 10);
     cr_assert_eq(settings.backoff_policy->exponential_backoff->initial->nanos, 200000000);
 }
 
 Test(grpc_settings, consumer, .init = make, .fini = done)
 {
-    cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
+    cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_PUSH);
     cr_assert_neq(subscription.has_fifo_case, 0);
     cr_assert_eq(subscription.fifo, 0);
@@ -89,7 +90,7 @@ Test(grpc_settings, consumer, .init = make, .fini = done)
     cr_assert_eq(settings.metric->on, 0);
     group.fifo = true;
     settings.client_type = PB_ENUM(CLIENT_TYPE__SIMPLE_CONSUMER);
-    cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
+    cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
     cr_assert_eq(subscription.fifo, 1);
     cr_assert_eq(grpc_settings_kind(&settings), SESSION_SIMPLE);
 }
@@ -99,10 +100,9 @@ Test(grpc_settings, ordered_retries_of_node_js_take_their_time, .init = make, .f
     static char versions[][8] = { "1.0.8", "1.0.9", "1.0.10", "" };
 
     group = (struct view_group){ .fifo = true, .retry = META_RETRY_FIXED, .retry_fixed_ms = 3000 };
-    agent.language = PB_ENUM(LANGUAGE__NODE_JS);
     for (unsigned i = 0; i < ARRAY_COUNT(versions); i++) {
-        agent.version = versions[i];
-        cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
+        sdk_identify(&sdk, BYTES_LITERAL("HTTP"), bytes_from_text(versions[i]));
+        cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
         cr_assert_eq(
             settings.backoff_policy->exponential_backoff->initial->seconds, i == 0 ? 3000 : 3);
     }
@@ -113,23 +113,23 @@ Test(grpc_settings, retry_by_group_and_language, .init = make, .fini = done)
     static const struct {
         uint8_t retry;
         uint64_t fixed_ms;
-        int language;
+        const char *language;
         bool is_exponential;
         uint64_t first_ms, steps_or_max_s;
     } cases[] = {
-        { META_RETRY_LADDER, 0, PB_ENUM(LANGUAGE__JAVA), false, 10000, 16 },
-        { META_RETRY_LADDER, 0, PB_ENUM(LANGUAGE__NODE_JS), true, 10000, 7200 },
-        { META_RETRY_EXPONENTIAL, 0, PB_ENUM(LANGUAGE__JAVA), true, 10000, 7200 },
-        { META_RETRY_FIXED, 2500, PB_ENUM(LANGUAGE__GOLANG), false, 2500, 1 },
-        { META_RETRY_FIXED, 10000, PB_ENUM(LANGUAGE__NODE_JS), true, 10000, 10 },
-        { META_RETRY_FIXED, 0, PB_ENUM(LANGUAGE__JAVA), false, 10000, 16 },
+        { META_RETRY_LADDER, 0, "JAVA", false, 10000, 16 },
+        { META_RETRY_LADDER, 0, "HTTP", true, 10000, 7200 },
+        { META_RETRY_EXPONENTIAL, 0, "JAVA", true, 10000, 7200 },
+        { META_RETRY_FIXED, 2500, "GO", false, 2500, 1 },
+        { META_RETRY_FIXED, 10000, "HTTP", true, 10000, 10 },
+        { META_RETRY_FIXED, 0, "JAVA", false, 10000, 16 },
     };
 
     for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
         group.retry = cases[i].retry;
         group.retry_fixed_ms = cases[i].fixed_ms;
-        agent.language = (Apache__Rocketmq__V2__Language)cases[i].language;
-        cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
+        sdk_identify(&sdk, bytes_from_text(cases[i].language), BYTES_NONE);
+        cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
         const PB(RetryPolicy) *policy = settings.backoff_policy;
         bool is_exponential =
             policy->strategy_case == PB_ENUM(RETRY_POLICY__STRATEGY_EXPONENTIAL_BACKOFF);
@@ -146,7 +146,7 @@ Test(grpc_settings, retry_by_group_and_language, .init = make, .fini = done)
             cr_assert_eq(policy->customized_backoff->n_next, cases[i].steps_or_max_s);
     }
     settings.user_agent = NULL;
-    cr_assert(grpc_settings_merge(&settings, &group, false, &arena));
+    cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
 }
 
 Test(grpc_settings, no_memory, .init = make, .fini = done)
@@ -157,7 +157,7 @@ Test(grpc_settings, no_memory, .init = make, .fini = done)
         struct arena small;
 
         arena_init(&small, &mem, limit);
-        refused += !grpc_settings_merge(&settings, &group, false, &small);
+        refused += !grpc_settings_merge(&settings, &sdk, &group, false, &small);
         arena_deinit(&small);
     }
     cr_assert_gt(refused, 10);

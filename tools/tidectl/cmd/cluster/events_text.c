@@ -5,13 +5,14 @@
 
 #include "base/text.h"
 #include "meta/console/api_json.h"
+#include "net/proto/access_rule.h"
 #include "net/proto/ask.h"
 #include "net/proto/enrol.h"
 
 #define TEXT(slice)     (int)(slice).size_bytes, (const char *)(slice).base
 #define SAY(...)        (void)text_format(out, out_bytes, __VA_ARGS__)
 #define IDENTITY_DIGITS 12 /* in a line; JSON has all */
-#define TEXT_BYTES      1024
+#define TEXT_BYTES      2048
 
 static void sentence(const struct events_record *record, char *out, size_t out_bytes)
 {
@@ -85,6 +86,23 @@ static bool is_asked(struct bytes pair)
     return !is_zero;
 }
 
+static void describe_access(
+    uint64_t change, const struct meta_user *user, char *out, size_t out_bytes)
+{
+    struct bytes rules = user->rules;
+    struct access_rule rule;
+    char text[ACCESS_RULE_TEXT_BYTES];
+
+    if (change == ACCESS_CHANGE_NETWORKS) {
+        access_networks_format(user->networks, text);
+        SAY("from=%s", text[0] != 0 ? text : "none");
+    } else if ((change == ACCESS_CHANGE_GRANT || change == ACCESS_CHANGE_REVOKE) &&
+               access_rules_are_valid(rules) && access_rule_next(&rules, &rule)) {
+        access_change_format((enum access_change)change, &rule, text);
+        SAY("%s", text);
+    }
+}
+
 /* "retention_ms=86400000 max_tps=500": the fields of the command's row that are set. */
 static void arguments(const struct events_record *record, char *out, size_t out_bytes)
 {
@@ -108,6 +126,10 @@ static void arguments(const struct events_record *record, char *out, size_t out_
         SAY("admin=%d", row.user.is_admin);
         return;
     }
+    if (record->type == META_USER_ACCESS && row.table == META_TABLE_USER) {
+        describe_access(record->to, &row.user, out, out_bytes);
+        return;
+    }
     if (record->type == META_NODE_MARK && row.table == META_TABLE_NODE) {
         SAY("%s", api_json_word(marks, ARRAY_COUNT(marks), row.node.mark));
         return;
@@ -121,6 +143,8 @@ static void arguments(const struct events_record *record, char *out, size_t out_
     if (record->type == META_INSTANCE_UPDATE && row.table == META_TABLE_INSTANCE &&
         (record->to & META_SETS_AUTO_CREATE) != 0 && !row.instance.auto_create_topics)
         SAY("auto_create_topics=0"); /* other fields that are 0 were not asked for */
+    if (row.table == META_TABLE_USER && row.user.networks.size_bytes > 0)
+        describe_access(ACCESS_CHANGE_NETWORKS, &row.user, out, out_bytes);
     meta_row_text(&row, text, sizeof(text));
     for (const char *at = text; *at != 0; at += strspn(at, " ")) {
         struct bytes pair = bytes_make(at, strcspn(at, " "));

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/cmd/tenants/cmd_acl.h"
 #include "tools/tidectl/tool_usable.h"
 
 #define SECRET_BYTES_MIN 8u
@@ -17,6 +17,8 @@ static struct json_value *user_json(const struct tool_view *view, const struct m
         json_put_bytes(object, "secretKey", row->user.secret_key);
     json_put_bool(object, "enabled", row->user.enabled);
     json_put_bool(object, "admin", row->user.is_admin);
+    json_put_bool(object, "restricted", row->user.is_restricted);
+    json_put(object, "from", cmd_acl_networks_json(row->user.networks));
     api_json_put_time(object, "created", row->user.created_ms);
     return object;
 }
@@ -31,6 +33,8 @@ static const struct tool_column columns[] = {
     { "ENABLED", "enabled", yes_cell },
     { "CREATED", "created", NULL },
     { "ADMIN", "admin", yes_cell },
+    { "RESTRICTED", "restricted", yes_cell },
+    { "FROM", "from", cmd_acl_list_cell },
     { 0 },
 };
 
@@ -156,15 +160,20 @@ static int change(
     const bool is_saved = has_secret && tool_args_has(args, "save");
     const char *file = has_secret ? tool_args_text(args, "secret-file", NULL) : NULL;
     struct bytes endpoint = BYTES_NONE;
+    struct networks networks;
 
     (void)text_format(what, sizeof(what), "user %s", key);
     int code = check_owner(meta, what, key, type);
+    if (code == TOOL_DONE && (type == META_USER_CREATE || type == META_USER_ACCESS))
+        code = cmd_acl_read_networks(args, &networks, &command.row.user.networks);
     if (code == TOOL_DONE && is_saved)
         code = save_check(meta, &endpoint);
     if (code == TOOL_DONE && file != NULL)
         code = secret_load(tool, file, secret);
     if (code != TOOL_DONE)
         return code;
+    if (type == META_USER_ACCESS)
+        command.position = ACCESS_CHANGE_NETWORKS;
     command.row.user.instance = meta->instance.id;
     command.row.user.access_key = bytes_from_text(key);
     command.row.user.is_admin =
@@ -215,9 +224,12 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 
 static int update(struct tool *tool, const struct tool_args *args)
 {
-    if (tool_args_has(args, "admin") == tool_args_has(args, "no-admin"))
-        return tool_fail(TOOL_USAGE, "user update", NULL, "give either --admin or --no-admin");
-    return change(tool, args, META_USER_UPDATE, "updated");
+    bool has_from = tool_args_has(args, "from");
+
+    if (tool_args_has(args, "admin") + tool_args_has(args, "no-admin") + has_from != 1)
+        return tool_fail(TOOL_USAGE, "user update", "make one change with each command",
+            "give either --admin or --no-admin, or --from");
+    return change(tool, args, has_from ? META_USER_ACCESS : META_USER_UPDATE, "updated");
 }
 
 #define FLAG_SAVE                                                                                  \
@@ -235,10 +247,14 @@ static int update(struct tool *tool, const struct tool_args *args)
         "admin", 0, TOOL_FLAG_BOOL, "",                                                            \
             "allow the user's clients to create and change topics and groups"                      \
     }
+#define FLAG_FROM                                                                                  \
+    { "from", 0, TOOL_FLAG_TEXT, "CIDR,...",                                                       \
+        "let clients without credentials in these networks act as this user, or none" }
 
 static const struct tool_flag create_flags[] = {
     TOOL_FLAG_INSTANCE,
     FLAG_ADMIN,
+    FLAG_FROM,
     FLAG_SECRET_FILE,
     FLAG_SAVE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
@@ -248,6 +264,7 @@ static const struct tool_flag update_flags[] = {
     TOOL_FLAG_INSTANCE,
     FLAG_ADMIN,
     { "no-admin", 0, TOOL_FLAG_BOOL, "", "remove the user's admin rights" },
+    FLAG_FROM,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -263,7 +280,7 @@ const struct tool_command tool_cmd_user[] = {
         "tidectl user create shop", create_flags, 1, 1, &users, create },
     { "user", "list", "", "List the users of an instance", "tidectl user list", tool_kind_flags, 0,
         0, &users, tool_kind_list },
-    { "user", "update", "ACCESS_KEY --admin|--no-admin", "Grant or remove a user's admin rights",
+    { "user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...", "Change a user's admin rights or its networks",
         "tidectl user update shop --admin", update_flags, 1, 1, &users, update },
     { "user", "rotate", "ACCESS_KEY", "Replace a user's secret key and print the new one",
         "tidectl user rotate shop", rotate_flags, 1, 1, &users, rotate },

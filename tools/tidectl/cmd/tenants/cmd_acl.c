@@ -1,0 +1,358 @@
+/* tidectl acl: grant, revoke, list and check the access rules of users (net/proto/access_rule.h).
+ * `check` decides here, with the code and the rules that the compute nodes use. */
+#include "tools/tidectl/cmd/tenants/cmd_acl.h"
+
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/cmd.h"
+
+#define ACTION_WORDS     "pub, sub, get, create, update and delete"
+#define EXPLANATION_BYTES 1536
+
+static const struct tool_kind rules_kind = { "user", META_TABLE_USER, true, NULL, NULL };
+
+/* ---- reading the command line ---------------------------------------------------------------- */
+
+int cmd_acl_read_networks(const struct tool_args *args, struct networks *memory, struct bytes *out)
+{
+    const char *text = tool_args_text(args, "from", "none");
+    /* An empty shell variable must not make a rule hold for every source. */
+    enum status status = text_trim(bytes_from_text(text)).size_bytes == 0
+                             ? STATUS_INVALID
+                             : access_networks_parse(text, memory, out);
+
+    if (status == STATUS_TOO_LARGE)
+        return tool_fail(
+            TOOL_USAGE, "--from", NULL, "the limit is %u networks", ACCESS_NETWORKS_MAX);
+    if (status != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--from", "write 10.0.0.0/8,192.0.2.7,fc00::/7 or none",
+            "\"%s\" is not a list of networks", text);
+    return TOOL_DONE;
+}
+
+/* Returns the value of --topic or --group, or NULL after it has reported wrong usage. */
+static const char *read_resource(const struct tool_args *args, enum access_resource *out)
+{
+    if (tool_args_has(args, "topic") == tool_args_has(args, "group")) {
+        (void)tool_fail(TOOL_USAGE, "acl", NULL, "give either --topic or --group");
+        return NULL;
+    }
+    *out = tool_args_has(args, "group") ? ACCESS_GROUP : ACCESS_TOPIC;
+    return tool_args_text(args, access_resource_name(*out), "");
+}
+
+/* Reads all of a rule except its networks. */
+static int read_rule(const struct tool_args *args, const char *usual_actions, struct access_rule *out)
+{
+    const char *pattern = read_resource(args, &out->resource);
+    const char *actions = tool_args_text(args, "actions", usual_actions);
+
+    if (pattern == NULL)
+        return TOOL_USAGE;
+    out->pattern = bytes_from_text(pattern);
+    out->is_deny = tool_args_has(args, "deny");
+    const char *fault = access_pattern_fault(out->resource, out->pattern);
+    if (fault != NULL)
+        return tool_fail(TOOL_USAGE, out->resource == ACCESS_GROUP ? "--group" : "--topic", NULL,
+            "%s", fault);
+    if (access_actions_parse(actions, &out->actions) != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--actions", "for example --actions pub,sub",
+            "give `all`, or a list of " ACTION_WORDS);
+    return TOOL_DONE;
+}
+
+/* ---- output ---------------------------------------------------------------------------------- */
+
+struct json_value *cmd_acl_networks_json(struct bytes networks)
+{
+    struct json_value *array = json_make_array();
+
+    for (const struct network *network; (network = access_networks_next(&networks)) != NULL;) {
+        char text[NETWORK_TEXT_BYTES];
+
+        networks_format(network, text);
+        json_append_bytes(array, bytes_from_text(text));
+    }
+    return array;
+}
+
+void cmd_acl_list_cell(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *array = json_get(row, key);
+    char text[ACCESS_NETWORKS_TEXT_BYTES] = "";
+
+    for (size_t i = 0; i < json_count(array); i++) {
+        size_t used = strlen(text);
+
+        (void)text_format(text + used, sizeof(text) - used, "%s%s", i == 0 ? "" : ",",
+            json_at_text(array, i, ""));
+    }
+    tool_table_cell(table, "%s", text);
+}
+
+static struct json_value *rule_json(const struct meta_user *user, const struct access_rule *rule)
+{
+    struct json_value *object = json_make_object();
+    struct json_value *actions = json_make_array();
+
+    for (unsigned action = 1; action <= rule->actions; action *= 2) {
+        char name[ACCESS_ACTIONS_TEXT_BYTES];
+
+        access_actions_format(action, name);
+        if ((rule->actions & action) != 0)
+            json_append_bytes(actions, bytes_from_text(name));
+    }
+    json_put_bytes(object, "user", user->access_key);
+    json_put_text(object, "effect", rule->is_deny ? "deny" : "allow");
+    json_put_text(object, "resource", access_resource_name(rule->resource));
+    json_put_bytes(object, "pattern", rule->pattern);
+    json_put(object, "actions", actions);
+    json_put(object, "from", cmd_acl_networks_json(rule->networks));
+    return object;
+}
+
+/* ---- grant and revoke ------------------------------------------------------------------------ */
+
+static int submit(struct tool *tool, const struct meta_user *user, enum access_change change,
+    const struct access_rule *rule)
+{
+    uint8_t encoded[ACCESS_RULE_BYTES_MAX];
+    const struct meta_command command = { .type = META_USER_ACCESS,
+        .position = change,
+        .row = { .table = META_TABLE_USER,
+            .user = { .instance = user->instance,
+                .access_key = user->access_key,
+                .rules = bytes_make(encoded, access_rule_encode(rule, encoded)) } } };
+    const char *outcome = change == ACCESS_CHANGE_GRANT ? "added" : "removed";
+    char text[ACCESS_RULE_TEXT_BYTES];
+    char what[NAME_BYTES_MAX + 16];
+    char done[ACCESS_RULE_TEXT_BYTES + 32];
+    struct tool_answer answer;
+
+    access_change_format(change, rule, text);
+    (void)text_format(what, sizeof(what), "user %.*s", (int)user->access_key.size_bytes,
+        (const char *)user->access_key.base);
+    (void)text_format(done, sizeof(done), "updated: %s", text);
+    if (tool->is_dry_run)
+        return tool_print_dry_run(tool, what, done);
+    tool_meta_command(tool->service, &command, tool_deadline_ns(tool), &answer);
+    if (answer.status != STATUS_OK)
+        return tool_meta_report(answer.status, what, answer.text);
+    if (tool->output != TOOL_JSON) {
+        printf("%s %s\n", what, answer.text[0] != 0 ? answer.text : done);
+        return TOOL_DONE;
+    }
+    struct json_value *object = json_make_object();
+    json_put_bytes(object, "user", user->access_key);
+    json_put_bool(object, "restricted", answer.row.user.is_restricted);
+    json_put_text(object, "outcome", answer.text[0] != 0 ? answer.text : outcome);
+    return tool_print_json(tool, object);
+}
+
+static int grant(struct tool *tool, const struct tool_args *args)
+{
+    struct access_rule rule = { .is_deny = false };
+    struct networks networks;
+    struct meta_row row;
+    int code = read_rule(args, "", &rule);
+
+    if (code == TOOL_DONE)
+        code = cmd_acl_read_networks(args, &networks, &rule.networks);
+    if (code == TOOL_DONE)
+        code = tool_kind_find(tool, args, &row);
+    if (code == TOOL_DONE)
+        code = submit(tool, &row.user, ACCESS_CHANGE_GRANT, &rule);
+    if (code == TOOL_DONE && !rule.is_deny && !row.user.is_restricted)
+        tool_say("note: with its first allow rule, user %s becomes restricted and has only the "
+                 "rights that its rules give. It loses %s on all other topics and groups. A "
+                 "consumer needs sub on both its topic and its group",
+            args->words[0],
+            row.user.is_admin ? "pub, sub, get, create and update" : "pub, sub and get");
+    return code;
+}
+
+static int revoke_rules(struct tool *tool, const struct tool_args *args)
+{
+    struct access_rule rule = { .is_deny = false };
+    struct meta_row row;
+    int code = read_rule(args, "all", &rule);
+
+    if (code == TOOL_DONE)
+        code = tool_kind_find(tool, args, &row);
+    return code == TOOL_DONE ? submit(tool, &row.user, ACCESS_CHANGE_REVOKE, &rule) : code;
+}
+
+/* ---- list ------------------------------------------------------------------------------------ */
+
+static const struct tool_column columns[] = {
+    { "USER", "user", NULL },
+    { "EFFECT", "effect", NULL },
+    { "RESOURCE", "resource", NULL },
+    { "PATTERN", "pattern", NULL },
+    { "ACTIONS", "actions", cmd_acl_list_cell },
+    { "FROM", "from", cmd_acl_list_cell },
+    { 0 },
+};
+
+static void list_user(const struct meta_user *user, struct json_value *array)
+{
+    struct bytes rest = user->rules;
+    bool has_allow_rule = false;
+
+    for (struct access_rule rule; access_rule_next(&rest, &rule);) {
+        has_allow_rule |= !rule.is_deny;
+        json_append(array, rule_json(user, &rule));
+    }
+    if (user->is_restricted && !has_allow_rule)
+        tool_say("note: user %.*s is restricted and has no allow rule, so it has no rights",
+            (int)user->access_key.size_bytes, (const char *)user->access_key.base);
+}
+
+static int list(struct tool *tool, const struct tool_args *args)
+{
+    const struct tool_meta *meta = tool->service;
+    struct meta_row named;
+    int code = args->word_count == 0 ? TOOL_DONE : tool_kind_find(tool, args, &named);
+
+    if (code != TOOL_DONE)
+        return code;
+    struct json_value *array = json_make_array();
+    for (const struct meta_row *row = NULL;
+        (row = tool_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
+        if (args->word_count == 0 || bytes_equal_text(row->user.access_key, args->words[0]))
+            list_user(&row->user, array);
+    }
+    return tool_print(tool, columns, array, NULL);
+}
+
+/* ---- check ----------------------------------------------------------------------------------- */
+
+static int read_question(const struct tool_args *args, struct access_question *out)
+{
+    const char *name = read_resource(args, &out->resource);
+
+    if (name == NULL)
+        return TOOL_USAGE;
+    out->name = bytes_from_text(name);
+    if (access_pattern_fault(ACCESS_GROUP, out->name) != NULL || strchr(name, '*') != NULL)
+        return tool_fail(
+            TOOL_USAGE, "acl check", NULL, "\"%s\" is not the name of a topic or a group", name);
+    if (access_actions_parse(tool_args_text(args, "action", ""), &out->actions) != STATUS_OK ||
+        (out->actions & (out->actions - 1)) != 0)
+        return tool_fail(TOOL_USAGE, "--action", NULL, "give one of " ACTION_WORDS);
+    access_source_parse(tool_args_text(args, "from", ""), &out->source);
+    if (tool_args_has(args, "from") && !out->source.is_known)
+        return tool_fail(TOOL_USAGE, "--from", NULL, "give the IP address of one client");
+    access_question_resolve(out);
+    return TOOL_DONE;
+}
+
+/* Says why the question is allowed. */
+static void explain_allowed(
+    struct bytes rules, const struct access_question *question, char out[EXPLANATION_BYTES])
+{
+    (void)text_copy(out, EXPLANATION_BYTES, BYTES_LITERAL("the user is not restricted"));
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        char text[ACCESS_RULE_TEXT_BYTES];
+
+        if ((rule.actions & question->actions) == 0 || !access_rule_matches(&rule, question))
+            continue;
+        access_rule_format(&rule, text);
+        (void)text_format(out, EXPLANATION_BYTES, "by the rule \"%s\"", text);
+        return;
+    }
+}
+
+static bool depends_on_source(struct bytes rules, const struct access_question *question)
+{
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        bool has_networks = rule.networks.size_bytes > 0;
+
+        rule.networks = BYTES_NONE;
+        if (has_networks && (rule.actions & question->actions) != 0 &&
+            access_rule_matches(&rule, question))
+            return true;
+    }
+    return false;
+}
+
+static int check(struct tool *tool, const struct tool_args *args)
+{
+    struct access_question question = { .actions = 0 };
+    char reason[EXPLANATION_BYTES];
+    struct meta_row row;
+    int code = read_question(args, &question);
+
+    if (code == TOOL_DONE)
+        code = tool_kind_find(tool, args, &row);
+    if (code != TOOL_DONE)
+        return code;
+    const struct access_policy policy = { row.user.rules, row.user.is_restricted,
+        row.user.is_admin };
+    bool is_allowed = access_policy_allows(&policy, question);
+    if (is_allowed)
+        explain_allowed(policy.rules, &question, reason);
+    else
+        access_policy_explain(&policy, question, args->words[0],
+            tool_args_text(args, "instance", "default"), reason, sizeof(reason));
+    if (!question.source.is_known && depends_on_source(policy.rules, &question))
+        tool_say("note: this result is for a client outside the networks that the rules name; "
+                 "check a client's address with --from");
+    if (tool->output == TOOL_JSON) {
+        struct json_value *object = json_make_object();
+
+        json_put_bool(object, "allowed", is_allowed);
+        json_put_text(object, "reason", reason);
+        (void)tool_print_json(tool, object);
+    } else {
+        printf("%s: %s\n", is_allowed ? "allowed" : "denied", reason);
+    }
+    return is_allowed ? TOOL_DONE : TOOL_CHECK_FAILED;
+}
+
+/* ---- the commands ---------------------------------------------------------------------------- */
+
+static const struct tool_flag grant_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { "topic", 0, TOOL_FLAG_TEXT, "PATTERN", "a topic's name, or a prefix that ends in *" },
+    { "group", 0, TOOL_FLAG_TEXT, "PATTERN", "a group's name, or a prefix that ends in *" },
+    { "actions", 0, TOOL_FLAG_TEXT, "LIST", "any of " ACTION_WORDS ", or all" },
+    { "deny", 0, TOOL_FLAG_BOOL, "", "forbid the actions, whatever other rules allow" },
+    { "from", 0, TOOL_FLAG_TEXT, "CIDR,...", "apply the rule only to clients in these networks" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag revoke_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { "topic", 0, TOOL_FLAG_TEXT, "PATTERN", "the topic pattern, exactly as it was granted" },
+    { "group", 0, TOOL_FLAG_TEXT, "PATTERN", "the group pattern, exactly as it was granted" },
+    { "actions", 0, TOOL_FLAG_TEXT, "LIST", "remove only these actions (default: all)" },
+    { "deny", 0, TOOL_FLAG_BOOL, "", "remove only deny rules, and keep allow rules" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag check_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "name of the topic" },
+    { "group", 0, TOOL_FLAG_TEXT, "NAME", "name of the group" },
+    { "action", 0, TOOL_FLAG_TEXT, "ACTION", "one of " ACTION_WORDS },
+    { "from", 0, TOOL_FLAG_TEXT, "ADDRESS", "IP address of the client" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+const struct tool_command tool_cmd_acl[] = {
+    { "acl", "grant", "USER --topic|--group PATTERN --actions LIST", "Add an access rule to a user",
+        "tidectl acl grant shop --topic 'orders*' --actions pub,sub", grant_flags, 1, 1,
+        &rules_kind, grant },
+    { "acl", "revoke", "USER --topic|--group PATTERN", "Remove a user's access rules for a pattern",
+        "tidectl acl revoke shop --topic 'orders*'", revoke_flags, 1, 1, &rules_kind,
+        revoke_rules },
+    { "acl", "list", "[USER]", "List the access rules of an instance or of one user",
+        "tidectl acl list shop", tool_kind_flags, 0, 1, &rules_kind, list },
+    { "acl", "check", "USER --topic|--group NAME --action ACTION",
+        "Check whether a user has a right, and say why",
+        "tidectl acl check shop --topic orders --action pub", check_flags, 1, 1, &rules_kind,
+        check },
+    { 0 },
+};

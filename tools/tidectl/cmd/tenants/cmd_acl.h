@@ -1,0 +1,13 @@
+/* What `tidectl user` shares with `tidectl acl`. */
+#pragma once
+
+#include "net/proto/access_rule.h"
+#include "tools/tidectl/tool_kind.h"
+
+/* Reads the flag --from. Without it, the list is empty. `out` borrows from `memory`. Returns an
+ * enum tool_exit. */
+int cmd_acl_read_networks(const struct tool_args *args, struct networks *memory, struct bytes *out);
+/* Returns an array of texts such as "10.0.0.0/8". */
+struct json_value *cmd_acl_networks_json(struct bytes networks);
+/* Shows an array of texts with commas between them. */
+void cmd_acl_list_cell(struct tool_table *table, const struct json_value *row, const char *key);
