@@ -48,7 +48,7 @@ struct access {
     bool allow_clear, insecure;
     struct access_key *keys;
     uint64_t seed;
-    uint64_t version;          /* rises with each change of a user; never 0 */
+    uint64_t version; /* rises with each change of a user; never 0 */
     struct access_network *networks;
     uint8_t lengths[129]; /* the prefix lengths that occur there, the longest first */
     uint32_t length_count;
@@ -89,7 +89,7 @@ static void list_lengths(struct access *access)
     bool has_length[UINT8_MAX + 1] = { false };
 
     for (const struct access_network *entry = access->networks; entry != NULL;
-        entry = (const struct access_network *)entry->hh.next)
+         entry = (const struct access_network *)entry->hh.next)
         has_length[entry->network.bit_count] = true;
     access->length_count = 0;
     for (unsigned length = ARRAY_COUNT(access->lengths); length-- > 0;) {

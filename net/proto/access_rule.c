@@ -225,10 +225,9 @@ static void format_rule(
 
     access_actions_format(rule->actions, actions);
     access_networks_format(rule->networks, networks);
-    (void)text_format(out, ACCESS_RULE_TEXT_BYTES, "%s %s on %s %.*s%s%s",
-        verb, actions, access_resource_name(rule->resource),
-        (int)rule->pattern.size_bytes, (const char *)rule->pattern.base,
-        networks[0] != 0 ? " from " : "", networks);
+    (void)text_format(out, ACCESS_RULE_TEXT_BYTES, "%s %s on %s %.*s%s%s", verb, actions,
+        access_resource_name(rule->resource), (int)rule->pattern.size_bytes,
+        (const char *)rule->pattern.base, networks[0] != 0 ? " from " : "", networks);
 }
 
 void access_rule_format(const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES])
@@ -368,6 +367,5 @@ void access_policy_explain(const struct access_policy *policy, struct access_que
     else
         (void)text_format(text + used, text_bytes - used,
             "; to give it%s: tidectl acl grant %s --%s '%s' --actions %s%s",
-            is_route ? " (for a consumer, write sub)" : "", user, resource, name,
-            action, flag);
+            is_route ? " (for a consumer, write sub)" : "", user, resource, name, action, flag);
 }

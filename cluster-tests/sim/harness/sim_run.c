@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/messages/sim_admin.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_access.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
 #include "cluster-tests/sim/harness/sim_client.h"
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
@@ -49,6 +50,7 @@ struct run {
     struct sim_watch watch;
     struct sim_audit audit;
     struct sim_admin *admin;
+    struct sim_access *access;
     struct sim_quota quota;
     struct sim_priority priority;
     struct sim_elastic elastic;
@@ -544,6 +546,7 @@ static void story(struct run *run)
     sim_audit_start(&run->audit, &run->op);
     struct sim_offsets *offsets = sim_offsets_start(&run->op, run->clients);
     run->admin = sim_admin_start(&run->op);
+    run->access = sim_access_start(&run->op);
     sim_client_start(run->clients);
     sim_filter_begin(run->clients);
     run->reorder = sim_fifo_start(&run->op);
@@ -570,6 +573,7 @@ static void story(struct run *run)
     sim_operator_replace(&run->op);
     check_text(run, sim_restore_end(run->restore));
     check_text(run, sim_admin_end(run->admin));
+    check_text(run, sim_access_end(run->access));
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     must_outlast_grey(run);

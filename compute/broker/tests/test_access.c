@@ -102,6 +102,26 @@ static enum status authenticate(const char *format, const char *secret, const ch
     return access_authenticate(access_, &request, &grant, &is_unknown, text);
 }
 
+Test(access, a_classic_signature_covers_the_fields_and_the_body, .init = make, .fini = done)
+{
+    /* printf fieldsbody | openssl dgst -sha1 -hmac SK -binary | base64 */
+    struct access_classic request = { .access_key = BYTES_LITERAL("AK"),
+        .signature = BYTES_LITERAL("RG/yQcA38SfTGH3KaX44Um9/dQ4="),
+        .fields = BYTES_LITERAL("fields"),
+        .body = BYTES_LITERAL("body"),
+        .is_secure = true };
+
+    cr_expect_eq(
+        access_authenticate_classic(access_, &request, &grant, &is_unknown, text), STATUS_OK);
+    request.body = BYTES_LITERAL("bodY");
+    cr_expect_eq(access_authenticate_classic(access_, &request, &grant, &is_unknown, text),
+        STATUS_UNAUTHENTICATED);
+    request.access_key = BYTES_NONE;
+    cr_expect_eq(access_authenticate_classic(access_, &request, &grant, &is_unknown, text),
+        STATUS_UNAUTHENTICATED);
+    cr_expect(strstr(text, "AclClientRPCHook") != NULL && strstr(text, "--from") != NULL);
+}
+
 Test(access, header_forms, .init = make, .fini = done)
 {
     static const struct {

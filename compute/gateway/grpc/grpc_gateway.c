@@ -171,7 +171,7 @@ void grpc_gateway_user_changed(struct grpc_gateway *gateway, struct user_id user
                 grant->is_unsigned
                     ? "this client's network no longer belongs to the same user"
                     : "the user of this request was deleted, disabled or given another secret");
-        else if (op->rpc->recheck != NULL)
+        else if (op->rpc->recheck != NULL && !BUG(gateway->env, parked_poll_keeps_right))
             op->rpc->recheck(op);
         if (!op->is_answered)
             op->on_refuse = on_refuse;

@@ -63,7 +63,7 @@ void grpc_members_subscribe(
         return;
     arena_init(&arena, env->mem, FILTER_ARENA_BYTES);
     for (size_t i = 0; i < u64_min(settings->subscription->n_subscriptions, SESSION_FILTERS_MAX);
-        i++) {
+         i++) {
         const PB(SubscriptionEntry) *entry = settings->subscription->subscriptions[i];
         const struct view_topic *topic = cluster_view_topic(
             op->base.broker->view, op->base.grant.instance, subscription_of(entry).topic);
@@ -72,7 +72,8 @@ void grpc_members_subscribe(
 
         arena_reset(&arena);
         if (topic == NULL ||
-            !request_is_allowed(&op->base, ACCESS_SUB, ACCESS_TOPIC, subscription_of(entry).topic) ||
+            !request_is_allowed(
+                &op->base, ACCESS_SUB, ACCESS_TOPIC, subscription_of(entry).topic) ||
             !grpc_check_filter(entry->expression, &arena, &filter, &refusal))
             continue;
         session_filters_polled(&session->filters, env->mem, session->group, topic->id, &filter,

@@ -144,7 +144,9 @@ static void frame_fill_system(struct frame *frame, const struct record_message *
     frame->born = frame_time(from->born_time_ms);
     frame->stored = frame_time(from->store_time_ms);
     system->message_id = frame_text(frame, from->message_id);
-    system->body_encoding = from->body_encoding == PB_ENUM(ENCODING__GZIP) ? PB_ENUM(ENCODING__GZIP) : PB_ENUM(ENCODING__IDENTITY);
+    system->body_encoding = from->body_encoding == PB_ENUM(ENCODING__GZIP)
+                                ? PB_ENUM(ENCODING__GZIP)
+                                : PB_ENUM(ENCODING__IDENTITY);
     system->message_type = (Apache__Rocketmq__V2__MessageType)from->message_type;
     system->born_timestamp = &frame->born;
     system->born_host = frame_text(frame, from->born_host);

@@ -11,7 +11,8 @@
 
 #define NS_PER_MS UINT64_C(1000000)
 
-static struct queue_op *begin(struct grpc_op *op, const PB(MessageQueue) * queue, unsigned actions, request_next done)
+static struct queue_op *begin(
+    struct grpc_op *op, const PB(MessageQueue) * queue, unsigned actions, request_next done)
 {
     struct queue_name name = { 0 };
 
@@ -78,7 +79,8 @@ static bool decode_policy(
 static void query_run(struct grpc_op *op)
 {
     const PB(QueryOffsetRequest) *request = (const PB(QueryOffsetRequest) *)op->request;
-    struct queue_op *queue = begin(op, request->message_queue, ACCESS_SUB | ACCESS_GET, offset_answer);
+    struct queue_op *queue =
+        begin(op, request->message_queue, ACCESS_SUB | ACCESS_GET, offset_answer);
 
     if (queue != NULL && decode_policy(&op->base, request, queue))
         queue_query_offset(queue);
@@ -91,8 +93,8 @@ const struct grpc_op_rpc grpc_queue_query_rpc = {
 static void get_run(struct grpc_op *op)
 {
     const PB(GetOffsetRequest) *request = (const PB(GetOffsetRequest) *)op->request;
-    struct queue_op *queue =
-        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB | ACCESS_GET, offset_answer);
+    struct queue_op *queue = begin_of_group(
+        op, request->group, request->message_queue, ACCESS_SUB | ACCESS_GET, offset_answer);
 
     if (queue != NULL)
         queue_get_offset(queue, GRPC_NAME(request->group));

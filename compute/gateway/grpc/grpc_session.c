@@ -44,7 +44,7 @@ struct telemetry {
     struct env_timer again;
     PB(TelemetryCommand) * command;
     uint64_t session_number;
-    uint32_t denied_count; /* subscribed topics that its user may not read */
+    uint32_t denied_count;                 /* subscribed topics that its user may not read */
     struct transaction_producer *producer; /* NULL: it is no producer's stream */
     struct telemetry *next; /* an older one of the same client */
 };
@@ -304,9 +304,8 @@ static const struct view_group *telemetry_named_group(const struct telemetry *te
         return NULL;
     const struct view_group *group = cluster_view_group(op->base.broker->view,
         op->base.grant.instance, bytes_from_text(settings->subscription->group->name));
-    return group != NULL &&
-                   request_is_allowed(
-                       &op->base, ACCESS_SUB, ACCESS_GROUP, bytes_from_text(group->name))
+    return group != NULL && request_is_allowed(
+                                &op->base, ACCESS_SUB, ACCESS_GROUP, bytes_from_text(group->name))
                ? group
                : NULL;
 }

@@ -79,8 +79,8 @@ static bool settings_customized(
     return true;
 }
 
-static bool settings_consumer_backoff(
-    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, struct arena *arena)
+static bool settings_consumer_backoff(PB(Settings) * settings, const struct sdk *sdk,
+    const struct view_group *group, struct arena *arena)
 {
     PB(RetryPolicy) *policy = settings->backoff_policy;
     bool is_exponential = sdk_has(sdk, SDK_NEEDS_EXPONENTIAL_RETRY);
@@ -101,8 +101,8 @@ static bool settings_consumer_backoff(
     return settings_customized(policy, arena, steps_ms, RETRY_LADDER_STEPS);
 }
 
-static bool settings_merge_subscription(
-    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, struct arena *arena)
+static bool settings_merge_subscription(PB(Settings) * settings, const struct sdk *sdk,
+    const struct view_group *group, struct arena *arena)
 {
     PB(Subscription) *subscription = settings->subscription;
     const struct view_group ordered = consume_lite_group(group);
@@ -126,8 +126,8 @@ static bool settings_merge_subscription(
            settings_consumer_backoff(settings, sdk, group, arena);
 }
 
-bool grpc_settings_merge(
-    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, bool has_quota, struct arena *arena)
+bool grpc_settings_merge(PB(Settings) * settings, const struct sdk *sdk,
+    const struct view_group *group, bool has_quota, struct arena *arena)
 {
     static const struct view_group fresh = { .max_attempts = GROUP_ATTEMPTS_DEFAULT,
         .retry = META_RETRY_LADDER };

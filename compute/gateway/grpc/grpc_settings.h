@@ -14,8 +14,8 @@ PB(Settings);
 /* Changes `settings` in place (memory by `arena`); `group` is NULL for producers, and for consumers
  * of a group that is not known: they get the values of a new one. `has_quota`: the client's
  * instance has. False: no memory. */
-MUST_USE bool grpc_settings_merge(
-    PB(Settings) * settings, const struct sdk *sdk, const struct view_group *group, bool has_quota, struct arena *arena);
+MUST_USE bool grpc_settings_merge(PB(Settings) * settings, const struct sdk *sdk,
+    const struct view_group *group, bool has_quota, struct arena *arena);
 /* What kind of client these settings are of. */
 enum session_kind grpc_settings_kind(const PB(Settings) * settings);
 bool grpc_settings_is_lite(unsigned type); /* of the protocol's ClientType */

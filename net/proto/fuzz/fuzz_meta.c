@@ -1,6 +1,8 @@
 /* The first byte says as what the rest is read: row, command, answer, watch item, renewal, results.
  * What is accepted must encode to bytes that decode and encode to themselves. */
 #include "base/assert.h"
+#include "base/text.h"
+#include "net/proto/access_rule.h"
 #include "net/proto/copies.h"
 #include "net/proto/events.h"
 #include "net/proto/meta_rpc.h"
@@ -10,6 +12,35 @@
 #include "net/proto/witness.h"
 
 #define COMMAND_SPACE (2 * META_COMMAND_BYTES_MAX)
+
+/* Any bytes can be decided on and shown. A valid rule encodes to the bytes that it came from. */
+static void check_rules(struct bytes in)
+{
+    const struct access_policy policy = { .rules = in, .is_restricted = true };
+    struct access_question question = { .actions = ACCESS_SUB, .name = BYTES_LITERAL("%DLQ%a") };
+    bool is_valid = access_rules_are_valid(in);
+    char text[ACCESS_RULE_TEXT_BYTES];
+    uint8_t again[ACCESS_RULE_BYTES_MAX];
+    struct networks networks;
+    struct bytes parsed;
+    unsigned actions;
+
+    (void)text_copy(text, sizeof(text), in);
+    access_source_parse(text, &question.source);
+    if (access_actions_parse(text, &actions) == STATUS_OK)
+        ASSERT(actions != 0 && actions <= ACCESS_ALL);
+    if (access_networks_parse(text, &networks, &parsed) == STATUS_OK)
+        ASSERT(access_networks_are_valid(parsed));
+    if (!access_policy_allows(&policy, question))
+        access_policy_explain(&policy, question, "user", "instance", text, sizeof(text));
+    const uint8_t *at = in.base;
+    for (struct access_rule rule; access_rule_next(&in, &rule); at = in.base) {
+        access_rule_format(&rule, text);
+        if (is_valid)
+            ASSERT(bytes_equal(bytes_make(again, access_rule_encode(&rule, again)),
+                bytes_make(at, (size_t)(in.base - at))));
+    }
+}
 
 static void check_quota(struct bytes in)
 {
@@ -211,6 +242,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         check_quota(in);
         check_voters(in);
         check_copies(in);
+        check_rules(in);
         break;
     }
     return 0;

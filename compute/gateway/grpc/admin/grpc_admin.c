@@ -97,7 +97,9 @@ static void topic_on_topic(struct grpc_op *op, const struct view_topic *topic)
 
     grpc_admin_time(topic->created_ms, &created);
     answer.status = &ok;
-    answer.topic_message_type = topic->type == META_TOPIC_MIXED ? PB_ENUM(MESSAGE_TYPE__MESSAGE_TYPE_UNSPECIFIED) : (Apache__Rocketmq__V2__MessageType)topic->type;
+    answer.topic_message_type = topic->type == META_TOPIC_MIXED
+                                    ? PB_ENUM(MESSAGE_TYPE__MESSAGE_TYPE_UNSPECIFIED)
+                                    : (Apache__Rocketmq__V2__MessageType)topic->type;
     answer.create_timestamp = &created;
     grpc_op_answer(op, &answer.base);
 }

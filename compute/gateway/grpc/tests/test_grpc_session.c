@@ -92,7 +92,8 @@ static int goodbye(const char *client_id)
 static void start(struct asked *stream, const char *client_id, bool is_producer)
 {
     /* The producers of these tests are Node.js clients, and the consumers name no language. */
-    const struct caller caller = { .client_id = client_id, .language = is_producer ? "HTTP" : NULL };
+    const struct caller caller = { .client_id = client_id,
+        .language = is_producer ? "HTTP" : NULL };
 
     ask_stream(&r, stream, "Telemetry", &caller);
     say(stream, make_settings(is_producer, "orders", "g"));

@@ -474,3 +474,29 @@ Test(transaction, a_report_wakes_no_instance)
     cr_assert_eq(fake_meta.wake_count, 0);
     stream_close(&producer);
 }
+
+/* A check carries the message. A producer without the right must not use up the checks either. */
+Test(transaction, checks_need_the_right_to_publish)
+{
+    struct meta_row user = { .table = META_TABLE_USER,
+        .user = { .id = { 1 },
+            .instance = { 1 },
+            .access_key = BYTES_LITERAL("AK"),
+            .secret_key = BYTES_LITERAL("SK"),
+            .enabled = true,
+            .is_restricted = true } };
+    struct asked stream;
+
+    stream_open(&stream, "client-1", "tx");
+    fake_meta_put(&user);
+    compute_fixture_run_ms(&r, 100);
+    shards.is_due = true;
+    compute_fixture_run_ms(&r, 3000);
+    cr_assert_eq(stream.frame_count, 1);
+    cr_assert(shards.is_due);
+    user.user.is_restricted = false;
+    fake_meta_put(&user);
+    compute_fixture_run_ms(&r, 3000);
+    cr_assert_eq(stream.frame_count, 2);
+    stream_close(&stream);
+}

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "tools/tidectl/cmd/cmd.h"
 
-#define ACTION_WORDS     "pub, sub, get, create, update and delete"
+#define ACTION_WORDS      "pub, sub, get, create, update and delete"
 #define EXPLANATION_BYTES 1536
 
 static const struct tool_kind rules_kind = { "user", META_TABLE_USER, true, NULL, NULL };
@@ -43,7 +43,8 @@ static const char *read_resource(const struct tool_args *args, enum access_resou
 }
 
 /* Reads all of a rule except its networks. */
-static int read_rule(const struct tool_args *args, const char *usual_actions, struct access_rule *out)
+static int read_rule(
+    const struct tool_args *args, const char *usual_actions, struct access_rule *out)
 {
     const char *pattern = read_resource(args, &out->resource);
     const char *actions = tool_args_text(args, "actions", usual_actions);
@@ -54,8 +55,8 @@ static int read_rule(const struct tool_args *args, const char *usual_actions, st
     out->is_deny = tool_args_has(args, "deny");
     const char *fault = access_pattern_fault(out->resource, out->pattern);
     if (fault != NULL)
-        return tool_fail(TOOL_USAGE, out->resource == ACCESS_GROUP ? "--group" : "--topic", NULL,
-            "%s", fault);
+        return tool_fail(
+            TOOL_USAGE, out->resource == ACCESS_GROUP ? "--group" : "--topic", NULL, "%s", fault);
     if (access_actions_parse(actions, &out->actions) != STATUS_OK)
         return tool_fail(TOOL_USAGE, "--actions", "for example --actions pub,sub",
             "give `all`, or a list of " ACTION_WORDS);
@@ -219,7 +220,7 @@ static int list(struct tool *tool, const struct tool_args *args)
         return code;
     struct json_value *array = json_make_array();
     for (const struct meta_row *row = NULL;
-        (row = tool_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
+         (row = tool_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
         if (args->word_count == 0 || bytes_equal_text(row->user.access_key, args->words[0]))
             list_user(&row->user, array);
     }

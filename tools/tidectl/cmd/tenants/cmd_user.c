@@ -248,8 +248,10 @@ static int update(struct tool *tool, const struct tool_args *args)
             "allow the user's clients to create and change topics and groups"                      \
     }
 #define FLAG_FROM                                                                                  \
-    { "from", 0, TOOL_FLAG_TEXT, "CIDR,...",                                                       \
-        "let clients without credentials in these networks act as this user, or none" }
+    {                                                                                              \
+        "from", 0, TOOL_FLAG_TEXT, "CIDR,...",                                                     \
+            "let clients without credentials in these networks act as this user, or none"          \
+    }
 
 static const struct tool_flag create_flags[] = {
     TOOL_FLAG_INSTANCE,
@@ -280,8 +282,9 @@ const struct tool_command tool_cmd_user[] = {
         "tidectl user create shop", create_flags, 1, 1, &users, create },
     { "user", "list", "", "List the users of an instance", "tidectl user list", tool_kind_flags, 0,
         0, &users, tool_kind_list },
-    { "user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...", "Change a user's admin rights or its networks",
-        "tidectl user update shop --admin", update_flags, 1, 1, &users, update },
+    { "user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...",
+        "Change a user's admin rights or its networks", "tidectl user update shop --admin",
+        update_flags, 1, 1, &users, update },
     { "user", "rotate", "ACCESS_KEY", "Replace a user's secret key and print the new one",
         "tidectl user rotate shop", rotate_flags, 1, 1, &users, rotate },
     { "user", "delete", "ACCESS_KEY", "Delete a user", "tidectl user delete shop", tool_kind_flags,
