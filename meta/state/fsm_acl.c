@@ -1,5 +1,5 @@
 /* The networks and access rules of users (net/proto/access_rule.h). The `position` of USER_ACCESS
- * is an enum access_change, and its row carries the rule or the networks. The audit keeps both, so
+ * is an enum access_change, and its row carries the rules or the networks. The audit keeps both, so
  * it shows what was asked for. */
 #include "base/text.h"
 #include "meta/state/fsm_user.h"
@@ -92,40 +92,54 @@ static void revoke_rule(struct bytes rules, const struct access_rule *asked, str
     }
 }
 
-/* The new rules of `user` lie in `out`. */
-static MUST_USE enum status change_rules(
-    struct fsm_call *call, struct meta_user *user, struct writer *out)
+/* Replaces the rules of `user` with a copy in the call's arena. */
+static MUST_USE enum status change_rule(
+    struct fsm_call *call, const struct access_rule *asked, struct meta_user *user)
 {
-    struct bytes rest = call->command->row.user.rules;
-    struct access_rule asked;
+    uint8_t *memory = (uint8_t *)arena_alloc(call->arena, META_USER_RULES_BYTES_MAX);
 
-    if (!access_rules_are_valid(rest) || !access_rule_next(&rest, &asked) || rest.size_bytes > 0)
-        return fsm_call_refuse(call, STATUS_INVALID, "the access rule cannot be read");
+    if (memory == NULL)
+        return STATUS_NO_MEMORY;
+    struct writer out = writer_make(memory, META_USER_RULES_BYTES_MAX);
     if (call->command->position == ACCESS_CHANGE_GRANT) {
-        grant_rule(user->rules, &asked, out);
-        user->is_restricted |= !asked.is_deny;
+        grant_rule(user->rules, asked, &out);
+        user->is_restricted |= !asked->is_deny;
     } else {
-        revoke_rule(user->rules, &asked, out);
+        revoke_rule(user->rules, asked, &out);
         /* A mistyped pattern must not look as if a right had been taken away. */
-        if (bytes_equal(user->rules, writer_slice(out)))
+        if (bytes_equal(user->rules, writer_slice(&out)))
             return fsm_call_refuse(call, STATUS_NOT_FOUND,
                 "the user has no such rule for %s %.*s: `tidectl acl list` shows the patterns",
-                access_resource_name(asked.resource), FSM_NAME(asked.pattern));
+                access_resource_name(asked->resource), FSM_NAME(asked->pattern));
     }
-    if (out->failed)
+    if (out.failed)
         return fsm_call_refuse(call, STATUS_TOO_LARGE,
             "the rules of one user may take %u bytes: replace several names with a prefix that "
             "ends in *",
             META_USER_RULES_BYTES_MAX);
-    user->rules = writer_slice(out);
+    user->rules = writer_slice(&out);
+    return STATUS_OK;
+}
+
+/* One command can cover a topic and a group, so that a running consumer never has only one right. */
+static MUST_USE enum status change_rules(struct fsm_call *call, struct meta_user *user)
+{
+    struct bytes rest = call->command->row.user.rules;
+    unsigned count = 0;
+
+    if (rest.size_bytes == 0 || !access_rules_are_valid(rest))
+        return fsm_call_refuse(call, STATUS_INVALID, "the access rules cannot be read");
+    for (struct access_rule asked; access_rule_next(&rest, &asked);) {
+        if (++count > 2)
+            return fsm_call_refuse(call, STATUS_INVALID, "a command changes at most two rules");
+        TRY(change_rule(call, &asked, user));
+    }
     return STATUS_OK;
 }
 
 enum status fsm_user_access(struct fsm_call *call)
 {
     uint64_t change = call->command->position;
-    uint8_t rules[META_USER_RULES_BYTES_MAX];
-    struct writer out = writer_make(rules, sizeof(rules));
     struct meta_row row;
 
     TRY(fsm_user_find(call, &row));
@@ -134,7 +148,7 @@ enum status fsm_user_access(struct fsm_call *call)
         row.user.networks = call->command->row.user.networks;
         TRY(check_networks(call, &row.user));
     } else if (change == ACCESS_CHANGE_GRANT || change == ACCESS_CHANGE_REVOKE) {
-        TRY(change_rules(call, &row.user, &out));
+        TRY(change_rules(call, &row.user));
     } else {
         return fsm_call_refuse(call, STATUS_INVALID, "this change of access is not known");
     }

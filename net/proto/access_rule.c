@@ -236,12 +236,18 @@ void access_rule_format(const struct access_rule *rule, char out[ACCESS_RULE_TEX
 }
 
 void access_change_format(
-    enum access_change change, const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES])
+    enum access_change change, struct bytes rules, char out[ACCESS_CHANGE_TEXT_BYTES])
 {
-    if (change == ACCESS_CHANGE_GRANT)
-        access_rule_format(rule, out);
-    else
-        format_rule(rule->is_deny ? "revoke deny" : "revoke", rule, out);
+    out[0] = 0;
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        char text[ACCESS_RULE_TEXT_BYTES];
+
+        if (change == ACCESS_CHANGE_GRANT)
+            access_rule_format(&rule, text);
+        else
+            format_rule(rule.is_deny ? "revoke deny" : "revoke", &rule, text);
+        append(out, ACCESS_CHANGE_TEXT_BYTES, "; ", text);
+    }
 }
 
 /* ---- the decision ---------------------------------------------------------------------------- */

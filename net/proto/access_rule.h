@@ -32,9 +32,9 @@ enum access_resource { ACCESS_TOPIC, ACCESS_GROUP };
 
 /* What the command USER_ACCESS does. The numbers are stored. */
 enum access_change {
-    ACCESS_CHANGE_GRANT = 1, /* adds the one rule in its row */
-    /* Takes that rule's actions from the rules with the same pattern. If it is a deny rule, only
-     * deny rules are changed. */
+    ACCESS_CHANGE_GRANT = 1, /* adds the rules in its row */
+    /* Takes each such rule's actions from the rules with the same pattern. A deny rule changes only
+     * deny rules. */
     ACCESS_CHANGE_REVOKE,
     ACCESS_CHANGE_NETWORKS, /* replaces the user's networks with those in its row */
 };
@@ -46,6 +46,7 @@ enum access_change {
 #define ACCESS_ACTIONS_TEXT_BYTES  40
 #define ACCESS_NETWORKS_TEXT_BYTES ((size_t)ACCESS_NETWORKS_MAX * NETWORK_TEXT_BYTES)
 #define ACCESS_RULE_TEXT_BYTES     (ACCESS_PATTERN_BYTES_MAX + 96 + ACCESS_NETWORKS_TEXT_BYTES)
+#define ACCESS_CHANGE_TEXT_BYTES   (2 * ACCESS_RULE_TEXT_BYTES)
 
 /* The address of a client. All zeros: the address is not known, and is in no network. */
 struct access_source {
@@ -103,9 +104,9 @@ bool access_rule_next(struct bytes *rules, struct access_rule *out);
 bool access_rules_are_valid(struct bytes rules);
 /* For example "allow pub,sub on topic orders* from 10.0.0.0/8". */
 void access_rule_format(const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES]);
-/* Describes a grant or a revocation. */
+/* Describes a grant or a revocation of these rules. */
 void access_change_format(
-    enum access_change change, const struct access_rule *rule, char out[ACCESS_RULE_TEXT_BYTES]);
+    enum access_change change, struct bytes rules, char out[ACCESS_CHANGE_TEXT_BYTES]);
 
 /* ---- the decision ---------------------------------------------------------------------------- */
 

@@ -12,7 +12,7 @@
 #define TEXT(slice)     (int)(slice).size_bytes, (const char *)(slice).base
 #define SAY(...)        (void)text_format(out, out_bytes, __VA_ARGS__)
 #define IDENTITY_DIGITS 12 /* in a line; JSON has all */
-#define TEXT_BYTES      2048
+#define TEXT_BYTES      4096
 
 static void sentence(const struct events_record *record, char *out, size_t out_bytes)
 {
@@ -89,16 +89,14 @@ static bool is_asked(struct bytes pair)
 static void describe_access(
     uint64_t change, const struct meta_user *user, char *out, size_t out_bytes)
 {
-    struct bytes rules = user->rules;
-    struct access_rule rule;
-    char text[ACCESS_RULE_TEXT_BYTES];
+    char text[ACCESS_CHANGE_TEXT_BYTES];
 
     if (change == ACCESS_CHANGE_NETWORKS) {
         access_networks_format(user->networks, text);
         SAY("from=%s", text[0] != 0 ? text : "none");
     } else if ((change == ACCESS_CHANGE_GRANT || change == ACCESS_CHANGE_REVOKE) &&
-               access_rules_are_valid(rules) && access_rule_next(&rules, &rule)) {
-        access_change_format((enum access_change)change, &rule, text);
+               access_rules_are_valid(user->rules)) {
+        access_change_format((enum access_change)change, user->rules, text);
         SAY("%s", text);
     }
 }

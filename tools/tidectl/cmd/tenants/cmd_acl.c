@@ -31,35 +31,34 @@ int cmd_acl_read_networks(const struct tool_args *args, struct networks *memory,
     return TOOL_DONE;
 }
 
-/* Returns the value of --topic or --group, or NULL after it has reported wrong usage. */
-static const char *read_resource(const struct tool_args *args, enum access_resource *out)
-{
-    if (tool_args_has(args, "topic") == tool_args_has(args, "group")) {
-        (void)tool_fail(TOOL_USAGE, "acl", NULL, "give either --topic or --group");
-        return NULL;
-    }
-    *out = tool_args_has(args, "group") ? ACCESS_GROUP : ACCESS_TOPIC;
-    return tool_args_text(args, access_resource_name(*out), "");
-}
+/* The rules that a command names: one for --topic, one for --group, or both. */
+struct named_rules {
+    uint8_t encoded[2 * ACCESS_RULE_BYTES_MAX];
+    size_t size_bytes;
+};
 
-/* Reads all of a rule except its networks. */
-static int read_rule(
-    const struct tool_args *args, const char *usual_actions, struct access_rule *out)
+static int read_rules(const struct tool_args *args, const char *usual_actions,
+    struct bytes networks, struct named_rules *out)
 {
-    const char *pattern = read_resource(args, &out->resource);
-    const char *actions = tool_args_text(args, "actions", usual_actions);
+    struct access_rule rule = { .is_deny = tool_args_has(args, "deny"), .networks = networks };
 
-    if (pattern == NULL)
-        return TOOL_USAGE;
-    out->pattern = bytes_from_text(pattern);
-    out->is_deny = tool_args_has(args, "deny");
-    const char *fault = access_pattern_fault(out->resource, out->pattern);
-    if (fault != NULL)
-        return tool_fail(
-            TOOL_USAGE, out->resource == ACCESS_GROUP ? "--group" : "--topic", NULL, "%s", fault);
-    if (access_actions_parse(actions, &out->actions) != STATUS_OK)
+    if (!tool_args_has(args, "topic") && !tool_args_has(args, "group"))
+        return tool_fail(TOOL_USAGE, "acl", NULL, "give --topic, --group, or both");
+    if (access_actions_parse(tool_args_text(args, "actions", usual_actions), &rule.actions) !=
+        STATUS_OK)
         return tool_fail(TOOL_USAGE, "--actions", "for example --actions pub,sub",
             "give `all`, or a list of " ACTION_WORDS);
+    for (unsigned i = 0; i < 2; i++) {
+        rule.resource = i == 0 ? ACCESS_TOPIC : ACCESS_GROUP;
+        const char *pattern = tool_args_text(args, access_resource_name(rule.resource), NULL);
+        if (pattern == NULL)
+            continue;
+        rule.pattern = bytes_from_text(pattern);
+        const char *fault = access_pattern_fault(rule.resource, rule.pattern);
+        if (fault != NULL)
+            return tool_fail(TOOL_USAGE, i == 0 ? "--topic" : "--group", NULL, "%s", fault);
+        out->size_bytes += access_rule_encode(&rule, out->encoded + out->size_bytes);
+    }
     return TOOL_DONE;
 }
 
@@ -116,22 +115,21 @@ static struct json_value *rule_json(const struct meta_user *user, const struct a
 /* ---- grant and revoke ------------------------------------------------------------------------ */
 
 static int submit(struct tool *tool, const struct meta_user *user, enum access_change change,
-    const struct access_rule *rule)
+    const struct named_rules *rules)
 {
-    uint8_t encoded[ACCESS_RULE_BYTES_MAX];
     const struct meta_command command = { .type = META_USER_ACCESS,
         .position = change,
         .row = { .table = META_TABLE_USER,
             .user = { .instance = user->instance,
                 .access_key = user->access_key,
-                .rules = bytes_make(encoded, access_rule_encode(rule, encoded)) } } };
+                .rules = bytes_make(rules->encoded, rules->size_bytes) } } };
     const char *outcome = change == ACCESS_CHANGE_GRANT ? "added" : "removed";
-    char text[ACCESS_RULE_TEXT_BYTES];
+    char text[ACCESS_CHANGE_TEXT_BYTES];
     char what[NAME_BYTES_MAX + 16];
-    char done[ACCESS_RULE_TEXT_BYTES + 32];
+    char done[ACCESS_CHANGE_TEXT_BYTES + 32];
     struct tool_answer answer;
 
-    access_change_format(change, rule, text);
+    access_change_format(change, command.row.user.rules, text);
     (void)text_format(what, sizeof(what), "user %.*s", (int)user->access_key.size_bytes,
         (const char *)user->access_key.base);
     (void)text_format(done, sizeof(done), "updated: %s", text);
@@ -153,18 +151,19 @@ static int submit(struct tool *tool, const struct meta_user *user, enum access_c
 
 static int grant(struct tool *tool, const struct tool_args *args)
 {
-    struct access_rule rule = { .is_deny = false };
-    struct networks networks;
+    struct named_rules rules = { .size_bytes = 0 };
+    struct networks memory;
+    struct bytes networks = BYTES_NONE;
     struct meta_row row;
-    int code = read_rule(args, "", &rule);
+    int code = cmd_acl_read_networks(args, &memory, &networks);
 
     if (code == TOOL_DONE)
-        code = cmd_acl_read_networks(args, &networks, &rule.networks);
+        code = read_rules(args, "", networks, &rules);
     if (code == TOOL_DONE)
         code = tool_kind_find(tool, args, &row);
     if (code == TOOL_DONE)
-        code = submit(tool, &row.user, ACCESS_CHANGE_GRANT, &rule);
-    if (code == TOOL_DONE && !rule.is_deny && !row.user.is_restricted)
+        code = submit(tool, &row.user, ACCESS_CHANGE_GRANT, &rules);
+    if (code == TOOL_DONE && !tool_args_has(args, "deny") && !row.user.is_restricted)
         tool_say("note: with its first allow rule, user %s becomes restricted and has only the "
                  "rights that its rules give. It loses %s on all other topics and groups. A "
                  "consumer needs sub on both its topic and its group",
@@ -175,13 +174,13 @@ static int grant(struct tool *tool, const struct tool_args *args)
 
 static int revoke_rules(struct tool *tool, const struct tool_args *args)
 {
-    struct access_rule rule = { .is_deny = false };
+    struct named_rules rules = { .size_bytes = 0 };
     struct meta_row row;
-    int code = read_rule(args, "all", &rule);
+    int code = read_rules(args, "all", BYTES_NONE, &rules);
 
     if (code == TOOL_DONE)
         code = tool_kind_find(tool, args, &row);
-    return code == TOOL_DONE ? submit(tool, &row.user, ACCESS_CHANGE_REVOKE, &rule) : code;
+    return code == TOOL_DONE ? submit(tool, &row.user, ACCESS_CHANGE_REVOKE, &rules) : code;
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
@@ -231,10 +230,10 @@ static int list(struct tool *tool, const struct tool_args *args)
 
 static int read_question(const struct tool_args *args, struct access_question *out)
 {
-    const char *name = read_resource(args, &out->resource);
-
-    if (name == NULL)
-        return TOOL_USAGE;
+    if (tool_args_has(args, "topic") == tool_args_has(args, "group"))
+        return tool_fail(TOOL_USAGE, "acl check", NULL, "give either --topic or --group");
+    out->resource = tool_args_has(args, "group") ? ACCESS_GROUP : ACCESS_TOPIC;
+    const char *name = tool_args_text(args, access_resource_name(out->resource), "");
     out->name = bytes_from_text(name);
     if (access_pattern_fault(ACCESS_GROUP, out->name) != NULL || strchr(name, '*') != NULL)
         return tool_fail(
