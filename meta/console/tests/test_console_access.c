@@ -48,7 +48,7 @@ Test(console_access, a_password_is_one_long_line)
     const struct bytes good[] = { BYTES_LITERAL("0123456789abcdef"),
         BYTES_LITERAL("0123456789abcdef\n"),
         BYTES_LITERAL("\xef\xbb\xbf 0123456789abcdef \r\n\r\n") };
-    uint8_t huge[4096];
+    static uint8_t huge[4096];
     const struct bytes bad[] = { BYTES_NONE, BYTES_LITERAL("\n"),
         BYTES_LITERAL("0123456789abcde\n"), BYTES_LITERAL("0123456789abcdef\nmore"),
         BYTES_LITERAL("0123456789abcdef\0more"), bytes_make(huge, CONSOLE_PASSWORD_BYTES_MAX + 1),
