@@ -19,9 +19,8 @@ static void run(struct grpc_op *op)
     const PB(RecallMessageRequest) *request = (const PB(RecallMessageRequest) *)op->request;
 
     grpc_route_release_access_point(op);
-    if (request_may(&op->base, ACCESS_PUB, ACCESS_TOPIC, GRPC_NAME(request->topic)))
-        delay_recall(
-            &op->base, GRPC_NAME(request->topic), bytes_from_text(request->recall_handle), answer);
+    delay_recall(
+        &op->base, GRPC_NAME(request->topic), bytes_from_text(request->recall_handle), answer);
 }
 
 const struct grpc_op_rpc grpc_recall_rpc = {
