@@ -250,6 +250,9 @@ static void run(struct grpc_op *op)
         grpc_op_refuse(op, &refusal);
         return;
     }
+    struct bytes topic = GRPC_NAME(request->messages[0]->topic);
+    if (!request_may(&op->base, ACCESS_PUB, ACCESS_TOPIC, topic))
+        return;
     for (uint32_t i = 0; i < count; i++) {
         struct record_message *message = &state->messages[i];
 
@@ -265,7 +268,7 @@ static void run(struct grpc_op *op)
     state->send.done = on_sent;
     state->send.context = op;
     op->base.state = state;
-    request_find_topic(&op->base, GRPC_NAME(request->messages[0]->topic), on_topic);
+    request_find_topic(&op->base, topic, on_topic);
 }
 
 static void cancel(struct request *base)
