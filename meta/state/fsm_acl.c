@@ -26,7 +26,7 @@ static bool find_holder(void *context, const struct meta_row *row)
     return false;
 }
 
-/* The source alone decides an unsigned request's instance, so a network is unique in the cluster. */
+/* The source alone decides an unsigned request's instance, so networks are unique. */
 static MUST_USE enum status check_networks(struct fsm_call *call, const struct meta_user *user)
 {
     struct network_search search = { .user = user };
@@ -121,7 +121,7 @@ static MUST_USE enum status change_rule(
     return STATUS_OK;
 }
 
-/* One command can cover a topic and a group, so that a running consumer never has only one right. */
+/* One command can cover a topic and a group, so that a running consumer keeps both rights. */
 static MUST_USE enum status change_rules(struct fsm_call *call, struct meta_user *user)
 {
     struct bytes rest = call->command->row.user.rules;

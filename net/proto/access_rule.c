@@ -1,8 +1,6 @@
 /* See access_rule.h. A decision walks the encoded rules, so nothing is decoded ahead or cached. */
 #include "net/proto/access_rule.h"
 
-#include <assert.h>
-
 #include "base/assert.h"
 #include "base/text.h"
 
@@ -10,7 +8,7 @@
 #define FLAG_DENY         1u
 #define FLAG_GROUP        2u
 
-static_assert(sizeof(struct network) == 17, "a list of networks is stored as an array");
+_Static_assert(sizeof(struct network) == 17, "a list of networks is stored as an array");
 
 static const char action_names[][8] = { "pub", "sub", "get", "create", "update", "delete" };
 

@@ -1,8 +1,6 @@
 /* See networks.h. */
 #include "net/proto/networks.h"
 
-#include <arpa/inet.h>
-
 #include "base/text.h"
 
 /* What is before the first `mark`, which is taken off `rest` with it. */
@@ -144,14 +142,41 @@ bool networks_contains(const struct network *network, const uint8_t address[16])
     return memcmp(around.address, network->address, sizeof(around.address)) == 0;
 }
 
+/* The longest run of at least two zero groups becomes "::" (RFC 5952). */
+static void format_v6(const uint8_t address[16], char out[NETWORK_TEXT_BYTES])
+{
+    size_t gap_at = 8, gap_count = 1, run_count = 0;
+
+    for (size_t i = 0; i < 8; i++) {
+        run_count = address[2 * i] == 0 && address[2 * i + 1] == 0 ? run_count + 1 : 0;
+        if (run_count > gap_count) {
+            gap_count = run_count;
+            gap_at = i + 1 - run_count;
+        }
+    }
+    out[0] = 0;
+    for (size_t i = 0; i < 8; i += i == gap_at ? gap_count : 1) {
+        size_t used = strlen(out);
+
+        if (i == gap_at)
+            (void)text_format(out + used, NETWORK_TEXT_BYTES - used, "::");
+        else
+            (void)text_format(out + used, NETWORK_TEXT_BYTES - used, "%s%x",
+                used == 0 || out[used - 1] == ':' ? "" : ":",
+                address[2 * i] * 256u + address[2 * i + 1]);
+    }
+}
+
 void networks_format(const struct network *network, char out[NETWORK_TEXT_BYTES])
 {
     static const uint8_t v4_prefix[12] = { [10] = 0xFF, [11] = 0xFF };
     bool is_v4 = network->bit_count >= 96 && memcmp(network->address, v4_prefix, 12) == 0;
+    const uint8_t *v4 = network->address + 12;
 
-    out[0] = 0;
-    (void)inet_ntop(
-        is_v4 ? AF_INET : AF_INET6, network->address + (is_v4 ? 12 : 0), out, NETWORK_TEXT_BYTES);
+    if (is_v4)
+        (void)text_format(out, NETWORK_TEXT_BYTES, "%u.%u.%u.%u", v4[0], v4[1], v4[2], v4[3]);
+    else
+        format_v6(network->address, out);
     size_t used = strlen(out);
     if (network->bit_count < 128)
         (void)text_format(

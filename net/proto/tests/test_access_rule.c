@@ -120,11 +120,13 @@ Test(access_rule, texts_are_canonical)
     unsigned actions;
 
     cr_assert_eq(access_actions_parse("delete, pub", &actions), STATUS_OK);
-    add(true, ACCESS_GROUP, "g*", actions, "10.1.2.3/8,FD00:0::1/64,192.0.2.7/32,::/0");
+    add(true, ACCESS_GROUP, "g*", actions,
+        "10.1.2.3/8,FD00:0::1/64,192.0.2.7/32,::/0,1:0:2:0:0:3:0:0,::1");
     cr_assert(access_rules_are_valid(policy.rules));
     cr_assert(access_rule_next(&policy.rules, &rule));
     access_rule_format(&rule, text);
-    cr_expect_str_eq(text, "deny pub,delete on group g* from 10.0.0.0/8,fd00::/64,192.0.2.7,::/0");
+    cr_expect_str_eq(text,
+        "deny pub,delete on group g* from 10.0.0.0/8,fd00::/64,192.0.2.7,::/0,1:0:2::3:0:0,::1");
 }
 
 Test(access_rule, invalid_input_is_rejected)
