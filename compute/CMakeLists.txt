@@ -8,7 +8,7 @@ tide_library(tide_compute
         gateway/remoting/admin/*.c gateway/remoting/core/*.c monitoring/*.c
         quota/*.c quota/core/*.c router/*.c view/*.c
     EXCEPT main.c
-    USES tide_bill_link tide_witness_link tide_revoked tide_json tide_grpc tide_proto tide_net)
+    USES tide_body_codec tide_bill_link tide_witness_link tide_revoked tide_json tide_grpc tide_proto tide_net)
 
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
 tide_test(compute_tests

@@ -4,6 +4,10 @@ tide_library(tide_net
     SOURCES address.c conn.c crc32.c rpc/frame.c hmac.c listener.c md5_many.c proxy_header.c rpc/rpc_client.c rpc/rpc_server.c sniff.c tls*.c
     USES tide_base PkgConfig::openssl PkgConfig::zlib)
 
+# Compressed bodies of messages: only the compute node and tidectl read them.
+tide_library(tide_body_codec SOURCES body_codec.c USES tide_base PkgConfig::zlib PkgConfig::liblz4 PkgConfig::libzstd)
+tide_fuzz(fuzz_body_codec SOURCES fuzz/fuzz_body_codec.c CORPUS fuzz/corpus_body_codec USES tide_body_codec)
+
 # Admin pages: libmicrohttpd is linked by programs alone.
 tide_library(tide_http_admin SOURCES program/http_admin.c USES tide_base PkgConfig::libmicrohttpd)
 

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 
-#define CLASSIC_REQUEST_BYTES 8192
+#define CLASSIC_REQUEST_BYTES 16384
 
 struct classic_request {
     int code, opaque, flag;

@@ -19,7 +19,7 @@ tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/cor
 tide_library(tide_ctl
     SOURCES *.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
     EXCEPT main.c
-    USES tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
+    USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
         ${CMAKE_DL_LIBS})
 target_include_directories(tide_ctl SYSTEM PRIVATE ${libcurl_INCLUDE_DIRS})
 set_source_files_properties(main.c PROPERTIES COMPILE_DEFINITIONS

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/tool_ask.h"
+#include "net/body_codec.h"
 
 #define ARENA_BYTES_MAX (256u << 20)
 #define PROGRESS_MS     5000u
@@ -325,6 +326,23 @@ static void put_lists(struct mem *mem, struct json_value *object, const struct r
     json_put(object, "properties", properties);
 }
 
+/* A classic client compresses without its application's knowledge, so the body is shown as the
+ * application wrote it. Returns false if the body is cut or corrupt. */
+static bool put_unpacked(
+    struct mem *mem, struct json_value *object, const struct record_message *message)
+{
+    struct body_buffer plain;
+
+    if (body_codec_unpack(mem, message->body, BODY_BYTES_MAX, &plain) != STATUS_OK) {
+        json_put_text(
+            object, "bodyEncoding", body_codec_name((enum body_codec)message->classic.codec));
+        return false;
+    }
+    put_body(mem, object, bytes_make(plain.base, plain.size_bytes), true);
+    mem_free(mem, plain.base);
+    return true;
+}
+
 struct json_value *tool_search_message(const struct tool_meta *meta, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message)
 {
@@ -354,6 +372,9 @@ struct json_value *tool_search_message(const struct tool_meta *meta, uint32_t sh
         json_put_bytes(object, "liteTopic", message->lite_topic);
     put_lists(meta->tool->mem, object, message);
     json_put_u64(object, "bodyBytes", hit->body_bytes);
+    if (message->classic.codec != RECORD_CODEC_NONE &&
+        put_unpacked(meta->tool->mem, object, message))
+        return object;
     if (message->body_encoding == ENCODING_GZIP)
         json_put_text(object, "bodyEncoding", "gzip");
     put_body(meta->tool->mem, object, message->body, message->body.size_bytes == hit->body_bytes);

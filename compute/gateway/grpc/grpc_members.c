@@ -63,7 +63,7 @@ void grpc_members_subscribe(
         return;
     arena_init(&arena, env->mem, FILTER_ARENA_BYTES);
     for (size_t i = 0; i < u64_min(settings->subscription->n_subscriptions, SESSION_FILTERS_MAX);
-         i++) {
+        i++) {
         const PB(SubscriptionEntry) *entry = settings->subscription->subscriptions[i];
         const struct view_topic *topic = cluster_view_topic(
             op->base.broker->view, op->base.grant.instance, subscription_of(entry).topic);

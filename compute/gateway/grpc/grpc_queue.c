@@ -4,6 +4,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "compute/broker/consume/queue.h"
+#include "compute/broker/consume/unpack.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
@@ -122,6 +123,18 @@ const struct grpc_op_rpc grpc_queue_update_rpc = {
 
 /* ---- PullMessage ----------------------------------------------------------------------------- */
 
+static void pull_answer(struct request *base);
+
+static void pull_on_unpacked(void *context, const struct record_message *messages)
+{
+    struct request *base = (struct request *)context;
+
+    if (!request_resume(base))
+        return;
+    ((struct queue_op *)base->state)->pull.messages = messages;
+    pull_answer(base);
+}
+
 static void pull_answer(struct request *base)
 {
     struct grpc_op *op = grpc_op_of(base);
@@ -133,6 +146,12 @@ static void pull_answer(struct request *base)
     PB(PullMessageResponse) last = PB_INIT(PULL_MESSAGE_RESPONSE);
     const struct ProtobufCMessage *frame = &last.base;
 
+    if (unpack_is_needed(pull->messages, count)) {
+        request_hold(base);
+        unpack_messages(base->broker, pull->messages, count, !sdk_has(&base->sdk, SDK_LACKS_GZIP),
+            pull_on_unpacked, base);
+        return;
+    }
     if (queue->status == STATUS_NOT_FOUND)
         first = grpc_op_status(CODE_MESSAGE_NOT_FOUND, "no new message");
     else if (queue->status == STATUS_INVALID)

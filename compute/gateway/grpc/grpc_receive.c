@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "compute/broker/consume/receive.h"
 #include "compute/broker/consume/renewal.h"
+#include "compute/broker/consume/unpack.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_fit.h"
@@ -272,12 +273,26 @@ static void run(struct grpc_op *op)
 
 /* ---- the answer ------------------------------------------------------------------------------ */
 
+static void on_unpacked(void *context, const struct record_message *messages)
+{
+    struct consume_op *poll = (struct consume_op *)context;
+
+    poll->messages = messages;
+    on_polled(poll);
+}
+
 static void on_polled(struct consume_op *poll)
 {
     struct grpc_op *op = (struct grpc_op *)poll->context;
     struct receive *receive = CONTAINER_OF(poll, struct receive, poll);
     PB(Status) ok = grpc_op_status(CODE_OK, "OK");
 
+    /* The poll still holds the request. */
+    if (poll->status == STATUS_OK && unpack_is_needed(poll->messages, poll->message_count)) {
+        unpack_messages(op->base.broker, poll->messages, poll->message_count,
+            !sdk_has(&op->base.sdk, SDK_LACKS_GZIP), on_unpacked, poll);
+        return;
+    }
     if (!receive_finish(receive))
         return;
     PB(Resource) *topic = request_of(op)->message_queue->topic;

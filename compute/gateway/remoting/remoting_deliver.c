@@ -33,17 +33,6 @@ void remoting_deliver_add(struct remoting *remoting, struct remoting_body *body,
     body->size_bytes += out.used_bytes;
 }
 
-void remoting_deliver(
-    struct remoting_op *op, struct remoting_out *answer, struct remoting_body *body)
-{
-    struct mem *mem = op->remoting->env->mem;
-    uint8_t *base = body->base;
-
-    answer->body = bytes_make(base, body->size_bytes);
-    remoting_op_answer(op, answer);
-    mem_free(mem, base);
-}
-
 /* ---- finding a message by its physical offset ------------------------------------------------ */
 
 struct lookup {

@@ -142,7 +142,8 @@ bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
     va_start(arguments, format);
     (void)vsnprintf(remark, sizeof(remark), format, arguments);
     va_end(arguments);
-    op->base.broker->metrics->remoting_refused_count += code != REMOTING_QUERY_NOT_FOUND;
+    op->base.broker->metrics->remoting_refused_count +=
+        code != REMOTING_QUERY_NOT_FOUND && code != REMOTING_PULL_NOT_FOUND;
     remoting_out_init(&answer, code);
     answer.remark = bytes_from_text(remark);
     remoting_op_answer(op, &answer);

@@ -42,7 +42,7 @@ static unsigned ask_until_refused(const char *peer, uint64_t each_ms)
 
     answer_ms = each_ms;
     for (last_code = CONSOLE_OK; last_code == CONSOLE_OK && count < 2000;
-         count += last_code == CONSOLE_OK) {
+        count += last_code == CONSOLE_OK) {
         struct http_admin_request request = { .path = "/api/v1/instances",
             .user = "@operator",
             .password = PASSWORD,

@@ -9,6 +9,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_fit.h"
+#include "compute/broker/consume/unpack.h"
 #include "compute/gateway/grpc/admin/grpc_admin_route.h"
 #include "compute/admin/message_search.h"
 #include "compute/quota/metering.h"
@@ -362,7 +363,9 @@ static void query_answer(struct grpc_op *op, struct query *query)
     for (uint32_t i = 0; i < query->search.message_count; i++) {
         if (!query_wants(request, query, &query->search.messages[i]))
             continue;
-        PB(Message) *message = grpc_messages_make(op, &op->base.arena, &query->search.messages[i]);
+        struct record_message readable = query->search.messages[i];
+        unpack_now(op->base.broker, &op->base.arena, &readable);
+        PB(Message) *message = grpc_messages_make(op, &op->base.arena, &readable);
         if (message == NULL) {
             grpc_admin_fail(op, STATUS_TOO_LARGE);
             return;

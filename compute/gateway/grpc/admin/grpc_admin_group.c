@@ -285,10 +285,11 @@ static const struct view_topic *topic_of(const struct state *state, const struct
 }
 
 #define RPC(name, function)                                                                        \
-    {                                                                                              \
-        .request = PB_DESCRIPTOR(name), .run = (function), .cancel = cancel, .release = release,   \
-        .is_admin = true                                                                           \
-    }
+    { .request = PB_DESCRIPTOR(name),                                                              \
+        .run = (function),                                                                         \
+        .cancel = cancel,                                                                          \
+        .release = release,                                                                        \
+        .is_admin = true }
 
 /* ---- DescribeGroupAccumulation --------------------------------------------------------------- */
 

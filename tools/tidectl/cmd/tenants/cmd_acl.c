@@ -219,7 +219,7 @@ static int list(struct tool *tool, const struct tool_args *args)
         return code;
     struct json_value *array = json_make_array();
     for (const struct meta_row *row = NULL;
-         (row = tool_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
+        (row = tool_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
         if (args->word_count == 0 || bytes_equal_text(row->user.access_key, args->words[0]))
             list_user(&row->user, array);
     }
