@@ -111,7 +111,7 @@ static void on_message(
 
 void remoting_relay_consume(struct remoting_op *op)
 {
-    uint8_t id[(REMOTING_ID_BYTES - 1) / 2];
+    uint8_t id[(REMOTING_ID_BYTES - 1) / 2] = { 0 };
     struct reader in = { bytes_make(id + 8, 8) };
     uint64_t physical;
 

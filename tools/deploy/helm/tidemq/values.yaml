@@ -49,6 +49,8 @@ compute:
   minReadySeconds: 60
   # What routes tell clients; $(POD) is the pod's name. Empty: its name inside Kubernetes.
   advertise: ""
+  # The broker's address for classic clients, as host:port. Empty: the Service's name, unless `advertise` is set.
+  remotingAdvertise: ""
   # More names for the certificate that clients see.
   publicNames: []
   # A node that leaves forwards for its clients so long at most. Its grace period follows from it.

@@ -14,3 +14,4 @@ spec:
     - {name: grpc, port: 8081, appProtocol: tcp}
     - {name: namesrv, port: 9876, appProtocol: tcp}
     - {name: remoting, port: 8080, appProtocol: tcp}
+    - {name: vip, port: 8079, appProtocol: tcp}

@@ -1,6 +1,6 @@
 {{- /* A StatefulSet for each role; for metadata and storage one in each zone. */}}
 {{- $name := include "tidemq.name" . }}
-{{- $ports := dict "meta" (dict "raft" 9700 "rpc" 9701 "http" 9702) "storage" (dict "rpc" 9711 "http" 9712) "compute" (dict "grpc" 8081 "namesrv" 9876 "remoting" 8080 "rpc" 9721 "http" 5557) }}
+{{- $ports := dict "meta" (dict "raft" 9700 "rpc" 9701 "http" 9702) "storage" (dict "rpc" 9711 "http" 9712) "compute" (dict "grpc" 8081 "namesrv" 9876 "remoting" 8080 "vip" 8079 "rpc" 9721 "http" 5557) }}
 {{- range $role := list "meta" "storage" "compute" }}
 {{- $values := index $.Values $role }}
 {{- $isCompute := eq $role "compute" }}
@@ -107,6 +107,9 @@ spec:
             - --rpc-advertise={{ $host }}:9721
             - --public-names={{ concat (list $name (printf "%s.%s" $name $.Release.Namespace) (printf "%s.%s.svc" $name $.Release.Namespace) (printf "%s.%s.svc.%s" $name $.Release.Namespace $.Values.clusterDomain)) $values.publicNames | join "," }}
             - --one-endpoint=true
+            {{- if or $values.remotingAdvertise (not $values.advertise) }}
+            - --remoting-advertise={{ $values.remotingAdvertise | default (printf "%s.%s.svc.%s:8081" $name $.Release.Namespace $.Values.clusterDomain) }}
+            {{- end }}
             - --linger-max={{ int $values.lingerMaxSeconds }}s
             {{- else }}
             - --advertise={{ $host }}
