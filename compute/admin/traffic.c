@@ -159,6 +159,11 @@ static void measure_counter(const struct metering_counter *counter, void *contex
     }
 }
 
+uint64_t traffic_age_ms(const struct traffic *traffic)
+{
+    return env_now_ms(traffic->options.env) - traffic->times_ms[SAMPLE_COUNT];
+}
+
 static void set_rates(const struct traffic *traffic, struct traffic_amount *amounts)
 {
     uint64_t now_ms = env_now_ms(traffic->options.env);

@@ -63,6 +63,8 @@ void traffic_destroy(struct traffic *traffic);
 void traffic_serve(struct traffic *traffic, struct rpc_server *server);
 /* Takes the samples that are due. The node calls it every few seconds. */
 void traffic_sample(struct traffic *traffic);
+/* Returns for how long this node has been counting. */
+uint64_t traffic_age_ms(const struct traffic *traffic);
 
 struct traffic_query {
     struct traffic_filter filter; /* in */

@@ -2,7 +2,8 @@
  * 14. Numbers are little endian, and structs travel as they are in memory.
  *
  *   ASK_TOPIC_QUEUES  topic u64. Answer: a struct inspect_queue for each queue that the shard knows
- *   ASK_TOPIC_GROUPS  topic u64. Answer: the ids u64 of the groups that read it, in rising order
+ *   ASK_TOPIC_GROUPS  topic u64, and its name. Answer: the ids u64 of the groups that have a
+ *                     position in it or whose classic members subscribe to it, in rising order
  *   ASK_SUMMARY       nothing. Answer: a struct inspect_summary
  *   ASK_GROUP_SEEK    group u64, topic u64, and a struct inspect_seek for each queue. Each shard
  *                     resets the group in its own queues. Answer: nothing */

@@ -1,288 +1,261 @@
-/* The calls with which programs that were written for Apache RocketMQ make topics and groups.
- * All act in the instance of who has signed.
- *
- *   105  GET_ROUTEINFO_BY_TOPIC               a topic's brokers, or all of them
- *   106  GET_BROKER_CLUSTER_INFO              the cluster and its brokers
- *   202  GET_TOPIC_STATS_INFO                 a topic's queues with their offsets
- *   351  GET_TOPIC_CONFIG                     its settings: from 5.0 on Java asks with each 202
- *    17  UPDATE_AND_CREATE_TOPIC              for admin users: a metadata command in their name,
- *   200  UPDATE_AND_CREATE_SUBSCRIPTIONGROUP  see meta/state/fsm_admin.c
- *
- * A program makes its call at each broker. The second finds what the first has made. */
-#include "base/assert.h"
+/* See remoting_admin.h. */
+#include "compute/gateway/remoting/admin/remoting_admin.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
 #include "base/text.h"
-#include "compute/gateway/remoting/remoting_op.h"
 #include "compute/gateway/remoting/remoting_route.h"
-#include "compute/gateway/remoting/admin/remoting_wish.h"
-#include "compute/router/ask_all.h"
-#include "compute/broker/validate.h"
-#include "net/json.h"
-#include "net/rpc/meta_client.h"
 
-#define ROUTE_BYTES_PER_SHARD 1024u
-#define STATS_BYTES_PER_QUEUE 448u
+#define PIECE_BYTES_MAX 2048u
+#define TEXT_BYTES_MAX  (REMOTING_FRAME_BYTES_MAX - (64u << 10))
 
-#define TEXT(slice) (int)u64_min((slice).size_bytes, NAME_BYTES_MAX), (const char *)(slice).base
+/* ---- the text of an answer ------------------------------------------------------------------- */
 
-/* NULL: the op was refused, or `again` runs when it is known whether the topic is there. */
-static const struct view_topic *topic_of(
-    struct remoting_op *op, const struct view_instance *instance, remoting_op_next again)
+void remoting_text_put(struct remoting_text *text, const char *format, ...)
 {
-    struct bytes name = remoting_frame_field(&op->frame, "topic");
-    const struct view_topic *topic = cluster_view_topic(op->base.broker->view, instance->id, name);
+    size_t needed_bytes = text->used_bytes + PIECE_BYTES_MAX;
+    va_list arguments;
 
-    if (topic == NULL && !op->base.is_confirmed)
-        remoting_op_confirm(op, again);
-    else if (topic == NULL)
+    text->is_too_large |= needed_bytes > TEXT_BYTES_MAX;
+    if (text->is_too_large)
+        return;
+    if (needed_bytes > text->size_bytes) {
+        text->size_bytes = u64_min(2 * needed_bytes, TEXT_BYTES_MAX);
+        text->base = (char *)mem_realloc(text->mem, text->base, text->size_bytes);
+    }
+    va_start(arguments, format);
+    int size_bytes = vsnprintf(text->base + text->used_bytes, PIECE_BYTES_MAX, format, arguments);
+    va_end(arguments);
+    ASSERT((size_t)size_bytes < PIECE_BYTES_MAX);
+    text->used_bytes += (size_t)size_bytes;
+}
+
+void remoting_text_next(struct remoting_text *text)
+{
+    if (text->used_bytes > 0 && strchr("[{", text->base[text->used_bytes - 1]) == NULL)
+        remoting_text_put(text, ",");
+}
+
+/* Returns how many bytes at the beginning need no escape, up to the size of a piece. */
+static size_t plain_bytes(struct bytes string)
+{
+    size_t count = 0;
+
+    while (count < string.size_bytes && count < PIECE_BYTES_MAX / 2) {
+        uint8_t first = string.base[count];
+        size_t size_bytes = text_utf8_size(bytes_after(string, count));
+
+        if (size_bytes == 0 || first < ' ' || first == '"' || first == '\\')
+            break;
+        count += size_bytes;
+    }
+    return count;
+}
+
+void remoting_text_string(struct remoting_text *text, struct bytes string)
+{
+    remoting_text_put(text, "\"");
+    while (string.size_bytes > 0 && !text->is_too_large) {
+        size_t size_bytes = plain_bytes(string);
+
+        if (size_bytes > 0)
+            remoting_text_put(text, "%.*s", (int)size_bytes, (const char *)string.base);
+        else if (string.base[0] < 0x80)
+            remoting_text_put(text, "\\u%04x", string.base[0]);
+        else
+            remoting_text_put(text, "?");
+        string = bytes_after(string, u64_max(size_bytes, 1));
+    }
+    remoting_text_put(text, "\"");
+}
+
+void remoting_text_queue(
+    struct remoting_text *text, const char *broker_name, const char *topic_name, uint32_t queue)
+{
+    remoting_text_put(text, "{\"brokerName\":\"%s\",\"queueId\":%u,\"topic\":\"%s\"}", broker_name,
+        queue, topic_name);
+}
+
+void remoting_text_answer(
+    struct remoting_op *op, struct remoting_text *text, struct remoting_out *answer)
+{
+    const struct remoting_text taken = *text; /* `text` may be in the op's memory */
+    struct remoting_out plain;
+
+    if (answer == NULL) {
+        remoting_out_init(&plain, REMOTING_SUCCESS);
+        answer = &plain;
+    }
+    answer->body = bytes_make(taken.base, taken.used_bytes);
+    if (taken.is_too_large)
+        remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
+            "the answer would be larger than a frame of 16 MiB; ask for one group or one topic, or "
+            "use tidectl");
+    else if (remoting_op_reserve(op, taken.used_bytes))
+        remoting_op_answer(op, answer);
+    mem_free(taken.mem, taken.base);
+}
+
+/* ---- lookups --------------------------------------------------------------------------------- */
+
+bool remoting_admin_is_current(struct remoting_op *op, remoting_op_next again)
+{
+    if (op->base.is_confirmed)
+        return true;
+    remoting_op_confirm(op, again);
+    return false;
+}
+
+/* Returns the instance if the request names something that the user may use. */
+static const struct view_instance *check_name(
+    struct remoting_op *op, const char *key, unsigned actions, enum access_resource resource)
+{
+    struct bytes name = remoting_op_field(op, key);
+
+    if (name.size_bytes == 0 || name.size_bytes > NAME_BYTES_MAX) {
+        remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
+            "the field %s must be a name of 1 to %d characters", key, NAME_BYTES_MAX);
+        return NULL;
+    }
+    return request_may(&op->base, actions, resource, name) ? remoting_op_instance(op) : NULL;
+}
+
+const struct view_topic *remoting_admin_topic_of(
+    struct remoting_op *op, const char *key, unsigned actions, remoting_op_next again)
+{
+    const struct view_instance *instance = check_name(op, key, actions, ACCESS_TOPIC);
+
+    if (instance == NULL)
+        return NULL;
+    struct bytes name = remoting_op_field(op, key);
+    const struct view_topic *topic = cluster_view_topic(op->base.broker->view, instance->id, name);
+    if (topic == NULL && remoting_admin_is_current(op, again))
         remoting_op_refuse(op, REMOTING_TOPIC_NOT_EXIST,
-            "topic \"%.*s\" does not exist in instance \"%s\"", TEXT(name), instance->name);
+            "topic \"%.*s\" does not exist in instance \"%s\"", REMOTING_TEXT(name),
+            instance->name);
     return topic;
 }
 
-void remoting_admin_topic_config(struct remoting_op *op)
+const struct view_group *remoting_admin_group_of(
+    struct remoting_op *op, const char *key, unsigned actions, remoting_op_next again)
 {
-    const struct view_instance *instance = remoting_op_instance(op);
-    const struct view_topic *topic =
-        instance == NULL ? NULL : topic_of(op, instance, remoting_admin_topic_config);
+    const struct view_instance *instance = check_name(op, key, actions, ACCESS_GROUP);
 
-    if (topic == NULL)
-        return;
-    struct json_value *config = json_make_object(), *attributes = json_make_object();
-    json_put_u64(config, "perm", remoting_route_permission(topic->permission));
-    json_put_u64(config, "readQueueNums", topic->queue_count);
-    json_put_u64(config, "topicSysFlag", 0);
-    json_put_u64(config, "writeQueueNums", topic->queue_count);
-    json_put_text(attributes, "message.type", validate_type_name(topic->type));
-    json_put(config, "attributes", attributes);
-    json_put_text(config, "topicName", topic->name);
-    remoting_op_answer_json(op, config);
+    if (instance == NULL)
+        return NULL;
+    struct bytes name = remoting_op_field(op, key);
+    const struct view_group *group = cluster_view_group(op->base.broker->view, instance->id, name);
+    if (group == NULL && remoting_admin_is_current(op, again))
+        remoting_op_refuse(op, REMOTING_GROUP_NOT_EXIST,
+            "group \"%.*s\" does not exist in instance \"%s\"", REMOTING_TEXT(name),
+            instance->name);
+    return group;
 }
 
-/* ---- a topic's offsets ----------------------------------------------------------------------- */
-
-struct stats {
-    struct remoting_op *op;
-    struct view_topic topic; /* as it was when it was asked for */
-    uint32_t shard_count;
-    char instance[NAME_BYTES_MAX + 1];
-    uint8_t request[sizeof(uint64_t)];
-    struct ask_all ask;
-};
-
-struct stats_queue {
-    uint64_t first, next;
-};
-
-/* A queue that no shard names has never had a message. */
-static MUST_USE enum status stats_gather(const struct stats *stats, struct stats_queue *out)
+const struct view_user *remoting_admin_user(struct remoting_op *op)
 {
-    TRY(ask_all_status(&stats->ask));
-    for (uint32_t i = 0; i < stats->ask.answer_count; i++) {
-        struct reader in = { stats->ask.answers[i].bytes };
+    const struct view_user *user = request_user(&op->base);
 
-        while (reader_left(&in) > 0) {
-            struct stats_queue offsets;
-            uint32_t queue;
-
-            TRY(reader_u32_le(&in, &queue));
-            TRY(reader_u64_le(&in, &offsets.first));
-            TRY(reader_u64_le(&in, &offsets.next));
-            if (queue < stats->topic.queue_count)
-                out[queue] = offsets;
-        }
-    }
-    return STATUS_OK;
-}
-
-/* The keys of this table are objects, as fastjson writes them: no library of JSON does. Names have
- * nothing in them that needs an escape. */
-static char *stats_print(const struct stats *stats, const struct stats_queue *queues)
-{
-    const struct view_topic *topic = &stats->topic;
-    size_t size_bytes = ((size_t)topic->queue_count + 1) * STATS_BYTES_PER_QUEUE;
-    char *text = (char *)mem_alloc(stats->op->base.broker->env->mem, size_bytes + 1);
-    bool fits = text_format(text, size_bytes, "{\"offsetTable\":{");
-    size_t used_bytes = strlen(text);
-
-    for (uint32_t i = 0; i < topic->queue_count; i++) {
-        fits &= text_format(text + used_bytes, size_bytes - used_bytes,
-            "%s{\"brokerName\":\"%.64s\",\"queueId\":%u,\"topic\":\"%.160s\"}:"
-            "{\"lastUpdateTimestamp\":0,\"maxOffset\":%llu,\"minOffset\":%llu}",
-            i == 0 ? "" : ",", stats->instance, i, topic->name, (unsigned long long)queues[i].next,
-            (unsigned long long)queues[i].first);
-        used_bytes += strlen(text + used_bytes);
-    }
-    fits &= text_format(text + used_bytes, size_bytes - used_bytes, "}}");
-    ASSERT(fits);
-    return text;
-}
-
-static void stats_on_answers(struct ask_all *ask)
-{
-    struct stats *stats = CONTAINER_OF(ask, struct stats, ask);
-    struct remoting_op *op = stats->op;
-    struct mem *mem = op->base.broker->env->mem;
-    struct stats_queue *queues =
-        (struct stats_queue *)mem_alloc(mem, stats->topic.queue_count * sizeof(*queues));
-    enum status status = stats_gather(stats, queues);
-
-    char *text = status == STATUS_OK ? stats_print(stats, queues) : NULL;
-
-    if (!request_resume(&op->base))
-        (void)0;
-    else if (status == STATUS_OK)
-        remoting_op_answer_body(op, bytes_from_text(text));
-    else if (status == STATUS_VERSION)
-        remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
-            "this needs a later format of the cluster: tidectl cluster upgrade finalize");
-    else
-        remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, "a shard does not answer (%s): try again",
-            status_text(status));
-    mem_free(mem, text);
-    mem_free(mem, queues);
-}
-
-/* The request names no broker, and each has the same address: the answer has all queues. */
-void remoting_admin_topic_stats(struct remoting_op *op)
-{
-    const struct view_instance *instance = remoting_op_instance(op);
-    const struct view_topic *topic =
-        instance == NULL ? NULL : topic_of(op, instance, remoting_admin_topic_stats);
-
-    if (topic == NULL ||
-        !remoting_op_reserve(op, (size_t)topic->queue_count * STATS_BYTES_PER_QUEUE +
-                                     (size_t)instance->shard_count * ROUTE_BYTES_PER_SHARD))
-        return;
-    struct stats *stats = (struct stats *)request_alloc(&op->base, sizeof(*stats));
-    if (stats == NULL)
-        return;
-    struct writer request = writer_make(stats->request, sizeof(stats->request));
-    writer_u64_le(&request, topic->id.value);
-    stats->op = op;
-    stats->topic = *topic;
-    stats->shard_count = instance->shard_count;
-    (void)text_copy(
-        stats->instance, sizeof(stats->instance), bytes_from_text(instance->broker_name));
-    stats->ask = (struct ask_all){ .request = { .instance = instance->id,
-                                       .shard = ASK_EVERY_SHARD,
-                                       .verb = ASK_QUEUES,
-                                       .bytes = writer_slice(&request) },
-        .until_ns = op->base.until_ns,
-        .done = stats_on_answers };
-    request_hold(&op->base);
-    ask_all_submit(op->base.broker->asker, &stats->ask);
-}
-
-/* ---- topics and groups ----------------------------------------------------------------------- */
-
-struct change {
-    struct remoting_op *op;
-    char user[NAME_BYTES_MAX + 1];
-    struct meta_client_call call;
-    struct cluster_view_confirm reach;
-};
-
-/* NULL: the op was refused, or `again` runs when it is known whether its user is an admin. */
-static const struct view_user *admin_of(struct remoting_op *op, remoting_op_next again)
-{
-    char text[ACCESS_ADMIN_TEXT_BYTES];
-    const struct view_user *user = access_admin(op->base.broker->access, &op->base.grant, text);
-
-    if (user == NULL && !op->base.is_confirmed)
-        remoting_op_confirm(op, again);
-    else if (user == NULL)
-        remoting_op_refuse(op, REMOTING_NO_PERMISSION, "%s", text);
+    if (user == NULL)
+        remoting_op_refuse(op, REMOTING_NO_PERMISSION, "the user of this client was deleted");
     return user;
 }
 
-/* It is made, whether this node's view shows it or not. */
-static void change_on_reached(struct cluster_view_confirm *reach)
-{
-    struct remoting_op *op = CONTAINER_OF(reach, struct change, reach)->op;
+/* ---- waiting --------------------------------------------------------------------------------- */
 
-    if (request_resume(&op->base))
-        remoting_op_answer_body(op, BYTES_NONE);
+bool remoting_admin_check(struct remoting_op *op, enum status status)
+{
+    if (status == STATUS_OK)
+        return true;
+    if (status == STATUS_VERSION)
+        return remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
+            "this needs a later format of the cluster: tidectl cluster upgrade finalize");
+    if (status_class(status) == STATUS_CLASS_FINAL)
+        return remoting_op_refuse(
+            op, REMOTING_SYSTEM_BUSY, "a shard cannot answer: %s", status_text(status));
+    return remoting_op_refuse(
+        op, REMOTING_SYSTEM_BUSY, "a shard does not answer (%s): try again", status_text(status));
 }
 
-static void change_on_answer(struct meta_client_call *call)
-{
-    struct change *change = CONTAINER_OF(call, struct change, call);
-    struct remoting_op *op = change->op;
-    enum status_class outcome = status_class(call->status);
-    struct bytes text = call->answer.text.size_bytes > 0
-                            ? call->answer.text
-                            : bytes_from_text(status_text(call->status));
+struct question {
+    struct remoting_op *op;
+    uint8_t request[sizeof(struct topic_id) + NAME_BYTES_MAX];
+    struct ask_all ask;
+    void (*next)(struct remoting_op *op, const struct ask_all *ask);
+};
 
-    if (!request_resume(&op->base))
+static void on_answers(struct ask_all *ask)
+{
+    struct question *question = CONTAINER_OF(ask, struct question, ask);
+    struct remoting_op *op = question->op;
+
+    if (request_resume(&op->base) && remoting_admin_check(op, ask_all_status(ask)))
+        question->next(op, ask);
+}
+
+void remoting_admin_ask(struct remoting_op *op, enum ask_verb verb, const struct view_topic *topic,
+    void (*next)(struct remoting_op *op, const struct ask_all *ask))
+{
+    struct question *question = (struct question *)request_alloc(&op->base, sizeof(*question));
+
+    if (question == NULL)
         return;
-    if (outcome != STATUS_CLASS_FINAL && BUG(op->base.broker->env, unanswered_is_made)) {
-        remoting_op_answer_body(op, BYTES_NONE);
-    } else if (outcome == STATUS_CLASS_OK) {
-        change->reach.done = change_on_reached;
-        request_hold(&op->base);
-        cluster_view_confirm_reach(op->base.broker->view, &change->reach, call->answer.index);
-    } else if (call->status == STATUS_UNAUTHENTICATED) {
-        remoting_op_refuse(op, REMOTING_NO_PERMISSION, "%.*s", TEXT(text));
-    } else if (outcome == STATUS_CLASS_FINAL && call->status != STATUS_CANCELLED) {
-        remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%.*s", TEXT(text));
-    } else {
-        remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
-            "the metadata service: %.*s; it may be done or not, and to ask again does no harm",
-            TEXT(text));
+    struct writer out = writer_make(question->request, sizeof(question->request));
+    if (topic != NULL) {
+        writer_u64_le(&out, topic->id.value);
+        writer_bytes(&out, bytes_from_text(topic->name));
     }
-}
-
-static void change_submit(struct remoting_op *op, const struct view_user *user,
-    enum meta_command_type type, const struct meta_row *row, uint64_t named)
-{
-    if (!remoting_op_may_change(op))
-        return;
-    struct change *change = (struct change *)request_alloc(&op->base, sizeof(*change));
-    if (change == NULL)
-        return;
-    change->op = op;
-    (void)text_copy(change->user, sizeof(change->user), bytes_from_text(user->access_key));
-    change->call.method = META_COMMAND;
-    change->call.command = (struct meta_command){ .type = type,
-        .position = user->id.value,
-        .epoch = named,
-        .payload = bytes_from_text(change->user),
-        .row = *row };
-    change->call.deadline_ns = op->base.until_ns;
-    change->call.done = change_on_answer;
+    question->op = op;
+    question->next = next;
+    question->ask = (struct ask_all){ .request = { .instance = op->base.grant.instance,
+                                          .shard = ASK_EVERY_SHARD,
+                                          .verb = (uint16_t)verb,
+                                          .bytes = writer_slice(&out) },
+        .until_ns = op->base.until_ns,
+        .done = on_answers };
     request_hold(&op->base);
-    meta_client_call(op->base.broker->meta, &change->call);
+    ask_all_submit(op->base.broker->asker, &question->ask);
 }
 
-void remoting_admin_topic(struct remoting_op *op)
-{
-    const struct view_user *user = admin_of(op, remoting_admin_topic);
-    struct meta_row row = { .table = META_TABLE_TOPIC };
-    char why[REMOTING_WHY_BYTES];
+struct measurement {
+    struct remoting_op *op;
+    struct traffic_query query;
+    void (*next)(struct remoting_op *op, const struct traffic_figures *figures);
+};
 
-    if (user == NULL)
-        return;
-    if (!remoting_wish_topic(&op->frame, &row.topic, why)) {
-        remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);
-        return;
-    }
-    row.topic.instance = user->instance;
-    change_submit(op, user, META_TOPIC_ENSURE, &row, 0);
+static void on_measured(struct traffic_query *query)
+{
+    struct measurement *measurement = CONTAINER_OF(query, struct measurement, query);
+
+    if (request_resume(&measurement->op->base))
+        measurement->next(measurement->op, &query->figures);
 }
 
-void remoting_admin_group(struct remoting_op *op)
+void remoting_admin_measure(struct remoting_op *op, struct topic_id topic, struct group_id group,
+    void (*next)(struct remoting_op *op, const struct traffic_figures *figures))
 {
-    const struct view_user *user = admin_of(op, remoting_admin_group);
-    struct meta_row row = { .table = META_TABLE_GROUP };
-    uint64_t named;
-    char why[REMOTING_WHY_BYTES];
+    struct measurement *measurement =
+        (struct measurement *)request_alloc(&op->base, sizeof(*measurement));
 
-    if (user == NULL)
+    if (measurement == NULL)
         return;
-    if (!remoting_wish_group(&op->frame, &op->base.arena, &row.group, &named, why)) {
-        remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);
-        return;
-    }
-    row.group.instance = user->instance;
-    change_submit(op, user, META_GROUP_ENSURE, &row, named);
+    measurement->op = op;
+    measurement->next = next;
+    measurement->query.filter = (struct traffic_filter){ op->base.grant.instance, topic, group };
+    measurement->query.done = on_measured;
+    request_hold(&op->base);
+    traffic_query_submit(op->base.broker->traffic, &measurement->query);
+}
+
+void remoting_admin_measure_once(struct remoting_op *op, struct topic_id topic,
+    struct group_id group,
+    void (*next)(struct remoting_op *op, const struct traffic_figures *figures))
+{
+    static const struct traffic_figures nothing = { 0 };
+
+    if (remoting_route_homes(op).is_spare)
+        next(op, &nothing);
+    else
+        remoting_admin_measure(op, topic, group, next);
 }

@@ -10,6 +10,8 @@
 #define PERM_WRITE 2u
 #define PERM_READ  4u
 
+#define BODY_BYTES_LIMIT (1u << 20) /* parsed JSON takes many times its size */
+
 #define EXPIRATION "+lite.topic.expiration="
 
 #define SAY(...)    ((void)text_format(why, REMOTING_WHY_BYTES, __VA_ARGS__), false)
@@ -40,6 +42,7 @@ static bool attribute_take(struct bytes attribute, struct meta_topic *topic, cha
         { "+message.type=TRANSACTION", META_TOPIC_TRANSACTION },
         { "+message.type=LITE", META_TOPIC_LITE },
         { "+message.type=PRIORITY", META_TOPIC_PRIORITY },
+        { "+message.type=MIXED", META_TOPIC_MIXED },
         { "+message.type=UNSPECIFIED", 0 },
         { "+queue.type=SimpleCQ", 0 },
         { "+cleanup.policy=DELETE", 0 },
@@ -58,7 +61,7 @@ static bool attribute_take(struct bytes attribute, struct meta_topic *topic, cha
         }
     }
     return SAY("the attribute \"%.*s\" is not supported: a topic takes +message.type= with NORMAL, "
-               "FIFO, DELAY, TRANSACTION, LITE or PRIORITY, and " EXPIRATION,
+               "FIFO, DELAY, TRANSACTION, LITE, PRIORITY or MIXED, and " EXPIRATION,
         TEXT(attribute));
 }
 
@@ -75,31 +78,80 @@ static bool attributes_take(struct bytes rest, struct meta_topic *topic, char *w
     return true;
 }
 
-static bool number_of(const struct remoting_frame *request, const char *key, uint64_t *out)
+static bool name_take(struct bytes name, struct meta_topic *topic, char *why)
 {
-    return text_parse_u64(remoting_frame_field(request, key), out) == STATUS_OK;
+    topic->name = name;
+    return (name.size_bytes > 0 && name.size_bytes <= NAME_BYTES_MAX) ||
+           SAY("a topic's name has 1 to %d characters", TOPIC_NAME_BYTES_MAX);
 }
 
-bool remoting_wish_topic(const struct remoting_frame *request, struct meta_topic *out, char *why)
+/* A number that is missing is -1. */
+static bool numbers_take(
+    int64_t read_count, int64_t write_count, int64_t perm, struct meta_topic *topic, char *why)
 {
-    struct meta_topic topic = { .name = remoting_frame_field(request, "topic") };
-    uint64_t read_count, write_count, perm;
+    uint64_t count = u64_max((uint64_t)read_count, (uint64_t)write_count);
 
-    if (topic.name.size_bytes == 0 || topic.name.size_bytes > NAME_BYTES_MAX)
-        return SAY("a topic's name has 1 to %d characters", TOPIC_NAME_BYTES_MAX);
-    if (!number_of(request, "readQueueNums", &read_count) ||
-        !number_of(request, "writeQueueNums", &write_count) ||
-        u64_max(read_count, write_count) == 0 || u64_max(read_count, write_count) > QUEUES_MAX)
+    if (count == 0 || count > QUEUES_MAX)
         return SAY("readQueueNums and writeQueueNums: a topic has 1 to %d queues", QUEUES_MAX);
-    if (!number_of(request, "perm", &perm) || (perm & (PERM_READ | PERM_WRITE)) == 0)
+    if (perm < 0 || (perm & (PERM_READ | PERM_WRITE)) == 0)
         return SAY("perm: a topic may be read (4), written (2) or both (6)");
-    topic.queue_count = (uint32_t)u64_max(read_count, write_count);
-    topic.permission = (uint8_t)(((perm & PERM_READ) != 0 ? META_PERM_READ : 0) |
-                                 ((perm & PERM_WRITE) != 0 ? META_PERM_WRITE : 0));
-    if (!attributes_take(remoting_frame_field(request, "attributes"), &topic, why))
+    topic->queue_count = (uint32_t)count;
+    topic->permission = (uint8_t)(((perm & PERM_READ) != 0 ? META_PERM_READ : 0) |
+                                  ((perm & PERM_WRITE) != 0 ? META_PERM_WRITE : 0));
+    return true;
+}
+
+bool remoting_wish_topic(const struct remoting_frame *frame, struct meta_topic *out, char *why)
+{
+    struct meta_topic topic = { .type = 0 };
+
+    if (!name_take(remoting_frame_field(frame, "topic"), &topic, why) ||
+        !numbers_take(remoting_frame_number(frame, "readQueueNums", -1),
+            remoting_frame_number(frame, "writeQueueNums", -1),
+            remoting_frame_number(frame, "perm", -1), &topic, why) ||
+        !attributes_take(remoting_frame_field(frame, "attributes"), &topic, why))
         return false;
     *out = topic;
     return true;
+}
+
+struct topic_attributes {
+    struct meta_topic *topic;
+    bool is_refused;
+    char *why;
+};
+
+/* An exported topic has its attributes without a sign. */
+static void topic_attribute_visit(const char *key, const char *value, void *context)
+{
+    struct topic_attributes *attributes = (struct topic_attributes *)context;
+    char text[160];
+
+    if (key[0] == '-')
+        (void)text_format(text, sizeof(text), "%.64s", key);
+    else
+        (void)text_format(text, sizeof(text), "+%.64s=%.64s", key + (key[0] == '+'), value);
+    if (!attributes->is_refused)
+        attributes->is_refused =
+            !attribute_take(bytes_from_text(text), attributes->topic, attributes->why);
+}
+
+/* Members that are missing have Apache's defaults. */
+static bool topic_config_take(
+    const struct json_value *config, struct arena *arena, struct remoting_wish *wish, char *why)
+{
+    struct meta_topic *topic = &wish->row.topic;
+    struct topic_attributes attributes = { topic, false, why };
+    struct bytes name = arena_copy(arena, bytes_from_text(json_get_text(config, "topicName", "")));
+
+    wish->row.table = META_TABLE_TOPIC;
+    if (!name_take(name.base == NULL ? BYTES_NONE : name, topic, why) ||
+        !numbers_take(json_get_i64(config, "readQueueNums", 16),
+            json_get_i64(config, "writeQueueNums", 16), json_get_i64(config, "perm", 6), topic,
+            why))
+        return false;
+    json_each_scalar(json_get(config, "attributes"), topic_attribute_visit, &attributes);
+    return !attributes.is_refused;
 }
 
 /* ---- groups ---------------------------------------------------------------------------------- */
@@ -196,23 +248,123 @@ static bool group_take(
     return retry_take(json_get(config, "groupRetryPolicy"), group, why);
 }
 
-bool remoting_wish_group(const struct remoting_frame *request, struct arena *arena,
-    struct meta_group *out, uint64_t *named, char *why)
+static bool group_config_take(
+    const struct json_value *config, struct arena *arena, struct remoting_wish *wish, char *why)
 {
     struct group_attributes attributes = { .why = why };
-    struct meta_group group = { .retry = META_RETRY_LADDER };
-    char error[JSON_ERROR_BYTES];
-    struct json_value *config;
 
-    if (json_parse(request->body, &config, error) != STATUS_OK)
-        return SAY("the body is no SubscriptionGroupConfig: %s", error);
+    wish->row.table = META_TABLE_GROUP;
+    wish->row.group.retry = META_RETRY_LADDER;
     json_each_scalar(json_get(config, "attributes"), group_attribute_visit, &attributes);
-    bool is_good = !attributes.is_refused && group_take(config, arena, &group, why);
+    wish->row.group.is_lite_exclusive = attributes.is_lite_exclusive;
+    wish->named = attributes.has_lite_model ? GROUP_NAMES_LITE_MODEL : 0;
+    return !attributes.is_refused && group_take(config, arena, &wish->row.group, why);
+}
+
+static bool body_parse(
+    const struct remoting_frame *frame, const char *what, struct json_value **out, char *why)
+{
+    char error[JSON_ERROR_BYTES];
+
+    if (frame->body.size_bytes > BODY_BYTES_LIMIT)
+        return SAY("the body has more than %u bytes: send a shorter list", BODY_BYTES_LIMIT);
+    return json_parse(frame->body, out, error) == STATUS_OK ||
+           SAY("the body is no %s: %s", what, error);
+}
+
+bool remoting_wish_group(const struct remoting_frame *frame, struct arena *arena,
+    struct meta_group *out, uint64_t *named, char *why)
+{
+    struct remoting_wish wish;
+    struct json_value *config = NULL;
+
+    if (!body_parse(frame, "SubscriptionGroupConfig", &config, why))
+        return false;
+    memset(&wish, 0, sizeof(wish));
+    bool is_good = group_config_take(config, arena, &wish, why);
     json_release(config);
     if (!is_good)
         return false;
-    group.is_lite_exclusive = attributes.is_lite_exclusive;
-    *out = group;
-    *named = attributes.has_lite_model ? GROUP_NAMES_LITE_MODEL : 0;
+    *out = wish.row.group;
+    *named = wish.named;
     return true;
+}
+
+/* ---- whole requests -------------------------------------------------------------------------- */
+
+static bool wishes_make(struct arena *arena, size_t count, struct remoting_wishes *out, char *why)
+{
+    if (count == 0 || count > REMOTING_WISHES_MAX)
+        return SAY("a list has 1 to %u entries", REMOTING_WISHES_MAX);
+    out->count = (uint32_t)count;
+    out->at = (struct remoting_wish *)arena_alloc(arena, count * sizeof(*out->at));
+    return out->at != NULL || SAY("out of memory for this request");
+}
+
+static bool list_take(
+    const struct remoting_frame *frame, struct arena *arena, struct remoting_wishes *out, char *why)
+{
+    bool has_topics = out->type == META_TOPIC_ENSURE;
+    struct json_value *body = NULL;
+    char reason[REMOTING_WHY_BYTES];
+
+    if (!body_parse(frame, "list", &body, why))
+        return false;
+    const struct json_value *list =
+        json_get(body, has_topics ? "topicConfigList" : "groupConfigList");
+    bool is_good = wishes_make(arena, json_count(list), out, why);
+    for (uint32_t i = 0; is_good && i < out->count; i++) {
+        const struct json_value *config = json_at(list, i);
+
+        is_good = (has_topics ? topic_config_take(config, arena, &out->at[i], reason)
+                              : group_config_take(config, arena, &out->at[i], reason)) ||
+                  SAY("entry %u: %.320s; nothing was changed", i + 1, reason);
+    }
+    json_release(body);
+    return is_good;
+}
+
+static bool one_take(const struct remoting_frame *frame, struct arena *arena,
+    enum meta_command_type type, struct remoting_wish *wish, char *why)
+{
+    struct meta_row *row = &wish->row;
+
+    row->table =
+        type == META_TOPIC_ENSURE || type == META_TOPIC_DROP ? META_TABLE_TOPIC : META_TABLE_GROUP;
+    if (type == META_TOPIC_ENSURE)
+        return remoting_wish_topic(frame, &row->topic, why);
+    if (type == META_GROUP_ENSURE)
+        return remoting_wish_group(frame, arena, &row->group, &wish->named, why);
+    if (type == META_TOPIC_DROP)
+        return name_take(remoting_frame_field(frame, "topic"), &row->topic, why);
+    row->group.name = remoting_frame_field(frame, "groupName");
+    return (row->group.name.size_bytes > 0 && row->group.name.size_bytes <= NAME_BYTES_MAX) ||
+           SAY("groupName: a group's name has 1 to %d characters", GROUP_NAME_BYTES_MAX);
+}
+
+bool remoting_wish_all(
+    const struct remoting_frame *frame, struct arena *arena, struct remoting_wishes *out, char *why)
+{
+    static const struct {
+        int32_t code;
+        enum meta_command_type type;
+        bool is_list;
+    } calls[] = {
+        { 17, META_TOPIC_ENSURE, false },
+        { 18, META_TOPIC_ENSURE, true },
+        { 200, META_GROUP_ENSURE, false },
+        { 225, META_GROUP_ENSURE, true },
+        { 215, META_TOPIC_DROP, false },
+        { 207, META_GROUP_DROP, false },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(calls); i++) {
+        if (calls[i].code != frame->code)
+            continue;
+        out->type = calls[i].type;
+        if (calls[i].is_list)
+            return list_take(frame, arena, out, why);
+        return wishes_make(arena, 1, out, why) && one_take(frame, arena, out->type, out->at, why);
+    }
+    return SAY("request code %d changes no topic and no group", frame->code);
 }

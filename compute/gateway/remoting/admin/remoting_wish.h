@@ -1,17 +1,32 @@
-/* Core: what a classic request wishes of a topic or a group, as a row of the metadata service
- * without its instance. Names and ranges are judged there. Each says true, or fills `why`
- * (REMOTING_WHY_BYTES) with a sentence. */
+/* Reads the changes of topics and groups that a classic request asks for. A wish is a row of the
+ * metadata service without its instance; that service checks names and ranges. Each function returns
+ * true, or fills `why` (REMOTING_WHY_BYTES) with a sentence. Names point into the frame or the
+ * arena. */
 #pragma once
 
 #include "compute/gateway/remoting/core/remoting_frame.h"
 #include "net/proto/meta_rpc.h"
 
-#define REMOTING_WHY_BYTES 384
+#define REMOTING_WHY_BYTES  384
+#define REMOTING_WISHES_MAX 2048u /* in one list */
 
-/* UPDATE_AND_CREATE_TOPIC. The name is borrowed from the request. Type or TTL 0: none named. */
+struct remoting_wish {
+    struct meta_row row; /* a topic's type or TTL is 0 if the request names none */
+    uint64_t named;      /* GROUP_NAMES_LITE_MODEL, or 0 */
+};
+
+struct remoting_wishes {
+    enum meta_command_type type;
+    struct remoting_wish *at; /* in the arena */
+    uint32_t count;
+};
+
+/* Reads any of the calls that create, change or delete. */
+MUST_USE bool remoting_wish_all(const struct remoting_frame *frame, struct arena *arena,
+    struct remoting_wishes *out, char *why);
+/* Reads UPDATE_AND_CREATE_TOPIC. */
 MUST_USE bool remoting_wish_topic(
-    const struct remoting_frame *request, struct meta_topic *out, char *why);
-/* UPDATE_AND_CREATE_SUBSCRIPTIONGROUP. The name is in the arena. `named`: GROUP_NAMES_LITE_MODEL,
- * or 0. */
-MUST_USE bool remoting_wish_group(const struct remoting_frame *request, struct arena *arena,
+    const struct remoting_frame *frame, struct meta_topic *out, char *why);
+/* Reads UPDATE_AND_CREATE_SUBSCRIPTIONGROUP. */
+MUST_USE bool remoting_wish_group(const struct remoting_frame *frame, struct arena *arena,
     struct meta_group *out, uint64_t *named, char *why);

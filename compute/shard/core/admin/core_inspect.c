@@ -87,6 +87,25 @@ static void add_group(struct ask_work *work, struct group_id group)
     memcpy(place, &group, sizeof(group));
 }
 
+/* Broadcasting consumers have no position, and others get one only with their first commit. So the
+ * groups whose members subscribe to the topic count too. */
+static void add_subscribers(struct shard_core *core, struct ask_work *work, struct bytes name)
+{
+    const struct member_set *set = &core->state.members;
+    struct member_subscription subscription;
+    uint64_t asked_group = 0;
+
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct member_claim *claim = set->at[i];
+
+        if (member_set_is_lock(claim) || claim->group.value == asked_group)
+            continue;
+        asked_group = claim->group.value; /* its first member stands for the group */
+        if (member_subscription_find(claim->description.subscriptions, name, &subscription, NULL))
+            add_group(work, claim->group);
+    }
+}
+
 enum status core_ask_topic_groups(struct shard_core *core, struct ask_work *work)
 {
     const struct shard_queue *queue;
@@ -99,7 +118,10 @@ enum status core_ask_topic_groups(struct shard_core *core, struct ask_work *work
             add_group(work, queue->groups[i]->group);
         (void)core_ask_spend(work, queue->group_count / QUEUES_PER_COST);
     }
-    return status == STATUS_END ? STATUS_OK : status;
+    if (status != STATUS_END)
+        return status;
+    add_subscribers(core, work, bytes_after(work->request, sizeof(topic)));
+    return STATUS_OK;
 }
 
 enum status core_ask_summary(struct shard_core *core, struct ask_work *work)

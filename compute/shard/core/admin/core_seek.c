@@ -2,6 +2,7 @@
  * the whole request before it writes. Unlike core_reset.c, it leaves lite topics and resent dead
  * letters as they are. */
 #include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
 #include "net/proto/inspect.h"
@@ -51,9 +52,10 @@ static void write_position(struct shard_core *core, struct ask_work *work,
     (void)core_ask_spend(work, 1 + (group == NULL ? 0 : group->unacked_count / MESSAGES_PER_COST));
     work->has_written = true;
     core_lite_cancel_start(core, group);
-    (void)shard_core_write(
-        core, &(struct record){ .type = RECORD_RESET,
-                  .offset = { seeking->group, seeking->topic, seek->queue, offset, true } });
+    struct record record = { .type = RECORD_RESET,
+        .offset = { seeking->group, seeking->topic, seek->queue, offset, true } };
+    (void)shard_core_write(core, &record);
+    core_use_on_moved(core, &record.offset, true);
 }
 
 enum status core_ask_group_seek(struct shard_core *core, struct ask_work *work)
