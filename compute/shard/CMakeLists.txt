@@ -15,4 +15,5 @@ tide_test(shard_sim_tests
 tide_bench(bench_shard SOURCES bench/bench_shard.c USES tide_shard tide_env_uv)
 tide_fuzz(fuzz_log SOURCES fuzz/fuzz_log.c CORPUS fuzz/corpus_log USES tide_shard)
 tide_fuzz(fuzz_fold SOURCES fuzz/fuzz_fold.c CORPUS fuzz/corpus_fold USES tide_shard)
+tide_fuzz(fuzz_inspect SOURCES fuzz/fuzz_inspect.c CORPUS fuzz/corpus_inspect USES tide_shard)
 tide_fuzz(fuzz_member SOURCES fuzz/fuzz_member.c CORPUS fuzz/corpus_member USES tide_shard)

@@ -7,6 +7,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/admin/remoting_unserved.h"
 #include "net/json.h"
 
 #define NS_PER_MS         UINT64_C(1000000)
@@ -32,9 +33,8 @@ static const struct remoting_call calls[] = {
 
 static void refuse_unknown(struct remoting_op *op)
 {
-    remoting_op_refuse(op, REMOTING_NOT_SUPPORTED,
-        "request type %d not supported: TideMQ does not serve this request of the classic protocol",
-        (int)op->frame.code);
+    remoting_op_refuse(op, REMOTING_NOT_SUPPORTED, "request type %d not supported: %s",
+        (int)op->frame.code, remoting_unserved_advice(op->frame.code));
 }
 
 static const struct remoting_call unknown_call = { refuse_unknown, BUSY_TIMEOUT_MS,
