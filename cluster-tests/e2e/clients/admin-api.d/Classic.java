@@ -8,6 +8,7 @@ import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.exception.MQBrokerException;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.common.TopicConfig;
+import org.apache.rocketmq.common.constant.PermName;
 import org.apache.rocketmq.remoting.exception.RemotingException;
 import org.apache.rocketmq.remoting.protocol.subscription.SubscriptionGroupConfig;
 import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
@@ -68,14 +69,15 @@ public final class Classic {
         DefaultMQAdminExt boss = start("boss", args[2]), app = start("app", args[2]), neighbour = start("neighbour", args[2]);
         String normal = prefix + "-NORMAL";
 
-        check("the cluster", "\\[(shop-s[0-3](, )?){4}\\]", () -> boss.examineBrokerClusterInfo().getClusterAddrTable().get(CLUSTER));
+        check("the cluster", "\\[shop\\]", () -> boss.examineBrokerClusterInfo().getClusterAddrTable().get(CLUSTER));
         for (String type : new String[] { "NORMAL", "FIFO", "DELAY", "TRANSACTION" })
             check("a topic of type " + type + " has its queues at once", "6", () -> make(boss, prefix + "-" + type, 6, type));
         check("it is made again", "6", () -> make(boss, normal, 6, "NORMAL"));
         check("it gets more queues, by a broker's address", "9", () -> {
             for (String address : CommandUtil.fetchMasterAddrByClusterName(boss, CLUSTER))
                 boss.createAndUpdateTopicConfig(address, new TopicConfig(normal, 9, 9, 6));
-            return boss.examineTopicRouteInfo(normal).getQueueDatas().stream().mapToInt(queues -> queues.getWriteQueueNums()).sum();
+            return boss.examineTopicRouteInfo(normal).getQueueDatas().stream()
+                .filter(queues -> PermName.isReadable(queues.getPerm())).mapToInt(queues -> queues.getWriteQueueNums()).sum();
         });
         check("but no other type", "29 .*type cannot be changed.*", () -> make(boss, normal, 9, "FIFO"));
         check("a name that is none", "29 .*letters, digits.*", () -> make(boss, "|ab", 1, "NORMAL"));
@@ -87,7 +89,9 @@ public final class Classic {
         check("and no group", "16 .*only admin users.*", () -> makeGroup(app, "denied", false));
         check("another instance has no such topic", "17 .*", () -> neighbour.examineTopicRouteInfo(normal));
         check("and makes its own of that name", "2", () -> make(neighbour, normal, 2, "DELAY"));
-        check("another call is told that it is not supported", "3 .*gRPC.*", boss::fetchAllTopicList);
+        check("the list of topics is the instance's", "\\[" + normal + "\\]", () ->
+            neighbour.fetchAllTopicList().getTopicList().stream().filter(name -> name.startsWith(prefix)).toList());
+        check("a call about the cluster names tidectl", "3 .*tidectl.*", () -> boss.getNameServerConfig(java.util.List.of(nameServer)));
         DefaultMQAdminExt wrong = start("boss", "not the secret"), nobody = start(null, "");
         check("a wrong secret", "16 .*signature is wrong.*", wrong::examineBrokerClusterInfo);
         check("no credentials", "16 .*no credentials.*", nobody::examineBrokerClusterInfo);

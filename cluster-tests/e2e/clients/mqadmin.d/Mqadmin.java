@@ -18,6 +18,7 @@ import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
+import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
 import org.apache.rocketmq.common.MQVersion;
@@ -235,8 +236,15 @@ public final class Mqadmin {
             List<Long> sums = new ArrayList<>();
             for (String name : List.of("TOPIC_PUT_NUMS orders", "TOPIC_PUT_SIZE orders", "GROUP_GET_NUMS orders@live", "GROUP_GET_SIZE orders@live")) {
                 long sum = 0;
-                for (var data : admin.examineTopicRouteInfo("orders").getBrokerDatas())
-                    sum += admin.viewBrokerStatsData(data.selectBrokerAddr(), name.split(" ")[0], name.split(" ")[1]).getStatsDay().getSum();
+                for (var data : admin.examineTopicRouteInfo("orders").getBrokerDatas()) {
+                    try {
+                        sum += admin.viewBrokerStatsData(data.selectBrokerAddr(), name.split(" ")[0], name.split(" ")[1]).getStatsDay().getSum();
+                        // The exporter needs each broker that answers to be in the cluster's table, and ignores code 1.
+                        admin.examineBrokerClusterInfo().getBrokerAddrTable().get(data.getBrokerName()).getBrokerAddrs();
+                    } catch (MQClientException error) {
+                        if (error.getResponseCode() != 1) throw error;
+                    }
+                }
                 sums.add(sum);
             }
             return sums;

@@ -1,5 +1,6 @@
 /* The calls that describe the instance as a broker: its settings, its state and its rates. */
 #include "compute/gateway/remoting/admin/remoting_admin.h"
+#include "compute/gateway/remoting/remoting_route.h"
 #include "net/proto/inspect.h"
 
 /* ---- settings -------------------------------------------------------------------------------- */
@@ -241,10 +242,11 @@ static void measure_names(struct remoting_op *op, bool has_group)
     const struct view_topic *topic = cluster_view_topic(view, op->base.grant.instance, topic_name);
     const struct view_group *group =
         has_group ? cluster_view_group(view, op->base.grant.instance, group_name) : NULL;
-    if (topic == NULL || (has_group && group == NULL))
+    /* The exporter looks up each broker that answers in call 106, and fails if it is not there. */
+    if (topic == NULL || (has_group && group == NULL) || remoting_route_homes(op).is_spare)
         refuse_statistic(op);
     else
-        remoting_admin_measure_once(
+        remoting_admin_measure(
             op, topic->id, group != NULL ? group->id : (struct group_id){ 0 }, rates_on_measured);
 }
 
