@@ -64,7 +64,8 @@ struct remoting_homes remoting_route_homes(const struct remoting_op *op)
         return homes;
     cluster_view_each_compute(broker->view, consider, &choice);
     homes.home = choice.nodes[0] != NULL ? choice.nodes[0]->advertise : broker->self->advertise;
-    if (choice.nodes[1] != NULL && strcmp(choice.nodes[1]->advertise, homes.home) != 0) {
+    if (choice.nodes[1] != NULL && strcmp(choice.nodes[1]->advertise, homes.home) != 0 &&
+        broker_has_format(broker, FORMAT_CLASSIC)) {
         homes.spare = choice.nodes[1]->advertise;
         homes.is_spare = uuid_equal(choice.nodes[1]->uuid, broker->self->uuid);
     }

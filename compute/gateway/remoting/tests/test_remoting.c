@@ -150,6 +150,7 @@ Test(remoting, routes_that_need_no_topic, .init = classic_begin, .fini = classic
 
 Test(remoting, a_second_node_is_a_spare_for_writes, .init = classic_begin, .fini = classic_end)
 {
+    compute_fixture_format(FORMAT_CLASSIC);
     compute_fixture_second(&classic.r);
     compute_fixture_run_ms(&classic.r, 200);
     cr_assert_eq(classic_call(classic_about(105, "AK", "orders")), 0);
