@@ -51,7 +51,10 @@ static void check_wishes(const struct remoting_frame *request, struct arena *are
     char why[REMOTING_WHY_BYTES] = "";
     struct meta_topic topic;
     struct meta_group group;
+    struct remoting_wishes wishes;
 
+    if (remoting_wish_all(request, arena, &wishes, why))
+        ASSERT(wishes.count - 1 < REMOTING_WISHES_MAX);
     if (remoting_wish_topic(request, &topic, why)) {
         ASSERT(topic.name.size_bytes <= NAME_BYTES_MAX);
         ASSERT(topic.queue_count - 1 < QUEUES_MAX);
