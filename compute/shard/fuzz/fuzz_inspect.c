@@ -1,4 +1,4 @@
-/* Any bytes as a series of the admin tools' requests to a shard (net/proto/inspect.h). Its core must
+/* Any bytes as a series of admin tools' requests to a shard (net/proto/inspect.h). Its core must
  * not crash or leak, and each answer must consist of whole rows.
  *
  *   input := (verb u8, request blob)* */

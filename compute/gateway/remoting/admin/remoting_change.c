@@ -1,5 +1,5 @@
 /* The calls that create, change and delete topics and groups. Each change is a metadata command in
- * the user's name (meta/state/fsm_admin.c). All of them are idempotent, because tools repeat them at
+ * the user's name (meta/state/fsm_admin.c). They are idempotent, because tools repeat them at
  * each broker and each name server. */
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"

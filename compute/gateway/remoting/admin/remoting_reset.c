@@ -251,7 +251,7 @@ static void clone_on_group(struct request *request, const struct view_group *gro
     remoting_progress_ask(op, source->id, clone_on_lag);
 }
 
-/* 314, CLONE_GROUP_OFFSET. The other names are checked first, so that a mistake creates no group. */
+/* 314, CLONE_GROUP_OFFSET. The other names are checked first, so a mistake creates no group. */
 void remoting_reset_clone(struct remoting_op *op)
 {
     struct bytes name = remoting_op_field(op, "destGroup");

@@ -1,5 +1,5 @@
 /* Reads the changes of topics and groups that a classic request asks for. A wish is a row of the
- * metadata service without its instance; that service checks names and ranges. Each function returns
+ * metadata service, without its instance. That service checks names. Each function returns
  * true, or fills `why` (REMOTING_WHY_BYTES) with a sentence. Names point into the frame or the
  * arena. */
 #pragma once
