@@ -22,6 +22,10 @@ void remoting_deliver_add(struct remoting *remoting, struct remoting_body *body,
  * decompressed first, because classic clients cannot read them. */
 void remoting_deliver(
     struct remoting_op *op, struct remoting_out *answer, struct remoting_body *body);
+/* The same, but the frame is passed to `sink` and is valid until that returns. */
+typedef void (*remoting_sink)(struct remoting_op *op, const struct remoting_out *frame);
+void remoting_deliver_to(struct remoting_op *op, struct remoting_out *answer,
+    struct remoting_body *body, remoting_sink sink);
 
 /* Reads the message at a physical offset that a client has named, and passes it to `next`, where it
  * is valid until that returns. It refuses the op if there is no such message, or if the user lacks

@@ -16,6 +16,7 @@
 struct pending_answer {
     struct unpack_op unpack; /* first, because it is freed as that */
     struct remoting_op *op;
+    remoting_sink sink;
     struct remoting_out answer;
     struct remoting_body body;
     struct unpack_body bodies[];
@@ -54,11 +55,12 @@ static void rewrite(struct writer *out, const uint8_t *message, const struct unp
         set_u32_at(first + CHECKSUM_AT, crc32_ieee(body) & INT32_MAX);
 }
 
-static void send_body(struct remoting_op *op, struct remoting_out *answer, struct bytes body)
+static void send_body(
+    struct remoting_op *op, struct remoting_out *answer, struct bytes body, remoting_sink sink)
 {
     answer->body = body;
     if (body.size_bytes <= REMOTING_FRAME_BYTES_MAX - REMOTING_HEADER_BYTES_MAX)
-        remoting_op_answer(op, answer);
+        sink(op, answer);
     else
         remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
             "the messages do not fit one frame: ask for fewer messages at once");
@@ -77,7 +79,7 @@ static void on_unpacked(struct unpack_op *unpack)
         struct writer out = writer_make(mem_realloc(mem, NULL, size_bytes), size_bytes);
         for (uint32_t i = 0; i < unpack->count; i++, message += u32_at(message))
             rewrite(&out, message, &unpack->bodies[i]);
-        send_body(pending->op, &pending->answer, writer_slice(&out));
+        send_body(pending->op, &pending->answer, writer_slice(&out), pending->sink);
         mem_free(mem, out.base);
     }
     mem_free(mem, pending->body.base);
@@ -101,12 +103,18 @@ static bool keep_answer(
 void remoting_deliver(
     struct remoting_op *op, struct remoting_out *answer, struct remoting_body *body)
 {
+    remoting_deliver_to(op, answer, body, remoting_op_answer);
+}
+
+void remoting_deliver_to(struct remoting_op *op, struct remoting_out *answer,
+    struct remoting_body *body, remoting_sink sink)
+{
     struct mem *mem = op->remoting->env->mem;
     const struct remoting_body taken = *body; /* it may lie in the op's memory */
     uint32_t count = 0;
 
     if (!taken.has_gzip) {
-        send_body(op, answer, bytes_make(taken.base, taken.size_bytes));
+        send_body(op, answer, bytes_make(taken.base, taken.size_bytes), sink);
         mem_free(mem, taken.base);
         return;
     }
@@ -127,6 +135,7 @@ void remoting_deliver(
                 bytes_make(message + BODY_AT, u32_at(message + BODY_SIZE_AT));
     }
     pending->op = op;
+    pending->sink = sink;
     pending->body = taken;
     pending->unpack = (struct unpack_op){
         .bodies = pending->bodies, .count = count, .again = BODY_CODEC_ZLIB, .done = on_unpacked
