@@ -89,24 +89,16 @@ static void on_message(
     const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
     struct remoting_body body = { 0 };
     struct remoting_out out;
-    struct mem *mem = op->remoting->env->mem;
 
     if (instance == NULL)
         return;
     remoting_deliver_add(op->remoting, &body, &delivery, message, 1);
-    if (body.has_gzip) {
-        (void)remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
-            "a gRPC client has compressed this message, so it cannot be pushed to one consumer: "
-            "reset the group's offset to consume it again");
-    } else {
-        start_request(op, CONSUME_CODE, &out);
-        remoting_out_put(&out, "msgId", remoting_op_field(op, "msgId"));
-        remoting_out_put(&out, "brokerName", bytes_from_text(instance->broker_name));
-        remoting_out_put(&out, "topic", delivery.topic_name);
-        out.body = bytes_make(body.base, body.size_bytes);
-        relay(op, &out);
-    }
-    mem_free(mem, body.base);
+    start_request(op, CONSUME_CODE, &out);
+    remoting_out_put(&out, "msgId", remoting_op_field(op, "msgId"));
+    remoting_out_put(&out, "brokerName", bytes_from_text(instance->broker_name));
+    remoting_out_put(&out, "topic", delivery.topic_name);
+    op->cancel = NULL; /* the read has ended */
+    remoting_deliver_to(op, &out, &body, relay);
 }
 
 void remoting_relay_consume(struct remoting_op *op)

@@ -328,6 +328,23 @@ Test(transaction, a_send_makes_a_producer_of_the_topic)
     stream_close(&producer);
 }
 
+Test(transaction, checks_in_a_mixed_topic_count_only_at_a_producer_of_half_messages)
+{
+    struct asked producer;
+
+    compute_fixture_format(FORMAT_CLASSIC);
+    compute_fixture_topic("tx", TX, META_TOPIC_MIXED, META_PERM_READ_WRITE, 4);
+    stream_open(&producer, "client-1", "tx");
+    shards.is_due = true;
+    compute_fixture_run_ms(&r, 2000);
+    cr_assert(producer.frame_count == 2 && shards.checked_count == 0);
+    (void)send_half();
+    shards.is_due = true;
+    compute_fixture_run_ms(&r, 2000);
+    cr_assert(producer.frame_count == 3 && shards.checked_count == 1);
+    stream_close(&producer);
+}
+
 static void fall_asleep(void)
 {
     for (uint32_t i = 0; i < CR_SHARDS; i++) {

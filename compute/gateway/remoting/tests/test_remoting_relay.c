@@ -126,6 +126,24 @@ Test(remoting_relay, a_tool_gets_the_response_as_it_is)
     compute_fixture_run_ms(&classic.r, 100);
 }
 
+Test(remoting_relay, a_producer_at_two_nodes_is_listed_once)
+{
+    const struct classic_request list = {
+        .code = 204, .access_key = "BOSS", .fields = { "producerGroup", "p" }
+    };
+    struct classic_request other = hello;
+
+    call_ok(&far, hello);
+    cr_assert_eq(classic_call(list), 0, "%s", classic.heard.remark);
+    CLASSIC_EXPECT_HAS("\"asker\"");
+    call_ok(&near, hello);
+    other.body = "{\"clientID\":\"other\",\"producerDataSet\":[{\"groupName\":\"q\"}]}";
+    call_ok(&classic.first, other);
+    cr_assert_eq(classic_call(list), 0, "%s", classic.heard.remark);
+    CLASSIC_EXPECT_HAS("\"asker\"");
+    cr_expect_not(classic_has(&classic.heard, "},{"));
+}
+
 static enum status on_ask(UNUSED struct shard_id shard, struct shard_ask *op)
 {
     static uint8_t answer[256];
