@@ -155,6 +155,6 @@ static void on_found(
 
 void remoting_deliver_by_id(struct remoting_op *op)
 {
-    remoting_deliver_find(op, remoting_frame_number(&op->frame, "offset", -1),
-        ACCESS_SUB | ACCESS_GET, true, on_found);
+    remoting_deliver_find(
+        op, remoting_frame_number(&op->frame, "offset", -1), ACCESS_SUB, true, on_found);
 }

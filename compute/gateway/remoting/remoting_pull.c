@@ -15,7 +15,6 @@
 #define WAIT_MS_MAX  25000u /* clients time out after 30 s */
 #define BYTES_USUAL  (256u << 10)
 #define TOOLS_GROUP  "TOOLS_CONSUMER" /* mqadmin reads with this group, which needs no row */
-#define READ_ACTIONS (ACCESS_SUB | ACCESS_GET)
 
 /* Bits of a pull's sysFlag. */
 #define PULL_COMMITS    1u
@@ -38,7 +37,7 @@ static bool may_pull(struct remoting_op *op)
     struct bytes topic = remoting_op_field(op, "topic");
 
     if (is_tool(op))
-        return request_may(request, READ_ACTIONS, ACCESS_TOPIC, topic);
+        return request_may(request, ACCESS_SUB, ACCESS_TOPIC, topic);
     return request_may(request, ACCESS_SUB, ACCESS_TOPIC, topic) &&
            request_may(request, ACCESS_SUB, ACCESS_GROUP, remoting_op_field(op, "consumerGroup"));
 }
