@@ -188,3 +188,17 @@ Test(command, a_node_reads_what_the_cluster_writes)
     cr_assert_eq(command_fit(2, &command, &fixture.scratch, &fixture.why), STATUS_VERSION);
     env_sim_destroy(fixture.world);
 }
+
+Test(command, a_name_with_a_namespace_asks_for_the_upgrade)
+{
+    struct meta_command wanted = { .type = META_GROUP_CREATE,
+        .row = { .table = META_TABLE_GROUP, .group = { .name = BYTES_LITERAL("ns%g") } } };
+    struct command_scratch texts;
+    const char *reason = "";
+
+    cr_expect_eq(command_fit(FORMAT_CLASSIC, &wanted, &texts, &reason), STATUS_OK);
+    cr_assert_eq(command_fit(FORMAT_MESSAGING, &wanted, &texts, &reason), STATUS_VERSION);
+    cr_expect_not_null(strstr(reason, "needs format 14"), "%s", reason);
+    wanted.row.group.name = BYTES_LITERAL("no name in any format");
+    cr_expect_eq(command_fit(FORMAT_MESSAGING, &wanted, &texts, &reason), STATUS_OK);
+}

@@ -163,3 +163,41 @@ Test(format, every_command_has_its_own_number_and_name)
     cr_assert_str_eq(meta_command_name((enum meta_command_type)0), "unknown");
     cr_assert_str_eq(meta_command_name((enum meta_command_type)9999), "unknown");
 }
+
+/* Earlier versions know the field, but not this value of it. */
+Test(format, a_mixed_topic_needs_the_classic_format)
+{
+    struct meta_row row = topic_row();
+
+    row.topic.type = META_TOPIC_MIXED;
+    cr_expect_eq(meta_row_format(&row), FORMAT_CLASSIC);
+}
+
+Test(format, the_longest_user_fits_a_row_and_a_command)
+{
+    static const uint8_t blob[META_USER_RULES_BYTES_MAX] = { 1 };
+    const struct meta_command command = { .type = META_USER_CREATE,
+        .caller = { { 1 } },
+        .row = { .table = META_TABLE_USER,
+            .user = { .access_key = bytes_make(blob, NAME_BYTES_MAX),
+                .secret_key = bytes_make(blob, NAME_BYTES_MAX),
+                .sealed = bytes_make(blob, META_SEALED_BYTES_MAX),
+                .networks = bytes_make(blob, META_USER_NETWORKS_BYTES_MAX),
+                .rules = bytes_make(blob, META_USER_RULES_BYTES_MAX),
+                .is_restricted = true } } };
+    uint8_t bytes[META_COMMAND_BYTES_MAX];
+    struct writer out = writer_make(bytes, META_ROW_BYTES_MAX);
+    struct meta_command back;
+
+    meta_row_encode(&out, &command.row);
+    cr_assert_eq(writer_done(&out), STATUS_OK);
+    out = writer_make(bytes, sizeof(bytes));
+    meta_command_encode(&out, &command);
+    cr_assert_eq(writer_done(&out), STATUS_OK);
+    struct reader in = { writer_slice(&out) };
+    cr_assert_eq(meta_command_decode(&in, &back), STATUS_OK);
+    cr_expect_eq(meta_command_format(&back), FORMAT_CLASSIC);
+    cr_expect(bytes_equal(back.row.user.networks, command.row.user.networks));
+    cr_expect(bytes_equal(back.row.user.rules, command.row.user.rules));
+    cr_expect(back.row.user.is_restricted);
+}

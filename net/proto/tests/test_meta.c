@@ -192,7 +192,7 @@ Test(meta, unknown_numbers_and_long_texts_are_refused)
     struct writer out = writer_make(bytes, sizeof(bytes));
     struct reader in;
 
-    row.topic.type = META_TOPIC_PRIORITY + 1;
+    row.topic.type = META_TOPIC_MIXED + 1;
     meta_row_encode(&out, &row);
     in.rest = writer_slice(&out);
     cr_assert_eq(meta_row_decode(&in, &row), STATUS_VERSION);
