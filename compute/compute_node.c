@@ -32,7 +32,7 @@
 #include "compute/gateway/remoting/remoting_relay.h"
 #include "compute/monitoring/sleep_gauges.h"
 #include "compute/sleeping.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 #include "net/program/http_admin.h"
 #include "net/rpc/meta_client.h"
 #include "net/rpc/probe_service.h"

@@ -10,7 +10,7 @@
 #include "storage/pull_service.h"
 #include "storage/scrub.h"
 #include "net/rpc/probe_service.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 #include "net/rpc/revoked.h"
 
 #define DISK_FAILED_NAME "disk.failed"

@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/node/metadata_node_private.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 100u

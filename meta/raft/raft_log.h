@@ -12,7 +12,7 @@
 
 #include "meta/raft/raft_head.h"
 #include "meta/raft/raft_record.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 
 #define RAFT_LOG_REASON_BYTES 768
 

@@ -1,7 +1,7 @@
 /* The whole node in the simulated backend: opening, refusing what is not its own, a start over the
  * same directory, commands that survive, and what a closed or failed node says. */
 #include "meta/tests/meta_fixture.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 #include "meta/node/metadata_node_private.h"
 
 #include "base/text.h"

@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "net/proto/probe.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 
 #define NS_PER_MS      UINT64_C(1000000)
 #define TICK_MS        100u

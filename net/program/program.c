@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/config/flags.h"
 #include "net/proto/meta_rpc.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 
 #define DESCRIPTORS_MIN   256
 #define CLOCK_EARLIEST_MS 1577836800000u /* 2020: a clock before it was never set */

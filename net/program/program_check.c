@@ -6,7 +6,7 @@
  *   a node that has its own key   enrols again with a token; its id is derived from that key
  *   a node without its key        cannot prove who it is, and must be replaced */
 #include "net/program/program_join.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 
 #define OWNER_LINE "# This file belongs to node "
 

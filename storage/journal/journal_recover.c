@@ -20,7 +20,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 
 #define RECOVER_READ_BYTES     MIB(4)
 #define RECOVER_UNREADABLE_MAX 256u /* pages; a disk with more is not to be served from */

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "net/program/refusal.h"
+#include "net/program/start_refusal.h"
 
 #define SEGMENT_STORE_NEARLY_FULL_VOLUMES 2
 
