@@ -86,7 +86,7 @@ static void refuse_syntax(struct filter_build *build)
     const char *why = "this cannot stand here";
 
     if (build->kind == 0)
-        why = "something is missing at the end";
+        why = "the expression is incomplete: a value, an operator or a ) is missing at the end";
     else if (token.size_bytes == 4 && strncasecmp((const char *)token.base, "LIKE", 4) == 0)
         why = "there is no LIKE: use CONTAINS, STARTSWITH or ENDSWITH";
     else if (build->kind == TOKEN_PLUS || build->kind == TOKEN_MINUS)

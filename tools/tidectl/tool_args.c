@@ -28,7 +28,7 @@ static enum status value_set(
     switch (flag->kind) {
     case TOOL_FLAG_NUMBER:
         status = text_parse_u64(bytes_from_text(text), &value->number);
-        expected = "a number";
+        expected = text[0] == '-' ? "a number of 0 or more" : "a number";
         break;
     case TOOL_FLAG_SIZE:
         status = config_parse_size(text, &value->number);
@@ -52,8 +52,8 @@ static enum status value_set(
         break;
     }
     if (status != STATUS_OK) {
-        (void)text_format(
-            error, TOOL_ERROR_BYTES, "--%s: %s is not %s", flag->name, text, expected);
+        (void)text_format(error, TOOL_ERROR_BYTES, "--%s: %s is not %s", flag->name,
+            text[0] != 0 ? text : "\"\"", expected);
         return STATUS_INVALID;
     }
     value->is_set = true;

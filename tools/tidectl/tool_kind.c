@@ -2,6 +2,7 @@
 #include "tools/tidectl/tool_kind.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/text.h"
 
@@ -58,6 +59,17 @@ int tool_kind_list(struct tool *tool, const struct tool_args *args)
     return tool_print(tool, kind->columns, array, NULL);
 }
 
+/* The service advises creating a row that it does not find. That advice misleads after a delete. */
+static void drop_creation_advice(const struct meta_command *command, struct tool_answer *answer)
+{
+    char *advice = strstr(answer->text, "; create it with: ");
+
+    if (advice != NULL &&
+        (command->type == META_TOPIC_DELETE || command->type == META_GROUP_DELETE ||
+            command->type == META_USER_DELETE))
+        *advice = 0;
+}
+
 int tool_kind_change(struct tool_meta *meta, const struct tool_kind *kind,
     struct meta_command *command, const char *name, const char *done)
 {
@@ -70,6 +82,7 @@ int tool_kind_change(struct tool_meta *meta, const struct tool_kind *kind,
         return tool_print_dry_run(tool, what, done);
     command->row.table = kind->table;
     tool_meta_command(meta, command, tool_deadline_ns(tool), &answer);
+    drop_creation_advice(command, &answer);
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, what, answer.text);
     if (answer.row.table == kind->table)

@@ -79,8 +79,8 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
             tool_dir(tool));
     if (meta_client_parse(meta->context.meta, &options) != STATUS_OK)
         return tool_fail(TOOL_USAGE, "--meta",
-            "use HOST:PORT, or at most 8 of them separated by commas", "%s is not a valid address",
-            meta->context.meta);
+            "use HOST:PORT, or at most 8 of them separated by commas",
+            "\"%s\" is not a valid address", meta->context.meta);
     code = open_tls(meta);
     if (code != TOOL_DONE)
         return code;

@@ -233,7 +233,7 @@ static int kill_node(struct tool *tool, const struct tool_args *args)
         return code;
     if (dev_control_signal(signal_name) == 0)
         return tool_fail(TOOL_USAGE, "--signal", "use KILL, TERM, STOP or CONT",
-            "%s is not a supported signal", signal_name);
+            "\"%s\" is not a supported signal", signal_name);
     if (tool->is_dry_run) {
         (void)text_format(text, sizeof(text), "sent the signal %s", signal_name);
         return tool_print_dry_run(tool, name, text);

@@ -123,7 +123,7 @@ static int make_public(struct making *making, const char *folder)
     if (advertise[0] != 0 &&
         text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
         return tool_fail(
-            TOOL_USAGE, "--advertise", "use HOST:PORT", "%s is not a valid address", advertise);
+            TOOL_USAGE, "--advertise", "use HOST:PORT", "\"%s\" is not a valid address", advertise);
     if (host[0] != 0 &&
         (inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1)) {
         wanted.ip_addresses = &name;

@@ -248,8 +248,8 @@ static int apply_flags(struct up *up)
     if (advertise[0] != 0 &&
         text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
         return tool_fail(TOOL_USAGE, "--advertise",
-            "--advertise mq.example.com:8081, or [2001:db8::1]:8081", "%s is not a valid HOST:PORT",
-            advertise);
+            "for example, mq.example.com:8081 or [2001:db8::1]:8081",
+            "\"%s\" is not a valid HOST:PORT", advertise);
     if (advertise != cluster->advertise)
         (void)text_copy(cluster->advertise, sizeof(cluster->advertise), bytes_from_text(advertise));
     /* What opens the cluster holds for the start that asks for it. */

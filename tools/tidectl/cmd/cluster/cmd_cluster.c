@@ -236,7 +236,7 @@ static int time_show(struct tool *tool, const struct tool_args *args)
     bool is_accept = args->word_count > 0;
 
     if (is_accept && strcmp(args->words[0], "accept") != 0)
-        return tool_fail(TOOL_USAGE, "cluster time", "tidectl cluster time [accept]",
+        return tool_fail(TOOL_USAGE, "cluster time", "use `tidectl cluster time [accept]`",
             "unknown argument %s", args->words[0]);
     int code = tool_meta_begin(tool, &meta);
     if (code == TOOL_DONE)

@@ -279,7 +279,7 @@ int cmd_cluster_restore(struct tool *tool, const struct tool_args *args)
     bool is_abort = tool_args_has(args, "abort");
 
     if (args->word_count == 0 && !is_abort)
-        return tool_fail(TOOL_USAGE, "restore", "tidectl cluster restore DIR",
+        return tool_fail(TOOL_USAGE, "restore", "use `tidectl cluster restore DIR`",
             "the backup directory is missing");
     if (replicas < 1 || replicas > REPLICAS_MAX)
         return tool_fail(

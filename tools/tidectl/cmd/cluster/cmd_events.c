@@ -58,7 +58,7 @@ static int parse_since(struct tool *tool, const char *text, uint64_t *out)
     else
         return tool_fail(TOOL_USAGE, "--since",
             "use a relative time such as -15m, or a time such as 2026-12-18T04:42:00Z",
-            "%s is not a valid time", text);
+            "\"%s\" is not a valid time", text);
     return TOOL_DONE;
 }
 

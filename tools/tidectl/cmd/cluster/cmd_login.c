@@ -110,8 +110,8 @@ static int login_run(struct tool *tool, const struct tool_args *args)
 
     if (address_parse_list(bytes_from_text(args->words[0]), TOOL_META_PORT, client->addresses,
             META_CLIENT_ADDRESSES_MAX, &client->address_count) != STATUS_OK)
-        return tool_fail(
-            TOOL_USAGE, "login", "HOST[:PORT]", "%s is not a valid address", args->words[0]);
+        return tool_fail(TOOL_USAGE, "login", "use HOST[:PORT]", "\"%s\" is not a valid address",
+            args->words[0]);
     int code = tool_operator_check_name(name);
     if (code == TOOL_DONE)
         code = token_read(args, &client->token);

@@ -325,7 +325,7 @@ int cmd_storage_scrub(struct tool *tool, const struct tool_args *args)
     bool waits = !tool_args_has(args, "no-wait") && !tool->is_dry_run;
 
     if (is_all == (args->word_count == 1))
-        return tool_fail(TOOL_USAGE, "storage scrub", "tidectl storage scrub --all",
+        return tool_fail(TOOL_USAGE, "storage scrub", "for example, tidectl storage scrub --all",
             "name one node, or use --all");
     if (is_all && injects)
         return tool_fail(TOOL_USAGE, "storage scrub", "name one node",

@@ -214,8 +214,8 @@ int cmd_upgrade(struct tool *tool, const struct tool_args *args)
         return status(tool, args);
     if (strcmp(args->words[0], "finalize") == 0)
         return finalize(tool, args);
-    return tool_fail(TOOL_USAGE, "cluster upgrade", "tidectl cluster upgrade status|finalize",
-        "unknown argument %s", args->words[0]);
+    return tool_fail(TOOL_USAGE, "cluster upgrade", "use status or finalize", "unknown argument %s",
+        args->words[0]);
 }
 
 const struct tool_command tool_cmd_upgrade[] = {

@@ -220,7 +220,7 @@ static int flags_check(const struct upgrade *upgrade)
     for (unsigned i = 0; i < names->list_count; i++) {
         if (!kubernetes_name_is_good(bytes_from_text(names->list[i])))
             return tool_fail(
-                TOOL_USAGE, "--statefulset", NULL, "%s is not a valid name", names->list[i]);
+                TOOL_USAGE, "--statefulset", NULL, "\"%s\" is not a valid name", names->list[i]);
         for (unsigned k = 0; k < i; k++) {
             if (strcmp(names->list[k], names->list[i]) == 0)
                 return tool_fail(

@@ -47,8 +47,8 @@ static int check_addresses(struct making *making)
         other.port = TOOL_META_PORT;
         if (others[i][1] != NULL && text_parse_address(bytes_from_text(others[i][1]), other.host,
                                         sizeof(other.host), &other.port) != STATUS_OK)
-            return tool_fail(
-                TOOL_USAGE, others[i][0], "IP:PORT", "%s is not a valid address", others[i][1]);
+            return tool_fail(TOOL_USAGE, others[i][0], "use IP:PORT",
+                "\"%s\" is not a valid address", others[i][1]);
     }
     if (first->advertise == NULL ||
         address_parse(bytes_from_text(first->advertise), other.port, &making->address) !=

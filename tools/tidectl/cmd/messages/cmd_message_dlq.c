@@ -363,10 +363,14 @@ static int resend(struct dead_letters *dead, const struct tool_args *args)
     bool is_all = tool_args_has(args, "all");
     char detail[ASK_DETAIL_BYTES_MAX];
 
-    if (is_all == (args->word_count > 2) || tool_args_has(args, "limit"))
+    if (tool_args_has(args, "limit"))
         return tool_fail(TOOL_USAGE, "message dlq resend",
-            "tidectl message dlq resend billing --all --time -2h",
-            "give either message ids or --all, and do not use --limit");
+            "to resend fewer messages, give their ids, or use --all with --time",
+            "--limit applies only to `message dlq list`");
+    if (is_all == (args->word_count > 2))
+        return tool_fail(TOOL_USAGE, "message dlq resend",
+            "for example, tidectl message dlq resend billing --all --time -2h",
+            "give either message ids or --all");
     (void)text_format(detail, sizeof(detail), "time=%.64s ids=%s",
         tool_args_text(args, "time", "any"), is_all ? "all" : "");
     for (unsigned i = 2; i < args->word_count; i++)

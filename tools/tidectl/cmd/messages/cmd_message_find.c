@@ -347,7 +347,8 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
         .may_lack_shards = true };
 
     if (key == NULL && (topic == NULL || !tool_args_has(args, "time")))
-        return tool_fail(TOOL_USAGE, "message query", "tidectl message query orders --time -15m",
+        return tool_fail(TOOL_USAGE, "message query",
+            "for example, tidectl message query orders --time -15m",
             "give --key, or a topic and --time");
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
         key != NULL ? key : topic);

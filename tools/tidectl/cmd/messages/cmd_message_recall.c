@@ -23,7 +23,7 @@ int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *ou
         return TOOL_DONE;
     if (message_from_parse(text, wall_ms, &at) != STATUS_OK || at.kind != MESSAGE_FROM_TIME)
         return tool_fail(TOOL_USAGE, "--deliver-at",
-            "for example, --deliver-at 2027-01-31T09:00:00Z", "%s is not a time", text);
+            "for example, --deliver-at 2027-01-31T09:00:00Z", "\"%s\" is not a time", text);
     if (message_from_is_before_1970(text))
         return tool_fail(TOOL_USAGE, "--deliver-at",
             "for example, --deliver-at 2027-01-31T09:00:00Z", "%s is before 1970 in UTC", text);

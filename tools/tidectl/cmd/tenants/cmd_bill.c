@@ -45,8 +45,8 @@ static int choose(
 
     if (text != NULL && !is_last && !time_parse(tool, text, &time_ms))
         return tool_fail(TOOL_USAGE, "--hour",
-            "use a time such as 2026-12-18T04:00:00Z or -2h, or the word last", "%s is not a time",
-            text);
+            "use a time such as 2026-12-18T04:00:00Z or -2h, or the word last",
+            "\"%s\" is not a time", text);
     int code = cmd_bill_open(tool, args, out);
     if (code != TOOL_DONE)
         return code;

@@ -411,7 +411,7 @@ static int since_parse(const char *text, uint64_t *out_seconds, uint64_t *out_ti
     if (message_from_parse(text, 0, &from) != STATUS_OK || from.kind != MESSAGE_FROM_TIME)
         return tool_fail(TOOL_USAGE, "--since",
             "use a duration such as 5m, or a time such as 2026-12-18T04:42:00Z",
-            "%s is not a duration or a time", text);
+            "\"%s\" is not a duration or a time", text);
     *out_time_ms = from.value;
     return TOOL_DONE;
 }
