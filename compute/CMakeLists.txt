@@ -11,7 +11,7 @@ tide_library(tide_compute
     USES tide_body_codec tide_bill_link tide_witness_link tide_revoked tide_json tide_grpc tide_proto tide_net)
 
 # Tests of this folder stand on a metadata service and shards of their own (fake_*.c).
-tide_test(compute_tests
+tide_test(compute_tests COST 1
     SOURCES tests/*.c admin/tests/*.c broker/tests/*.c broker/*/tests/*.c gateway/tests/*.c gateway/grpc/tests/*.c gateway/grpc/admin/tests/*.c
         gateway/remoting/tests/*.c monitoring/tests/*.c quota/tests/*.c quota/core/tests/*.c router/tests/*.c view/tests/*.c
         shard/core/ops/retry.c shard/core/sent_ids.c shard/log/log_sets.c ../net/rpc/probe_service.c ../net/rpc/rpc_peers.c ../net/tests/net_fixture.c ../base/tests/env_fixture.c

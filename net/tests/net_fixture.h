@@ -4,6 +4,7 @@
 #pragma once
 
 #include "base/tests/env_fixture.h"
+#include "base/tests/sweep.h"
 #include "net/conn.h"
 #include "net/listener.h"
 #include "net/tls_context.h"
@@ -23,7 +24,7 @@
     Test(net_sim, name)                                                                            \
     {                                                                                              \
         static struct fixture the_fixture;                                                         \
-        for (uint64_t seed = 1; seed <= NET_SEEDS; seed++) {                                       \
+        for (uint64_t seed = 1; seed <= sweep_count(NET_SEEDS); seed++) {                          \
             net_fixture_open_sim(&the_fixture, seed);                                              \
             name(&the_fixture);                                                                    \
             fixture_close_sim(&the_fixture);                                                       \

@@ -671,7 +671,7 @@ static bool cut_during_a_start(uint64_t seed, uint32_t nth)
 /* A start writes over a commit that was acknowledged. */
 Test(journal_recover, a_power_cut_during_a_start_loses_nothing)
 {
-    for (uint64_t seed = 1; seed <= 40; seed++) {
+    for (uint64_t seed = 1; seed <= sweep_count(40); seed++) {
         uint32_t nth = 1;
 
         while (cut_during_a_start(seed, nth))

@@ -5,6 +5,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "base/tests/sweep.h"
 #include "storage/segments/segment_store_private.h"
 #include "storage/tests/segment_store_fixture.h"
 
@@ -163,7 +164,7 @@ static bool cut_while_still(uint64_t seed, uint32_t nth)
 
 Test(segment_store_move, a_power_cut_while_a_still_node_empties_volumes_loses_nothing)
 {
-    for (uint64_t seed = 1; seed <= 8; seed++) {
+    for (uint64_t seed = 1; seed <= sweep_count(8); seed++) {
         uint32_t nth = 1;
 
         while (cut_while_still(seed, nth))

@@ -5,6 +5,7 @@
 
 #include "base/list.h"
 #include "base/prng.h"
+#include "base/tests/sweep.h"
 #include "storage/segments/segment_store_private.h"
 #include "storage/tests/segment_store_fixture.h"
 
@@ -197,7 +198,7 @@ static void any_step(struct reserve_space *own, struct prng *prng)
 
 Test(segment_store_reserve, anything_in_any_order)
 {
-    for (uint64_t seed = 0; seed < 16; seed++) {
+    for (uint64_t seed = 0; seed < sweep_count(16); seed++) {
         struct reserve_space own;
         struct prng prng;
 
