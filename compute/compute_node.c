@@ -26,10 +26,10 @@
 #include "compute/shard/log/log_sets.h"
 #include "compute/broker/consume/renewal.h"
 #include "compute/broker/clients/classic_groups.h"
+#include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/router/forward_service.h"
 #include "compute/router/router.h"
 #include "compute/shard/log/storage_link.h"
-#include "compute/gateway/remoting/remoting_relay.h"
 #include "compute/monitoring/sleep_gauges.h"
 #include "compute/sleeping.h"
 #include "net/program/start_refusal.h"
@@ -626,7 +626,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     traffic_serve(node->traffic, server);
     committed_serve(&node->committed, server);
     reach_serve(node->reach, server);
-    remoting_relay_serve(&node->broker, server);
+    remoting_forward_serve(&node->broker, server);
     compute_screen(node);
 }
 

@@ -76,7 +76,7 @@ struct broker {
     struct transaction_audience *audiences;
 
     /* private to the classic gateway; NULL: it is not open */
-    struct remoting_relay *relay;
+    struct remoting_forward *forward;
 
     /* private to broker.c */
     uint32_t task_count;

@@ -3,8 +3,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"
+#include "compute/gateway/remoting/core/remoting_forward_codec.h"
 #include "compute/gateway/remoting/core/remoting_message.h"
-#include "compute/gateway/remoting/core/remoting_relay_codec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
@@ -85,21 +85,21 @@ static void check_request(const struct remoting_frame *request, struct arena *ar
     while (remoting_batch_next(&batch, &element) == STATUS_OK);
 }
 
-/* Reads the same bytes as what other compute nodes and consumers send to the relay. */
-static void check_relay(struct bytes bytes)
+/* Reads the same bytes as what other compute nodes and consumers send to the gateway. */
+static void check_forward(struct bytes bytes)
 {
     struct reader in = { bytes };
-    struct remoting_relay_head head;
+    struct remoting_forward_head head;
     struct remoting_producer producer;
     struct remoting_out frame;
     struct bytes table;
 
-    if (remoting_relay_head_decode(&in, &head) == STATUS_OK &&
-        remoting_relay_frame_decode(in.rest, &frame) == STATUS_OK)
+    if (remoting_forward_head_decode(&in, &head) == STATUS_OK &&
+        remoting_forward_frame_decode(in.rest, &frame) == STATUS_OK)
         ASSERT(frame.field_count <= REMOTING_OUT_FIELDS_MAX);
-    for (in.rest = bytes; remoting_relay_producer_decode(&in, &producer) == STATUS_OK;)
-        ASSERT(producer.client_id.size_bytes <= REMOTING_RELAY_NAME_BYTES);
-    if (remoting_relay_offset_table(bytes, &table))
+    for (in.rest = bytes; remoting_forward_producer_decode(&in, &producer) == STATUS_OK;)
+        ASSERT(producer.client_id.size_bytes <= REMOTING_FORWARD_NAME_BYTES);
+    if (remoting_forward_offset_table(bytes, &table))
         ASSERT(table.base[0] == '{' && table.base[table.size_bytes - 1] == '}');
 }
 
@@ -110,7 +110,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     struct arena arena;
     struct mem mem;
 
-    check_relay(bytes_make(data, size_bytes));
+    check_forward(bytes_make(data, size_bytes));
     if (remoting_frame_prefix(bytes_make(data, size_bytes), &prefix) != STATUS_OK ||
         prefix.frame_bytes > size_bytes)
         return 0;

@@ -1,7 +1,7 @@
 /* The life cycle of the classic gateway (remoting.h), and of its parts. */
 #include "base/list.h"
 #include "compute/gateway/remoting/remoting_client.h"
-#include "compute/gateway/remoting/remoting_relay.h"
+#include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_transaction.h"
 
 struct remoting *remoting_create(struct broker *broker)
@@ -12,7 +12,7 @@ struct remoting *remoting_create(struct broker *broker)
     remoting->env = broker->env;
     remoting->clients = remoting_clients_create(remoting);
     remoting->checks = remoting_checks_create(remoting);
-    remoting->relay = remoting_relay_create(remoting);
+    remoting->forward = remoting_forward_create(remoting);
     return remoting;
 }
 
@@ -85,7 +85,7 @@ static void on_finished(struct env_timer *timer)
     ASSERT(remoting->output_bytes == 0);
     remoting_clients_destroy(remoting->clients);
     remoting_checks_destroy(remoting->checks);
-    remoting_relay_destroy(remoting->relay);
+    remoting_forward_destroy(remoting->forward);
     mem_free(remoting->env->mem, remoting);
     done(context);
 }
@@ -103,7 +103,7 @@ void remoting_close(struct remoting *remoting, void (*done)(void *context), void
     remoting->done_context = context;
     remoting_clients_stop(remoting->clients);
     remoting_checks_stop(remoting->checks);
-    remoting_relay_stop(remoting->relay);
+    remoting_forward_stop(remoting->forward);
     remoting_drop_all(remoting);
     remoting_step_close(remoting);
 }

@@ -19,7 +19,7 @@ struct remoting {
     /* The state of the gateway's parts. Each is created and ended in remoting.c. */
     struct remoting_clients *clients;
     struct remoting_checks *checks;
-    struct remoting_relay *relay;
+    struct remoting_forward *forward;
 
     /* private */
     uint32_t op_count, task_count;
@@ -62,7 +62,7 @@ struct remoting_peer {
     bool is_binary;
     uint32_t serial;                /* of the last message that it sent */
     struct remoting_client *client; /* what its heartbeats say; NULL: it has sent none */
-    uint64_t requester;             /* see remoting_relay_note_requester(); 0: none */
+    uint64_t requester;             /* see remoting_forward_note_requester(); 0: none */
     struct remoting_peer *prev, *next;
 
     /* private to remoting_op.c */

@@ -5,8 +5,8 @@
 #include "base/text.h"
 #include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_recall.h"
-#include "compute/gateway/remoting/remoting_relay.h"
 #include "compute/gateway/remoting/remoting_route.h"
 #include "compute/gateway/remoting/remoting_transaction.h"
 
@@ -255,7 +255,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (send->messages[0].message_type == META_TOPIC_TRANSACTION)
         remoting_checks_note_sender(op->origin, send->messages[0].classic.producer_group);
     if (op->origin->client == NULL)
-        remoting_relay_note_requester(op->origin, &send->messages[0]);
+        remoting_forward_note_requester(op->origin, &send->messages[0]);
     send->number = topic->number;
     send->produce.queue =
         queue >= 0 ? (uint32_t)queue : send->messages[0].classic.serial % topic->queue_count;

@@ -6,7 +6,7 @@
 #include "compute/admin/group_admin.h"
 #include "compute/broker/clients/classic_roster.h"
 #include "compute/gateway/remoting/admin/remoting_admin.h"
-#include "compute/gateway/remoting/remoting_relay.h"
+#include "compute/gateway/remoting/remoting_forward.h"
 
 #define VERSION_OF_GRPC 413 /* RocketMQ 5.0.0, which Apache also shows for every gRPC client */
 
@@ -279,7 +279,7 @@ void remoting_connections_of_producers(struct remoting_op *op)
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
             "the field producerGroup must be a name of 1 to %d characters", NAME_BYTES_MAX);
     else if (remoting_admin_may_see_all(op))
-        remoting_relay_producers(op, name, answer_producer_group);
+        remoting_forward_producers(op, name, answer_producer_group);
 }
 
 static int compare_by_group(const void *left, const void *right)
@@ -335,5 +335,5 @@ static void answer_all_producers(
 void remoting_connections_all_producers(struct remoting_op *op)
 {
     if (remoting_admin_may_see_all(op))
-        remoting_relay_producers(op, BYTES_NONE, answer_all_producers);
+        remoting_forward_producers(op, BYTES_NONE, answer_all_producers);
 }
