@@ -15,6 +15,7 @@
 #define CELL_BYTES      257
 #define BODY_CELL_BYTES 61
 #define DEAD_PREFIX     "%DLQ%"
+#define RETRY_PREFIX    "%RETRY%"
 #define ENCODING_GZIP   2
 
 const struct tool_kind tool_search_kind = { "message", META_TABLE_TOPIC, true, NULL, NULL };
@@ -182,12 +183,18 @@ int tool_search_topic(const struct tool_meta *meta, const char *name, struct top
     if (name == NULL)
         return TOOL_DONE;
     bool is_dead = strncmp(name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
-    name += is_dead ? strlen(DEAD_PREFIX) : 0;
+    bool is_retry = strncmp(name, RETRY_PREFIX, strlen(RETRY_PREFIX)) == 0;
+    bool is_group = is_dead || is_retry;
+    if (is_group)
+        name += strlen(is_dead ? DEAD_PREFIX : RETRY_PREFIX);
     const struct meta_row *row = tool_view_find(
-        &meta->view, is_dead ? META_TABLE_GROUP : META_TABLE_TOPIC, meta->instance.id, name);
+        &meta->view, is_group ? META_TABLE_GROUP : META_TABLE_TOPIC, meta->instance.id, name);
     if (row == NULL)
-        return tool_meta_unknown(is_dead ? "group" : "topic", name);
-    *out = is_dead ? topic_dead(row->group.id) : row->topic.id;
+        return tool_meta_unknown(is_group ? "group" : "topic", name);
+    if (is_group)
+        *out = is_dead ? topic_dead(row->group.id) : topic_retry(row->group.id);
+    else
+        *out = row->topic.id;
     return TOOL_DONE;
 }
 
@@ -241,7 +248,7 @@ bool tool_search_is_deleted(const struct tool_meta *meta, struct topic_id topic)
     const struct meta_row *row = NULL;
 
     topic = search_topic_of(topic);
-    if (topic.value == 0 || topic_is_dead(topic))
+    if (topic.value == 0 || topic_owner_group(topic).value != 0)
         return false;
     do
         row = tool_view_next(&meta->view, META_TABLE_TOPIC, row);
@@ -266,6 +273,8 @@ void tool_search_put_place(
 
     if (topic_is_dead(topic))
         name_of(meta, META_TABLE_GROUP, topic.value & ~TOPIC_DEAD_BIT, DEAD_PREFIX, name);
+    else if (topic_is_retry(topic))
+        name_of(meta, META_TABLE_GROUP, topic_owner_group(topic).value, RETRY_PREFIX, name);
     else
         name_of(meta, META_TABLE_TOPIC, topic.value, "", name);
     json_put_text(object, "topic", topic.value == 0 ? NULL : name);

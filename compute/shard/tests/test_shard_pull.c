@@ -108,3 +108,76 @@ Test(shard_pull, it_goes_to_the_next_owner_from_where_it_began)
     cr_assert(is_told && pull.head.status == STATUS_NOT_OWNER && pull.next_offset == 0);
     scene_close(&scene);
 }
+
+#define PARKED_COUNT 5000u
+
+static unsigned told_count;
+
+static void on_counted(struct shard_op *op)
+{
+    cr_assert_eq(op->status, ((struct shard_pull *)op)->queue == 0 ? STATUS_OK : STATUS_NOT_FOUND);
+    told_count++;
+}
+
+Test(shard_pull, a_message_wakes_the_pulls_of_its_queue_into_its_own_block)
+{
+    static struct shard_pull pulls[PARKED_COUNT];
+
+    begin(1);
+    for (uint32_t i = 0; i < PARKED_COUNT; i++) {
+        pulls[i] = (struct shard_pull){ .topic = { 7 },
+            .queue = i % 100,
+            .offset = i % 100 == 0,
+            .message_max = 1,
+            .is_waiting = true,
+            .mode = SHARD_PULL_BROADCAST,
+            .head.done = on_counted };
+        shard_pull_submit(scene.shard, &pulls[i]);
+    }
+    run_ms(&scene, 50);
+    cr_assert_eq(told_count, 0);
+    uint64_t position = scene.shard->core.next_position;
+    send_many(&scene, 1);
+    run_ms(&scene, 50);
+    cr_assert_eq(told_count, PARKED_COUNT / 100);
+    cr_assert_eq(scene.shard->core.next_position, position + 1);
+    for (uint32_t i = 0; i < PARKED_COUNT; i++)
+        shard_pull_cancel(&pulls[i]);
+    run_ms(&scene, 50);
+    cr_assert_eq(told_count, PARKED_COUNT);
+    scene_close(&scene);
+}
+
+Test(shard_pull, the_commit_of_a_parked_pull_becomes_durable_and_its_use_ends_by_itself)
+{
+    static const uint32_t format = FORMAT_CLASSIC;
+    struct shard_offset_set commit = {
+        .group = { 3 }, .topic = { 7 }, .offset = 2, .is_commit = true, .head.done = on_told
+    };
+
+    begin(3);
+    scene.shard->core.format = &format;
+    pull = (struct shard_pull){ .topic = { 7 },
+        .offset = 3,
+        .message_max = 1,
+        .is_waiting = true,
+        .mode = SHARD_PULL_SHARED,
+        .group = { 3 },
+        .has_commit = true,
+        .commit_offset = 2,
+        .head.done = on_told };
+    shard_pull_submit(scene.shard, &pull);
+    cr_assert_gt(scene.shard->core.pending_bytes, 0);
+    run_ms(&scene, 50);
+    cr_assert(!is_told && scene.shard->core.pending_bytes == 0);
+    shard_offset_set_submit(scene.shard, &commit);
+    cr_assert_eq(scene.shard->core.pending_bytes, 0);
+    run_ms(&scene, 50);
+    cr_assert(is_told && commit.head.status == STATUS_OK);
+    shard_pull_cancel(&pull);
+    run_ms(&scene, 29000);
+    cr_assert_not_null(scene.shard->core.uses);
+    run_ms(&scene, 2000);
+    cr_assert_null(scene.shard->core.uses);
+    scene_close(&scene);
+}

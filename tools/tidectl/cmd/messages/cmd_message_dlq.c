@@ -105,6 +105,8 @@ static bool is_deleted(struct dead_letters *dead, struct topic_id topic)
     enum meta_table table = topic_is_dead(topic) ? META_TABLE_GROUP : META_TABLE_TOPIC;
     const struct meta_row *row = NULL;
 
+    if (topic_is_retry(topic))
+        return false; /* the retries live as long as the group does */
     while (topic.value != dead->living.value && (row = tool_view_next(view, table, row)) != NULL) {
         struct topic_id id = topic_is_dead(topic) ? topic_dead(row->group.id) : row->topic.id;
 

@@ -1,0 +1,305 @@
+/* Goal: commits, resets and receives agree on a group's one position in a queue, also over a change
+ * of owner. Method: a core with its log in memory. Builds with planted bugs also check that the
+ * scenario of each bug gives another result with it. */
+#include "compute/shard/core/classic/core_park.h"
+#include "compute/shard/core/classic/tests/classic_harness.h"
+
+static void reset_to_earliest(struct classic *test)
+{
+    const struct group_topic topic = { TOPIC, 1, 0 };
+    const struct group_reset reset = { .group = GROUP,
+        .to = GROUP_TO_EARLIEST,
+        .shard_count = 1,
+        .topics = bytes_make(&topic, sizeof(topic)) };
+    uint8_t request[128];
+    struct writer out = writer_make(request, sizeof(request));
+    struct bytes answer;
+
+    group_reset_encode(&out, &reset);
+    cr_assert_eq(
+        harness_ask(&test->harness, ASK_GROUP_RESET, writer_slice(&out), &answer), STATUS_OK);
+}
+
+static struct shard_query query(struct classic *test, enum shard_offset_kind kind, uint64_t time_ms)
+{
+    struct shard_query op = {
+        .topic = TOPIC, .kind = (uint8_t)kind, .group = GROUP, .time_ms = time_ms
+    };
+
+    cr_assert_eq(core_read_query(&test->harness.core, &op), STATUS_OK);
+    return op;
+}
+
+Test(core_use, a_commit_is_clamped_and_an_unchanged_one_writes_nothing)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+
+    classic_fill(&test, "abcd");
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    cr_expect(classic_commit(&test, TOPIC, 99));
+    cr_expect_eq(classic_position(&test, TOPIC), 4);
+    cr_expect_eq(core->ack_count, 3);
+    uint64_t raw_bytes = core->state.raw_bytes;
+    cr_expect_not(classic_commit(&test, TOPIC, 4));
+    cr_expect_eq(core->state.raw_bytes, raw_bytes);
+    classic_end(&test);
+}
+
+Test(core_use, a_pull_begins_the_group_and_counts_as_in_flight)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct shard_pull op = classic_pull_op(TOPIC, 1);
+
+    classic_fill(&test, "abcd");
+    op.begins_group = true;
+    op.bytes_max = 1;
+    cr_assert_eq(classic_pull_by(&test, &op), STATUS_OK);
+    cr_expect_str_eq(test.bodies, "b");
+    cr_expect(op.min_offset == 0 && op.max_offset == 4);
+    op.offset = 2;
+    cr_assert_eq(classic_pull_by(&test, &op), STATUS_OK);
+    const struct group_queue row =
+        core_group_guess(core, shard_state_consumption(&core->state, GROUP, TOPIC, 0));
+    cr_expect(row.committed == 1 && row.inflight == 2 && row.ready == 1);
+    classic_end(&test);
+}
+
+Test(core_use, only_a_lookup_finds_an_expired_message_and_it_is_free)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct shard_pull op = classic_pull_op(TOPIC, 0);
+
+    shard_core_rules(core, (struct record_rules){ 4096, 5 });
+    classic_fill(&test, "a");
+    core->retention_ms = 1000;
+    classic_wait(&test, 2000);
+    op.mode = SHARD_PULL_BROADCAST;
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_NOT_FOUND);
+    op.mode = SHARD_PULL_LOOKUP;
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_OK);
+    cr_expect_eq(core->state.meter.delivered, 0);
+    cr_expect_null(core->uses);
+    classic_end(&test);
+}
+
+Test(core_use, queries_tell_where_to_start)
+{
+    struct classic test;
+
+    (void)classic_begin(&test);
+    cr_expect_eq(query(&test, SHARD_OFFSET_START, 0).start, SHARD_START_YOUNG);
+    cr_expect_eq(query(&test, SHARD_OFFSET_FIRST_TIME, 0).offset, 0);
+    classic_fill(&test, "ab");
+    classic_wait(&test, 100);
+    classic_fill(&test, "c");
+    cr_expect_eq(query(&test, SHARD_OFFSET_START, 0).start, SHARD_START_YOUNG);
+    cr_expect_eq(query(&test, SHARD_OFFSET_FIRST_TIME, 0).offset, HARNESS_START_MS);
+    cr_expect_eq(query(&test, SHARD_OFFSET_TIME_UPPER, 1).offset, 0);
+    cr_expect_eq(query(&test, SHARD_OFFSET_TIME_UPPER, HARNESS_START_MS + 99).offset, 1);
+    cr_expect_eq(query(&test, SHARD_OFFSET_TIME_UPPER, UINT64_MAX).offset, 2);
+    classic_wait(&test, SHARD_YOUNG_MS);
+    cr_expect_eq(query(&test, SHARD_OFFSET_START, 0).start, SHARD_START_OLDEST);
+    cr_expect(classic_commit(&test, TOPIC, 2));
+    const struct shard_query start = query(&test, SHARD_OFFSET_START, 0);
+    cr_expect(start.start == SHARD_START_GROUP && start.offset == 2);
+    classic_end(&test);
+}
+
+/* ---- resets ---------------------------------------------------------------------------------- */
+
+static uint64_t position_after_a_stale_commit(const char *bug)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+
+    classic_fill(&test, "abcd");
+    cr_expect(classic_commit(&test, TOPIC, 3));
+    reset_to_earliest(&test);
+    classic_fail_over(&test);
+    core->bug = bug;
+    (void)classic_commit(&test, TOPIC, 4);
+    uint64_t position = classic_position(&test, TOPIC);
+    classic_end(&test);
+    return position;
+}
+
+Test(core_use, a_reset_wins_over_a_commit)
+{
+    cr_expect_eq(position_after_a_stale_commit(NULL), 0);
+    if (BUG_COMPILED)
+        cr_expect_eq(position_after_a_stale_commit("commit_overrides_reset"), 4);
+}
+
+Test(core_use, a_reset_turns_pulls_back_until_one_follows_it)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct shard_pull op = classic_pull_op(TOPIC, 4);
+    struct pull_work parked;
+
+    classic_fill(&test, "abcd");
+    core_read_pull_init(&parked, &op, &test.harness.mem);
+    cr_assert_eq(core_read_pull(core, &parked), STATUS_NOT_FOUND);
+    core_park_add(core, &parked);
+    reset_to_earliest(&test);
+    cr_assert_eq(core->due_pulls, &parked);
+    core_park_remove(core, &parked);
+    cr_expect_eq(core_read_pull(core, &parked), STATUS_INVALID);
+    cr_expect_eq(parked.at, 0);
+    core_read_pull_deinit(&parked);
+
+    op.offset = 0;
+    op.has_commit = true;
+    op.commit_offset = 4; /* from before the reset */
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_OK);
+    cr_expect_eq(classic_position(&test, TOPIC), 0);
+    classic_fail_over(&test);
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 2), "cd");
+    cr_expect(classic_commit(&test, TOPIC, 2));
+    classic_end(&test);
+}
+
+Test(core_use, a_delivery_ends_a_pending_reset_and_an_older_format_has_none)
+{
+    for (uint32_t format = FORMAT_CLASSIC - 1; format <= FORMAT_CLASSIC; format++) {
+        struct classic test;
+
+        (void)classic_begin(&test);
+        test.format = format;
+        classic_fill(&test, "ab");
+        reset_to_earliest(&test);
+        if (format == FORMAT_CLASSIC)
+            cr_expect_str_eq(classic_receive(&test), "ab");
+        test.format = FORMAT_CLASSIC;
+        classic_fail_over(&test);
+        cr_expect(classic_commit(&test, TOPIC, 1));
+        classic_end(&test);
+    }
+}
+
+/* ---- parked pulls ---------------------------------------------------------------------------- */
+
+static uint64_t position_after_a_wake_up(const char *bug)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct shard_pull op = classic_pull_op(TOPIC, 2);
+    struct pull_work parked;
+
+    core->bug = bug;
+    classic_fill(&test, "ab");
+    op.has_commit = true;
+    op.commit_offset = 1;
+    core_read_pull_init(&parked, &op, &test.harness.mem);
+    cr_assert_eq(core_read_pull(core, &parked), STATUS_NOT_FOUND);
+    cr_expect_eq(classic_position(&test, TOPIC), 1);
+    core_park_add(core, &parked);
+    cr_expect(classic_commit(&test, TOPIC, 2));
+    (void)harness_send(&test.harness, TOPIC.value, 1, "x", NULL);
+    cr_expect_null(core->due_pulls, "a message of another queue woke it");
+    classic_wait(&test, 3 * CORE_USE_MS);
+    cr_expect_not_null(core_use_find(core, GROUP, TOPIC, 0));
+    classic_fill(&test, "c");
+    uint64_t block = shard_core_position(core);
+    cr_assert_eq(core->due_pulls, &parked);
+    core_park_remove(core, &parked);
+    cr_expect_eq(core_read_pull(core, &parked), STATUS_OK);
+    cr_expect_eq(op.head.wait.position, block);
+    core_read_pull_deinit(&parked);
+    uint64_t position = classic_position(&test, TOPIC);
+    classic_end(&test);
+    return position;
+}
+
+Test(core_use, a_parked_pull_commits_only_once)
+{
+    cr_expect_eq(position_after_a_wake_up(NULL), 2);
+    if (BUG_COMPILED)
+        cr_expect_eq(position_after_a_wake_up("pull_commits_again"), 1);
+}
+
+/* ---- receives -------------------------------------------------------------------------------- */
+
+static size_t received_during_a_use(const char *bug)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+
+    core->bug = bug;
+    classic_fill(&test, "abc");
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    size_t count = strlen(classic_receive(&test));
+    classic_end(&test);
+    return count;
+}
+
+Test(core_use, receives_pass_over_a_queue_in_use)
+{
+    cr_expect_eq(received_during_a_use(NULL), 0);
+    if (BUG_COMPILED)
+        cr_expect_eq(received_during_a_use("receive_ignores_classic_use"), 2);
+}
+
+Test(core_use, a_parked_poll_wakes_when_the_use_ends)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct shard_interest poll;
+
+    classic_fill(&test, "a");
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 0), "a");
+    (void)harness_send(&test.harness, TOPIC.value, 1, "x", NULL);
+    cr_expect_str_eq(classic_receive(&test), "x");
+    cr_expect_eq(classic_position(&test, TOPIC), UINT64_MAX, "the receive chose a start");
+    classic_park(&test, &poll);
+    classic_fill(&test, "b");
+    cr_expect_eq(shard_core_wake_at_ms(core), test.harness.now_ms + CORE_USE_MS);
+    classic_wait(&test, CORE_USE_MS - 1);
+    cr_expect_null(core_interest_take(core));
+    classic_wait(&test, 1);
+    cr_expect_eq(core_interest_take(core), &poll);
+    cr_expect_str_eq(classic_receive(&test), "ab");
+    classic_end(&test);
+}
+
+Test(core_use, a_new_owner_knows_the_uses_that_have_not_ended)
+{
+    struct classic test;
+
+    (void)classic_begin(&test);
+    classic_fill(&test, "ab");
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    classic_wait(&test, CORE_USE_MS - 1);
+    classic_fail_over(&test);
+    classic_wait(&test, CORE_USE_MS - 1);
+    cr_expect_str_eq(classic_receive(&test), "");
+    classic_wait(&test, 1);
+    classic_fail_over(&test);
+    cr_expect_str_eq(classic_receive(&test), "b");
+    classic_end(&test);
+}
+
+Test(core_use, a_lock_keeps_receives_away)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct record lock = { .type = RECORD_LOCK,
+        .claim = { .group = GROUP, .topic = TOPIC, .client = bytes_from_text("client") } };
+    struct record release = { .type = RECORD_LOCK, .claim = { .group = GROUP, .topic = TOPIC } };
+    struct shard_interest poll;
+
+    classic_fill(&test, "a");
+    (void)shard_core_write(core, &lock);
+    cr_expect_str_eq(classic_receive(&test), "");
+    classic_park(&test, &poll);
+    classic_wait(&test, CORE_USE_MS);
+    cr_expect_null(core_interest_take(core));
+    (void)shard_core_write(core, &release);
+    classic_wait(&test, CORE_USE_MS);
+    cr_expect_eq(core_interest_take(core), &poll);
+    cr_expect_str_eq(classic_receive(&test), "a");
+    classic_end(&test);
+}
