@@ -270,6 +270,45 @@ Test(forwarder, parked_polls_of_one_instance_leave_half, .init = open_fixture)
     park_more_than(49152 / 2);
 }
 
+static void on_pull_refused(struct shard_op *op)
+{
+    *(uint32_t *)op->context += op->status == STATUS_OVERLOAD;
+}
+
+/* Parked pulls count like parked polls. One that finds no space is refused, and sends go on. */
+Test(forwarder, parked_pulls_leave_space, .init = open_fixture)
+{
+    const uint32_t count = 49152 / 2 + 10;
+    struct shard_pull *pulls = (struct shard_pull *)calloc(count, sizeof(*pulls));
+    struct forward_call *calls = (struct forward_call *)calloc(count, sizeof(*calls));
+    uint32_t refused = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        pulls[i] = (struct shard_pull){
+            .head = { .kind = SHARD_OP_PULL, .done = on_pull_refused, .context = &refused },
+            .topic = { 999 },
+            .message_max = 1,
+            .is_waiting = true,
+            .mode = SHARD_PULL_BROADCAST
+        };
+        forward_submit(r.node->forwarder, &calls[i], r.second.node->self.uuid,
+            (struct shard_id){ SHARD_ONE }, &pulls[i].head, 0);
+        if (i % 1000 == 0)
+            compute_fixture_run_ms(&r, 5);
+    }
+    compute_fixture_run_ms(&r, 100);
+    cr_expect_eq(refused, 10);
+    cr_expect_eq(fake_reads.waiting_count, count - 10);
+    (void)send_one(&r, "one", "x");
+    for (uint32_t i = 0; i < count; i++)
+        forward_cancel(&calls[i]);
+    compute_fixture_run_ms(&r, 100);
+    cr_expect_eq(fake_reads.waiting_count, 0);
+    compute_fixture_close(&r);
+    free(calls);
+    free(pulls);
+}
+
 /* While it changes hands a request is held, at either node; a receipt outlives the change. */
 Test(forwarder, held_while_it_changes_hands, .init = open_fixture)
 {
