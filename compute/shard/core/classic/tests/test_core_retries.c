@@ -142,7 +142,7 @@ Test(core_retries, unacknowledged_copies_go_back_to_classic_consumers)
     cr_expect_str_eq(classic_receive(&test), "abc");
     cr_expect_eq(
         harness_ack(&test.harness, GROUP.value, TOPIC.value, queue_resent(GROUP), 1, 1), STATUS_OK);
-    cr_expect_str_eq(classic_pull(&test, TOPIC, 0), "");
+    cr_expect(classic_commit(&test, TOPIC, 0));
     cr_expect_str_eq(classic_pull(&test, RETRIES, 3), "", "they are still in flight");
     classic_wait(&test, 60000);
     cr_expect_str_eq(classic_pull(&test, RETRIES, 3), "", "the topic is not in classic use");
