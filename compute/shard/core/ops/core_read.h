@@ -38,7 +38,7 @@ void core_read_pull_init(struct pull_work *work, struct shard_pull *op, struct m
 void core_read_pull_deinit(struct pull_work *work);
 /* OK: something is taken. NOT_FOUND: nothing up to work->at, which is behind op->offset if what is
  * there is filtered. INVALID: outside, or a reset is pending; work->at is where to go on. CORRUPT,
- * UNAVAILABLE. With OK, wait.load_position is a block that the next pull will need, if it knows one. */
+ * UNAVAILABLE. With OK, wait.load_position is a block that the next pull will need, or none. */
 MUST_USE enum status core_read_pull(struct shard_core *core, struct pull_work *work);
 /* Fills op->messages; blocks are closed by now. */
 MUST_USE enum status core_read_pull_answer(struct pull_work *work);

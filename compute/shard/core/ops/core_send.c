@@ -70,7 +70,7 @@ static struct record_message batch_message(const struct shard_send *op, uint32_t
 }
 
 /* The usual bound of a record's size is far too high for thousands of small messages. This is their
- * true size, plus the most by which the bound of one of them is higher: each append asks for that. */
+ * true size, plus the largest excess of one bound, because each append asks for its bound. */
 static uint64_t batch_measure(
     const struct shard_core *core, const struct shard_send *op, size_t largest_bytes)
 {
@@ -112,7 +112,7 @@ static enum status batch_check(
     return *size_bytes <= bytes_max ? STATUS_OK : STATUS_TOO_LARGE;
 }
 
-/* A batch is stored whole or not at all, so one message proves it. The last is remembered longest. */
+/* A batch is stored whole or not at all, so its last message proves that it is there. */
 static bool batch_is_repeated(const struct shard_core *core, struct shard_send *op)
 {
     uint32_t last = op->message_count - 1;
