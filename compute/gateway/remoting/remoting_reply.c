@@ -2,7 +2,7 @@
  * the instance's quota for sends at this node, and is then pushed to the requester as call 326. */
 #include "base/text.h"
 #include "compute/broker/produce/throttled.h"
-#include "compute/gateway/remoting/remoting_relay.h"
+#include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_send.h"
 #include "compute/quota/admission.h"
 
@@ -45,7 +45,7 @@ static void on_pushed(void *context, enum status status, const struct remoting_o
             REMOTING_TEXT(response->remark));
     } else {
         (void)remoting_op_refuse(op, REMOTING_SYSTEM_ERROR, "the requester \"%.*s\" %s",
-            REMOTING_TEXT(reply->requester), remoting_relay_explain(status));
+            REMOTING_TEXT(reply->requester), remoting_forward_explain(status));
     }
 }
 
@@ -99,7 +99,7 @@ static void push(struct reply *reply)
     remoting_out_put(&out, "storeHost", bytes_from_text(store_host));
     out.body = op->frame.body;
     request_hold(&op->base);
-    remoting_relay_call(op, reply->requester, &out, on_pushed, reply);
+    remoting_forward_call(op, reply->requester, &out, on_pushed, reply);
 }
 
 static void on_admitted(struct shard_op *head)

@@ -1,6 +1,6 @@
 /* Goal: a reply or a tool's request reaches its client exactly once, at whichever node, and never a
  * client of another instance. Method: frames over connections to two nodes. */
-#include "compute/gateway/remoting/core/remoting_relay_codec.h"
+#include "compute/gateway/remoting/core/remoting_forward_codec.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 #include "net/proto/ask.h"
 #include "net/proto/member.h"
@@ -30,7 +30,7 @@ static void end(void)
     classic_end();
 }
 
-TestSuite(remoting_relay, .init = begin, .fini = end);
+TestSuite(remoting_forward, .init = begin, .fini = end);
 
 static const struct classic_request hello = { .code = 34,
     .access_key = "AK",
@@ -68,7 +68,7 @@ static void expect_reply_at(struct classic_link *link)
     cr_expect_not(classic_has_frame(&near) || classic_has_frame(&far));
 }
 
-Test(remoting_relay, a_reply_reaches_its_requester_once)
+Test(remoting_forward, a_reply_reaches_its_requester_once)
 {
     cr_expect_eq(classic_call(reply), 1);
     CLASSIC_EXPECT_HAS("\"asker\" is not connected");
@@ -80,7 +80,7 @@ Test(remoting_relay, a_reply_reaches_its_requester_once)
     cr_expect_eq(classic.r.node->metrics.sent_units, 3);
 }
 
-Test(remoting_relay, a_request_message_stands_in_for_a_heartbeat)
+Test(remoting_forward, a_request_message_stands_in_for_a_heartbeat)
 {
     call_ok(&near, (struct classic_request){ .code = 310,
                        .access_key = "AK",
@@ -95,7 +95,7 @@ Test(remoting_relay, a_request_message_stands_in_for_a_heartbeat)
     expect_reply_at(&far);
 }
 
-Test(remoting_relay, another_instance_has_other_clients)
+Test(remoting_forward, another_instance_has_other_clients)
 {
     struct classic_request other = hello;
 
@@ -108,7 +108,7 @@ Test(remoting_relay, another_instance_has_other_clients)
     cr_expect_not(classic_has_frame(&near) || classic_has_frame(&far));
 }
 
-Test(remoting_relay, a_tool_gets_the_response_as_it_is)
+Test(remoting_forward, a_tool_gets_the_response_as_it_is)
 {
     const struct classic_request info = {
         .code = 307, .access_key = "AK", .fields = { "clientId", "asker", "consumerGroup", "g" }
@@ -126,7 +126,7 @@ Test(remoting_relay, a_tool_gets_the_response_as_it_is)
     compute_fixture_run_ms(&classic.r, 100);
 }
 
-Test(remoting_relay, a_producer_at_two_nodes_is_listed_once)
+Test(remoting_forward, a_producer_at_two_nodes_is_listed_once)
 {
     const struct classic_request list = {
         .code = 204, .access_key = "BOSS", .fields = { "producerGroup", "p" }
@@ -158,7 +158,7 @@ static enum status on_ask(UNUSED struct shard_id shard, struct shard_ask *op)
     return STATUS_OK;
 }
 
-Test(remoting_relay, the_offsets_of_a_group_come_from_its_members)
+Test(remoting_forward, the_offsets_of_a_group_come_from_its_members)
 {
     const struct classic_request status = {
         .code = 223, .access_key = "AK", .fields = { "group", "g", "topic", "orders" }
@@ -174,7 +174,7 @@ Test(remoting_relay, the_offsets_of_a_group_come_from_its_members)
     CLASSIC_EXPECT_HAS("{\"consumerTable\":{\"asker\":{{\"topic\":\"a\\\"}\"}:5}},");
 }
 
-Test(remoting_relay_codec, malformed_input_is_refused)
+Test(remoting_forward_codec, malformed_input_is_refused)
 {
     struct remoting_out frame, again;
     uint8_t bytes[64];
@@ -183,14 +183,15 @@ Test(remoting_relay_codec, malformed_input_is_refused)
 
     remoting_out_init(&frame, 326);
     remoting_out_put(&frame, "key", BYTES_LITERAL("value"));
-    remoting_relay_frame_encode(&out, &frame);
-    cr_assert_eq(remoting_relay_frame_decode(writer_slice(&out), &again), STATUS_OK);
+    remoting_forward_frame_encode(&out, &frame);
+    cr_assert_eq(remoting_forward_frame_decode(writer_slice(&out), &again), STATUS_OK);
     cr_expect(again.code == 326 && bytes_equal_text(again.fields[0].value, "value"));
     for (size_t size_bytes = 0; size_bytes < out.used_bytes; size_bytes++)
         cr_expect_eq(
-            remoting_relay_frame_decode(bytes_make(bytes, size_bytes), &again), STATUS_INVALID);
+            remoting_forward_frame_decode(bytes_make(bytes, size_bytes), &again), STATUS_INVALID);
     bytes[7] = '"';
-    cr_expect_eq(remoting_relay_frame_decode(writer_slice(&out), &again), STATUS_INVALID);
-    cr_expect_not(remoting_relay_offset_table(BYTES_LITERAL("{\"messageQueueTable\":{{}"), &table));
-    cr_expect_not(remoting_relay_offset_table(BYTES_NONE, &table));
+    cr_expect_eq(remoting_forward_frame_decode(writer_slice(&out), &again), STATUS_INVALID);
+    cr_expect_not(
+        remoting_forward_offset_table(BYTES_LITERAL("{\"messageQueueTable\":{{}"), &table));
+    cr_expect_not(remoting_forward_offset_table(BYTES_NONE, &table));
 }

@@ -1,37 +1,38 @@
-/* See remoting_relay_codec.h. */
-#include "compute/gateway/remoting/core/remoting_relay_codec.h"
+/* See remoting_forward_codec.h. */
+#include "compute/gateway/remoting/core/remoting_forward_codec.h"
 
 #include <ctype.h>
 
 #define BLOB_HEAD_BYTES 5u
 #define KEY_BYTES_MAX   64u
 
-size_t remoting_relay_head_bytes(const struct remoting_relay_head *head)
+size_t remoting_forward_head_bytes(const struct remoting_forward_head *head)
 {
     return 9 + BLOB_HEAD_BYTES + head->name.size_bytes;
 }
 
-void remoting_relay_head_encode(struct writer *out, const struct remoting_relay_head *head)
+void remoting_forward_head_encode(struct writer *out, const struct remoting_forward_head *head)
 {
     writer_u8(out, (uint8_t)head->kind);
     writer_u64_le(out, head->instance.value);
     writer_blob(out, head->name);
 }
 
-enum status remoting_relay_head_decode(struct reader *in, struct remoting_relay_head *out)
+enum status remoting_forward_head_decode(struct reader *in, struct remoting_forward_head *out)
 {
     uint8_t kind;
 
     TRY(reader_u8(in, &kind));
     TRY(reader_u64_le(in, &out->instance.value));
-    TRY(reader_blob(in, REMOTING_RELAY_NAME_BYTES, &out->name));
-    if (kind < REMOTING_RELAY_FIND || kind > REMOTING_RELAY_PRODUCERS || out->instance.value == 0)
+    TRY(reader_blob(in, REMOTING_FORWARD_NAME_BYTES, &out->name));
+    if (kind < REMOTING_FORWARD_FIND || kind > REMOTING_FORWARD_PRODUCERS ||
+        out->instance.value == 0)
         return STATUS_INVALID;
-    out->kind = (enum remoting_relay_kind)kind;
+    out->kind = (enum remoting_forward_kind)kind;
     return STATUS_OK;
 }
 
-size_t remoting_relay_frame_bytes(const struct remoting_out *frame)
+size_t remoting_forward_frame_bytes(const struct remoting_out *frame)
 {
     size_t size_bytes = 5 + BLOB_HEAD_BYTES + frame->remark.size_bytes + frame->body.size_bytes;
 
@@ -41,7 +42,7 @@ size_t remoting_relay_frame_bytes(const struct remoting_out *frame)
     return size_bytes;
 }
 
-void remoting_relay_frame_encode(struct writer *out, const struct remoting_out *frame)
+void remoting_forward_frame_encode(struct writer *out, const struct remoting_out *frame)
 {
     writer_u32_le(out, (uint32_t)frame->code);
     writer_blob(out, frame->remark);
@@ -64,7 +65,7 @@ static enum status field_decode(struct reader *in, struct remoting_field *out)
     return reader_blob(in, REMOTING_HEADER_BYTES_MAX, &out->value);
 }
 
-enum status remoting_relay_frame_decode(struct bytes bytes, struct remoting_out *out)
+enum status remoting_forward_frame_decode(struct bytes bytes, struct remoting_out *out)
 {
     struct reader in = { bytes };
     uint32_t code;
@@ -82,13 +83,13 @@ enum status remoting_relay_frame_decode(struct bytes bytes, struct remoting_out 
     return STATUS_OK;
 }
 
-size_t remoting_relay_producer_bytes(const struct remoting_producer *producer)
+size_t remoting_forward_producer_bytes(const struct remoting_producer *producer)
 {
     return 13 + 3 * BLOB_HEAD_BYTES + producer->client_id.size_bytes + producer->group.size_bytes +
            producer->address.size_bytes;
 }
 
-void remoting_relay_producer_encode(struct writer *out, const struct remoting_producer *producer)
+void remoting_forward_producer_encode(struct writer *out, const struct remoting_producer *producer)
 {
     writer_blob(out, producer->client_id);
     writer_blob(out, producer->group);
@@ -98,13 +99,13 @@ void remoting_relay_producer_encode(struct writer *out, const struct remoting_pr
     writer_u64_le(out, producer->idle_ms);
 }
 
-enum status remoting_relay_producer_decode(struct reader *in, struct remoting_producer *out)
+enum status remoting_forward_producer_decode(struct reader *in, struct remoting_producer *out)
 {
     uint32_t version;
 
-    TRY(reader_blob(in, REMOTING_RELAY_NAME_BYTES, &out->client_id));
-    TRY(reader_blob(in, REMOTING_RELAY_NAME_BYTES, &out->group));
-    TRY(reader_blob(in, REMOTING_RELAY_NAME_BYTES, &out->address));
+    TRY(reader_blob(in, REMOTING_FORWARD_NAME_BYTES, &out->client_id));
+    TRY(reader_blob(in, REMOTING_FORWARD_NAME_BYTES, &out->group));
+    TRY(reader_blob(in, REMOTING_FORWARD_NAME_BYTES, &out->address));
     TRY(reader_u8(in, &out->language));
     TRY(reader_u32_le(in, &version));
     out->version = (int32_t)version;
@@ -132,7 +133,7 @@ static size_t object_bytes(struct bytes text)
     return 0;
 }
 
-bool remoting_relay_offset_table(struct bytes body, struct bytes *out)
+bool remoting_forward_offset_table(struct bytes body, struct bytes *out)
 {
     const struct bytes key = bytes_from_text("\"messageQueueTable\":{");
 

@@ -1,9 +1,9 @@
-/* See remoting_relay.h. A trip is one request to a client:
+/* See remoting_forward.h. A trip is one request to a client:
  *
  *   STARTING -> SEARCHING (a survey of the other nodes) -> CALLING (here, or at another node)
  *
  * Trips and surveys are tasks of the gateway, and their deadlines end them. */
-#include "compute/gateway/remoting/remoting_relay.h"
+#include "compute/gateway/remoting/remoting_forward.h"
 
 #include <stdlib.h>
 
@@ -22,7 +22,7 @@
 #define LIST_BYTES_MAX  (4u << 20)   /* of a list of producers */
 #define REPLY_CODE      326
 
-struct remoting_relay {
+struct remoting_forward {
     struct remoting *remoting; /* borrowed */
     size_t held_bytes;
     size_t share_bytes[COMPUTE_TENANT_SLOTS];
@@ -55,12 +55,12 @@ static const struct sm_state trip_states[] = {
 };
 
 struct trip {
-    struct remoting_relay *relay;
+    struct remoting_forward *forward;
     struct sm sm;
-    struct remoting_relay_head head; /* its name points into `bytes` */
-    struct remoting_out request;     /* so does this */
+    struct remoting_forward_head head; /* its name points into `bytes` */
+    struct remoting_out request;       /* so does this */
     uint64_t until_ns;
-    remoting_relay_done done; /* NULL: it has run */
+    remoting_forward_done done; /* NULL: it has run */
     void *context;
     size_t held_bytes; /* 0: the trip was refused */
     bool is_local;     /* another node has sent it here */
@@ -77,7 +77,7 @@ struct trip {
 
 struct listing {
     struct remoting_op *op;
-    remoting_relay_listed next;
+    remoting_forward_listed next;
     struct survey survey;
     uint8_t *bytes; /* owned: the producers of all nodes, encoded */
     size_t size_bytes;
@@ -91,7 +91,8 @@ static uint64_t requester_hash(struct bytes client_id)
     return checksum_xxh3(client_id) | 1u;
 }
 
-void remoting_relay_note_requester(struct remoting_peer *peer, const struct record_message *message)
+void remoting_forward_note_requester(
+    struct remoting_peer *peer, const struct record_message *message)
 {
     for (uint32_t i = 0; i < message->property_count; i++) {
         if (bytes_equal(message->properties[i].key, BYTES_LITERAL("REPLY_TO_CLIENT")))
@@ -100,7 +101,7 @@ void remoting_relay_note_requester(struct remoting_peer *peer, const struct reco
 }
 
 static enum remoting_presence find_here(
-    struct remoting *remoting, const struct remoting_relay_head *head, struct remoting_peer **out)
+    struct remoting *remoting, const struct remoting_forward_head *head, struct remoting_peer **out)
 {
     uint64_t hash = requester_hash(head->name);
 
@@ -133,14 +134,14 @@ static size_t producers_of(const struct remoting_peer *peer, struct bytes group,
             return size_bytes;
         if (group.size_bytes > 0 && !bytes_equal(group, producer.group))
             continue;
-        size_bytes += remoting_relay_producer_bytes(&producer);
+        size_bytes += remoting_forward_producer_bytes(&producer);
         if (out != NULL)
-            remoting_relay_producer_encode(out, &producer);
+            remoting_forward_producer_encode(out, &producer);
     }
 }
 
 static size_t producers_put(
-    struct remoting *remoting, const struct remoting_relay_head *head, struct writer *out)
+    struct remoting *remoting, const struct remoting_forward_head *head, struct writer *out)
 {
     size_t size_bytes = 0;
 
@@ -154,7 +155,7 @@ static size_t producers_put(
 
 /* The caller frees the writer's memory, also after a failure. */
 static enum status producers_here(
-    struct remoting *remoting, const struct remoting_relay_head *head, struct writer *out)
+    struct remoting *remoting, const struct remoting_forward_head *head, struct writer *out)
 {
     size_t size_bytes = producers_put(remoting, head, NULL);
     bool fits = size_bytes <= LIST_BYTES_MAX;
@@ -202,7 +203,7 @@ static void survey_ask(const struct view_node *node, void *context)
     struct survey_call *call = (struct survey_call *)mem_alloc(broker->env->mem, sizeof(*call));
     call->survey = survey;
     call->node = node->uuid;
-    call->rpc = (struct rpc_call){ .method = REMOTING_RELAY,
+    call->rpc = (struct rpc_call){ .method = REMOTING_FORWARD,
         .payload = survey->question,
         .deadline_ns = survey->until_ns,
         .done = survey_on_answer };
@@ -217,12 +218,12 @@ static void survey_on_begun(struct env_req *req)
 
 /* Precondition: `hear` is set. It never runs inside this call. */
 static void survey_start(struct remoting *remoting, struct survey *survey,
-    const struct remoting_relay_head *head, uint64_t until_ns)
+    const struct remoting_forward_head *head, uint64_t until_ns)
 {
-    uint8_t question[REMOTING_RELAY_NAME_BYTES + 16];
+    uint8_t question[REMOTING_FORWARD_NAME_BYTES + 16];
     struct writer out = writer_make(question, sizeof(question));
 
-    remoting_relay_head_encode(&out, head);
+    remoting_forward_head_encode(&out, head);
     ASSERT(!out.failed);
     survey->remoting = remoting;
     survey->question = writer_slice(&out);
@@ -236,22 +237,22 @@ static void survey_start(struct remoting *remoting, struct survey *survey,
 
 /* ---- a trip ---------------------------------------------------------------------------------- */
 
-static size_t *share_of(struct remoting_relay *relay, struct instance_id instance)
+static size_t *share_of(struct remoting_forward *forward, struct instance_id instance)
 {
-    return &relay->share_bytes[instance.value % COMPUTE_TENANT_SLOTS];
+    return &forward->share_bytes[instance.value % COMPUTE_TENANT_SLOTS];
 }
 
 /* A survey can outlast the call to the client, because the first good answer starts that. */
 static void trip_settle(struct trip *trip)
 {
-    struct remoting_relay *relay = trip->relay;
+    struct remoting_forward *forward = trip->forward;
 
     if (trip->done != NULL || trip->is_surveying)
         return;
-    relay->held_bytes -= trip->held_bytes;
-    *share_of(relay, trip->head.instance) -= trip->held_bytes;
-    mem_free(relay->remoting->env->mem, trip);
-    remoting_task_end(relay->remoting);
+    forward->held_bytes -= trip->held_bytes;
+    *share_of(forward, trip->head.instance) -= trip->held_bytes;
+    mem_free(forward->remoting->env->mem, trip);
+    remoting_task_end(forward->remoting);
 }
 
 static void trip_end(struct trip *trip, enum status status, const struct remoting_out *response)
@@ -295,18 +296,18 @@ static void trip_on_node(struct rpc_call *rpc)
     enum status status = rpc->status;
 
     if (status == STATUS_OK)
-        status = remoting_relay_frame_decode(rpc->answer, &response);
+        status = remoting_forward_frame_decode(rpc->answer, &response);
     trip_end(trip, status, &response);
 }
 
 static void trip_call_node(struct trip *trip, struct uuid node)
 {
     sm_move(&trip->sm, CALLING);
-    trip->at_node = (struct rpc_call){ .method = REMOTING_RELAY,
+    trip->at_node = (struct rpc_call){ .method = REMOTING_FORWARD,
         .payload = bytes_make(trip->bytes, trip->size_bytes),
         .deadline_ns = trip->until_ns,
         .done = trip_on_node };
-    forward_call_node(trip->relay->remoting->broker->forwarder, node, &trip->at_node);
+    forward_call_node(trip->forward->remoting->broker->forwarder, node, &trip->at_node);
 }
 
 /* A request message is weak evidence, because an application can pass on one that it has received.
@@ -315,7 +316,7 @@ static void trip_last_resort(struct trip *trip)
 {
     bool is_reply = trip->request.code == REPLY_CODE;
     struct remoting_peer *peer;
-    enum remoting_presence presence = find_here(trip->relay->remoting, &trip->head, &peer);
+    enum remoting_presence presence = find_here(trip->forward->remoting, &trip->head, &peer);
 
     if (presence == REMOTING_BY_HEARTBEAT || (presence == REMOTING_BY_REQUEST && is_reply))
         trip_call_peer(trip, peer);
@@ -350,17 +351,17 @@ static void trip_hear(struct survey *survey, struct uuid node, const struct rpc_
 static void trip_on_start(struct env_req *req)
 {
     struct trip *trip = CONTAINER_OF(req, struct trip, req);
-    struct remoting *remoting = trip->relay->remoting;
+    struct remoting *remoting = trip->forward->remoting;
     struct reader in = { bytes_make(trip->bytes, trip->size_bytes) };
-    struct remoting_relay_head head;
+    struct remoting_forward_head head;
 
     if (trip->held_bytes == 0) {
         trip_end(trip, STATUS_OVERLOAD, NULL);
         return;
     }
     /* Our own request fails here if its client id is longer than any client's. */
-    if (remoting_relay_head_decode(&in, &head) != STATUS_OK ||
-        remoting_relay_frame_decode(in.rest, &trip->request) != STATUS_OK) {
+    if (remoting_forward_head_decode(&in, &head) != STATUS_OK ||
+        remoting_forward_frame_decode(in.rest, &trip->request) != STATUS_OK) {
         trip_end(trip, STATUS_NOT_FOUND, NULL);
         return;
     }
@@ -370,56 +371,57 @@ static void trip_on_start(struct env_req *req)
         return;
     }
     sm_move(&trip->sm, SEARCHING);
-    head.kind = REMOTING_RELAY_FIND;
+    head.kind = REMOTING_FORWARD_FIND;
     trip->is_surveying = true;
     trip->survey.hear = trip_hear;
     survey_start(remoting, &trip->survey, &head, trip->until_ns);
 }
 
 /* The trip starts in the next turn. The caller writes its payload, if `held_bytes` is not 0. */
-static struct trip *trip_begin(
-    struct remoting_relay *relay, struct instance_id instance, size_t size_bytes, uint64_t until_ns)
+static struct trip *trip_begin(struct remoting_forward *forward, struct instance_id instance,
+    size_t size_bytes, uint64_t until_ns)
 {
-    struct env *env = relay->remoting->env;
+    struct env *env = forward->remoting->env;
     size_t held_bytes = size_bytes + TRIP_BYTES;
 
-    if (relay->held_bytes + held_bytes > HELD_BYTES_MAX ||
-        *share_of(relay, instance) + held_bytes > SHARE_BYTES_MAX)
+    if (forward->held_bytes + held_bytes > HELD_BYTES_MAX ||
+        *share_of(forward, instance) + held_bytes > SHARE_BYTES_MAX)
         size_bytes = held_bytes = 0;
     struct trip *trip = (struct trip *)mem_alloc(env->mem, sizeof(*trip) + size_bytes);
-    trip->relay = relay;
+    trip->forward = forward;
     trip->head.instance = instance;
     trip->until_ns = u64_min(until_ns, env_now_ns(env) + CALL_MS_MAX * MS);
     trip->held_bytes = held_bytes;
     trip->size_bytes = size_bytes;
-    relay->held_bytes += held_bytes;
-    *share_of(relay, instance) += held_bytes;
+    forward->held_bytes += held_bytes;
+    *share_of(forward, instance) += held_bytes;
     sm_init(&trip->sm, trip_states, ARRAY_COUNT(trip_states), STARTING);
-    remoting_task_begin(relay->remoting);
+    remoting_task_begin(forward->remoting);
     env_defer(env, &trip->req, trip_on_start);
     return trip;
 }
 
-void remoting_relay_call(struct remoting_op *op, struct bytes client_id,
-    const struct remoting_out *request, remoting_relay_done done, void *context)
+void remoting_forward_call(struct remoting_op *op, struct bytes client_id,
+    const struct remoting_out *request, remoting_forward_done done, void *context)
 {
-    const struct remoting_relay_head head = { REMOTING_RELAY_CALL, op->base.grant.instance,
+    const struct remoting_forward_head head = { REMOTING_FORWARD_CALL, op->base.grant.instance,
         client_id };
-    struct trip *trip = trip_begin(op->remoting->relay, head.instance,
-        remoting_relay_head_bytes(&head) + remoting_relay_frame_bytes(request), op->base.until_ns);
+    struct trip *trip = trip_begin(op->remoting->forward, head.instance,
+        remoting_forward_head_bytes(&head) + remoting_forward_frame_bytes(request),
+        op->base.until_ns);
     struct writer out = writer_make(trip->bytes, trip->size_bytes);
 
     trip->done = done;
     trip->context = context;
     if (trip->held_bytes == 0)
         return;
-    remoting_relay_head_encode(&out, &head);
-    remoting_relay_frame_encode(&out, request);
+    remoting_forward_head_encode(&out, &head);
+    remoting_forward_frame_encode(&out, request);
     ASSERT(!out.failed);
     trip->size_bytes = out.used_bytes;
 }
 
-const char *remoting_relay_explain(enum status status)
+const char *remoting_forward_explain(enum status status)
 {
     if (status == STATUS_NOT_FOUND)
         return "is not connected";
@@ -471,11 +473,11 @@ static void listing_answer(const struct listing *listing)
     struct remoting_producer producer;
     uint32_t count = 0, kept_count = 0;
 
-    for (struct reader at = in; remoting_relay_producer_decode(&at, &producer) == STATUS_OK;)
+    for (struct reader at = in; remoting_forward_producer_decode(&at, &producer) == STATUS_OK;)
         count++;
     struct remoting_producer *list =
         (struct remoting_producer *)mem_alloc(mem, (count + 1) * sizeof(*list));
-    for (uint32_t i = 0; remoting_relay_producer_decode(&in, &producer) == STATUS_OK; i++)
+    for (uint32_t i = 0; remoting_forward_producer_decode(&in, &producer) == STATUS_OK; i++)
         list[i] = producer;
     qsort(list, count, sizeof(*list), producer_compare);
     for (uint32_t i = 0; i < count; i++) {
@@ -516,15 +518,15 @@ static void listing_hear(
     mem_free(mem, listing);
 }
 
-void remoting_relay_producers(
-    struct remoting_op *op, struct bytes group, remoting_relay_listed next)
+void remoting_forward_producers(
+    struct remoting_op *op, struct bytes group, remoting_forward_listed next)
 {
-    const struct remoting_relay_head head = { REMOTING_RELAY_PRODUCERS, op->base.grant.instance,
+    const struct remoting_forward_head head = { REMOTING_FORWARD_PRODUCERS, op->base.grant.instance,
         group };
     struct mem *mem = op->remoting->env->mem;
     struct writer here;
 
-    if (group.size_bytes > REMOTING_RELAY_NAME_BYTES) {
+    if (group.size_bytes > REMOTING_FORWARD_NAME_BYTES) {
         next(op, NULL, 0);
         return;
     }
@@ -551,22 +553,22 @@ struct served {
 static void served_on_done(void *context, enum status status, const struct remoting_out *response)
 {
     struct served *served = (struct served *)context;
-    size_t size_bytes = response == NULL ? 1 : remoting_relay_frame_bytes(response);
+    size_t size_bytes = response == NULL ? 1 : remoting_forward_frame_bytes(response);
     struct writer out = writer_make(mem_realloc(served->mem, NULL, size_bytes), size_bytes);
 
     if (response != NULL)
-        remoting_relay_frame_encode(&out, response);
+        remoting_forward_frame_encode(&out, response);
     rpc_request_answer(served->request, status, writer_slice(&out));
     mem_free(served->mem, out.base);
     mem_free(served->mem, served);
 }
 
 static void serve_call(
-    struct remoting_relay *relay, struct rpc_request *request, struct instance_id instance)
+    struct remoting_forward *forward, struct rpc_request *request, struct instance_id instance)
 {
-    struct mem *mem = relay->remoting->env->mem;
+    struct mem *mem = forward->remoting->env->mem;
     struct served *served = (struct served *)mem_alloc(mem, sizeof(*served));
-    struct trip *trip = trip_begin(relay, instance, request->payload.size_bytes,
+    struct trip *trip = trip_begin(forward, instance, request->payload.size_bytes,
         request->deadline_ns == 0 ? UINT64_MAX : request->deadline_ns);
 
     *served = (struct served){ request, mem };
@@ -578,55 +580,55 @@ static void serve_call(
 
 static void on_request(struct rpc_request *request, void *context)
 {
-    struct remoting_relay *relay = ((struct broker *)context)->relay;
+    struct remoting_forward *forward = ((struct broker *)context)->forward;
     struct reader in = { request->payload };
-    struct remoting_relay_head head;
+    struct remoting_forward_head head;
     struct remoting_peer *peer;
     struct writer out;
 
-    if (remoting_relay_head_decode(&in, &head) != STATUS_OK) {
+    if (remoting_forward_head_decode(&in, &head) != STATUS_OK) {
         rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
-    } else if (relay == NULL) { /* this node has no clients */
+    } else if (forward == NULL) { /* this node has no clients */
         rpc_request_answer(
-            request, head.kind == REMOTING_RELAY_CALL ? STATUS_NOT_FOUND : STATUS_OK, BYTES_NONE);
-    } else if (head.kind == REMOTING_RELAY_FIND) {
-        uint8_t presence = (uint8_t)find_here(relay->remoting, &head, &peer);
+            request, head.kind == REMOTING_FORWARD_CALL ? STATUS_NOT_FOUND : STATUS_OK, BYTES_NONE);
+    } else if (head.kind == REMOTING_FORWARD_FIND) {
+        uint8_t presence = (uint8_t)find_here(forward->remoting, &head, &peer);
 
         rpc_request_answer(request, STATUS_OK, bytes_make(&presence, 1));
-    } else if (head.kind == REMOTING_RELAY_PRODUCERS) {
-        enum status status = producers_here(relay->remoting, &head, &out);
+    } else if (head.kind == REMOTING_FORWARD_PRODUCERS) {
+        enum status status = producers_here(forward->remoting, &head, &out);
 
         rpc_request_answer(request, status, writer_slice(&out));
-        mem_free(relay->remoting->env->mem, out.base);
+        mem_free(forward->remoting->env->mem, out.base);
     } else {
-        serve_call(relay, request, head.instance);
+        serve_call(forward, request, head.instance);
     }
 }
 
-void remoting_relay_serve(struct broker *broker, struct rpc_server *server)
+void remoting_forward_serve(struct broker *broker, struct rpc_server *server)
 {
-    rpc_server_handle(server, REMOTING_RELAY, 1u << TLS_ROLE_COMPUTE, on_request, broker);
+    rpc_server_handle(server, REMOTING_FORWARD, 1u << TLS_ROLE_COMPUTE, on_request, broker);
 }
 
 /* ---- life ------------------------------------------------------------------------------------ */
 
-struct remoting_relay *remoting_relay_create(struct remoting *remoting)
+struct remoting_forward *remoting_forward_create(struct remoting *remoting)
 {
-    struct remoting_relay *relay =
-        (struct remoting_relay *)mem_alloc(remoting->env->mem, sizeof(*relay));
+    struct remoting_forward *forward =
+        (struct remoting_forward *)mem_alloc(remoting->env->mem, sizeof(*forward));
 
-    relay->remoting = remoting;
-    remoting->broker->relay = relay;
-    return relay;
+    forward->remoting = remoting;
+    remoting->broker->forward = forward;
+    return forward;
 }
 
-void remoting_relay_stop(struct remoting_relay *relay)
+void remoting_forward_stop(struct remoting_forward *forward)
 {
-    relay->remoting->broker->relay = NULL;
+    forward->remoting->broker->forward = NULL;
 }
 
-void remoting_relay_destroy(struct remoting_relay *relay)
+void remoting_forward_destroy(struct remoting_forward *forward)
 {
-    ASSERT(relay->held_bytes == 0);
-    mem_free(relay->remoting->env->mem, relay);
+    ASSERT(forward->held_bytes == 0);
+    mem_free(forward->remoting->env->mem, forward);
 }

@@ -15,16 +15,20 @@
 #include "compute/gateway/remoting/core/remoting_frame.h"
 #include "net/proto/ids.h"
 
-#define REMOTING_RELAY            0x0350
-#define REMOTING_RELAY_NAME_BYTES 1024u
+#define REMOTING_FORWARD            0x0350
+#define REMOTING_FORWARD_NAME_BYTES 1024u
 
-enum remoting_relay_kind { REMOTING_RELAY_FIND = 1, REMOTING_RELAY_CALL, REMOTING_RELAY_PRODUCERS };
+enum remoting_forward_kind {
+    REMOTING_FORWARD_FIND = 1,
+    REMOTING_FORWARD_CALL,
+    REMOTING_FORWARD_PRODUCERS
+};
 
 /* How a node knows a client. A higher number is better evidence. */
 enum remoting_presence { REMOTING_ABSENT, REMOTING_BY_REQUEST, REMOTING_BY_HEARTBEAT };
 
-struct remoting_relay_head {
-    enum remoting_relay_kind kind;
+struct remoting_forward_head {
+    enum remoting_forward_kind kind;
     struct instance_id instance;
     struct bytes name;
 };
@@ -39,19 +43,20 @@ struct remoting_producer {
 };
 
 /* The functions named _bytes return upper bounds. Decoded slices point into the input. */
-size_t remoting_relay_head_bytes(const struct remoting_relay_head *head);
-void remoting_relay_head_encode(struct writer *out, const struct remoting_relay_head *head);
-MUST_USE enum status remoting_relay_head_decode(struct reader *in, struct remoting_relay_head *out);
+size_t remoting_forward_head_bytes(const struct remoting_forward_head *head);
+void remoting_forward_head_encode(struct writer *out, const struct remoting_forward_head *head);
+MUST_USE enum status remoting_forward_head_decode(
+    struct reader *in, struct remoting_forward_head *out);
 
-size_t remoting_relay_frame_bytes(const struct remoting_out *frame);
-void remoting_relay_frame_encode(struct writer *out, const struct remoting_out *frame);
-MUST_USE enum status remoting_relay_frame_decode(struct bytes bytes, struct remoting_out *out);
+size_t remoting_forward_frame_bytes(const struct remoting_out *frame);
+void remoting_forward_frame_encode(struct writer *out, const struct remoting_out *frame);
+MUST_USE enum status remoting_forward_frame_decode(struct bytes bytes, struct remoting_out *out);
 
-size_t remoting_relay_producer_bytes(const struct remoting_producer *producer);
-void remoting_relay_producer_encode(struct writer *out, const struct remoting_producer *producer);
-MUST_USE enum status remoting_relay_producer_decode(
+size_t remoting_forward_producer_bytes(const struct remoting_producer *producer);
+void remoting_forward_producer_encode(struct writer *out, const struct remoting_producer *producer);
+MUST_USE enum status remoting_forward_producer_decode(
     struct reader *in, struct remoting_producer *out);
 
 /* Finds the table of offsets in a consumer's response to call 221. Its keys are objects, so no
  * JSON parser reads it. Returns false if there is no such table, or if its braces do not match. */
-MUST_USE bool remoting_relay_offset_table(struct bytes body, struct bytes *out);
+MUST_USE bool remoting_forward_offset_table(struct bytes body, struct bytes *out);

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "compute/broker/clients/classic_roster.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
-#include "compute/gateway/remoting/remoting_relay.h"
+#include "compute/gateway/remoting/remoting_forward.h"
 
 #define STATUS_CODE       221
 #define RUNNING_INFO_CODE 307
@@ -41,7 +41,7 @@ static void refuse_unreached(struct remoting_op *op, struct bytes client, enum s
     else if (status == STATUS_TIMEOUT)
         code = REMOTING_CONSUME_TIMEOUT;
     (void)remoting_op_refuse(op, code, "the consumer \"%.*s\" %s", REMOTING_TEXT(client),
-        remoting_relay_explain(status));
+        remoting_forward_explain(status));
 }
 
 static void on_response(void *context, enum status status, const struct remoting_out *response)
@@ -64,13 +64,13 @@ static void start_request(struct remoting_op *op, int32_t code, struct remoting_
     remoting_out_put(out, "clientId", remoting_op_field(op, "clientId"));
 }
 
-static void relay(struct remoting_op *op, const struct remoting_out *out)
+static void forward(struct remoting_op *op, const struct remoting_out *out)
 {
     request_hold(&op->base);
-    remoting_relay_call(op, remoting_op_field(op, "clientId"), out, on_response, op);
+    remoting_forward_call(op, remoting_op_field(op, "clientId"), out, on_response, op);
 }
 
-void remoting_relay_running_info(struct remoting_op *op)
+void remoting_forward_running_info(struct remoting_op *op)
 {
     struct remoting_out out;
 
@@ -79,7 +79,7 @@ void remoting_relay_running_info(struct remoting_op *op)
     start_request(op, RUNNING_INFO_CODE, &out);
     remoting_out_put(&out, "jstackEnable",
         bytes_from_text(remoting_frame_bool(&op->frame, "jstackEnable") ? "true" : "false"));
-    relay(op, &out);
+    forward(op, &out);
 }
 
 static void on_message(
@@ -98,10 +98,10 @@ static void on_message(
     remoting_out_put(&out, "brokerName", bytes_from_text(instance->broker_name));
     remoting_out_put(&out, "topic", delivery.topic_name);
     op->cancel = NULL; /* the read has ended */
-    remoting_deliver_to(op, &out, &body, relay);
+    remoting_deliver_to(op, &out, &body, forward);
 }
 
-void remoting_relay_consume(struct remoting_op *op)
+void remoting_forward_consume(struct remoting_op *op)
 {
     uint8_t id[(REMOTING_ID_BYTES - 1) / 2] = { 0 };
     struct reader in = { bytes_make(id + 8, 8) };
@@ -172,7 +172,7 @@ static void status_on_response(
         return;
     all->open_count--;
     if (status == STATUS_OK && response->code == REMOTING_SUCCESS &&
-        remoting_relay_offset_table(response->body, &table))
+        remoting_forward_offset_table(response->body, &table))
         put_table(all, call->client, table);
     if (status != STATUS_OK && status != STATUS_NOT_FOUND) {
         all->failure = status;
@@ -200,7 +200,7 @@ static void status_step(struct status_op *all)
             continue;
         all->open_count++;
         request_hold(&op->base);
-        remoting_relay_call(op, call->client, &out, status_on_response, call);
+        remoting_forward_call(op, call->client, &out, status_on_response, call);
     }
     if (all->open_count == 0)
         status_finish(all);
@@ -232,7 +232,7 @@ static void status_on_group(struct request *request, const struct view_group *gr
     classic_roster_fetch(request, group->id, status_on_roster);
 }
 
-void remoting_relay_status(struct remoting_op *op)
+void remoting_forward_status(struct remoting_op *op)
 {
     struct bytes group = remoting_op_field(op, "group");
 
