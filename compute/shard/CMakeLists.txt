@@ -4,7 +4,7 @@ tide_library(tide_shard
     USES tide_proto)
 
 tide_test(shard_tests COST 2
-    SOURCES core/tests/*.c core/admin/tests/*.c core/ops/tests/*.c core/state/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
+    SOURCES core/tests/*.c core/admin/tests/*.c core/classic/tests/*.c core/ops/tests/*.c core/state/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
     USES tide_shard)
 # The shard's machinery, with peers in memory in place of the clients.
 tide_test(shard_sim_tests
