@@ -138,19 +138,35 @@ static void answer_messages(struct remoting_op *op, const struct receive *receiv
     remoting_deliver(op, &answer, &body);
 }
 
+/* Java logs an error for each of these fields that an answer lacks. */
+static void answer_nothing(struct remoting_op *op, const struct consume_op *poll)
+{
+    struct remoting_out answer;
+
+    remoting_out_init(&answer, REMOTING_PULL_NOT_FOUND);
+    remoting_out_put_number(&answer, "popTime", 0);
+    remoting_out_put_number(&answer, "invisibleTime", (int64_t)poll->invisible_ms);
+    remoting_out_put_number(&answer, "reviveQid", 0);
+    remoting_out_put_number(&answer, "restNum", 0);
+    remoting_op_answer(op, &answer);
+}
+
 static void on_polled(struct consume_op *poll)
 {
     struct remoting_op *op = (struct remoting_op *)poll->context;
     struct receive *receive = CONTAINER_OF(poll, struct receive, poll);
+    bool is_empty = poll->status == STATUS_NOT_FOUND || poll->status == STATUS_CANCELLED;
 
     op->hurry = op->cancel = NULL;
-    if (poll->status == STATUS_NOT_FOUND || poll->status == STATUS_CANCELLED)
-        op->refusal_code = REMOTING_PULL_NOT_FOUND;
+    if (is_empty)
+        poll->status = STATUS_OK;
     if (!receive_finish(receive))
         return;
     /* The user's rights may have changed while the poll waited. */
     if (!access_holds(op->base.broker->access, &op->base.grant))
         remoting_op_refuse(op, REMOTING_NO_PERMISSION, "the credentials are no longer valid");
+    else if (is_empty)
+        answer_nothing(op, poll);
     else if (check_own_names(op))
         answer_messages(op, receive);
 }

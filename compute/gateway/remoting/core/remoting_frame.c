@@ -35,17 +35,20 @@ static bool key_is_after(struct bytes a, struct bytes b)
     return a.size_bytes > b.size_bytes;
 }
 
-/* A key that occurs twice is invalid: the signature would not say which value counts. */
+/* A Java client that signs a binary header writes most fields twice. A key with two different
+ * values is invalid: the signature would not say which value counts. */
 static MUST_USE enum status field_add(struct field_list *list, struct bytes key, struct bytes value)
 {
     uint32_t at = list->count;
 
+    while (at > 0 && key_is_after(list->at[at - 1].key, key))
+        at--;
+    if (at > 0 && !key_is_after(key, list->at[at - 1].key))
+        return bytes_equal(list->at[at - 1].value, value) ? STATUS_OK : STATUS_INVALID;
     if (list->count == REMOTING_FIELDS_MAX)
         return STATUS_INVALID;
-    for (; at > 0 && key_is_after(list->at[at - 1].key, key); at--)
-        list->at[at] = list->at[at - 1];
-    if (at > 0 && !key_is_after(key, list->at[at - 1].key))
-        return STATUS_INVALID;
+    for (uint32_t i = list->count; i > at; i--)
+        list->at[i] = list->at[i - 1];
     list->at[at] = (struct remoting_field){ key, value };
     list->count++;
     return STATUS_OK;
