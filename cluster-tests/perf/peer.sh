@@ -2,7 +2,7 @@
 # name server, fetched from Maven Central once per machine. Sourced by run; needs $here.
 peer_cache=${TIDE_PEER_CACHE:-/var/tmp/tidemq-peer}
 peer_classpath=$peer_cache/classpath-5.5.1.txt
-peer_grpc=127.0.0.1:28081
+peer_grpc=127.0.0.1:28081 peer_classic=127.0.0.1:20911
 peer_java=(java --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-exports=java.base/sun.nio.ch=ALL-UNNAMED
     --add-opens=java.base/java.nio=ALL-UNNAMED -XX:+UseG1GC)
 

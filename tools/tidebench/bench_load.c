@@ -10,6 +10,8 @@
 static const struct bench_protocol *const protocols[] = { [BENCH_SEND] = &bench_grpc,
     [BENCH_RECEIVE] = &bench_receive,
     [BENCH_NATS] = &bench_nats,
+    [BENCH_CLASSIC_SEND] = &bench_classic_send,
+    [BENCH_CLASSIC_PULL] = &bench_classic_pull,
     [BENCH_PRODUCER] = &bench_producer };
 
 static void call_start(struct bench_call *call);

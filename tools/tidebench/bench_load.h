@@ -20,6 +20,8 @@ enum bench_kind {
     BENCH_RECEIVE,  /* ReceiveMessage of up to `batch`, then AckMessage of what came */
     BENCH_NATS,     /* JetStream publishes */
     BENCH_PRODUCER, /* SendMessage as an SDK's producer does: bench_producer.c */
+    BENCH_CLASSIC_SEND,
+    BENCH_CLASSIC_PULL,
 };
 
 struct bench_load_options {
@@ -137,6 +139,7 @@ struct bench_load {
 };
 
 extern const struct bench_protocol bench_grpc, bench_nats, bench_receive, bench_producer;
+extern const struct bench_protocol bench_classic_send, bench_classic_pull;
 
 struct grpc_client;
 struct ProtobufCMessage;

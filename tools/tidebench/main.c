@@ -154,17 +154,22 @@ static enum bench_kind kind_of(const struct bench_config *config)
         die("--topics", "this flag requires --mode send or --mode receive");
     if (strcmp(config->mode, "producer") == 0 && config->connections == 1)
         return BENCH_PRODUCER;
-    if (strcmp(config->mode, "nats") != 0)
+    if (strcmp(config->mode, "classic-pull") == 0 && !config->tls)
+        return BENCH_CLASSIC_PULL;
+    if (strcmp(config->mode, "nats") != 0 && strcmp(config->mode, "classic-send") != 0 &&
+        strcmp(config->mode, "classic-pull") != 0)
         die("--mode",
-            "the mode must be send, receive, nats or producer; producer requires --connections 1");
+            "the mode must be send, receive, classic-send, classic-pull, nats or producer; producer "
+            "requires --connections 1");
     if (config->batch != 1 || config->tls)
-        die("--mode nats", "this mode cannot be combined with --batch or --tls");
-    return BENCH_NATS;
+        die("--mode", "this mode cannot be combined with --batch or --tls");
+    return strcmp(config->mode, "nats") == 0 ? BENCH_NATS : BENCH_CLASSIC_SEND;
 }
 
 static void refuse_ignored(const struct bench_config *config)
 {
-    bool receives = strcmp(config->mode, "receive") == 0;
+    bool receives =
+        strcmp(config->mode, "receive") == 0 || strcmp(config->mode, "classic-pull") == 0;
     bool is_delayed = config->delay_ms != 0 || config->due_at_ms != 0;
 
     if (config->push && !receives)
@@ -172,7 +177,7 @@ static void refuse_ignored(const struct bench_config *config)
     if (config->spread_ms != 0 && !is_delayed)
         die("--spread", "this flag requires --delay or --due-at");
     if ((is_delayed || config->message_groups != 0) &&
-        (receives || strcmp(config->mode, "nats") == 0))
+        (receives || strcmp(config->mode, "nats") == 0 || strcmp(config->mode, "classic-send") == 0))
         die("--delay, --due-at, --message-groups",
             "these flags require --mode send or --mode producer");
 }

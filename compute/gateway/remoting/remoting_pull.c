@@ -11,10 +11,10 @@
 #include "compute/gateway/remoting/remoting_deliver.h"
 #include "compute/quota/metering.h"
 
-#define NS_PER_MS    UINT64_C(1000000)
-#define WAIT_MS_MAX  25000u /* clients time out after 30 s */
-#define BYTES_USUAL  (256u << 10)
-#define TOOLS_GROUP  "TOOLS_CONSUMER" /* mqadmin reads with this group, which needs no row */
+#define NS_PER_MS   UINT64_C(1000000)
+#define WAIT_MS_MAX 25000u /* clients time out after 30 s */
+#define BYTES_USUAL (256u << 10)
+#define TOOLS_GROUP "TOOLS_CONSUMER" /* mqadmin reads with this group, which needs no row */
 
 /* Bits of a pull's sysFlag. */
 #define PULL_COMMITS    1u
