@@ -53,7 +53,7 @@ static struct traffic_figures query(uint64_t instance, uint64_t topic, uint64_t 
     return op.figures;
 }
 
-Test(traffic, is_summed_over_nodes_and_filtered, .init = begin, .fini = end)
+Test(admin_traffic, is_summed_over_nodes_and_filtered, .init = begin, .fini = end)
 {
     count(r.node, 0, 3);
     count(r.second.node, 0, 4);
@@ -69,7 +69,7 @@ Test(traffic, is_summed_over_nodes_and_filtered, .init = begin, .fini = end)
     cr_expect_eq(query(2, orders.value, 0).sent.messages[TRAFFIC_DAY].total, 0);
 }
 
-Test(traffic, leaves_a_window_after_its_time, .init = begin, .fini = end)
+Test(admin_traffic, leaves_a_window_after_its_time, .init = begin, .fini = end)
 {
     for (unsigned second = 0; second < 90; second++) {
         count(r.node, 0, 100);

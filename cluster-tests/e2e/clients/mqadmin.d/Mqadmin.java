@@ -5,12 +5,14 @@ import java.io.PrintStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.TreeSet;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.locks.LockSupport;
 import java.util.regex.Pattern;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
@@ -45,11 +47,32 @@ public final class Mqadmin {
         return new AclClientRPCHook(new SessionCredentials(user, secret));
     }
 
+    static List<Thread> eventThreads() {
+        Thread[] threads = new Thread[2 * Thread.activeCount()];
+        return Arrays.stream(threads, 0, Thread.enumerate(threads)).filter(thread -> thread.getName().equals("NettyEventExecutor")).toList();
+    }
+
+    // At its end, each command waits up to three seconds for an idle thread of its client. This wakes that thread.
+    static Thread shortenShutdown() {
+        Thread main = Thread.currentThread();
+        List<Thread> older = eventThreads();
+        Thread watcher = new Thread(() -> {
+            while (!Thread.currentThread().isInterrupted()) {
+                LockSupport.parkNanos(20_000_000);
+                if (Arrays.stream(main.getStackTrace()).anyMatch(frame -> frame.toString().contains("ServiceThread.shutdown")))
+                    eventThreads().stream().filter(thread -> !older.contains(thread)).forEach(Thread::interrupt);
+            }
+        });
+        watcher.start();
+        return watcher;
+    }
+
     // Returns what a command prints, with one space between its columns.
     static String run(String command) {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         PrintStream errors = System.err, capture = new PrintStream(bytes, true);
         String[] words = (command + " -n " + nameServer).split(" ");
+        Thread watcher = shortenShutdown();
 
         commandsRun.add(words[0]);
         System.setOut(capture);
@@ -57,6 +80,7 @@ public final class Mqadmin {
         try {
             MQAdminStartup.main0(words, hook());
         } finally {
+            watcher.interrupt();
             System.setOut(REPORT);
             System.setErr(errors);
         }
@@ -109,7 +133,7 @@ public final class Mqadmin {
 
     static void works(String command, Object... expected) {
         String text = run(command);
-        report(command, count(text, "Exception") > 0 ? "it failed" : mismatch(text, expected), text);
+        report(command, count(text, "\\.\\w*Exception\\b") > 0 ? "it failed" : mismatch(text, expected), text);
     }
 
     static void refused(String command, int code, String reason) {
@@ -188,7 +212,8 @@ public final class Mqadmin {
             "^shop 0 0 2 " + TIME, "^shop 1 0 4 " + TIME, "^shop 2 0 6 " + TIME, "^shop 3 0 8 " + TIME);
         works("statsAll -t orders", 2, "^orders ", "^orders live 0 [\\d.]+ [\\d.]+ 20 20$", "^orders idle 20 [\\d.]+ 0.00 20 0$");
         works("clusterList", 1, "^DefaultCluster ", "^DefaultCluster shop 0 " + broker + " V5_3_3 [\\d.]+\\(0,0ms\\)");
-        works("clusterList -m", "^DefaultCluster shop (0 0 20 20|\\d+ \\d+ \\d+ \\d+)$");
+        // Yesterday's and today's counts. The test can run across midnight.
+        works("clusterList -m", "^DefaultCluster shop (0 0 20 20|20 20 0 0|20 0 0 20)$");
         works("brokerStatus -c DefaultCluster", 1, "msgPutTotalTodayNow ?: 20$", "msgGetTotalTodayNow ?: 20$", "putMessageSizeTotal ?: 160$");
         works("getBrokerConfig -c DefaultCluster", "^brokerName = shop$", "^autoCreateTopicEnable = true$");
         works("topicList", 1, "^orders$", "^%RETRY%live$", "^%DLQ%idle$", 0, "foreign");
@@ -274,7 +299,7 @@ public final class Mqadmin {
         works("queryMsgByUniqueKey -t orders -i " + third.getMsgId(), 1, "^Keys: \\[key-1-0 queue-1\\]$", "consumerGroup=idle, trackType=NOT_ONLINE");
         // The tool connects to the address inside this id.
         if (!third.getOffsetMsgId().startsWith("7F000001")) throw new IllegalStateException("not a loopback id: " + third.getOffsetMsgId());
-        works(byId, 1, "^Keys: \\[key-1-0 queue-1\\]$", "^Queue ID: 1$", "^Queue Offset: 0$");
+        works(byId, 1, "^Keys: \\[key-1-0 queue-1\\]$", "^Queue ID: 1$", "^Queue Offset: 0$", "consumerGroup=live, trackType=CONSUMED,");
         works(byId + " -g live -d " + consumer.buildMQClientId(), "CR_SUCCESS");
         check("the consumer got that message again", () -> consumed.stream().filter("body-1-0"::equals).count() + " of " + consumed.size(), "^2 of 21$");
         works("queryMsgByOffset -t orders -b shop -i 3 -o 7", 1, "^Keys: \\[key-3-7 queue-3\\]$");

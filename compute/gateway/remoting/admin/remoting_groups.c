@@ -43,6 +43,7 @@ void remoting_groups_config(struct remoting_op *op)
 struct listing {
     struct remoting_op *op;
     struct remoting_text text;
+    uint32_t count; /* of settings */
 };
 
 static void list_config(const struct view_group *group, void *context)
@@ -54,18 +55,22 @@ static void list_config(const struct view_group *group, void *context)
     remoting_text_next(&listing->text);
     remoting_text_put(&listing->text, "\"%s\":", group->name);
     put_config(&listing->text, group);
+    listing->count++;
 }
 
-/* 201, GET_ALL_SUBSCRIPTIONGROUP_CONFIG. The most groups fit one frame. */
+/* 201, GET_ALL_SUBSCRIPTIONGROUP_CONFIG. An instance's groups always fit one frame. */
 void remoting_groups_all_configs(struct remoting_op *op)
 {
-    struct listing listing = { op, remoting_text_make(op) };
+    struct listing listing = { op, remoting_text_make(op), 0 };
+    struct remoting_out answer;
 
     remoting_text_put(&listing.text, "{\"dataVersion\":" REMOTING_ADMIN_DATA_VERSION
                                      ",\"forbiddenTable\":{},\"subscriptionGroupTable\":{");
     cluster_view_each_group(op->base.broker->view, op->base.grant.instance, list_config, &listing);
     remoting_text_put(&listing.text, "}}");
-    remoting_text_answer(op, &listing.text, NULL);
+    remoting_out_init(&answer, REMOTING_SUCCESS);
+    remoting_out_put_number(&answer, "totalGroupNum", listing.count);
+    remoting_text_answer(op, &listing.text, &answer);
 }
 
 /* ---- the groups of a topic ------------------------------------------------------------------- */
@@ -110,7 +115,7 @@ static void list_reader(const struct view_group *group, void *context)
 
 static void readers_on_answers(struct remoting_op *op, const struct ask_all *ask)
 {
-    struct readers readers = { { op, remoting_text_make(op) }, ask };
+    struct readers readers = { { op, remoting_text_make(op), 0 }, ask };
 
     remoting_text_put(&readers.listing.text, "{\"groupList\":[");
     cluster_view_each_group(op->base.broker->view, op->base.grant.instance, list_reader, &readers);

@@ -7,6 +7,7 @@
 struct listing {
     struct remoting_op *op;
     struct remoting_text text;
+    uint32_t count; /* of settings */
 };
 
 /* ---- names ----------------------------------------------------------------------------------- */
@@ -36,7 +37,7 @@ static void list_topics_of_group(const struct view_group *group, void *context)
 /* 206, GET_ALL_TOPIC_LIST_FROM_NAMESERVER */
 void remoting_topics_list(struct remoting_op *op)
 {
-    struct listing listing = { op, remoting_text_make(op) };
+    struct listing listing = { op, remoting_text_make(op), 0 };
     struct cluster_view *view = op->base.broker->view;
 
     remoting_text_put(&listing.text, "{\"topicList\":[");
@@ -102,19 +103,23 @@ static void list_config(const struct view_topic *topic, void *context)
     remoting_text_next(&listing->text);
     remoting_text_put(&listing->text, "\"%s\":", topic->name);
     put_config(&listing->text, topic);
+    listing->count++;
 }
 
-/* 21, GET_ALL_TOPIC_CONFIG. Without the topics of groups, the most topics fit one frame. A client
- * that gets no total count asks for no further page. */
+/* 21, GET_ALL_TOPIC_CONFIG. Without the topics of groups, an instance's topics always fit one
+ * frame. So the first page has them all. */
 void remoting_topics_all_configs(struct remoting_op *op)
 {
-    struct listing listing = { op, remoting_text_make(op) };
+    struct listing listing = { op, remoting_text_make(op), 0 };
+    struct remoting_out answer;
 
     remoting_text_put(
         &listing.text, "{\"dataVersion\":" REMOTING_ADMIN_DATA_VERSION ",\"topicConfigTable\":{");
     cluster_view_each_topic(op->base.broker->view, op->base.grant.instance, list_config, &listing);
     remoting_text_put(&listing.text, "}}");
-    remoting_text_answer(op, &listing.text, NULL);
+    remoting_out_init(&answer, REMOTING_SUCCESS);
+    remoting_out_put_number(&answer, "totalTopicNum", listing.count);
+    remoting_text_answer(op, &listing.text, &answer);
 }
 
 /* ---- offsets --------------------------------------------------------------------------------- */

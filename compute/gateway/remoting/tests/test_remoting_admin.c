@@ -3,6 +3,7 @@
 #include "compute/gateway/remoting/remoting.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 #include "net/proto/group_defaults.h"
+#include "net/proto/inspect.h"
 
 static struct classic_request make_topic(const char *key, const char *name)
 {
@@ -14,8 +15,12 @@ static struct classic_request make_topic(const char *key, const char *name)
 
 static enum status tell_queues(struct shard_id shard, struct shard_ask *op)
 {
-    op->answer =
-        shard.value == 13 ? BYTES_LITERAL("\5\0\0\0\7\0\0\0\0\0\0\0\11\0\0\0\0\0\0\0") : BYTES_NONE;
+    static const struct inspect_queue row = { 5, 7, 9, 1234 };
+    const struct bytes older = BYTES_LITERAL("\5\0\0\0\7\0\0\0\0\0\0\0\11\0\0\0\0\0\0\0");
+
+    op->answer = op->verb == ASK_QUEUES ? older : bytes_make(&row, sizeof(row));
+    if (shard.value != 13)
+        op->answer = BYTES_NONE;
     return STATUS_OK;
 }
 
@@ -27,7 +32,7 @@ Test(remoting_admin, offsets_of_a_topic, .init = classic_begin, .fini = classic_
     fake_reads.on_ask = tell_queues;
     cr_assert_eq(classic_call(classic_about(202, "AK", "orders")), 0, "%s", classic.heard.remark);
     CLASSIC_EXPECT_HAS("{\"brokerName\":\"default\",\"queueId\":5,\"topic\":\"orders\"}:"
-                       "{\"lastUpdateTimestamp\":0,\"maxOffset\":9,\"minOffset\":7}");
+                       "{\"lastUpdateTimestamp\":1234,\"maxOffset\":9,\"minOffset\":7}");
     memset(name, 't', TOPIC_NAME_BYTES_MAX);
     compute_fixture_topic(name, 150, META_TOPIC_NORMAL, META_PERM_READ_WRITE, QUEUES_MAX);
     for (unsigned i = 0; i < 3; i++)
@@ -38,6 +43,30 @@ Test(remoting_admin, offsets_of_a_topic, .init = classic_begin, .fini = classic_
     }
     fake_reads.next_ask = STATUS_CORRUPT;
     cr_expect_eq(classic_call(classic_about(202, "AK", "orders")), 2);
+}
+
+Test(remoting_admin, the_older_calls_work_below_format_14, .fini = classic_end)
+{
+    compute_fixture_config(&classic.r);
+    compute_fixture_open(&classic.r, 1);
+    compute_fixture_format(FORMAT_MESSAGING);
+    compute_fixture_second(&classic.r);
+    classic_put_user(9, "BOSS", true);
+    classic_connect(&classic.first, 9876, NULL);
+    compute_fixture_run_ms(&classic.r, 200);
+    fake_reads.on_ask = tell_queues;
+    cr_expect_eq(classic_call(classic_about(105, "AK", "orders")), 0);
+    cr_expect_not(classic_has(&classic.heard, "spare"));
+    cr_expect_eq(classic_call(classic_about(202, "AK", "orders")), 0, "%s", classic.heard.remark);
+    CLASSIC_EXPECT_HAS("{\"lastUpdateTimestamp\":0,\"maxOffset\":9,\"minOffset\":7}");
+    cr_expect_eq(classic_call(make_topic("BOSS", "new")), 0, "%s", classic.heard.remark);
+    cr_expect_eq(classic_call(classic_about(351, "AK", "new")), 0);
+    CLASSIC_EXPECT_HAS("{\"message.type\":\"FIFO\"}");
+    cr_expect_eq(classic_call((struct classic_request){
+                     .code = 200, .access_key = "BOSS", .body = "{\"groupName\":\"new\"}" }),
+        0);
+    cr_expect_eq(classic_call(classic_about(215, "BOSS", "new")), 3);
+    CLASSIC_EXPECT_HAS("format 14");
 }
 
 Test(remoting_admin, only_an_admin_makes_something, .init = classic_begin, .fini = classic_end)

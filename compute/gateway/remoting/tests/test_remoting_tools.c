@@ -89,6 +89,7 @@ static enum status on_reset(UNUSED struct shard_id shard, struct shard_ask *op)
     static const struct group_move moves[] = { { { ORDERS }, 0, 1, 9, 0, 3, 9 },
         { { ORDERS }, 1, 1, 9, 0, 4, 9 }, { { ORDERS }, 2, 1, 2, 0, 5, 9 } };
 
+    op->answer = BYTES_NONE;
     if (op->shard_number != 0)
         return STATUS_OK;
     if (op->verb != ASK_GROUP_SEEK) {
