@@ -53,6 +53,7 @@ static void start(struct creator *creator, const char *name)
 
 static void open_fixture(void)
 {
+    compute_fixture_config(&fixture);
     compute_fixture_open(&fixture, 1);
 }
 
