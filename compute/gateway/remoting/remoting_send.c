@@ -236,6 +236,12 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     struct remoting_send *send = (struct remoting_send *)op->context;
     int64_t queue = remoting_send_number(send, REMOTING_SEND_QUEUE, -1);
 
+    if (send->fields[REMOTING_SEND_QUEUE].size_bytes > 0 &&
+        !remoting_parse_i64(send->fields[REMOTING_SEND_QUEUE], &queue)) {
+        remoting_op_refuse(
+            op, REMOTING_INVALID_PARAMETER, "the queue id is not a number; nothing was stored");
+        return;
+    }
     if (queue >= topic->queue_count) {
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
             "topic \"%s\" has %u queues, so it has no queue %lld; nothing was stored", topic->name,

@@ -73,6 +73,12 @@ Test(remoting_frame, escapes)
     cr_expect(bytes_equal_text(remoting_frame_field(&request, "i"), "a\1\"\n/é订😀?x"));
 }
 
+Test(remoting_frame, a_repeated_field_is_signed_once)
+{
+    cr_assert_eq(decode("{\"extFields\":{\"a\":\"1\",\"b\":\"2\",\"a\":\"1\"}}", ""), STATUS_OK);
+    cr_expect(signs(REMOTING_SIGNS_ALL, "12"));
+}
+
 Test(remoting_frame, malformed_json)
 {
     static const char *const headers[] = { "{\"code\":15", "[]", "{\"code\":}", "{\"a\":1}x",
