@@ -724,13 +724,13 @@ static void reset_run(struct grpc_op *op)
     const PB(ResetGroupOffsetRequest) *request = (const PB(ResetGroupOffsetRequest) *)op->request;
     uint64_t time_ms;
 
-    if (!grpc_admin_begin(op, request->deployment_name, &request->group, &request->topic))
-        return;
     if (!grpc_admin_time_ms(request->reset_timestamp, &time_ms)) {
         request_refuse_with(
             &op->base, CODE_BAD_REQUEST, "reset_timestamp is missing, or before 1970");
         return;
     }
+    if (!grpc_admin_begin(op, request->deployment_name, &request->group, &request->topic))
+        return;
     struct state *state = (struct state *)request_alloc(&op->base, sizeof(*state));
     if (state == NULL)
         return;

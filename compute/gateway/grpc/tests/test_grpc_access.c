@@ -36,11 +36,11 @@ static void set_up(void)
     r.node->env->ops = &hooked;
     compute_fixture_disconnect(&r);
     compute_fixture_connect(&r, NULL);
-    r.node->env->ops = original;
 }
 
 static void tear_down(void)
 {
+    r.node->env->ops = original;
     compute_fixture_close(&r);
 }
 
@@ -167,8 +167,8 @@ Test(grpc_access, offsets_and_pulls, .init = set_up, .fini = tear_down)
     query.message_queue = get.message_queue = update.message_queue = make_queue();
     pull.message_queue = query.message_queue;
     get.group = update.group = pull.group = make_resource(&r, "g");
-    expect_needs("QueryOffset", &query, ACCESS_SUB, 0);
-    expect_needs("GetOffset", &get, ACCESS_SUB, ACCESS_SUB);
+    expect_needs("QueryOffset", &query, ACCESS_SUB | ACCESS_GET, 0);
+    expect_needs("GetOffset", &get, ACCESS_SUB | ACCESS_GET, ACCESS_SUB | ACCESS_GET);
     expect_needs("UpdateOffset", &update, ACCESS_SUB, ACCESS_SUB);
     expect_needs("PullMessage", &pull, ACCESS_SUB, ACCESS_SUB);
 }
@@ -181,8 +181,10 @@ Test(grpc_access, admin_calls, .init = set_up, .fini = tear_down)
     V2(ListConsumerConnectionRequest) members = V2_INIT(LIST_CONSUMER_CONNECTION_REQUEST);
     V2(ResetGroupOffsetRequest) reset = V2_INIT(RESET_GROUP_OFFSET_REQUEST);
     V2(GetProxyRuntimeStatsRequest) stats = V2_INIT(GET_PROXY_RUNTIME_STATS_REQUEST);
+    Google__Protobuf__Timestamp epoch = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
 
     status.topic = send.topic = query.topic = reset.topic = make_resource(&r, "orders");
+    reset.reset_timestamp = &epoch;
     members.group = reset.group = make_resource(&r, "g");
     expect_needs("Admin/DescribeTopicStatus", &status, ACCESS_USE, 0);
     expect_needs("Admin/AdminSendMessage", &send, ACCESS_PUB, 0);

@@ -323,5 +323,6 @@ Test(grpc_check_message, types, .init = make)
     cr_assert_eq(type(), 4);
     cr_assert_str_eq(validate_type_name(4), "TRANSACTION");
     cr_assert_str_eq(validate_type_name(-1), "UNKNOWN");
-    cr_assert_str_eq(validate_type_name(7), "UNKNOWN");
+    cr_assert_str_eq(validate_type_name(7), "MIXED");
+    cr_assert_str_eq(validate_type_name(8), "UNKNOWN");
 }

@@ -260,9 +260,8 @@ Test(transaction, a_large_check_is_compressed_or_withheld)
     stream_open_as(&node, &(struct caller){ .client_id = "node", .language = "HTTP" }, "tx");
     shards.is_due = true;
     compute_fixture_run_ms(&r, 5000);
-    cr_assert_eq(node.frame_count, 2, "%u", node.frame_count);
-    cr_assert_eq(shards.checked_count, 1, "%u", shards.checked_count);
-    cr_assert_leq(node.frames[1].size_bytes, 4u << 20);
+    cr_assert(node.frame_count == 3 && shards.checked_count == 1); /* its settings come twice */
+    cr_assert_leq(u64_max(node.frames[1].size_bytes, node.frames[2].size_bytes), 4u << 20);
     stream_close(&node);
 }
 
