@@ -539,27 +539,6 @@ void access_explain(const struct access *access, const struct access_grant *gran
             "tidectl user create anonymous --admin");
 }
 
-const struct view_user *access_admin(
-    struct access *access, const struct access_grant *grant, char *text)
-{
-    const struct view_instance *instance = cluster_view_instance(access->view, grant->instance);
-    const struct view_user *user = access_user(access, grant);
-
-    if (user != NULL && user->is_admin && access_holds(access, grant))
-        return user;
-    if (grant->user.value == 0)
-        (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
-            "only admin users may do this; to allow it without credentials, run: "
-            "tidectl user create anonymous --admin");
-    else
-        (void)text_format(text, ACCESS_ADMIN_TEXT_BYTES,
-            "only admin users may do this; to make this user an admin, run: "
-            "tidectl user update %s --admin --instance %.64s",
-            user == NULL ? "ACCESS_KEY" : user->access_key,
-            instance == NULL ? "?" : instance->name);
-    return NULL;
-}
-
 enum status access_authorize(const struct access_grant *grant, enum access_use action,
     const struct view_topic *topic, const struct view_group *group)
 {

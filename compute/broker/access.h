@@ -58,11 +58,6 @@ MUST_USE enum status access_authenticate(struct access *access,
     const struct access_request *request, struct access_grant *out, bool *unknown_user, char *text);
 MUST_USE enum status access_authenticate_classic(struct access *access,
     const struct access_classic *request, struct access_grant *out, bool *unknown_user, char *text);
-/* The admin user that the grant stands for. NULL: none, and `text` (ACCESS_ADMIN_TEXT_BYTES) says
- * what to do. Where no credentials are asked for, who shows none is the user `anonymous`. */
-#define ACCESS_ADMIN_TEXT_BYTES 448
-const struct view_user *access_admin(
-    struct access *access, const struct access_grant *grant, char *text);
 /* Returns the user that the grant acts as, or NULL. On a node that asks for no credentials, a
  * request of no other user acts as the user `anonymous` of instance `default`, if that exists. */
 const struct view_user *access_user(const struct access *access, const struct access_grant *grant);
@@ -72,6 +67,7 @@ bool access_allows(const struct access *access, const struct access_grant *grant
 /* Says which right is missing, and how to get it. Precondition: access_allows() is false. */
 void access_explain(const struct access *access, const struct access_grant *grant, unsigned actions,
     enum access_resource resource, struct bytes name, char *text, size_t text_bytes);
-/* May this grant do `action` on `topic` or `group` (either may be NULL) of its instance? */
+/* Checks that `topic` and `group` (either may be NULL) belong to the grant's instance, and that the
+ * topic's own permission allows `action`. It does not look at access rules. */
 MUST_USE enum status access_authorize(const struct access_grant *grant, enum access_use action,
     const struct view_topic *topic, const struct view_group *group);
