@@ -302,16 +302,43 @@ Test(remoting_group, a_new_version_and_broadcasts_notify_nobody, .init = begin, 
     cr_assert_eq(notifications(&b), 0);
 }
 
+static void on_log_line(
+    void *context, UNUSED enum log_level level, const char *line, size_t size_bytes)
+{
+    writer_copy((struct writer *)context, line, size_bytes);
+}
+
+static uint64_t no_time(UNUSED void *context)
+{
+    return 0;
+}
+
+/* Runs for that long, and returns the node's warnings. */
+static const char *warnings_of(uint64_t ms)
+{
+    static char text[2048];
+    struct writer out = writer_make(text, sizeof(text));
+    struct env *env = r.node->env;
+    struct log *usual = env->log;
+
+    env->log = log_create(env->mem, &(struct log_options){ LOG_WARN, on_log_line, no_time, &out });
+    compute_fixture_run_ms(&r, ms);
+    log_destroy(env->log);
+    env->log = usual;
+    writer_u8(&out, 0);
+    return text;
+}
+
 Test(remoting_group, renewals_report_changes_and_end_without_heartbeats, .init = begin, .fini = end)
 {
     cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("g"))), 0);
     cr_assert_eq(notifications(&a), 1);
     shards.is_member['z'] = true;
     shards.renew_flags = MEMBER_NEWS_DIFFER | MEMBER_NEWS_DUPLICATE;
-    uint64_t warning_count = log_count(r.node->env->log, LOG_WARN);
-    compute_fixture_run_ms(&r, MEMBER_RENEW_MS);
+    const char *warnings = warnings_of(MEMBER_RENEW_MS);
     cr_assert_eq(notifications(&a), 1);
-    cr_assert_eq(log_count(r.node->env->log, LOG_WARN), warning_count + 2);
+    cr_assert_not_null(strstr(warnings, "group.subscriptions_differ"), "%s", warnings);
+    cr_assert_not_null(strstr(warnings, "group=g client=\"a\""), "%s", warnings);
     shards.renew_flags = 0;
     for (int i = 0; i < 5; i++) {
         compute_fixture_run_ms(&r, 30000);
