@@ -1,4 +1,4 @@
-/* The members of classic consumer groups, and their queue locks, as the verbs of ask.def carry them.
+/* The members of classic consumer groups, and their queue locks, as ask.def's verbs carry them.
  * A group's members are in its home shard. A lock is in the shard of its queue.
  *
  * A member is a client id with a description. A seat is one connection through which the member is
@@ -11,14 +11,14 @@
  *   ASK_MEMBER_JOIN    group u64, node uuid, address blob, client blob, is_final u8, description
  *                      blob. Answer: news. TOO_LARGE: the group or the shard is at its limit
  *   ASK_MEMBER_LEAVE   the same, with an empty description. Answer: news
- *   ASK_MEMBER_RENEW   node uuid, and for each group: group u64, version u64, count u32, and so many
- *                      times a client blob and an address blob. Answer: news of the groups that have
- *                      any. NOT_FOUND: none has
+ *   ASK_MEMBER_RENEW   node uuid, and for each group: group u64, version u64, count u32, and so
+ *                      many times a client blob and an address blob. Answer: news of the groups
+ *                      that have any. NOT_FOUND: none has
  *   ASK_MEMBER_LIST    group u64, detail u8, topic blob. Answer, sorted by client: client blob,
  *                      description blob, is_duplicate u8, count u8, and so many times node uuid,
  *                      address blob, age_ms u32
- *   ASK_LOCK_TAKE      group u64, asked_ms u64, client blob, and for each queue: topic u64, queue u32.
- *                      Answer: is_granted u8 for each. TOO_LARGE: the shard is at its limit
+ *   ASK_LOCK_TAKE      group u64, asked_ms u64, client blob, and for each queue: topic u64, queue
+ *                      u32. Answer: is_granted u8 for each. TOO_LARGE: the shard is at its limit
  *   ASK_LOCK_RELEASE   the same. Answer: is_released u8 for each
  *   ASK_LOCK_LIST      group u64. Answer: topic u64, queue u32, left_ms u32, client blob for each
  *

@@ -1,9 +1,9 @@
 /* The members of classic groups that are connected to this node. Each connection of a member is a
- * seat. This part names the seats to the groups' home shards every MEMBER_RENEW_MS, and reports to a
- * seat when its group's members have changed.
+ * seat. This part names the seats to the groups' home shards every MEMBER_RENEW_MS, and reports to
+ * a seat when its group's members have changed.
  *
- * The node that has caused a change tells the other nodes. That call may be lost, and no node causes
- * an expiry, so the answer to a renewal reports changes too. */
+ * The node that has caused a change tells the other nodes. That call may be lost, and no node
+ * causes an expiry, so the answer to a renewal reports changes too. */
 #pragma once
 
 #include "compute/broker/broker.h"

@@ -41,8 +41,8 @@ struct remoting_client {
  * and has refused the op then. Precondition: the op's connection is open. */
 struct remoting_client *remoting_client_hear(
     struct remoting_op *op, const struct remoting_heartbeat *heartbeat);
-/* Creates or updates a seat, but calls no shard. `*has_new_filter` becomes true if an expression has
- * changed. Returns NULL if the memory for clients is used up. */
+/* Creates or updates a seat, but calls no shard. `*has_new_filter` becomes true if an expression
+ * has changed. Returns NULL if the memory for clients is used up. */
 struct remoting_seat *remoting_client_seat(struct remoting_client *client, struct group_id group,
     const struct remoting_heartbeat_consumer *consumer, bool *has_new_filter);
 /* Gives up the seats that the newest heartbeat has not named. */

@@ -1,6 +1,6 @@
 /* The calls by which a client joins and leaves its groups, and learns the other members:
- * HEART_BEAT (34), UNREGISTER_CLIENT (35), GET_CONSUMER_LIST_BY_GROUP (38) and
- * CHECK_CLIENT_CONFIG (46). */
+ * the heartbeat (34), unregistering (35), the list of members (38), and the check of a
+ * subscription (46). */
 #include "base/assert.h"
 #include "base/bug.h"
 #include "compute/broker/clients/classic_roster.h"
@@ -11,8 +11,8 @@
 
 /* ---- heartbeats ---------------------------------------------------------------------------------
  * Groups that this node knows are joined at once. The others are found or created one after the
- * other. Checks and lookups use a request of their own, so that the refusal of one group does not end
- * the op. When all have ended, the op is answered with the first refusal. */
+ * other. Checks and lookups use a request of their own, so that the refusal of one group does not
+ * end the op. When all have ended, the op is answered with the first refusal. */
 
 struct heartbeat {
     struct remoting_op *op;
@@ -223,8 +223,8 @@ static void join_groups(struct heartbeat *heartbeat, struct remoting_client *cli
     step(heartbeat);
 }
 
-/* This server never offers partial heartbeats. A client may have learned of them from another server
- * at the same address, and sends a full one after this answer. */
+/* This server never offers partial heartbeats. A client may have learned of them from another
+ * server at the same address, and sends a full one after this answer. */
 static void ask_for_subscriptions(struct remoting_op *op)
 {
     struct remoting_out answer;

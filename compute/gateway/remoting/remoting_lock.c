@@ -1,5 +1,5 @@
-/* The queue locks of orderly consumers: LOCK_BATCH_MQ (41) and UNLOCK_BATCH_MQ (42). Each shard that
- * has one of the queues is asked once.
+/* The queue locks of orderly consumers: LOCK_BATCH_MQ (41) and UNLOCK_BATCH_MQ (42). Each shard
+ * that has one of the queues is asked once.
  *
  * A client takes a queue that is missing from the answer for lost, but keeps its locks after an
  * error. So the answer is an error unless every shard has answered. */

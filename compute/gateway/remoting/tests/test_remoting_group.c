@@ -1,6 +1,6 @@
 /* Goal: heartbeats, member lists and locks reach the right shards, members on every node hear of a
- * change, and no client gets an incomplete answer. Method: frames over connections to two nodes. The
- * shards are a script that keeps a list of members, and records what it is asked. */
+ * change, and no client gets an incomplete answer. Method: frames over connections to two nodes.
+ * The shards are a script that keeps a list of members, and records what it is asked. */
 #include <criterion/criterion.h>
 
 #include "base/bug.h"

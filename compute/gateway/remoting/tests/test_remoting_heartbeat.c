@@ -1,5 +1,5 @@
-/* Goal: the heartbeats of all classic clients give the same descriptions, and a bad consumer does not
- * affect the others. Method: bodies in the forms that Java, C++ and Go write. */
+/* Goal: the heartbeats of all classic clients give the same descriptions, and a bad consumer does
+ * not affect the others. Method: bodies in the forms that Java, C++ and Go write. */
 #include <criterion/criterion.h>
 
 #include "compute/gateway/remoting/core/remoting_heartbeat.h"

@@ -1,8 +1,9 @@
 /* Core. The queue locks of orderly classic consumers: the verbs ASK_LOCK_* of net/proto/member.h.
  *
- * A grant and a release are records. A renewal is only in the owner's memory, and is answered behind
- * a barrier. The next owner starts later than that answer, and counts MEMBER_LOCK_MS from its own
- * start. So no owner ends a lock earlier than its client expects. core_member.h has the sweep. */
+ * A grant and a release are records. A renewal is only in the owner's memory, and is answered
+ * behind a barrier. The next owner starts later than that answer, and counts MEMBER_LOCK_MS from
+ * its own start. So no owner ends a lock earlier than its client expects. core_member.h has the
+ * sweep. */
 #pragma once
 
 #include "compute/shard/core/ops/shard_core.h"

@@ -1,8 +1,8 @@
 /* Core. The members of classic groups and their queue locks, as MEMBER and LOCK records tell them.
  * Both are claims of a client that end unless they are renewed. core_member.h decides when.
  *
- * Claims are no objects of a checkpoint. The owner writes their records again between a checkpoint's
- * BEGIN and its END, and the fold of such a record is idempotent. */
+ * Claims are no objects of a checkpoint. The owner writes their records again between a
+ * checkpoint's BEGIN and its END, and the fold of such a record is idempotent. */
 #pragma once
 
 #include "net/proto/member.h"
@@ -42,7 +42,7 @@ struct member_claim {
 
 /* Zeroed: empty. */
 struct member_set {
-    /* Owned, and sorted by group, topic, queue and client. So a group's members precede its locks. */
+    /* Owned, and sorted by group, topic, queue and client: a group's members precede its locks. */
     struct member_claim **at;
     uint32_t count, capacity;
     uint64_t memory_bytes;

@@ -1,6 +1,7 @@
 /* tidectl group show: the members that speak the classic protocol, and their queue locks. The
  * shards know them, whichever nodes the clients are connected to. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "net/proto/member.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
@@ -82,25 +83,59 @@ static int put_members(struct tool_meta *meta, const struct meta_group *group, c
     return code;
 }
 
-static void append_locks(const struct tool_meta *meta, struct bytes answer, struct topic_id only,
-    struct json_value *list)
+/* Returns the number of locks that the shards have named. `lines` may be NULL. */
+static size_t collect_locks(const struct tool_asked *asked, struct member_lock_line *lines)
 {
-    struct reader in = { answer };
-    struct member_lock_line line;
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < asked->count; i++) {
+        struct reader in = { asked->answers[i].status == STATUS_OK ? asked->answers[i].bytes
+                                                                   : BYTES_NONE };
+        struct member_lock_line line;
+
+        for (; member_lock_line_next(&in, &line) == STATUS_OK; count++) {
+            if (lines != NULL)
+                lines[count] = line;
+        }
+    }
+    return count;
+}
+
+static int compare_locks(const void *left, const void *right)
+{
+    const struct member_lock_line *a = (const struct member_lock_line *)left;
+    const struct member_lock_line *b = (const struct member_lock_line *)right;
+
+    if (a->topic.value != b->topic.value)
+        return a->topic.value < b->topic.value ? -1 : 1;
+    return (a->queue > b->queue) - (a->queue < b->queue);
+}
+
+static struct json_value *locks_json(
+    const struct tool_meta *meta, const struct tool_asked *asked, struct topic_id only)
+{
+    size_t count = collect_locks(asked, NULL);
+    struct member_lock_line *lines =
+        (struct member_lock_line *)mem_alloc(meta->tool->mem, (count + 1) * sizeof(*lines));
+    struct json_value *list = json_make_array();
     struct cmd_group_topic topic = { .name = "" };
 
-    while (member_lock_line_next(&in, &line) == STATUS_OK) {
-        if ((only.value != 0 && only.value != line.topic.value) ||
-            (topic.topic.id.value != line.topic.value &&
-                !cmd_group_topic(meta, line.topic, &topic)))
+    qsort(lines, collect_locks(asked, lines), sizeof(*lines), compare_locks);
+    for (size_t i = 0; i < count; i++) {
+        struct topic_id id = lines[i].topic;
+
+        if ((only.value != 0 && only.value != id.value) ||
+            (topic.topic.id.value != id.value && !cmd_group_topic(meta, id, &topic)))
             continue;
         struct json_value *entry = json_make_object();
         json_put_text(entry, "topic", topic.name);
-        json_put_u64(entry, "queue", line.queue);
-        json_put_bytes(entry, "clientId", line.client);
-        json_put_u64(entry, "expiresMs", line.left_ms);
+        json_put_u64(entry, "queue", lines[i].queue);
+        json_put_bytes(entry, "clientId", lines[i].client);
+        json_put_u64(entry, "expiresMs", lines[i].left_ms);
         json_append(list, entry);
     }
+    mem_free(meta->tool->mem, lines);
+    return list;
 }
 
 static int put_locks(struct tool_meta *meta, const struct meta_group *group, struct topic_id only,
@@ -115,12 +150,7 @@ static int put_locks(struct tool_meta *meta, const struct meta_group *group, str
 
     if (code != TOOL_DONE)
         return code;
-    struct json_value *list = json_make_array();
-    for (uint32_t i = 0; i < asked.count; i++) {
-        if (asked.answers[i].status == STATUS_OK)
-            append_locks(meta, asked.answers[i].bytes, only, list);
-    }
-    json_put(object, "locks", list);
+    json_put(object, "locks", locks_json(meta, &asked, only));
     code = tool_ask_report(&request, &asked, STATUS_OK, what);
     tool_ask_free(meta, &asked);
     return code;

@@ -1,5 +1,5 @@
-/* Goal: members and locks come and go by the rules of core_member.h and core_lock.h, and a new owner
- * has them all, also from a checkpoint. Method: a shard core with its log in memory. */
+/* Goal: members and locks come and go by the rules of core_member.h and core_lock.h, and a new
+ * owner has them all, also from a checkpoint. Method: a shard core with its log in memory. */
 #include <criterion/criterion.h>
 
 #include "base/bug.h"
