@@ -237,11 +237,13 @@ static void answer_change(
 
 static enum status begin_verb(struct shard_core *core)
 {
-    const struct member_set *set = &core->state.members;
+    if (BUG(core, members_lost_at_failover)) {
+        const struct member_set *set = &core->state.members;
 
-    for (uint32_t i = set->count; BUG(core, members_lost_at_failover) && i-- > 0;) {
-        if (!set->at[i]->is_own && !member_set_is_lock(set->at[i]))
-            core_member_end(core, set->at[i]);
+        for (uint32_t i = set->count; i-- > 0;) {
+            if (!set->at[i]->is_own && !member_set_is_lock(set->at[i]))
+                core_member_end(core, set->at[i]);
+        }
     }
     return shard_core_format(core) >= FORMAT_CLASSIC ? STATUS_OK : STATUS_VERSION;
 }

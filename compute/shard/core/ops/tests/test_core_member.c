@@ -345,8 +345,9 @@ Test(core_member, an_older_format_and_invalid_requests_write_no_claim)
 {
     struct bytes answer;
 
-    for (uint16_t verb = ASK_MEMBER_JOIN; verb <= ASK_LOCK_LIST; verb++)
-        cr_assert_eq(harness_ask(&h, verb, BYTES_LITERAL("short"), &answer), STATUS_INVALID);
+    for (int verb = ASK_MEMBER_JOIN; verb <= ASK_LOCK_LIST; verb++)
+        cr_assert_eq(
+            harness_ask(&h, (uint16_t)verb, BYTES_LITERAL("short"), &answer), STATUS_INVALID);
     cr_assert_eq(change("", HOME, "h:1", "*", false), STATUS_INVALID);
     format = FORMAT_CLASSIC - 1;
     cr_assert_eq(change("a", HOME, "h:1", "*", false), STATUS_VERSION);
