@@ -22,3 +22,50 @@ resolve_classic_jars() {
     mvn -q -B "${profile[@]}" -Dclassic.artifact="$artifact" -Dclassic.version="$version" \
         dependency:build-classpath -Dmdep.outputFile="$PWD/classpath.txt"
 }
+
+# classic_client NAME: builds the agent of `go`, of `grpc` or of a version of the Java client, and writes the words that start it to
+# $cache/classic-NAME.command. cluster-tests/lib/classic/agent.py reads that file.
+classic_client() {
+    local words
+    if [ "$1" = go ]; then
+        make_client classic-go make_classic_go "$clients"/classic-go/{main.go,go.mod} || return
+        words=("$cache/classic-go/agent")
+    elif [ "$1" = grpc ]; then
+        go_client "$clients/go/counterpart" counterpart || return
+        words=("$cache/go/counterpart")
+    else
+        make_client classic-java make_classic_java "$clients/classic-java/Agent.java" && classic_jars client "$1" || return
+        words=("${quick_java[@]}" -Duser.home=. -cp "$cache/classic-java/classes:$jars" Agent)
+    fi
+    # Another script may be reading the file.
+    printf '%s\n' "${words[@]}" >"$cache/classic-$1.command.$$" && mv "$cache/classic-$1.command"{.$$,}
+}
+make_classic_go() { (cd "$(dirname "$2")" && go build -o "$1/agent" .); }
+make_classic_java() { classic_jars client 5.5.1 && javac -J-XX:TieredStopAtLevel=1 -proc:none -encoding UTF-8 -d "$1/classes" -cp "$jars" "$2"; }
+
+# choose_classic_clients DEFAULT MORE ARGUMENT...: reads the arguments `[full] [CLIENT...] [CASE...]` of a script, and builds the clients.
+# If no client is named, they are those of the list DEFAULT, and with `full` also those of MORE.
+choose_classic_clients() {
+    local word chosen=()
+    classic_cases=() classic_length=short
+    for word in "${@:3}"; do
+        case $word in
+        full) classic_length=full ;;
+        go | [0-9]*) chosen+=("$word") ;;
+        *) classic_cases+=("$word") ;;
+        esac
+    done
+    [ ${#chosen[@]} -gt 0 ] || read -ra chosen <<<"$1 $([ $classic_length = short ] || echo "$2")"
+    for word in "${chosen[@]}"; do classic_client "$word" || give_up "the client $word is built"; done
+    classic_clients=${chosen[*]}
+}
+
+# run_classic_test CLUSTERS: replaces this script with the main.py in its folder SCRIPT.d, which may start that many clusters.
+run_classic_test() {
+    local i bases=()
+    for ((i = 0; i < $1; i++)); do
+        take_ports || give_up "ports are free"
+        bases+=("$ports")
+    done
+    PYTHONPATH=$root/cluster-tests/lib exec python3 -B "$0.d/main.py" "$classic_length" "${bases[*]}" "$classic_clients" "${classic_cases[@]}"
+}
