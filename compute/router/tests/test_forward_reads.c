@@ -273,7 +273,7 @@ Test(forward_codec_reads, impossible_numbers)
         size_t at;
         uint8_t value;
     } cases[] = {
-        { 1, 20, 4 },                /* kind of offset */
+        { 1, 20, 7 },                /* kind of offset */
         { 2, 8, 0 },                 /* no group */
         { 3, 28, 0 }, { 3, 28, 33 }, /* message_max */
         { 3, 32, 2 },                /* waiting */
