@@ -27,9 +27,12 @@ def assert_same_places(sent, arrived):
 
 def name_servers_of_two_homes(case):
     """Returns two name server addresses whose clients get different home nodes."""
-    sources = {case.cluster.home(case.name, f"127.0.0.{i}"): f"127.0.0.{i}" for i in range(2, 34)}
-    assert len(sources) == 2, f"all clients have the same home: {sources}"
-    return [wire.Relay(case.cluster.address(), source).address for source in sources.values()]
+    sources = {}
+    for source in (f"127.0.0.{i}" for i in range(2, 64)):
+        sources[case.cluster.home(case.name, source)] = source
+        if len(sources) == 2:
+            return [wire.Relay(case.cluster.address(), source).address for source in sources.values()]
+    raise AssertionError(f"all clients have the same home: {sources}")
 
 
 # ---- Sends
@@ -127,7 +130,7 @@ def compressed(case):
 
 
 def wait_for_no_transactions(case):
-    wait_until(lambda: not case.cluster.query("message", "transactions", case.name), "transactions stay open")
+    wait_until(lambda: case.cluster.query("message", "transactions", case.name)["open"] == 0, "transactions stay open")
 
 
 def transactions(case):
@@ -178,7 +181,12 @@ def request_reply(case):
 
 def trace(case):
     """the trace topic records the send and the consumption of each message"""
-    sent, _ = round_trip(case, number=5, trace=True)
+    case.create_topic()
+    consumer = case.consumer(trace=True)
+    # In Java 4.5, only one client of a process can write traces.
+    agent = case.run.new_agent(case.agent.client) if case.agent.client.startswith("4.5.") else case.agent
+    sent = case.producer(trace=True, agent=agent).send(case.drafts(5))
+    expect(sent, consumer)
     reader = case.consumer(topic="RMQ_SYS_TRACE_TOPIC", group=f"{case.name}-reader")
     ids = {message["sent"]["id"] for message in sent}
 
