@@ -209,7 +209,9 @@ static void join_groups(struct heartbeat *heartbeat, struct remoting_client *cli
     for (uint32_t i = 0; i < heartbeat->parsed.consumer_count; i++) {
         const struct remoting_heartbeat_consumer *consumer = &heartbeat->parsed.consumers[i];
 
-        if (!may_join(&heartbeat->lookup, consumer))
+        /* mqadmin reads with this group, which has no row and no members. */
+        if (bytes_equal_text(consumer->group, "TOOLS_CONSUMER") ||
+            !may_join(&heartbeat->lookup, consumer))
             continue;
         const struct view_group *group =
             cluster_view_group(op->base.broker->view, op->base.grant.instance, consumer->group);
