@@ -386,8 +386,8 @@ static MUST_USE enum status port_open_one(
 }
 
 /* A node on another port is one of several on its host, or of a second cluster there: by default
- * it leaves the usual ports to the first. It opens its VIP port only in the usual layout of a host's
- * nodes, because elsewhere that port may be meant for another program. */
+ * it leaves the usual ports to the first. It opens its VIP port only in the usual layout of a
+ * host's nodes, because elsewhere that port may be meant for another program. */
 enum status port_open_further(struct port *port, const char *list, uint32_t *holder_pid)
 {
     bool is_auto = strcmp(list, "auto") == 0;
@@ -395,8 +395,8 @@ enum status port_open_further(struct port *port, const char *list, uint32_t *hol
     char vip[16];
 
     listener_address(port->listener, &address);
-    if (strcmp(list, "none") == 0 ||
-        (is_auto && (address.port < PORT_USUAL || (address.port - PORT_USUAL) % PORT_NODE_STEP != 0)))
+    bool is_usual = address.port >= PORT_USUAL && (address.port - PORT_USUAL) % PORT_NODE_STEP == 0;
+    if (strcmp(list, "none") == 0 || (is_auto && !is_usual))
         return STATUS_OK;
     (void)text_format(vip, sizeof(vip), "%d", address.port - PORT_VIP_DISTANCE);
     if (is_auto)

@@ -4,7 +4,7 @@
  * once in a turn. So resting operations wait for a timer, and take turns: one of them in each. */
 #include "compute/shard/shard_filter.h"
 
-#include "compute/shard/core/ops/core_member.h"
+#include "compute/shard/core/classic/core_member.h"
 #include "compute/shard/shard_private.h"
 
 static struct shard_waiter *first_resting(const struct shard *shard)

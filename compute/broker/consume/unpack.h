@@ -45,8 +45,8 @@ static inline bool unpack_is_needed(const struct record_message *messages, uint3
     return false;
 }
 
-/* Copies the messages, and passes them to `done` with bodies that a gRPC consumer can read. They are
- * valid until it returns. It runs once, never inside this call. */
+/* Copies the messages, and passes them to `done` with bodies that a gRPC consumer can read. They
+ * are valid until it returns. It runs once, never inside this call. */
 typedef void (*unpack_done)(void *context, const struct record_message *messages);
 void unpack_messages(struct broker *broker, const struct record_message *messages, uint32_t count,
     bool reads_gzip, unpack_done done, void *context);

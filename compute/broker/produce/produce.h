@@ -66,7 +66,8 @@ void produce_start(
  * success. */
 MUST_USE bool produce_finish(struct request *request, const struct produce_op *send);
 
-/* Runs steps 2 to 4. Precondition: there are 1 to SEND_MESSAGES_MAX messages, or a classic batch. */
+/* Runs steps 2 to 4. Precondition: there are 1 to SEND_MESSAGES_MAX messages, or a classic
+ * batch. */
 void produce_submit(struct broker *broker, struct produce_op *send);
 /* Gives up a send that waits for a shard, or for its quota. A send that a shard has taken
  * continues, but is not retried. `done` still runs. Does nothing if the send was not submitted. */

@@ -1,5 +1,5 @@
-/* A frame of the classic protocol. Whatever is decoded can be signed, read as a wish and as messages,
- * and echoed in an answer that decodes again. */
+/* A frame of the classic protocol. Whatever is decoded can be signed, read as a wish and as
+ * messages, and echoed in an answer that decodes again. */
 #include "base/assert.h"
 #include "base/text.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"

@@ -1,5 +1,5 @@
-/* The offsets of classic consumers: where a group starts (14), its commits (15), and the bounds of a
- * queue (29 to 32). A group has one position in a queue, whichever protocol it uses. */
+/* The offsets of classic consumers: where a group starts (14), its commits (15), and the bounds of
+ * a queue (29 to 32). A group has one position in a queue, whichever protocol it uses. */
 #include "compute/broker/consume/queue.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"

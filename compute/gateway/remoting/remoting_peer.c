@@ -1,8 +1,8 @@
 /* A classic connection (remoting_peer.h).
  *
  * Reading pauses while answers wait for the client, and while the connection's requests hold much
- * memory. A producer that is too fast is therefore slowed down by TCP, and its one-way sends are not
- * refused. Parked pulls do not count, so they never keep a heartbeat from being read.
+ * memory. A producer that is too fast is therefore slowed down by TCP, and its one-way sends are
+ * not refused. Parked pulls do not count, so they never keep a heartbeat from being read.
  *
  * The struct outlives its connection until its last op has ended. */
 #include "base/list.h"
@@ -264,7 +264,8 @@ static bool is_memory_short(const struct remoting_peer *peer)
     return remoting->input_bytes - peer->input_capacity > limit_bytes;
 }
 
-/* Handles the first frame of `rest`, if enough of it is there. Returns the bytes that it has used. */
+/* Handles the first frame of `rest`, if enough of it is there. Returns the bytes that it has
+ * used. */
 static size_t read_frame(struct remoting_peer *peer, struct bytes rest)
 {
     struct remoting_prefix prefix;

@@ -36,8 +36,8 @@ struct remoting {
 /* A request to a client that expects a response. It is the caller's memory until `done`. */
 struct remoting_peer_call {
     uint64_t until_ns; /* in */
-    /* in: runs once, never inside remoting_peer_call(). `response` is valid until it returns, and is
-     * NULL after a timeout or if the connection has closed. */
+    /* in: runs once, never inside remoting_peer_call(). `response` is valid until it returns, and
+     * is NULL after a timeout or if the connection has closed. */
     void (*done)(struct remoting_peer_call *call, const struct remoting_frame *response);
 
     /* private */
@@ -104,7 +104,8 @@ void remoting_step_close(struct remoting *remoting);
 
 /* ---- remoting_peer.c ------------------------------------------------------------------------- */
 
-/* Sends a one-way request to the client. Returns false if the connection is closing or congested. */
+/* Sends a one-way request to the client. Returns false if the connection is closing or
+ * congested. */
 bool remoting_peer_tell(struct remoting_peer *peer, const struct remoting_out *request);
 void remoting_peer_call(struct remoting_peer *peer, const struct remoting_out *request,
     struct remoting_peer_call *call);

@@ -2,8 +2,8 @@
  * the group's retry topic, behind a delay, or in its dead letters. The copy stays in the shard of
  * the original, where the group finds it if it changes to gRPC.
  *
- * Clients first send 36, which names the message. If that fails, they send the message itself to the
- * retry topic. They commit their offset only after one of the two has succeeded. */
+ * Clients first send 36, which names the message. If that fails, they send the message itself to
+ * the retry topic. They commit their offset only after one of the two has succeeded. */
 #include "base/text.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_deliver.h"

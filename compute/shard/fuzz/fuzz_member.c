@@ -4,7 +4,7 @@
  *   input := (step u8, request blob)*     step: a verb, or a number of seconds that pass */
 #include "base/assert.h"
 #include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/ops/core_member.h"
+#include "compute/shard/core/classic/core_member.h"
 
 #define VERB_COUNT (ASK_LOCK_LIST - ASK_MEMBER_JOIN + 1)
 #define STEPS_MAX  256u

@@ -1,5 +1,5 @@
-/* A compute node (compute_fixture.h) with a connection of the classic protocol. Beside that fixture's
- * users it has the admin BOSS, whose secret is SK. */
+/* A compute node (compute_fixture.h) with a connection of the classic protocol. Beside that
+ * fixture's users it has the admin BOSS, whose secret is SK. */
 #pragma once
 
 #include <criterion/criterion.h>

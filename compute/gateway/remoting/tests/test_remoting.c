@@ -1,5 +1,5 @@
-/* Goal: classic connections are authenticated, get their instance's routes, and meet each limit with
- * an answer. Method: frames over a connection to the node. */
+/* Goal: classic connections are authenticated, get their instance's routes, and meet each limit
+ * with an answer. Method: frames over a connection to the node. */
 #include "compute/gateway/port.h"
 #include "compute/gateway/remoting/remoting.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"

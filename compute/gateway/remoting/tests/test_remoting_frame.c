@@ -1,5 +1,5 @@
-/* Goal: frames are read as Apache's clients write them, and malformed ones are refused. Method: bytes
- * by hand. */
+/* Goal: frames are read as Apache's clients write them, and malformed ones are refused. Method:
+ * bytes by hand. */
 #include <criterion/criterion.h>
 
 #include "base/text.h"

@@ -1,5 +1,6 @@
-/* Goal: a compressed body is readable for consumers of both protocols, and a bad one is delivered as
- * it is. Method: bodies that the libraries' own encoders made, through a node with shards in memory. */
+/* Goal: a compressed body is readable for consumers of both protocols, and a bad one is delivered
+ * as it is. Method: bodies that the libraries' own encoders made, through a node with shards in
+ * memory. */
 #include "compute/broker/consume/unpack.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 

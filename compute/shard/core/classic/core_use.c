@@ -6,7 +6,7 @@
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_lock.h"
+#include "compute/shard/core/classic/core_lock.h"
 
 #define ENDS_MAX 1024u /* in one turn of the loop */
 

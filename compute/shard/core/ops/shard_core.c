@@ -8,7 +8,7 @@
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/ops/core_footprint.h"
 #include "compute/shard/core/ops/core_interest.h"
-#include "compute/shard/core/ops/core_member.h"
+#include "compute/shard/core/classic/core_member.h"
 #include "compute/shard/core/ops/core_page.h"
 #include "compute/shard/core/ops/core_renew.h"
 #include "compute/shard/core/ops/core_timer.h"

@@ -4,8 +4,8 @@
 
 #include "base/bug.h"
 #include "base/text.h"
-#include "compute/shard/core/ops/core_lock.h"
-#include "compute/shard/core/ops/core_member.h"
+#include "compute/shard/core/classic/core_lock.h"
+#include "compute/shard/core/classic/core_member.h"
 #include "compute/shard/core/tests/shard_harness.h"
 #include "net/proto/ids_codec.h"
 

@@ -1,5 +1,5 @@
 /* See core_member.h. */
-#include "compute/shard/core/ops/core_member.h"
+#include "compute/shard/core/classic/core_member.h"
 
 #include "base/assert.h"
 #include "base/bug.h"

@@ -1,10 +1,10 @@
 /* See core_lock.h. */
-#include "compute/shard/core/ops/core_lock.h"
+#include "compute/shard/core/classic/core_lock.h"
 
 #include "base/assert.h"
 #include "base/bug.h"
 #include "compute/shard/core/admin/core_ask.h"
-#include "compute/shard/core/ops/core_member.h"
+#include "compute/shard/core/classic/core_member.h"
 
 #define OVERTAKEN_MS_MAX 10000u /* no gateway retries a release for so long */
 
