@@ -145,7 +145,9 @@ public class Agent {
                 }
 
                 public LocalTransactionState checkLocalTransaction(MessageExt message) {
-                    print("event", "checked", "name", command.name, "message", describe(message));
+                    Map<String, Object> fields = describe(message);
+                    fields.put("id", message.getTransactionId()); // In a check, getMsgId() returns the offset id.
+                    print("event", "checked", "name", command.name, "message", fields);
                     return decision(message, "check");
                 }
             });
