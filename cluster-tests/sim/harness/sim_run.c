@@ -7,6 +7,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_admin.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_access.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
+#include "cluster-tests/sim/scenarios/classic/sim_classic.h"
 #include "cluster-tests/sim/harness/sim_client.h"
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_elastic.h"
@@ -643,6 +644,26 @@ static void deletion_story(struct run *run)
     run->result->sends_ok = run->clients->sends_ok;
 }
 
+static void classic_story(struct run *run)
+{
+    struct sim_classic *classic = sim_classic_start(&run->op, run->clients);
+
+    sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
+    sim_nemesis_heal(&run->nemesis);
+    sim_operator_replace(&run->op);
+    check_text(run, sim_drain_end(&run->nemesis.drain));
+    const char *undrained = sim_classic_drain(classic);
+    power_cut_of_all(run);
+    const char *unread = sim_classic_audit(classic);
+    if (run->nemesis.has_lied)
+        run->op.liar = run->world.nodes[run->nemesis.atlas].uuid;
+    check_text(run, sim_classic_judge(classic));
+    if (undrained != NULL || unread != NULL)
+        fail(run, SIM_NO_LIVENESS, "%s", undrained != NULL ? undrained : unread);
+    judge(run);
+    sim_classic_destroy(classic);
+}
+
 void sim_run(const struct sim_run_options *options, struct sim_result *out)
 {
     struct mem mem;
@@ -670,7 +691,9 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     run->clients = sim_client_create(&run->world, SIM_ACCESS_KEY);
     if (sim_operator_setup(&run->op)) {
         sim_watch_begin(&run->watch, &run->op, &run->nemesis);
-        if (run->world.options.deletions == 0)
+        if (run->world.options.classic != 0)
+            classic_story(run);
+        else if (run->world.options.deletions == 0)
             story(run);
         else
             deletion_story(run);

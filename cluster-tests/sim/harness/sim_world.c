@@ -142,12 +142,13 @@ static void configure_compute(struct sim_node *node)
     config->invisible_push_ms = SIM_PUSH_MS;
     config->proxy_renew_ms = SIM_PROXY_RENEW_MS;
     config->timer_near_ms = node->world->options.seed % 4 == 0 ? config->timer_near_ms : 2000;
-    if (node->world->options.transactions != 0) {
+    if (node->world->options.transactions != 0 || node->world->options.classic != 0) {
         config->transaction_first_ms = SIM_FIRST_CHECK_MS;
         config->transaction_check_ms = SIM_CHECK_MS;
-        config->transaction_check_count = SIM_CHECK_COUNT;
         config->transaction_sender_wait_ms = SIM_SENDER_WAIT_MS;
     }
+    if (node->world->options.transactions != 0)
+        config->transaction_check_count = SIM_CHECK_COUNT;
     SET(config->name, "compute-%u", node->number);
     SET(config->listen, "c%u:8081", node->number);
     SET(config->http, "c%u:0", node->number);
@@ -228,6 +229,8 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
         world->options.storage = 4;
         world->options.retention_s = world->options.sleep_ms = world->options.stays_full = 0;
     }
+    if (options->classic != 0)
+        world->options.retention_s = world->options.sleep_ms = world->options.secrets = 0;
     world->is_verbose = is_verbose;
     sql_process_init();
     env_sim_options_default(&sim, options->seed);

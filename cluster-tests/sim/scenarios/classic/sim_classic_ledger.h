@@ -1,0 +1,81 @@
+/* What the classic clients of a run have sent and received. Each attempt to send a message has a
+ * number of its own, its value, which travels as a property. So every stored message can be traced
+ * to one request, although a client's attempts have the same id and body. */
+#pragma once
+
+#include "cluster-tests/sim/harness/sim_client.h"
+
+#define SIM_CLASSIC_KEY        "classic" /* the access key */
+#define SIM_CLASSIC_QUEUES_MAX 16u       /* of the topic, and of the retries */
+#define SIM_CLASSIC_VALUES_MAX 65536u
+#define SIM_CLASSIC_RETRY      "%RETRY%concurrent"
+#define SIM_CLASSIC_DEAD       "%DLQ%concurrent"
+
+enum sim_classic_group { SIM_CLASSIC_CONCURRENT, SIM_CLASSIC_ORDERLY, SIM_CLASSIC_GROUP_COUNT };
+
+enum sim_classic_state {
+    SIM_CLASSIC_SENDING,
+    SIM_CLASSIC_UNCERTAIN,
+    SIM_CLASSIC_REFUSED, /* or rolled back */
+    SIM_CLASSIC_STORED,  /* or committed */
+};
+
+/* A run without faults has to do each of these, or its checks would mean nothing. */
+enum sim_classic_deed {
+    SIM_CLASSIC_SENDS,
+    SIM_CLASSIC_RETRIES,
+    SIM_CLASSIC_LISTS,
+    SIM_CLASSIC_LOCKS,
+    SIM_CLASSIC_RESETS,
+    SIM_CLASSIC_CHECKS,
+    SIM_CLASSIC_DEAD_LETTERS,
+    SIM_CLASSIC_DEED_COUNT,
+};
+
+struct sim_classic_entry {
+    enum sim_classic_state state;
+    uint32_t queue, producer_group;
+    uint64_t hash;
+    uint64_t offset; /* by the first answer that has named one; before that HISTORY_NO_OFFSET */
+    uint32_t back_count, copy_count; /* requests to send it back, and copies that the audit found */
+    bool is_half, is_seen, is_dead, is_audited, is_audited_dead;
+    bool is_done[SIM_CLASSIC_GROUP_COUNT];
+};
+
+struct sim_classic_ledger {
+    struct sim_world *world;
+    struct sim_clients *clients;
+    char topic[16];
+    uint32_t queue_count, shard_count;
+    bool is_draining; /* producers begin no send, and members stay in their groups */
+    uint64_t deeds[SIM_CLASSIC_DEED_COUNT];
+    uint64_t ends[SIM_CLASSIC_QUEUES_MAX]; /* each queue has at least so many messages */
+    uint64_t value_count;                  /* values begin at 1 */
+    struct sim_classic_entry entries[SIM_CLASSIC_VALUES_MAX];
+    char why[300];
+};
+
+struct sim_classic_message {
+    uint64_t value, offset, physical;
+    uint32_t queue, reconsume_count;
+    struct sim_classic_entry *entry;
+};
+
+/* Only the first failure is kept. */
+PRINTF_LIKE(2, 3)
+void sim_classic_ledger_fail(struct sim_classic_ledger *ledger, const char *format, ...);
+/* Returns the value of a new attempt. */
+uint64_t sim_classic_ledger_add(struct sim_classic_ledger *ledger, struct sim_classic_entry entry);
+/* An answer says that the value is at this place of the topic. */
+void sim_classic_ledger_place(
+    struct sim_classic_ledger *ledger, uint64_t value, uint32_t queue, uint64_t offset);
+/* Takes the next message off a body. Returns false at the end, and for one that was never sent. */
+bool sim_classic_ledger_read(
+    struct sim_classic_ledger *ledger, struct reader *in, struct sim_classic_message *out);
+/* A pull from the topic has returned this message. */
+void sim_classic_ledger_see(
+    struct sim_classic_ledger *ledger, const struct sim_classic_message *message);
+/* Returns a value that a group has yet to consume, or 0. */
+uint64_t sim_classic_ledger_owed(const struct sim_classic_ledger *ledger);
+/* Compares what the audit has found with what the clients were told. */
+void sim_classic_ledger_judge(struct sim_classic_ledger *ledger);

@@ -1,0 +1,285 @@
+/* See sim_classic_producer.h. */
+#include "cluster-tests/sim/scenarios/classic/sim_classic_producer.h"
+
+#include <inttypes.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "base/writer.h"
+
+#define ATTEMPTS      3u
+#define BATCH_MAX     5u
+#define BODY_BYTES    400u
+#define PAUSE_MS_MAX  300u
+#define HEARTBEAT_MS  5000u
+#define ID_BYTES      40u
+#define CHECK_REQUEST 39
+
+struct message {
+    char id[ID_BYTES], properties[128];
+    uint8_t space[BODY_BYTES];
+    struct bytes body;
+};
+
+static struct sim_classic_producer *producer_of(struct sim_classic_link *link)
+{
+    return CONTAINER_OF(link, struct sim_classic_producer, link);
+}
+
+static const char *group_of(const struct sim_classic_producer *producer)
+{
+    return producer->group == 0 ? "shop" : "bank";
+}
+
+static const char *id_of(
+    const struct sim_classic_producer *producer, uint32_t index, char out[ID_BYTES])
+{
+    (void)text_format(out, ID_BYTES, SIM_ID_FORMAT, producer->link.number,
+        (unsigned long long)producer->serial + index);
+    return out;
+}
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+static void end_transaction(struct sim_classic_link *link, const struct sim_classic_entry *entry,
+    const char *id, uint64_t physical, uint64_t table_offset)
+{
+    const struct sim_classic_number first = sim_classic_link_text(physical);
+    const struct sim_classic_number second = sim_classic_link_text(table_offset);
+    const char *decision = entry->state == SIM_CLASSIC_STORED ? "8" : "12";
+    const struct classic_request request = { .code = 37,
+        .fields = { "commitLogOffset", first.text, "commitOrRollback",
+            entry->state == SIM_CLASSIC_SENDING ? "0" : decision, "msgId", id, "producerGroup",
+            group_of(producer_of(link)), "tranStateTableOffset", second.text } };
+
+    sim_classic_link_call(link, request, (struct sim_classic_call){ 0 });
+}
+
+/* The producers of a group share their decisions, as through a database. */
+static void on_request(struct sim_classic_link *link, const struct classic_answer *request)
+{
+    struct reader in = { request->body };
+    struct sim_classic_message message;
+    char id[256];
+
+    if (request->code != CHECK_REQUEST || !sim_classic_ledger_read(link->ledger, &in, &message))
+        return;
+    if (message.entry->producer_group != producer_of(link)->group)
+        sim_classic_ledger_fail(
+            link->ledger, "value %" PRIu64 " is checked in another producer group", message.value);
+    link->ledger->deeds[SIM_CLASSIC_CHECKS]++;
+    end_transaction(link, message.entry, classic_field(request, "msgId", id),
+        sim_classic_link_field(link, request, "commitLogOffset"),
+        sim_classic_link_field(link, request, "tranStateTableOffset"));
+}
+
+/* A transaction whose send has failed is rolled back. Half of the others wait for a check. */
+static void decide(struct sim_classic_producer *producer, const struct classic_answer *answer)
+{
+    struct sim_classic_link *link = &producer->link;
+    struct sim_classic_entry *entry = &link->ledger->entries[producer->first_value];
+    char text[256], id[ID_BYTES];
+    uint8_t place[16];
+    uint64_t physical = 0;
+
+    entry->state = answer->code == 0 && prng_chance(&link->prng, 750) ? SIM_CLASSIC_STORED
+                                                                      : SIM_CLASSIC_REFUSED;
+    if (answer->code != 0 || prng_chance(&link->prng, 500))
+        return;
+    if (text_parse_hex(bytes_from_text(classic_field(answer, "msgId", text)), place,
+            sizeof(place)) != STATUS_OK) {
+        sim_classic_ledger_fail(link->ledger, "a send was answered with the id \"%s\"", text);
+        return;
+    }
+    for (size_t i = sizeof(place) - sizeof(physical); i < sizeof(place); i++)
+        physical = physical << 8 | place[i];
+    end_transaction(link, entry, id_of(producer, 0, id), physical,
+        sim_classic_link_field(link, answer, "queueOffset"));
+}
+
+/* ---- answers --------------------------------------------------------------------------------- */
+
+static void note_outcome(struct sim_classic_producer *producer, const struct classic_answer *answer)
+{
+    struct sim_classic_link *link = &producer->link;
+    bool is_uncertain = answer->code == SIM_CLASSIC_NO_ANSWER || answer->code == 1;
+
+    for (uint32_t i = 0; i < producer->message_count; i++) {
+        struct sim_classic_entry *entry = &link->ledger->entries[producer->first_value + i];
+
+        if (answer->code != 0) {
+            entry->state = is_uncertain ? SIM_CLASSIC_UNCERTAIN : SIM_CLASSIC_REFUSED;
+            continue;
+        }
+        entry->state = SIM_CLASSIC_STORED;
+        sim_classic_ledger_place(link->ledger, producer->first_value + i,
+            (uint32_t)sim_classic_link_field(link, answer, "queueId"),
+            sim_classic_link_field(link, answer, "queueOffset") + i);
+    }
+}
+
+/* To the history, a committed transaction is a send that may take effect at any later time. */
+static void write_history(const struct sim_classic_producer *producer, int code)
+{
+    const struct sim_classic_ledger *ledger = producer->link.ledger;
+    struct history *history = &ledger->clients->history;
+    uint32_t topic = history_name(history, bytes_from_text(ledger->topic));
+
+    for (uint32_t i = 0; i < producer->message_count; i++) {
+        const struct sim_classic_entry *entry = &ledger->entries[producer->first_value + i];
+        struct history_event *event = history_add(history, HISTORY_SEND);
+
+        event->outcome = entry->state == SIM_CLASSIC_REFUSED ? HISTORY_FAIL : HISTORY_INFO;
+        if (entry->state == SIM_CLASSIC_STORED && !entry->is_half) {
+            event->outcome = HISTORY_OK;
+            event->queue = entry->queue;
+            event->offset = entry->offset;
+        }
+        event->process = producer->link.number;
+        event->topic = topic;
+        event->code = code < 0 ? 0 : (uint32_t)code;
+        event->invoked_us = producer->invoked_us;
+        event->completed_us = sim_client_now_us(ledger->clients);
+        event->value = producer->first_value + i;
+        event->hash = entry->hash;
+    }
+}
+
+static void on_sent(struct sim_classic_link *link, UNUSED const struct sim_classic_call *call,
+    const struct classic_answer *answer)
+{
+    struct sim_classic_producer *producer = producer_of(link);
+    int code = answer->code;
+
+    if (producer->kind == SIM_CLASSIC_TRANSACTION)
+        decide(producer, answer);
+    else
+        note_outcome(producer, answer);
+    write_history(producer, code);
+    link->ledger->deeds[SIM_CLASSIC_SENDS] += code == 0;
+    producer->is_busy = false;
+    producer->attempts_left--;
+    if (code == 0 && producer->kind == SIM_CLASSIC_TWICE) {
+        producer->kind = SIM_CLASSIC_SINGLE;
+        producer->attempts_left = ATTEMPTS;
+    } else if (code != SIM_CLASSIC_NO_ANSWER && code != 1 && code != 14 && code != 17) {
+        producer->attempts_left = 0;
+    } else if (producer->kind != SIM_CLASSIC_ORDERED) {
+        producer->queue = (producer->queue + 1) % link->ledger->queue_count;
+    }
+}
+
+/* ---- sending --------------------------------------------------------------------------------- */
+
+/* Returns the message's value in this attempt. */
+static uint64_t make_message(
+    struct sim_classic_producer *producer, uint32_t index, struct message *out)
+{
+    bool is_half = producer->kind == SIM_CLASSIC_TRANSACTION;
+    struct prng prng;
+
+    prng_init(&prng, (producer->serial + index) << 8 | producer->link.number);
+    prng_fill(&prng, out->space, sizeof(out->space));
+    out->body = bytes_make(out->space, prng_between(&prng, 1, sizeof(out->space)));
+    const struct sim_classic_entry entry = { .queue = producer->queue,
+        .hash = sim_client_hash(bytes_from_text(id_of(producer, index, out->id)), out->body),
+        .producer_group = producer->group,
+        .is_half = is_half };
+    uint64_t value = sim_classic_ledger_add(producer->link.ledger, entry);
+    (void)text_format(out->properties, sizeof(out->properties),
+        "UNIQ_KEY\1%s\2" SIM_VALUE "\1%016" PRIX64 "\2%s%s", out->id, value,
+        is_half ? "TRAN_MSG\1true\2PGROUP\1" : "", is_half ? group_of(producer) : "");
+    return value;
+}
+
+static void encode_element(struct writer *out, const struct message *message)
+{
+    struct bytes properties = bytes_from_text(message->properties);
+
+    writer_u32_be(out, (uint32_t)(22 + message->body.size_bytes + properties.size_bytes));
+    for (unsigned i = 0; i < 3; i++)
+        writer_u32_be(out, 0); /* magic number, checksum and flag */
+    writer_u32_be(out, (uint32_t)message->body.size_bytes);
+    writer_bytes(out, message->body);
+    writer_u16_be(out, (uint16_t)properties.size_bytes);
+    writer_bytes(out, properties);
+}
+
+static void attempt(struct sim_classic_producer *producer)
+{
+    struct sim_classic_ledger *ledger = producer->link.ledger;
+    const struct sim_classic_number queue = sim_classic_link_text(producer->queue);
+    bool is_batch = producer->kind == SIM_CLASSIC_BATCH;
+    uint8_t space[2 * BATCH_MAX * BODY_BYTES];
+    struct writer batch = writer_make(space, sizeof(space));
+    struct message message;
+
+    producer->first_value = make_message(producer, 0, &message);
+    encode_element(&batch, &message);
+    for (uint32_t i = 1; i < producer->message_count; i++) {
+        (void)make_message(producer, i, &message);
+        encode_element(&batch, &message);
+    }
+    ASSERT(!batch.failed);
+    struct bytes body = is_batch ? writer_slice(&batch) : message.body;
+    const struct classic_request request = { .code = is_batch ? 320 : 310,
+        .fields = { "a", group_of(producer), "b", ledger->topic, "e", queue.text, "f",
+            producer->kind == SIM_CLASSIC_TRANSACTION ? "4" : "0", "i",
+            is_batch ? "WAIT\1true\2" : message.properties, "m", is_batch ? "true" : "false" },
+        .body = (const char *)body.base,
+        .body_bytes = body.size_bytes };
+    producer->is_busy = true;
+    producer->invoked_us = sim_client_now_us(ledger->clients);
+    sim_classic_link_call(&producer->link, request, (struct sim_classic_call){ .done = on_sent });
+}
+
+static void draw_send(struct sim_classic_producer *producer, uint64_t now_ms)
+{
+    const struct sim_classic_ledger *ledger = producer->link.ledger;
+    struct prng *prng = &producer->link.prng;
+
+    producer->serial += producer->message_count;
+    producer->kind = (enum sim_classic_send)prng_below(prng, SIM_CLASSIC_SEND_COUNT);
+    producer->message_count =
+        producer->kind == SIM_CLASSIC_BATCH ? (uint32_t)prng_between(prng, 2, BATCH_MAX) : 1;
+    producer->queue = (uint32_t)prng_below(prng, ledger->queue_count);
+    producer->attempts_left = ATTEMPTS;
+    producer->send_ms =
+        now_ms + prng_below(prng, u64_min(ledger->world->options.think_ms + 1, PAUSE_MS_MAX));
+}
+
+static void on_heartbeat(UNUSED struct sim_classic_link *link,
+    UNUSED const struct sim_classic_call *call, UNUSED const struct classic_answer *answer)
+{
+}
+
+static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
+{
+    struct sim_classic_producer *producer = producer_of(link);
+    char body[128];
+
+    if (now_ms >= producer->heartbeat_ms) {
+        producer->heartbeat_ms = now_ms + HEARTBEAT_MS;
+        (void)text_format(body, sizeof(body),
+            "{\"clientID\":\"producer%u\",\"producerDataSet\":[{\"groupName\":\"%s\"}]}",
+            link->number, group_of(producer));
+        sim_classic_link_call(link, (struct classic_request){ .code = 34, .body = body },
+            (struct sim_classic_call){ .done = on_heartbeat });
+    }
+    if (producer->is_busy || link->ledger->is_draining)
+        return;
+    if (producer->attempts_left == 0)
+        draw_send(producer, now_ms);
+    if (now_ms >= producer->send_ms)
+        attempt(producer);
+}
+
+void sim_classic_producer_start(
+    struct sim_classic_producer *producer, struct sim_classic_ledger *ledger, uint32_t number)
+{
+    static const struct sim_classic_handlers handlers = { .on_tick = on_tick,
+        .on_request = on_request };
+
+    producer->group = number % 2;
+    sim_classic_link_start(&producer->link, ledger, number, &handlers);
+}

@@ -1,0 +1,142 @@
+/* See sim_classic_reset.h. */
+#include "cluster-tests/sim/scenarios/classic/sim_classic_reset.h"
+
+#include <inttypes.h>
+
+#include "base/text.h"
+
+#define ROUND_PAUSE_MS 500u
+#define PARKED_MS      150u /* without faults, a pull has reached its shard after this time */
+
+enum action { COMMIT, QUERY, RESET, PULL, PARK };
+
+static const struct step {
+    enum action action;
+    bool is_at_end; /* the offset that it sends or expects; otherwise the target */
+    int code;
+    const char *promise;
+} steps[] = {
+    { COMMIT, true, 0, "a commit" },
+    { QUERY, true, 0, "a confirmed commit lasts" },
+    { RESET, false, 0, "a reset" },
+    { COMMIT, true, 0, "a commit" },
+    { QUERY, false, 0, "a reset wins over a commit" },
+    { PULL, true, 21, "a reset moves a running consumer" },
+    { PULL, false, 0, "a pull at the offset of a reset is served" },
+    { COMMIT, true, 0, "a commit" },
+    { QUERY, true, 0, "commits count again after the consumer has moved" },
+    /* Only a run without faults goes on: a pull that the gateway repeats commits again. */
+    { PARK, false, 0, "a pull that waits" },
+    { COMMIT, true, 0, "a commit" },
+    { QUERY, true, 0, "a pull that waits commits only once" },
+};
+
+static struct sim_classic_reset *reset_of(struct sim_classic_link *link)
+{
+    return CONTAINER_OF(link, struct sim_classic_reset, link);
+}
+
+static void on_answer(struct sim_classic_link *link, const struct sim_classic_call *call,
+    const struct classic_answer *answer)
+{
+    struct sim_classic_reset *reset = reset_of(link);
+    const struct step *step = &steps[call->argument];
+    int code = answer->code;
+    uint64_t expected = step->is_at_end && step->action == QUERY ? reset->end : reset->target;
+
+    reset->call_count--;
+    if (code != 0 && (code < 19 || code > 22)) {
+        reset->has_failed = true;
+        return;
+    }
+    if (step->action == PARK)
+        return;
+    if (code != step->code) {
+        sim_classic_ledger_fail(link->ledger, "%s: the code is %d, not %d (group replay%u)",
+            step->promise, code, step->code, reset->group_number);
+        return;
+    }
+    link->ledger->deeds[SIM_CLASSIC_RESETS] += step->action == RESET;
+    if (step->action != QUERY && code == 0)
+        return;
+    uint64_t offset =
+        sim_classic_link_field(link, answer, code == 0 ? "offset" : "nextBeginOffset");
+    if (offset != expected)
+        sim_classic_ledger_fail(link->ledger,
+            "%s: the offset is %" PRIu64 ", not %" PRIu64 " (group replay%u)", step->promise,
+            offset, expected, reset->group_number);
+}
+
+static void take_step(struct sim_classic_reset *reset)
+{
+    const struct sim_classic_ledger *ledger = reset->link.ledger;
+    const struct step *step = &steps[reset->step];
+    const struct sim_classic_number queue = sim_classic_link_text(reset->queue);
+    const struct sim_classic_number last = sim_classic_link_text(ledger->ends[reset->queue]);
+    const struct sim_classic_number offset =
+        sim_classic_link_text(step->is_at_end ? reset->end : reset->target);
+    char group[24];
+    struct classic_request request = { .code = step->action == COMMIT ? 15 : 14,
+        .fields = { "commitOffset", offset.text, "consumerGroup", group, "queueId", queue.text,
+            "topic", ledger->topic } };
+
+    (void)text_format(group, sizeof(group), "replay%u", reset->group_number);
+    if (step->action == RESET)
+        request = (struct classic_request){ .code = 222,
+            .fields = { "group", group, "isForce", "true", "offset", offset.text, "queueId",
+                queue.text, "timestamp", "0", "topic", ledger->topic } };
+    else if (step->action == PULL || step->action == PARK)
+        request = (struct classic_request){ .code = 11,
+            .fields = { "commitOffset", offset.text, "consumerGroup", group, "maxMsgNums", "1",
+                "queueId", queue.text, "queueOffset",
+                step->action == PARK ? last.text : offset.text, "suspendTimeoutMillis", "1000",
+                "sysFlag", step->action == PARK ? "3" : "1", "topic", ledger->topic } };
+    reset->call_count++;
+    sim_classic_link_call(&reset->link, request,
+        (struct sim_classic_call){
+            .done = on_answer, .argument = reset->step++, .timeout_ms = 2 * SIM_CLASSIC_CALL_MS });
+}
+
+/* Returns false if no round can begin now. */
+static bool begin_round(struct sim_classic_reset *reset)
+{
+    const struct sim_classic_ledger *ledger = reset->link.ledger;
+
+    reset->queue = (uint32_t)prng_below(&reset->link.prng, ledger->queue_count);
+    reset->end = ledger->ends[reset->queue];
+    if (reset->end == 0 || ledger->is_draining)
+        return false;
+    reset->target = prng_below(&reset->link.prng, reset->end);
+    return true;
+}
+
+static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
+{
+    struct sim_classic_reset *reset = reset_of(link);
+    const struct sim_options *options = &link->ledger->world->options;
+    bool is_parked = reset->step > 0 && steps[reset->step - 1].action == PARK;
+
+    if ((reset->call_count > 0 && (!is_parked || reset->has_failed)) || now_ms < reset->step_ms)
+        return;
+    if (reset->has_failed || reset->step == ARRAY_COUNT(steps) ||
+        (steps[reset->step].action == PARK && (options->faults != 0 || options->drains != 0))) {
+        reset->group_number += reset->has_failed;
+        reset->has_failed = false;
+        reset->step = 0;
+        reset->step_ms = now_ms + ROUND_PAUSE_MS;
+        return;
+    }
+    if (reset->step == 0 && !begin_round(reset))
+        return;
+    if (steps[reset->step].action == PARK)
+        reset->step_ms = now_ms + PARKED_MS;
+    take_step(reset);
+}
+
+void sim_classic_reset_start(
+    struct sim_classic_reset *reset, struct sim_classic_ledger *ledger, uint32_t number)
+{
+    static const struct sim_classic_handlers handlers = { .on_tick = on_tick };
+
+    sim_classic_link_start(&reset->link, ledger, number, &handlers);
+}
