@@ -1,4 +1,4 @@
-"""The classic protocol on a plain socket, for requests that no client library makes, and a relay that shows what a client sends."""
+"""The classic protocol on a plain socket, for requests that no client library makes, and a forwarder that shows what clients send."""
 import base64
 import contextlib
 import hmac
@@ -69,7 +69,7 @@ class Connection(contextlib.AbstractContextManager):
         return self.exchange(self.request(code, body, **fields))
 
 
-class Relay:
+class Forwarder:
     """Passes connections on to `target`, which sees them come from the loopback address `source`."""
 
     def __init__(self, target, source="127.0.0.1"):

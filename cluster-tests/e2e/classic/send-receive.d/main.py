@@ -31,7 +31,7 @@ def name_servers_of_two_homes(case):
     for source in (f"127.0.0.{i}" for i in range(2, 64)):
         sources[case.cluster.home(case.name, source)] = source
         if len(sources) == 2:
-            return [wire.Relay(case.cluster.address(), source).address for source in sources.values()]
+            return [wire.Forwarder(case.cluster.address(), source).address for source in sources.values()]
     raise AssertionError(f"all clients have the same home: {sources}")
 
 
@@ -379,17 +379,17 @@ def unsigned(case):
 @java_only
 def tls(case):
     """clients use TLS"""
-    relay = wire.Relay(case.cluster.address())
-    round_trip(case, nameServer=relay.address, instance="tls", settings={"UseTLS": "true"})
-    assert {first[0] for first in relay.first_bytes} == {0x16}, "the client did not begin with a TLS handshake"
+    forwarder = wire.Forwarder(case.cluster.address())
+    round_trip(case, nameServer=forwarder.address, instance="tls", settings={"UseTLS": "true"})
+    assert {first[0] for first in forwarder.first_bytes} == {0x16}, "the client did not begin with a TLS handshake"
 
 
 @java_only
 def binary_header(case):
     """clients use the binary header"""
-    relay = wire.Relay(case.cluster.address())
-    round_trip(case, nameServer=relay.address, instance="binary", binary=True)
-    assert {first[4] for first in relay.first_bytes} == {1}, "the client used another header type"
+    forwarder = wire.Forwarder(case.cluster.address())
+    round_trip(case, nameServer=forwarder.address, instance="binary", binary=True)
+    assert {first[4] for first in forwarder.first_bytes} == {1}, "the client used another header type"
 
 
 def assert_gets_nothing(case, keys):
