@@ -1,9 +1,12 @@
 // Runs mqadmin's subcommands in this JVM, and checks what they print. It compiles against rocketmq-tools 4.9 and 5.
-// usage: java Mqadmin NAME_SERVER SECRET FOLDER MANUAL    the users boss, keeper and viewer of instance shop have that secret
+// usage: java Mqadmin NAME_SERVER SECRET FOLDER MANUAL    FOLDER is ROCKETMQ_HOME; the users boss, keeper and viewer of instance shop have that secret
 import java.io.ByteArrayOutputStream;
+import java.io.IOException;
 import java.io.PrintStream;
+import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.LocalTime;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -78,14 +81,17 @@ public final class Mqadmin {
         System.setOut(capture);
         System.setErr(capture);
         try {
-            MQAdminStartup.main0(words, hook());
+            Files.writeString(Path.of(folder, "conf", "tools.yml"), "accessKey: " + user + "\nsecretKey: " + secret + "\n");
+            MQAdminStartup.main0(words, null);
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
         } finally {
             watcher.interrupt();
             System.setOut(REPORT);
             System.setErr(errors);
         }
         String text = bytes.toString().replaceAll("(?m)^\\s+(at |\\.\\.\\. ).*\\n", "").replaceAll("[ \\t]+", " ").replaceAll("(?m)^ | $", "");
-        errors.println("$ " + command + "\n" + text);
+        errors.println(LocalTime.now() + " $ " + command + "\n" + text);
         return text;
     }
 
@@ -309,11 +315,13 @@ public final class Mqadmin {
         works("consumeMessage -t orders -b shop -i 1 -o 1 -c 2", 2, "BODY: body-1-[12]", 2, "BODY:");
         works("sendMsgStatus -b shop -c 3", 3, "SEND_OK");
         works("checkMsgSendRT -t shop -a 4 -s 16", 4, "^shop\\S* 0 true \\d+$");
-        String said = run("sendMessage -t shop -p traced -m true");
-        report("sendMessage", mismatch(said, 1, "^shop\\S* 0 SEND_OK [0-9A-F]+$"), said);
-        String id = said.replaceAll("(?s).*SEND_OK (\\w+).*", "$1");
+        works("sendMessage -t shop -p hello", 1, "^shop\\S* 0 SEND_OK [0-9A-F]+$");
+        DefaultMQProducer traced = new DefaultMQProducer("traced", hook(), true, null);
+        traced.setInstanceName("traced");
+        traced.start();
+        String id = traced.send(new Message("shop", "traced".getBytes()), new MessageQueue("shop", "shop", 0), 20_000).getMsgId();
         eventually("queryMsgTraceById", () -> run("queryMsgTraceById -i " + id), 1, "^Pub .* success$");
-        works("topicStatus -t shop", "^shop 0 0 9 ");
+        works("topicStatus -t shop", "^shop 0 0 10 ");
     }
 
     static void resets() throws Exception {

@@ -5,7 +5,8 @@
 
 /* ---- settings -------------------------------------------------------------------------------- */
 
-/* 26, GET_BROKER_CONFIG. It has those of Apache's settings that have a meaning here. */
+/* 26, GET_BROKER_CONFIG. It has those of Apache's settings that have a meaning here, and those
+ * without which exportConfigs of mqadmin 4 fails. */
 void remoting_broker_config(struct remoting_op *op)
 {
     const struct view_instance *instance = remoting_op_instance(op);
@@ -20,11 +21,13 @@ void remoting_broker_config(struct remoting_op *op)
         "autoCreateTopicEnable=%s\nautoCreateSubscriptionGroup=%s\nfileReservedTime=%llu\n"
         "maxMessageSize=%u\ntimerMaxDelaySec=%llu\nenablePropertyFilter=true\n"
         "messageDelayLevel=1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h\n"
-        "msgTraceTopicName=RMQ_SYS_TRACE_TOPIC\ntraceOn=true\n",
+        "msgTraceTopicName=RMQ_SYS_TRACE_TOPIC\ntraceOn=true\ntraceTopicEnable=true\n"
+        "filterServerNums=0\nslaveReadEnable=false\nuseTLS=%s\n",
         instance->broker_name, instance->auto_create_topics ? "true" : "false",
         op->base.broker->config->auto_create_group ? "true" : "false",
         (unsigned long long)(instance->retention_ms / 3600000), BODY_BYTES_MAX,
-        (unsigned long long)(instance->max_delay_ms / 1000));
+        (unsigned long long)(instance->max_delay_ms / 1000),
+        op->peer != NULL && op->peer->is_secure ? "true" : "false");
     remoting_out_init(&answer, REMOTING_SUCCESS);
     remoting_out_put(&answer, "version", BYTES_LITERAL(REMOTING_ADMIN_DATA_VERSION));
     remoting_text_answer(op, &text, &answer);
