@@ -2,7 +2,7 @@
 # name server, fetched from Maven Central once per machine. Sourced by run; needs $here.
 peer_cache=${TIDE_PEER_CACHE:-/var/tmp/tidemq-peer}
 peer_classpath=$peer_cache/classpath-5.5.1.txt
-peer_grpc=127.0.0.1:28081 peer_classic=127.0.0.1:20911
+peer_grpc=127.0.0.1:28081 peer_classic=127.0.0.1:20911 peer_name_server=127.0.0.1:29876
 peer_java=(java --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-exports=java.base/sun.nio.ch=ALL-UNNAMED
     --add-opens=java.base/java.nio=ALL-UNNAMED -XX:+UseG1GC)
 
@@ -40,9 +40,12 @@ C
         -bc "$home/conf/broker.conf" -n 127.0.0.1:29876 >"$home/logs/proxy.out" 2>&1 &
     peer_broker=$!
     for _ in $(seq 120); do (: </dev/tcp/127.0.0.1/28081) 2>/dev/null && break; sleep 0.5; done
+    peer_topic bench && peer_topic latency
+}
+peer_topic() { # name; `home` is that of peer_up
     for _ in 1 2 3 4 5; do
         "${peer_java[@]}" -Xmx256m org.apache.rocketmq.tools.command.MQAdminStartup updateTopic -n 127.0.0.1:29876 -c DefaultCluster \
-            -t bench -r 8 -w 8 -a +message.type=NORMAL >"$home/logs/topic.out" 2>&1
+            -t "$1" -r 8 -w 8 -a +message.type=NORMAL >"$home/logs/topic.out" 2>&1
         grep -q success "$home/logs/topic.out" && return 0
         sleep 2
     done

@@ -63,6 +63,7 @@ def table(title, keys):
 shapes = sorted({key[1:] for key in loads if key[0] == "tidemq"})
 table("Beside the peers", [(who, *s) for s in shapes for who in [peers[0], "before", *peers[1:]]])
 table("Receive with acknowledgement, up to 32 at once (latency: of both calls)", sorted(key for key in loads if key[0].startswith("receive")))
+table("Forwarding and waiting pulls", [key for key in loads if key[0] in ("owned", "forwarded") or key[0].startswith("parked=")])
 table("Shards", sorted(key for key in loads if key[0].startswith("S=")))
 table("Queues", sorted((key for key in loads if key[0].startswith("queues=")), key=lambda key: int(key[0][7:])))
 table("Connections", sorted(key for key in loads if key[0].startswith("connections")))
@@ -117,6 +118,9 @@ for s in shapes:
         compare(("tidemq", *s), (who, *s))
     compare(("apache", *s), ("tidemq-one", *s))
     compare(("apache", *s), ("tidemq-single", *s))
+compare(("receive-apache", 8, 1), ("receive-single", 8, 1))
+compare(("forwarded", 8, 128), ("owned", 8, 128))
+compare(("parked=10000", 8, 8), ("parked=0", 8, 8))
 compare(("queues=10000", 8, 128), ("queues=1", 8, 128))
 for who in ("connections", "connections-open", "connections-nats"):
     compare((who, 1000, 1), (who, 10, 100))
@@ -137,6 +141,20 @@ for key, runs in loads.items():
     if key[0] == "batch=32":
         print("\njournal bytes of one replica per body byte, batches of 32: " +
               spread([r["commitBytes"] / max(r["all"] * r["size"], 1) for r in runs], 3))
+
+listeners = {}
+for row in rows:
+    if "listener" in row:
+        listeners.setdefault(row["listener"], []).append(row)
+    if "idleConnectionKiB" in row:
+        print(f"\nmemory of a connection with one waiting pull: {row['idleConnectionKiB']} KiB")
+if listeners:
+    print("\n| from send to listener | p50 ms | p99 ms | not delivered |\n|---|---|---|---|")
+for who, runs in listeners.items():
+    print(f"| {who} | {spread([r['p50Us'] / 1000 for r in runs], 2)} | {spread([r['p99Us'] / 1000 for r in runs], 1)} | {sum(r['failed'] for r in runs)} |")
+if len(listeners) == 2:
+    print("\np99 of tidemq to that of apache, in each round: " +
+          spread([ours["p99Us"] / theirs["p99Us"] for ours, theirs in zip(listeners["tidemq"], listeners["apache"])], 2))
 
 writes = {}
 for row in rows:
