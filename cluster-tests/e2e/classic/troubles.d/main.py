@@ -131,6 +131,18 @@ def reset(case):
     case.wait_for_commits()
 
 
+def reset_past_a_failure(case):
+    """a reset to the end has no effect on an orderly consumer that is stuck on a message"""
+    case.create_topic()
+    producer, consumer = case.producer(), case.consumer("orderly")
+    before = producer.send(case.drafts(2, selector=0))
+    producer.send(case.drafts(1, {"failures": "1000000"}, selector=0) + case.drafts(5, selector=0))
+    wait_until(lambda: len(consumer.messages("failed")) >= 3, "the listener does not fail")
+    case.cluster.run("group", "reset", case.name, "--to", "latest", "--yes")
+    expect(before + producer.send(case.drafts(5, selector=0)), consumer)
+    case.wait_for_commits()
+
+
 def bare_errors(case):
     """a bare `service not available`, and SQL92 filters that are switched off"""
     case.create_topic()
@@ -149,7 +161,7 @@ def main(run):
     cluster.start({}, "--compute", 2)
     # The client never rebalances by its timer, so a missing notification stalls it for good.
     agent = run.new_agent(run.clients[0], "rocketmq.client.rebalance.waitInterval=3600000")
-    together = (reset, second_port, ordered_stall, differing_subscriptions, equal_client_ids, consume_from_where, no_route, bare_errors)
+    together = (reset, reset_past_a_failure, second_port, ordered_stall, differing_subscriptions, equal_client_ids, consume_from_where, no_route, bare_errors)
     run.check_all([(function, cluster, agent) for function in together], pause=0.5)
     for function in (broker_busy, dead_broker):  # These disturb the whole cluster.
         run.check(function, cluster, agent)

@@ -131,7 +131,8 @@ void core_use_on_moved(struct shard_core *core, const struct record_offset *move
         shard_state_consumption(&core->state, moved->group, moved->topic, moved->queue), marks, 0);
     if (use == NULL || !is_reset)
         return;
-    use->read_offset = use->read_position = 0;
+    use->read_offset = use->read_position = use->floor_offset = 0;
+    use->is_turned_back = false;
     core_park_wake(core, moved->topic, moved->queue);
 }
 
@@ -210,7 +211,7 @@ static enum status commit(
     if (group != NULL) {
         uint64_t before = consumption_committed(group);
 
-        if (offset == before)
+        if (offset == before || offset < use->floor_offset)
             return STATUS_OK;
         if ((group->marks & RECORD_MARK_RESET) != 0 && !BUG(core, commit_overrides_reset))
             return STATUS_OK;
@@ -236,14 +237,27 @@ enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op
     return STATUS_OK;
 }
 
+/* A push consumer reads ahead, so it may pull at the new position while it still works on older
+ * messages. Its commit shows that. It sends none while it is at offset 0. */
+static bool has_followed(const struct core_use *use, const struct shard_pull *op, uint64_t position)
+{
+    if (op->offset != position)
+        return false;
+    if (op->has_commit)
+        return op->commit_offset == position;
+    return !op->begins_group || position == 0 || use->is_turned_back;
+}
+
 enum status core_use_pull(
     struct shard_core *core, const struct shard_pull *op, bool is_first, uint64_t *position)
 {
-    const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
+    struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
     bool is_written;
 
     if (use == NULL)
         return STATUS_OVERLOAD;
+    if (is_first && op->offset < use->floor_offset)
+        use->floor_offset = 0; /* the application has moved back by itself */
     /* A later step must not commit again: a newer commit may have come while the pull waited. */
     if (op->has_commit && (is_first || BUG(core, pull_commits_again)))
         TRY(commit(core, use, op->commit_offset, &is_written));
@@ -252,10 +266,12 @@ enum status core_use_pull(
     const struct consumption *group = position_of(core, use->key);
     if (group == NULL || (group->marks & RECORD_MARK_RESET) == 0)
         return STATUS_OK;
-    if (consumption_committed(group) != op->offset) {
+    if (!has_followed(use, op, consumption_committed(group))) {
         *position = consumption_committed(group);
+        use->is_turned_back = true;
         return STATUS_INVALID;
     }
+    use->floor_offset = op->offset;
     marks_change(core, group, 0, RECORD_MARK_RESET);
     return STATUS_OK;
 }

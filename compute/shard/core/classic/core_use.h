@@ -9,7 +9,8 @@
  * RECORD_MARK_USED on the position. A new owner counts the time of those uses from its own start.
  *
  * A reset sets the mark RECORD_MARK_RESET, because running consumers do not know of it yet and
- * would commit their old offsets. It stands until the group reads from the new position. */
+ * would commit their old offsets. It stands until the group reads from the new position, with
+ * nothing left in a consumer's cache from before. */
 #pragma once
 
 #include "base/hash.h"
@@ -25,6 +26,10 @@ struct core_use {
     /* Where the last pull stopped: the messages from `read_offset` on are in the blocks from
      * `read_position` on. Both are 0 after a reset. */
     uint64_t read_offset, read_position;
+    bool is_turned_back; /* a pull has been told of the pending reset */
+    /* Where the last reset has moved the group; 0 after a pull below that. A lite pull consumer
+     * repeats its old commit until it gets a new message, so lower commits are dropped. */
+    uint64_t floor_offset;
 
     /* private */
     struct core_use *prev, *next; /* by until_ms */
@@ -58,7 +63,7 @@ void core_use_set_back(struct shard_core *core, uint64_t back_ms);
  * SHARD_NO_POSITION if the answer need not wait. OVERLOAD. */
 MUST_USE enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op);
 /* Does what comes before each step of a SHARED pull. `is_first`: it is the pull's first step.
- * INVALID: a reset is pending at another offset, which is *position. OVERLOAD. */
+ * INVALID: the consumer has not followed a pending reset, which is to *position. OVERLOAD. */
 MUST_USE enum status core_use_pull(
     struct shard_core *core, const struct shard_pull *op, bool is_first, uint64_t *position);
 /* A SHARED pull parks, or is no longer parked. */

@@ -4,13 +4,12 @@
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/tests/classic_harness.h"
 
-static void reset_to_earliest(struct classic *test)
+static void reset_to(struct classic *test, enum group_to to)
 {
     const struct group_topic topic = { TOPIC, 1, 0 };
-    const struct group_reset reset = { .group = GROUP,
-        .to = GROUP_TO_EARLIEST,
-        .shard_count = 1,
-        .topics = bytes_make(&topic, sizeof(topic)) };
+    const struct group_reset reset = {
+        .group = GROUP, .to = to, .shard_count = 1, .topics = bytes_make(&topic, sizeof(topic))
+    };
     uint8_t request[128];
     struct writer out = writer_make(request, sizeof(request));
     struct bytes answer;
@@ -18,6 +17,11 @@ static void reset_to_earliest(struct classic *test)
     group_reset_encode(&out, &reset);
     cr_assert_eq(
         harness_ask(&test->harness, ASK_GROUP_RESET, writer_slice(&out), &answer), STATUS_OK);
+}
+
+static void reset_to_earliest(struct classic *test)
+{
+    reset_to(test, GROUP_TO_EARLIEST);
 }
 
 static struct shard_query query(struct classic *test, enum shard_offset_kind kind, uint64_t time_ms)
@@ -154,11 +158,51 @@ Test(core_use, a_reset_turns_pulls_back_until_one_follows_it)
     op.offset = 0;
     op.has_commit = true;
     op.commit_offset = 4; /* from before the reset */
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_INVALID);
+    op.commit_offset = 0;
     cr_expect_eq(classic_pull_by(&test, &op), STATUS_OK);
     cr_expect_eq(classic_position(&test, TOPIC), 0);
     classic_fail_over(&test);
     cr_expect_str_eq(classic_pull(&test, TOPIC, 2), "cd");
     cr_expect(classic_commit(&test, TOPIC, 2));
+    classic_end(&test);
+}
+
+Test(core_use, a_reset_to_the_end_reaches_a_consumer_that_has_read_ahead)
+{
+    for (uint64_t stuck_at = 0; stuck_at <= 1; stuck_at++) {
+        struct classic test;
+        struct shard_pull op = classic_pull_op(TOPIC, 4);
+
+        (void)classic_begin(&test);
+        classic_fill(&test, "abcd");
+        cr_expect(classic_commit(&test, TOPIC, stuck_at));
+        op.begins_group = true;
+        op.has_commit = stuck_at > 0;
+        op.commit_offset = stuck_at;
+        reset_to(&test, GROUP_TO_LATEST);
+        cr_expect_eq(classic_pull_by(&test, &op), STATUS_INVALID);
+        cr_expect_not(classic_commit(&test, TOPIC, stuck_at));
+        op.commit_offset = 4;
+        cr_expect_eq(classic_pull_by(&test, &op), STATUS_NOT_FOUND);
+        cr_expect_eq(classic_position(&test, TOPIC), 4);
+        classic_end(&test);
+    }
+}
+
+Test(core_use, an_old_commit_does_not_undo_a_reset_but_a_seek_does)
+{
+    struct classic test;
+
+    (void)classic_begin(&test);
+    classic_fill(&test, "abcd");
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    reset_to(&test, GROUP_TO_LATEST);
+    struct shard_pull op = classic_pull_op(TOPIC, 4);
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_NOT_FOUND);
+    cr_expect_not(classic_commit(&test, TOPIC, 1));
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 2), "cd");
+    cr_expect(classic_commit(&test, TOPIC, 3));
     classic_end(&test);
 }
 
