@@ -297,7 +297,8 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
         .attempt_id = poll->attempt_id,
         .renew_ms_max = u64_min(group_renew_ms(group->max_renew_ms),
             poll->is_proxied ? broker->config->proxy_renew_ms : UINT64_MAX),
-        .group_created_ms = group_start_time_ms(broker->starts, group, poll->topic)
+        .group_created_ms =
+            poll->starts_at_oldest ? 0 : group_start_time_ms(broker->starts, group, poll->topic)
     };
     if (poll->filter.lite_client != 0) {
         const struct view_group ordered = consume_lite_group(group);

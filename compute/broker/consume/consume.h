@@ -28,6 +28,7 @@ struct consume_op {
     uint8_t order;          /* as in shard_receive */
     uint64_t attempt_id;    /* as in shard_receive */
     bool is_seeking;        /* some shard may have given a batch to that attempt id before */
+    bool starts_at_oldest;  /* where the group has no position yet */
     void (*done)(struct consume_op *poll); /* runs once, never inside a call of this header */
     void *context;
 

@@ -21,6 +21,7 @@
 #define NS_PER_MS        UINT64_C(1000000)
 #define WAIT_MS_MAX      15000 /* clients wait a little longer than they ask for */
 #define INVISIBLE_MS_MIN 1000u
+#define ATTEMPT_TOLD_MAX 16u /* from the next one on, Java acknowledges a message that fails */
 #define CHECKPOINT_PARTS 8
 #define CHECKPOINT_BYTES (NAME_BYTES_MAX + 160)
 
@@ -123,9 +124,14 @@ static void answer_messages(struct remoting_op *op, const struct receive *receiv
     }
     struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
     for (uint32_t i = 0; i < poll->message_count; i++) {
-        write_checkpoint(poll, instance, shard->row.number, &poll->messages[i], checkpoint);
+        struct record_message told = poll->messages[i];
+
+        write_checkpoint(poll, instance, shard->row.number, &told, checkpoint);
         delivery.more_properties = bytes_from_text(checkpoint);
-        remoting_deliver_add(op->remoting, &body, &delivery, &poll->messages[i], 1);
+        told.attempt = (uint32_t)u64_min(
+            (uint64_t)told.classic.reconsume_count + told.attempt, ATTEMPT_TOLD_MAX);
+        told.classic.reconsume_count = 0;
+        remoting_deliver_add(op->remoting, &body, &delivery, &told, 1);
     }
     receive_delivered(receive);
     remoting_out_init(&answer, REMOTING_SUCCESS);
@@ -201,6 +207,7 @@ static void on_group(struct request *request, const struct view_group *group)
     if (wait_ms > 0 && !op->peer->is_ending)
         receive->poll.poll_until_ns =
             request->begun_ns + u64_min((uint64_t)wait_ms, WAIT_MS_MAX) * NS_PER_MS;
+    receive->poll.starts_at_oldest = remoting_frame_number(&op->frame, "initMode", 1) == 0;
     receive->poll.done = on_polled;
     receive->poll.context = op;
     op->hurry = op->cancel = on_cancel;

@@ -61,6 +61,30 @@ Test(remoting_pop, a_message_returns_until_it_is_acknowledged)
     cr_expect_eq(classic_call(pop("100")), 19);
 }
 
+Test(remoting_pop, the_client_never_sees_the_count_at_which_it_would_discard_a_message)
+{
+    char checkpoint[128];
+
+    (void)send_one(&classic.r, "orders", "hello");
+    for (unsigned attempt = 1; attempt <= 17; attempt++) {
+        pop_checkpoint(checkpoint);
+        cr_expect_eq(classic.heard.body.base[75], u64_min(attempt - 1, 15));
+        compute_fixture_run_ms(&classic.r, 5100);
+    }
+}
+
+Test(remoting_pop, a_consumer_may_ask_for_the_oldest_message)
+{
+    struct classic_request request = pop("0");
+
+    cr_expect_eq(classic_call(request), 19);
+    cr_expect_neq(fake_reads.last_receive.group_created_ms, 0);
+    request.fields[2] = "initMode";
+    request.fields[3] = "0";
+    cr_expect_eq(classic_call(request), 19);
+    cr_expect_eq(fake_reads.last_receive.group_created_ms, 0);
+}
+
 Test(remoting_pop, invented_checkpoints)
 {
     static const char *const invented[] = { "", "1 2 3", "0 0 0 0 0 b 0 0", "0 0 0 1 0 b 8 0",
