@@ -80,8 +80,8 @@ struct bytes classic_encode(struct mem *mem, const struct classic_request *reque
         writer_u32_be(&frame, (uint32_t)fields.used_bytes);
     } else {
         (void)text_format(text, sizeof(text),
-            "{\"code\":%d,\"opaque\":%d,\"flag\":%d,\"extFields\":{", request->code,
-            request->opaque, request->flag);
+            "{\"code\":%d,\"opaque\":%d,\"flag\":%d,%s\"extFields\":{", request->code,
+            request->opaque, request->flag, request->is_go ? "\"language\":\"GO\"," : "");
         writer_bytes(&frame, bytes_from_text(text));
     }
     writer_bytes(&frame, writer_slice(&fields));

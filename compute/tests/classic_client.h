@@ -10,6 +10,7 @@
 struct classic_request {
     int code, opaque, flag;
     bool is_binary;
+    bool is_go;                          /* with a JSON header only */
     const char *access_key, *secret_key; /* NULL: it is not signed */
     const char *fields[32];              /* key, value, ..., NULL; sorted, and behind "AccessKey" */
     const char *body;                    /* may be NULL */

@@ -1,7 +1,7 @@
 /* Any bytes as the body of a classic heartbeat: no crash and no leak, and a shard accepts each
  * description that is made from it. */
 #include "base/assert.h"
-#include "compute/gateway/remoting/core/remoting_heartbeat.h"
+#include "compute/gateway/remoting/remoting_heartbeat.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"
 #include "compute/gateway/remoting/core/remoting_forward_codec.h"
-#include "compute/gateway/remoting/core/remoting_message.h"
+#include "compute/gateway/remoting/remoting_message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "compute/broker/clients/classic_groups.h"
-#include "compute/gateway/remoting/core/remoting_heartbeat.h"
+#include "compute/gateway/remoting/remoting_heartbeat.h"
 #include "compute/gateway/remoting/remoting_client.h"
 
 /* For the clients of one node. Among several instances, each may use half of it. */

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "compute/broker/clients/classic_groups.h"
 #include "compute/broker/validate.h"
-#include "compute/gateway/remoting/core/remoting_heartbeat.h"
+#include "compute/gateway/remoting/remoting_heartbeat.h"
 #include "compute/gateway/remoting/remoting_op.h"
 #include "compute/router/ask_all.h"
 

@@ -134,15 +134,15 @@ static void on_start(struct request *request)
     const struct shard_query *found = query_of(op);
     struct bytes topic = remoting_op_field(op, "topic");
     struct bytes wants_zero = remoting_op_field(op, "setZeroIfNotFound");
+    bool is_strict = wants_zero.size_bytes > 0 && !remoting_parse_bool(wants_zero);
     struct remoting_consumer consumer;
 
     op->cancel = NULL;
-    if (found->start == SHARD_START_GROUP)
+    /* No rule may skip a group's own retries. */
+    if (found->start == SHARD_START_GROUP || (topic_is_retry(found->topic) && !is_strict))
         answer_offset(request);
-    else if (wants_zero.size_bytes > 0 && !remoting_parse_bool(wants_zero))
+    else if (is_strict)
         answer_no_offset(op);
-    else if (topic_is_retry(found->topic)) /* no rule may skip a group's own retries */
-        answer_offset(request);
     else if (found->group.value == 0)
         answer_by_rule(op, NULL);
     else if (op->peer != NULL && remoting_client_consumer(op->peer, found->group, topic, &consumer))

@@ -100,9 +100,17 @@ void remoting_op_abandon(struct remoting_op *op)
     op_finish(op);
 }
 
+/* A Go consumer gives up all its queues after an error, but keeps them after a timeout. */
+static bool is_withheld(const struct remoting_op *op, const struct remoting_out *answer)
+{
+    return answer->code != REMOTING_SUCCESS && (op->call->flags & REMOTING_CALL_LIST) != 0 &&
+           op->frame.language == REMOTING_LANGUAGE_GO;
+}
+
 void remoting_op_answer(struct remoting_op *op, const struct remoting_out *answer)
 {
-    if (op->peer != NULL && (op->frame.flags & REMOTING_FLAG_ONEWAY) == 0)
+    if (op->peer != NULL && (op->frame.flags & REMOTING_FLAG_ONEWAY) == 0 &&
+        !is_withheld(op, answer))
         remoting_peer_write(
             op->peer, answer, op->frame.opaque, REMOTING_FLAG_RESPONSE, op->frame.is_binary);
     op_finish(op);
@@ -144,7 +152,7 @@ bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
     va_end(arguments);
     op->base.broker->metrics->remoting_refused_count +=
         code != REMOTING_QUERY_NOT_FOUND && code != REMOTING_PULL_NOT_FOUND;
-    remoting_out_init(&answer, code);
+    remoting_out_init(&answer, (int32_t)code);
     answer.remark = bytes_from_text(remark);
     remoting_op_answer(op, &answer);
     return false;
@@ -325,9 +333,11 @@ bool remoting_op_filter(
     *out = (struct filter){ 0 };
     if (!is_sql && expression.size_bytes == 0)
         return true;
+    size_t before_bytes = arena_held_bytes(&op->base.arena);
     if (is_sql ? validate_sql_filter(expression, &op->base.arena, out, &refusal)
                : validate_tag_filter(expression, &op->base.arena, out, &refusal))
-        return true;
+        return remoting_op_reserve(
+            op, expression.size_bytes + arena_held_bytes(&op->base.arena) - before_bytes);
     request_refuse(&op->base, &refusal);
     return false;
 }
@@ -376,7 +386,8 @@ static void op_run(struct remoting_op *op)
         peer->is_producer = is_send(op);
         remoting_peer_on_admitted(peer);
     }
-    if (remoting_op_reserve(op, op->frame.body.size_bytes + OP_BYTES / 4) &&
+    /* The header counts twice, because the check of the signature has copied its fields. */
+    if (remoting_op_reserve(op, 2 * op->frame_bytes - op->frame.body.size_bytes + OP_BYTES / 4) &&
         ((op->call->flags & REMOTING_CALL_BASIC) != 0 ||
             request_has_format(&op->base, FORMAT_CLASSIC, "clients of the classic protocol")))
         op->call->run(op);
@@ -452,6 +463,7 @@ static void op_start(struct remoting_op *op, struct remoting_peer *peer, size_t 
     op->call = call_of(op->frame.code);
     op->remoting = remoting;
     op->peer = op->origin = peer;
+    op->frame_bytes = frame_bytes;
     op->busy_bytes = op->call->timeout_ms <= BUSY_TIMEOUT_MS ? OP_BYTES + frame_bytes : 0;
     base->broker = remoting->broker;
     base->protocol = &protocol;

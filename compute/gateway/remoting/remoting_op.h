@@ -12,7 +12,7 @@
 
 #include "compute/broker/request.h"
 #include "compute/gateway/remoting/core/remoting_frame.h"
-#include "compute/gateway/remoting/core/remoting_message.h"
+#include "compute/gateway/remoting/remoting_message.h"
 #include "compute/gateway/remoting/remoting_peer.h"
 
 /* For "%.*s", with a name that a client sent. */
@@ -25,10 +25,11 @@ struct remoting_op;
 typedef void (*remoting_op_next)(struct remoting_op *op);
 
 /* Flags of a call. */
-#define REMOTING_CALL_SEND  1u /* its refusals use the codes of a send */
-#define REMOTING_CALL_BASIC 2u /* it works below format 14 too */
-#define REMOTING_CALL_GROUP 4u /* it creates a missing group */
-#define REMOTING_CALL_OPEN  8u /* it also runs without credentials, as `is_stranger` */
+#define REMOTING_CALL_SEND  1u  /* its refusals use the codes of a send */
+#define REMOTING_CALL_BASIC 2u  /* it works below format 14 too */
+#define REMOTING_CALL_GROUP 4u  /* it creates a missing group */
+#define REMOTING_CALL_OPEN  8u  /* it also runs without credentials, as `is_stranger` */
+#define REMOTING_CALL_LIST  16u /* Go takes any error for an empty list, so it gets no error */
 
 struct remoting_call {
     remoting_op_next run;
@@ -54,6 +55,7 @@ struct remoting_op {
     const struct remoting_call *call;
     struct remoting_peer *origin; /* stays when the connection is gone */
     remoting_op_next on_confirmed;
+    size_t frame_bytes;
     size_t busy_bytes, counted_bytes; /* its shares of the peer's and the gateway's memory */
     struct env_timer timer;
     struct remoting_op *prev, *next;

@@ -162,7 +162,18 @@ bool remoting_peer_is_congested(const struct remoting_peer *peer)
 
     return peer->is_closing || peer->output_bytes > REMOTING_UNREAD_BYTES ||
            (remoting->output_bytes > remoting->broker->config->request_bytes &&
-               (peer->output != NULL || !conn_is_writable(peer->conn)));
+               (peer->output_bytes > 0 || !conn_is_writable(peer->conn)));
+}
+
+void remoting_peer_expect_output(struct remoting_peer *peer, size_t size_bytes, bool is_expected)
+{
+    if (is_expected) {
+        peer->output_bytes += size_bytes;
+        peer->remoting->output_bytes += size_bytes;
+    } else {
+        peer->output_bytes -= size_bytes;
+        peer->remoting->output_bytes -= size_bytes;
+    }
 }
 
 /* ---- requests to the client ------------------------------------------------------------------ */

@@ -5,7 +5,7 @@
 #include "compute/broker/tenant.h"
 #include "compute/compute_tenants.h"
 #include "compute/gateway/remoting/core/remoting_frame.h"
-#include "compute/gateway/remoting/core/remoting_message.h"
+#include "compute/gateway/remoting/remoting_message.h"
 #include "compute/gateway/remoting/remoting.h"
 
 #define REMOTING_ADDRESS_BYTES 56 /* "[IPv6]:port" */
@@ -111,6 +111,9 @@ void remoting_peer_call(struct remoting_peer *peer, const struct remoting_out *r
     struct remoting_peer_call *call);
 /* Returns true if the client has so much to read that it should get no more messages now. */
 bool remoting_peer_is_congested(const struct remoting_peer *peer);
+
+/* Counts an answer that is not ready to be written as unread output, or takes it back. */
+void remoting_peer_expect_output(struct remoting_peer *peer, size_t size_bytes, bool is_expected);
 
 /* For remoting_op.c and remoting.c. */
 void remoting_peer_write(struct remoting_peer *peer, const struct remoting_out *frame,

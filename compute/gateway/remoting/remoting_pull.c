@@ -9,6 +9,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
+#include "compute/gateway/remoting/remoting_route.h"
 #include "compute/quota/metering.h"
 
 #define NS_PER_MS   UINT64_C(1000000)
@@ -48,7 +49,7 @@ static bool may_pull(struct remoting_op *op)
 static void answer_init(struct remoting_out *answer, enum remoting_code code,
     const struct shard_pull *pull, uint64_t next_offset)
 {
-    remoting_out_init(answer, code);
+    remoting_out_init(answer, (int32_t)code);
     remoting_out_put_number(answer, "suggestWhichBrokerId", 0);
     remoting_out_put_number(answer, "nextBeginOffset", (int64_t)next_offset);
     remoting_out_put_number(answer, "minOffset", (int64_t)pull->min_offset);
@@ -145,25 +146,33 @@ static void set_consumer(struct remoting_op *op, const struct remoting_consumer 
     queue->begins_group = consumer->is_push && !consumer->is_broadcast;
 }
 
+static bool says_sql(const struct remoting_op *op)
+{
+    return bytes_equal_text(remoting_op_field(op, "expressionType"), "SQL92");
+}
+
 static void on_members(struct remoting_op *op, const struct remoting_consumer *consumer)
 {
-    if (consumer == NULL || !consumer->has_subscription || !consumer->is_sql) {
+    if (consumer == NULL || !consumer->has_subscription || (says_sql(op) && !consumer->is_sql)) {
         remoting_op_refuse(op,
             consumer == NULL ? REMOTING_SUBSCRIPTION_NOT_EXIST : REMOTING_SUBSCRIPTION_NOT_LATEST,
-            "the consumer's SQL92 filter is not known here until its next heartbeat");
+            "the consumer's filter is not known here until its next heartbeat");
         return;
     }
     set_consumer(op, consumer);
-    start_with(op, true, consumer->expression);
+    start_with(op, consumer->is_sql, consumer->is_sql ? consumer->expression : BYTES_NONE);
 }
 
 static void choose_filter(struct remoting_op *op, struct group_id group)
 {
     struct bytes topic = remoting_op_field(op, "topic");
-    bool is_sql = bytes_equal_text(remoting_op_field(op, "expressionType"), "SQL92");
     struct remoting_consumer consumer = { 0 };
     bool is_known = group.value != 0 && op->peer != NULL &&
                     remoting_client_consumer(op->peer, group, topic, &consumer);
+    /* Go calls every filter TAG in its pulls. Only its heartbeat tells an SQL92 filter. */
+    bool is_go = op->frame.language == REMOTING_LANGUAGE_GO;
+    bool is_sql = says_sql(op) || (is_go && consumer.is_sql);
+    bool may_be_sql = is_sql || (is_go && !is_known && remoting_retry_group(topic).size_bytes == 0);
 
     if (is_known)
         set_consumer(op, &consumer);
@@ -172,7 +181,7 @@ static void choose_filter(struct remoting_op *op, struct group_id group)
     else if (is_known && consumer.has_subscription &&
              remoting_frame_number(&op->frame, "subVersion", 0) <= consumer.version)
         start_with(op, consumer.is_sql, consumer.expression);
-    else if (!is_sql || group.value == 0)
+    else if (!may_be_sql || group.value == 0)
         start_with(op, false, BYTES_NONE);
     else if (!is_known)
         remoting_client_ask_group(op, group, topic, on_members);

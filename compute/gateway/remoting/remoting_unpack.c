@@ -73,6 +73,7 @@ static void on_unpacked(struct unpack_op *unpack)
     const uint8_t *message = pending->body.base;
     size_t size_bytes = pending->body.size_bytes;
 
+    remoting_peer_expect_output(pending->op->origin, size_bytes, false);
     if (request_resume(&pending->op->base)) {
         for (uint32_t i = 0; i < unpack->count; i++)
             size_bytes += unpack->bodies[i].result.size_bytes;
@@ -100,10 +101,29 @@ static bool keep_answer(
     return true;
 }
 
+static void refuse_congested(struct remoting_op *op)
+{
+    remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, "this client has not read its earlier answers");
+}
+
+/* Many small bodies may have become large ones since remoting_deliver() has checked. */
+static void answer_unless_congested(struct remoting_op *op, const struct remoting_out *answer)
+{
+    if (op->peer != NULL && remoting_peer_is_congested(op->peer))
+        refuse_congested(op);
+    else
+        remoting_op_answer(op, answer);
+}
+
 void remoting_deliver(
     struct remoting_op *op, struct remoting_out *answer, struct remoting_body *body)
 {
-    remoting_deliver_to(op, answer, body, remoting_op_answer);
+    if (op->peer != NULL && !remoting_peer_is_congested(op->peer)) {
+        remoting_deliver_to(op, answer, body, answer_unless_congested);
+        return;
+    }
+    mem_free(op->remoting->env->mem, body->base);
+    refuse_congested(op);
 }
 
 void remoting_deliver_to(struct remoting_op *op, struct remoting_out *answer,
@@ -140,6 +160,7 @@ void remoting_deliver_to(struct remoting_op *op, struct remoting_out *answer,
     pending->unpack = (struct unpack_op){
         .bodies = pending->bodies, .count = count, .again = BODY_CODEC_ZLIB, .done = on_unpacked
     };
+    remoting_peer_expect_output(op->origin, taken.size_bytes, true);
     op->hurry = op->cancel = NULL; /* whatever they would end has ended */
     request_hold(&op->base);
     unpack_submit(op->base.broker, &pending->unpack);

@@ -190,6 +190,28 @@ def unread_responses(case):
         expect([message, *producer.send(case.drafts(20, selector=0))], case.consumer(group=f"{case.name}-reader"))
 
 
+def unread_lookups(case):
+    """a client that looks up a large message 2,000 times and reads nothing does not delay another client"""
+    case.create_topic()
+    producer = case.producer()
+    with case.cluster.connect() as connection:
+        stored = connection.call(wire.SEND, random.Random(2).randbytes(MIB), **send_fields(case))
+        offset = int(stored["extFields"]["msgId"][16:], 16)
+        connection.socket.sendall(b"".join(connection.request(wire.VIEW_MESSAGE, offset=offset) for _ in range(2000)))
+        time.sleep(2)
+        producer.send(case.drafts(20))
+
+
+def large_parked_pulls(case):
+    """waiting pulls with large headers are refused when they have used the memory for requests"""
+    create_topic_and_group(case)
+    fields = pull_fields(case, sysFlag=6, suspendTimeoutMillis=25000, padding="x" * 200_000)
+    with case.cluster.connect() as connection:
+        for _ in range(400):
+            connection.socket.sendall(connection.request(wire.PULL, **fields))
+        assert_refused(connection.exchange(b""), 2)
+
+
 def peak_mib(cluster):
     status = Path(f"/proc/{cluster.nodes()['compute-1']['pid']}/status").read_text()
     return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) // 1024
@@ -202,11 +224,12 @@ def others_go_on(case):
     with Traffic(case, case.producer()) as traffic:
         wait_until(consumer.messages, "the consumer gets nothing")
         cases = (truncated_frames, oversized_frames, malformed_headers, malformed_requests, expanding_body, wrong_signatures,
-                 invented_offsets, invented_physical_offsets, unknown_codes, unread_responses)
+                 invented_offsets, invented_physical_offsets, unknown_codes, unread_responses, unread_lookups)
         case.run.check_all([(function, case.cluster, case.agent) for function in cases])
         traffic.wait_for(10)
     assert not traffic.errors, f"{len(traffic.errors)} sends failed: {traffic.errors[0]}"
     expect(traffic.sent, consumer)
+    case.run.check(large_parked_pulls, case.cluster, case.agent)  # It takes the memory of its own instance, so it runs alone.
     assert case.cluster.nodes()["compute-1"]["pid"] == process, "the node has restarted"
     assert peak_mib(case.cluster) < 400, f"the node has used {peak_mib(case.cluster)} MiB"
 

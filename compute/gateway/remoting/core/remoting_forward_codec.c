@@ -1,8 +1,6 @@
 /* See remoting_forward_codec.h. */
 #include "compute/gateway/remoting/core/remoting_forward_codec.h"
 
-#include <ctype.h>
-
 #define BLOB_HEAD_BYTES 5u
 #define KEY_BYTES_MAX   64u
 
@@ -59,7 +57,9 @@ static enum status field_decode(struct reader *in, struct remoting_field *out)
 {
     TRY(reader_blob(in, KEY_BYTES_MAX, &out->key));
     for (size_t i = 0; i < out->key.size_bytes; i++) {
-        if (isalnum(out->key.base[i]) == 0)
+        uint8_t byte = out->key.base[i], lower = byte | 0x20;
+
+        if ((lower < 'a' || lower > 'z') && (byte < '0' || byte > '9'))
             return STATUS_INVALID;
     }
     return reader_blob(in, REMOTING_HEADER_BYTES_MAX, &out->value);

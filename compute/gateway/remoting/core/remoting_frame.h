@@ -108,6 +108,8 @@ static inline bool remoting_frame_bool(const struct remoting_frame *frame, const
     return remoting_parse_bool(remoting_frame_field(frame, key));
 }
 
+#define REMOTING_LANGUAGE_GO 9u
+
 /* Returns the protocol's name, such as "JAVA". */
 const char *remoting_language_name(uint8_t language);
 

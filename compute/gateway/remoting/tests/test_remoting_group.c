@@ -29,7 +29,8 @@ static struct classic_answer heard;
 
 /* Client ids are single letters. */
 static struct {
-    bool is_member['z' + 1]; /* of group g */
+    bool is_member['z' + 1];    /* of group g */
+    struct bytes subscriptions; /* of every member */
     uint8_t renew_flags;
     uint64_t silent_shard;
     char trace[512];
@@ -117,7 +118,9 @@ static enum status on_ask(struct shard_id shard, struct shard_ask *op)
         answer_locks(op, &out);
     for (uint8_t id = 'a'; op->verb == ASK_MEMBER_LIST && id <= 'z'; id++) {
         if (shards.is_member[id])
-            member_line_encode(&out, &(struct member_line){ .client = bytes_make(&id, 1) });
+            member_line_encode(&out, &(struct member_line){ .client = bytes_make(&id, 1),
+                                         .has_description = shards.subscriptions.size_bytes > 0,
+                                         .description.subscriptions = shards.subscriptions });
     }
     op->answer = writer_slice(&out);
     return out.used_bytes == 0 && op->verb != ASK_MEMBER_LIST ? STATUS_NOT_FOUND : STATUS_OK;
@@ -365,6 +368,44 @@ Test(remoting_group, a_list_without_the_asker_is_an_error, .init = begin, .fini 
     cr_assert_neq(call(&a, HEARTBEAT("a", PLAIN("g"))), 0);
     cr_assert(classic_has(&heard, "does not answer"), "%s", heard.remark);
     shards.silent_shard = 0;
+}
+
+Test(remoting_group, go_gets_no_error_in_place_of_a_list, .init = begin, .fini = end)
+{
+    struct classic_request list = LIST;
+
+    list.is_go = true;
+    send_request(&a, list);
+    compute_fixture_run_ms(&r, 5000);
+    cr_assert_not(read_frames(&a));
+    cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("g"))), 0);
+    cr_assert_eq(call(&a, list), 0);
+    expect_body("{'consumerIdList':['a']}");
+}
+
+/* Go says TAG whatever its filter is, and cannot apply an SQL92 filter itself. */
+Test(remoting_group, a_go_pull_before_its_heartbeat_has_the_groups_filter, .init = begin,
+    .fini = end)
+{
+    const struct classic_request pull = { .code = 11,
+        .is_go = true,
+        .fields = { "consumerGroup", "g", "expressionType", "TAG", "queueId", "0", "queueOffset",
+            "0", "topic", "orders" } };
+    struct member_subscription subscription = { .topic = BYTES_LITERAL("orders") };
+    uint8_t bytes[64];
+
+    cr_assert_eq(call(&a, pull), 24, "the group has no member");
+    shards.is_member['z'] = true;
+    for (int is_sql = 0; is_sql <= 1; is_sql++) {
+        struct writer out = writer_make(bytes, sizeof(bytes));
+
+        subscription.is_sql = is_sql;
+        subscription.expression = bytes_from_text(is_sql ? "a > 1" : "a");
+        member_subscription_encode(&out, &subscription);
+        shards.subscriptions = writer_slice(&out);
+        cr_assert_eq(call(&a, pull), 19, "%s", heard.remark);
+        cr_expect_eq(filter_takes_all(&fake_reads.last_pull.filter), !is_sql);
+    }
 }
 
 Test(remoting_group, a_refused_group_keeps_no_other_from_joining, .init = begin, .fini = end)

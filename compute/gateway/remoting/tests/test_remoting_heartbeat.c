@@ -2,7 +2,7 @@
  * not affect the others. Method: bodies in the forms that Java, C++ and Go write. */
 #include <criterion/criterion.h>
 
-#include "compute/gateway/remoting/core/remoting_heartbeat.h"
+#include "compute/gateway/remoting/remoting_heartbeat.h"
 
 static struct mem mem;
 static struct arena arena;

@@ -3,7 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "compute/gateway/remoting/core/remoting_message.h"
+#include "compute/gateway/remoting/remoting_message.h"
 #include "net/proto/meta_rpc.h"
 
 #define NOW_MS 1000000u

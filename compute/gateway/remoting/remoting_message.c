@@ -1,5 +1,5 @@
 /* See remoting_message.h. */
-#include "compute/gateway/remoting/core/remoting_message.h"
+#include "compute/gateway/remoting/remoting_message.h"
 
 #include "base/assert.h"
 #include "base/text.h"

@@ -1,5 +1,5 @@
 /* See remoting_heartbeat.h. */
-#include "compute/gateway/remoting/core/remoting_heartbeat.h"
+#include "compute/gateway/remoting/remoting_heartbeat.h"
 
 #include <stdlib.h>
 #include <strings.h>
