@@ -30,6 +30,14 @@ static inline void arena_init(struct arena *arena, struct mem *mem, size_t limit
     *arena = (struct arena){ .mem = mem, .limit_bytes = limit_bytes };
 }
 
+/* Lends memory that the arena uses first, until its next reset. It saves an allocation.
+ * Precondition: the arena is new, and the memory and its size are aligned for any type. */
+static inline void arena_lend(struct arena *arena, void *memory, size_t size_bytes)
+{
+    arena->at = (uint8_t *)memory;
+    arena->left_bytes = size_bytes;
+}
+
 static inline void arena_reset(struct arena *arena)
 {
     mem_arena_release(arena, ARENA_KEPT_BYTES);

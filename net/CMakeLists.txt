@@ -51,7 +51,7 @@ tide_library(tide_grpc
 
 tide_test(net_tests
     SOURCES tests/net_fixture.c tests/rpc_fixture.c tests/test_conn.c rpc/tests/test_frame.c tests/test_hmac.c
-            tests/test_md5_many.c
+        tests/test_crc32.c tests/test_md5_many.c
         program/tests/test_http_admin.c tests/test_listener.c tests/test_proxy_header.c rpc/tests/test_rpc_client.c
         rpc/tests/test_rpc_server.c tests/test_sniff.c tests/test_tls.c
         tests/test_tls_files.c ../base/tests/env_fixture.c

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/list.h"
+#include "base/prefetch.h"
 #include "base/text.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/admin/remoting_unserved.h"
@@ -12,6 +13,7 @@
 
 #define NS_PER_MS         UINT64_C(1000000)
 #define OP_BYTES          4096u       /* an estimate of what any op holds beside its frame */
+#define OP_FIRST_BYTES    2816u       /* of the arena: enough for a usual send or pull */
 #define OP_ARENA_BYTES    (32u << 20) /* the messages of the largest batch fit */
 #define ANSWER_MARGIN_MS  100u        /* for an operation's own error, which says more than ours */
 #define BUSY_TIMEOUT_MS   5000u       /* a call with a longer timeout is expected to wait */
@@ -485,18 +487,27 @@ static void op_start(struct remoting_op *op, struct remoting_peer *peer, size_t 
     remoting->broker->metrics->remoting_count++;
 }
 
-/* The frame's bytes lie behind the op, in the same allocation. */
+/* One allocation holds an op, the beginning of its arena, and its frame. */
+struct op_memory {
+    struct remoting_op op; /* first, because it is freed as that */
+    _Alignas(max_align_t) uint8_t first[OP_FIRST_BYTES];
+    uint8_t frame[];
+};
+
 bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remoting_cut cut)
 {
     struct mem *mem = peer->remoting->env->mem;
-    struct remoting_op *op =
-        (struct remoting_op *)mem_realloc(mem, NULL, sizeof(*op) + frame.size_bytes);
+    struct op_memory *memory =
+        (struct op_memory *)mem_realloc(mem, NULL, sizeof(*memory) + frame.size_bytes);
+    struct remoting_op *op = &memory->op;
 
+    prefetch(memory, sizeof(*memory)); /* it has left the cache since its last use */
+    memcpy(memory->frame, frame.base, frame.size_bytes);
     memset(op, 0, sizeof(*op));
-    memcpy(op + 1, frame.base, frame.size_bytes);
     arena_init(&op->base.arena, mem, OP_ARENA_BYTES);
-    bool is_valid = remoting_frame_decode((uint8_t *)(op + 1), frame.size_bytes, &op->base.arena,
-                        &op->frame) == STATUS_OK;
+    arena_lend(&op->base.arena, memory->first, sizeof(memory->first));
+    bool is_valid = remoting_frame_decode(
+                        memory->frame, frame.size_bytes, &op->base.arena, &op->frame) == STATUS_OK;
     if (!is_valid || (op->frame.flags & REMOTING_FLAG_RESPONSE) != 0) {
         if (is_valid && cut == REMOTING_WHOLE)
             remoting_peer_on_response(peer, &op->frame);

@@ -2,6 +2,7 @@
  * queue. That queue is binding, because an ordered send looks like any other. */
 #include "compute/gateway/remoting/remoting_send.h"
 
+#include "base/prefetch.h"
 #include "base/text.h"
 #include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
@@ -217,6 +218,9 @@ static void on_produced(struct produce_op *produce)
 {
     struct remoting_send *send = CONTAINER_OF(produce, struct remoting_send, produce);
 
+    /* With many sends in flight, the op has left the cache while the shard wrote its message. */
+    prefetch(
+        (const uint8_t *)send->op - PREFETCH_LINE_BYTES, sizeof(*send->op) + PREFETCH_LINE_BYTES);
     /* Clients do not retry this code, which is right: every node would refuse the send. */
     if (produce->status == STATUS_THROTTLED || produce->status == STATUS_IN_USE ||
         (produce->status == STATUS_FULL && produce->is_instance_full))

@@ -23,8 +23,8 @@ enum remoting_send_field {
 };
 
 struct remoting_send {
-    struct remoting_op *op;
     struct bytes fields[REMOTING_SEND_FIELD_COUNT]; /* a missing one is empty */
+    struct remoting_op *op;
     struct record_message *messages;
     uint32_t number; /* of the topic, for physical offsets */
     struct produce_op produce;

@@ -118,14 +118,16 @@ static bool is_space(uint8_t c)
 }
 
 /* Returns the next character that is not white space, or 0 at the end. */
-static uint8_t json_peek(struct json_cursor *in)
+static inline uint8_t json_peek(struct json_cursor *in)
 {
+    if (in->at < in->end && *in->at > ' ')
+        return *in->at;
     while (in->at < in->end && is_space(*in->at))
         in->at++;
     return in->at < in->end ? *in->at : 0;
 }
 
-static bool json_take(struct json_cursor *in, uint8_t expected)
+static inline bool json_take(struct json_cursor *in, uint8_t expected)
 {
     if (json_peek(in) != expected)
         return false;
@@ -183,6 +185,13 @@ static MUST_USE enum status json_escape(struct json_cursor *in, uint32_t *out)
     if (in->at == in->end)
         return STATUS_INVALID;
     uint8_t kind = *in->at++;
+    /* Each property of a message has two of these. */
+    if (kind == 'u' && in->end - in->at >= 4 && memcmp(in->at, "000", 3) == 0 &&
+        (in->at[3] == '1' || in->at[3] == '2')) {
+        *out = in->at[3] == '1' ? 1 : 2;
+        in->at += 4;
+        return STATUS_OK;
+    }
     if (kind == 'u')
         return json_code_point(in, out);
     const char *found = (const char *)memchr(escaped, kind, sizeof(escaped) - 1);
@@ -192,29 +201,56 @@ static MUST_USE enum status json_escape(struct json_cursor *in, uint32_t *out)
     return STATUS_OK;
 }
 
-/* An escape is never shorter than its character, so the text fits where it stands. */
-static MUST_USE enum status json_text(struct json_cursor *in, struct bytes *out)
+/* Returns the first quote or backslash, or `end`. It tests eight bytes at once, because a loop over
+ * single bytes mispredicts the end of nearly every text. */
+static inline uint8_t *json_plain_end(uint8_t *at, const uint8_t *end)
+{
+    const uint64_t ones = UINT64_C(0x0101010101010101);
+    uint64_t word;
+
+    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte is the lowest");
+    for (; end - at >= (ptrdiff_t)sizeof(word); at += sizeof(word)) {
+        memcpy(&word, at, sizeof(word));
+        uint64_t quotes = word ^ ones * '"', slashes = word ^ ones * '\\';
+        uint64_t found = (((quotes - ones) & ~quotes) | ((slashes - ones) & ~slashes)) & ones << 7;
+        if (found != 0)
+            return at + __builtin_ctzll(found) / 8;
+    }
+    while (at < end && *at != '"' && *at != '\\')
+        at++;
+    return at;
+}
+
+/* Goes on with a text at its first backslash. An escape is never shorter than its character, so the
+ * text fits where it stands. */
+static MUST_USE enum status json_unescape(struct json_cursor *in, uint8_t **to)
+{
+    while (in->at < in->end && *in->at == '\\') {
+        uint32_t code_point;
+
+        in->at++;
+        TRY(json_escape(in, &code_point));
+        *to = utf8_put(*to, code_point);
+        size_t plain_bytes = (size_t)(json_plain_end(in->at, in->end) - in->at);
+        memmove(*to, in->at, plain_bytes);
+        *to += plain_bytes;
+        in->at += plain_bytes;
+    }
+    return STATUS_OK;
+}
+
+static inline MUST_USE enum status json_text(struct json_cursor *in, struct bytes *out)
 {
     if (!json_take(in, '"'))
         return STATUS_INVALID;
-    uint8_t *first = in->at, *to = first, *from = first;
-    const uint8_t *end = in->end;
-    while (from < end && *from != '"') {
-        uint32_t code_point;
-
-        if (*from != '\\') {
-            *to++ = *from++;
-            continue;
-        }
-        in->at = from + 1;
-        TRY(json_escape(in, &code_point));
-        from = in->at;
-        to = utf8_put(to, code_point);
-    }
-    if (from == end)
+    uint8_t *first = in->at, *last = json_plain_end(first, in->end);
+    in->at = last;
+    if (last < in->end && *last == '\\')
+        TRY(json_unescape(in, &last));
+    if (in->at == in->end)
         return STATUS_INVALID;
-    in->at = from + 1;
-    *out = bytes_make(first, (size_t)(to - first));
+    in->at++;
+    *out = bytes_make(first, (size_t)(last - first));
     return STATUS_OK;
 }
 
