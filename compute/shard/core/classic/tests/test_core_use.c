@@ -8,7 +8,7 @@ static void reset_to(struct classic *test, enum group_to to)
 {
     const struct group_topic topic = { TOPIC, 1, 0 };
     const struct group_reset reset = {
-        .group = GROUP, .to = to, .shard_count = 1, .topics = bytes_make(&topic, sizeof(topic))
+        .group = GROUP, .to = (uint8_t)to, .shard_count = 1, .topics = bytes_make(&topic, sizeof(topic))
     };
     uint8_t request[128];
     struct writer out = writer_make(request, sizeof(request));
