@@ -20,6 +20,8 @@ static enum status count_record(
         const struct capacity capacity = { .advanced_weight = rules->advanced_weight };
 
         TRY(record_decode(frame, &record));
+        if (topic_is_retry(topic_of_timers(record.message.topic))) /* a retry is not a send */
+            return STATUS_OK;
         uint64_t units = capacity_units(rules->unit_bytes, record.message.body.size_bytes);
         block->sent += units;
         block->load += units * capacity_weight(&capacity, record.message.message_type);
