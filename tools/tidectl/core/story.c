@@ -374,7 +374,8 @@ const struct story_event *story_end_of(
             continue; /* behind it: what it had done with it stays so */
         if (event->kind == STORY_DEAD
                 ? event->shard == shard && event->group.value == standing->group.value &&
-                      search_place_equal(event->from, standing->place)
+                      (search_place_equal(event->from, standing->place) ||
+                          event->from.offset == RECORD_NO_OFFSET) /* it died as a classic retry */
                 : event->kind != STORY_RESENT && is_same_delivery(event, &wanted))
             last = event;
     }

@@ -219,8 +219,7 @@ static const char *standing_text(
     if (end != NULL)
         return story_word(end->kind);
     (void)text_format(detail, DETAIL_BYTES,
-        "the filter did not match, the message expired, or the group started or was reset after "
-        "it");
+        "the group's offset is past it: a classic or pull consumer has read it, or it was skipped");
     return "passed";
 }
 
