@@ -29,7 +29,7 @@ static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_recall) == 32, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_query) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_pull) == 112 + sizeof(struct filter), "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_pull) == 120 + sizeof(struct filter), "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ask) == 48, "a new field has to travel");
 
 /* A request behind its shard, or an answer. */
@@ -450,8 +450,10 @@ static const struct layout queried_layout = { .fields = { FIELD(shard_query, off
 
 static void set_encode(struct writer *out, const struct shard_op *head)
 {
-    if (((const struct shard_offset_set *)head)->is_commit)
-        writer_u8(out, 1);
+    const struct shard_offset_set *op = (const struct shard_offset_set *)head;
+
+    if (op->is_commit)
+        writer_u8(out, op->needs_position ? 2 : 1);
 }
 
 static enum status set_decode(struct reader *in, UNUSED struct arena *arena, struct shard_op *head)
@@ -462,7 +464,8 @@ static enum status set_decode(struct reader *in, UNUSED struct arena *arena, str
     op->is_commit = reader_left(in) > 0;
     if (op->is_commit)
         TRY(reader_u8(in, &mark));
-    return op->group.value != 0 && mark == 1 ? STATUS_OK : STATUS_INVALID;
+    op->needs_position = mark == 2;
+    return op->group.value != 0 && (mark == 1 || mark == 2) ? STATUS_OK : STATUS_INVALID;
 }
 
 static const struct layout set_layout = {
@@ -474,6 +477,7 @@ static const struct layout set_layout = {
 
 #define PULL_HAS_COMMIT   1u
 #define PULL_BEGINS_GROUP 2u
+#define PULL_READS_YOUNG 4u
 
 /* Whether the pull and its answer have the fields that came with format 14. */
 static bool pull_is_extended(const struct shard_pull *op)
@@ -498,7 +502,7 @@ static void pull_encode(struct writer *out, const struct shard_op *head)
         return;
     writer_u8(out, op->mode);
     writer_u8(
-        out, (op->has_commit ? PULL_HAS_COMMIT : 0) | (op->begins_group ? PULL_BEGINS_GROUP : 0));
+        out, (op->has_commit ? PULL_HAS_COMMIT : 0) | (op->begins_group ? PULL_BEGINS_GROUP : 0) | (op->reads_young_whole ? PULL_READS_YOUNG : 0));
     writer_u32_le(out, op->bytes_max);
     writer_u64_le(out, op->group.value);
     writer_u64_le(out, op->commit_offset);
@@ -515,7 +519,8 @@ static enum status pull_extension_decode(struct reader *in, struct shard_pull *o
     TRY(reader_u64_le(in, &op->commit_offset));
     op->has_commit = (flags & PULL_HAS_COMMIT) != 0;
     op->begins_group = (flags & PULL_BEGINS_GROUP) != 0;
-    if (op->mode > SHARD_PULL_LOOKUP || flags > (PULL_HAS_COMMIT | PULL_BEGINS_GROUP) ||
+    op->reads_young_whole = (flags & PULL_READS_YOUNG) != 0;
+    if (op->mode > SHARD_PULL_LOOKUP || flags > (PULL_HAS_COMMIT | PULL_BEGINS_GROUP | PULL_READS_YOUNG) ||
         (op->mode == SHARD_PULL_SHARED && op->group.value == 0))
         return STATUS_INVALID;
     return pull_is_extended(op) ? STATUS_OK : STATUS_INVALID;

@@ -32,9 +32,10 @@
  *             classic send may end with its source: group, topic u64, queue u32, offset u64,
  *             attempt u32
  *   QUERY     the answer to SHARD_OFFSET_START ends with start u8
- *   SET       a commit ends with the byte 1
- *   PULL      ends with mode u8, flags u8 (1: has_commit, 2: begins_group), bytes_max u32, group,
- *             commit_offset u64; its answer then ends with min_offset, max_offset u64
+ *   SET       a commit ends with the byte 1, or with 2 if it needs a position
+ *   PULL      ends with mode u8, flags u8 (1: has_commit, 2: begins_group, 4:
+ *             reads_young_whole), bytes_max u32, group, commit_offset u64;
+ *             its answer then ends with min_offset, max_offset u64
  * The call's status is the operation's. NOT_OWNER: nothing happened, the shard is not there.
  * THROTTLED comes with a refusal (net/proto/quota.h). */
 #pragma once

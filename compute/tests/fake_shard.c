@@ -215,6 +215,7 @@ static void keep_message(
     to->born_host = keep(shard, from->born_host);
     to->trace_context = keep(shard, from->trace_context);
     to->message_group = keep(shard, from->message_group);
+    to->origin_topic = keep(shard, from->origin_topic);
     for (uint32_t i = 0; i < from->key_count; i++)
         keys[i] = keep(shard, from->keys[i]);
     for (uint32_t i = 0; i < from->property_count; i++)

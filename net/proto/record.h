@@ -135,6 +135,7 @@
  *   FOOTPRINT   time content
  *               How many bytes of the log belong to each topic (footprint.h).
  *   MARKS       time group topic queue marks
+ *               With group 0, every position gets these marks in addition. Otherwise:
  *               The marks of the group's position are these from now on (core_use.h). 1: classic
  *               consumers use the queue. 2: they have yet to follow a reset; a DELIVERY clears it.
  *

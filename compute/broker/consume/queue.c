@@ -180,7 +180,8 @@ static void attempt_update(struct router_request *route)
         .topic = op->topic,
         .queue = op->queue,
         .offset = (uint64_t)op->offset,
-        .is_commit = op->has_commit
+        .is_commit = op->has_commit,
+        .needs_position = op->needs_position
     };
     router_request_submit(route, &op->set.head, route->until_ns);
 }
@@ -264,6 +265,7 @@ static void attempt_pull(struct router_request *route)
         .has_commit = op->has_commit,
         .commit_offset = op->commit_offset,
         .begins_group = op->begins_group,
+        .reads_young_whole = op->reads_young_whole,
         .next_offset = (uint64_t)op->offset
     };
     op->is_at_shard = true;

@@ -27,7 +27,7 @@ struct queue_op {
     struct group_id group;
     enum shard_pull_mode mode;
     uint32_t bytes_max;
-    bool has_commit, begins_group;
+    bool has_commit, begins_group, reads_young_whole, needs_position;
     uint64_t commit_offset;
 
     /* Outputs. */

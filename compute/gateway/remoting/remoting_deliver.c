@@ -15,6 +15,27 @@ struct remoting_delivery remoting_deliver_from(
         .region = BYTES_LITERAL(REMOTING_REGION) };
 }
 
+struct bytes remoting_deliver_origin(
+    const struct remoting *remoting, const struct record_message *message)
+{
+    if (message->origin_topic.size_bytes > 0 || !topic_is_retry(message->topic))
+        return message->origin_topic;
+    const struct view_topic *origin =
+        cluster_view_topic_by_id(remoting->broker->view, message->classic.origin);
+    return origin == NULL ? BYTES_NONE : bytes_from_text(origin->name);
+}
+
+/* Clients choose the listener of a retry by the name of its first topic. */
+static bool encode(const struct remoting *remoting, struct writer *out,
+    const struct remoting_delivery *delivery, const struct record_message *message)
+{
+    if (!topic_is_retry(message->topic))
+        return remoting_message_encode(out, delivery, message);
+    struct record_message named = *message;
+    named.origin_topic = remoting_deliver_origin(remoting, message);
+    return remoting_message_encode(out, delivery, &named);
+}
+
 void remoting_deliver_add(struct remoting *remoting, struct remoting_body *body,
     const struct remoting_delivery *delivery, const struct record_message *messages, uint32_t count)
 {
@@ -23,12 +44,12 @@ void remoting_deliver_add(struct remoting *remoting, struct remoting_body *body,
     if (count == 0)
         return;
     for (uint32_t i = 0; i < count; i++)
-        more_bytes += remoting_message_bytes(delivery, &messages[i]);
+        more_bytes += remoting_message_bytes(delivery, &messages[i]) + NAME_BYTES_MAX;
     body->base =
         (uint8_t *)mem_realloc(remoting->env->mem, body->base, body->size_bytes + more_bytes);
     struct writer out = writer_make(body->base + body->size_bytes, more_bytes);
     for (uint32_t i = 0; i < count; i++)
-        body->has_gzip |= remoting_message_encode(&out, delivery, &messages[i]);
+        body->has_gzip |= encode(remoting, &out, delivery, &messages[i]);
     ASSERT(!out.failed);
     body->size_bytes += out.used_bytes;
 }

@@ -14,6 +14,10 @@ struct remoting_body {
  * points into the view, so it is valid only in this turn. */
 struct remoting_delivery remoting_deliver_from(
     struct remoting *remoting, const struct view_topic *topic);
+/* Returns the name of the topic that a retry was first sent to, or nothing. A resent dead letter has
+ * only that topic's id. The result is valid only in this turn. */
+struct bytes remoting_deliver_origin(
+    const struct remoting *remoting, const struct record_message *message);
 /* Encodes messages, and appends them to the body. */
 void remoting_deliver_add(struct remoting *remoting, struct remoting_body *body,
     const struct remoting_delivery *delivery, const struct record_message *messages,

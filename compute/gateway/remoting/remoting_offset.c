@@ -182,6 +182,20 @@ static void on_committed(struct request *request)
     remoting_op_answer_body(remoting_op_of(request), BYTES_NONE);
 }
 
+/* Such a consumer's first pull gives its group a position. If there is none, its offset is that of
+ * an earlier topic with the same name. */
+static bool is_push_consumer(const struct remoting_op *op)
+{
+    const struct view_group *group = cluster_view_group(
+        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
+    struct remoting_consumer consumer;
+
+    return group != NULL && op->peer != NULL &&
+           remoting_client_consumer(
+               op->peer, group->id, remoting_op_field(op, "topic"), &consumer) &&
+           consumer.is_push;
+}
+
 void remoting_offset_commit(struct remoting_op *op)
 {
     int64_t offset;
@@ -194,5 +208,6 @@ void remoting_offset_commit(struct remoting_op *op)
         return;
     queue->offset = offset;
     queue->has_commit = true;
+    queue->needs_position = is_push_consumer(op);
     queue_update_offset(queue, remoting_op_field(op, "consumerGroup"));
 }

@@ -144,6 +144,7 @@ static void set_consumer(struct remoting_op *op, const struct remoting_consumer 
     /* A push consumer that starts at the end commits nothing for a while. If its queue went to
      * another member meanwhile, that one would start at a later end, and skip messages. */
     queue->begins_group = consumer->is_push && !consumer->is_broadcast;
+    queue->reads_young_whole = queue->begins_group && consumer->start != REMOTING_START_TIMESTAMP;
 }
 
 static bool says_sql(const struct remoting_op *op)

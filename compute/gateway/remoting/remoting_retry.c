@@ -149,6 +149,9 @@ static void on_found(
     if (topic->id.value != topic_retry(back->group).value) {
         copy->classic.origin = topic->id;
         copy->origin_topic = arena_copy(&op->base.arena, bytes_from_text(topic->name));
+    } else {
+        copy->origin_topic =
+            arena_copy(&op->base.arena, remoting_deliver_origin(op->remoting, message));
     }
     remoting_send_stamp(op, copy);
     copy->classic.reconsume_count = (uint32_t)u64_min(retry_count + UINT64_C(1), INT32_MAX);

@@ -51,7 +51,7 @@ static const struct {
             .time_ms = 7,
             .group = { 2 } } },
         0x0306, U64("01") U64("03") U32("04") "03" U64("07") U64("02") },
-    { { .offset_set = { { .kind = SHARD_OP_OFFSET_SET }, { 2 }, { 3 }, 4, false, 5 } }, 0x0307,
+    { { .offset_set = { { .kind = SHARD_OP_OFFSET_SET }, { 2 }, { 3 }, 4, .offset = 5 } }, 0x0307,
         PLACE },
     { { .pull = { .head.kind = SHARD_OP_PULL,
             .topic = { 3 },

@@ -309,7 +309,8 @@ struct shard_offset_set {
     /* in: a classic consumer reports its progress. The offset is clamped to the queue, and the
      * commit is dropped, with OK, while a reset is pending. */
     bool is_commit;
-    uint64_t offset; /* in; below the oldest message: there */
+    bool needs_position; /* in, of a commit: it is dropped if the group has no position here */
+    uint64_t offset;     /* in; below the oldest message: there */
 };
 
 enum shard_pull_mode {
@@ -326,17 +327,18 @@ struct shard_pull {
     /* Status: OK (>= 1 message), NOT_FOUND (nothing, up to next_offset), INVALID (outside the
      * queue, or not at a pending reset; next_offset is where to go on), OVERLOAD, ... */
     struct shard_op head;
-    struct topic_id topic; /* in */
-    uint32_t queue;        /* in */
-    uint64_t offset;       /* in */
-    uint32_t message_max;  /* in: 1..RECEIVE_MESSAGES_MAX */
-    struct filter filter;  /* in, borrowed until done */
-    bool is_waiting;       /* in: for a message at `offset`, or for shard_pull_cancel() */
-    uint8_t mode;          /* in: enum shard_pull_mode */
-    bool has_commit;       /* in, SHARED: commit_offset is committed once, before the pull */
-    bool begins_group;     /* in, SHARED: a group without a position here gets `offset` as that */
-    uint32_t bytes_max;    /* in: of the answer, which has one message at least; 0: 4 MiB */
-    struct group_id group; /* in, SHARED and BROADCAST */
+    struct topic_id topic;  /* in */
+    uint32_t queue;         /* in */
+    uint64_t offset;        /* in */
+    uint32_t message_max;   /* in: 1..RECEIVE_MESSAGES_MAX */
+    struct filter filter;   /* in, borrowed until done */
+    bool is_waiting;        /* in: for a message at `offset`, or for shard_pull_cancel() */
+    uint8_t mode;           /* in: enum shard_pull_mode */
+    bool has_commit;        /* in, SHARED: commit_offset is committed once, before the pull */
+    bool begins_group;      /* in, SHARED: a group without a position here gets `offset` as that */
+    bool reads_young_whole; /* in, with begins_group: in a young queue, the position is 0 instead */
+    uint32_t bytes_max;     /* in: of the answer, which has one message at least; 0: 4 MiB */
+    struct group_id group;  /* in, SHARED and BROADCAST */
     uint64_t commit_offset;
     uint64_t next_offset; /* out: pull from there next; unless it is another failure */
     /* out, like next_offset: the queue's bounds. Another node tells them only if `mode` or

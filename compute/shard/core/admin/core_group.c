@@ -4,6 +4,7 @@
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/state/order.h"
+#include "compute/shard/core/state/timer_page.h"
 
 #define NO_OFFSET     UINT64_MAX
 #define TOPIC_IDS_END (UINT64_C(1) << 59) /* the bits from here on mark internal queues */
@@ -124,6 +125,20 @@ static void ages_wanted(
         offsets[AGE_READY] = consumption_first_waiting(group);
 }
 
+/* The retries that classic consumers have sent back are in flight until they are due. They are in
+ * no queue yet, so they add to no age. */
+static void count_waiting_retries(const struct shard_state *state, struct group_queue *row)
+{
+    const struct topic_id timers = topic_timers(row->topic);
+
+    if (!topic_is_retry(row->topic))
+        return;
+    for (uint32_t i = shard_state_queue_index(state, timers, 0);
+        i < state->queue_count && state->queues[i]->topic.value == timers.value; i++)
+        row->inflight +=
+            state->queues[i]->timers == NULL ? 0 : state->queues[i]->timers->waiting_count;
+}
+
 /* With the ages that memory gives. */
 static struct group_queue queue_guess(struct shard_core *core, const struct consumption *group)
 {
@@ -139,6 +154,7 @@ static struct group_queue queue_guess(struct shard_core *core, const struct cons
         (void)store_time(core, group->queue, offsets[kind], &position, &time_ms);
         age_set(&row, (enum age_kind)kind, age_ms(core, time_ms));
     }
+    count_waiting_retries(&core->state, &row);
     return row;
 }
 
@@ -239,6 +255,7 @@ enum status core_ask_group_lag(struct shard_core *core, struct ask_work *work)
     for (uint32_t left = SHARD_SCAN_MAX; left > 0; left--) {
         if (walk->is_open) {
             TRY(lag_ages(core, work, walk));
+            count_waiting_retries(state, &walk->row);
             row_put(work, &walk->row);
             walk->queue++;
         }

@@ -28,7 +28,8 @@ static uint64_t next_offset(const struct shard_state *state, struct topic_id top
     return queue == NULL ? 0 : queue->next_offset;
 }
 
-/* A queue of copies is read from its beginning, and counts as lag from its first message on. */
+/* A queue of copies is read from its beginning, and counts as lag from its first message on. A
+ * consumer may still have an offset in the retries of a deleted group with the same name. */
 static void position_begin(
     struct shard_core *core, struct group_id group, struct topic_id topic, uint32_t number)
 {
@@ -39,7 +40,7 @@ static void position_begin(
     if (queue != NULL && shard_state_group(queue, group) != NULL)
         return;
     (void)shard_core_write(core, &record);
-    core_use_on_moved(core, &record.offset, false);
+    core_use_on_moved(core, &record.offset, topic_is_retry(topic));
 }
 
 /* ---- sending back ---------------------------------------------------------------------------- */

@@ -6,6 +6,7 @@
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/ops/core_interest.h"
+#include "compute/shard/core/ops/core_read.h"
 #include "compute/shard/core/classic/core_lock.h"
 
 #define ENDS_MAX 1024u /* in one turn of the loop */
@@ -64,6 +65,7 @@ static void use_renew(struct shard_core *core, struct core_use *use)
 
 void core_use_start(struct shard_core *core)
 {
+    core->is_just_restored = core->state.time_ms < core->limits.restored_ms;
     for (uint32_t i = 0; i < core->state.queue_count; i++) {
         const struct shard_queue *queue = core->state.queues[i];
 
@@ -102,12 +104,23 @@ static void marks_change(
                   .marks = { group->group, group->queue->topic, group->queue->queue, marks } });
 }
 
+/* Consumers that have outlived the backup are ahead of every position, and would skip the messages
+ * that get their offsets again. So a restore counts as a reset of all groups. */
+static void mark_if_restored(struct shard_core *core)
+{
+    if (core->is_just_restored && shard_core_format(core) >= FORMAT_CLASSIC)
+        (void)shard_core_write(
+            core, &(struct record){ .type = RECORD_MARKS, .marks.marks = RECORD_MARK_RESET });
+    core->is_just_restored = false;
+}
+
 /* Begins or renews a use. Returns NULL if the shard has too many. */
 static struct core_use *use_touch(
     struct shard_core *core, struct group_id group, struct topic_id topic, uint32_t queue)
 {
     struct core_use *use = core_use_find(core, group, topic, queue);
 
+    mark_if_restored(core);
     if (use == NULL) {
         if (HASH_COUNT(core->uses) >= CORE_USE_COUNT_MAX)
             return NULL;
@@ -172,6 +185,7 @@ static void use_end(struct shard_core *core, struct core_use *use)
 
 void core_use_on_time(struct shard_core *core)
 {
+    mark_if_restored(core);
     for (uint32_t left = ENDS_MAX; left > 0 && core_use_wake_at_ms(core) <= core->now_ms; left--) {
         struct core_use *use = core->uses_by_time;
 
@@ -184,6 +198,8 @@ void core_use_on_time(struct shard_core *core)
 
 uint64_t core_use_wake_at_ms(const struct shard_core *core)
 {
+    if (core->is_just_restored)
+        return 0;
     return core->uses_by_time == NULL ? UINT64_MAX : core->uses_by_time->until_ms;
 }
 
@@ -228,11 +244,12 @@ static enum status commit(
 enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op)
 {
     const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
-    bool is_written;
+    bool is_written = false;
 
     if (use == NULL)
         return STATUS_OVERLOAD;
-    TRY(commit(core, use, op->offset, &is_written));
+    if (position_of(core, use->key) != NULL || !(op->needs_position || topic_is_retry(op->topic)))
+        TRY(commit(core, use, op->offset, &is_written));
     op->head.wait.position = is_written ? shard_core_position(core) : SHARD_NO_POSITION;
     return STATUS_OK;
 }
@@ -248,6 +265,22 @@ static bool has_followed(const struct core_use *use, const struct shard_pull *op
     return !op->begins_group || position == 0 || use->is_turned_back;
 }
 
+/* A consumer outlives the deletion of its topic or group, and keeps its offsets for the new one with
+ * that name. If it would have been told to start at 0, it is sent there as by a reset. */
+static enum status turn_back_if_stale(
+    struct shard_core *core, struct core_use *use, const struct shard_pull *op)
+{
+    bool is_written;
+
+    if (op->offset == 0 || position_of(core, use->key) != NULL ||
+        !(op->reads_young_whole || topic_is_retry(op->topic)) ||
+        !core_read_is_young(core, shard_state_queue(&core->state, op->topic, op->queue)))
+        return STATUS_OK;
+    TRY(commit(core, use, 0, &is_written));
+    marks_change(core, position_of(core, use->key), RECORD_MARK_RESET, 0);
+    return STATUS_OK;
+}
+
 enum status core_use_pull(
     struct shard_core *core, const struct shard_pull *op, bool is_first, uint64_t *position)
 {
@@ -258,6 +291,7 @@ enum status core_use_pull(
         return STATUS_OVERLOAD;
     if (is_first && op->offset < use->floor_offset)
         use->floor_offset = 0; /* the application has moved back by itself */
+    TRY(turn_back_if_stale(core, use, op));
     /* A later step must not commit again: a newer commit may have come while the pull waited. */
     if (op->has_commit && (is_first || BUG(core, pull_commits_again)))
         TRY(commit(core, use, op->commit_offset, &is_written));

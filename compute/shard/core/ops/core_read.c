@@ -26,8 +26,7 @@ static enum status by_time(struct shard_core *core, const struct shard_queue *qu
     return status;
 }
 
-/* Nothing was trimmed from it yet, and its first message is recent or still to come. */
-static bool is_young(const struct shard_core *core, const struct shard_queue *queue)
+bool core_read_is_young(const struct shard_core *core, const struct shard_queue *queue)
 {
     return queue == NULL || queue->next_offset == 0 ||
            (queue->min_offset == 0 && queue->created_ms + SHARD_YOUNG_MS > core->now_ms);
@@ -41,7 +40,7 @@ static enum status begin_group(
     if (core->restriction == SHARD_NO_GROWTH)
         return STATUS_OVERLOAD;
     op->offset = 0;
-    if (!is_young(core, queue))
+    if (!core_read_is_young(core, queue))
         TRY(by_time(core, queue, op, op->time_ms));
     struct record record = { .type = RECORD_OFFSET,
         .offset = { op->group, op->topic, op->queue, op->offset, false } };
@@ -58,7 +57,7 @@ static void tell_start(
     if (group != NULL) {
         op->start = SHARD_START_GROUP;
         op->offset = consumption_committed(group);
-    } else if (is_young(core, queue)) {
+    } else if (core_read_is_young(core, queue)) {
         op->start = SHARD_START_YOUNG;
     } else {
         op->start = SHARD_START_OLDEST;
@@ -277,7 +276,7 @@ static enum status take_shared(
 }
 
 /* Tells the queue's bounds. INVALID: the pull is outside of them, and work->at is inside now. */
-static enum status check_bounds(struct pull_work *work, const struct shard_queue *queue)
+static enum status check_bounds(const struct shard_core *core, struct pull_work *work, const struct shard_queue *queue)
 {
     struct shard_pull *op = work->op;
     uint64_t wanted = work->at;
@@ -285,6 +284,9 @@ static enum status check_bounds(struct pull_work *work, const struct shard_queue
     op->min_offset = queue == NULL ? 0 : queue->min_offset;
     op->max_offset = queue == NULL ? 0 : queue->next_offset;
     work->at = u64_min(u64_max(wanted, op->min_offset), op->max_offset);
+    /* That offset is from an earlier topic with the same name, so the consumer has missed all. */
+    if (wanted > op->max_offset && shard_pull_has_group(op) && core_read_is_young(core, queue))
+        work->at = 0;
     return work->at == wanted ? STATUS_OK : STATUS_INVALID;
 }
 
@@ -304,7 +306,7 @@ enum status core_read_pull(struct shard_core *core, struct pull_work *work)
     if (status != STATUS_OK && status != STATUS_INVALID)
         return status;
     const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);
-    if (check_bounds(work, queue) != STATUS_OK || status == STATUS_INVALID) {
+    if (check_bounds(core, work, queue) != STATUS_OK || status == STATUS_INVALID) {
         op->head.wait.position = shard_core_barrier(core);
         return STATUS_INVALID;
     }

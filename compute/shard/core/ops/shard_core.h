@@ -166,6 +166,7 @@ struct shard_core {
     struct core_use *uses,
         *uses_by_time;           /* owned: core_use.c's hash table, and the same as a list */
     bool has_classic;            /* there was a use or a retry; until then receives need not look */
+    bool is_just_restored;       /* the log has no record from after the restore of its instance */
     uint64_t unmovable_until_ms; /* copies could not be moved: core_retries.c waits */
 
     /* A block that could not be loaded: passed over, as if it were not there, for a while. */

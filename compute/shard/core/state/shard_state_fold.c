@@ -357,6 +357,10 @@ static enum status fold_marks(
     struct consumption *group =
         shard_state_consumption(state, marks->group, marks->topic, marks->queue);
 
+    for (uint32_t i = 0; marks->group.value == 0 && i < state->queue_count; i++) {
+        for (uint32_t k = 0; k < state->queues[i]->group_count; k++)
+            state->queues[i]->groups[k]->marks |= (uint8_t)marks->marks;
+    }
     if (group != NULL) /* else it comes with a later part, or began in a gap */
         group->marks = (uint8_t)marks->marks;
     return STATUS_OK;

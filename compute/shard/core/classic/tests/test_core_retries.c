@@ -80,6 +80,7 @@ Test(core_retries, receives_get_them_once_the_classic_consumers_have_left)
     retry(&test, 'b', 0);
     retry(&test, 'c', 0);
     retry(&test, 'd', CORE_USE_MS + 5000);
+    cr_expect_str_eq(classic_pull(&test, RETRIES, 0), "abc");
     cr_expect(classic_commit(&test, RETRIES, 1));
     classic_fail_over(&test);
     cr_expect_str_eq(classic_receive(&test), "");

@@ -7,9 +7,10 @@
 static void reset_to(struct classic *test, enum group_to to)
 {
     const struct group_topic topic = { TOPIC, 1, 0 };
-    const struct group_reset reset = {
-        .group = GROUP, .to = (uint8_t)to, .shard_count = 1, .topics = bytes_make(&topic, sizeof(topic))
-    };
+    const struct group_reset reset = { .group = GROUP,
+        .to = (uint8_t)to,
+        .shard_count = 1,
+        .topics = bytes_make(&topic, sizeof(topic)) };
     uint8_t request[128];
     struct writer out = writer_make(request, sizeof(request));
     struct bytes answer;
@@ -203,6 +204,46 @@ Test(core_use, an_old_commit_does_not_undo_a_reset_but_a_seek_does)
     cr_expect_not(classic_commit(&test, TOPIC, 1));
     cr_expect_str_eq(classic_pull(&test, TOPIC, 2), "cd");
     cr_expect(classic_commit(&test, TOPIC, 3));
+    classic_end(&test);
+}
+
+Test(core_use, offsets_of_an_earlier_topic_lead_back_to_the_beginning)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct shard_offset_set set = {
+        .group = GROUP, .topic = TOPIC, .offset = 2, .is_commit = true, .needs_position = true
+    };
+    struct shard_pull op = classic_pull_op(TOPIC, 9);
+
+    classic_fill(&test, "abcd");
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_INVALID);
+    cr_expect_eq(op.next_offset, 0);
+    cr_assert_eq(core_read_set(core, &set), STATUS_OK);
+    op.begins_group = op.reads_young_whole = op.has_commit = true;
+    op.offset = op.commit_offset = op.next_offset = 2;
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_INVALID);
+    cr_expect_eq(op.next_offset, 0);
+    cr_expect_not(classic_commit(&test, TOPIC, 2));
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 0), "abcd");
+    classic_end(&test);
+}
+
+Test(core_use, a_restore_counts_as_a_reset_once)
+{
+    struct classic test;
+    struct shard_core *core = classic_begin(&test);
+    struct shard_pull op = classic_pull_op(TOPIC, 3);
+
+    classic_fill(&test, "abcd");
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    core->limits.restored_ms = test.harness.now_ms += 1000;
+    classic_fail_over(&test);
+    classic_fail_over(&test);
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_INVALID);
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 1), "bcd");
+    classic_fail_over(&test);
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 3), "d");
     classic_end(&test);
 }
 
