@@ -1,4 +1,7 @@
-"""The three loads: our generator, the official clients, and an operator's metadata commands. Each records a history."""
+"""The loads: our generator, the official gRPC clients, and an operator's metadata commands. Each records a history.
+
+The classic clients are in classic_load.py.
+"""
 
 import itertools
 import json
@@ -21,14 +24,17 @@ from verdicts import GENERATOR, Send
 ROOT = Path(__file__).resolve().parents[2]
 BUILT = ROOT / "build/clients/chaos"
 NICENESS = 2  # of the clients, so that on a small machine they do not starve the nodes
+CLASSIC = {"classic-java": "5.5.1", "classic-go": "go"}  # with the names that cluster-tests/lib/classic.sh has for them
 Recorder = Callable[[Send], None]
 
 
 def build(languages: list[str]) -> None:
     clients = {name: f'{name}_client "$clients/{name}"' for name in ("java", "python", "node")}
     clients["go"] = 'go_client "$clients/go/agent" agent'
+    clients |= {name: f"classic_client {agent}" for name, agent in CLASSIC.items()}
     run("bash", "-ec", """root=$0 go=$0/cluster-tests/chaos/go
         . "$root/cluster-tests/lib/lib.sh"
+        . "$root/cluster-tests/lib/classic.sh"
         make_chaos() { (cd "$go" && go build -buildvcs=false -o "$1/" ./...); }
         make_client chaos make_chaos "$go"/*/*.go "$go/go.mod"
         """ + "\n".join(clients[name] for name in languages), ROOT, seconds=1800)

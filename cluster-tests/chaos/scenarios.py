@@ -15,9 +15,10 @@ import faults as f
 import hardware
 import operations
 import spoil
+from classic_load import Classic
 from cluster import Node, Shape
 from lab import until
-from loads import ROOT
+from loads import CLASSIC, ROOT
 from trial import Scenario, Trial, Window
 from verdicts import GENERATOR, Says, percentile
 
@@ -26,6 +27,9 @@ SCENARIOS: list[Scenario] = []
 KILL_S, PAUSE_S = 3, 6  # the tighter bounds for a single kill or pause
 # If Java tries a silent address first, its connect timeout uses up one refresh of routes. The next refresh comes 30 s later.
 JAVA_AFTER_SILENCE = {"java": 75.0}
+# While a node does not answer, classic Java can lose a refresh too, and classic Go waits 6 s at that node for each topic's route.
+CLASSIC_AFTER_SILENCE = dict.fromkeys(CLASSIC, 75.0)
+CLASSIC_CONSUMERS_S = 75  # for a refresh of routes (30 s), a pull that times out (30 s), and a message in each queue
 NO_CHANGE = (0, 0)
 FEW_CHANGES = (3, 16)  # a fault may move a role, but roles must not flap
 
@@ -56,11 +60,25 @@ def kill(t: Trial) -> None:
     t.suffer(f.kill(*c.nodes), serves=False, seconds=1)
 
 
-@scenario(1, needs=(), short=("java", "node"), shape=Shape(1, 1, 1), clients=("java", "node"))
+@scenario(1, needs=(), short=("java", "node"), shape=Shape(1, 1, 1), clients=("java", "node", *CLASSIC))
 def single_nodes(t: Trial) -> None:
     """A cluster with one node of each role, and one copy. Each node is killed alone, and then all together."""
     for nodes in [*([node] for node in t.cluster.nodes), t.cluster.nodes]:
         t.suffer(f.kill(*nodes), serves=False, seconds=t.draw.uniform(0.1, 0.8))
+
+
+@scenario(1, needs=(), clients=tuple(CLASSIC))
+def classic_home(t: Trial) -> None:
+    """Each compute node in turn is killed, so one is the home node of the classic clients. Their consumers must move to the other."""
+    clients = [load for load in t.loads.values() if isinstance(load, Classic)]
+    for number, node in enumerate(t.cluster.of("compute")):
+        time.sleep(32 if number else 0)  # every client refreshes its routes, and so uses the restarted node again
+        with t.fault(f.kill(node), bound_s=KILL_S) as window:
+            for client in clients:
+                left_s = CLASSIC_CONSUMERS_S - (time.time() - window.start) / t.gates
+                is_resumed = t.happens(lambda c=client, w=window: not c.silent_queues(w.start + 1), left_s)
+                t.check(is_resumed, f"{window.title}: every queue of {client.name} delivers ({time.time() - window.start:.0f} s of "
+                        f"{CLASSIC_CONSUMERS_S * t.gates:g})", client.silent_queues(window.start + 1))
 
 
 @scenario(2, operator_period_s=0.7)
@@ -83,6 +101,7 @@ def crash_points(t: Trial) -> None:
 def pause(t: Trial) -> None:
     """SIGSTOP of the owner, of the leader and of a storage node. Then the owner is paused again and again."""
     c = t.cluster
+    t.official_s = CLASSIC_AFTER_SILENCE
     # The kernel of a paused node still accepts connections, and Java waits on such a connection without a limit (docs/using/clients.md).
     t.suffer(f.pause(owner := c.owner()), serves=tuple(name for name in t.clients if name != "java"), bound_s=PAUSE_S, seconds=5,
              health=Says({"compute.lost": [owner]}))
@@ -122,6 +141,7 @@ def partition_owner(t: Trial) -> None:
     """The owner is cut from the voters, then from its clients, then from the other compute node."""
     c = t.cluster
     t.suffer(f.cut([c.owner()], c.of("meta")), changes=FEW_CHANGES, health=Says())
+    t.official_s = CLASSIC_AFTER_SILENCE  # one of the two nodes refuses its clients
     t.suffer(f.cut(c.of("compute")[:1], c.of("compute")[1:]), changes=FEW_CHANGES)
     # The cluster cannot see this cut, so its routes keep naming the node. Only a client that may use any node gets around it.
     t.suffer(f.cut_clients(c.owner()), serves=(GENERATOR,))
@@ -130,7 +150,7 @@ def partition_owner(t: Trial) -> None:
 @scenario(5, has_push=True)
 def vanished_compute(t: Trial) -> None:
     """Each compute node in turn vanishes without closing its connections. Clients that asked it for routes must ask the other one."""
-    t.official_s = JAVA_AFTER_SILENCE
+    t.official_s = JAVA_AFTER_SILENCE | CLASSIC_AFTER_SILENCE
     for node in t.cluster.of("compute"):
         until(f"{node} owns a shard", lambda n=node: any(s["owner"] == n.name for s in t.cluster.ask("shard", "list")), 60 * t.gates)
         time.sleep(32)  # every client refreshes its routes, and so uses the node
@@ -159,6 +179,7 @@ def owner_without_storage(t: Trial) -> None:
 def isolated_compute(t: Trial) -> None:
     """A compute node reaches only its clients, alone and then with its whole zone. It must send them elsewhere."""
     c = t.cluster
+    t.official_s = CLASSIC_AFTER_SILENCE
     for choose in (lambda: [c.owner()], lambda: [c.owner(), c.leader(), c.of("storage")[0]]):
         nodes = choose()
         with t.fault(f.cut(nodes, c.but(*nodes)), health=Says()):
@@ -203,7 +224,7 @@ def resets(t: Trial) -> None:
     c = t.cluster
     before = {node: abuse.descriptors(node) for node in c.nodes}
     t.suffer(f.resets(2))
-    t.official_s = JAVA_AFTER_SILENCE
+    t.official_s = JAVA_AFTER_SILENCE | CLASSIC_AFTER_SILENCE
     t.suffer(f.hide_closes(owner := c.owner()), f.kill(owner))
     t.check(t.happens(lambda: all(abuse.descriptors(node) <= count + 16 for node, count in before.items()), 30), "no descriptors leak",
             {node.name: (count, abuse.descriptors(node)) for node, count in before.items()})
@@ -284,7 +305,7 @@ def cut_power(t: Trial, flush: int) -> None:
         t.suffer(f.power_cut(*c.nodes, flush=flush), serves=False, seconds=0.5)
 
 
-@scenario(12, short=(), operator_period_s=0.7)
+@scenario(12, short=("classic-java",), operator_period_s=0.7)
 def power_cut(t: Trial) -> None:
     """Some nodes, and then all, lose power and everything that they had not synced. The file system is ext4."""
     cut_power(t, hardware.FLUSH_NOTHING)
@@ -654,7 +675,7 @@ def leader_churn(t: Trial) -> None:
 # ---- no family ----
 
 
-@scenario(0, needs=(), short=("go", "python"), is_calm=True, afterwards=spoil.all_judges, operator_period_s=0.7)
+@scenario(0, needs=(), short=("go", "python", "classic-go"), is_calm=True, afterwards=spoil.all_judges, operator_period_s=0.7)
 def judges(t: Trial) -> None:
     """No fault is injected. Afterwards each judge gets a spoiled copy of the record, and must object."""
     t.suffer(f.steps("no fault"), seconds=5, changes=NO_CHANGE, health=Says(status="ok"))

@@ -1,12 +1,17 @@
 """Tests the judges: each must object when the record of a real, passed trial is spoiled in one known way."""
 
+import copy
 import json
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import judge
+import play
 import report
+from classic_history import QUEUES, Call, Message, Record
+from classic_load import Classic
 from loads import Official
 from trial import Trial, check_history, check_metadata
 from verdicts import GENERATOR, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
@@ -111,6 +116,85 @@ def histories(t: Trial) -> None:
             t.check(f"broken {clause} " in check_history(write(t, events)).stdout, f"{clause} objects to a spoiled {client.topics[kind]}")
 
 
+def first_call(record: Record) -> Call:
+    return record.deliveries[0]
+
+
+def message_of(record: Record, call: Call) -> Message:
+    return next(message for message in record.sent if message.value == call.value)
+
+
+def withhold(record: Record, is_withheld: Callable[[Call], bool]) -> None:
+    record.deliveries = [call for call in record.deliveries if not is_withheld(call)]
+
+
+def lose_last(record: Record) -> None:
+    value = [message.value for message in record.sent if message.is_confirmed and message.decision != "rollback"][-1]
+    withhold(record, lambda call: call.value == value)
+
+
+def store_again(record: Record, tries: int) -> None:
+    """The message is stored once more than its client has tried."""
+    call = first_call(record)
+    message_of(record, call).tries = tries
+    record.deliveries += [replace(call, place=(call.place[0], (1 << 40) + k), at=record.end) for k in range(tries)]
+
+
+def overtake(record: Record) -> None:
+    """A message is processed only after all later ones of its queue, although its listener was called in time."""
+    call = first_call(record)
+    withhold(record, lambda other: other.place == call.place)
+    record.deliveries = [replace(call, succeeded=False), *record.deliveries, replace(call, at=record.end)]
+
+
+def reorder(record: Record) -> None:
+    call = first_call(record)
+    withhold(record, lambda other: other.place == call.place)
+    record.deliveries.append(replace(call, at=record.end))
+
+
+def never_check(record: Record) -> None:
+    value = next(message.value for message in record.sent if message.is_confirmed and message.is_decided_by_check)
+    record.checks = [call for call in record.checks if call.value != value]
+    withhold(record, lambda call: call.value == value)
+
+
+def change_sent(**fields: object) -> Callable[[Record], object]:
+    """Returns a spoil that changes the message of the first delivery."""
+    return lambda record: vars(message_of(record, first_call(record))).update(fields)
+
+
+# These spoil what the client has reported, and not the history, so they also test the translation of classic_history.py.
+CLASSIC_SPOILS: list[tuple[str, str, str, Callable[[Record], object]]] = [
+    *(("C1", kind, "a run without deliveries", lambda record: record.deliveries.clear()) for kind in play.TYPES),
+    *(("C1", kind, "one lost message", lose_last) for kind in ("normal", "fifo", "transaction")),
+    ("C2", "normal", "a phantom message", lambda record: record.deliveries.append(Call(b"phantom", record.end, (0, 1 << 40)))),
+    ("C2", "normal", "changed bytes in a repeated delivery",
+     lambda record: record.deliveries.append(replace(first_call(record), body=first_call(record).body + b"!", at=record.end))),
+    ("C2", "fifo", "a queue that the selector did not choose",
+     lambda record: change_sent(selector=(first_call(record).place[0] + 1) % QUEUES)(record)),
+    ("C3", "normal", "a lost retry", lambda record: withhold(record, lambda call: call.is_retry)),
+    ("C7", "fifo", "a reordered queue", reorder),
+    ("C7", "fifo", "a failed message that is overtaken", overtake),
+    ("C8", "normal", "a changed offset", change_sent(place=(0, 1 << 40), tries=1)),
+    ("C9", "fifo", "a duplicate without a retry", lambda record: store_again(record, 1)),
+    ("C9", "normal", "more copies than tries", lambda record: store_again(record, 3)),
+    ("C10", "transaction", "a delivery after a rollback", change_sent(decision="rollback")),
+    ("C10", "transaction", "a transaction that is never checked", never_check),
+    ("C11", "delay", "an early delivery", change_sent(due=1 << 60)),
+]
+
+
+def classic_histories(t: Trial) -> None:
+    for client in [load for load in t.loads.values() if isinstance(load, Classic)]:
+        for clause, kind, what, spoil in CLASSIC_SPOILS:
+            record = copy.deepcopy(client.records[kind])
+            is_sound = check_history(write(t, record.history())).returncode == 0
+            spoil(record)
+            t.check(is_sound and f"broken {clause} " in check_history(write(t, record.history())).stdout,
+                    f"{clause} objects to {what} in {record.topic}")
+
+
 def metadata(t: Trial) -> None:
     events = read(t.folder / "metadata.jsonl")
     end = max(event["t1"] for event in events)
@@ -154,5 +238,5 @@ def markup(t: Trial) -> None:
 
 
 def all_judges(t: Trial) -> None:
-    for part in (histories, metadata, times_and_health, markup):
+    for part in (histories, classic_histories, metadata, times_and_health, markup):
         part(t)

@@ -16,10 +16,11 @@ from pathlib import Path
 
 import play
 import report
+from classic_load import Classic
 from cluster import Cluster, Shape
 from faults import Fault
 from lab import Failure, until
-from loads import BUILT, ROOT, Generator, Official, Operators, Servers, background
+from loads import BUILT, CLASSIC, ROOT, Generator, Official, Operators, Servers, background
 from verdicts import ANY_NODE_S, GENERATOR, OFFICIAL_S, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
 
 HOLD_S = 8  # long enough for a failover, and for health to call a stall critical
@@ -39,7 +40,7 @@ class Scenario:
     short: tuple[str, ...] | None = None  # the official clients that it uses as a part of --short; None: it is no part of that
     is_long: bool = False  # it runs only by name
     is_calm: bool = False  # it injects no fault
-    clients: tuple[str, ...] = ("java", "go", "python")
+    clients: tuple[str, ...] = ("java", "go", "python", *CLASSIC)
     has_push: bool = False
     spare_computes: int = 0
     operator_period_s: float = 2  # 0: no metadata load
@@ -87,6 +88,8 @@ class Trial:
         programs = options.old_bin if scenario.starts_old and options.old_bin else options.bin
         self.cluster = Cluster(folder, options.bin, programs, scenario.shape, options.is_isolated, self.gates)
         self.languages = [name for name in scenario.clients if options.clients is None or name in options.clients]
+        if scenario.starts_old and options.old_bin:  # classic clients need format 14, which the previous version lacks
+            self.languages = [name for name in self.languages if name not in CLASSIC]
         self.clients = (GENERATOR, *self.languages)
         self.tolerated = r"upgrade\..*" if scenario.starts_old else ""  # findings that may remain after a heal
         self.official_s: dict[str, float] = {}  # the bounds of clients that cannot meet OFFICIAL_S in this scenario
@@ -97,7 +100,7 @@ class Trial:
         self.samples: list[Health] = []
         self.windows: list[Window] = []
         self.verdicts: list[tuple[bool, str]] = []
-        self.loads: dict[str, Generator | Official | Operators] = {}
+        self.loads: dict[str, Generator | Official | Classic | Operators] = {}
         self.counts: collections.Counter[str] = collections.Counter()
         self.broken: collections.Counter[str] = collections.Counter()
         self.checked: list[str] = []
@@ -105,7 +108,8 @@ class Trial:
     def check(self, is_so: bool, what: str, evidence: object = "") -> bool:
         text = what + (f": {evidence}" if evidence and not is_so else "")
         self.verdicts.append((is_so, text))
-        print(f"{'ok' if is_so else 'not ok'} - {self.scenario.name}: {text}", flush=True)
+        # The line ends within the same write, because several threads print verdicts.
+        print(f"{'ok' if is_so else 'not ok'} - {self.scenario.name}: {text}\n", end="", flush=True)
         return is_so
 
     def happens(self, is_so: Callable[[], bool], seconds: float) -> bool:
@@ -241,7 +245,8 @@ class Trial:
         computes = self.scenario.shape.compute + self.scenario.spare_computes
         self.loads[GENERATOR] = Generator(self.cluster, computes, self.options.pace, self.record)
         servers = Servers(self.cluster, self.was_disturbed)
-        starts = [lambda name=name: Official(name, servers, self.scenario.has_push, self.record) for name in self.languages]
+        starts = [lambda name=name: Classic(name, servers, self.record) if name in CLASSIC
+                  else Official(name, servers, self.scenario.has_push, self.record) for name in self.languages]
         self.loads |= zip(self.languages, play.together(*starts) if starts else [], strict=True)
         if self.scenario.operator_period_s:
             self.loads["metadata"] = Operators(self.cluster, self.seed, self.scenario.operator_period_s)
