@@ -52,11 +52,16 @@ class Classic:
         """The Java clients of one instance share their connections, as in an application. Go needs an instance for each client."""
         access_key, secret_key = self.servers.keys
         instance = instance or ("shared" if self.agent.is_java else name)
-        try:
-            self.agent.call("start", name, kind=kind, instance=instance, nameServer=self.servers.endpoints(self.name),
-                            accessKey=access_key, secretKey=secret_key, **fields)
-        except ClientError as error:
-            raise Failure(f"{self.name}: the client {name} did not start: {error}") from error
+        deadline = time.monotonic() + play.PATIENCE_S
+        while True:
+            try:
+                self.agent.call("start", name, kind=kind, instance=instance, nameServer=self.servers.endpoints(self.name),
+                                accessKey=access_key, secretKey=secret_key, **fields)
+                return
+            except ClientError as error:  # a start fails if one request takes 3 s, which happens on a busy machine
+                if time.monotonic() > deadline or self.agent.process.poll() is not None:
+                    raise Failure(f"{self.name}: the client {name} did not start: {error}") from error
+                time.sleep(0.5)
 
     def start_consumer(self, kind: str, instance: str = "") -> None:
         """The members of a group have the same name in the agent, so their events are in one list, in the order of the calls."""
