@@ -4,6 +4,8 @@
 #include "base/bug.h"
 
 #define CLOCKS_WAIT_MS 5000 /* for clocks that agree, after a pause */
+#define LEARNING_MS    2000
+#define CORRECTION_MS_MIN 20 /* less may be the rounding of our own time, coming back */
 
 /* ---- the rules ------------------------------------------------------------------------------- */
 
@@ -99,6 +101,21 @@ static void learn_time(struct cluster_clock *clock, int64_t own_base_ms)
     if (base_ms < time->base_ms || BUG(env, stamp_is_now))
         base_ms = time->base_ms; /* stamps do not fall */
     cluster_time_set(time, env_now_ms(env), base_ms);
+    clock->learning_until_ms = env_now_ms(env) + LEARNING_MS;
+}
+
+/* The first reports may have waited while this node was busy, which makes the time seem earlier. A
+ * node does not follow its leader back, so its next reports still have the right time. */
+static void correct_time(struct cluster_clock *clock, int64_t own_base_ms)
+{
+    int64_t base_ms = 0;
+    bool all_spoke;
+
+    if (env_now_ms(clock->env) < clock->learning_until_ms &&
+        lease_time(clock->lease, own_base_ms, &base_ms, &all_spoke) > 0 &&
+        base_ms >= clock->time.base_ms + CORRECTION_MS_MIN &&
+        base_ms <= clock->time.base_ms + LEASE_LATE_MS)
+        clock->time.base_ms = base_ms;
 }
 
 /* One clock that is wrong, ours included, moves nothing: the median does. */
@@ -123,6 +140,8 @@ void cluster_clock_look(struct cluster_clock *clock)
     tell_apart(clock, own_base_ms, clock_base_ms);
     if (!time->is_known)
         learn_time(clock, own_base_ms);
+    else
+        correct_time(clock, own_base_ms);
     if (!time->is_known)
         return;
     if (BUG(env, clocks_are_followed))
@@ -171,7 +190,7 @@ enum status cluster_clock_set_begin(struct cluster_clock *clock, const char **wh
         return STATUS_UNAVAILABLE;
     }
     cluster_time_set(time, env_now_ms(clock->env), time->base_ms + time->apart_ms);
-    clock->latest_ms = 0;
+    clock->latest_ms = clock->learning_until_ms = 0;
     clock->is_setting = true;
     return STATUS_OK;
 }

@@ -38,10 +38,11 @@ struct cluster_clock {
     uint64_t silence_ns; /* in: a clock that was told before that does not count */
     bool is_leading;     /* else it knows the last stamp alone */
     struct cluster_time time;
-    uint64_t latest_ms; /* that was told or stamped while we lead */
-    bool is_setting;    /* a person sets it: nobody hears of it before it is so */
-    bool is_own_apart;  /* our wall clock from the others' */
-    uint64_t apart_ms;  /* the nodes' clocks from cluster time, either way */
+    uint64_t learning_until_ms; /* on our monotonic clock: the nodes may still correct the time */
+    uint64_t latest_ms;         /* that was told or stamped while we lead */
+    bool is_setting;            /* a person sets it: nobody hears of it before it is so */
+    bool is_own_apart;          /* our wall clock from the others' */
+    uint64_t apart_ms;          /* the nodes' clocks from cluster time, either way */
 };
 
 void cluster_clock_start(struct cluster_clock *clock); /* we lead from now on */

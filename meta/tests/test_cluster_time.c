@@ -211,6 +211,29 @@ Test(cluster_time, a_pause_is_no_step)
     meta_fixture_deinit(&scene.fixture);
 }
 
+/* Goal: the reports that a busy new leader reads first have waited in its sockets. Cluster time must
+ * not stay behind by that delay, or it jumps ahead when the whole cluster restarts, and invisible
+ * times end early. */
+Test(cluster_time, late_first_reports_are_corrected)
+{
+    struct scene scene;
+
+    begin(&scene, 17);
+    restart(&scene);
+    for (uint64_t late_ms = 400, round = 0; round < 6; round++) {
+        if (knows(&scene))
+            late_ms = 0;
+        for (uint8_t node = 0x30; node <= 0x31; node++) {
+            scene.told_ms = true_ms(&scene) - late_ms; /* nodes do not follow a leader back */
+            scene.told_at = world_ms(&scene);
+            renew_at(&scene, node, 0);
+        }
+        run_ms(&scene.fixture, 200);
+    }
+    expect_near(stamp(&scene), 0, 50);
+    meta_fixture_deinit(&scene.fixture);
+}
+
 /* Goal: a new leader is paused before it knows the time. Whom it did not hear is not lost, and what
  * the nodes told it meanwhile is as late as it was paused: no time to go by. */
 Test(cluster_time, a_paused_leader_hears_late)
