@@ -362,7 +362,7 @@ enum status port_open(const struct port_options *given, const struct env_address
         mem_free(broker->env->mem, port);
         return status;
     }
-    port->remoting = remoting_create(broker);
+    port->remoting = remoting_create(broker, port->options.reach);
     *out = port;
     return STATUS_OK;
 }

@@ -501,8 +501,9 @@ static void pull_encode(struct writer *out, const struct shard_op *head)
     if (!pull_is_extended(op))
         return;
     writer_u8(out, op->mode);
-    writer_u8(
-        out, (op->has_commit ? PULL_HAS_COMMIT : 0) | (op->begins_group ? PULL_BEGINS_GROUP : 0) | (op->reads_young_whole ? PULL_READS_YOUNG : 0));
+    writer_u8(out, (op->has_commit ? PULL_HAS_COMMIT : 0) |
+                       (op->begins_group ? PULL_BEGINS_GROUP : 0) |
+                       (op->reads_young_whole ? PULL_READS_YOUNG : 0));
     writer_u32_le(out, op->bytes_max);
     writer_u64_le(out, op->group.value);
     writer_u64_le(out, op->commit_offset);
@@ -520,7 +521,8 @@ static enum status pull_extension_decode(struct reader *in, struct shard_pull *o
     op->has_commit = (flags & PULL_HAS_COMMIT) != 0;
     op->begins_group = (flags & PULL_BEGINS_GROUP) != 0;
     op->reads_young_whole = (flags & PULL_READS_YOUNG) != 0;
-    if (op->mode > SHARD_PULL_LOOKUP || flags > (PULL_HAS_COMMIT | PULL_BEGINS_GROUP | PULL_READS_YOUNG) ||
+    if (op->mode > SHARD_PULL_LOOKUP ||
+        flags > (PULL_HAS_COMMIT | PULL_BEGINS_GROUP | PULL_READS_YOUNG) ||
         (op->mode == SHARD_PULL_SHARED && op->group.value == 0))
         return STATUS_INVALID;
     return pull_is_extended(op) ? STATUS_OK : STATUS_INVALID;

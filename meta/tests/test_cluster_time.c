@@ -211,9 +211,9 @@ Test(cluster_time, a_pause_is_no_step)
     meta_fixture_deinit(&scene.fixture);
 }
 
-/* Goal: the reports that a busy new leader reads first have waited in its sockets. Cluster time must
- * not stay behind by that delay, or it jumps ahead when the whole cluster restarts, and invisible
- * times end early. */
+/* Goal: the reports that a busy new leader reads first have waited in its sockets. Cluster time
+ * must not stay behind by that delay, or it jumps ahead when the whole cluster restarts, and
+ * invisible times end early. */
 Test(cluster_time, late_first_reports_are_corrected)
 {
     struct scene scene;

@@ -4,12 +4,13 @@
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_transaction.h"
 
-struct remoting *remoting_create(struct broker *broker)
+struct remoting *remoting_create(struct broker *broker, const struct reach *reach)
 {
     struct remoting *remoting = (struct remoting *)mem_alloc(broker->env->mem, sizeof(*remoting));
 
     remoting->broker = broker;
     remoting->env = broker->env;
+    remoting->reach = reach;
     remoting->clients = remoting_clients_create(remoting);
     remoting->checks = remoting_checks_create(remoting);
     remoting->forward = remoting_forward_create(remoting);

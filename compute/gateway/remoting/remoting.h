@@ -25,9 +25,10 @@
 #define REMOTING_CHANGES_BURST     500u    /* metadata commands of an instance at this node */
 #define REMOTING_CHANGES_PER_S     100u
 
+struct reach;
 struct remoting;
 
-struct remoting *remoting_create(struct broker *broker);
+struct remoting *remoting_create(struct broker *broker, const struct reach *reach);
 /* Takes over an open connection. `received` are its first bytes, after decryption. `closed` runs
  * when the connection is gone. */
 void remoting_accept(struct remoting *remoting, struct conn *conn, struct bytes received,

@@ -14,8 +14,8 @@ struct remoting_body {
  * points into the view, so it is valid only in this turn. */
 struct remoting_delivery remoting_deliver_from(
     struct remoting *remoting, const struct view_topic *topic);
-/* Returns the name of the topic that a retry was first sent to, or nothing. A resent dead letter has
- * only that topic's id. The result is valid only in this turn. */
+/* Returns the name of the topic that a retry was first sent to, or nothing. A resent dead letter
+ * has only that topic's id. The result is valid only in this turn. */
 struct bytes remoting_deliver_origin(
     const struct remoting *remoting, const struct record_message *message);
 /* Encodes messages, and appends them to the body. */

@@ -11,8 +11,9 @@
 #define REMOTING_ADDRESS_BYTES 56 /* "[IPv6]:port" */
 
 struct remoting {
-    struct broker *broker; /* borrowed */
-    struct env *env;       /* borrowed */
+    struct broker *broker;     /* borrowed */
+    struct env *env;           /* borrowed */
+    const struct reach *reach; /* borrowed */
     struct remoting_peer *peers;
     struct remoting_host store_host; /* see remoting_store_host() */
 

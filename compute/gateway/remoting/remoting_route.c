@@ -5,6 +5,8 @@
 #include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
 #include "compute/membership.h"
+#include "compute/reach.h"
+#include "compute/router/forward.h"
 #include "net/address.h"
 #include "net/json.h"
 
@@ -28,17 +30,28 @@ struct choice {
     uint64_t weights[2];
 };
 
+/* An isolated node stays active for the metadata service, but it refuses clients. */
+static bool takes_clients(const struct remoting *remoting, const struct view_node *node)
+{
+    const struct broker *broker = remoting->broker;
+
+    if (node->state != META_NODE_ACTIVE || node->advertise[0] == 0)
+        return false;
+    if (uuid_equal(node->uuid, broker->self->uuid))
+        return !membership_is_leaving(broker->membership);
+    return !forward_is_down(broker->forwarder, node->uuid) &&
+           !reach_is_refusing(remoting->reach, node->uuid);
+}
+
 /* A node's weight depends on its address, so a restart gives its clients back to it. */
 static void consider(const struct view_node *node, void *context)
 {
     struct choice *choice = (struct choice *)context;
     const struct remoting_op *op = choice->op;
-    const struct broker *broker = op->base.broker;
     bool is_dedicated = node->dedicated_to.value == op->base.grant.instance.value;
 
-    if (node->state != META_NODE_ACTIVE || node->advertise[0] == 0 ||
-        (!is_dedicated && (node->dedicated_to.value != 0 || choice->is_dedicated)) ||
-        (uuid_equal(node->uuid, broker->self->uuid) && membership_is_leaving(broker->membership)))
+    if (!takes_clients(op->remoting, node) ||
+        (!is_dedicated && (node->dedicated_to.value != 0 || choice->is_dedicated)))
         return;
     if (is_dedicated && !choice->is_dedicated)
         *choice = (struct choice){ .op = op, .is_dedicated = true };

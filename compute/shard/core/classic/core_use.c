@@ -265,8 +265,8 @@ static bool has_followed(const struct core_use *use, const struct shard_pull *op
     return !op->begins_group || position == 0 || use->is_turned_back;
 }
 
-/* A consumer outlives the deletion of its topic or group, and keeps its offsets for the new one with
- * that name. If it would have been told to start at 0, it is sent there as by a reset. */
+/* A consumer outlives the deletion of its topic or group, and keeps its offsets for the new one
+ * with that name. If it would have been told to start at 0, it is sent there as by a reset. */
 static enum status turn_back_if_stale(
     struct shard_core *core, struct core_use *use, const struct shard_pull *op)
 {

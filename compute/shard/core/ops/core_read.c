@@ -276,7 +276,8 @@ static enum status take_shared(
 }
 
 /* Tells the queue's bounds. INVALID: the pull is outside of them, and work->at is inside now. */
-static enum status check_bounds(const struct shard_core *core, struct pull_work *work, const struct shard_queue *queue)
+static enum status check_bounds(
+    const struct shard_core *core, struct pull_work *work, const struct shard_queue *queue)
 {
     struct shard_pull *op = work->op;
     uint64_t wanted = work->at;

@@ -23,7 +23,9 @@ Test(recount, blocks_and_peaks)
         &(struct record){
             .type = RECORD_METER, .time_ms = 10999, .meter = { { 16, 5 }, 1000, 1000, { 3, 4 } } });
     record_message_encode(&out, &message);
-    record_message_encode(&out, &(struct record_message){ .topic = topic_timers(topic_retry((struct group_id){ 3 })), .body = message.body });
+    record_message_encode(&out,
+        &(struct record_message){
+            .topic = topic_timers(topic_retry((struct group_id){ 3 })), .body = message.body });
     record_encode(&out, &(struct record){ .type = RECORD_DELIVERY, .consume.units = { 2, 10 } });
     cr_assert_eq(recount_block(bytes_make(raw, out.used_bytes - 1), &block), STATUS_INVALID);
     cr_assert_eq(recount_block(writer_slice(&out), &block), STATUS_OK);
