@@ -6,12 +6,15 @@
 #include "compute/broker/transaction/transaction.h"
 #include "compute/ownership.h"
 
+#define STALE_NS UINT64_C(1000000000) /* to read what has waited during a pause */
+
 void broker_init(struct broker *broker, struct env *env, struct compute_self *self)
 {
     ASSERT(broker->env == NULL);
     broker->env = broker->backoffs.env = env;
     broker->backoffs.self = broker->self = self;
     broker->signer.mem = env->mem;
+    broker->swept_ns = env_now_ns(env);
     for (uint32_t i = 0; i < BROKER_POLL_TURNS; i++)
         broker->poll_turns[i] = (uint32_t)env_random(env);
     broker->request_limit = BROKER_REQUESTS_MAX;
@@ -25,6 +28,11 @@ static void sweep_shard(struct shard *shard, UNUSED void *context)
 
 void broker_sweep(struct broker *broker)
 {
+    uint64_t now_ns = env_now_ns(broker->env);
+
+    if (now_ns > broker->swept_ns + BROKER_PAUSE_NS)
+        broker->stale_until_ns = now_ns + STALE_NS;
+    broker->swept_ns = now_ns;
     session_sweep(broker->sessions);
     ownership_each_serving(broker->ownership, sweep_shard, NULL);
 }

@@ -23,6 +23,7 @@
 #define BROKER_REQUESTS_MAX  65536u /* concurrent requests on all connections */
 #define BROKER_CREATIONS_MAX 64u    /* groups that are being created at the same time */
 #define BROKER_POLL_TURNS    64u
+#define BROKER_PAUSE_NS      UINT64_C(15000000000) /* without a sweep: the node was paused */
 
 struct broker {
     struct env *env;
@@ -79,6 +80,7 @@ struct broker {
     struct remoting_forward *forward;
 
     /* private to broker.c */
+    uint64_t swept_ns, stale_until_ns;
     uint32_t task_count;
     void (*on_stopped)(void *context);
     void *stop_context;
@@ -98,6 +100,13 @@ void broker_deinit(struct broker *broker);
 /* A task is work that belongs to no request and delays the stop, such as a call to a shard. */
 void broker_task_begin(struct broker *broker);
 void broker_task_end(struct broker *broker);
+
+/* Returns true if this node has just resumed from a long pause. The requests that it reads now have
+ * waited in its sockets, so their clients may have retried them at another node long ago. */
+static inline bool broker_reads_stale_requests(const struct broker *broker, uint64_t now_ns)
+{
+    return now_ns > broker->swept_ns + BROKER_PAUSE_NS || now_ns < broker->stale_until_ns;
+}
 
 /* Returns true if the cluster has finalized this data format, so that every node understands it. */
 static inline bool broker_has_format(const struct broker *broker, uint32_t format)

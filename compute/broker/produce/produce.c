@@ -48,6 +48,12 @@ void produce_start(struct request *request, struct produce_op *send, const struc
             "no writable queue: topic \"%s\" may not be written", topic->name);
         return;
     }
+    /* The shard may have forgotten the retry of such a send, and would store it a second time. */
+    if (broker_reads_stale_requests(request->broker, request->begun_ns)) {
+        request_refuse_with(request, CODE_INTERNAL_SERVER_ERROR,
+            "this node has just resumed from a pause: nothing was stored, try again");
+        return;
+    }
     if (!is_plain(send, topic) && !produce_check_type(request, send, topic))
         return;
     send->instance = request->grant.instance;

@@ -2,6 +2,7 @@
  * answered twice or for somebody who went away. Method: a node over fake shards, one client. */
 #include <criterion/criterion.h>
 
+#include "base/env_sim/env_sim.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;
@@ -287,6 +288,22 @@ Test(grpc_send, deadline_in_flight, .init = open_fixture)
     ask_wait(&asked);
     cr_assert_eq(asked.grpc_code, 4);
     compute_fixture_run_ms(&r, 6000);
+    compute_fixture_close(&r);
+}
+
+/* Its client has retried such a send elsewhere, longer ago than the shard remembers. */
+Test(grpc_send, a_send_that_waited_for_a_paused_node, .init = open_fixture)
+{
+    struct asked asked;
+
+    cr_assert_eq(send_one(&r, "one", "hello"), 0);
+    env_sim_node_pause(net_fixture_node(0), (compute_fixture_now_ms(&r) + 20000) * 1000000u);
+    ask_start(
+        &r, &asked, "SendMessage", &make_send(&r, make_message(&r, "one", "a"))->base, NULL, 30000);
+    ask_wait(&asked);
+    cr_expect_eq(asked_code(&asked, 0), 50001);
+    compute_fixture_run_ms(&r, 2000);
+    cr_expect_eq(send_one(&r, "one", "hello"), 1);
     compute_fixture_close(&r);
 }
 
