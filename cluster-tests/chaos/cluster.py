@@ -21,7 +21,7 @@ RESTART_S = 2  # RestartSec of the units
 FINAL_EXITS = (0, 3)  # Restart=on-failure with SuccessExitStatus=3
 FIRST_ADDRESS = {"meta": 0, "storage": 60, "compute": 120}
 DISK_SIZE = {"meta": "512M", "storage": "8G", "compute": "320M"}
-RAFT_PORT, RPC_PORT, HTTP_PORT, CLIENT_PORT = 28700, 28701, 28702, 28081
+RAFT_PORT, RPC_PORT, HTTP_PORT, CLIENT_PORT, NAME_SERVER_PORT = 28700, 28701, 28702, 28081, 28876
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 
 # Detection and failover keep their defaults. These settings only save memory, or shorten waits that no fault depends on.
@@ -65,6 +65,7 @@ class Node:
             self.data = self.disk.path / "data"
         self.flags = [f"--{name}={self.address}:{port}" for name, port in self.ports().items()]
         self.flags += [f"--advertise={self.address}:{self.ports()['listen']}"] + [f"--zone={self.zone}"] * (role != "compute")
+        self.flags += [f"--remoting-ports={NAME_SERVER_PORT}"] * (role == "compute")
         self.joining: list[str] = []
         self.exits: list[Exit] = []
         self.lock, self.is_held, self.supervisor = threading.Lock(), threading.Event(), threading.Thread()

@@ -17,7 +17,7 @@ from typing import Any
 import judge
 import play
 from agent import Agent, Answer, Ended
-from cluster import CLIENT_PORT, Cluster
+from cluster import CLIENT_PORT, NAME_SERVER_PORT, Cluster
 from lab import Failure, run
 from verdicts import GENERATOR, Send
 
@@ -80,7 +80,8 @@ class Servers:
 
     def endpoints(self, language: str) -> str:
         nodes = self.cluster.of("compute")[:1 if language == "node" else None]  # the Node.js client takes only one
-        return ";".join(f"{node.address}:{CLIENT_PORT}" for node in nodes)
+        port = NAME_SERVER_PORT if language in CLASSIC else CLIENT_PORT  # as docs/using/classic-clients.md advises
+        return ";".join(f"{node.address}:{port}" for node in nodes)
 
     def may_be_repeated(self, answer: Answer) -> bool:
         """A client that retries at another broker may store a second copy of the message."""
