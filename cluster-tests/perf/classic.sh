@@ -46,7 +46,8 @@ measure_parked() { # who
 measure_forward() { # who
     local owner node
     use pair
-    owner=$(tidectl shard list -o json | jq -r '.[] | select(.shard == "pair/0") | .owner')
+    owner=$(tidectl shard list -o json | jq -r '.[] | select(.shard == "pair-s0") | .owner')
+    [ -n "$owner" ] || { say "the shard of the instance pair has no owner"; exit 1; }
     for node in compute-1 compute-2; do
         [ "$1" = "$([ $node = "$owner" ] && echo owned || echo forwarded)" ] || continue
         load "$1" "$(address $node grpc)" "$ours" 8 128 --access-key "$pair_access" --secret-key "$pair_secret"
