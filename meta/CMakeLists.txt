@@ -22,10 +22,18 @@ tide_library(tide_meta
 
 # The console. Its page and the chart library become part of the program.
 find_file(TIDE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
-set(page "${CMAKE_SOURCE_DIR}/tools/console")
+file(GLOB_RECURSE page_files CONFIGURE_DEPENDS RELATIVE "${CMAKE_SOURCE_DIR}/tools/console" "${CMAKE_SOURCE_DIR}/tools/console/*")
+list(FILTER page_files EXCLUDE REGEX "(^|/)[.]|~$")
+set(page_table "#define CONSOLE_FILES(X) X(0, \"/chart.min.js\", \"${TIDE_CHART_JS}\")")
+set(page_sources "${TIDE_CHART_JS}")
+foreach(name IN LISTS page_files)
+    list(LENGTH page_sources number)
+    list(APPEND page_sources "${CMAKE_SOURCE_DIR}/tools/console/${name}")
+    string(APPEND page_table " X(${number}, \"/${name}\", \"${CMAKE_SOURCE_DIR}/tools/console/${name}\")")
+endforeach()
+file(GENERATE OUTPUT "${CMAKE_CURRENT_BINARY_DIR}/console_files.inc" CONTENT "${page_table}\n")
 set_source_files_properties(console/console_files.c PROPERTIES
-    COMPILE_DEFINITIONS "PAGE_DIR=\"${page}\";CHART_JS=\"${TIDE_CHART_JS}\""
-    OBJECT_DEPENDS "${TIDE_CHART_JS};${page}/index.html;${page}/console.css;${page}/console.js;${page}/charts.js;${page}/icon.svg;${page}/openapi.json")
+    INCLUDE_DIRECTORIES "${CMAKE_CURRENT_BINARY_DIR}" OBJECT_DEPENDS "${page_sources}")
 tide_library(tide_api_json SOURCES console/api_json.c USES tide_billing tide_json) # tidectl prints it, too
 tide_library(tide_console
     SOURCES console/*.c

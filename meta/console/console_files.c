@@ -1,36 +1,55 @@
-/* The page's files (tools/console) and its chart library, packed into the program by the build,
- * which names PAGE_DIR and CHART_JS. */
+/* The page's files and its chart library, packed into the program. The build lists every file
+ * below tools/console as CONSOLE_FILES: a number, the path in the URL and the path on the disk. */
 #include "meta/console/console_private.h"
 
-#define FILES(X)                                                                                   \
-    X(index, "/", "text/html; charset=utf-8", PAGE_DIR "/index.html")                              \
-    X(style, "/console.css", "text/css; charset=utf-8", PAGE_DIR "/console.css")                   \
-    X(script, "/console.js", "text/javascript; charset=utf-8", PAGE_DIR "/console.js")             \
-    X(charts, "/charts.js", "text/javascript; charset=utf-8", PAGE_DIR "/charts.js")               \
-    X(library, "/chart.min.js", "text/javascript; charset=utf-8", CHART_JS)                        \
-    X(icon, "/icon.svg", "image/svg+xml", PAGE_DIR "/icon.svg")                                    \
-    X(openapi, "/api/v1/openapi.json", "application/json", PAGE_DIR "/openapi.json")
+#include "console_files.inc"
 
-#define PACK(name, at, kind, file)                                                                 \
+#define PACK(number, at, file)                                                                     \
     __asm__(".pushsection .rodata\n"                                                               \
-            "console_files_" #name ": .incbin \"" file "\"\n"                                      \
-            "console_files_" #name "_end:\n"                                                       \
+            "console_files_" #number ": .incbin \"" file "\"\n"                                    \
+            "console_files_" #number "_end:\n"                                                     \
             ".popsection");                                                                        \
-    __attribute__((visibility("hidden"))) extern const uint8_t console_files_##name[],             \
-        console_files_##name##_end[];
-FILES(PACK)
+    __attribute__((visibility("hidden"))) extern const uint8_t console_files_##number[],           \
+        console_files_##number##_end[];
+CONSOLE_FILES(PACK)
+
+static const char *type_of(const char *path)
+{
+    static const struct {
+        char extension[8], type[32];
+    } types[] = {
+        { ".html", "text/html; charset=utf-8" },
+        { ".css", "text/css; charset=utf-8" },
+        { ".js", "text/javascript; charset=utf-8" },
+        { ".mjs", "text/javascript; charset=utf-8" },
+        { ".json", "application/json" },
+        { ".svg", "image/svg+xml" },
+        { ".png", "image/png" },
+    };
+    const char *extension = strrchr(path, '.');
+
+    for (size_t i = 0; extension != NULL && i < ARRAY_COUNT(types); i++) {
+        if (strcmp(extension, types[i].extension) == 0)
+            return types[i].type;
+    }
+    return "text/plain; charset=utf-8";
+}
 
 bool console_files_find(const char *path, const char **type, struct bytes *body)
 {
-#define ROW(name, at, kind, file) { at, kind, console_files_##name, console_files_##name##_end },
+#define ROW(number, at, file) { at, console_files_##number, console_files_##number##_end },
     const struct {
-        const char *path, *type;
+        const char *path;
         const uint8_t *base, *end;
-    } files[] = { FILES(ROW) };
+    } files[] = { CONSOLE_FILES(ROW) };
 
+    if (strcmp(path, "/") == 0)
+        path = "/index.html";
+    else if (strcmp(path, "/api/v1/openapi.json") == 0)
+        path = "/openapi.json";
     for (size_t i = 0; i < ARRAY_COUNT(files); i++) {
         if (strcmp(path, files[i].path) == 0) {
-            *type = files[i].type;
+            *type = type_of(path);
             *body = bytes_make(files[i].base, (uintptr_t)files[i].end - (uintptr_t)files[i].base);
             return true;
         }

@@ -59,6 +59,8 @@ struct tool {
     bool is_place_said;                /* --dir or --context stands on the command line */
     char program_dir[TOOL_PATH_BYTES]; /* where this program and the roles' programs lie */
     struct tool_meta *service;         /* of tool_kind_begin() */
+    /* The console's user, in whose name changes go into the audit. NULL outside the console. */
+    const char *actor;
 
     /* private to tool.c */
     struct env_timer timer;
