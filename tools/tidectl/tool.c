@@ -12,33 +12,51 @@
 
 #include "base/text.h"
 #include "net/json.h"
+#include "tools/tidectl/cli/cli_terminal.h"
+#include "tools/tidectl/cli/cli_text.h"
 #include "tools/tidectl/tool_limit.h"
 
 #define TOOL_FILE_BYTES_MAX (1u << 20)
+#define TOOL_LINE_BYTES     16384 /* of an error or a note */
+
+/* Prints one line on stderr. The line may quote text from users, so it is escaped. */
+static void line_print(const char *prefix, const char *text)
+{
+    char shown[TOOL_LINE_BYTES];
+
+    cli_text_escape(text, true, shown, sizeof(shown));
+    cli_terminal_status_erase();
+    if (prefix == NULL)
+        (void)fprintf(stderr, "%s\n", shown);
+    else
+        (void)fprintf(stderr, "%s%s%s %s\n", cli_terminal_color_on(stderr, CLI_RED), prefix,
+            cli_terminal_color_off(stderr, CLI_RED), shown);
+}
 
 int tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why, ...)
 {
+    char reason[TOOL_LINE_BYTES], line[TOOL_LINE_BYTES];
     va_list values;
 
-    (void)fflush(stdout);
-    (void)fprintf(stderr, "tidectl: %s: ", what);
     va_start(values, why);
-    (void)vfprintf(stderr, why, values);
+    (void)vsnprintf(reason, sizeof(reason), why, values);
     va_end(values);
-    if (hint != NULL)
-        (void)fprintf(stderr, " (hint: %s)", hint);
-    (void)fprintf(stderr, "\n");
+    (void)text_format(line, sizeof(line), "%s: %s%s%s%s", what, reason,
+        hint != NULL ? " (hint: " : "", hint != NULL ? hint : "", hint != NULL ? ")" : "");
+    (void)fflush(stdout);
+    line_print("tidectl:", line);
     return (int)code;
 }
 
 void tool_say(const char *format, ...)
 {
+    char line[TOOL_LINE_BYTES];
     va_list values;
 
     va_start(values, format);
-    (void)vfprintf(stderr, format, values);
+    (void)vsnprintf(line, sizeof(line), format, values);
     va_end(values);
-    (void)fprintf(stderr, "\n");
+    line_print(NULL, line);
 }
 
 enum tool_exit tool_exit_of(enum status status)

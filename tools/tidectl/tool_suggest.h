@@ -1,0 +1,20 @@
+/* Finds the word that a user probably meant: the nearest of some candidates by edit distance, where
+ * two swapped letters count as one edit and letter case does not count. */
+#pragma once
+
+#include <stddef.h>
+
+/* Set `typed`, leave the rest zero, and offer each candidate. */
+struct tool_suggest {
+    const char *typed;   /* in: borrowed */
+    const char *nearest; /* out: borrowed from the candidate; NULL if none is near enough */
+
+    /* private */
+    size_t distance;
+};
+
+/* Keeps `candidate` if it is nearer than all earlier ones. A candidate is near enough if at most a
+ * third of the typed letters differ, or if one of the two words begins with the other. */
+void tool_suggest_offer(struct tool_suggest *suggest, const char *candidate);
+/* Returns the nearest of `count` words, or NULL. */
+const char *tool_suggest_among(const char *typed, const char *const *words, size_t count);
