@@ -624,6 +624,9 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     group_admin_serve(&node->group_admin, server);
     metering_serve(node->metering, server);
     traffic_serve(node->traffic, server);
+    node->figures_service =
+        (struct figures_service){ .sources = &node->monitoring, .traffic = node->traffic };
+    figures_service_serve(&node->figures_service, server);
     committed_serve(&node->committed, server);
     reach_serve(node->reach, server);
     remoting_forward_serve(&node->broker, server);

@@ -7,6 +7,7 @@
 #include "net/rpc/revoked.h"
 #include "net/rpc/witness_link.h"
 #include "compute/admin/ask_service.h"
+#include "compute/admin/figures_service.h"
 #include "compute/admin/committed.h"
 #include "compute/admin/group_admin.h"
 #include "compute/admin/message_search.h"
@@ -45,6 +46,7 @@ struct compute_node {
     struct router *router;
     struct asker asker;
     struct ask_service ask_service;
+    struct figures_service figures_service;
     struct committed_service committed;
     struct group_admin group_admin;
     struct message_searcher searcher;

@@ -164,17 +164,51 @@ uint64_t traffic_age_ms(const struct traffic *traffic)
     return env_now_ms(traffic->options.env) - traffic->times_ms[SAMPLE_COUNT];
 }
 
+static uint64_t rate_per_1000_s(const struct traffic *traffic, unsigned window, uint64_t total)
+{
+    uint64_t span_ms = u64_max(
+        env_now_ms(traffic->options.env) - traffic->times_ms[window_samples[window]], SPAN_MS_MIN);
+
+    /* In two parts, because the product of a large total would overflow. */
+    return total / span_ms * 1000000 + total % span_ms * 1000000 / span_ms;
+}
+
 static void set_rates(const struct traffic *traffic, struct traffic_amount *amounts)
 {
-    uint64_t now_ms = env_now_ms(traffic->options.env);
+    for (unsigned i = 0; i < TRAFFIC_WINDOW_COUNT; i++)
+        amounts[i].per_1000_s = rate_per_1000_s(traffic, i, amounts[i].total);
+}
 
-    for (unsigned i = 0; i < TRAFFIC_WINDOW_COUNT; i++) {
-        uint64_t span_ms = u64_max(now_ms - traffic->times_ms[window_samples[i]], SPAN_MS_MIN);
-        uint64_t total = amounts[i].total;
+struct rate_walk {
+    struct traffic *traffic;
+    struct instance_id instance;
+    void (*visit)(const struct metering_counter *counter, uint64_t per_1000_s, void *context);
+    void *context;
+};
 
-        /* In two parts, because the product of a large total would overflow. */
-        amounts[i].per_1000_s = total / span_ms * 1000000 + total % span_ms * 1000000 / span_ms;
-    }
+static void visit_rate(const struct metering_counter *counter, void *context)
+{
+    const struct rate_walk *walk = (const struct rate_walk *)context;
+    const struct history *history = find_history(walk->traffic, key_of(counter));
+    uint64_t before = history == NULL ? 0 : history->messages[window_samples[TRAFFIC_TEN_SECONDS]];
+
+    if (counter->message_count <= before)
+        return;
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(walk->traffic->options.view, counter->topic);
+    if (topic != NULL && topic->instance.value == walk->instance.value)
+        walk->visit(counter,
+            rate_per_1000_s(walk->traffic, TRAFFIC_TEN_SECONDS, counter->message_count - before),
+            walk->context);
+}
+
+void traffic_each_rate(struct traffic *traffic, struct instance_id instance,
+    void (*visit)(const struct metering_counter *counter, uint64_t per_1000_s, void *context),
+    void *context)
+{
+    struct rate_walk walk = { traffic, instance, visit, context };
+
+    metering_each_counter(traffic->options.metering, visit_rate, &walk);
 }
 
 static struct traffic_figures measure(struct traffic *traffic, struct traffic_filter filter)

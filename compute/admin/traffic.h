@@ -65,6 +65,10 @@ void traffic_serve(struct traffic *traffic, struct rpc_server *server);
 void traffic_sample(struct traffic *traffic);
 /* Returns for how long this node has been counting. */
 uint64_t traffic_age_ms(const struct traffic *traffic);
+/* Visits the instance's counters on this node that rose during the window TRAFFIC_TEN_SECONDS. */
+void traffic_each_rate(struct traffic *traffic, struct instance_id instance,
+    void (*visit)(const struct metering_counter *counter, uint64_t per_1000_s, void *context),
+    void *context);
 
 struct traffic_query {
     struct traffic_filter filter; /* in */

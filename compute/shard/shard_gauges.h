@@ -1,6 +1,7 @@
-/* A shard's groups for one step of a scrape. */
+/* A shard's groups for one step of a scrape or of a list. */
 #pragma once
 
+#include "compute/shard/core/admin/core_figures.h"
 #include "compute/shard/core/admin/core_gauges.h"
 #include "compute/shard/shard.h"
 
@@ -8,3 +9,5 @@
  * asleep. */
 bool shard_gauges_step(struct shard *shard, struct state_key *at, uint32_t *left,
     core_group_visit visit, void *context);
+/* The same for core_figures_step(). */
+bool shard_gauges_figures(struct shard *shard, struct figures_walk *walk);

@@ -37,3 +37,8 @@ bool shard_gauges_step(UNUSED struct shard *shard, struct state_key *at, uint32_
     }
     return at->group >= fake_reads.group_count;
 }
+
+bool shard_gauges_figures(UNUSED struct shard *shard, UNUSED struct figures_walk *walk)
+{
+    return true;
+}

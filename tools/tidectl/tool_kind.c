@@ -1,7 +1,9 @@
 /* See tool_kind.h. */
 #include "tools/tidectl/tool_kind.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -11,11 +13,20 @@ const struct tool_flag tool_kind_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
+const struct tool_flag tool_kind_figures_flags[] = {
+    { "settings", 0, TOOL_FLAG_BOOL, "",
+        "show only the settings, without contacting the compute nodes" },
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
 int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind)
 {
     struct tool_meta *meta = tool->service =
         (struct tool_meta *)mem_alloc(tool->mem, sizeof(*meta));
-    const char *name = kind->table == META_TABLE_INSTANCE ? args->words[0] : NULL;
+    const char *name = kind->table == META_TABLE_INSTANCE && tool->command->run != tool_kind_list
+                           ? args->words[0]
+                           : NULL;
     int code = tool_meta_begin(tool, meta);
 
     if (kind->is_of_instance)
@@ -42,6 +53,42 @@ int tool_kind_find(struct tool *tool, const struct tool_args *args, struct meta_
     return TOOL_DONE;
 }
 
+static int compare_names(const void *left, const void *right)
+{
+    struct bytes a = meta_row_name(*(const struct meta_row *const *)left);
+    struct bytes b = meta_row_name(*(const struct meta_row *const *)right);
+    int order = memcmp(a.base, b.base, u64_min(a.size_bytes, b.size_bytes));
+
+    return order != 0 ? order : (a.size_bytes > b.size_bytes) - (a.size_bytes < b.size_bytes);
+}
+
+const struct meta_row **tool_kind_sorted(
+    const struct tool_meta *meta, enum meta_table table, const char *pattern)
+{
+    const struct meta_row **rows = (const struct meta_row **)mem_alloc(
+        meta->tool->mem, (meta->view.count + 1) * sizeof(const struct meta_row *));
+    const struct meta_row *row = NULL;
+    size_t count = 0;
+
+    while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL) {
+        char name[NAME_BYTES_MAX + 1];
+
+        (void)text_copy(name, sizeof(name), meta_row_name(row));
+        if (pattern == NULL || fnmatch(pattern, name, 0) == 0)
+            rows[count++] = row;
+    }
+    qsort((void *)rows, count, sizeof(const struct meta_row *), compare_names);
+    return rows;
+}
+
+static void append_row(struct tool *tool, const struct meta_row *row, struct json_value *array)
+{
+    struct json_value *object = tool->command->kind->json(&tool->service->view, row);
+
+    if (object != NULL)
+        json_append(array, object);
+}
+
 int tool_kind_list(struct tool *tool, const struct tool_args *args)
 {
     const struct tool_kind *kind = tool->command->kind;
@@ -49,12 +96,15 @@ int tool_kind_list(struct tool *tool, const struct tool_args *args)
     const struct meta_row *row = NULL;
     struct json_value *array = json_make_array();
 
-    (void)args;
-    while ((row = tool_view_next_of(&meta->view, kind->table, meta->instance.id, row)) != NULL) {
-        struct json_value *object = kind->json(&meta->view, row);
+    if (tool->command->word_count_max > 0) {
+        const struct meta_row **rows = tool_kind_sorted(meta, kind->table, args->words[0]);
 
-        if (object != NULL)
-            json_append(array, object);
+        for (size_t i = 0; rows[i] != NULL; i++)
+            append_row(tool, rows[i], array);
+        mem_free(tool->mem, (void *)rows);
+    } else {
+        while ((row = tool_view_next_of(&meta->view, kind->table, meta->instance.id, row)) != NULL)
+            append_row(tool, row, array);
     }
     return tool_print(tool, kind->columns, array, NULL);
 }

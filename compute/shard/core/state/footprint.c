@@ -265,6 +265,15 @@ uint64_t footprint_live_bytes(const struct footprints *table)
     return sum_bytes;
 }
 
+void footprint_each_size(const struct footprints *table,
+    void (*visit)(struct footprint_key key, uint64_t size_bytes, void *context), void *context)
+{
+    for (const struct footprint *at = table->all; at != NULL; at = next_of(at)) {
+        if (!is_deleted(at))
+            visit(at->key, runs_sum(at).bytes, context);
+    }
+}
+
 uint64_t footprint_mean_bytes(const struct footprints *table, struct footprint_key key)
 {
     const struct footprint *found = find(table, key);

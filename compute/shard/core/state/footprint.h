@@ -75,6 +75,9 @@ void footprint_each(const struct footprints *table,
 /* One run that covers all deleted data. Its bytes are 0 if there is none. */
 struct footprint_run footprint_deleted(const struct footprints *table);
 uint64_t footprint_live_bytes(const struct footprints *table);
+/* Visits each footprint except that of deleted data. */
+void footprint_each_size(const struct footprints *table,
+    void (*visit)(struct footprint_key key, uint64_t size_bytes, void *context), void *context);
 /* The mean size of the records that footprint_add() has counted for the key; 0: there was none. */
 uint64_t footprint_mean_bytes(const struct footprints *table, struct footprint_key key);
 

@@ -6,6 +6,7 @@
 #include "net/proto/group_defaults.h"
 #include "tools/tidectl/cmd/tenants/capacity_text.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
+#include "tools/tidectl/cmd/tenants/list_figures.h"
 #include "tools/tidectl/tool_kind.h"
 
 /* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
@@ -62,11 +63,17 @@ static void retry_cell(struct tool_table *table, const struct json_value *row, c
         ordered_ms == 0 ? json_get_text(row, key, "") : retry_text(&ordered, fixed, sizeof(fixed)));
 }
 
-static const struct tool_column columns[] = {
-    { "GROUP", "group", NULL },
-    { "ORDER", "order", NULL },
-    { "ATTEMPTS", "maxAttempts", NULL },
-    { "RETRY", "retry", retry_cell },
+#define SETTINGS_COLUMNS                                                                           \
+    { "GROUP", "group", NULL }, { "ORDER", "order", NULL }, { "ATTEMPTS", "maxAttempts", NULL },   \
+    {                                                                                              \
+        "RETRY", "retry", retry_cell                                                               \
+    }
+
+static const struct tool_column columns[] = { SETTINGS_COLUMNS, { 0 } };
+static const struct tool_column list_columns[] = {
+    SETTINGS_COLUMNS,
+    { "LAG", "lag", NULL },
+    { "LAG AGE", "lagMs", cmd_group_cell_age },
     { 0 },
 };
 
@@ -202,6 +209,27 @@ static int change(struct tool *tool, const struct tool_args *args)
     return code;
 }
 
+static int list(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta *meta = tool->service;
+    struct list_figures figures;
+
+    if (tool_args_has(args, "settings"))
+        return tool_kind_list(tool, args);
+    list_figures_ask(meta, (struct topic_id){ 0 }, &figures);
+    const struct meta_row **rows = tool_kind_sorted(meta, META_TABLE_GROUP, args->words[0]);
+    struct json_value *array = json_make_array();
+    for (size_t i = 0; rows[i] != NULL; i++) {
+        struct json_value *object = group_json(&meta->view, rows[i]);
+
+        list_figures_put_group(&figures, rows[i]->group.id, object);
+        json_append(array, object);
+    }
+    mem_free(tool->mem, (void *)rows);
+    list_figures_free(&figures);
+    return tool_print(tool, list_columns, array, NULL);
+}
+
 static int show(struct tool *tool, const struct tool_args *args)
 {
     struct meta_row row;
@@ -251,8 +279,8 @@ const struct tool_command tool_cmd_group[] = {
     { "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Create a consumer group, unless an identical one exists",
         "tidectl group create billing --retry fixed:10s", create_flags, 1, 1, NULL, create },
-    { "group", "list", "", "List the consumer groups of an instance", "tidectl group list",
-        tool_kind_flags, 0, 0, &groups, tool_kind_list },
+    { "group", "list", "[PATTERN]", "List the consumer groups of an instance, with their lag",
+        "tidectl group list 'billing*'", tool_kind_figures_flags, 0, 1, &groups, list },
     { "group", "show", "NAME [--topic T]", "Show a group's settings, lag and members",
         "tidectl group show billing --topic orders", show_flags, 1, 1, &groups, show },
     { "group", "reset", "NAME --to earliest|latest|TIME [--topic T]",

@@ -26,6 +26,8 @@ int cmd_group_lag(struct tool_meta *meta, const struct meta_group *group, const 
 /* Adds lag and members to `object`, which has the settings that `columns` show, and prints it. */
 int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct meta_group *group,
     const struct tool_column *columns, struct json_value *object);
+/* A time in milliseconds, such as 3m05s. */
+void cmd_group_cell_age(struct tool_table *table, const struct json_value *row, const char *key);
 
 /* cmd_group_reset.c */
 int cmd_group_reset(struct tool *tool, const struct tool_args *args);

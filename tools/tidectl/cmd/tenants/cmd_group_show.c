@@ -242,7 +242,7 @@ static struct json_value *member_json(const struct group_member *member)
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
-static void cell_age(struct tool_table *table, const struct json_value *row, const char *key)
+void cmd_group_cell_age(struct tool_table *table, const struct json_value *row, const char *key)
 {
     uint64_t ms = json_get_u64(row, key, 0), s = ms / 1000;
 
@@ -293,9 +293,10 @@ static void cell_subscriptions(
 
 #define COUNT_COLUMNS                                                                              \
     { "LAG", "lag", NULL }, { "IN FLIGHT", "inflight", NULL }, { "READY", "ready", NULL },         \
-        { "LAG AGE", "lagMs", cell_age }, { "IN FLIGHT AGE", "inflightMs", cell_age },             \
+        { "LAG AGE", "lagMs", cmd_group_cell_age },                                                \
+        { "IN FLIGHT AGE", "inflightMs", cmd_group_cell_age },                                     \
     {                                                                                              \
-        "READY AGE", "readyMs", cell_age                                                           \
+        "READY AGE", "readyMs", cmd_group_cell_age                                                 \
     }
 
 static void print_tables(struct tool *tool, const struct json_value *object, bool with_queues)
@@ -308,11 +309,11 @@ static void print_tables(struct tool *tool, const struct json_value *object, boo
     static const struct tool_column member_columns[] = { { "MEMBER", "clientId", cell_told },
         { "TYPE", "type", NULL }, { "ADDRESS", "address", cell_told },
         { "LANGUAGE", "language", cell_told }, { "VERSION", "version", cell_told },
-        { "CONNECTED", "connected", NULL }, { "SILENT", "silentMs", cell_age },
+        { "CONNECTED", "connected", NULL }, { "SILENT", "silentMs", cmd_group_cell_age },
         { "SUBSCRIPTIONS", "subscriptions", cell_subscriptions }, { 0 } };
     static const struct tool_column lock_columns[] = { { "LOCKED TOPIC", "topic", NULL },
         { "QUEUE", "queue", NULL }, { "MEMBER", "clientId", cell_told },
-        { "EXPIRES IN", "expiresMs", cell_age }, { 0 } };
+        { "EXPIRES IN", "expiresMs", cmd_group_cell_age }, { 0 } };
     const struct json_value *topics = json_get(object, "topics"),
                             *members = json_get(object, "members");
     bool is_complete = json_get_bool(object, "complete", false);

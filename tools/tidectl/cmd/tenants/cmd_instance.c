@@ -694,7 +694,7 @@ const struct tool_command tool_cmd_instance[] = {
     { "instance", "usage", "NAME [--since TIME]",
         "Show an instance's traffic for each second, in units",
         "tidectl instance usage shop --since 5m", usage_flags, 1, 1, NULL, usage },
-    { "instance", "list", "", "List the instances", "tidectl instance list", NULL, 0, 0, &instances,
+    { "instance", "list", "[PATTERN]", "List the instances", "tidectl instance list", NULL, 0, 1, &instances,
         tool_kind_list },
     { "instance", "show", "NAME", "Show an instance's settings, state and storage use",
         "tidectl instance show default -o json", NULL, 1, 1, &instances, show },

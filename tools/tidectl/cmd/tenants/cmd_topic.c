@@ -4,6 +4,8 @@
 
 #include "base/text.h"
 #include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/tidectl/cmd/tenants/cmd_group.h"
+#include "tools/tidectl/cmd/tenants/list_figures.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 #include "tools/tidectl/tool_usable.h"
@@ -53,11 +55,19 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
     return object;
 }
 
-static const struct tool_column columns[] = {
-    { "TOPIC", "topic", NULL },
-    { "TYPE", "type", NULL },
-    { "QUEUES", "queues", NULL },
-    { "PERMISSION", "permission", NULL },
+#define SETTINGS_COLUMNS                                                                           \
+    { "TOPIC", "topic", NULL }, { "TYPE", "type", NULL }, { "QUEUES", "queues", NULL },            \
+    {                                                                                              \
+        "PERMISSION", "permission", NULL                                                           \
+    }
+
+static const struct tool_column columns[] = { SETTINGS_COLUMNS, { 0 } };
+static const struct tool_column list_columns[] = {
+    SETTINGS_COLUMNS,
+    { "SENT/S", "sendRate", list_figures_cell_rate },
+    { "RECEIVED/S", "receiveRate", list_figures_cell_rate },
+    { "SIZE", "storedBytes", list_figures_cell_size },
+    { "MESSAGES", "messages", NULL },
     { 0 },
 };
 
@@ -186,8 +196,30 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     return code;
 }
 
-static struct json_value *queue_json(
-    const struct tool_meta *meta, const struct meta_topic *topic, uint32_t queue)
+static int list(struct tool *tool, const struct tool_args *args)
+{
+    struct tool_meta *meta = tool->service;
+    struct list_figures figures;
+
+    if (tool_args_has(args, "settings"))
+        return tool_kind_list(tool, args);
+    list_figures_ask(meta, (struct topic_id){ 0 }, &figures);
+    const struct meta_row **rows = tool_kind_sorted(meta, META_TABLE_TOPIC, args->words[0]);
+    struct json_value *array = json_make_array();
+    for (size_t i = 0; rows[i] != NULL; i++) {
+        struct json_value *object = topic_json(&meta->view, rows[i]);
+
+        list_figures_put_topic(&figures, rows[i]->topic.id, object);
+        json_append(array, object);
+    }
+    mem_free(tool->mem, (void *)rows);
+    list_figures_free(&figures);
+    return tool_print(tool, list_columns, array, NULL);
+}
+
+/* `figures` may be NULL. */
+static struct json_value *queue_json(const struct tool_meta *meta, const struct meta_topic *topic,
+    uint32_t queue, const struct list_figures *figures)
 {
     const struct meta_instance *instance = &meta->instance;
     uint32_t number = (topic->shard_base + queue) % instance->shard_count;
@@ -205,6 +237,8 @@ static struct json_value *queue_json(
     json_put_u64(object, "brokerQueue", queue / instance->shard_count);
     json_put_bytes(object, "owner",
         row == NULL ? BYTES_LITERAL("-") : tool_view_node_name(&meta->view, row->shard.owner.node));
+    if (figures != NULL)
+        list_figures_put_queue(figures, topic->id, queue, number, object);
     return object;
 }
 
@@ -214,37 +248,93 @@ static void broker_cell(struct tool_table *table, const struct json_value *row, 
         table, "%s/%" PRIu64, json_get_text(row, key, ""), json_get_u64(row, "brokerQueue", 0));
 }
 
+#define OWNER_COLUMNS                                                                              \
+    { "QUEUE", "queue", NULL }, { "BROKER", "broker", broker_cell },                               \
+    {                                                                                              \
+        "OWNER", "owner", NULL                                                                     \
+    }
+
+static const struct tool_column owner_columns[] = { OWNER_COLUMNS, { 0 } };
 static const struct tool_column queue_columns[] = {
-    { "QUEUE", "queue", NULL },
-    { "BROKER", "broker", broker_cell },
-    { "OWNER", "owner", NULL },
+    OWNER_COLUMNS,
+    { "MIN", "minOffset", NULL },
+    { "MAX", "maxOffset", NULL },
+    { "LAST MESSAGE", "lastMessage", NULL },
     { 0 },
 };
+static const struct tool_column reader_columns[] = {
+    { "GROUP", "group", NULL },
+    { "LAG", "lag", NULL },
+    { "LAG AGE", "lagMs", cmd_group_cell_age },
+    { 0 },
+};
+
+static void put_readers(
+    const struct tool_meta *meta, const struct list_figures *figures, struct json_value *object)
+{
+    if (!figures->knows_lag) {
+        json_put_text(object, "groups", NULL);
+        return;
+    }
+    const struct meta_row **rows = tool_kind_sorted(meta, META_TABLE_GROUP, NULL);
+    struct json_value *readers = json_make_array();
+    for (size_t i = 0; rows[i] != NULL; i++) {
+        if (!list_figures_is_reader(figures, rows[i]->group.id))
+            continue;
+        struct json_value *reader = json_make_object();
+        json_put_bytes(reader, "group", rows[i]->group.name);
+        list_figures_put_lag(figures, rows[i]->group.id, reader);
+        json_append(readers, reader);
+    }
+    mem_free(meta->tool->mem, (void *)rows);
+    json_put(object, "groups", readers);
+}
+
+static void print_settings(const struct meta_topic *topic, const struct json_value *object)
+{
+    printf("topic %s: %s, %u queues, %s", json_get_text(object, "topic", ""),
+        json_get_text(object, "type", ""), topic->queue_count,
+        json_get_text(object, "permission", ""));
+    if (topic->max_send_tps != 0)
+        printf(", sends capped at %u TPS", topic->max_send_tps);
+    if (topic->lite_ttl_ms != 0)
+        printf(", lite topics expire after %" PRIu64 " s", topic->lite_ttl_ms / 1000);
+    if (topic->ordered_queue_count != 0)
+        printf(", message groups stay in the first %u queues", topic->ordered_queue_count);
+    printf("\n");
+}
 
 static int show(struct tool *tool, const struct tool_args *args)
 {
     struct tool_meta *meta = tool->service;
+    bool has_figures = !tool_args_has(args, "settings");
+    struct list_figures figures;
     struct meta_row row;
     int code = tool_kind_find(tool, args, &row);
 
     if (code != TOOL_DONE)
         return code;
+    if (has_figures)
+        list_figures_ask(meta, row.topic.id, &figures);
     struct json_value *object = topic_json(&meta->view, &row), *queues = json_make_array();
     for (uint32_t i = 0; i < row.topic.queue_count; i++)
-        json_append(queues, queue_json(meta, &row.topic, i));
+        json_append(queues, queue_json(meta, &row.topic, i, has_figures ? &figures : NULL));
     json_put(object, "owners", queues);
-    if (tool->output != TOOL_JSON) {
-        printf("topic %s: %s, %u queues, %s", args->words[0], json_get_text(object, "type", ""),
-            row.topic.queue_count, json_get_text(object, "permission", ""));
-        if (row.topic.max_send_tps != 0)
-            printf(", sends capped at %u TPS", row.topic.max_send_tps);
-        if (row.topic.lite_ttl_ms != 0)
-            printf(", lite topics expire after %" PRIu64 " s", row.topic.lite_ttl_ms / 1000);
-        if (row.topic.ordered_queue_count != 0)
-            printf(", message groups stay in the first %u queues", row.topic.ordered_queue_count);
-        printf("\n");
+    if (has_figures) {
+        list_figures_put_topic(&figures, row.topic.id, object);
+        put_readers(meta, &figures, object);
+        list_figures_free(&figures);
     }
-    return tool_print(tool, queue_columns, object, "owners");
+    if (tool->output == TOOL_JSON)
+        return tool_print_json(tool, object);
+    print_settings(&row.topic, object);
+    tool_print_table(tool, has_figures ? queue_columns : owner_columns, queues);
+    if (json_count(json_get(object, "groups")) > 0) {
+        printf("\n");
+        tool_print_table(tool, reader_columns, json_get(object, "groups"));
+    }
+    json_release(object);
+    return TOOL_DONE;
 }
 
 static const struct tool_flag create_flags[] = {
@@ -278,10 +368,10 @@ const struct tool_command tool_cmd_topic[] = {
     { "topic", "create", "NAME [--type T] [--queues N]",
         "Create a topic, unless an identical one exists", "tidectl topic create orders --queues 16",
         create_flags, 1, 1, NULL, create },
-    { "topic", "list", "", "List the topics of an instance", "tidectl topic list -o json",
-        tool_kind_flags, 0, 0, &topics, tool_kind_list },
-    { "topic", "show", "NAME", "Show a topic's queues and the node that owns each",
-        "tidectl topic show orders", tool_kind_flags, 1, 1, &topics, show },
+    { "topic", "list", "[PATTERN]", "List the topics of an instance, with their rates and sizes",
+        "tidectl topic list 'orders*' -o json", tool_kind_figures_flags, 0, 1, &topics, list },
+    { "topic", "show", "NAME", "Show a topic's queues, their offsets, and the groups that read it",
+        "tidectl topic show orders", tool_kind_figures_flags, 1, 1, &topics, show },
     { "topic", "update", "NAME [--queues N] [--permission P]",
         "Add queues to a topic, or change its settings",
         "tidectl topic update orders --permission read", update_flags, 1, 1, NULL, update },

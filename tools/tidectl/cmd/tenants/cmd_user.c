@@ -280,8 +280,8 @@ static const struct tool_flag rotate_flags[] = {
 const struct tool_command tool_cmd_user[] = {
     { "user", "create", "ACCESS_KEY", "Create a user and print its secret key",
         "tidectl user create shop", create_flags, 1, 1, &users, create },
-    { "user", "list", "", "List the users of an instance", "tidectl user list", tool_kind_flags, 0,
-        0, &users, tool_kind_list },
+    { "user", "list", "[PATTERN]", "List the users of an instance", "tidectl user list", tool_kind_flags, 0,
+        1, &users, tool_kind_list },
     { "user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...",
         "Change a user's admin rights or its networks", "tidectl user update shop --admin",
         update_flags, 1, 1, &users, update },
