@@ -19,6 +19,8 @@ QUIET = "1500ms"  # nothing more comes if nothing came for so long
 CALLS_AT_ONCE = 6  # they wait more than they work
 # What later versions read in another way on purpose: (name, as it was stored) -> as it is shown now.
 READ_AS = {("maxRenewMs", 900000): 10800000}  # an old default: net/proto/group_defaults.h
+# The field by which each of these lists is sorted.
+LIST_NAMES = {"topic": "topic", "group": "group", "user": "accessKey", "instance": "instance"}
 
 
 def keeps(name):
@@ -107,6 +109,9 @@ class Checks:
     def settings(self):
         def look(command):
             wanted = self.wanted["settings"][command]
+            noun, verb = command.split()[:2]
+            if verb == "list" and noun in LIST_NAMES:  # Earlier versions listed in the order of creation.
+                wanted = sorted(wanted, key=lambda entry: entry[LIST_NAMES[noun]])
             # Without --lag an instance that sleeps is not asked, and it may sleep at any time.
             more = ["--lag"] if command.startswith("group show") and "complete" in wanted else []
             return command, difference(wanted, self.cluster.ask(*command.split(), *more))
