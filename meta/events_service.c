@@ -111,6 +111,8 @@ void events_service_refused(
     struct events_record record;
     bool is_final = status_class(status) == STATUS_CLASS_FINAL || status == STATUS_OK;
 
+    if (command->actor.size_bytes > 0 && store_format(events->store) < FORMAT_CONSOLE)
+        return; /* an earlier version may not know the ring of such a record */
     if (uuid_is_zero(command->caller) || !is_final || !may_note(events) ||
         audit_describe(events->store, store_scratch(events->store), command, &record) != STATUS_OK)
         return;

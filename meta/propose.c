@@ -38,7 +38,9 @@
 static void name_caller(
     const struct propose *propose, const struct tls_peer *peer, struct meta_command *command)
 {
-    if (peer != NULL && peer->role == TLS_ROLE_OPERATOR)
+    bool is_console = peer != NULL && peer->role == TLS_ROLE_META && command->actor.size_bytes > 0;
+
+    if (is_console || (peer != NULL && peer->role == TLS_ROLE_OPERATOR))
         memcpy(command->caller.bytes, peer->node_uuid, sizeof(command->caller.bytes));
     else if (peer != NULL && peer->role != TLS_ROLE_NONE)
         command->caller = (struct uuid){ 0 };
@@ -53,11 +55,15 @@ static MUST_USE enum status prepare(struct propose *propose, const struct tls_pe
     struct meta_command *command = &op->command;
 
     name_caller(propose, peer, command);
-    TRY(command_prepare(
-        propose->env, peer, peer == NULL, &propose->defaults, command, &op->scratch, &op->why));
+    enum status status = command_prepare(
+        propose->env, peer, peer == NULL, &propose->defaults, command, &op->scratch, &op->why);
+    /* The audit's record of a refusal must not name a user whom the caller had no right to name. */
+    if (peer != NULL && peer->role != TLS_ROLE_META && peer->role != TLS_ROLE_NONE)
+        command->actor = BYTES_NONE;
+    TRY(status);
     if (propose->seal != NULL)
         TRY(propose->seal(propose->seal_context, command, &op->sealed, &op->why));
-    enum status status = command_fit(store_format(propose->store), command, &op->scratch, &op->why);
+    status = command_fit(store_format(propose->store), command, &op->scratch, &op->why);
     if (status == STATUS_VERSION && !propose->clock.is_leading) /* our format may be an old one */
         return STATUS_NOT_LEADER;
     TRY(status);

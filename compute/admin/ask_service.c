@@ -42,15 +42,32 @@ static uint64_t until_ns(struct env *env, const struct rpc_request *request)
     return now_ns + left_ns - left_ns / 8;
 }
 
+enum status ask_service_name_caller(const struct tls_peer *peer, struct ask_all *ask)
+{
+    struct bytes actor = ask->request.actor;
+    bool is_voter = peer->role == TLS_ROLE_META;
+
+    if (actor.size_bytes > 0 && !is_voter && peer->role != TLS_ROLE_NONE)
+        return STATUS_DENIED;
+    if (actor.size_bytes == 0 && is_voter && ask_manner(ask->request.verb) > ASK_QUESTION)
+        return STATUS_DENIED;
+    ask->user = actor;
+    if (!meta_actor_is_tenant(actor)) /* a tenant's records push out none of an operator */
+        memcpy(ask->caller.bytes, peer->node_uuid, sizeof(ask->caller.bytes));
+    return STATUS_OK;
+}
+
 static void on_request(struct rpc_request *request, void *context)
 {
     struct ask_service *service = (struct ask_service *)context;
-    struct ask_request asked;
-    enum status status = ask_request_decode(request->payload, &asked);
+    struct ask_all ask = { .until_ns = until_ns(service->env, request), .done = call_on_done };
+    enum status status = ask_request_decode(request->payload, &ask.request);
 
-    if (status == STATUS_OK && ask_manner(asked.verb) > ASK_QUESTION &&
-        asked.note.subject.size_bytes == 0)
+    if (status == STATUS_OK && ask_manner(ask.request.verb) > ASK_QUESTION &&
+        ask.request.note.subject.size_bytes == 0)
         status = STATUS_INVALID;
+    if (status == STATUS_OK)
+        status = ask_service_name_caller(&request->peer, &ask);
     if (status == STATUS_OK && service->open_count >= ASK_OPEN_MAX)
         status = STATUS_OVERLOAD;
     if (status != STATUS_OK) {
@@ -60,10 +77,7 @@ static void on_request(struct rpc_request *request, void *context)
     struct service_call *call = (struct service_call *)mem_alloc(service->env->mem, sizeof(*call));
     call->service = service;
     call->request = request;
-    call->ask = (struct ask_all){
-        .request = asked, .until_ns = until_ns(service->env, request), .done = call_on_done
-    };
-    memcpy(call->ask.caller.bytes, request->peer.node_uuid, sizeof(call->ask.caller.bytes));
+    call->ask = ask;
     service->open_count++;
     request->context = call;
     request->on_cancel = call_on_cancel;
@@ -72,5 +86,6 @@ static void on_request(struct rpc_request *request, void *context)
 
 void ask_service_serve(struct ask_service *service, struct rpc_server *server)
 {
-    rpc_server_handle(server, ASK_OPERATOR, 1u << TLS_ROLE_OPERATOR, on_request, service);
+    rpc_server_handle(
+        server, ASK_OPERATOR, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META, on_request, service);
 }

@@ -15,3 +15,6 @@ struct ask_service {
 };
 
 void ask_service_serve(struct ask_service *service, struct rpc_server *server);
+/* Sets ask->caller and ask->user for the audit, from the certificate and from ask->request.
+ * Returns DENIED if another role than a voter names an actor, or if a voter's order names none. */
+MUST_USE enum status ask_service_name_caller(const struct tls_peer *peer, struct ask_all *ask);

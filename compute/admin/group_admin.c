@@ -174,6 +174,7 @@ static void members_on_request(struct rpc_request *request, void *context)
 
 void group_admin_serve(struct group_admin *admin, struct rpc_server *server)
 {
-    rpc_server_handle(server, GROUP_MEMBERS, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_COMPUTE,
-        members_on_request, admin);
+    rpc_server_handle(server, GROUP_MEMBERS,
+        1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META | 1u << TLS_ROLE_COMPUTE, members_on_request,
+        admin);
 }

@@ -261,8 +261,8 @@ enum status forward_service_open(const struct forward_service_options *options,
             service->server, method, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
     rpc_server_handle(
         service->server, FORWARD_RECALL, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
-    rpc_server_handle(
-        service->server, SHARD_REPORT, 1u << TLS_ROLE_OPERATOR, service_on_report, service);
+    rpc_server_handle(service->server, SHARD_REPORT, 1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META,
+        service_on_report, service);
     rpc_server_handle(
         service->server, FORWARD_ASK, 1u << TLS_ROLE_COMPUTE, service_on_request, service);
     *out = service;

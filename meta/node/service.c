@@ -10,6 +10,7 @@
 #define COMPUTE  (1u << TLS_ROLE_COMPUTE)
 #define META     (1u << TLS_ROLE_META)
 #define OPERATOR (1u << TLS_ROLE_OPERATOR)
+#define READERS  (OPERATOR | META) /* the console runs tidectl with its voter's certificate */
 #define NODES    (META | STORAGE | COMPUTE)
 
 void service_refuse(struct metadata_node *node, struct rpc_request *request, enum status status)
@@ -259,15 +260,15 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_BARRIER, NODES | OPERATOR, service_barrier_on_request, node);
     rpc_server_handle(server, META_STATUS, NODES | OPERATOR, on_status, node);
     rpc_server_handle(server, META_SHARES, COMPUTE, on_duty, node);
-    rpc_server_handle(server, META_USAGE, META | OPERATOR, on_duty, node);
+    rpc_server_handle(server, META_USAGE, READERS, on_duty, node);
     rpc_server_handle(server, META_IDLE, COMPUTE, on_duty, node);
-    rpc_server_handle(server, META_WAKE, COMPUTE | OPERATOR, on_duty, node);
+    rpc_server_handle(server, META_WAKE, COMPUTE | READERS, on_duty, node);
     rpc_server_handle(server, META_SPACE, STORAGE, on_duty, node);
-    rpc_server_handle(server, META_STORED, OPERATOR, on_duty, node);
-    rpc_server_handle(server, META_COPIES, OPERATOR, on_duty, node);
+    rpc_server_handle(server, META_STORED, READERS, on_duty, node);
+    rpc_server_handle(server, META_COPIES, READERS, on_duty, node);
     rpc_server_handle(server, META_METER, NODES, on_duty, node);
     rpc_server_handle(server, META_SEAL_KEY, META, seal_keeper_on_request, node->keeper);
-    rpc_server_handle(server, VOTERS_LIST, OPERATOR, voters_on_list, &node->voters);
+    rpc_server_handle(server, VOTERS_LIST, READERS, voters_on_list, &node->voters);
     rpc_server_handle(server, VOTERS_JOIN, META, voters_change_on_request, &node->voters);
     rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, &node->voters);
     rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, &node->voters);
@@ -276,7 +277,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, WITNESS_RECOVER, OPERATOR, recover_on_request, &node->recover);
     rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
     rpc_server_handle(server, META_OPERATORS, OPERATOR, service_operators_on_request, node);
-    rpc_server_handle(server, META_LEDGER, OPERATOR, on_duty, node);
-    rpc_server_handle(server, EVENTS_READ, OPERATOR, events_service_on_read, &node->events);
-    rpc_server_handle(server, PROBE_GAUGES, META | OPERATOR, on_gauges, node);
+    rpc_server_handle(server, META_LEDGER, READERS, on_duty, node);
+    rpc_server_handle(server, EVENTS_READ, READERS, events_service_on_read, &node->events);
+    rpc_server_handle(server, PROBE_GAUGES, READERS, on_gauges, node);
 }

@@ -219,8 +219,9 @@ static void log_change(struct env *env, const struct tls_peer *peer,
     struct bytes name = meta_row_name(row);
     uint64_t instance = meta_row_instance(row).value;
     char caller[TEXT_UUID_BYTES], shard[24];
+    bool is_console = peer->role == TLS_ROLE_META && command->actor.size_bytes > 0;
 
-    if ((peer->role != TLS_ROLE_OPERATOR && peer->role != TLS_ROLE_NONE) ||
+    if ((peer->role != TLS_ROLE_OPERATOR && peer->role != TLS_ROLE_NONE && !is_console) ||
         status == STATUS_NOT_LEADER) /* the leader logs it */
         return;
     if (row->table == META_TABLE_SEGMENT) { /* a loss is accepted: whose */
@@ -230,7 +231,9 @@ static void log_change(struct env *env, const struct tls_peer *peer,
     }
     text_hex(peer->node_uuid, sizeof(peer->node_uuid), false, caller);
     LOG_EVENT(env, LOG_INFO, "operator.command",
-        "caller=%s command=%s instance=%llu name=\"%.*s\" outcome=%s index=%llu", caller,
+        "caller=%s command=%s instance=%llu name=\"%.*s\" outcome=%s index=%llu%s%.*s", caller,
         meta_command_name(command->type), (unsigned long long)instance, (int)name.size_bytes,
-        (const char *)name.base, status_name(status), (unsigned long long)index);
+        (const char *)name.base, status_name(status), (unsigned long long)index,
+        is_console ? " user=" : "", is_console ? (int)command->actor.size_bytes : 0,
+        is_console ? (const char *)command->actor.base : "");
 }

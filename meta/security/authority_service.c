@@ -338,7 +338,8 @@ static void on_adopt(struct rpc_request *rpc, void *context)
 
 void authority_register(struct authority *authority, struct rpc_server *server)
 {
-    rpc_server_handle(server, META_GREET, ROLE(NEWCOMER) | ROLE(OPERATOR), on_greet, authority);
+    rpc_server_handle(
+        server, META_GREET, ROLE(NEWCOMER) | ROLE(OPERATOR) | ROLE(META), on_greet, authority);
     rpc_server_handle(server, META_ENROL, ROLE(NEWCOMER), on_enrol, authority);
     rpc_server_handle(server, META_CERTIFY, ROLE(STORAGE) | ROLE(COMPUTE) | ROLE(OPERATOR),
         on_certify, authority);

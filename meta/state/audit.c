@@ -106,6 +106,8 @@ static MUST_USE enum status name_operator(
 
 struct bytes audit_user(const struct meta_command *command)
 {
+    if (command->actor.size_bytes > 0)
+        return command->actor;
     if (command->type != META_TOPIC_ENSURE && command->type != META_GROUP_ENSURE &&
         command->type != META_TOPIC_AUTO_CREATE && command->type != META_TOPIC_DROP &&
         command->type != META_GROUP_DROP)
@@ -131,6 +133,8 @@ enum status audit_describe(struct store *store, struct arena *arena,
         .type = (uint16_t)command->type, .caller = command->caller, .to = command->position
     };
     out->user = audit_user(command);
+    if (meta_actor_is_tenant(command->actor)) /* its ring pushes out no record of an operator */
+        out->caller = (struct uuid){ 0 };
     if (command->type == META_TOKEN_CREATE || command->type == META_TOKEN_REVOKE)
         return name_token(arena, command, out);
     if (command->type == META_OPERATOR_REVOKE)

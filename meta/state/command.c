@@ -14,6 +14,7 @@
 #define COMPUTE    ROLE(TLS_ROLE_COMPUTE)
 #define STORAGE    ROLE(TLS_ROLE_STORAGE)
 #define META       ROLE(TLS_ROLE_META)
+#define CONSOLE    (1u << 31) /* a voter that names an actor */
 #define LEADER     0u /* nobody over the wire */
 #define OF_OWNER   1u
 #define WAITS      2u
@@ -58,7 +59,12 @@ static enum status check_caller(const struct tls_peer *peer, const struct rule *
 {
     if (peer->role == TLS_ROLE_NONE)
         return STATUS_OK;
-    if ((rule->callers & ROLE(peer->role)) == 0) {
+    bool has_actor = command->actor.size_bytes > 0;
+    if (has_actor && peer->role != TLS_ROLE_META) {
+        *why = "only a metadata node may name the user of a command";
+        return STATUS_DENIED;
+    }
+    if ((rule->callers & (has_actor ? CONSOLE : ROLE(peer->role))) == 0) {
         *why = "the certificate's role may not run this command";
         return STATUS_DENIED;
     }

@@ -36,7 +36,7 @@ const char *ask_name(uint16_t verb)
 size_t ask_request_bytes(const struct ask_request *request)
 {
     return ASK_HEAD_BYTES + request->note.subject.size_bytes + request->note.detail.size_bytes +
-           request->bytes.size_bytes;
+           request->bytes.size_bytes + request->actor.size_bytes;
 }
 
 void ask_request_encode(struct writer *out, const struct ask_request *request)
@@ -48,12 +48,14 @@ void ask_request_encode(struct writer *out, const struct ask_request *request)
     writer_blob(out, request->note.subject);
     writer_blob(out, request->note.detail);
     writer_blob(out, request->bytes);
+    if (request->actor.size_bytes > 0)
+        writer_blob(out, request->actor);
 }
 
 enum status ask_request_decode(struct bytes payload, struct ask_request *out)
 {
     struct reader in = { payload };
-    struct ask_request request;
+    struct ask_request request = { .actor = BYTES_NONE };
     uint8_t is_sequel;
 
     TRY(reader_u64_le(&in, &request.instance.value));
@@ -63,6 +65,9 @@ enum status ask_request_decode(struct bytes payload, struct ask_request *out)
     TRY(reader_blob(&in, NAME_BYTES_MAX, &request.note.subject));
     TRY(reader_blob(&in, ASK_DETAIL_BYTES_MAX, &request.note.detail));
     TRY(reader_blob(&in, ASK_REQUEST_BYTES_MAX, &request.bytes));
+    if (reader_left(&in) > 0 && (reader_blob(&in, NAME_BYTES_MAX, &request.actor) != STATUS_OK ||
+                                    request.actor.size_bytes == 0))
+        return STATUS_INVALID;
     if (is_sequel > 1 || reader_left(&in) > 0)
         return STATUS_INVALID;
     request.note.is_sequel = is_sequel == 1;

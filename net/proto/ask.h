@@ -6,7 +6,7 @@
  *   the owner --compute/shard/core/core_ask.h--> the verb's function
  *
  *   ASK_OPERATOR  instance u64, shard u32, verb u16, is_sequel u8, subject blob, detail blob,
- *                 request blob
+ *                 request blob, and from FORMAT_CONSOLE on [actor blob, not empty]
  *                 answer: for each shard its number u32, status u16, answer blob. Little endian */
 #pragma once
 
@@ -47,6 +47,7 @@ struct ask_request {
     uint16_t verb;
     struct ask_note note;
     struct bytes bytes; /* borrowed */
+    struct bytes actor; /* the console's user, for the audit; only a voter names one. Borrowed */
 };
 
 /* One shard's outcome. Besides the verb's own: UNAVAILABLE (it found no owner in time; nothing

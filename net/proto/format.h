@@ -15,6 +15,7 @@
 #define FORMAT_PARTITIONS  12u /* nodes report what they reach and what they have seen */
 #define FORMAT_MESSAGING   13u /* filters, timers and groups keep more of their state in the log */
 #define FORMAT_CLASSIC     14u /* access rules, and clients of the classic protocol */
+#define FORMAT_CONSOLE     14u /* changes through the console name their user */
 /* To test upgrades there is a made-up next format, with a command, a field and a record of its own.
  * Builds with TIDE_NEXT_VERSION or with planted bugs have it. */
 #ifdef TIDE_NEXT_FORMAT

@@ -5,9 +5,10 @@
  *
  *   command  1 u8, type u8, body
  *            2 u8, format u8, size u32 (of the rest), type u16, body
- *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards, 16 payload, 32 caller), time u64,
- *            request 16, owner 16 + u64, shard u64, epoch u64, position u64, desired 16, [roll],
- *            [rules (capacity.c)], [shards: blob of u64], [payload: blob], [caller 16], [row]
+ *   body     flags u8 (1 roll, 2 row, 4 rules, 8 shards, 16 payload, 32 caller, 64 actor),
+ *            time u64, request 16, owner 16 + u64, shard u64, epoch u64, position u64, desired 16,
+ *            [roll], [rules (capacity.c)], [shards: blob of u64], [payload: blob], [caller 16],
+ *            [actor: blob], [row]
  *   roll     shard u64, epoch u64, seq u32, caller's epoch u64, length u64, open_next u8, count u8,
  *            3 x 16
  *   answer   index u64, text blob, row_count u32, rows
@@ -31,7 +32,8 @@
 #define FLAG_SHARDS 8u
 #define FLAG_PAYLOAD 16u
 #define FLAG_CALLER  32u
-#define FLAGS_KNOWN  63u
+#define FLAG_ACTOR   64u
+#define FLAGS_KNOWN  127u
 #define RULES_SINCE 7u
 #define BATCH_SINCE 7u
 
@@ -94,6 +96,8 @@ uint32_t meta_command_format(const struct meta_command *command)
         since = u32_max(since, BILL_FORMAT);
     if (!uuid_is_zero(command->caller))
         since = u32_max(since, EVENTS_FORMAT);
+    if (command->actor.size_bytes > 0)
+        since = u32_max(since, FORMAT_CONSOLE);
     if (command->type == META_CLUSTER_FINALIZE && command->row.table == META_TABLE_CLUSTER)
         since = u32_max(since, command->row.cluster.format);
     return command->row.table == (enum meta_table)0
@@ -126,11 +130,12 @@ static void body_encode(struct writer *out, const struct meta_command *command)
     bool has_rules = command->rules.unit_bytes != 0;
     bool has_shards = command->shards.size_bytes > 0;
     bool has_caller = !uuid_is_zero(command->caller);
+    bool has_actor = command->actor.size_bytes > 0;
 
     writer_u8(out, (uint8_t)((has_roll ? FLAG_ROLL : 0) | (has_row ? FLAG_ROW : 0) |
                              (has_rules ? FLAG_RULES : 0) | (has_shards ? FLAG_SHARDS : 0) |
                              (command->payload.size_bytes > 0 ? FLAG_PAYLOAD : 0) |
-                             (has_caller ? FLAG_CALLER : 0)));
+                             (has_caller ? FLAG_CALLER : 0) | (has_actor ? FLAG_ACTOR : 0)));
     fields_encode(out, FIELDS(body_fields), command);
     if (has_roll)
         fields_encode(out, FIELDS(roll_fields), &command->roll);
@@ -142,6 +147,8 @@ static void body_encode(struct writer *out, const struct meta_command *command)
         writer_blob(out, command->payload);
     if (has_caller)
         writer_copy(out, command->caller.bytes, sizeof(command->caller.bytes));
+    if (has_actor)
+        writer_blob(out, command->actor);
     if (has_row)
         meta_row_encode(out, &command->row);
 }
@@ -186,6 +193,10 @@ static MUST_USE enum status body_decode(struct reader *in, struct meta_command *
     if ((flags & FLAG_CALLER) != 0)
         TRY(reader_copy(in, out->caller.bytes, sizeof(out->caller.bytes)));
     if ((flags & FLAG_CALLER) != 0 && uuid_is_zero(out->caller))
+        return STATUS_INVALID;
+    if ((flags & FLAG_ACTOR) != 0)
+        TRY(reader_blob(in, NAME_BYTES_MAX, &out->actor));
+    if ((flags & FLAG_ACTOR) != 0 && out->actor.size_bytes == 0)
         return STATUS_INVALID;
     return (flags & FLAG_ROW) != 0 ? meta_row_decode(in, &out->row) : STATUS_OK;
 }

@@ -384,8 +384,16 @@ struct meta_command {
     struct capacity_rules rules; /* INSTANCE_CREATE, _UPDATE: the leader's; callers leave 0 */
     struct bytes payload;        /* what a kind carries in a layout of its own, as bill.h */
     struct uuid caller;          /* the operator, for the audit; the leader fills it in */
+    struct bytes actor;          /* the console's user, for the audit; only a voter names one */
     struct meta_row row;         /* what is wanted, where the kind has a row; table 0: none */
 };
+
+/* Returns true for an actor that is a tenant's access key. The names of operators ("@operator",
+ * "@local") begin with an @, which no access key has. */
+static inline bool meta_actor_is_tenant(struct bytes actor)
+{
+    return actor.size_bytes > 0 && actor.base[0] != '@';
+}
 
 void meta_command_encode(struct writer *out, const struct meta_command *command);
 /* VERSION: it is of a later format, or of a kind that is not known here. */

@@ -46,11 +46,15 @@ static enum status call(
 {
     struct tool *tool = meta->tool;
     uint64_t deadline_ns = tool_deadline_ns(tool);
-    size_t size_bytes = ask_request_bytes(request);
+    struct ask_request named = *request;
+
+    if (tool->actor != NULL && ask_manner(request->verb) != ASK_QUESTION)
+        named.actor = bytes_from_text(tool->actor);
+    size_t size_bytes = ask_request_bytes(&named);
     struct writer out = writer_make(mem_alloc(tool->mem, size_bytes), size_bytes);
     enum status status, uncertain = STATUS_OK;
 
-    ask_request_encode(&out, request);
+    ask_request_encode(&out, &named);
     for (uint32_t turn = 0;; turn++) {
         const struct meta_node *node = node_at(&meta->view, turn);
         uint64_t now_ns = u64_min(env_now_ns(tool->env), deadline_ns);

@@ -61,6 +61,17 @@ static void on_addresses(void *context, const char *addresses)
     tool_context_learn(meta->tool, &meta->context, addresses);
 }
 
+/* Nodes let only an operator leave the cluster's id out. The console runs as a voter. */
+static struct uuid cluster_to_name(const struct tool_meta *meta)
+{
+    struct uuid cluster = { 0 };
+    struct tls_peer self;
+
+    if (tls_context_self(meta->tls, &self) && self.role == TLS_ROLE_META)
+        memcpy(cluster.bytes, self.cluster_uuid, sizeof(cluster.bytes));
+    return cluster;
+}
+
 int tool_meta_open(struct tool *tool, struct tool_meta *meta)
 {
     struct meta_client_options options = { .env = tool->env };
@@ -85,6 +96,7 @@ int tool_meta_open(struct tool *tool, struct tool_meta *meta)
     if (code != TOOL_DONE)
         return code;
     options.tls = meta->tls;
+    options.cluster = cluster_to_name(meta);
     options.on_addresses = on_addresses;
     options.addresses_context = meta;
     meta->client = meta_client_create(&options);
@@ -264,6 +276,8 @@ void tool_meta_command(struct tool_meta *meta, const struct meta_command *comman
         .method = META_COMMAND, .command = *command, .deadline_ns = deadline_ns
     };
 
+    if (meta->tool->actor != NULL)
+        call.command.actor = bytes_from_text(meta->tool->actor);
     call_run(meta, meta->client, call, out);
 }
 
@@ -288,9 +302,10 @@ void tool_meta_call_at(struct tool_meta *meta, struct bytes address, uint16_t me
     struct meta_client_call call = {
         .method = method, .payload = payload, .deadline_ns = deadline_ns
     };
-    struct meta_client_options options = {
-        .env = meta->tool->env, .tls = meta->tls, .address_count = 1
-    };
+    struct meta_client_options options = { .env = meta->tool->env,
+        .tls = meta->tls,
+        .cluster = cluster_to_name(meta),
+        .address_count = 1 };
 
     memset(out, 0, sizeof(*out));
     out->status = text_parse_address(address, options.addresses[0].host,

@@ -95,7 +95,8 @@ void tool_operator_renew(struct tool_meta *meta)
 
     (void)text_format(files.directory, sizeof(files.directory), "%s", meta->context.tls);
     if (!is_ours(meta) || node_files_load(&files) != STATUS_OK ||
-        tls_certificate_read(bytes_from_text(files.certificate), &own) != STATUS_OK)
+        tls_certificate_read(bytes_from_text(files.certificate), &own) != STATUS_OK ||
+        own.peer.role != TLS_ROLE_OPERATOR) /* a voter renews its own certificate */
         return;
     text_time(own.ends_ms, date);
     if (now_ms >= own.ends_ms) {
