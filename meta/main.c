@@ -1,5 +1,6 @@
 /* tidemq-meta: one metadata node with its console. SIGTERM and SIGINT close it in order; a
  * leader hands over first. */
+#include "base/env_uv/env_uv_child.h"
 #include "base/sql.h"
 #include "base/text.h"
 #include "meta/elastic/autoscaler.h"
@@ -239,9 +240,11 @@ static void on_request(struct http_admin_request *request, void *context)
 /* False: `reason` says why not. */
 static bool port_open(struct meta_main *self, bool is_secure, char reason[PROGRAM_REASON_BYTES])
 {
-    struct http_admin_options options = {
-        .not_ready = not_ready, .on_scrape = on_scrape, .on_request = on_request, .context = self
-    };
+    struct http_admin_options options = { .not_ready = not_ready,
+        .on_scrape = on_scrape,
+        .on_request = on_request,
+        .context = self,
+        .takes_changes = true };
 
     if (!is_secure)
         return program_open_admin(
@@ -363,7 +366,7 @@ int main(int argc, char **argv)
         .on_failed = on_failed,
         .context = &self };
     self.node = metadata_node_create(&options);
-    self.console = console_create(self.node, &options);
+    self.console = console_create(self.node, &options, env_uv_child_runner());
     secrets_load(program);
     program->waits_for = waits_for;
     program_run(program);

@@ -11,6 +11,9 @@
 #define LOOP_PARTS  20u /* one address may use this part of the loop, in the long run */
 #define ARENA_BYTES (4u << 20)
 #define OPERATOR    "@operator" /* no access key has an @ */
+#define LOCAL       "@local"    /* the audit's name for who asks on loopback without a login */
+#define API         "/api/v1/"
+#define HEADERS_MAX 8u
 
 /* Trusted Types make the browser refuse every way in which a script turns text into markup. */
 #define POLICY                                                                                     \
@@ -18,15 +21,25 @@
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "            \
     "require-trusted-types-for 'script'; trusted-types 'none'"
 
-static void send_body(
-    struct http_admin_request *request, enum console_code code, const char *type, struct bytes body)
+void console_send(struct http_admin_request *request, unsigned code, const char *type,
+    struct bytes body, const char *const *headers)
 {
-    const char *const headers[] = { "Content-Security-Policy", POLICY, "X-Content-Type-Options",
-        "nosniff", "Referrer-Policy", "no-referrer", "Cross-Origin-Resource-Policy", "same-origin",
-        code == CONSOLE_UNAUTHORIZED ? "WWW-Authenticate" : NULL,
-        "Basic realm=\"TideMQ\", charset=\"UTF-8\"", NULL };
+    const char *all[2 * HEADERS_MAX + 1] = { "Content-Security-Policy", POLICY,
+        "X-Content-Type-Options", "nosniff", "Referrer-Policy", "no-referrer",
+        "Cross-Origin-Resource-Policy", "same-origin" };
+    size_t count = 0;
 
-    http_admin_answer(request, code, type, body, headers);
+    while (all[count] != NULL)
+        count++;
+    if (code == CONSOLE_UNAUTHORIZED) {
+        all[count++] = "WWW-Authenticate";
+        all[count++] = "Basic realm=\"TideMQ\", charset=\"UTF-8\"";
+    }
+    for (; headers != NULL && *headers != NULL; headers++) {
+        ASSERT(count + 1 < ARRAY_COUNT(all));
+        all[count++] = *headers;
+    }
+    http_admin_answer(request, code, type, body, all);
 }
 
 void console_answer(struct console *console, struct http_admin_request *request,
@@ -34,7 +47,7 @@ void console_answer(struct console *console, struct http_admin_request *request,
 {
     char *text = json_print(console->env->mem, value, JSON_STYLE_WIRE);
 
-    send_body(request, code, "application/json", bytes_from_text(text));
+    console_send(request, code, "application/json", bytes_from_text(text), NULL);
     mem_free(console->env->mem, text);
     json_release(value);
 }
@@ -111,6 +124,37 @@ static bool log_in(
     return false;
 }
 
+/* Returns NULL if this request's sender may make changes, else the reason. */
+static const char *why_no_changes(
+    const struct console *console, const struct http_admin_request *request)
+{
+    if (console->config->console_read_only)
+        return "the console is read-only, because the metadata node runs with --console-read-only";
+    if (!request->is_secure && !console->config->console_open_changes)
+        return "changes require a login at the node's --https address";
+    if (store_format(console->store) < FORMAT_CONSOLE)
+        return "the audit log cannot name the console's users yet: upgrade every node, then run "
+               "`tidectl cluster upgrade finalize`";
+    return NULL;
+}
+
+static bool is_reading(const struct http_admin_request *request)
+{
+    return strcmp(request->method, "GET") == 0;
+}
+
+/* A foreign page cannot add a header without a preflight request, which the port refuses. Reads of
+ * foreign pages are refused too, because they start a process and may wake an instance. */
+static const char *why_forged(const struct http_admin_request *request)
+{
+    if (!console_access_is_own_origin(
+            request->origin, request->fetch_site, request->host, request->is_secure))
+        return "the request comes from a page of another site";
+    if (!is_reading(request) && (request->mark == NULL || strcmp(request->mark, "1") != 0))
+        return "a request that is not GET requires the header X-TideMQ-Request: 1";
+    return NULL;
+}
+
 /* ---- what for -------------------------------------------------------------------------------- */
 
 /* NOT_FOUND also for another tenant's. */
@@ -140,6 +184,29 @@ static bool may_see_figures(struct console *console, struct http_admin_request *
     access_policy_explain(&policy, question, request->user, name, text, sizeof(text));
     console_refuse(console, request, CONSOLE_FORBIDDEN, text);
     return false;
+}
+
+static void serve_session(
+    struct console *console, struct http_admin_request *request, struct instance_id user)
+{
+    const char *why = why_no_changes(console, request);
+    struct meta_row row;
+
+    if (user.value != 0 && store_get(console->store, &console->arena, META_TABLE_INSTANCE,
+                               user.value, 0, &row) != STATUS_OK) {
+        console_refuse_unreadable(console, request);
+        return;
+    }
+    struct json_value *object = json_make_object();
+    json_put_text(object, "user", request->is_secure ? request->user : NULL);
+    json_put_bool(object, "isOperator", user.value == 0);
+    if (user.value != 0)
+        json_put_bytes(object, "instance", row.instance.name);
+    else
+        json_put_text(object, "instance", NULL);
+    json_put_bool(object, "mayChange", why == NULL);
+    json_put_text(object, "why", why);
+    console_answer(console, request, CONSOLE_OK, object);
 }
 
 static void serve(struct console *console, struct http_admin_request *request,
@@ -177,6 +244,9 @@ static void serve(struct console *console, struct http_admin_request *request,
     case CONSOLE_HEALTH:
         console_health(console, request, user);
         return;
+    case CONSOLE_SESSION:
+        serve_session(console, request, user);
+        return;
     case CONSOLE_INSTANCES:
         status = console_rows_instances(console, user, &value);
         break;
@@ -198,6 +268,29 @@ static void serve(struct console *console, struct http_admin_request *request,
     console_refuse_unreadable(console, request);
 }
 
+static void serve_child(
+    struct console *console, struct http_admin_request *request, struct instance_id user)
+{
+    const char *why = is_reading(request) ? NULL : why_no_changes(console, request);
+
+    if (why != NULL)
+        console_refuse(console, request, CONSOLE_FORBIDDEN, why);
+    else if (user.value != 0)
+        console_child_ask(console, request, request->user, request->user);
+    else
+        console_child_ask(console, request, "", request->is_secure ? OPERATOR : LOCAL);
+}
+
+/* `route` is NULL for one that a child answers. */
+static void serve_any(struct console *console, struct http_admin_request *request,
+    const struct console_route *route, const struct meta_user *login)
+{
+    if (route == NULL)
+        serve_child(console, request, login->instance);
+    else
+        serve(console, request, route, login);
+}
+
 /* In a large cluster an answer reads many rows, on the loop that Raft needs. */
 static void serve_login(
     struct console *console, struct http_admin_request *request, const struct console_route *route)
@@ -209,35 +302,54 @@ static void serve_login(
     (void)text_copy(peer, sizeof(peer), bytes_from_text(request->peer)); /* an answer ends it */
     if (!log_in(console, request, &user))
         return;
-    serve(console, request, route, &user);
+    serve_any(console, request, route, &user);
     console_access_charge(&console->debts, peer, env_now_ms(console->env),
         (env_now_ns(console->env) - begun_ns) * LOOP_PARTS / 1000000u);
 }
 
+static void serve_api(
+    struct console *console, struct http_admin_request *request, const struct console_route *route)
+{
+    /* Before the login: a foreign page must not run up the address's debt. */
+    const char *why = route == NULL ? why_forged(request) : NULL;
+
+    if (why != NULL)
+        console_refuse(console, request, CONSOLE_FORBIDDEN, why);
+    else if (console->store == NULL)
+        console_refuse_unreadable(console, request);
+    else if (request->is_secure)
+        serve_login(console, request, route);
+    else
+        serve_any(console, request, route, &(struct meta_user){ .enabled = false });
+}
+
 void console_on_request(struct console *console, struct http_admin_request *request)
 {
+    static const char *const allow[] = { "Allow", "GET, HEAD", NULL };
     struct console_route route;
-    const char *type;
-    struct bytes body;
+    const char *type = NULL;
+    struct bytes body = BYTES_NONE;
+    bool is_file = console_files_find(request->path, &type, &body);
+    bool is_own = console_route_parse(request->path, &route) == STATUS_OK;
+    bool is_for_child = !is_file && !is_own && strncmp(request->path, API, strlen(API)) == 0;
 
     console->store = metadata_node_store(console->voter);
-    if (!request->is_secure && !is_open(console, request))
+    if (!is_reading(request) && !is_for_child)
+        console_send(request, CONSOLE_NOT_ALLOWED, "application/json",
+            BYTES_LITERAL("{\"error\":\"this path accepts only GET and HEAD\"}"), allow);
+    else if (!request->is_secure && !is_open(console, request))
         console_refuse(console, request, CONSOLE_FORBIDDEN,
             console->config->console_open
                 ? "without TLS the console serves only localhost; from other hosts, log in at the "
                   "node's --https address"
                 : "the console requires a login at the node's --https address");
-    else if (console_files_find(request->path, &type, &body))
-        send_body(request, CONSOLE_OK, type, body);
-    else if (console_route_parse(request->path, &route) != STATUS_OK)
+    else if (is_file)
+        console_send(request, CONSOLE_OK, type, body, NULL);
+    else if (is_own || is_for_child)
+        serve_api(console, request, is_own ? &route : NULL);
+    else
         console_refuse(console, request, CONSOLE_NOT_FOUND,
             "there is no such page: /api/v1/openapi.json lists the API's paths");
-    else if (console->store == NULL)
-        console_refuse_unreadable(console, request);
-    else if (request->is_secure)
-        serve_login(console, request, &route);
-    else
-        serve(console, request, &route, &(struct meta_user){ .enabled = false });
     arena_reset(&console->arena);
 }
 
@@ -263,14 +375,15 @@ static void peers_init(
     *peers = rpc_peers_create(&options);
 }
 
-struct console *console_create(
-    struct metadata_node *voter, const struct metadata_node_options *options)
+struct console *console_create(struct metadata_node *voter,
+    const struct metadata_node_options *options, struct child_runner runner)
 {
     struct console *console = (struct console *)mem_alloc(options->env->mem, sizeof(*console));
 
     console->env = options->env;
     console->voter = voter;
     console->config = options->config;
+    console->runner = runner;
     arena_init(&console->arena, console->env->mem, ARENA_BYTES);
     peers_init(&console->voters, options, TLS_ROLE_META);
     peers_init(&console->owners, options, TLS_ROLE_COMPUTE);
@@ -312,9 +425,16 @@ static void on_voters_closed(void *context)
     rpc_peers_close(console->owners, on_owners_closed, console);
 }
 
+void console_close_step(struct console *console)
+{
+    if (console->closed != NULL && console->jobs == NULL)
+        rpc_peers_close(console->voters, on_voters_closed, console);
+}
+
+/* The ports have cancelled their requests, so the children that are left have been killed. */
 void console_close(struct console *console, void (*closed)(void *context), void *context)
 {
     console->closed = closed;
     console->closed_context = context;
-    rpc_peers_close(console->voters, on_voters_closed, console);
+    console_close_step(console);
 }

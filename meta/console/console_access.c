@@ -39,6 +39,19 @@ bool console_access_is_local(const char *peer, const char *host)
     return strcasecmp(name, "localhost") == 0 || strcmp(name, "[::1]") == 0 || is_loopback(name);
 }
 
+bool console_access_is_own_origin(
+    const char *origin, const char *fetch_site, const char *host, bool is_secure)
+{
+    const char *scheme = is_secure ? "https://" : "http://";
+
+    /* "none" is an address that the user has typed. "same-site" may be another port of this host. */
+    if (fetch_site != NULL && strcmp(fetch_site, "same-origin") != 0 &&
+        strcmp(fetch_site, "none") != 0)
+        return false;
+    return origin == NULL || (host != NULL && strncmp(origin, scheme, strlen(scheme)) == 0 &&
+                                 strcasecmp(origin + strlen(scheme), host) == 0);
+}
+
 bool console_access_is_secret(struct bytes wanted, struct bytes given)
 {
     uint8_t a[HMAC_SHA256], b[HMAC_SHA256];

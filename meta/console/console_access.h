@@ -10,6 +10,10 @@
 /* Is it from this machine, and meant for it? A foreign page can make a browser connect to loopback
  * under a name of its own (DNS rebinding), but it cannot make it say a loopback name as Host. */
 bool console_access_is_local(const char *peer, const char *host);
+/* Returns true unless a browser says that another site has caused the request. `origin` and
+ * `fetch_site` are the headers Origin and Sec-Fetch-Site; scripts send neither. */
+bool console_access_is_own_origin(
+    const char *origin, const char *fetch_site, const char *host, bool is_secure);
 /* In a time that does not depend on where they differ. An empty `wanted` fits nothing. */
 bool console_access_is_secret(struct bytes wanted, struct bytes given);
 /* The password in a file's content, as editors save it; "" if there is none. */

@@ -13,11 +13,18 @@ enum console_code {
     CONSOLE_UNAUTHORIZED = 401,
     CONSOLE_FORBIDDEN = 403,
     CONSOLE_NOT_FOUND = 404,
+    CONSOLE_NOT_ALLOWED = 405,
     CONSOLE_TOO_MANY = 429,
+    CONSOLE_BAD_GATEWAY = 502,
     CONSOLE_UNAVAILABLE = 503,
+    CONSOLE_TIMEOUT = 504,
 };
 
+#define CONSOLE_CHILDREN_MAX 16u /* at once; one login may have half of them */
+#define CONSOLE_QUEUED_MAX   64u /* that wait for their turn; one login may have a quarter */
+
 struct console_health;
+struct console_job;
 
 struct console {
     struct env *env; /* borrowed, as the next two */
@@ -30,12 +37,18 @@ struct console {
     struct console_debts debts;
     uint64_t failed_login_count;
     uint32_t waiting_count; /* requests that wait for other nodes */
+    struct child_runner runner;
+    struct console_job *jobs; /* requests for a child, running or queued, oldest first */
+    uint64_t failed_child_count;
     char password[CONSOLE_PASSWORD_BYTES_MAX + 1];
     void (*closed)(void *context);
     void *closed_context;
 };
 
-/* Both end the request. `value` is released. */
+/* Ends the request. `headers` are a few more, as in http_admin_answer(); NULL: none. */
+void console_send(struct http_admin_request *request, unsigned code, const char *type,
+    struct bytes body, const char *const *headers);
+/* These end the request too. `value` is released. */
 void console_answer(struct console *console, struct http_admin_request *request,
     enum console_code code, struct json_value *value);
 void console_refuse(struct console *console, struct http_admin_request *request,
@@ -77,6 +90,13 @@ void console_bill(struct console *console, struct http_admin_request *request,
     const struct meta_instance *instance);
 void console_health(
     struct console *console, struct http_admin_request *request, struct instance_id user);
+
+/* console_child.c: answers of tidectl. `user` is an access key, or "" for an operator; `actor` is
+ * the name in the audit. It ends the request, now or later. */
+void console_child_ask(struct console *console, struct http_admin_request *request,
+    const char *user, const char *actor);
+/* console.c: goes on with console_close(), if that has been called and no child is left. */
+void console_close_step(struct console *console);
 
 /* console_files.c: a file of the page. False: there is none at that path. */
 bool console_files_find(const char *path, const char **type, struct bytes *body);

@@ -1,4 +1,5 @@
-/* Core. What a path of the API asks for. tools/console/openapi.json describes the same. */
+/* Core. What a path asks for, of those that the node answers itself. tools/console/openapi.json
+ * describes the whole API. */
 #pragma once
 
 #include "base/bytes.h"
@@ -10,6 +11,7 @@ enum console_noun {
     CONSOLE_CLUSTER,
     CONSOLE_COMPUTE,
     CONSOLE_HEALTH,
+    CONSOLE_SESSION,
     CONSOLE_INSTANCES,
     CONSOLE_CAPACITY, /* this one and those below are of an instance */
     CONSOLE_USAGE,
@@ -21,7 +23,7 @@ struct console_route {
     struct bytes instance; /* borrowed from the path; a name as instances may have it */
 };
 
-/* NOT_FOUND: the API has no such path. */
+/* NOT_FOUND: the node does not answer this path itself. */
 MUST_USE enum status console_route_parse(const char *path, struct console_route *out);
 /* "90", "90s", "5m" or "1h" in seconds; NULL is all that is kept. INVALID: 0, or more than that. */
 MUST_USE enum status console_route_since(const char *text, uint32_t *out);

@@ -20,9 +20,14 @@
 #define ADMIN_IN_VAIN_MAX             8 /* in a row */
 #define ADMIN_PAUSE_MS                100
 #define ADMIN_SCRAPE_PAUSE_MS         1 /* between two steps: the loop serves others meanwhile */
+/* Bodies arrive before the login is checked, so those of one port share a budget. Small ones are
+ * exempt: uploads that never finish must not keep an operator from changing a topic. */
+#define ADMIN_BODIES_BYTES_MAX (32u << 20)
+#define ADMIN_BODY_SMALL_BYTES (16u << 10)
+/* A refused body is read and dropped up to this size, so that its sender gets to read the answer. */
+#define ADMIN_BODY_DROPPED_BYTES_MAX (64u << 20)
 
-/* A request for the metrics or for a page of the role. It lives until the library says that it is
- * completed. */
+/* A request. It lives from its first line until the library says that it is completed. */
 struct admin_page {
     struct http_admin_request request;
     struct http_admin *admin;
@@ -32,7 +37,12 @@ struct admin_page {
     bool is_waiting;               /* in `waiting`, its connection is suspended */
     bool is_scrape;
     char *text; /* of a scrape; the response borrows it */
+    bool has_head;
+    uint8_t *body;
+    size_t body_bytes, capacity_bytes; /* received, also if they were dropped; allocated */
+    unsigned body_refusal;             /* 0, or the code with which the body is refused */
     struct admin_page *prev, *next;
+    char encoded_path[];
 };
 
 struct http_admin {
@@ -43,6 +53,7 @@ struct http_admin {
     struct MHD_Daemon *daemon; /* NULL: off */
     void *poll;                /* NULL: it pauses, until `timer` */
     uint32_t in_vain_count;
+    size_t bodies_bytes; /* allocated */
     struct env_timer timer;
     /* Scrapes are rendered one after the other, each in steps. */
     struct admin_page *scraped; /* NULL: none is being rendered */
@@ -184,7 +195,88 @@ static bool is_scrape(const struct http_admin *admin, const char *path)
     return !admin->is_secure && strcmp(path, "/metrics") == 0;
 }
 
+/* ---- bodies ---------------------------------------------------------------------------------- */
+
+static void body_free(struct admin_page *page)
+{
+    page->admin->bodies_bytes -= page->capacity_bytes;
+    mem_free(page->admin->env->mem, page->body);
+    page->body = NULL;
+    page->capacity_bytes = 0;
+}
+
+/* Returns 0, or the code with which the body is refused. */
+static unsigned body_reserve(struct admin_page *page, size_t size_bytes)
+{
+    struct http_admin *admin = page->admin;
+
+    if (size_bytes <= page->capacity_bytes)
+        return 0;
+    if (size_bytes > HTTP_ADMIN_BODY_BYTES_MAX)
+        return MHD_HTTP_CONTENT_TOO_LARGE;
+    size_t capacity_bytes = u64_min(2 * size_bytes, HTTP_ADMIN_BODY_BYTES_MAX);
+    size_t total_bytes = admin->bodies_bytes - page->capacity_bytes + capacity_bytes;
+    if (size_bytes > ADMIN_BODY_SMALL_BYTES && total_bytes > ADMIN_BODIES_BYTES_MAX)
+        return MHD_HTTP_SERVICE_UNAVAILABLE;
+    page->body = (uint8_t *)mem_realloc(admin->env->mem, page->body, capacity_bytes);
+    page->capacity_bytes = capacity_bytes;
+    admin->bodies_bytes = total_bytes;
+    return 0;
+}
+
+static enum MHD_Result body_take(struct admin_page *page, const char *part, size_t *part_bytes)
+{
+    if (page->body_refusal == 0)
+        page->body_refusal = body_reserve(page, page->body_bytes + *part_bytes);
+    if (page->body_refusal == 0)
+        memcpy(page->body + page->body_bytes, part, *part_bytes);
+    else
+        body_free(page);
+    page->body_bytes += *part_bytes;
+    *part_bytes = 0;
+    return page->body_bytes > ADMIN_BODY_DROPPED_BYTES_MAX ? MHD_NO : MHD_YES;
+}
+
+static enum MHD_Result body_refuse(const struct admin_page *page)
+{
+    return admin_send(page->connection, page->body_refusal, "application/json",
+        bytes_from_text(page->body_refusal == MHD_HTTP_CONTENT_TOO_LARGE
+                            ? "{\"error\":\"the request's body is larger than 6 MiB\"}"
+                            : "{\"error\":\"too many large requests at once: try again\"}"));
+}
+
 /* ---- pages of the role ----------------------------------------------------------------------- */
+
+static bool is_reading(const char *method)
+{
+    return strcmp(method, MHD_HTTP_METHOD_GET) == 0 || strcmp(method, MHD_HTTP_METHOD_HEAD) == 0;
+}
+
+/* Returns true for a request that is no GET, and that the role has asked for. */
+static bool is_change(const struct http_admin *admin, const char *method, const char *path)
+{
+    static const char methods[][8] = { "POST", "PUT", "PATCH", "DELETE" };
+    bool is_known = false;
+
+    for (size_t i = 0; i < ARRAY_COUNT(methods); i++)
+        is_known |= strcmp(method, methods[i]) == 0;
+    return is_known && admin->options.takes_changes && strcmp(path, "/metrics") != 0 &&
+           strcmp(path, "/healthz") != 0 && strcmp(path, "/readyz") != 0;
+}
+
+/* Only here does the library show the path before it is decoded. */
+static void *page_on_begun(void *context, const char *uri, struct MHD_Connection *connection)
+{
+    struct http_admin *admin = (struct http_admin *)context;
+    struct bytes path = uri == NULL ? BYTES_LITERAL("") : bytes_make(uri, strcspn(uri, "?"));
+    struct admin_page *page =
+        (struct admin_page *)mem_alloc(admin->env->mem, sizeof(*page) + path.size_bytes + 1);
+
+    page->admin = admin;
+    page->connection = connection;
+    (void)text_copy(page->encoded_path, path.size_bytes + 1, path);
+    return page;
+}
 
 static const char *page_header(const struct admin_page *page, const char *name)
 {
@@ -206,7 +298,7 @@ static void page_peer(struct admin_page *page)
         page->request.peer, sizeof(page->request.peer));
 }
 
-static void page_ask(struct admin_page *page, const char *path)
+static void page_ask(struct admin_page *page, const char *method, const char *path)
 {
     static const char *const of_proxies[] = { "Forwarded", "Via", "X-Forwarded-For", "X-Real-IP" };
     struct http_admin_request *request = &page->request;
@@ -215,8 +307,14 @@ static void page_ask(struct admin_page *page, const char *path)
 
     if (admin->is_secure)
         user = MHD_basic_auth_get_username_password(page->connection, &password);
-    *request = (struct http_admin_request){ .path = path,
+    *request = (struct http_admin_request){ .method = is_reading(method) ? "GET" : method,
+        .path = path,
+        .encoded_path = page->encoded_path,
+        .body = bytes_make(page->body, page->body_bytes),
         .host = page_header(page, MHD_HTTP_HEADER_HOST),
+        .origin = page_header(page, "Origin"),
+        .fetch_site = page_header(page, "Sec-Fetch-Site"),
+        .mark = page_header(page, "X-TideMQ-Request"),
         .user = user,
         .password = password,
         .is_secure = admin->is_secure };
@@ -230,24 +328,23 @@ static void page_ask(struct admin_page *page, const char *path)
     MHD_free(password);
 }
 
-/* The library calls with the head, again when the request is whole, and once more after a wait. An
- * answer to the first call would cost the connection. */
-static enum MHD_Result page_step(
-    struct http_admin *admin, struct MHD_Connection *connection, const char *path, void **state)
+/* The library calls with the head, with each part of the body, again when the request is whole, and
+ * once more after a wait. An answer to the first call would cost the connection. */
+static enum MHD_Result page_step(struct admin_page *page, const char *method, const char *path)
 {
-    struct admin_page *page = (struct admin_page *)*state;
+    struct http_admin *admin = page->admin;
+    struct MHD_Connection *connection = page->connection;
 
-    if (page == NULL) {
-        page = (struct admin_page *)mem_alloc(admin->env->mem, sizeof(*page));
-        page->admin = admin;
-        page->connection = connection;
-        *state = page;
+    if (!page->has_head) {
+        page->has_head = true;
         return MHD_YES;
     }
+    if (page->body_refusal != 0)
+        return body_refuse(page);
     if (page->code == 0 && is_scrape(admin, path))
         scrape_ask(page);
     else if (page->code == 0)
-        page_ask(page, path);
+        page_ask(page, method, path);
     if (page->code != 0)
         return page->response == NULL ? MHD_NO
                                       : MHD_queue_response(connection, page->code, page->response);
@@ -275,6 +372,7 @@ static void page_on_completed(void *context, UNUSED struct MHD_Connection *conne
     ASSERT(!page->is_waiting);
     if (page->response != NULL)
         MHD_destroy_response(page->response);
+    body_free(page);
     mem_free(((struct http_admin *)context)->env->mem, page->text);
     mem_free(((struct http_admin *)context)->env->mem, page);
     *state = NULL;
@@ -285,6 +383,31 @@ const char *http_admin_argument(const struct http_admin_request *request, const 
     const struct admin_page *page = (const struct admin_page *)request; /* its first member */
 
     return MHD_lookup_connection_value(page->connection, MHD_GET_ARGUMENT_KIND, name);
+}
+
+struct admin_visitor {
+    http_admin_visit visit;
+    void *context;
+};
+
+static enum MHD_Result admin_on_argument(void *context, UNUSED enum MHD_ValueKind kind,
+    const char *name, size_t name_bytes, const char *value, size_t value_bytes)
+{
+    const struct admin_visitor *visitor = (const struct admin_visitor *)context;
+
+    visitor->visit(bytes_make(name, name_bytes),
+        value == NULL ? BYTES_LITERAL("") : bytes_make(value, value_bytes), visitor->context);
+    return MHD_YES;
+}
+
+void http_admin_arguments(
+    const struct http_admin_request *request, http_admin_visit visit, void *context)
+{
+    const struct admin_page *page = (const struct admin_page *)request; /* its first member */
+    struct admin_visitor visitor = { visit, context };
+
+    (void)MHD_get_connection_values_n(
+        page->connection, MHD_GET_ARGUMENT_KIND, admin_on_argument, &visitor);
 }
 
 void http_admin_answer(struct http_admin_request *request, unsigned code, const char *type,
@@ -309,21 +432,22 @@ void http_admin_answer(struct http_admin_request *request, unsigned code, const 
 }
 
 static enum MHD_Result admin_on_request(void *context, struct MHD_Connection *connection,
-    const char *url, const char *method, UNUSED const char *version, UNUSED const char *upload,
+    const char *url, const char *method, UNUSED const char *version, const char *upload,
     size_t *upload_bytes, void **state)
 {
     struct http_admin *admin = (struct http_admin *)context;
+    struct admin_page *page = (struct admin_page *)*state;
 
-    if (*upload_bytes > 0) /* of a GET */
-        return MHD_NO;
-    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
+    if (*upload_bytes > 0)
+        return is_change(admin, method, url) ? body_take(page, upload, upload_bytes) : MHD_NO;
+    if (!is_reading(method) && !is_change(admin, method, url))
         return admin_send_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, HELP);
     if (strcmp(url, "/healthz") == 0)
         return admin_send_text(connection, MHD_HTTP_OK, "alive\n");
     if (strcmp(url, "/readyz") == 0 && !admin->is_secure)
         return admin_send_ready(admin, connection);
     if (admin->options.on_request != NULL || is_scrape(admin, url))
-        return page_step(admin, connection, url, state);
+        return page_step(page, method, url);
     return admin_send_text(connection, MHD_HTTP_NOT_FOUND, HELP);
 }
 
@@ -426,7 +550,8 @@ static enum status admin_start(struct http_admin *admin, const union admin_addre
         admin, MHD_OPTION_SOCK_ADDR, &address->any, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned)ADMIN_CONNECTION_SECONDS, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)ADMIN_CONNECTION_MEMORY_BYTES, MHD_OPTION_NOTIFY_COMPLETED, page_on_completed,
-        admin, MHD_OPTION_ARRAY, admin->is_secure ? of_secure : of_clear, MHD_OPTION_END);
+        admin, MHD_OPTION_URI_LOG_CALLBACK, page_on_begun, admin, MHD_OPTION_ARRAY,
+        admin->is_secure ? of_secure : of_clear, MHD_OPTION_END);
     if (admin->daemon != NULL)
         return STATUS_OK;
     switch (errno) {

@@ -29,6 +29,14 @@ const char *http_admin_argument(const struct http_admin_request *request, const 
     return NULL;
 }
 
+void http_admin_arguments(
+    const struct http_admin_request *request, http_admin_visit visit, void *context)
+{
+    (void)request;
+    (void)visit;
+    (void)context;
+}
+
 static uint64_t read_clock(struct env *env)
 {
     (void)env;
@@ -43,7 +51,8 @@ static unsigned ask_until_refused(const char *peer, uint64_t each_ms)
     answer_ms = each_ms;
     for (last_code = CONSOLE_OK; last_code == CONSOLE_OK && count < 2000;
         count += last_code == CONSOLE_OK) {
-        struct http_admin_request request = { .path = "/api/v1/instances",
+        struct http_admin_request request = { .method = "GET",
+            .path = "/api/v1/instances",
             .user = "@operator",
             .password = PASSWORD,
             .is_secure = true };
@@ -79,7 +88,7 @@ Test(console, slow_answers_are_charged_to_who_asked)
 static unsigned ask_as_user(const char *path, const char *peer)
 {
     struct http_admin_request request = {
-        .path = path, .user = "AK", .password = PASSWORD, .is_secure = true
+        .method = "GET", .path = path, .user = "AK", .password = PASSWORD, .is_secure = true
     };
 
     memcpy(request.peer, peer, strlen(peer) + 1);

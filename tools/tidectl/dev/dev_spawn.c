@@ -88,6 +88,7 @@ static void line_make(struct command_line *line, const struct tool *tool,
         pair(line, "--data", text);
         pair(line, "--listen", node->rpc);
         pair(line, "--raft", node->raft);
+        word(line, "--console-open-changes");
         dev_count_meta(cluster, true, text, sizeof(text));
         if (!node->is_added) {
             pair(line, "--voters", text);

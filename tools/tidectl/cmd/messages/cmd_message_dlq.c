@@ -250,7 +250,7 @@ static int order_give(
     search_resend_encode(&out, order);
     ASSERT(!out.failed);
     const struct ask_request request = { dead->tool->service->instance.id, order->queue, ASK_RESEND,
-        *note, writer_slice(&out) };
+        *note, writer_slice(&out), BYTES_NONE };
     int code = tool_ask(dead->tool->service, &request, dead->what, &asked);
     if (code == TOOL_DONE)
         code = tool_ask_report(&request, &asked, STATUS_OK, dead->what);

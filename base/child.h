@@ -1,0 +1,34 @@
+/* Runs another program to its end without blocking the loop. The program gets its input at once,
+ * has an empty environment and inherits no descriptor. base/env_uv/env_uv_child.h is the production
+ * runner; tests provide their own. */
+#pragma once
+
+#include "base/env.h"
+
+#define CHILD_INPUT_PARTS 2
+
+struct child {
+    /* in, borrowed while start() runs. argv[0] is a program's name, which is looked for beside this
+     * program and then on the PATH. */
+    const char *const *argv;
+    struct bytes input[CHILD_INPUT_PARTS]; /* its stdin, one part after the other */
+    size_t output_bytes_max;               /* in */
+    uint64_t timeout_ms;                   /* in */
+    void (*done)(struct child *child);     /* in: once, never inside a call; the last touch */
+
+    /* out. OK: it has exited by itself. TOO_LARGE, TIMEOUT, CANCELLED: it was killed for that
+     * reason. IO: another signal has ended it. */
+    enum status status;
+    int code;            /* out: its exit code, or the signal */
+    struct bytes output; /* out: its stdout, valid until done returns */
+    uint64_t cpu_ms;     /* out: rounded up */
+
+    void *impl; /* private to the runner */
+};
+
+struct child_runner {
+    /* Not OK: nothing was started, and `done` does not come. NOT_FOUND: there is no such program. */
+    enum status (*start)(struct env *env, struct child *child);
+    /* Ends a child that has been started. `done` still comes. */
+    void (*kill)(struct child *child);
+};
