@@ -155,6 +155,16 @@ void json_append_bytes(struct json_value *array, struct bytes text)
     json_append(array, make_text(text));
 }
 
+void json_remove(struct json_value *object, const char *key)
+{
+    (void)json_object_del(value_in(object), key);
+}
+
+struct json_value *json_share(struct json_value *value)
+{
+    return value_out(json_incref(value_in(value)));
+}
+
 struct json_value *json_get(const struct json_value *object, const char *key)
 {
     return value_out(json_object_get(value_in(object), key));
@@ -214,6 +224,38 @@ uint64_t json_at_u64(const struct json_value *array, size_t index, uint64_t fall
     if (!json_is_integer(value) || json_integer_value(value) < 0)
         return fallback;
     return (uint64_t)json_integer_value(value);
+}
+
+void json_each_member(const struct json_value *object,
+    void (*visit)(const char *key, const struct json_value *child, void *context), void *context)
+{
+    const char *key;
+    json_t *child;
+
+    json_object_foreach(value_in(object), key, child)
+    {
+        visit(key, value_out(child), context);
+    }
+}
+
+bool json_is_list(const struct json_value *value)
+{
+    return json_is_array(value_in(value));
+}
+
+bool json_is_map(const struct json_value *value)
+{
+    return json_is_object(value_in(value));
+}
+
+const char *json_as_text(const struct json_value *value)
+{
+    return json_string_value(value_in(value));
+}
+
+double json_as_number(const struct json_value *value)
+{
+    return json_number_value(value_in(value));
 }
 
 void json_each_scalar(const struct json_value *object,

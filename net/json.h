@@ -37,6 +37,9 @@ void json_put_real(struct json_value *object, const char *key, double number);
 void json_put_bool(struct json_value *object, const char *key, bool truth);
 void json_append(struct json_value *array, struct json_value *child);
 void json_append_bytes(struct json_value *array, struct bytes text);
+void json_remove(struct json_value *object, const char *key); /* a missing member is fine */
+/* Returns `value` with one more owner, so that a second parent can take it. */
+struct json_value *json_share(struct json_value *value);
 
 /* Reading: a missing member or one of another kind gives the fallback. NULL is a fine object. */
 struct json_value *json_get(const struct json_value *object, const char *key); /* borrowed */
@@ -50,6 +53,14 @@ struct json_value *json_at(const struct json_value *array, size_t index); /* bor
 const char *json_at_text(
     const struct json_value *array, size_t index, const char *fallback); /* borrowed */
 uint64_t json_at_u64(const struct json_value *array, size_t index, uint64_t fallback);
+/* Calls `visit` for each member, which must not be removed meanwhile. */
+void json_each_member(const struct json_value *object,
+    void (*visit)(const char *key, const struct json_value *child, void *context), void *context);
+bool json_is_list(const struct json_value *value);
+bool json_is_map(const struct json_value *value);
+/* Returns the text that `value` is, or NULL if it is of another kind. */
+const char *json_as_text(const struct json_value *value); /* borrowed */
+double json_as_number(const struct json_value *value);    /* 0 if it is none */
 /* The members that are a text, a whole number or a truth value, each as a text. */
 void json_each_scalar(const struct json_value *object,
     void (*visit)(const char *key, const char *text, void *context), void *context);

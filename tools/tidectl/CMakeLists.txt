@@ -17,7 +17,7 @@ endforeach()
 tide_library(tide_json SOURCES ../../net/json.c USES tide_base PkgConfig::jansson)
 tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/corpus_json USES tide_json)
 tide_library(tide_ctl
-    SOURCES *.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
+    SOURCES *.c api/*.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
     EXCEPT main.c
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
         ${CMAKE_DL_LIBS})

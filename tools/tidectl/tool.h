@@ -61,6 +61,9 @@ struct tool {
     struct tool_meta *service;         /* of tool_kind_begin() */
     /* The console's user, in whose name changes go into the audit. NULL outside the console. */
     const char *actor;
+    /* In the console's API, where tool_print_json() leaves its value instead of printing it. All
+     * commands of such a request share one `service`. NULL outside the API. */
+    struct json_value **answer;
 
     /* private to tool.c */
     struct env_timer timer;

@@ -82,7 +82,8 @@ void tool_commands_name(const struct tool_command *command, char *out)
  * would not notice that it was asked for another cluster. */
 static int check_place(const struct tool *tool)
 {
-    bool is_dev = strcmp(tool->command->noun, "dev") == 0;
+    bool is_dev =
+        strcmp(tool->command->noun, "dev") == 0 && strcmp(tool->command->verb, "console-api") != 0;
     const struct tool_flag *own = tool->command->flags;
     bool has_own_meta = false;
 

@@ -22,13 +22,16 @@ const struct tool_flag tool_kind_figures_flags[] = {
 
 int tool_kind_begin(struct tool *tool, const struct tool_args *args, const struct tool_kind *kind)
 {
-    struct tool_meta *meta = tool->service =
-        (struct tool_meta *)mem_alloc(tool->mem, sizeof(*meta));
     const char *name = kind->table == META_TABLE_INSTANCE && tool->command->run != tool_kind_list
                            ? args->words[0]
                            : NULL;
-    int code = tool_meta_begin(tool, meta);
+    int code = TOOL_DONE;
 
+    if (tool->answer == NULL || tool->service == NULL) {
+        tool->service = (struct tool_meta *)mem_alloc(tool->mem, sizeof(*tool->service));
+        code = tool_meta_begin(tool, tool->service);
+    }
+    struct tool_meta *meta = tool->service;
     if (kind->is_of_instance)
         name = tool_args_text(args, "instance", "default");
     if (code != TOOL_DONE || name == NULL)

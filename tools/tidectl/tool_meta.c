@@ -513,12 +513,27 @@ static void on_row(const struct meta_row *row, void *context)
     struct tool_view *view = &meta->view;
     struct meta_row *slot = row_slot(meta, row);
 
-    if (row->deleted) {
+    if (row->deleted || (meta->admits != NULL && !meta->admits(row, meta->admits_context))) {
         *slot = view->rows[--view->count];
     } else if (row_copy(meta, row, slot) != STATUS_OK) {
         meta->view_status = STATUS_NO_MEMORY;
         *slot = view->rows[--view->count];
     }
+}
+
+void tool_meta_narrow(struct tool_meta *meta,
+    bool (*admits)(const struct meta_row *row, const void *context), const void *context)
+{
+    struct tool_view *view = &meta->view;
+    unsigned kept = 0;
+
+    meta->admits = admits;
+    meta->admits_context = context;
+    for (unsigned i = 0; i < view->count; i++) {
+        if (admits(&view->rows[i], context))
+            view->rows[kept++] = view->rows[i];
+    }
+    view->count = kept;
 }
 
 static bool view_is_new(const struct tool_meta *meta)

@@ -38,6 +38,8 @@ struct tool_meta {
 
     /* private */
     struct meta_client_watch_handlers handlers;
+    bool (*admits)(const struct meta_row *row, const void *context); /* of tool_meta_narrow() */
+    const void *admits_context;
     bool is_watching, is_waiting;
     enum status view_status;
     uint64_t barrier; /* the view is to be at least this new */
@@ -90,6 +92,9 @@ bool tool_meta_is_accepted(const struct tool_meta *meta, const struct meta_node 
 MUST_USE enum status tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);
 /* The same from any voter, without a leader: the rows may be stale. */
 MUST_USE enum status tool_meta_view_any(struct tool_meta *meta, uint64_t deadline_ns);
+/* Removes the rows that `admits` refuses from the view, also those that arrive later. */
+void tool_meta_narrow(struct tool_meta *meta,
+    bool (*admits)(const struct meta_row *row, const void *context), const void *context);
 /* Says why (nothing for OK) and gives the exit code. `what`: "topic orders". */
 int tool_meta_report(enum status status, const char *what, const char *sentence);
 /* A view until the run's deadline, or why there is none. An enum tool_exit. */

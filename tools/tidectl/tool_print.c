@@ -11,8 +11,12 @@
 
 int tool_print_json(struct tool *tool, struct json_value *value)
 {
+    if (tool->answer != NULL) {
+        json_release(*tool->answer);
+        *tool->answer = value;
+        return TOOL_DONE;
+    }
     char *text = json_print(tool->mem, value, JSON_STYLE_PAGE);
-
     printf("%s\n", text);
     mem_free(tool->mem, text);
     json_release(value);

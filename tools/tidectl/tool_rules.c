@@ -88,6 +88,8 @@ int tool_rules_check(const struct tool_command *command, const struct tool_args 
 {
     int code = TOOL_DONE;
 
+    if (is_command(command, "dev", "console-api"))
+        return TOOL_DONE; /* unlike the other verbs of `dev`, it works on any cluster */
     for (size_t i = 0; i < ARRAY_COUNT(rules) && code == TOOL_DONE; i++) {
         if (is_command(command, rules[i].noun, rules[i].verb) && tool_args_has(args, rules[i].flag))
             code = rule_check(&rules[i], args);

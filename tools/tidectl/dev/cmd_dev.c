@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "net/rpc/meta_client.h"
+#include "tools/tidectl/api/api_serve.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_check.h"
 #include "tools/tidectl/dev/dev_cluster.h"
@@ -469,5 +470,8 @@ const struct tool_command tool_cmd_hidden[] = {
     { "dev", "provision", "",
         "Run the provisioner (internal: the supervisor of `dev up --elastic` starts it)",
         "tidectl dev up --elastic", NULL, 0, 0, NULL, dev_elastic_provision },
+    { "dev", "console-api", "--meta HOST:PORT --tls DIR",
+        "Serve one request of the console's API (internal: a metadata node starts it)",
+        "tidectl dev console-api --openapi", api_serve_flags, 0, 0, NULL, api_serve },
     { 0 },
 };

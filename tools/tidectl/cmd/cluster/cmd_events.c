@@ -26,6 +26,7 @@ struct operator_name {
 struct reading {
     struct tool_meta meta;
     const char *what;
+    const char *instance; /* NULL: the entries of all instances, and of the cluster */
     enum events_ring first, last;
     uint64_t since_ms;
     uint64_t after[EVENTS_RING_COUNT];
@@ -36,13 +37,24 @@ struct reading {
     uint32_t operator_count;
 };
 
+/* clang-format off */
+#define READING_FLAGS \
+    { "follow", 'f', TOOL_FLAG_BOOL, "", \
+        "keep printing new entries; with -o json, one object per line" }, \
+    { "since", 0, TOOL_FLAG_TEXT, "TIME", \
+        "start at this time, such as -15m or 2026-12-18T04:42:00Z" }, \
+    { "limit", 0, TOOL_FLAG_NUMBER, "N", \
+        "print only the newest N entries (default 100; all with --since)" }
+/* clang-format on */
+
 const struct tool_flag cmd_events_flags[] = {
-    { "follow", 'f', TOOL_FLAG_BOOL, "",
-        "keep printing new entries; with -o json, one object per line" },
-    { "since", 0, TOOL_FLAG_TEXT, "TIME",
-        "start at this time, such as -15m or 2026-12-18T04:42:00Z" },
-    { "limit", 0, TOOL_FLAG_NUMBER, "N",
-        "print only the newest N entries (default 100; all with --since)" },
+    READING_FLAGS,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
+static const struct tool_flag audit_flags[] = {
+    READING_FLAGS,
+    { "instance", 0, TOOL_FLAG_TEXT, "NAME", "list only the changes in this instance" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
@@ -133,6 +145,17 @@ static int by_key(const void *a, const void *b)
     return (of_a > of_b) - (of_a < of_b);
 }
 
+static void keep_instance(struct reading *reading)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < reading->count; i++) {
+        if (bytes_equal_text(reading->records[i].instance, reading->instance))
+            reading->records[kept++] = reading->records[i];
+    }
+    reading->count = kept;
+}
+
 /* What has come since the last call. */
 static MUST_USE enum status read_all(struct reading *reading)
 {
@@ -155,6 +178,8 @@ static MUST_USE enum status read_all(struct reading *reading)
         if (status == STATUS_INVALID && reading->after[EVENTS_USERS] == 0)
             status = STATUS_OK; /* a voter of a version that has no such ring */
     }
+    if (reading->instance != NULL)
+        keep_instance(reading);
     qsort(reading->records, reading->count, sizeof(reading->records[0]), by_key);
     if (status == STATUS_OK && is_leaderless && !reading->is_leaderless)
         tool_say("no metadata leader responds: these entries are from one voter, and the newest "
@@ -218,6 +243,7 @@ static int list(
     if (code != TOOL_DONE)
         return code;
     reading->what = first == EVENTS_AUDIT ? "audit" : "events";
+    reading->instance = first == EVENTS_AUDIT ? tool_args_text(args, "instance", NULL) : NULL;
     reading->first = first;
     reading->last = last;
     reading->records =
@@ -228,7 +254,7 @@ static int list(
             "the metadata service runs an older version that does not record these entries");
     if (status != STATUS_OK)
         return tool_meta_report(status, reading->what, NULL);
-    if (reading->count == 0 && since == NULL)
+    if (reading->count == 0 && since == NULL && reading->instance == NULL)
         tool_say("nothing is recorded yet; an upgraded cluster starts recording after `tidectl "
                  "upgrade finalize`");
     print(reading, tool_args_number(args, "limit", since == NULL ? LIMIT_DEFAULT : UINT64_MAX),
@@ -249,6 +275,6 @@ static int audit_list(struct tool *tool, const struct tool_args *args)
 const struct tool_command tool_cmd_audit[] = {
     { "audit", "list", "[-f] [--since TIME] [--limit N]",
         "List the changes that operators and admin users made, with their outcomes",
-        "tidectl audit list --since -24h", cmd_events_flags, 0, 0, NULL, audit_list },
+        "tidectl audit list --since -24h", audit_flags, 0, 0, NULL, audit_list },
     { 0 },
 };

@@ -74,9 +74,9 @@ static int choose(
 static const char *shard_name(const struct cmd_bill *bill, uint64_t id, char name[SHARD_NAME_BYTES])
 {
     (void)text_format(name, SHARD_NAME_BYTES, "%" PRIu64, id);
-    const struct meta_row *row = cmd_shard_find(&bill->meta.view, name);
+    const struct meta_row *row = cmd_shard_find(&bill->meta->view, name);
     if (row != NULL)
-        cmd_shard_name(&bill->meta.view, row, name);
+        cmd_shard_name(&bill->meta->view, row, name);
     return name;
 }
 
@@ -130,7 +130,7 @@ static void ranges_print(struct cmd_bill *bill, const struct rate_bill *lines)
     struct tool_table table;
 
     printf("\n");
-    tool_table_init(&table, bill->meta.tool, heads);
+    tool_table_init(&table, bill->meta->tool, heads);
     for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
          line++) {
         if (!is_from_log(line) || (line > lines->lines && line[-1].item == line->item))
@@ -179,7 +179,7 @@ static const struct tool_column columns[] = {
 static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool with_ranges)
 {
     struct json_value *object = bill_json(bill, lines);
-    struct tool *tool = bill->meta.tool;
+    struct tool *tool = bill->meta->tool;
     char money[BILL_MONEY_BYTES];
 
     if (bill->silent_count > 0)
@@ -444,6 +444,14 @@ static const struct tool_flag hour_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
+static const struct tool_flag period_flags[] = {
+    TOOL_FLAG_INSTANCE,
+    { "day", 0, TOOL_FLAG_TEXT, "DAY", "a day in UTC, such as 2026-12-18 (default: today)" },
+    { "month", 0, TOOL_FLAG_TEXT, "MONTH", "a month in UTC, such as 2026-12" },
+    { "csv", 0, TOOL_FLAG_BOOL, "", "print every line of every hour, and the total, as CSV" },
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
 static const struct tool_flag price_flags[] = {
     { "set", 0, TOOL_FLAG_TEXT, "FILE.csv",
         "set the price table from this file, valid from the next hour" },
@@ -454,6 +462,9 @@ const struct tool_command tool_cmd_bill[] = {
     { "bill", "show", "[--instance NAME] [--hour T]",
         "Show the bill for one hour (default: the current hour)", "tidectl bill show --hour last",
         hour_flags, 0, 0, NULL, show },
+    { "bill", "list", "[--instance NAME] [--day DAY|--month MONTH] [--csv]",
+        "List the hours of a day or a month with their total",
+        "tidectl bill list --month 2026-12 --csv", period_flags, 0, 0, NULL, cmd_bill_list },
     { "bill", "lines", "[--instance NAME] [--hour T]",
         "Show an hour's bill and the log positions from which it was counted",
         "tidectl bill lines --hour -2h", hour_flags, 0, 0, NULL, show },

@@ -8,7 +8,7 @@ struct compress;
 
 /* One instance's books. */
 struct cmd_bill {
-    struct tool_meta meta;
+    struct tool_meta *meta; /* borrowed */
     uint64_t instance;
     struct ledger_account account;
     struct bytes hours[LEDGER_HOURS_MAX * 2]; /* rows, oldest first; the newest if there are more */
@@ -36,6 +36,9 @@ int cmd_bill_unreadable(enum status status);
 bool cmd_bill_is_retained(const struct cmd_bill *bill);
 /* Its lines from the logs, its samples and its prices. */
 int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out);
+
+/* The verb `list`. */
+int cmd_bill_list(struct tool *tool, const struct tool_args *args);
 
 int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out);
 /* "0.00033"; `out` has BILL_MONEY_BYTES. */

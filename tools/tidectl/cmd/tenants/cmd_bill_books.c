@@ -10,6 +10,7 @@
 #include "net/proto/storage_rpc.h"
 #include "tools/tidectl/cmd/tenants/cmd_bill.h"
 #include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_kind.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 200u
@@ -65,11 +66,11 @@ int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
 static MUST_USE enum status node_call(struct cmd_bill *bill, struct uuid uuid, uint16_t method,
     struct bytes payload, struct bytes *answer)
 {
-    const struct meta_node *node = tool_view_node(&bill->meta.view, uuid);
+    const struct meta_node *node = tool_view_node(&bill->meta->view, uuid);
 
     if (node == NULL || node->state >= META_NODE_LOST)
         return STATUS_UNAVAILABLE;
-    return tool_meta_call_node(&bill->meta, node, method, payload, CALL_MS, answer);
+    return tool_meta_call_node(bill->meta, node, method, payload, CALL_MS, answer);
 }
 
 /* ---- the books ------------------------------------------------------------------------------- */
@@ -105,9 +106,9 @@ static void hour_visit(void *context, uint64_t key, struct bytes row)
 /* A new instance gets its account within a moment. */
 static int account_find(struct cmd_bill *bill, const char *name)
 {
-    struct tool *tool = bill->meta.tool;
+    struct tool *tool = bill->meta->tool;
     const struct meta_row *live =
-        tool_view_find(&bill->meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, name);
+        tool_view_find(&bill->meta->view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, name);
     struct bill_keys keys = { LEDGER_ACCOUNT, 0, UINT64_MAX };
     struct search search = { bill, name, BYTES_NONE };
     uint64_t until_ns = tool_deadline_ns(tool);
@@ -117,7 +118,7 @@ static int account_find(struct cmd_bill *bill, const char *name)
         keys = (struct bill_keys){ LEDGER_ACCOUNT, live->instance.id.value,
             live->instance.id.value + 1 };
     for (;;) {
-        int code = cmd_bill_rows(&bill->meta, keys, account_visit, &search);
+        int code = cmd_bill_rows(bill->meta, keys, account_visit, &search);
 
         if (code != TOOL_DONE)
             return code;
@@ -138,8 +139,10 @@ int cmd_bill_open(struct tool *tool, const struct tool_args *args, struct cmd_bi
 {
     struct cmd_bill *bill = (struct cmd_bill *)mem_alloc(tool->mem, sizeof(*bill));
     const struct ledger_head *head = &bill->account.head;
-    int code = tool_meta_begin(tool, &bill->meta);
+    static const struct tool_kind books = { .name = "bill", .table = META_TABLE_CLUSTER };
+    int code = tool_kind_begin(tool, args, &books); /* the instance may have been deleted */
 
+    bill->meta = tool->service;
     *out = bill;
     if (code == TOOL_DONE)
         code = account_find(bill, tool_args_text(args, "instance", "default"));
@@ -149,7 +152,7 @@ int cmd_bill_open(struct tool *tool, const struct tool_args *args, struct cmd_bi
     struct bill_keys keys = { LEDGER_HOUR,
         ledger_key(bill->instance, end - u64_min(end, ARRAY_COUNT(bill->hours))),
         ledger_key(bill->instance, end) };
-    code = cmd_bill_rows(&bill->meta, keys, hour_visit, bill);
+    code = cmd_bill_rows(bill->meta, keys, hour_visit, bill);
     return code == TOOL_DONE && bill->hour_count == 0 ? cmd_bill_unreadable(STATUS_NOT_FOUND)
                                                       : code;
 }
@@ -158,7 +161,7 @@ static enum status ask_owner(struct cmd_bill *bill, const struct meta_shard *sha
     struct ledger_account *account, struct tallies *seconds)
 {
     struct bill_ask ask = ledger_ask(account, &bill->hour, shard->id.value);
-    struct bill_buffer request = { .mem = bill->meta.tool->mem };
+    struct bill_buffer request = { .mem = bill->meta->tool->mem };
     struct reader in;
 
     BILL_PUT(&request, BILL_ASK, ask);
@@ -183,26 +186,26 @@ static bool is_asked(
 /* One that does not wake in time has silent shards. */
 static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *account)
 {
-    uint64_t deadline_ns = env_now_ns(bill->meta.tool->env) + CALL_MS * UINT64_C(1000000);
+    uint64_t deadline_ns = env_now_ns(bill->meta->tool->env) + CALL_MS * UINT64_C(1000000);
     const struct meta_row *row = NULL;
 
     do
-        row = tool_view_next(&bill->meta.view, META_TABLE_SHARD, row);
+        row = tool_view_next(&bill->meta->view, META_TABLE_SHARD, row);
     while (row != NULL && !(row->shard.is_asleep && is_asked(bill, account, row)));
     if (row != NULL &&
-        cmd_instance_wake_up(&bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
+        cmd_instance_wake_up(bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
         tool_say("note: the instance is asleep and did not wake up in time");
 }
 
 static void draft(struct cmd_bill *bill, struct ledger_account *account)
 {
-    struct tallies seconds = { .mem = bill->meta.tool->mem, .is_sum = true };
+    struct tallies seconds = { .mem = bill->meta->tool->mem, .is_sum = true };
 
     wake_if_asked(bill, account);
     account->cut_count = bill->silent_count = 0;
-    for (unsigned i = 0; i < bill->meta.view.count && account->cut_count < SHARDS_PER_INSTANCE_MAX;
+    for (unsigned i = 0; i < bill->meta->view.count && account->cut_count < SHARDS_PER_INSTANCE_MAX;
          i++) {
-        const struct meta_row row = bill->meta.view.rows[i];
+        const struct meta_row row = bill->meta->view.rows[i];
 
         if (is_asked(bill, account, &row))
             bill->silent_count += ask_owner(bill, &row.shard, account, &seconds) != STATUS_OK;
@@ -248,7 +251,7 @@ int cmd_bill_booked(struct cmd_bill *bill, struct rate_bill *out)
         return TOOL_DONE;
     }
     int code = cmd_bill_rows(
-        &bill->meta, (struct bill_keys){ LEDGER_BILL, key, key + 1 }, keep_visit, &row);
+        bill->meta, (struct bill_keys){ LEDGER_BILL, key, key + 1 }, keep_visit, &row);
     if (code != TOOL_DONE)
         return code;
     enum status status = ledger_bill_decode(row, out);
@@ -264,7 +267,7 @@ bool cmd_bill_is_retained(const struct cmd_bill *bill)
         const struct meta_row *row = NULL;
 
         do
-            row = tool_view_next(&bill->meta.view, META_TABLE_SHARD, row);
+            row = tool_view_next(&bill->meta->view, META_TABLE_SHARD, row);
         while (row != NULL && row->shard.id.value != range->shard);
         if (row == NULL || row->shard.trim > range->from)
             return false;
@@ -289,7 +292,7 @@ static bool segment_at(
 static enum status count_block(struct cmd_bill *bill, const struct block_header *header,
     struct bytes block, struct recount_block *out)
 {
-    struct mem *mem = bill->meta.tool->mem;
+    struct mem *mem = bill->meta->tool->mem;
     struct bytes payload = bytes_make(block.base + BLOCK_HEADER_BYTES, header->payload_bytes);
 
     if (header->codec == BLOCK_CODEC_NONE)
@@ -346,7 +349,7 @@ static int replay_range(
     while (position < range->to) {
         enum status status = STATUS_NOT_FOUND;
         struct meta_segment segment;
-        bool has_segment = segment_at(&bill->meta.view, range->shard, position, &segment);
+        bool has_segment = segment_at(&bill->meta->view, range->shard, position, &segment);
 
         for (uint8_t i = 0; has_segment && i < segment.replica_count && status != STATUS_OK; i++)
             status = read_some(bill, recount, range, &segment, i, &position);
@@ -356,7 +359,7 @@ static int replay_range(
                 "`tidectl cluster status` shows which nodes are running",
                 "cannot read block %" PRIu64 " of shard %" PRIu64 " from any storage node: %s",
                 position, range->shard, status_text(status));
-        int code = status == STATUS_OK ? TOOL_DONE : tool_meta_look(&bill->meta, "bill");
+        int code = status == STATUS_OK ? TOOL_DONE : tool_meta_look(bill->meta, "bill");
         if (code != TOOL_DONE)
             return code;
     }
@@ -367,9 +370,9 @@ int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out)
 {
     struct recount recount;
     /* A view that is newer than the ranges: an open segment may hold blocks behind its seal. */
-    int code = bill->hour.range_count == 0 ? TOOL_DONE : tool_meta_look(&bill->meta, "bill");
+    int code = bill->hour.range_count == 0 ? TOOL_DONE : tool_meta_look(bill->meta, "bill");
 
-    recount_begin(&recount, bill->meta.tool->mem, &bill->hour);
+    recount_begin(&recount, bill->meta->tool->mem, &bill->hour);
     for (uint32_t i = 0; i < bill->hour.range_count && code == TOOL_DONE; i++)
         code = replay_range(bill, &recount, &bill->hour.ranges[i]);
     recount_end(&recount, out);

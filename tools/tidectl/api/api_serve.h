@@ -1,0 +1,11 @@
+/* tidectl dev console-api: serves one request of the console's API. The metadata node starts it,
+ * and has checked the login. The request comes on the standard input (api_request.h). The standard
+ * output gets a line of JSON, and then the HTTP body:
+ *
+ *   {"status": 200, "type": "application/json", "filename": "only for a download"} */
+#pragma once
+
+#include "tools/tidectl/tool.h"
+
+extern const struct tool_flag api_serve_flags[];
+int api_serve(struct tool *tool, const struct tool_args *args);
