@@ -1,9 +1,9 @@
-// The two charts, by Chart.js. Time is in seconds since 1970; a value that is not known is null, and a gap.
+// The charts, by Chart.js. Time is in seconds since 1970; a value that is not known is null, and a gap.
+import { clock, count, secondOf } from './format.js';
+import { t } from './texts.js';
+
 const POINTS_MAX = 450;
 
-export const count = (number) => number.toLocaleString('en-US');
-export const secondOf = (at) => Date.parse(at) / 1000;
-export const clock = (second) => new Date(second * 1000).toLocaleTimeString('en-GB');
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 
 // What held at a time, by a history of changes: each applied one says what held before it. A full one has lost its beginning.
@@ -19,16 +19,23 @@ function steps(history, now, first, last) {
   return points;
 }
 
-function draw(canvas, series, first, last, yOptions) {
+const compact = (value) => value.toLocaleString('en-US', { notation: 'compact', maximumFractionDigits: 2 });
+
+// Chart.js holds on to a chart until it is told that its canvas is gone.
+export function dropUnusedCharts() {
+  for (const chart of Object.values(Chart.instances)) if (!chart.canvas.isConnected) chart.destroy();
+}
+
+export function draw(canvas, series, first, last, yOptions, format) {
   const chart = Chart.getChart(canvas) ?? new Chart(canvas, { type: 'line', data: { datasets: [] } });
   const font = { family: getComputedStyle(canvas).fontFamily, size: 11 };
   const ticks = { color: colour('quiet'), font, maxRotation: 0 };
-  const every = ((last - first) / 6) * (matchMedia('(max-width: 620px)').matches ? 2 : 1);
+  const every = ((last - first) / 6) * (canvas.parentNode.clientWidth < 600 ? 2 : 1);
   const marks = [];
   for (let at = Math.ceil(first / every) * every; at < last - every / 4; at += every) marks.push({ value: at });
   chart.data.datasets = series.map(({ label, name, points, kind, base }) => ({
-    label, data: points, pointRadius: 0, pointHoverRadius: 0,
-    borderColor: colour(name), backgroundColor: `${colour(name)}${name === 'throttled' ? 'dd' : '88'}`,
+    label, data: points, pointRadius: points.length === 1 ? 3 : 0, pointHoverRadius: 0,
+    borderColor: colour(name), backgroundColor: `${colour(name)}${name === 'throttled' ? 'dd' : kind === 'area' ? '88' : '33'}`,
     borderWidth: { area: 0, line: 2, dashed: 1.5 }[kind], borderDash: kind === 'dashed' ? [5, 4] : [],
     fill: base ?? false, order: kind === 'area' ? 1 : 0,
   }));
@@ -41,7 +48,7 @@ function draw(canvas, series, first, last, yOptions) {
         filter: (item) => item.raw.own !== undefined, titleFont: font, bodyFont: font,
         callbacks: {
           title: (items) => (items.length > 0 ? clock(items[0].raw.x) : ''),
-          label: (item) => ` ${item.dataset.label} ${count(item.raw.own)}`,
+          label: (item) => ` ${item.dataset.label} ${(format ?? count)(item.raw.own)}`,
         },
       },
     },
@@ -51,8 +58,8 @@ function draw(canvas, series, first, last, yOptions) {
         afterBuildTicks: (scale) => { scale.ticks = marks; }, ticks: { ...ticks, autoSkip: false, callback: clock },
       },
       y: {
-        min: 0, grid: { color: colour('line'), drawBorder: false, drawTicks: false }, afterFit: (scale) => { scale.width = 46; },
-        ticks: { ...ticks, precision: 0, padding: 6, maxTicksLimit: 7, callback: (value) => value.toLocaleString('en-US', { notation: 'compact', maximumFractionDigits: 2 }) },
+        min: 0, grid: { color: colour('line'), drawBorder: false, drawTicks: false }, afterFit: (scale) => { scale.width = format ? 62 : 46; },
+        ticks: { ...ticks, precision: 0, padding: 6, maxTicksLimit: 7, callback: (value) => (format ?? compact)(value) },
         ...yOptions,
       },
     },
@@ -78,32 +85,32 @@ function sample(seconds, part, first, last) {
   return points;
 }
 
-// Gives the series that the legend names.
-export function drawTraffic(canvas, seconds, capacity, part, first, last) {
+// Gives the series that the legend names, and the function that draws them.
+export function trafficChart(seconds, capacity, part, first, last) {
   const samples = sample(seconds, part, first, last);
-  const series = ['Sent', 'Received', 'Throttled'].map((label, index) => ({
-    label, name: label.toLowerCase(), kind: 'area', base: index === 0 ? 'origin' : index - 1,
+  const series = Object.entries({ sent: t('Sent'), received: t('Received'), throttled: t('Throttled') }).map(([name, label], index) => ({
+    label, name, kind: 'area', base: index === 0 ? 'origin' : index - 1,
     points: samples.map(({ x, values }) => (values === null ? { x, y: null }
       : { x, y: values.slice(0, index + 1).reduce((a, b) => a + b), own: values[index] })),
   }));
   const share = { all: 1, send: capacity.ratio, receive: 1 - capacity.ratio }[part];
   const scaled = (tps) => (tps === 0 ? null : Math.round(tps * share));
-  const level = (label, tps) => ({
-    label: `${label} ${count(scaled(tps))}`, name: label.toLowerCase(), kind: 'dashed', points: [first, last].map((x) => ({ x, y: scaled(tps) })),
+  const level = (name, label, tps) => ({
+    label: `${label} ${count(scaled(tps))}`, name, kind: 'dashed', points: [first, last].map((x) => ({ x, y: scaled(tps) })),
   });
   if (capacity.current > 0) {
     const points = steps(capacity.history, capacity.current, first, last).map(({ x, y }) => ({ x, y: scaled(y) }));
-    series.push({ label: `Threshold ${count(scaled(capacity.current))}`, name: 'threshold', kind: 'line', points });
+    series.push({ label: `${t('Threshold')} ${count(scaled(capacity.current))}`, name: 'threshold', kind: 'line', points });
   }
   // A maximum far above would flatten all else: then the legend alone names it.
   const highest = Math.max(...series.flatMap(({ points }) => points.map(({ y }) => y ?? 0)));
-  if (capacity.current > 0) series.push(level('Lossless', capacity.lossless), level('Maximum', capacity.maximum));
+  if (capacity.current > 0) series.push(level('lossless', t('Lossless'), capacity.lossless), level('maximum', t('Maximum'), capacity.maximum));
   const drawn = series.filter(({ name }) => name !== 'maximum' || scaled(capacity.maximum) <= 2.5 * highest);
-  draw(canvas, drawn, first, last, { suggestedMax: Math.max(10, highest * 1.1) });
-  return series.filter(({ name }) => name !== { send: 'received', receive: 'sent' }[part]);
+  return [series.filter(({ name }) => name !== { send: 'received', receive: 'sent' }[part]),
+    (canvas) => draw(canvas, drawn, first, last, { suggestedMax: Math.max(10, highest * 1.1) })];
 }
 
 export function drawWanted(canvas, pool, created, first, last) {
   const points = steps(pool.history, pool.wanted, Math.max(first, secondOf(created)), last);
-  draw(canvas, [{ label: 'Wanted', name: 'nodes', kind: 'line', base: 'origin', points }], first, last, { suggestedMax: 2 });
+  draw(canvas, [{ label: t('Wanted'), name: 'nodes', kind: 'line', base: 'origin', points }], first, last, { suggestedMax: 2 });
 }

@@ -1,0 +1,92 @@
+// One topic: its figures, settings, groups and queues, and what can be done with it.
+import { change } from '../api.js';
+import { column, minor } from '../columns.js';
+import { ask, changedOf } from '../dialog.js';
+import { h } from '../dom.js';
+import { count, duration, durationFlag, rate, size, time } from '../format.js';
+import { badge, button, card, empty, facts, heading, refusalOf, tile, tiles } from '../parts.js';
+import { address, go, inInstance, view } from '../router.js';
+import { table } from '../table.js';
+import { t, wordOf } from '../texts.js';
+
+const permissions = () => ({ 'read-write': t('Send and receive'), read: t('Receive only'), write: t('Send only') });
+
+export const title = () => t('Topic');
+export const load = (get) => get(inInstance`topics/${view.name}`);
+
+// The settings of a new topic, or of one that exists.
+export const topicFields = (topic) => [
+  { name: 'queues', label: t('Queues'), type: 'number', min: topic?.queues ?? 1, value: topic?.queues, placeholder: t('default'), help: t('The number of queues can only grow.') },
+  { name: 'permission', label: t('Clients may'), options: Object.entries(permissions()), value: topic?.permission },
+  { name: 'maxSendTps', label: t('Limit on sends'), type: 'number', min: 0, value: topic?.maxSendTps, placeholder: '0', help: t('In units a second. 0 means no limit.') },
+  { name: 'liteTtl', label: t('Lite topics expire after'), value: topic && durationFlag(topic.liteTtlMs ?? 0), when: ({ type = topic?.type }) => type === 'lite',
+    help: t('A time without a new message, such as 30m. 0s means never.') },
+];
+
+function edit(topic) {
+  const fields = topicFields(topic);
+  ask({
+    title: t('Change {name}', { name: topic.topic }), action: t('Save'), fields,
+    async run(values) {
+      const changed = changedOf(values, fields);
+      if (Object.keys(changed).length === 0) return t('Nothing was changed.');
+      await change('PATCH', inInstance`topics/${topic.topic}`, changed);
+      return t('The change is saved.');
+    },
+  });
+}
+
+const remove = ({ topic }) => ask({
+  title: t('Delete {name}', { name: topic }), action: t('Delete'), confirm: topic, intro: t('This deletes the topic and all of its messages. You cannot undo it.'),
+  async run(values) {
+    await change('DELETE', inInstance`topics/${topic}`, values);
+    go(address('topics'));
+    return t('{name} is deleted.', { name: topic });
+  },
+});
+
+function propertiesOf(lines = '') {
+  const pairs = lines.split('\n').filter((line) => line.trim() !== '').map((line) => /^([^=]+)=(.*)$/.exec(line));
+  if (pairs.includes(null)) throw new Error(t('Write each property as name=value, on a line of its own.'));
+  return pairs.length === 0 ? undefined : Object.fromEntries(pairs.map(([, name, value]) => [name.trim(), value]));
+}
+
+function send({ topic, type }) {
+  const forType = (wanted, one) => (type === wanted || (type === 'mixed' && ['fifo', 'delay'].includes(wanted))) && { ...one, required: type === wanted };
+  ask({
+    title: t('Send a test message to {name}', { name: topic }), action: t('Send'), intro: t('This is a real message: the groups of the topic receive it.'),
+    fields: [{ name: 'body', label: t('Body'), type: 'textarea', required: true }, { name: 'key', label: t('Key'), help: t('You can find the message by its key.') },
+      { name: 'tag', label: t('Tag') }, { name: 'properties', label: t('Properties'), type: 'textarea', rows: 2, placeholder: t('name=value') },
+      forType('fifo', { name: 'messageGroup', label: t('Message group') }), forType('delay', { name: 'delay', label: t('Delay'), placeholder: '10m' }),
+      forType('priority', { name: 'priority', label: t('Priority'), type: 'number', min: 0 }), forType('lite', { name: 'lite', label: t('Lite topic') })].filter(Boolean),
+    async run(values) {
+      const { receipts: [{ messageId }] } = await change('POST', inInstance`topics/${topic}/messages`, { ...values, properties: propertiesOf(values.properties) });
+      return [t('The message is sent.'), ' ', h('a', { href: address('messages', messageId, { topic }) }, t('Show it'))];
+    },
+  });
+}
+
+export const render = (topic) => [
+  heading(topic.topic, { parent: ['topics', t('Topics')], badges: badge(topic.type), actions: [
+    button(t('Send a test message'), () => send(topic), { kind: 'primary', refusal: refusalOf('pub', topic) }),
+    h('a.button', { href: address('messages', '', { topic: topic.topic }) }, t('Messages')),
+    h('a.button', { href: address('tail', '', { topic: topic.topic }) }, t('Live tail')),
+    button(t('Change'), () => edit(topic), { refusal: refusalOf('update', topic) }),
+    button(t('Delete'), () => remove(topic), { kind: 'bad', refusal: refusalOf('delete', topic) })] }),
+  tiles(tile('sent', t('Sent'), rate(topic.sendRate), t('messages a second')), tile('received', t('Received'), rate(topic.receiveRate), t('messages a second')),
+    tile('messages', t('Messages'), count(topic.messages), t('stored now')), tile('stored', t('Size'), size(topic.storedBytes), t('estimated'))),
+  h('div.halves', null,
+    card('readers', t('Groups'), null, table({
+      id: 'groups', prefix: 'groups', rows: topic.groups ?? [], key: ({ group }) => group, sort: '-lag', columns: [column.group(), column.lag(), column.age()],
+      none: topic.groups ? empty(t('No group reads this topic'), t('A group appears here after its first receive.')) : empty(t('The lag is not known now')),
+    })),
+    card('settings', t('Settings'), null, facts([t('Queues'), count(topic.queues)], [t('Clients may'), wordOf(permissions(), topic.permission)],
+      [t('Limit on sends'), topic.maxSendTps > 0 ? `${count(topic.maxSendTps)} TPS` : t('none')],
+      topic.liteTtlMs > 0 && [t('Lite topics expire after'), duration(topic.liteTtlMs)], [t('Created'), time(topic.created)]))),
+  card('placement', t('Queues'), null, table({
+    id: 'queues', prefix: 'queues', rows: topic.owners ?? [], key: ({ queue }) => queue, sort: 'queue',
+    columns: [{ name: 'queue', title: t('Queue'), isNumber: true, kind: 'first' }, { name: 'broker', title: t('Broker'), isMinor: true },
+      view.session.isOperator && { name: 'owner', title: t('Node'), isMinor: true }, { name: 'minOffset', title: t('First offset'), isNumber: true },
+      { name: 'maxOffset', title: t('Next offset'), isNumber: true }, minor(column.time('lastMessage', t('Last message')))].filter(Boolean),
+  })),
+];
