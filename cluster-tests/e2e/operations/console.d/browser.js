@@ -1,4 +1,4 @@
-// One tab of headless Chromium, driven by the DevTools protocol over a pipe. It resolves no name: it reaches 127.0.0.1 alone.
+// Headless Chromium, driven by the DevTools protocol over a pipe. It resolves no name: it reaches 127.0.0.1 alone.
 const { spawn } = require('node:child_process');
 const fs = require('node:fs');
 
@@ -44,15 +44,18 @@ class Browser {
     return new Promise((resolve, reject) => this.#calls.set(this.#count, (result, error) => (error ? reject(new Error(`${method}: ${error.message}`)) : resolve(result))));
   }
 
+  // Opens a window, which all further calls address. Earlier ones stay open.
   async open() {
-    const { targetId } = await this.call('Target.createTarget', { url: 'about:blank' });
+    this.session = undefined;
+    const { targetId } = await this.call('Target.createTarget', { url: 'about:blank', newWindow: true });
     this.session = (await this.call('Target.attachToTarget', { targetId, flatten: true })).sessionId;
     await Promise.all(['Network', 'Runtime', 'Log'].map((domain) => this.call(`${domain}.enable`)));
+    await this.call('Emulation.setFocusEmulationEnabled', { enabled: true });
     await this.become(1280, 'light');
   }
 
-  async become(width, scheme) {
-    await this.call('Emulation.setDeviceMetricsOverride', { width, height: 800, deviceScaleFactor: 1, mobile: width < 600 });
+  async become(width, scheme, height = 800) {
+    await this.call('Emulation.setDeviceMetricsOverride', { width, height, deviceScaleFactor: 1, mobile: width < 600 });
     await this.call('Emulation.setEmulatedMedia', { features: [{ name: 'prefers-color-scheme', value: scheme }] });
   }
 
@@ -63,14 +66,55 @@ class Browser {
   }
 
   async value(expression) {
-    const { result, exceptionDetails } = await this.call('Runtime.evaluate', { expression, returnByValue: true });
+    const { result, exceptionDetails } = await this.call('Runtime.evaluate', { expression, returnByValue: true, awaitPromise: true });
     if (exceptionDetails) throw new Error(exceptionDetails.exception.description);
     return result.value;
   }
 
   // What a person reads there: "" if it is not shown.
   text(selector) {
-    return this.value(`((found) => (found?.checkVisibility() ? found.innerText : ''))(document.querySelector('${selector}'))`);
+    return this.value(`((found) => (found?.checkVisibility() ? found.innerText : ''))(document.querySelector(${JSON.stringify(selector)}))`);
+  }
+
+  // Loads the page anew, even if only the fragment differs.
+  async load(url) {
+    await this.call('Page.navigate', { url: 'about:blank' });
+    await this.call('Page.navigate', { url });
+  }
+
+  // Clicks with the mouse on the first match that shows `text`. It fails if there is none, or if something covers it.
+  async click(selector, text = '') {
+    const { x, y } = await this.value(`(() => {
+      const [selector, text] = ${JSON.stringify([selector, text])};
+      const found = [...document.querySelectorAll(selector)].find((one) => one.checkVisibility() && (text === '' || one.innerText.trim() === text));
+      if (!found) throw new Error('nothing to click: ' + selector + ' ' + text);
+      found.scrollIntoView({ block: 'center' });
+      const box = found.getClientRects()[0], x = box.x + box.width / 2, y = box.y + box.height / 2;
+      if (!found.contains(document.elementFromPoint(x, y))) throw new Error('covered: ' + selector + ' ' + text);
+      return { x, y };
+    })()`);
+    for (const type of ['mousePressed', 'mouseReleased']) await this.call('Input.dispatchMouseEvent', { type, x, y, button: 'left', clickCount: 1 });
+  }
+
+  // Replaces the text of a field, or chooses the option of a list.
+  async fill(selector, text) {
+    const isTyped = await this.value(`((control, text) => {
+      control.focus();
+      if (control.tagName !== 'SELECT' && !/date|month/.test(control.type)) return control.select() ?? true;
+      control.value = text;
+      for (const name of ['input', 'change']) control.dispatchEvent(new Event(name, { bubbles: true }));
+    })(document.querySelector(${JSON.stringify(selector)}), ${JSON.stringify(text)})`);
+    if (isTyped) await this.type(text);
+  }
+
+  type(text) {
+    return this.call('Input.insertText', { text });
+  }
+
+  async press(key) {
+    const event = { key, code: key, windowsVirtualKeyCode: { Tab: 9, Enter: 13, Escape: 27 }[key] };
+    await this.call('Input.dispatchKeyEvent', { type: 'keyDown', ...event, text: key === 'Enter' ? '\r' : undefined });
+    await this.call('Input.dispatchKeyEvent', { type: 'keyUp', ...event });
   }
 
   async picture(name) {

@@ -1,26 +1,16 @@
 // The checks of cluster-tests/e2e/operations/console.      run.js BIN CLUSTER-DIR SCRATCH-DIR HTTPS-PORT
 const assert = require('node:assert/strict');
-const { execFileSync, spawn } = require('node:child_process');
+const { execFileSync } = require('node:child_process');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { Browser } = require('./browser');
+const {
+  PASSWORD, bin, check, clear, client, dir, httpsPort, read, restartWithHttps, run, secure, soon, start, tidectl, told,
+} = require('./harness');
 
-const [bin, dir, scratch, httpsPort] = process.argv.slice(2);
-const PASSWORD = 'a password: lông enough', OPERATOR = `@operator:${PASSWORD}`;
-const read = (name) => fs.readFileSync(`${dir}/${name}`, 'utf8');
-const client = JSON.parse(read('client.json')), { nodes } = JSON.parse(read('cluster.json'));
-const tidectl = (...words) => execFileSync(`${bin}/tidectl`, [...words, '--dir', dir], { encoding: 'utf8', stdio: 'pipe' });
-const told = (...words) => JSON.parse(tidectl(...words, '-o', 'json'));
-const clear = (name) => `http://${nodes.find((node) => node.name === name).http}`, secure = `https://127.0.0.1:${httpsPort}`;
-const children = [], bodies = [];
-let passed = 0, failed = 0;
-
-function start(program, words) {
-  children.push(spawn(program, words, { stdio: ['ignore', 'ignore', fs.openSync(`${dir}/console.log`, 'a')] }));
-  return children.at(-1);
-}
+const OPERATOR = `@operator:${PASSWORD}`;
+const bodies = [];
 
 function get(url, options = {}) {
   return new Promise((resolve, reject) => {
@@ -38,27 +28,6 @@ async function api(base, path, auth) {
   const { code, body } = await get(`${base}/api/v1/${path}`, { auth });
   assert.equal(code, 200, `${path}: ${body}`);
   return JSON.parse(body);
-}
-
-async function soon(test) {
-  for (const until = Date.now() + 20000; ; await sleep(100)) {
-    try {
-      return await test();
-    } catch (error) {
-      if (Date.now() > until) throw error;
-    }
-  }
-}
-
-async function check(name, test) {
-  try {
-    await test();
-    passed++;
-    console.log(`ok - console: ${name}`);
-  } catch (error) {
-    failed++;
-    console.log(`not ok - console: ${name}: ${error.message.slice(0, 900)}`);
-  }
 }
 
 // tidectl's answer, cut down to the fields that the API has.
@@ -79,20 +48,9 @@ function assertDescribed(value, schema, document) {
   }
 }
 
-// `dev up` gives all voters the same settings, so this one is started by hand, with a port of its own.
-async function restartWithHttps(name) {
-  const { pid } = nodes.find((node) => node.name === name);
-  const words = fs.readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(1, -1);
-  tidectl('dev', 'kill', name);
-  fs.writeFileSync(`${dir}/${name}/tls/console.password`, `${PASSWORD}\r\n`);
-  const child = start(`${bin}/tidemq-meta`, [...words, '--https', `127.0.0.1:${httpsPort}`]);
-  await soon(async () => assert.equal(await codeOf(`${clear(name)}/readyz`), 200));
-  return child;
-}
-
 async function checkPage(browser, base) {
   const shows = (selector, pattern) => soon(async () => assert.match(await browser.text(selector), pattern));
-  await browser.call('Page.navigate', { url: `${base}/` });
+  await browser.call('Page.navigate', { url: `${base}/#/default/capacity` });
   await check('the page of a follower shows the tide', async () => {
     await shows('#tile-traffic b', /^[1-9]\d* TPS$/);
     await shows('#tile-throttled', /[1-9]\d* units in (3 min|the \d+ s that are known)/);
@@ -156,7 +114,7 @@ async function checkPage(browser, base) {
 async function checkLogin(browser, shows, secret) {
   const logIn = (key, text) => browser.value(`document.getElementById('key').value = '${key}'; document.getElementById('secret').value = '${text}';
     document.querySelector('#login button').click()`);
-  await browser.call('Page.navigate', { url: `${secure}/` });
+  await browser.call('Page.navigate', { url: `${secure}/#//capacity` });
   await check('with TLS the page wants a login, and shows a user his instance alone', async () => {
     await shows('#login', /Access key/);
     await logIn('app', 'wrong');
@@ -278,7 +236,7 @@ async function checkAccess(follower, voter, secret) {
 }
 
 async function checkFaults(browser, shows, [leader, follower, third], voter) {
-  await browser.call('Page.navigate', { url: `${clear(follower)}/` });
+  await browser.call('Page.navigate', { url: `${clear(follower)}/#default` });
   await shows('#live', /live/);
   await check('lost storage is shown, and so is its return', async () => {
     tidectl('dev', 'kill', 'storage-1');
@@ -360,11 +318,4 @@ async function main(browser) {
   await checkFaults(browser, shows, voters, voter);
 }
 
-const browser = new Browser(`${scratch}/profile`);
-process.on('exit', () => [...children, browser.process].forEach((child) => child.kill('SIGKILL')));
-process.on('SIGTERM', () => process.exit(1));
-main(browser).catch((error) => check('it ran to its end', () => { throw error; })).then(async () => {
-  await browser.close();
-  console.log(`${passed} passed, ${failed} failed`);
-  process.exit(failed === 0 ? 0 : 1);
-});
+run(main);
