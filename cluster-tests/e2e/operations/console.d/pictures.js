@@ -42,9 +42,9 @@ async function openShop() {
   tidectl('acl', 'grant', 'checkout', '--topic', 'orders*', '--actions', 'pub,get');
   tidectl('acl', 'grant', 'warehouse', '--topic', 'orders', '--group', 'shipping', '--actions', 'sub');
   tidectl('user', 'update', client.accessKey, '--from', '127.0.0.1/32');
-  const lasting = TRAFFIC_SECONDS + 900;
+  const lasting = 600;
   for (const [topic, rate, size] of [['orders', '24', '600'], ['page-views', '85', '200'], ['inventory', '9', '300']]) bench(lasting, '--topic', topic, '--rate', rate, '--size', size);
-  bench(lasting, '--topic', 'page-views', '--group', 'analytics', '--consume');
+  bench(lasting, '--topic', 'page-views', '--group', 'analytics', '--mode', 'receive');
   for (const [group, topic, pauseMs] of [['shipping', 'orders', 45], ['fraud-check', 'orders', 110], ['search-index', 'inventory', 125]]) consumeSlowly(group, topic, pauseMs).catch(() => {});
   const failed = failOrders();
   for (const rate of ['20', '35', '15', '40', '10']) { // the waves of a busy day

@@ -81,7 +81,7 @@ async function checkPage(browser, base) {
     const texts = ['name', 'reason', 'item', 'unit', 'currency', 'region', 'leader', 'answeredBy', 'state', 'mode', 'error'];
     await browser.forge((key, value) => (texts.includes(key) || value === 'shop' ? markup : value));
     for (const selector of ['#instance', '#changes', '#nodes', '#bill', '#plan', '#about']) await shows(selector, /<img id=in/);
-    await browser.value(`location.hash = ${JSON.stringify(markup)}`);
+    await browser.value(`location.hash = ${JSON.stringify(`no${markup}`)}`);
     await shows('#notice', /no instance.*img/);
     assert.deepEqual(await browser.value('[document.querySelectorAll("#in").length, window.ran ?? 0]'), [0, 0]);
     await browser.forge(null);
