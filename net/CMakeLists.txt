@@ -9,7 +9,7 @@ tide_library(tide_body_codec SOURCES body_codec.c USES tide_base PkgConfig::zlib
 tide_fuzz(fuzz_body_codec SOURCES fuzz/fuzz_body_codec.c CORPUS fuzz/corpus_body_codec USES tide_body_codec)
 
 # Admin pages: libmicrohttpd is linked by programs alone.
-tide_library(tide_http_admin SOURCES program/http_admin.c USES tide_base PkgConfig::libmicrohttpd)
+tide_library(tide_http_admin SOURCES program/http_admin.c program/http_gzip.c USES tide_base PkgConfig::libmicrohttpd PkgConfig::zlib)
 
 # The keys and certificates of who has joined.
 tide_library(tide_node_files SOURCES program/node_files.c USES tide_clients tide_env_uv)
@@ -55,7 +55,7 @@ tide_test(net_tests
         program/tests/test_http_admin.c tests/test_listener.c tests/test_proxy_header.c rpc/tests/test_rpc_client.c
         rpc/tests/test_rpc_server.c tests/test_sniff.c tests/test_tls.c
         tests/test_tls_files.c ../base/tests/env_fixture.c
-    USES tide_net tide_http_admin tide_env_uv tide_env_sim)
+    USES tide_net tide_http_admin tide_body_codec tide_env_uv tide_env_sim)
 tide_test(grpc_tests
     SOURCES tests/grpc_fixture.c tests/h2_fixture.c tests/net_fixture.c grpc/tests/test_grpc.c grpc/tests/test_grpc_admit.c
         grpc/tests/test_grpc_client.c grpc/tests/test_grpc_server.c grpc/tests/test_h2*.c

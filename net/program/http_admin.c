@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "net/program/http_gzip.h"
 
 #define ADMIN_CONNECTION_LIMIT        32
 #define ADMIN_SECURE_CONNECTION_LIMIT 96 /* browsers keep theirs open */
@@ -24,7 +25,7 @@
  * exempt: uploads that never finish must not keep an operator from changing a topic. */
 #define ADMIN_BODIES_BYTES_MAX (32u << 20)
 #define ADMIN_BODY_SMALL_BYTES (16u << 10)
-/* A refused body is read and dropped up to this size, so that its sender gets to read the answer. */
+/* A refused body is read and dropped up to this size, so that its sender reads the answer. */
 #define ADMIN_BODY_DROPPED_BYTES_MAX (64u << 20)
 
 /* A request. It lives from its first line until the library says that it is completed. */
@@ -35,7 +36,7 @@ struct admin_page {
     struct MHD_Response *response; /* NULL also when it could not be made */
     unsigned code;                 /* 0: not answered yet */
     bool is_waiting;               /* in `waiting`, its connection is suspended */
-    bool is_scrape;
+    bool is_scrape, accepts_gzip;
     char *text; /* of a scrape; the response borrows it */
     bool has_head;
     uint8_t *body;
@@ -55,9 +56,10 @@ struct http_admin {
     uint32_t in_vain_count;
     size_t bodies_bytes; /* allocated */
     struct env_timer timer;
-    /* Scrapes are rendered one after the other, each in steps. */
+    /* Scrapes are rendered and compressed one after the other, each in steps. */
     struct admin_page *scraped; /* NULL: none is being rendered */
-    struct metrics_page *rendered;
+    struct metrics_page *rendered; /* NULL while it is compressed */
+    struct http_gzip *gzip;
     struct env_timer scrape_timer;
 };
 
@@ -124,9 +126,15 @@ static struct bytes scrape_end(struct http_admin *admin)
     struct admin_page *page = admin->scraped;
     size_t size_bytes;
 
-    metrics_page_end(admin->rendered, &page->text, &size_bytes);
+    if (admin->gzip != NULL) {
+        mem_free(admin->env->mem, page->text);
+        http_gzip_end(admin->gzip, &page->text, &size_bytes);
+    } else {
+        metrics_page_end(admin->rendered, &page->text, &size_bytes);
+    }
     admin->scraped = NULL;
     admin->rendered = NULL;
+    admin->gzip = NULL;
     return bytes_make(page->text, size_bytes);
 }
 
@@ -138,14 +146,30 @@ static void scrape_begin(struct http_admin *admin, struct admin_page *page)
     admin->rendered = metrics_page_begin(admin->env->metrics, admin->env->mem);
 }
 
+static void scrape_answer(struct admin_page *page, struct bytes text, bool is_gzip)
+{
+    const char *const headers[] = { MHD_HTTP_HEADER_VARY, MHD_HTTP_HEADER_ACCEPT_ENCODING,
+        is_gzip ? MHD_HTTP_HEADER_CONTENT_ENCODING : NULL, "gzip", NULL };
+
+    http_admin_answer(
+        &page->request, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text, headers);
+}
+
 static void scrape_step(struct http_admin *admin)
 {
-    static const char *const no_headers[] = { NULL };
     struct admin_page *page = admin->scraped;
 
-    if (metrics_page_step(admin->rendered))
-        http_admin_answer(&page->request, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
-            scrape_end(admin), no_headers);
+    if (admin->gzip == NULL && metrics_page_step(admin->rendered)) {
+        struct bytes text = scrape_end(admin);
+
+        admin->gzip = page->accepts_gzip ? http_gzip_begin(admin->env->mem, text) : NULL;
+        if (admin->gzip != NULL)
+            admin->scraped = page;
+        else
+            scrape_answer(page, text, false);
+    }
+    if (admin->gzip != NULL && http_gzip_step(admin->gzip))
+        scrape_answer(page, scrape_end(admin), true);
     env_timer_after_ms(admin->env, &admin->scrape_timer, ADMIN_SCRAPE_PAUSE_MS, scrape_on_timer);
 }
 
@@ -182,7 +206,11 @@ static void scrape_on_cancel(struct http_admin_request *request)
 /* A small page is complete after its first step, and is answered without a wait. */
 static void scrape_ask(struct admin_page *page)
 {
+    const char *encodings = MHD_lookup_connection_value(
+        page->connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_ACCEPT_ENCODING);
+
     page->is_scrape = true;
+    page->accepts_gzip = encodings != NULL && http_gzip_is_accepted(bytes_from_text(encodings));
     page->request.on_cancel = scrape_on_cancel;
     if (scrape_first_waiting(page->admin) != NULL)
         return;

@@ -1,8 +1,8 @@
 /* Admin HTTP of every role by libmicrohttpd, its epoll descriptor in the loop: /metrics (Prometheus
- * text of env->metrics), /healthz (alive), /readyz (would serve: 200 or 503 with the reason). GET
- * and HEAD only; everything else gets a clear refusal. A role may serve further pages, and may ask
- * for POST, PUT, PATCH and DELETE on them. A port with TLS has those pages and /healthz alone: it
- * is for people who may not see the metrics. */
+ * text of env->metrics, gzip on request), /healthz (alive), /readyz (would serve: 200 or 503 with
+ * the reason). GET and HEAD only; everything else gets a clear refusal. A role may serve further
+ * pages, and may ask for POST, PUT, PATCH and DELETE on them. A port with TLS has those pages and
+ * /healthz alone: it is for people who may not see the metrics. */
 #pragma once
 
 #include "base/env.h"
@@ -19,7 +19,7 @@ struct http_admin_request {
     struct bytes body;        /* valid until the request is answered */
     const char *host;
     const char *origin, *fetch_site, *mark; /* Origin, Sec-Fetch-Site and X-TideMQ-Request */
-    const char *user, *password; /* of Basic authentication; with TLS only */
+    const char *user, *password;            /* of Basic authentication; with TLS only */
     char peer[ENV_HOST_BYTES_MAX];
     bool is_secure;
     bool is_forwarded; /* it has a header that proxies add */

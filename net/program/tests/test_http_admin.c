@@ -9,7 +9,10 @@
 #include <unistd.h>
 
 #include "base/env_uv/env_uv_private.h"
+#include "base/text.h"
+#include "net/body_codec.h"
 #include "net/program/http_admin.h"
+#include "net/program/http_gzip.h"
 #include "net/tests/net_fixture.h"
 
 struct admin_fixture {
@@ -19,6 +22,7 @@ struct admin_fixture {
     const char *reason;
     unsigned scrapes;
     uint64_t gauge;
+    void (*on_request)(struct http_admin_request *request, void *context);
 };
 
 static const char *admin_not_ready(void *context)
@@ -39,7 +43,9 @@ static void admin_open(struct admin_fixture *admin)
     struct http_admin_options options = { .env = admin->fixture.env,
         .not_ready = admin_not_ready,
         .on_scrape = admin_on_scrape,
-        .context = admin };
+        .on_request = admin->on_request,
+        .context = admin,
+        .takes_changes = admin->on_request != NULL };
     struct metric metric = { .name = "tidemq_test_gauge",
         .help = "A gauge.",
         .kind = METRIC_GAUGE,
@@ -235,5 +241,137 @@ Test(net_uv, admin_scrapes_in_steps)
     fixture_run(&admin.fixture, &ends[2].is_closed);
     for (unsigned i = 0; i < ARRAY_COUNT(ends); i++)
         net_end_deinit(&ends[i]);
+    fixture_close_uv(&admin.fixture);
+}
+
+static void collect_many(const struct metrics_family *family, struct metrics_page *page)
+{
+    char labels[32];
+
+    for (uint64_t *at = metrics_cursor(page); *at < 20000 && !metrics_must_pause(page); ++*at) {
+        (void)text_format(labels, sizeof(labels), "topic=\"t%llu\"", (unsigned long long)*at);
+        metrics_put(page, family, labels, *at * 7919);
+    }
+}
+
+/* Sends a request whole, and returns the body of its answer, which lives in `end`. */
+static struct bytes fetch(
+    struct admin_fixture *admin, struct net_end *end, const char *head, struct bytes body)
+{
+    struct conn_options options = {
+        .env = admin->fixture.env, .handlers = &net_end_handlers, .context = end
+    };
+
+    net_end_init(end, &admin->fixture, admin->fixture.env);
+    options.stream = net_connect(&admin->fixture, &admin->address);
+    end->conn = conn_create(&options);
+    net_end_write(end, head, strlen(head));
+    if (body.size_bytes > 0)
+        net_end_write(end, body.base, body.size_bytes);
+    fixture_run(&admin->fixture, &end->is_closed);
+    uint8_t *gap = (uint8_t *)memmem(end->got, end->got_bytes, "\r\n\r\n", 4);
+    cr_assert_not_null(gap);
+    *gap = 0;
+    return bytes_make(gap + 4, end->got_bytes - (size_t)(gap + 4 - end->got));
+}
+
+/* Goal: a page of many steps is the same with and without gzip. */
+Test(net_uv, admin_compresses_on_request)
+{
+    static struct admin_fixture admin;
+    struct net_end plain_end, packed_end;
+    struct body_buffer unpacked;
+
+    fixture_open_uv(&admin.fixture);
+    admin_open(&admin);
+    metrics_register_family(admin.fixture.env->metrics,
+        &(struct metrics_family){ "many", "Help.", METRIC_GAUGE, collect_many, NULL, 0 });
+    struct bytes plain = fetch(&admin, &plain_end, REQUEST("GET", "/metrics"), BYTES_NONE);
+    struct bytes packed = fetch(&admin, &packed_end,
+        "GET /metrics HTTP/1.1\r\nHost: x\r\nAccept-Encoding: gzip\r\n\r\n", BYTES_NONE);
+    cr_expect_null(strstr((char *)plain_end.got, "Content-Encoding"));
+    cr_expect_not_null(strstr((char *)packed_end.got, "Content-Encoding: gzip"));
+    cr_expect_lt(packed.size_bytes, plain.size_bytes / 2);
+    cr_assert_eq(body_codec_of(packed), BODY_CODEC_GZIP);
+    cr_assert_eq(body_codec_unpack(admin.fixture.env->mem, packed, 8u << 20, &unpacked), STATUS_OK);
+    const uint8_t *many = (const uint8_t *)memmem(plain.base, plain.size_bytes, "many{", 5);
+    size_t many_bytes = plain.size_bytes - (size_t)(many - plain.base); /* the gauges differ */
+    cr_assert(many_bytes > 4 * HTTP_GZIP_STEP_BYTES && unpacked.size_bytes > many_bytes);
+    cr_expect_arr_eq(unpacked.base + unpacked.size_bytes - many_bytes, many, many_bytes);
+    mem_free(admin.fixture.env->mem, unpacked.base);
+    net_end_deinit(&plain_end);
+    net_end_deinit(&packed_end);
+    http_admin_close(admin.admin);
+    fixture_close_uv(&admin.fixture);
+}
+
+Test(http_gzip, only_who_names_gzip_gets_it)
+{
+    static const char *const yes[] = { "gzip", "br, GZIP", "gzip;q=0.001", "a;q=0 , gzip ; q=1" };
+    static const char *const no[] = { "", ",;", "identity", "gzip;q=0", "gzip; q=0.0, br", "gzipx" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(yes); i++)
+        cr_expect(http_gzip_is_accepted(bytes_from_text(yes[i])), "%s", yes[i]);
+    for (size_t i = 0; i < ARRAY_COUNT(no); i++)
+        cr_expect_not(http_gzip_is_accepted(bytes_from_text(no[i])), "%s", no[i]);
+}
+
+static void describe_argument(struct bytes name, struct bytes value, void *context)
+{
+    char *text = (char *)context;
+
+    (void)text_format(text + strlen(text), 32, " %.*s:%zu", (int)name.size_bytes,
+        (const char *)name.base, value.size_bytes);
+}
+
+static void describe(struct http_admin_request *request, UNUSED void *context)
+{
+    static const char *const no_headers[] = { NULL };
+    struct bytes body = request->body;
+    char text[256];
+
+    (void)text_format(text, 128, "%s %s %s %zu %c", request->method, request->path,
+        request->encoded_path, body.size_bytes,
+        body.size_bytes > 0 ? body.base[body.size_bytes - 1] : '-');
+    http_admin_arguments(request, describe_argument, text);
+    http_admin_answer(request, 200, "text/plain", bytes_from_text(text), no_headers);
+}
+
+/* Goal: a role that asks for them gets changes with their bodies, up to the limit. */
+Test(net_uv, admin_takes_bodies_for_a_role_that_asks)
+{
+    static struct admin_fixture admin = { .on_request = describe };
+    static uint8_t large[HTTP_ADMIN_BODY_BYTES_MAX + 1];
+    static const struct exchange exchanges[] = {
+        { REQUEST("DELETE", "/a%2Fb?x=1%002&y"), { "DELETE /a/b /a%2Fb 0 - x:3 y:0" }, NULL },
+        { "PATCH /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+          "2\r\nab\r\n1\r\nc\r\n0\r\n\r\n",
+            { "PATCH /a /a 3 c" }, NULL },
+        { REQUEST("OPTIONS", "/a"), { "HTTP/1.1 405" }, "Access-Control" },
+        { REQUEST("POST", "/metrics"), { "HTTP/1.1 405" }, NULL },
+        { REQUEST("PUT", "/healthz"), { "HTTP/1.1 405" }, NULL },
+    };
+    struct net_end end;
+    char head[128];
+
+    fixture_open_uv(&admin.fixture);
+    admin_open(&admin);
+    for (size_t i = 0; i < ARRAY_COUNT(exchanges); i++)
+        exchange_run(&admin, &exchanges[i]);
+    large[HTTP_ADMIN_BODY_BYTES_MAX - 1] = 'z';
+    for (unsigned i = 0; i < 8; i++) { /* more than the port's budget, one after the other */
+        size_t size_bytes = HTTP_ADMIN_BODY_BYTES_MAX + (i == 1);
+
+        (void)text_format(head, sizeof(head),
+            "POST /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n",
+            size_bytes);
+        struct bytes answer = fetch(&admin, &end, head, bytes_make(large, size_bytes));
+        if (i == 1)
+            cr_expect_not_null(strstr((char *)end.got, "HTTP/1.1 413"));
+        else
+            cr_expect(bytes_equal_text(answer, "POST /a /a 6291456 z"));
+        net_end_deinit(&end);
+    }
+    http_admin_close(admin.admin);
     fixture_close_uv(&admin.fixture);
 }
