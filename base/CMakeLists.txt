@@ -23,7 +23,7 @@ tide_library(tide_env_sim
 tide_test(env_contract_tests
     SOURCES
         tests/env_fixture.c tests/test_env_contract.c tests/test_env_contract_stream.c tests/test_env_uv.c tests/test_env_uv_crowd.c
-        tests/test_env_uv_heap.c tests/test_env_uv_process.c
+        tests/test_env_uv_child.c tests/test_env_uv_heap.c tests/test_env_uv_process.c
     USES tide_env_uv tide_env_sim)
 # It puts functions of its own in the place of libc's.
 tide_test(env_ports_tests SOURCES tests/env_fixture.c tests/test_env_uv_ports.c USES tide_env_uv tide_env_sim)

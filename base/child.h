@@ -27,7 +27,7 @@ struct child {
 };
 
 struct child_runner {
-    /* Not OK: nothing was started, and `done` does not come. NOT_FOUND: there is no such program. */
+    /* Not OK: nothing was started, and `done` does not come. NOT_FOUND: the program is missing. */
     enum status (*start)(struct env *env, struct child *child);
     /* Ends a child that has been started. `done` still comes. */
     void (*kill)(struct child *child);

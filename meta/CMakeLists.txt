@@ -41,6 +41,7 @@ tide_library(tide_console
     USES tide_meta tide_http_admin tide_api_json)
 tide_test(console_tests
     SOURCES console/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
+tide_fuzz(fuzz_console SOURCES fuzz/fuzz_console.c CORPUS fuzz/corpus_console USES tide_console)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program)
 

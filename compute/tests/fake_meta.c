@@ -365,6 +365,7 @@ static void answer_call(struct meta_client *client, struct meta_client_call *cal
                call->command.type == META_TRANSACTION_NOTE) {
         fake_meta.note_count++;
         call->status = events_record_decode(call->command.payload, &fake_meta.note);
+        (void)text_copy(fake_meta.note_user, sizeof(fake_meta.note_user), fake_meta.note.user);
     } else if (call->command.type == META_NODE_REGISTER) {
         answer_register(call);
     } else if (call->command.type == META_NODE_ACTIVATE) {

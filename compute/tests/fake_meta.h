@@ -29,6 +29,7 @@ struct fake_meta_script {
     uint64_t ensure_user;                          /* of the last one */
     struct bytes (*on_meter)(struct bytes report); /* gives the answer; NULL: refused */
     struct events_record note;                     /* the last of an order, without its slices */
+    char note_user[NAME_BYTES_MAX + 1];
     unsigned note_count;
     unsigned barrier_count, group_count, register_count, wake_count;
 };

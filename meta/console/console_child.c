@@ -1,5 +1,5 @@
-/* Answers a request with a process of its own, `tidectl dev console-api`. So the console and tidectl
- * share one implementation, and no query runs on the loop that Raft needs.
+/* Answers a request with a process of its own, `tidectl dev console-api`. So the console and
+ * tidectl share one implementation, and no query runs on the loop that Raft needs.
  *
  * The child reads one line of JSON that describes the request and its sender, and then the body.
  * console_reply.h describes what it writes. The child checks the user's rights.
@@ -15,7 +15,7 @@
 
 #define OUTPUT_BYTES_MAX (32u << 20)
 #define TIMEOUT_MS       30000u
-#define CORE_PARTS       2u /* the children of one address may use this part of a core, in the long run */
+#define CORE_PARTS       2u /* one address may use this part of a core, in the long run */
 #define ADDRESSES_BYTES  (META_CLIENT_ADDRESSES_MAX * (NAME_BYTES_MAX + 1))
 #define WHY_BYTES        256
 
@@ -172,7 +172,8 @@ static void job_answer(const struct console_job *job)
     }
     if (job->is_change && child->status != STATUS_OK)
         hint = "the change may or may not have happened: check before you retry";
-    job_fail(job, child->status == STATUS_TIMEOUT ? CONSOLE_TIMEOUT : CONSOLE_BAD_GATEWAY, why, hint);
+    job_fail(
+        job, child->status == STATUS_TIMEOUT ? CONSOLE_TIMEOUT : CONSOLE_BAD_GATEWAY, why, hint);
 }
 
 /* ---- jobs ------------------------------------------------------------------------------------ */

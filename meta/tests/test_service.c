@@ -1,6 +1,8 @@
 /* The service over rpc in the simulated backend: creates that wait for the serving nodes, barriers
  * that share an entry, status, a full disk. */
 #include "base/tests/event_spy.h"
+#include "base/text.h"
+#include "meta/state/audit.h"
 #include "meta/state/store/store.h"
 #include "meta/tests/meta_desk.h"
 #include "meta/node/metadata_node_private.h"
@@ -288,4 +290,85 @@ Test(service, nobody_speaks_for_another)
     net_pki_close(&pki);
     meta_fixture_deinit(&fixture);
     EXPECT_EVENT("service.caller_refused");
+}
+
+static bool audit_visit(void *context, UNUSED uint64_t key, struct bytes row)
+{
+    char *text = (char *)context;
+    struct events_record record;
+
+    cr_assert_eq(events_record_decode(row, &record), STATUS_OK);
+    (void)text_format(text + strlen(text), 64, "%02x:%.*s:%s ", record.caller.bytes[0],
+        (int)record.user.size_bytes, record.user.size_bytes > 0 ? (const char *)record.user.base : "",
+        status_name((enum status)record.status));
+    return true;
+}
+
+/* Returns "caller:user:outcome " for each record of a ring. */
+static const char *audit_of(struct meta_fixture *fixture, enum events_ring ring)
+{
+    static char text[1024];
+    const struct bill_keys keys = { audit_ring_kind(ring), 0, UINT64_MAX };
+
+    text[0] = 0;
+    cr_assert_eq(
+        store_item_each(metadata_node_store(fixture->voter), &keys, audit_visit, text), STATUS_OK);
+    return text;
+}
+
+/* Goal: the audit names the console's user, and no other certificate can put a name there. */
+Test(service, only_a_voter_names_the_user_of_a_command)
+{
+    static const struct {
+        enum tls_role role;
+        const char *actor, *topic;
+        enum status status;
+    } cases[] = {
+        { TLS_ROLE_META, "@operator", "a", STATUS_OK },
+        { TLS_ROLE_META, "AK", "b", STATUS_OK },
+        { TLS_ROLE_META, "AK", "bad name", STATUS_INVALID },
+        { TLS_ROLE_META, "", "c", STATUS_DENIED },
+        { TLS_ROLE_OPERATOR, "AK", "c", STATUS_DENIED },
+        { TLS_ROLE_STORAGE, "AK", "c", STATUS_DENIED },
+    };
+    struct meta_fixture fixture;
+    struct net_pki pki;
+    struct rpc_server *server;
+    bool is_server_closed = false;
+
+    meta_fixture_init(&fixture, 12);
+    cr_assert(meta_fixture_start(&fixture), "%s", fixture.reason);
+    cr_assert_eq(command(&fixture, meta_fixture_instance("shop", 1)), STATUS_OK);
+    net_pki_open(&pki, fixture.env);
+    struct rpc_server_options options = { .env = fixture.env,
+        .address = { .host = "m", .port = TLS_PORT },
+        .tls = net_context(&pki, fixture.env, &(struct net_identity){ .role = TLS_ROLE_META }) };
+    net_uuid(1, options.cluster_uuid);
+    cr_assert_eq(rpc_server_open(&options, &server, NULL), STATUS_OK);
+    service_register(fixture.voter, server);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct net_identity identity = { .role = cases[i].role };
+        struct meta_client_options client = { .env = fixture.client_env,
+            .addresses = { { .host = "m", .port = TLS_PORT } },
+            .address_count = 1,
+            .tls = net_context(&pki, fixture.client_env, &identity),
+            .cluster = meta_fixture_uuid(1) };
+        struct certified one = { .fixture = &fixture, .meta = meta_client_create(&client) };
+        bool is_closed = false;
+
+        one.call.meta.command = meta_fixture_topic(1, cases[i].topic, 8);
+        one.call.meta.command.actor = bytes_from_text(cases[i].actor);
+        cr_expect_eq(say(&one, META_COMMAND), cases[i].status, "case %zu", i);
+        meta_client_close(one.meta, set_flag, &is_closed);
+        cr_assert(meta_fixture_wait(&fixture, &is_closed));
+        tls_context_destroy(client.tls);
+    }
+    run_ms(&fixture, 100); /* a refusal is recorded after its answer */
+    cr_expect_str_eq(audit_of(&fixture, EVENTS_AUDIT), "07:@operator:OK 07::DENIED ");
+    cr_expect_str_eq(audit_of(&fixture, EVENTS_USERS), "00:AK:OK 00:AK:INVALID ");
+    rpc_server_close(server, set_flag, &is_server_closed);
+    cr_assert(meta_fixture_wait(&fixture, &is_server_closed));
+    tls_context_destroy(options.tls);
+    net_pki_close(&pki);
+    meta_fixture_deinit(&fixture);
 }

@@ -1,4 +1,4 @@
-/* Goal: only an operator asks, and an order is in the audit under that one's identity.
+/* Goal: only an operator or the console asks, and an order is in the audit under its identity.
  * Method: a compute node over shards of the tests' own, asked by its internal port. */
 #include <criterion/criterion.h>
 
@@ -8,6 +8,7 @@
 
 static struct compute_fixture r;
 static unsigned answer_count;
+static const char *actor = "";
 
 static void set_flag(void *flag)
 {
@@ -39,7 +40,8 @@ static enum status ask_as(enum tls_role role, uint16_t verb, const char *subject
                                  .shard = ASK_EVERY_SHARD,
                                  .verb = verb,
                                  .note.subject = bytes_from_text(subject),
-                                 .bytes = BYTES_LITERAL("q") });
+                                 .bytes = BYTES_LITERAL("q"),
+                                 .actor = bytes_from_text(actor) });
     struct rpc_call call = { .method = ASK_OPERATOR,
         .payload = writer_slice(&out),
         .deadline_ns = env_now_ns(r.fixture.client) + 3000000000ull,
@@ -73,5 +75,29 @@ Test(ask_service, is_for_operators)
     cr_expect_eq(ask_as(TLS_ROLE_OPERATOR, ASK_GROUP_RESET, "g"), STATUS_OK);
     net_uuid(33, caller.bytes);
     cr_expect(fake_meta.note_count == 1 && uuid_equal(fake_meta.note.caller, caller));
+    compute_fixture_close(&r);
+}
+
+Test(ask_service, a_voter_orders_only_in_a_users_name)
+{
+    struct uuid voter;
+
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 9);
+    compute_fixture_format(FORMAT_CONSOLE);
+    compute_fixture_run_ms(&r, 100);
+    cr_expect_eq(ask_as(TLS_ROLE_META, ASK_QUEUES, ""), STATUS_OK);
+    cr_expect_eq(ask_as(TLS_ROLE_META, ASK_GROUP_RESET, "g"), STATUS_DENIED);
+    actor = "AK";
+    cr_expect_eq(ask_as(TLS_ROLE_OPERATOR, ASK_GROUP_RESET, "g"), STATUS_DENIED);
+    cr_expect_eq(fake_meta.note_count, 0);
+    cr_expect_eq(ask_as(TLS_ROLE_META, ASK_GROUP_RESET, "g"), STATUS_OK);
+    cr_expect(fake_meta.note_count == 1 && strcmp(fake_meta.note_user, "AK") == 0);
+    cr_expect_eq(events_ring_of(&fake_meta.note), EVENTS_USERS);
+    actor = "@operator";
+    cr_expect_eq(ask_as(TLS_ROLE_META, ASK_GROUP_RESET, "g"), STATUS_OK);
+    net_uuid(33, voter.bytes);
+    cr_expect(fake_meta.note_count == 2 && strcmp(fake_meta.note_user, "@operator") == 0);
+    cr_expect(uuid_equal(fake_meta.note.caller, voter));
     compute_fixture_close(&r);
 }

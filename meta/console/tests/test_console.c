@@ -1,6 +1,7 @@
 /* Goal: an address pays for the time that its requests take on the loop. Method: a console at a
  * simulated metadata node. The test is its port, and lets the clock run while it is answered. */
 #include "meta/console/console_private.h"
+#include "meta/console/tests/port_fixture.h"
 #include "meta/tests/meta_fixture.h"
 #include "net/proto/access_rule.h"
 
@@ -9,32 +10,10 @@
 static struct meta_fixture fixture;
 static struct console console;
 static uint64_t clock_ns, answer_ms;
-static unsigned last_code;
 
-void http_admin_answer(struct http_admin_request *request, unsigned code, const char *type,
-    struct bytes body, const char *const *headers)
+static void let_time_pass(void)
 {
-    (void)type;
-    (void)body;
-    (void)headers;
-    memset(request, 0, sizeof(*request)); /* it may be gone from now on */
-    last_code = code;
     clock_ns += answer_ms * 1000000u;
-}
-
-const char *http_admin_argument(const struct http_admin_request *request, const char *name)
-{
-    (void)request;
-    (void)name;
-    return NULL;
-}
-
-void http_admin_arguments(
-    const struct http_admin_request *request, http_admin_visit visit, void *context)
-{
-    (void)request;
-    (void)visit;
-    (void)context;
 }
 
 static uint64_t read_clock(struct env *env)
@@ -49,8 +28,9 @@ static unsigned ask_until_refused(const char *peer, uint64_t each_ms)
     unsigned count = 0;
 
     answer_ms = each_ms;
-    for (last_code = CONSOLE_OK; last_code == CONSOLE_OK && count < 2000;
-        count += last_code == CONSOLE_OK) {
+    port_fixture.on_answer = let_time_pass;
+    for (port_fixture.code = CONSOLE_OK; port_fixture.code == CONSOLE_OK && count < 2000;
+        count += port_fixture.code == CONSOLE_OK) {
         struct http_admin_request request = { .method = "GET",
             .path = "/api/v1/instances",
             .user = "@operator",
@@ -60,7 +40,7 @@ static unsigned ask_until_refused(const char *peer, uint64_t each_ms)
         memcpy(request.peer, peer, strlen(peer) + 1);
         console_on_request(&console, &request);
     }
-    cr_expect_eq(last_code, CONSOLE_TOO_MANY);
+    cr_expect_eq(port_fixture.code, CONSOLE_TOO_MANY);
     return count;
 }
 
@@ -93,7 +73,7 @@ static unsigned ask_as_user(const char *path, const char *peer)
 
     memcpy(request.peer, peer, strlen(peer) + 1);
     console_on_request(&console, &request);
-    return last_code;
+    return port_fixture.code;
 }
 
 Test(console, an_instances_figures_need_get_on_all_topics)

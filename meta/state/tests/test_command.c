@@ -202,3 +202,58 @@ Test(command, a_name_with_a_namespace_asks_for_the_upgrade)
     wanted.row.group.name = BYTES_LITERAL("no name in any format");
     cr_expect_eq(command_fit(FORMAT_MESSAGING, &wanted, &texts, &reason), STATUS_OK);
 }
+
+Test(command, only_a_voter_names_an_actor_and_only_for_what_the_console_does)
+{
+    static const struct {
+        enum meta_command_type type;
+        enum meta_table table;
+        bool is_of_console;
+    } cases[] = {
+        { META_TOPIC_CREATE, META_TABLE_TOPIC, true },
+        { META_GROUP_CREATE, META_TABLE_GROUP, true },
+        { META_GROUP_DELETE, META_TABLE_GROUP, true },
+        { META_USER_ROTATE, META_TABLE_USER, true },
+        { META_USER_ACCESS, META_TABLE_USER, true },
+        { META_INSTANCE_DELETE, META_TABLE_INSTANCE, false },
+        { META_NODE_REGISTER, META_TABLE_NODE, false },
+        { META_NODE_REMOVE, META_TABLE_NODE, false },
+        { META_TOKEN_CREATE, (enum meta_table)0, false },
+        { META_OPERATOR_REVOKE, (enum meta_table)0, false },
+    };
+    struct fixture fixture;
+
+    init(&fixture);
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        for (enum tls_role role = TLS_ROLE_META; role <= TLS_ROLE_CLIENT_PORT;
+            role = (enum tls_role)(role + 1)) {
+            struct meta_command command = { .type = cases[i].type, .actor = BYTES_LITERAL("AK") };
+            bool may = cases[i].is_of_console && role == TLS_ROLE_META;
+
+            command.row.table = cases[i].table;
+            cr_expect_eq(prepare(&fixture, role, 5, &command), may ? STATUS_OK : STATUS_DENIED,
+                "%s as role %d", meta_command_name(cases[i].type), (int)role);
+        }
+    }
+    env_sim_destroy(fixture.world);
+}
+
+Test(command, an_actor_needs_its_format)
+{
+    struct meta_command command = meta_fixture_topic(1, "orders", 8), decoded;
+    struct command_scratch scratch;
+    uint8_t bytes[META_COMMAND_BYTES_MAX];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    const char *why = "";
+
+    cr_expect_eq(command_fit(FORMAT_CONSOLE - 1, &command, &scratch, &why), STATUS_OK);
+    command.actor = BYTES_LITERAL("AK");
+    cr_expect_eq(command_fit(FORMAT_CONSOLE - 1, &command, &scratch, &why), STATUS_VERSION);
+    cr_expect_not_null(strstr(why, "upgrade finalize"));
+    cr_expect_eq(command_fit(FORMAT_CONSOLE, &command, &scratch, &why), STATUS_OK);
+    meta_command_encode(&out, &command);
+    struct reader in = { writer_slice(&out) };
+    cr_assert_eq(meta_command_decode(&in, &decoded), STATUS_OK);
+    cr_expect(bytes_equal_text(decoded.actor, "AK"));
+    cr_expect(bytes_equal_text(decoded.row.topic.name, "orders"));
+}
