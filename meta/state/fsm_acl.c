@@ -1,6 +1,7 @@
 /* The networks and access rules of users (net/proto/access_rule.h). The `position` of USER_ACCESS
  * is an enum access_change, and its row carries the rules or the networks. The audit keeps both, so
  * it shows what was asked for. */
+#include "base/checksum.h"
 #include "base/text.h"
 #include "meta/state/fsm_user.h"
 #include "net/proto/access_rule.h"
@@ -137,6 +138,23 @@ static MUST_USE enum status change_rules(struct fsm_call *call, struct meta_user
     return STATUS_OK;
 }
 
+/* A revocation takes the deny rules of its pattern along, and those for all networks. So grants and
+ * revocations cannot reach every set of rules without giving too many rights in between. */
+static MUST_USE enum status replace_rules(struct fsm_call *call, struct meta_user *user)
+{
+    struct bytes rest = call->command->row.user.rules;
+
+    if (rest.size_bytes > META_USER_RULES_BYTES_MAX || !access_rules_are_valid(rest))
+        return fsm_call_refuse(call, STATUS_INVALID, "the access rules cannot be read");
+    if (!bytes_equal(rest, user->rules) && checksum_xxh3(user->rules) != call->command->epoch)
+        return fsm_call_refuse(
+            call, STATUS_CONFLICT, "somebody else has changed the user's rules in the meantime");
+    user->rules = rest;
+    for (struct access_rule rule; access_rule_next(&rest, &rule);)
+        user->is_restricted |= !rule.is_deny;
+    return STATUS_OK;
+}
+
 enum status fsm_user_access(struct fsm_call *call)
 {
     uint64_t change = call->command->position;
@@ -149,6 +167,8 @@ enum status fsm_user_access(struct fsm_call *call)
         TRY(check_networks(call, &row.user));
     } else if (change == ACCESS_CHANGE_GRANT || change == ACCESS_CHANGE_REVOKE) {
         TRY(change_rules(call, &row.user));
+    } else if (change == ACCESS_CHANGE_REPLACE) {
+        TRY(replace_rules(call, &row.user));
     } else {
         return fsm_call_refuse(call, STATUS_INVALID, "this change of access is not known");
     }

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/bug.h"
 #include "meta/state/fsm.h"
+#include "meta/state/row_rule.h"
 
 struct fsm_call {
     struct store *store; /* borrowed */
@@ -47,9 +48,7 @@ MUST_USE enum status fsm_call_count(
     struct fsm_call *call, const char *what, uint64_t instance, uint64_t add, uint64_t *out);
 /* One more, or one less, of an instance's topics, groups or users: what clients make has a limit,
  * for every node keeps all of it in memory. Above it: refused. */
-#define FSM_TOPICS_MAX 16384u
-#define FSM_GROUPS_MAX 16384u
-#define FSM_USERS_MAX  1024u
+#define FSM_USERS_MAX 1024u /* row_rule.h has the other two */
 MUST_USE enum status fsm_call_one_more(
     struct fsm_call *call, const char *what, struct instance_id instance, uint32_t limit);
 MUST_USE enum status fsm_call_one_less(
@@ -91,9 +90,6 @@ MUST_USE enum status fsm_number_forget(struct fsm_call *call, struct instance_id
 /* Makes the leader look for rows without a number. Writes the cluster's row. */
 MUST_USE enum status fsm_number_start_search(struct fsm_call *call);
 
-/* What a create and a restore check alike. NULL, or what is wrong with the settings. */
-const char *fsm_topic_check(const struct meta_topic *topic);
-const char *fsm_group_check(const struct meta_group *group);
 /* `row`, a copy of the command's, becomes that of a new instance. `history` has
  * CAPACITY_HISTORY_BYTES. */
 MUST_USE enum status fsm_instance_new(

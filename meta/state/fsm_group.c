@@ -3,24 +3,6 @@
 #include "meta/state/name_rule.h"
 #include "net/proto/group_defaults.h"
 
-#define ATTEMPTS_MAX    1000u
-#define RENEW_MS_MAX    (12ull * 3600 * 1000)
-#define FIXED_RETRY_MAX (24ull * 3600 * 1000)
-
-const char *fsm_group_check(const struct meta_group *group)
-{
-    if (group->max_attempts < 1 || group->max_attempts > ATTEMPTS_MAX)
-        return "a group's messages are delivered 1 to 1000 times";
-    if (group->retry == META_RETRY_FIXED &&
-        (group->retry_fixed_ms < 1 || group->retry_fixed_ms > FIXED_RETRY_MAX))
-        return "a fixed retry comes after 1 ms to 24 h";
-    if (group->max_renew_ms > RENEW_MS_MAX)
-        return "a delivery is renewed for 12 h at most";
-    if (group->max_receive_tps > CAPACITY_TPS_MAX)
-        return "a group's cap is 1 to 100000000 TPS";
-    return NULL;
-}
-
 /* Who repeats a create that names no attempts says today's default: a group that got the one before
  * is as it was wished. */
 static bool has_same_settings(const struct meta_group *stored, const struct meta_group *wanted)
@@ -45,7 +27,7 @@ enum status fsm_group_create(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "a group's settings are missing");
     why = name_rule_group(row.group.name, call->format);
     if (why == NULL)
-        why = fsm_group_check(&row.group);
+        why = row_rule_group(&row.group);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.group.instance.value, &instance));
@@ -75,7 +57,7 @@ enum status fsm_group_update(struct fsm_call *call)
 
     if (wanted.table != META_TABLE_GROUP)
         return fsm_call_refuse(call, STATUS_INVALID, "a group's settings are missing");
-    const char *why = fsm_group_check(&wanted.group);
+    const char *why = row_rule_group(&wanted.group);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     TRY(fsm_call_find(call, META_TABLE_GROUP, &before));

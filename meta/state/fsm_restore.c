@@ -313,7 +313,7 @@ enum status fsm_restore_topic(struct fsm_call *call)
     bool is_there;
 
     if (wrong == NULL)
-        wrong = fsm_topic_check(topic);
+        wrong = row_rule_topic(topic);
     if (wrong == NULL && topic->shard_base >= SHARDS_PER_INSTANCE_MAX)
         wrong = "a topic begins at one of its instance's shards";
     TRY(check_named(call, topic->id.value, topic->name, wrong, &is_there));
@@ -331,7 +331,7 @@ enum status fsm_restore_group(struct fsm_call *call)
     bool is_there;
 
     TRY(check_named(call, group->id.value, group->name,
-        wrong != NULL ? wrong : fsm_group_check(group), &is_there));
+        wrong != NULL ? wrong : row_rule_group(group), &is_there));
     if (is_there)
         return fsm_call_unchanged(call, NULL);
     TRY(fsm_call_one_more(call, "groups", group->instance, FSM_GROUPS_MAX));

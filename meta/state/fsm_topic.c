@@ -5,35 +5,6 @@
 #include "meta/state/fsm_call.h"
 #include "meta/state/name_rule.h"
 
-#define CAP_TOO_LARGE "a topic's cap is 1 to 100000000 TPS"
-
-#define LITE_TTL_MS_MIN 1000u
-#define LITE_TTL_MS_MAX (3650ull * 24 * 3600 * 1000)
-
-static const char *lite_ttl_check(const struct meta_topic *topic)
-{
-    if (topic->lite_ttl_ms == 0)
-        return NULL;
-    if (topic->type != META_TOPIC_LITE)
-        return "only a topic of type LITE has a TTL for lite topics";
-    return topic->lite_ttl_ms < LITE_TTL_MS_MIN || topic->lite_ttl_ms > LITE_TTL_MS_MAX
-               ? "the TTL of lite topics is 1 s to 3650 days"
-               : NULL;
-}
-
-const char *fsm_topic_check(const struct meta_topic *topic)
-{
-    if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_MIXED)
-        return "a topic's type is NORMAL, FIFO, DELAY, TRANSACTION, LITE or PRIORITY";
-    if (topic->permission < META_PERM_READ)
-        return "a topic's permission is read, write or both";
-    if (topic->queue_count < 1 || topic->queue_count > QUEUES_MAX)
-        return "a topic has 1 to 4096 queues";
-    if (topic->ordered_queue_count > topic->queue_count)
-        return "a topic's message groups lie in no more queues than it has";
-    return topic->max_send_tps > CAPACITY_TPS_MAX ? CAP_TOO_LARGE : lite_ttl_check(topic);
-}
-
 enum status fsm_topic_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
@@ -45,7 +16,7 @@ enum status fsm_topic_create(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
     why = name_rule_topic(row.topic.name, call->format);
     if (why == NULL)
-        why = fsm_topic_check(&row.topic);
+        why = row_rule_topic(&row.topic);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.topic.instance.value, &instance));
@@ -96,13 +67,13 @@ enum status fsm_topic_update(struct fsm_call *call)
     if (asked.queue_count > QUEUES_MAX)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic has 1 to %d queues", QUEUES_MAX);
     if (asked.max_send_tps > CAPACITY_TPS_MAX && asked.max_send_tps != CAPACITY_TPS_NONE)
-        return fsm_call_refuse(call, STATUS_INVALID, CAP_TOO_LARGE);
+        return fsm_call_refuse(call, STATUS_INVALID, ROW_RULE_TOPIC_CAP);
     if (asked.max_send_tps != 0)
         row.topic.max_send_tps = asked.max_send_tps == CAPACITY_TPS_NONE ? 0 : asked.max_send_tps;
     if (asked.lite_ttl_ms != 0)
         row.topic.lite_ttl_ms = asked.lite_ttl_ms == META_LITE_TTL_NONE ? 0 : asked.lite_ttl_ms;
-    if (lite_ttl_check(&row.topic) != NULL)
-        return fsm_call_refuse(call, STATUS_INVALID, "%s", lite_ttl_check(&row.topic));
+    if (row_rule_lite_ttl(&row.topic) != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", row_rule_lite_ttl(&row.topic));
     if (asked.permission != 0)
         row.topic.permission = asked.permission;
     if (asked.queue_count > row.topic.queue_count && row.topic.ordered_queue_count == 0 &&

@@ -37,6 +37,9 @@ enum access_change {
      * deny rules. */
     ACCESS_CHANGE_REVOKE,
     ACCESS_CHANGE_NETWORKS, /* replaces the user's networks with those in its row */
+    /* Replaces all of the user's rules with those in its row, in one step. The command's `epoch` is
+     * checksum_xxh3() of the rules that the caller has seen. */
+    ACCESS_CHANGE_REPLACE,
 };
 
 #define ACCESS_PATTERN_BYTES_MAX 255u

@@ -12,6 +12,7 @@ foreach(dep libuv libzstd sqlite3 libnghttp2 openssl libprotobuf-c jansson libmi
     string(MAKE_C_IDENTIFIER ${dep} id)
     string(APPEND tide_libraries "${dep} ${${id}_VERSION}\\n")
 endforeach()
+string(APPEND tide_libraries "libyaml ${yaml_0_1_VERSION}\\n")
 
 # JSON of files, of tools and of the console.
 tide_library(tide_json SOURCES ../../net/json.c USES tide_base PkgConfig::jansson)
@@ -20,7 +21,7 @@ tide_library(tide_ctl
     SOURCES *.c api/*.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
     EXCEPT main.c
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
-        ${CMAKE_DL_LIBS})
+        tide_row_rules PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})
 target_include_directories(tide_ctl SYSTEM PRIVATE ${libcurl_INCLUDE_DIRS})
 set_source_files_properties(main.c PROPERTIES COMPILE_DEFINITIONS
     "TIDE_COMMIT=\"${tide_commit}\";TIDE_LIBRARIES=\"${tide_libraries}\"")
@@ -29,6 +30,7 @@ tide_program(tidectl SOURCES main.c USES tide_ctl)
 tide_test(tidectl_tests
     SOURCES tests/*.c cmd/*/tests/*.c core/tests/*.c dev/tests/*.c ../../net/tests/test_json.c
     USES tide_ctl)
+tide_fuzz(fuzz_declare SOURCES cmd/declare/fuzz/fuzz_declare.c CORPUS cmd/declare/fuzz/corpus_declare USES tide_ctl)
 
 # Backups.
 tide_test(backup_tests SOURCES backup/tests/*.c backup/core/tests/*.c USES tide_ctl)

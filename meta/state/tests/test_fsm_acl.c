@@ -1,5 +1,6 @@
 /* Goal: grants and revocations change exactly what they name, a restricted user stays restricted,
  * and a network has one user. Method: commands against the state machine. */
+#include "base/checksum.h"
 #include "base/text.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
@@ -119,4 +120,32 @@ Test(fsm_acl, a_network_has_one_user_in_the_cluster, .init = set_up, .fini = tea
     cr_expect_eq(with_networks(META_USER_ACCESS, 2, "B", "::1"), STATUS_CONFLICT);
     cr_assert_eq(with_networks(META_USER_ACCESS, 1, "AK", "none"), STATUS_OK);
     cr_expect_eq(with_networks(META_USER_ACCESS, 2, "B", "::1"), STATUS_OK);
+}
+
+Test(fsm_acl, a_replacement_needs_the_rules_that_its_caller_saw, .init = set_up, .fini = tear_down)
+{
+    const struct access_rule rule = { ACCESS_TOPIC, ACCESS_SUB, false, BYTES_LITERAL("b"),
+        { NULL, 0 } };
+    struct meta_command command = meta_fixture_user(1, "AK");
+    uint8_t encoded[ACCESS_RULE_BYTES_MAX];
+
+    command.type = META_USER_ACCESS;
+    command.position = ACCESS_CHANGE_REPLACE;
+    command.row.user.rules = bytes_make(encoded, access_rule_encode(&rule, encoded));
+    command.epoch = checksum_xxh3(BYTES_NONE);
+    cr_assert_eq(change(ACCESS_CHANGE_GRANT, true, "a", ACCESS_PUB), STATUS_OK);
+    uint64_t seen = checksum_xxh3(heard.rows[0].user.rules);
+    cr_expect_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_CONFLICT);
+    command.epoch = seen;
+    for (unsigned i = 0; i < 2; i++) { /* a repeat finds its own rules */
+        (void)fsm_fixture_apply(&fixture, &command, &heard);
+        expect_rules("allow sub on topic b;");
+    }
+    command.epoch = checksum_xxh3(command.row.user.rules);
+    command.row.user.rules.size_bytes--;
+    cr_expect_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_INVALID);
+    command.row.user.rules = BYTES_NONE;
+    (void)fsm_fixture_apply(&fixture, &command, &heard);
+    expect_rules("");
+    cr_expect(heard.rows[0].user.is_restricted);
 }

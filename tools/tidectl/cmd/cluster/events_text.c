@@ -98,6 +98,9 @@ static void describe_access(
                access_rules_are_valid(user->rules)) {
         access_change_format((enum access_change)change, user->rules, text);
         SAY("%s", text);
+    } else if (change == ACCESS_CHANGE_REPLACE && access_rules_are_valid(user->rules)) {
+        access_change_format(ACCESS_CHANGE_GRANT, user->rules, text);
+        SAY("replace all rules with: %s", text[0] != 0 ? text : "none");
     }
 }
 

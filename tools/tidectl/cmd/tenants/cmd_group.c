@@ -1,52 +1,24 @@
 /* tidectl group: create, list, show, update, reset, delete. */
-#include <inttypes.h>
-
-#include "base/config/config.h"
-#include "base/text.h"
 #include "net/proto/group_defaults.h"
-#include "tools/tidectl/cmd/tenants/capacity_text.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 #include "tools/tidectl/cmd/tenants/list_figures.h"
+#include "tools/tidectl/cmd/tenants/row_settings.h"
 #include "tools/tidectl/tool_kind.h"
-
-/* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
- * So a group that asks for 15 minutes stores one millisecond more. */
-#define RENEW_MS_15_MINUTES (GROUP_RENEW_MS_BEFORE + 1)
-
-/* `fixed` is where a text with a time is made. */
-static const char *retry_text(const struct meta_group *group, char *fixed, size_t fixed_bytes)
-{
-    bool is_seconds = group->retry_fixed_ms % 1000 == 0;
-
-    switch ((enum meta_retry)group->retry) {
-    case META_RETRY_LADDER:
-        return "ladder";
-    case META_RETRY_EXPONENTIAL:
-        return "exponential";
-    case META_RETRY_FIXED:
-        (void)text_format(fixed, fixed_bytes, "fixed:%" PRIu64 "%s",
-            group->retry_fixed_ms / (is_seconds ? 1000 : 1), is_seconds ? "s" : "ms");
-        return fixed;
-    }
-    return "unknown";
-}
 
 static struct json_value *group_json(const struct tool_view *view, const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
-    uint64_t renew_ms = group_renew_ms(row->group.max_renew_ms);
-    char fixed[48];
+    char fixed[ROW_SETTINGS_TEXT_BYTES];
 
     (void)view;
     json_put_bytes(object, "group", row->group.name);
     api_json_put_id(object, "id", row->group.id.value);
     json_put_text(object, "order", row->group.fifo ? "fifo" : "concurrent");
     json_put_u64(object, "maxAttempts", row->group.max_attempts);
-    json_put_text(object, "retry", retry_text(&row->group, fixed, sizeof(fixed)));
+    json_put_text(object, "retry", row_settings_retry_text(&row->group, fixed));
     if (row->group.fifo)
         json_put_u64(object, "orderedRetryMs", group_retry_fixed_ms(&row->group));
-    json_put_u64(
-        object, "maxRenewMs", renew_ms == RENEW_MS_15_MINUTES ? GROUP_RENEW_MS_BEFORE : renew_ms);
+    json_put_u64(object, "maxRenewMs", row_settings_renew_ms(&row->group));
     api_json_put_time(object, "created", row->group.created_ms);
     json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
     json_put_text(object, "lite", row->group.is_lite_exclusive ? "exclusive" : "shared");
@@ -57,10 +29,10 @@ static void retry_cell(struct tool_table *table, const struct json_value *row, c
 {
     uint64_t ordered_ms = json_get_u64(row, "orderedRetryMs", 0);
     const struct meta_group ordered = { .retry = META_RETRY_FIXED, .retry_fixed_ms = ordered_ms };
-    char fixed[48];
+    char fixed[ROW_SETTINGS_TEXT_BYTES];
 
     tool_table_cell(table, "%s",
-        ordered_ms == 0 ? json_get_text(row, key, "") : retry_text(&ordered, fixed, sizeof(fixed)));
+        ordered_ms == 0 ? json_get_text(row, key, "") : row_settings_retry_text(&ordered, fixed));
 }
 
 #define SETTINGS_COLUMNS                                                                           \
@@ -79,59 +51,17 @@ static const struct tool_column list_columns[] = {
 
 static const struct tool_kind groups = { "group", META_TABLE_GROUP, true, group_json, columns };
 
-static int wanted_settings(const struct tool_args *args, struct meta_group *group)
-{
-    const char *order = tool_args_text(args, "order", NULL);
-    const char *retry = tool_args_text(args, "retry", NULL);
-    const char *lite = tool_args_text(args, "lite", NULL);
-    int code = capacity_text_cap(args, "max-receive-tps", 0, &group->max_receive_tps);
-
-    if (code != TOOL_DONE)
-        return code;
-    if (lite != NULL && strcmp(lite, "shared") != 0 && strcmp(lite, "exclusive") != 0)
-        return tool_fail(
-            TOOL_USAGE, "--lite", "use shared or exclusive", "invalid value \"%s\"", lite);
-    if (lite != NULL)
-        group->is_lite_exclusive = strcmp(lite, "exclusive") == 0;
-    if (order != NULL && strcmp(order, "fifo") != 0 && strcmp(order, "concurrent") != 0)
-        return tool_fail(
-            TOOL_USAGE, "--order", "use concurrent or fifo", "invalid value \"%s\"", order);
-    if (order != NULL)
-        group->fifo = strcmp(order, "fifo") == 0;
-    group->max_attempts =
-        (uint32_t)u64_min(tool_args_number(args, "max-attempts", group->max_attempts), UINT32_MAX);
-    group->max_renew_ms = tool_args_number(args, "max-renew", group->max_renew_ms);
-    if (tool_args_has(args, "max-renew") && group->max_renew_ms == GROUP_RENEW_MS_BEFORE)
-        group->max_renew_ms = RENEW_MS_15_MINUTES;
-    if (retry == NULL)
-        return TOOL_DONE;
-    group->retry_fixed_ms = 0;
-    if (strcmp(retry, "ladder") == 0)
-        group->retry = META_RETRY_LADDER;
-    else if (strcmp(retry, "exponential") == 0)
-        group->retry = META_RETRY_EXPONENTIAL;
-    else if (strncmp(retry, "fixed:", 6) == 0 &&
-             config_parse_duration_ms(retry + 6, &group->retry_fixed_ms) == STATUS_OK)
-        group->retry = META_RETRY_FIXED;
-    else
-        return tool_fail(TOOL_USAGE, "--retry",
-            "use ladder, exponential, or a fixed delay such as fixed:10s", "invalid value \"%s\"",
-            retry);
-    return TOOL_DONE;
-}
-
 /* This is not an error, because earlier versions accepted any policy for an ordered group. */
 static void say_if_retry_differs(const struct meta_group *group)
 {
     const struct meta_group used = { .retry = group_retry(group),
         .retry_fixed_ms = group_retry_fixed_ms(group) };
-    char used_text[48], stored_text[48];
+    char used_text[ROW_SETTINGS_TEXT_BYTES], stored_text[ROW_SETTINGS_TEXT_BYTES];
 
     if (used.retry != group->retry || used.retry_fixed_ms != group->retry_fixed_ms)
         tool_say("note: an ordered group retries at a fixed interval of 1 to 600 s, so this group "
                  "uses %s instead of %s while it is ordered",
-            retry_text(&used, used_text, sizeof(used_text)),
-            retry_text(group, stored_text, sizeof(stored_text)));
+            row_settings_retry_text(&used, used_text), row_settings_retry_text(group, stored_text));
 }
 
 /* Earlier versions read `--max-renew 15m` as three hours. Repeating the command that created such a
@@ -142,7 +72,7 @@ static void keep_former_renewal(
     const struct meta_row *found =
         tool_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, name);
 
-    if (wanted->max_renew_ms != RENEW_MS_15_MINUTES || found == NULL ||
+    if (wanted->max_renew_ms != ROW_SETTINGS_RENEW_MS_15_MINUTES || found == NULL ||
         group_renew_ms(found->group.max_renew_ms) != GROUP_RENEW_MS_DEFAULT)
         return;
     wanted->max_renew_ms = GROUP_RENEW_MS_DEFAULT;
@@ -160,12 +90,11 @@ static bool has_setting(const struct tool_args *args)
 
 static int create(struct tool *tool, const struct tool_args *args)
 {
-    struct meta_command command = { .type = META_GROUP_CREATE };
+    struct meta_command command = { .type = META_GROUP_CREATE,
+        .row = row_settings_defaults(META_TABLE_GROUP) };
 
     command.row.group.name = bytes_from_text(args->words[0]);
-    command.row.group.max_attempts = GROUP_ATTEMPTS_DEFAULT;
-    command.row.group.max_renew_ms = GROUP_RENEW_MS_DEFAULT;
-    int code = wanted_settings(args, &command.row.group);
+    int code = row_settings_read_flags(row_settings_group, args, &command.row);
     if (code == TOOL_DONE)
         code = tool_kind_begin(tool, args, &groups);
     if (code != TOOL_DONE)
@@ -187,7 +116,7 @@ static int change(struct tool *tool, const struct tool_args *args)
     bool was_ordered = command.row.group.fifo;
 
     if (code == TOOL_DONE && is_update)
-        code = wanted_settings(args, &command.row.group);
+        code = row_settings_read_flags(row_settings_group, args, &command.row);
     if (code != TOOL_DONE)
         return code;
     const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);

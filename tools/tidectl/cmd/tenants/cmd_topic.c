@@ -3,35 +3,14 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cmd/tenants/capacity_text.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 #include "tools/tidectl/cmd/tenants/list_figures.h"
+#include "tools/tidectl/cmd/tenants/row_settings.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 #include "tools/tidectl/tool_usable.h"
 
 #define FORMER_QUEUES 8u
-
-static const char *const type_names[] = { [META_TOPIC_NORMAL] = "normal",
-    [META_TOPIC_FIFO] = "fifo",
-    [META_TOPIC_DELAY] = "delay",
-    [META_TOPIC_TRANSACTION] = "transaction",
-    [META_TOPIC_LITE] = "lite",
-    [META_TOPIC_PRIORITY] = "priority",
-    [META_TOPIC_MIXED] = "mixed" };
-static const char *const permission_names[] = {
-    [META_PERM_READ] = "read", [META_PERM_WRITE] = "write", [META_PERM_READ_WRITE] = "read-write"
-};
-
-/* 0: no such word. */
-static uint8_t value_of(const char *const *names, unsigned count, const char *word)
-{
-    for (unsigned i = 1; i < count; i++) {
-        if (names[i] != NULL && strcmp(names[i], word) == 0)
-            return (uint8_t)i;
-    }
-    return 0;
-}
 
 static struct json_value *topic_json(const struct tool_view *view, const struct meta_row *row)
 {
@@ -40,11 +19,9 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
     (void)view;
     json_put_bytes(object, "topic", row->topic.name);
     api_json_put_id(object, "id", row->topic.id.value);
-    json_put_text(
-        object, "type", api_json_word(type_names, ARRAY_COUNT(type_names), row->topic.type));
+    json_put_text(object, "type", row_settings_type_name(&row->topic));
     json_put_u64(object, "queues", row->topic.queue_count);
-    json_put_text(object, "permission",
-        api_json_word(permission_names, ARRAY_COUNT(permission_names), row->topic.permission));
+    json_put_text(object, "permission", row_settings_permission_name(&row->topic));
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
     json_put_u64(object, "number", row->topic.number);
@@ -73,24 +50,6 @@ static const struct tool_column list_columns[] = {
 
 static const struct tool_kind topics = { "topic", META_TABLE_TOPIC, true, topic_json, columns };
 
-/* `no_cap` stands for --max-send-tps 0. */
-static int wanted_settings(const struct tool_args *args, uint32_t no_cap, struct meta_topic *topic)
-{
-    const char *permission = tool_args_text(args, "permission", NULL);
-    uint64_t queues = tool_args_number(args, "queues", topic->queue_count);
-    int code = capacity_text_cap(args, "max-send-tps", no_cap, &topic->max_send_tps);
-
-    topic->queue_count = (uint32_t)u64_min(queues, UINT32_MAX);
-    topic->lite_ttl_ms = tool_args_number(args, "lite-ttl", 0);
-    if (code != TOOL_DONE || permission == NULL)
-        return code;
-    topic->permission = value_of(permission_names, ARRAY_COUNT(permission_names), permission);
-    if (topic->permission == 0)
-        return tool_fail(TOOL_USAGE, "--permission", "use read, write or read-write",
-            "invalid value \"%s\"", permission);
-    return TOOL_DONE;
-}
-
 /* A count of 0 gets the leader's setting. But tidectl 0.12 ignored that setting, so the command
  * that made a topic with its built-in count has to stay a repeat, not a conflict. */
 static void keep_former_default(
@@ -118,12 +77,10 @@ static uint32_t levels_before_growth(
     return found->topic.queue_count;
 }
 
-/* Brokers refuse every send to these names, but the metadata service has always accepted them. A
- * repeated create of a topic that exists stays valid. */
+/* A repeated create of a topic that exists stays valid. */
 static int check_sendable(const struct tool_meta *meta, const char *name)
 {
-    if ((strcmp(name, "TRANS_CHECK_MAX_TIME_TOPIC") != 0 &&
-            strcmp(name, "CHECKPOINT_TOPIC") != 0) ||
+    if (row_settings_is_sendable(name) ||
         tool_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name) != NULL)
         return TOOL_DONE;
     return tool_fail(TOOL_USAGE, "topic create", "choose another name",
@@ -154,16 +111,10 @@ static int change(
 
 static int create(struct tool *tool, const struct tool_args *args)
 {
-    struct meta_command command = { .type = META_TOPIC_CREATE };
-    const char *type = tool_args_text(args, "type", "normal");
+    struct meta_command command = { .type = META_TOPIC_CREATE,
+        .row = row_settings_defaults(META_TABLE_TOPIC) };
+    int code = row_settings_read_flags(row_settings_topic, args, &command.row);
 
-    command.row.topic.permission = META_PERM_READ_WRITE;
-    command.row.topic.type = value_of(type_names, ARRAY_COUNT(type_names), type);
-    if (command.row.topic.type == 0)
-        return tool_fail(TOOL_USAGE, "--type",
-            "use normal, fifo, delay, transaction, priority, lite or mixed", "invalid value \"%s\"",
-            type);
-    int code = wanted_settings(args, 0, &command.row.topic);
     if (code == TOOL_DONE)
         code = change(tool, args, &command, "created");
     if (code == TOOL_DONE)
@@ -180,7 +131,9 @@ static int update(struct tool *tool, const struct tool_args *args)
         return tool_fail(TOOL_USAGE, "topic update",
             "use --queues, --permission, --max-send-tps or --lite-ttl",
             "give at least one setting to change");
-    int code = wanted_settings(args, CAPACITY_TPS_NONE, &command.row.topic);
+    int code = row_settings_read_flags(row_settings_topic, args, &command.row);
+    if (tool_args_has(args, "max-send-tps") && command.row.topic.max_send_tps == 0)
+        command.row.topic.max_send_tps = CAPACITY_TPS_NONE;
     if (tool_args_has(args, "lite-ttl") && command.row.topic.lite_ttl_ms == 0)
         command.row.topic.lite_ttl_ms = META_LITE_TTL_NONE;
     return code != TOOL_DONE ? code : change(tool, args, &command, "updated");

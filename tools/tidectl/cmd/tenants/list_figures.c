@@ -119,7 +119,7 @@ static bool add_group(struct figures_row *sum, struct run group, struct run topi
     return position_count > 0;
 }
 
-/* Only what has a row gets a sum, because shards forget deleted topics and groups a little later. */
+/* Only what has a row gets a sum, because shards forget deleted topics and groups late. */
 static void make_sums(
     struct list_figures *figures, const struct tool_view *view, struct instance_id instance)
 {

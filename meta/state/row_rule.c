@@ -1,0 +1,47 @@
+/* See row_rule.h. */
+#include "meta/state/row_rule.h"
+
+#define ATTEMPTS_MAX    1000u
+#define RENEW_MS_MAX    (12ull * 3600 * 1000)
+#define FIXED_RETRY_MAX (24ull * 3600 * 1000)
+
+#define LITE_TTL_MS_MIN 1000u
+#define LITE_TTL_MS_MAX (3650ull * 24 * 3600 * 1000)
+
+const char *row_rule_lite_ttl(const struct meta_topic *topic)
+{
+    if (topic->lite_ttl_ms == 0)
+        return NULL;
+    if (topic->type != META_TOPIC_LITE)
+        return "only a topic of type LITE has a TTL for lite topics";
+    return topic->lite_ttl_ms < LITE_TTL_MS_MIN || topic->lite_ttl_ms > LITE_TTL_MS_MAX
+               ? "the TTL of lite topics is 1 s to 3650 days"
+               : NULL;
+}
+
+const char *row_rule_topic(const struct meta_topic *topic)
+{
+    if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_MIXED)
+        return "a topic's type is NORMAL, FIFO, DELAY, TRANSACTION, LITE or PRIORITY";
+    if (topic->permission < META_PERM_READ)
+        return "a topic's permission is read, write or both";
+    if (topic->queue_count < 1 || topic->queue_count > QUEUES_MAX)
+        return "a topic has 1 to 4096 queues";
+    if (topic->ordered_queue_count > topic->queue_count)
+        return "a topic's message groups lie in no more queues than it has";
+    return topic->max_send_tps > CAPACITY_TPS_MAX ? ROW_RULE_TOPIC_CAP : row_rule_lite_ttl(topic);
+}
+
+const char *row_rule_group(const struct meta_group *group)
+{
+    if (group->max_attempts < 1 || group->max_attempts > ATTEMPTS_MAX)
+        return "a group's messages are delivered 1 to 1000 times";
+    if (group->retry == META_RETRY_FIXED &&
+        (group->retry_fixed_ms < 1 || group->retry_fixed_ms > FIXED_RETRY_MAX))
+        return "a fixed retry comes after 1 ms to 24 h";
+    if (group->max_renew_ms > RENEW_MS_MAX)
+        return "a delivery is renewed for 12 h at most";
+    if (group->max_receive_tps > CAPACITY_TPS_MAX)
+        return "a group's cap is 1 to 100000000 TPS";
+    return NULL;
+}

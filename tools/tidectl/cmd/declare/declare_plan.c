@@ -1,0 +1,379 @@
+/* See declare_plan.h. The file and the instance are both sorted by name, and walked side by side. */
+#include "tools/tidectl/cmd/declare/declare_plan.h"
+
+#include "base/assert.h"
+#include "base/checksum.h"
+#include "base/text.h"
+#include "meta/state/name_rule.h"
+#include "meta/state/row_rule.h"
+#include "net/proto/format.h"
+#include "tools/tidectl/tool_kind.h"
+
+struct planning {
+    const struct tool_meta *meta;
+    struct declare_file *file;
+    struct declare_plan *plan;
+    bool is_pruning;
+};
+
+/* A step owns the changes that were added since the step before. */
+static struct declare_step *add_step(struct declare_plan *plan, enum declare_phase phase,
+    enum meta_command_type type, const struct meta_row *row)
+{
+    if (plan->step_count == plan->step_limit) {
+        plan->step_limit = plan->step_limit == 0 ? 64 : 2 * plan->step_limit;
+        plan->steps = (struct declare_step *)mem_realloc(
+            plan->mem, plan->steps, plan->step_limit * sizeof(*plan->steps));
+    }
+    struct declare_step *step = &plan->steps[plan->step_count++];
+    size_t first = step == plan->steps ? 0 : step[-1].first_change + step[-1].change_count;
+    *step = (struct declare_step){ .phase = phase,
+        .type = type,
+        .row = *row,
+        .first_change = first,
+        .change_count = json_count(plan->changes) - first };
+    return step;
+}
+
+/* Takes `fields`. */
+static struct json_value *add_change(struct declare_plan *plan, const char *action,
+    const char *kind, struct bytes name, struct json_value *fields)
+{
+    struct json_value *change = json_make_object();
+
+    json_put_text(change, "action", action);
+    json_put_text(change, "kind", kind);
+    json_put_bytes(change, "name", name);
+    json_put(change, "fields", fields);
+    json_append(plan->changes, change);
+    return change;
+}
+
+static void add_field(struct json_value *fields, const char *name, const char *from, const char *to)
+{
+    struct json_value *field = json_make_object();
+
+    json_put_text(field, "field", name);
+    json_put_text(field, "from", from);
+    json_put_text(field, "to", to);
+    json_append(fields, field);
+}
+
+/* Compares a name of the file with a row of the instance. A missing one comes last. */
+static int compare(const char *name, const struct meta_row *row)
+{
+    char other[NAME_BYTES_MAX + 1];
+
+    if (name == NULL || row == NULL)
+        return name == NULL ? 1 : -1;
+    (void)text_copy(other, sizeof(other), meta_row_name(row));
+    return strcmp(name, other);
+}
+
+/* ---- topics and groups ----------------------------------------------------------------------- */
+
+static const char *kind_of(const struct meta_row *row)
+{
+    return row->table == META_TABLE_TOPIC ? "topic" : "group";
+}
+
+static struct json_value *differences(
+    const struct meta_row *before, const struct meta_row *after, bool is_new)
+{
+    struct json_value *fields = json_make_array();
+
+    for (const struct row_setting *setting = after->table == META_TABLE_TOPIC ? row_settings_topic
+                                                                              : row_settings_group;
+        setting->field != NULL; setting++) {
+        char from[ROW_SETTINGS_TEXT_BYTES], to[ROW_SETTINGS_TEXT_BYTES];
+
+        setting->write(before, from);
+        setting->write(after, to);
+        if (strcmp(from, to) != 0)
+            add_field(fields, setting->field, is_new ? NULL : from, to);
+    }
+    return fields;
+}
+
+static uint32_t topic_line(const struct declare_row *wanted, const char *field)
+{
+    unsigned i = 0;
+
+    while (strcmp(row_settings_topic[i].field, field) != 0)
+        i++;
+    return wanted->setting_lines[i];
+}
+
+static void plan_creation(struct planning *planning, const struct declare_row *wanted)
+{
+    struct meta_row row = wanted->row, usual = row_settings_defaults(row.table);
+    bool is_topic = row.table == META_TABLE_TOPIC;
+    const char *fault =
+        (is_topic ? name_rule_topic : name_rule_group)(meta_row_name(&row), FORMAT_CLASSIC);
+
+    if (fault == NULL && is_topic && !row_settings_is_sendable(wanted->name))
+        fault = "this topic name is reserved for the system";
+    if (fault != NULL)
+        declare_file_refuse(planning->file, TOOL_USAGE, wanted->line,
+            "name cannot be \"%.140s\": %s", wanted->name, fault);
+    *(is_topic ? &row.topic.instance : &row.group.instance) = planning->meta->instance.id;
+    (void)add_change(planning->plan, "create", kind_of(&row), meta_row_name(&row),
+        differences(&usual, &row, true));
+    (void)add_step(
+        planning->plan, DECLARE_ADD, is_topic ? META_TOPIC_CREATE : META_GROUP_CREATE, &row);
+}
+
+static void add_topic_update(struct planning *planning, const struct declare_row *wanted,
+    const struct meta_topic *before, struct meta_row row)
+{
+    struct meta_topic *topic = &row.topic;
+
+    if (topic->type != before->type)
+        declare_file_refuse(planning->file, TOOL_CONFLICT, topic_line(wanted, "type"),
+            "topic %s has the type %s, which cannot be changed to %s", wanted->name,
+            row_settings_type_name(before), row_settings_type_name(topic));
+    if (topic->queue_count < before->queue_count)
+        declare_file_refuse(planning->file, TOOL_CONFLICT, topic_line(wanted, "queues"),
+            "topic %s has %u queues, and queues cannot be removed", wanted->name,
+            before->queue_count);
+    /* In an update, 0 leaves a setting as it is. */
+    if (topic->max_send_tps == 0 && before->max_send_tps != 0)
+        topic->max_send_tps = CAPACITY_TPS_NONE;
+    if (topic->lite_ttl_ms == 0 && before->lite_ttl_ms != 0)
+        topic->lite_ttl_ms = META_LITE_TTL_NONE;
+    bool is_wider = (topic->permission & ~before->permission) != 0;
+    struct declare_step *step =
+        add_step(planning->plan, is_wider ? DECLARE_ADD : DECLARE_UPDATE, META_TOPIC_UPDATE, &row);
+    if (topic->type == META_TOPIC_PRIORITY && topic->queue_count > before->queue_count)
+        step->note = "stored messages keep their level, so new messages of the added levels are "
+                     "delivered before them";
+}
+
+static void plan_update(
+    struct planning *planning, const struct declare_row *wanted, const struct meta_row *before)
+{
+    struct meta_row row = wanted->row;
+    bool is_topic = row.table == META_TABLE_TOPIC;
+
+    *(is_topic ? &row.topic.instance : &row.group.instance) = planning->meta->instance.id;
+    if (is_topic && row.topic.queue_count == 0)
+        row.topic.queue_count = before->topic.queue_count;
+    struct json_value *fields = differences(before, &row, false);
+    if (json_count(fields) == 0) {
+        planning->plan->unchanged_count++;
+        json_release(fields);
+        return;
+    }
+    (void)add_change(planning->plan, "update", kind_of(&row), meta_row_name(&row), fields);
+    if (is_topic) {
+        add_topic_update(planning, wanted, &before->topic, row);
+        return;
+    }
+    struct declare_step *step = add_step(planning->plan, DECLARE_UPDATE, META_GROUP_UPDATE, &row);
+    if (row.group.fifo != before->group.fifo)
+        step->note = "its order changes, so restart its push consumers";
+}
+
+static void plan_deletion(struct declare_plan *plan, const struct meta_row *row)
+{
+    bool is_topic = row->table == META_TABLE_TOPIC;
+
+    (*(is_topic ? &plan->deleted_topic_count : &plan->deleted_group_count))++;
+    (void)add_change(plan, "delete", kind_of(row), meta_row_name(row), json_make_array());
+    (void)add_step(plan, DECLARE_DELETE, is_topic ? META_TOPIC_DELETE : META_GROUP_DELETE, row);
+}
+
+static void plan_rows(struct planning *planning, enum meta_table table,
+    const struct declare_section *section, uint32_t count_max)
+{
+    const struct meta_row **rows = tool_kind_sorted(planning->meta, table, NULL), **row = rows;
+    uint32_t kept_count = 0;
+
+    for (uint32_t i = 0; i < section->count || *row != NULL;) {
+        int order = compare(i < section->count ? section->rows[i].name : NULL, *row);
+
+        if (order < 0)
+            plan_creation(planning, &section->rows[i]);
+        else if (order == 0)
+            plan_update(planning, &section->rows[i], *row);
+        else if (planning->is_pruning)
+            plan_deletion(planning->plan, *row);
+        else
+            kept_count++;
+        i += order <= 0;
+        row += order >= 0;
+    }
+    if (section->count + kept_count > u64_max(count_max, (uint64_t)(row - rows)))
+        declare_file_refuse(planning->file, TOOL_REFUSED, section->line,
+            "the instance would have %u %s, and the limit is %u", section->count + kept_count,
+            table == META_TABLE_TOPIC ? "topics" : "groups", count_max);
+    planning->plan->kept_count += kept_count;
+    mem_free(planning->plan->mem, (void *)rows);
+}
+
+/* ---- rules ----------------------------------------------------------------------------------- */
+
+static void add_rule_change(struct declare_plan *plan, const char *action,
+    const struct meta_user *user, const struct access_rule *rule, unsigned actions_before)
+{
+    struct json_value *fields = json_make_array();
+    char text[ACCESS_RULE_TEXT_BYTES], from[ACCESS_ACTIONS_TEXT_BYTES];
+
+    if (actions_before != 0) {
+        access_actions_format(actions_before, from);
+        access_actions_format(rule->actions, text);
+        add_field(fields, "actions", from, text);
+    }
+    access_rule_format(rule, text);
+    json_put_text(add_change(plan, action, "rule", user->access_key, fields), "rule", text);
+}
+
+static void write_rule(struct writer *out, const struct access_rule *rule)
+{
+    uint8_t encoded[ACCESS_RULE_BYTES_MAX];
+
+    writer_copy(out, encoded, access_rule_encode(rule, encoded));
+}
+
+/* Returns the actions of all rules in `rules` that are the same as `like`. There may be several,
+ * because `acl grant` tells two orders of the same networks apart. */
+static unsigned actions_of(struct bytes rules, const struct access_rule *like)
+{
+    unsigned actions = 0;
+
+    for (struct access_rule rule; access_rule_next(&rules, &rule);)
+        actions |= declare_file_is_same_rule(&rule, like) ? rule.actions : 0;
+    return actions;
+}
+
+static bool has_allow_rule(struct bytes rules)
+{
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        if (!rule.is_deny)
+            return true;
+    }
+    return false;
+}
+
+/* Writes the rules that the user is to have, and adds their changes. */
+static void merge_rules(struct planning *planning, const struct meta_user *user,
+    const struct declare_rule *wanted, uint32_t count, struct writer *out)
+{
+    struct declare_plan *plan = planning->plan;
+    struct bytes rest = user->rules;
+
+    for (uint32_t i = 0; i < count; i++) {
+        unsigned before = actions_of(user->rules, &wanted[i].rule);
+
+        write_rule(out, &wanted[i].rule);
+        if (before == wanted[i].rule.actions)
+            plan->unchanged_count++;
+        else
+            add_rule_change(plan, before == 0 ? "create" : "update", user, &wanted[i].rule, before);
+    }
+    const struct bytes listed = bytes_make(out->base, out->used_bytes);
+    for (struct access_rule rule; access_rule_next(&rest, &rule);) {
+        if (actions_of(listed, &rule) != 0)
+            continue;
+        if (planning->is_pruning) {
+            add_rule_change(plan, "delete", user, &rule, 0);
+            plan->deleted_rule_count++;
+        } else {
+            write_rule(out, &rule);
+            plan->kept_count++;
+        }
+    }
+}
+
+static void plan_user(struct planning *planning, const struct meta_user *user,
+    const struct declare_rule *wanted, uint32_t count)
+{
+    size_t changes_before = json_count(planning->plan->changes);
+    uint8_t memory[META_USER_RULES_BYTES_MAX];
+    struct writer out = writer_make(memory, sizeof(memory));
+
+    merge_rules(planning, user, wanted, count, &out);
+    if (out.failed && count > 0) {
+        declare_file_refuse(planning->file, TOOL_REFUSED, wanted->line, DECLARE_RULES_TOO_LARGE,
+            wanted->user, META_USER_RULES_BYTES_MAX);
+        return;
+    }
+    if (json_count(planning->plan->changes) == changes_before)
+        return;
+    const struct meta_row row = { .table = META_TABLE_USER,
+        .user = { .instance = user->instance,
+            .access_key = user->access_key,
+            .rules = arena_copy(&planning->file->arena, writer_slice(&out)) } };
+    ASSERT(row.user.rules.base != NULL);
+    struct declare_step *step = add_step(planning->plan, DECLARE_RULES, META_USER_ACCESS, &row);
+    step->seen_rules = checksum_xxh3(user->rules);
+    if (!user->is_restricted && has_allow_rule(row.user.rules))
+        step->note = "its first allow rule makes it restricted, so it keeps only the rights that "
+                     "its rules give";
+    else if (user->is_restricted && !has_allow_rule(row.user.rules))
+        step->note = "it stays restricted and has no allow rule, so it has no rights";
+}
+
+static void plan_rules(struct planning *planning, const struct declare_section *section)
+{
+    const struct meta_row **rows = tool_kind_sorted(planning->meta, META_TABLE_USER, NULL);
+    const struct meta_row **row = rows;
+
+    for (uint32_t i = 0; i < section->count || *row != NULL;) {
+        const struct declare_rule *wanted = i < section->count ? &section->rules[i] : NULL;
+        int order = compare(wanted == NULL ? NULL : wanted->user, *row);
+        uint32_t count = 0;
+
+        while (wanted != NULL && order <= 0 && i + count < section->count &&
+               strcmp(wanted[count].user, wanted->user) == 0)
+            count++;
+        if (order >= 0 && *row != NULL)
+            plan_user(planning, &(*row++)->user, wanted, count);
+        else if (wanted != NULL)
+            declare_file_refuse(planning->file, TOOL_NOT_FOUND, wanted->line,
+                "the instance has no user %.64s; create it first with `tidectl user create`",
+                wanted->user);
+        i += count;
+    }
+    mem_free(planning->plan->mem, (void *)rows);
+}
+
+/* ---- the plan -------------------------------------------------------------------------------- */
+
+/* A file that was cut off behind a heading must not delete everything. */
+static bool is_planned(
+    struct planning *planning, const struct declare_section *section, const char *name)
+{
+    if (section->is_blank && planning->is_pruning)
+        declare_file_refuse(planning->file, TOOL_USAGE, section->line,
+            "%s has no entries; write \"%s: []\" if --prune is to delete all of them", name, name);
+    return section->is_present;
+}
+
+void declare_plan_make(const struct tool_meta *meta, struct declare_file *file, bool is_pruning,
+    struct declare_plan *out)
+{
+    struct planning planning = { meta, file, out, is_pruning };
+
+    *out = (struct declare_plan){ .mem = file->mem, .changes = json_make_array() };
+    if (is_planned(&planning, &file->topics, "topics"))
+        plan_rows(&planning, META_TABLE_TOPIC, &file->topics, FSM_TOPICS_MAX);
+    if (is_planned(&planning, &file->groups, "groups"))
+        plan_rows(&planning, META_TABLE_GROUP, &file->groups, FSM_GROUPS_MAX);
+    if (is_planned(&planning, &file->rules, "rules"))
+        plan_rules(&planning, &file->rules);
+}
+
+void declare_plan_free(struct declare_plan *plan)
+{
+    json_release(plan->changes);
+    mem_free(plan->mem, plan->steps);
+}
+
+struct meta_command declare_plan_command(const struct declare_step *step)
+{
+    return (struct meta_command){ .type = step->type,
+        .position = step->type == META_USER_ACCESS ? ACCESS_CHANGE_REPLACE : 0,
+        .epoch = step->seen_rules,
+        .row = step->row };
+}

@@ -1,0 +1,90 @@
+/* See declare_run.h. */
+#include "tools/tidectl/cmd/declare/declare_run.h"
+
+#include "base/text.h"
+#include "tools/tidectl/tool_limit.h"
+#include "tools/tidectl/tool_progress.h"
+
+#define OPEN_MAX 32u
+
+struct slot {
+    struct meta_client_call call;
+    struct declare_step *step; /* NULL: the slot is free */
+};
+
+struct running {
+    struct tool_meta *meta;
+    struct declare_failure *failure;
+    struct slot slots[OPEN_MAX];
+    uint32_t open_count;
+    size_t done_count;
+};
+
+static void on_done(struct meta_client_call *call)
+{
+    struct running *running = (struct running *)call->context;
+    struct declare_failure *failure = running->failure;
+    struct slot *slot = CONTAINER_OF(call, struct slot, call);
+    struct declare_step *step = slot->step;
+
+    step->is_done = call->status == STATUS_OK ||
+                    (call->status == STATUS_NOT_FOUND && step->phase == DECLARE_DELETE);
+    running->done_count += step->is_done;
+    failure->uncertain_count += status_class(call->status) == STATUS_CLASS_UNCERTAIN;
+    if (!step->is_done && failure->step == NULL) {
+        failure->step = step;
+        failure->status = call->status;
+        (void)text_copy(failure->text, sizeof(failure->text), call->answer.text);
+    }
+    slot->step = NULL;
+    running->open_count--;
+    tool_wake(running->meta->tool);
+}
+
+static void start(struct running *running, struct declare_step *step)
+{
+    struct tool *tool = running->meta->tool;
+    struct slot *slot = running->slots;
+
+    if (tool_limit_is_over(tool)) {
+        running->failure->step = step;
+        running->failure->status = STATUS_UNAVAILABLE;
+        (void)text_copy(running->failure->text, sizeof(running->failure->text),
+            BYTES_LITERAL("the time limit of --timeout is over"));
+        return;
+    }
+    while (slot->step != NULL)
+        slot++;
+    slot->step = step;
+    slot->call = (struct meta_client_call){ .method = META_COMMAND,
+        .command = declare_plan_command(step),
+        .deadline_ns = tool_limit_call_ns(tool, tool_deadline_ns(tool)),
+        .done = on_done,
+        .context = running };
+    running->open_count++;
+    meta_client_call(running->meta->client, &slot->call);
+}
+
+void declare_run(struct tool_meta *meta, struct declare_plan *plan, struct declare_failure *out)
+{
+    struct running *running = (struct running *)mem_alloc(meta->tool->mem, sizeof(*running));
+    struct tool_progress progress;
+
+    *out = (struct declare_failure){ .status = STATUS_OK };
+    running->meta = meta;
+    running->failure = out;
+    tool_progress_start(&progress, meta->tool, "applying", "changes");
+    for (unsigned phase = 0; phase < DECLARE_PHASES; phase++) {
+        for (size_t i = 0;
+            running->open_count > 0 || (i < plan->step_count && out->step == NULL);) {
+            if (i == plan->step_count || out->step != NULL || running->open_count == OPEN_MAX) {
+                (void)tool_wait(meta->tool, 0); /* each call has a deadline of its own */
+                tool_progress_update(&progress, running->done_count, plan->step_count);
+            } else if (plan->steps[i++].phase == phase) {
+                start(running, &plan->steps[i - 1]);
+            }
+        }
+    }
+    tool_progress_end(&progress);
+    mem_free(meta->tool->mem, running);
+}

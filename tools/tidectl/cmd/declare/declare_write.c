@@ -1,0 +1,143 @@
+/* See declare_write.h. */
+#include "tools/tidectl/cmd/declare/declare_write.h"
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/declare/declare_file.h"
+#include "tools/tidectl/cmd/tenants/cmd_acl.h"
+
+/* ---- JSON ------------------------------------------------------------------------------------ */
+
+static struct json_value *rows_json(
+    const struct tool_meta *meta, enum meta_table table, const struct row_setting *settings)
+{
+    const struct meta_row **rows = tool_kind_sorted(meta, table, NULL);
+    struct json_value *array = json_make_array();
+
+    for (size_t i = 0; rows[i] != NULL; i++) {
+        struct json_value *object = json_make_object();
+
+        json_put_bytes(object, "name", meta_row_name(rows[i]));
+        for (const struct row_setting *setting = settings; setting->field != NULL; setting++) {
+            char text[ROW_SETTINGS_TEXT_BYTES];
+            uint64_t number;
+
+            setting->write(rows[i], text);
+            if (setting->none != NULL && strcmp(text, setting->none) == 0)
+                continue;
+            if (text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
+                json_put_u64(object, setting->field, number);
+            else
+                json_put_text(object, setting->field, text);
+        }
+        json_append(array, object);
+    }
+    mem_free(meta->tool->mem, (void *)rows);
+    return array;
+}
+
+static struct json_value *rule_json(const struct meta_user *user, const struct access_rule *rule)
+{
+    struct json_value *object = json_make_object(), *actions = json_make_array();
+
+    for (unsigned action = 1; action <= rule->actions; action *= 2) {
+        char name[ACCESS_ACTIONS_TEXT_BYTES];
+
+        access_actions_format(action, name);
+        if ((rule->actions & action) != 0)
+            json_append_bytes(actions, bytes_from_text(name));
+    }
+    json_put_bytes(object, "user", user->access_key);
+    json_put_text(object, "effect", rule->is_deny ? "deny" : "allow");
+    json_put_bytes(object, access_resource_name(rule->resource), rule->pattern);
+    json_put(object, "actions", actions);
+    if (rule->networks.size_bytes > 0)
+        json_put(object, "from", cmd_acl_networks_json(rule->networks));
+    return object;
+}
+
+/* Stored rules that differ only in the order of their networks become one entry. */
+static void append_rules(const struct meta_user *user, struct json_value *array)
+{
+    struct bytes rest = user->rules;
+
+    for (struct access_rule rule; access_rule_next(&rest, &rule);) {
+        struct bytes others = user->rules;
+        bool is_first = true;
+
+        for (struct access_rule other; access_rule_next(&others, &other);) {
+            if (!declare_file_is_same_rule(&rule, &other))
+                continue;
+            is_first &= others.size_bytes <= rest.size_bytes;
+            rule.actions |= other.actions;
+        }
+        if (is_first)
+            json_append(array, rule_json(user, &rule));
+    }
+}
+
+struct json_value *declare_write_json(const struct tool_meta *meta)
+{
+    const struct meta_row **users = tool_kind_sorted(meta, META_TABLE_USER, NULL);
+    struct json_value *document = json_make_object(), *rules = json_make_array();
+
+    json_put(document, "topics", rows_json(meta, META_TABLE_TOPIC, row_settings_topic));
+    json_put(document, "groups", rows_json(meta, META_TABLE_GROUP, row_settings_group));
+    for (size_t i = 0; users[i] != NULL; i++)
+        append_rules(&users[i]->user, rules);
+    json_put(document, "rules", rules);
+    mem_free(meta->tool->mem, (void *)users);
+    return document;
+}
+
+/* ---- YAML ------------------------------------------------------------------------------------ */
+
+struct entry {
+    FILE *out;
+    bool has_field;
+};
+
+/* Names and patterns are quoted, so that other programs too read `no` or `007` as text. None of
+ * their characters needs an escape. */
+static void write_field(const char *key, const char *text, void *context)
+{
+    struct entry *entry = (struct entry *)context;
+    bool is_name = strcmp(key, "name") == 0 || strcmp(key, "user") == 0 ||
+                   strcmp(key, "topic") == 0 || strcmp(key, "group") == 0;
+    const char *quote = is_name ? "\"" : "";
+
+    (void)fprintf(
+        entry->out, "  %c %s: %s%s%s\n", entry->has_field ? ' ' : '-', key, quote, text, quote);
+    entry->has_field = true;
+}
+
+static void write_list(
+    FILE *out, const struct json_value *object, const char *key, const char *quote)
+{
+    const struct json_value *list = json_get(object, key);
+
+    if (list == NULL)
+        return;
+    (void)fprintf(out, "    %s: [", key);
+    for (size_t i = 0; i < json_count(list); i++)
+        (void)fprintf(out, "%s%s%s%s", i == 0 ? "" : ", ", quote, json_at_text(list, i, ""), quote);
+    (void)fprintf(out, "]\n");
+}
+
+void declare_write_yaml(const struct json_value *document, FILE *out)
+{
+    static const char *const sections[] = { "topics", "groups", "rules" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(sections); i++) {
+        const struct json_value *list = json_get(document, sections[i]);
+
+        (void)fprintf(
+            out, "%s%s:%s\n", i == 0 ? "" : "\n", sections[i], json_count(list) == 0 ? " []" : "");
+        for (size_t k = 0; k < json_count(list); k++) {
+            struct entry entry = { out, false };
+
+            json_each_scalar(json_at(list, k), write_field, &entry);
+            write_list(out, json_at(list, k), "actions", "");
+            write_list(out, json_at(list, k), "from", "\"");
+        }
+    }
+}
