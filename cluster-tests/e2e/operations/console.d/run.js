@@ -146,8 +146,9 @@ async function checkApi(bases) {
   }));
   await check('and as openapi.json says', async () => {
     const document = await api(bases[0], 'openapi.json');
-    assert.equal(Object.keys(document.paths).length, 7);
-    for (const [path, { get: { responses } }] of Object.entries(document.paths)) {
+    // These are the routes that the node answers itself. The API's own test covers those of tidectl.
+    for (const path of ['/cluster', '/health', '/compute/capacity', '/instances', ...['capacity', 'usage', 'bill'].map((noun) => `/instances/{instance}/${noun}`)]) {
+      const { responses } = document.paths[path].get;
       assertDescribed(await api(bases[0], path.slice(1).replace('{instance}', 'default')), responses[200].content['application/json'].schema, document);
     }
   });
