@@ -15,12 +15,12 @@ tide_test(seal_tests SOURCES security/tests/test_seal.c USES tide_seal)
 tide_fuzz(fuzz_seal SOURCES fuzz/fuzz_seal.c CORPUS fuzz/corpus_seal USES tide_seal)
 
 # What names and settings may be: tidectl checks files by them, too.
-tide_library(tide_row_rules SOURCES state/name_rule.c state/row_rule.c USES tide_proto)
+tide_library(tide_row_rules SOURCES state/rules/*.c USES tide_proto)
 
 # The metadata role. tide_meta: all but main, without libuv; libraft by its static archive alone.
 tide_library(tide_meta
     SOURCES *.c node/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c state/store/*.c elastic/*.c elastic/core/*.c billing/biller*.c
-    EXCEPT main.c security/seal.c security/seal_row.c elastic/core/elastic.c state/name_rule.c state/row_rule.c
+    EXCEPT main.c security/seal.c security/seal_row.c elastic/core/elastic.c
     USES tide_row_rules tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
 # The console. Its page and the chart library become part of the program.

@@ -2,7 +2,7 @@
 #include "meta/console/console_route.h"
 
 #include "base/text.h"
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 
 static const char OF_INSTANCE[] = "/api/v1/instances/";
 

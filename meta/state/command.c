@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/elastic/core/elastic.h"
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 #include "net/proto/backup.h"
 #include "net/proto/group_defaults.h"
 

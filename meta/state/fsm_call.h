@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bug.h"
 #include "meta/state/fsm.h"
-#include "meta/state/row_rule.h"
+#include "meta/state/rules/row_rule.h"
 
 struct fsm_call {
     struct store *store; /* borrowed */

@@ -1,6 +1,6 @@
 /* Consumer groups. */
 #include "meta/state/fsm_call.h"
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 #include "net/proto/group_defaults.h"
 
 /* Who repeats a create that names no attempts says today's default: a group that got the one before

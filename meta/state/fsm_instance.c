@@ -1,7 +1,7 @@
 /* Instances and the shards that come with them. */
 #include "meta/elastic/core/elastic.h"
 #include "meta/state/fsm_call.h"
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 #include "meta/state/placement.h"
 #include "net/proto/space.h"
 #include "net/proto/sleep.h"

@@ -5,7 +5,7 @@
  * A backup is foreign bytes, so every row is checked as if a person had typed it. */
 #include "meta/billing/core/ledger.h"
 #include "meta/state/fsm_call.h"
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 #include "meta/state/placement.h"
 #include "meta/state/placement_set.h"
 #include "net/proto/backup.h"

@@ -3,7 +3,7 @@
  * taken away: they hold messages. The message groups of an ordered topic stay in the queues that it
  * had before it first grew: in another queue a later message could overtake an earlier one. */
 #include "meta/state/fsm_call.h"
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 
 enum status fsm_topic_create(struct fsm_call *call)
 {

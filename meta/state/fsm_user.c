@@ -4,7 +4,7 @@
  * and from format 9 on it seals them. */
 #include "meta/security/seal.h"
 #include "meta/state/fsm_user.h"
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 
 #define SECRET_BYTES_MIN 8u
 

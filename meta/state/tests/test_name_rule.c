@@ -1,7 +1,7 @@
 /* What may be created, by a table of names. */
 #include <criterion/criterion.h>
 
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 #include "net/proto/format.h"
 
 Test(name_rule, what_may_be_created)

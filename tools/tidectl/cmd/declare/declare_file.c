@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/state/row_rule.h"
+#include "meta/state/rules/row_rule.h"
 #include "tools/tidectl/cmd/declare/yaml_tree.h"
 #include "tools/tidectl/tool_suggest.h"
 

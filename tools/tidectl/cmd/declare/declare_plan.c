@@ -1,11 +1,11 @@
-/* See declare_plan.h. The file and the instance are both sorted by name, and walked side by side. */
+/* See declare_plan.h. The file and the instance are sorted by name, and walked side by side. */
 #include "tools/tidectl/cmd/declare/declare_plan.h"
 
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
-#include "meta/state/name_rule.h"
-#include "meta/state/row_rule.h"
+#include "meta/state/rules/name_rule.h"
+#include "meta/state/rules/row_rule.h"
 #include "net/proto/format.h"
 #include "tools/tidectl/tool_kind.h"
 

@@ -1,7 +1,7 @@
 /* The file of `tidectl apply`. What is accepted has only rows and rules that the metadata service
  * accepts too. */
 #include "base/assert.h"
-#include "meta/state/row_rule.h"
+#include "meta/state/rules/row_rule.h"
 #include "tools/tidectl/cmd/declare/declare_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);

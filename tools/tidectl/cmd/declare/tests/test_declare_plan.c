@@ -6,7 +6,7 @@
 
 #include "base/checksum.h"
 #include "base/text.h"
-#include "meta/state/row_rule.h"
+#include "meta/state/rules/row_rule.h"
 
 static struct mem mem;
 static struct tool tool = { .mem = &mem };

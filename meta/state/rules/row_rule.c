@@ -1,5 +1,5 @@
 /* See row_rule.h. */
-#include "meta/state/row_rule.h"
+#include "meta/state/rules/row_rule.h"
 
 #define ATTEMPTS_MAX    1000u
 #define RENEW_MS_MAX    (12ull * 3600 * 1000)

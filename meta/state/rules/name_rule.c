@@ -1,5 +1,5 @@
 /* See name_rule.h. */
-#include "meta/state/name_rule.h"
+#include "meta/state/rules/name_rule.h"
 
 #include "net/proto/format.h"
 #include "net/proto/limits.h"
