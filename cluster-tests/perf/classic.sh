@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154,SC2034 # This file shares its variables with `run`, which sources it.
+# shellcheck shell=bash disable=SC2154,SC2034,SC2086 # It shares its variables with `run`, and some of them are lists of ids.
 # The measurements that only `run --classic` has. Each is a name in --shapes.
 #
 #   forward   sends to the node that owns the shard, and to a node that has to forward them

@@ -80,7 +80,8 @@ def main(run):
     cluster = run.new_cluster()
     cluster.start({}, "--compute", 2)
     agents = [run.new_agent(client, "rocketmq.client.rebalance.waitInterval=1000") for client in run.clients]
-    run.check_all([(function, cluster, agent) for agent in agents for function in (resend, waiting_retries, new_topic, new_group)], pause=0.5)
+    together = (resend, waiting_retries, new_topic, new_group)
+    run.check_all([(function, cluster, agent) for agent in agents for function in together], pause=0.5)
     for agent in agents:
         run.check(restore, cluster, agent)
 

@@ -161,7 +161,8 @@ def main(run):
     cluster.start({}, "--compute", 2)
     # The client never rebalances by its timer, so a missing notification stalls it for good.
     agent = run.new_agent(run.clients[0], "rocketmq.client.rebalance.waitInterval=3600000")
-    together = (reset, reset_past_a_failure, second_port, ordered_stall, differing_subscriptions, equal_client_ids, consume_from_where, no_route, bare_errors)
+    together = (reset, reset_past_a_failure, second_port, ordered_stall, differing_subscriptions, equal_client_ids,
+                consume_from_where, no_route, bare_errors)
     run.check_all([(function, cluster, agent) for function in together], pause=0.5)
     for function in (broker_busy, dead_broker):  # These disturb the whole cluster.
         run.check(function, cluster, agent)
