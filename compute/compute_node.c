@@ -621,6 +621,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     renewal_serve(node->renewal, server);
     classic_groups_serve(&node->broker, server);
     ask_service_serve(&node->ask_service, server);
+    send_service_serve(&node->send_service, server);
     group_admin_serve(&node->group_admin, server);
     metering_serve(node->metering, server);
     traffic_serve(node->traffic, server);
@@ -885,6 +886,7 @@ static void compute_make_operations(struct compute_node *node)
     node->topic_metrics = topic_metrics_create(&node->monitoring);
 
     node->ask_service = (struct ask_service){ .env = node->env, .asker = &node->asker };
+    node->send_service = (struct send_service){ .broker = &node->broker };
     node->committed = (struct committed_service){ .env = node->env, .ownership = node->ownership };
     node->group_admin = (struct group_admin){ .env = node->env,
         .self = &node->self,

@@ -11,6 +11,7 @@
 #include "compute/admin/committed.h"
 #include "compute/admin/group_admin.h"
 #include "compute/admin/message_search.h"
+#include "compute/admin/send_service.h"
 #include "compute/broker/access.h"
 #include "compute/view/cluster_view.h"
 #include "compute/compute_config.h"
@@ -47,6 +48,7 @@ struct compute_node {
     struct asker asker;
     struct ask_service ask_service;
     struct figures_service figures_service;
+    struct send_service send_service;
     struct committed_service committed;
     struct group_admin group_admin;
     struct message_searcher searcher;

@@ -200,6 +200,11 @@ bool json_get_bool(const struct json_value *object, const char *key, bool fallba
     return json_is_boolean(value) ? json_is_true(value) : fallback;
 }
 
+bool json_is_nothing(const struct json_value *value)
+{
+    return value == NULL || json_is_null(value_in(value));
+}
+
 size_t json_count(const struct json_value *array)
 {
     return json_array_size(value_in(array));

@@ -48,7 +48,8 @@ const char *json_get_text(
 uint64_t json_get_u64(const struct json_value *object, const char *key, uint64_t fallback);
 int64_t json_get_i64(const struct json_value *object, const char *key, int64_t fallback);
 bool json_get_bool(const struct json_value *object, const char *key, bool fallback);
-size_t json_count(const struct json_value *array);                        /* 0 if it is none */
+bool json_is_nothing(const struct json_value *value); /* null, or a missing member */
+size_t json_count(const struct json_value *array);    /* 0 if it is none */
 struct json_value *json_at(const struct json_value *array, size_t index); /* borrowed */
 const char *json_at_text(
     const struct json_value *array, size_t index, const char *fallback); /* borrowed */

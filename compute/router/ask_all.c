@@ -234,8 +234,9 @@ static void run_ask(struct ask_all_run *run)
     const struct ask_request *request = &run->op->request;
     struct mem *mem = run->asker->env->mem;
 
-    if (run->is_cancelled) {
-        run_end(run, STATUS_CANCELLED);
+    if (run->is_cancelled || run->op->is_note_only) {
+        run->count = 0;
+        run_end(run, run->is_cancelled ? STATUS_CANCELLED : STATUS_OK);
         return;
     }
     sm_move(&run->sm, ASKING);
@@ -303,6 +304,11 @@ static void run_on_begun(struct env_req *req)
 
     if (status != STATUS_OK) {
         run_end(run, status);
+        return;
+    }
+    if (run->op->outcome != STATUS_OK) {
+        sm_move(&run->sm, NOTING);
+        run_correct(run, run->op->outcome);
         return;
     }
     if (!is_audited(run->op) ||

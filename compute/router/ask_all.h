@@ -29,6 +29,10 @@ struct ask_all {
      * done). Neither: it is not for the audit. */
     struct uuid caller;
     struct bytes user;
+    /* in: the caller carries the order out itself, so only the audit record is written. That has
+     * `outcome`: OK before the order, and another status after its failure. */
+    bool is_note_only;
+    enum status outcome;
     uint64_t until_ns;                /* in: env_now_ns; it waits no longer */
     void (*done)(struct ask_all *op); /* in: once, never inside submit; the last touch */
     void *context;                    /* in */

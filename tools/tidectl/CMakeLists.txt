@@ -19,6 +19,7 @@ tide_library(tide_json SOURCES ../../net/json.c USES tide_base PkgConfig::jansso
 tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/corpus_json USES tide_json)
 tide_library(tide_ctl
     SOURCES *.c api/*.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
+        ../../compute/broker/refusal.c ../../compute/broker/validate.c
     EXCEPT main.c
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
         tide_row_rules PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})
@@ -37,3 +38,6 @@ tide_test(backup_tests SOURCES backup/tests/*.c backup/core/tests/*.c USES tide_
 target_link_options(backup_tests PRIVATE
     -Wl,--wrap=tool_meta_look,--wrap=tool_meta_command,--wrap=tool_meta_call_node)
 tide_fuzz(fuzz_backup SOURCES backup/fuzz/fuzz_backup.c CORPUS backup/fuzz/corpus_backup USES tide_ctl)
+
+# The lines of `message import`.
+tide_fuzz(fuzz_lines SOURCES cmd/messages/fuzz/fuzz_lines.c CORPUS cmd/messages/fuzz/corpus_lines USES tide_ctl)

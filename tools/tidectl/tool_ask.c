@@ -16,8 +16,7 @@ int tool_ask_check_format(const struct tool_meta *meta, const char *what)
         "this needs format %u, which the cluster does not have yet", ASK_FORMAT);
 }
 
-/* The `turn`th of the compute nodes that serve, round and round. NULL: there is none. */
-static const struct meta_node *node_at(const struct tool_view *view, uint32_t turn)
+const struct meta_node *tool_ask_node(const struct tool_view *view, uint32_t turn)
 {
     const struct meta_node *nodes[TOOL_META_NODES_MAX];
     uint32_t count = 0;
@@ -56,7 +55,7 @@ static enum status call(
 
     ask_request_encode(&out, &named);
     for (uint32_t turn = 0;; turn++) {
-        const struct meta_node *node = node_at(&meta->view, turn);
+        const struct meta_node *node = tool_ask_node(&meta->view, turn);
         uint64_t now_ns = u64_min(env_now_ns(tool->env), deadline_ns);
 
         status = node == NULL ? STATUS_UNAVAILABLE

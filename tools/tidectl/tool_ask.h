@@ -21,3 +21,5 @@ int tool_ask(struct tool_meta *meta, const struct ask_request *request, const ch
 int tool_ask_report(const struct ask_request *request, const struct tool_asked *asked,
     enum status fine, const char *what);
 void tool_ask_free(struct tool_meta *meta, struct tool_asked *asked);
+/* Returns the `turn`th of the compute nodes that serve, round and round, or NULL. */
+const struct meta_node *tool_ask_node(const struct tool_view *view, uint32_t turn);

@@ -7,6 +7,7 @@ enum rule_kind {
     RULE_NEVER,    /* `text` is the hint */
     RULE_NOT_ZERO, /* on the wire a zero stands for the default */
     RULE_NOT_WITH, /* `text` is the other flag */
+    RULE_NEEDS,    /* `text` is the other flag */
     RULE_NO_WORD,  /* `text` is the name of the argument that it does not go with */
     RULE_NOT_JSON, /* for --output; `text` is the hint */
 };
@@ -24,8 +25,10 @@ static const struct rule rules[] = {
     { "dev", "logs", "output", RULE_NOT_JSON, "log lines consist of key=value pairs" },
     { "message", "receive", "dry-run", RULE_NEVER,
         "`tidectl message tail` shows messages and changes nothing" },
-    { "message", "recall", "dry-run", RULE_NEVER,
-        "`tidectl message story ID` shows whether a message still waits" },
+    { "message", "recall", "dry-run", RULE_NEEDS, "instance" },
+    { "message", "send", "leave-open", RULE_NEEDS, "instance" },
+    { "message", "send", "client", RULE_NOT_WITH, "instance" },
+    { "message", "recall", "client", RULE_NOT_WITH, "instance" },
     { "instance", "create", "shards", RULE_NOT_ZERO, NULL },
     { "instance", "create", "retention", RULE_NOT_ZERO, NULL },
     { "topic", "create", "queues", RULE_NOT_ZERO, NULL },
@@ -71,6 +74,11 @@ static int rule_check(const struct rule *rule, const struct tool_args *args)
             return tool_fail(TOOL_USAGE, what, "remove one of them",
                 "it has no effect together with --%s", rule->text);
         break;
+    case RULE_NEEDS:
+        if (!tool_args_has(args, rule->text))
+            return tool_fail(TOOL_USAGE, what, "-h lists the flags",
+                "this command does not support it without --%s", rule->text);
+        break;
     case RULE_NO_WORD:
         if (args->word_count > 0)
             return tool_fail(TOOL_USAGE, what, "remove one of them",
@@ -99,6 +107,7 @@ int tool_rules_check(const struct tool_command *command, const struct tool_args 
 
 bool tool_rules_is_limited(const struct tool_command *command)
 {
-    return !is_command(command, "message", "tail") && !is_command(command, "cluster", "backup") &&
+    return !is_command(command, "message", "tail") && !is_command(command, "message", "export") &&
+           !is_command(command, "message", "import") && !is_command(command, "cluster", "backup") &&
            !is_command(command, "cluster", "restore") && !is_command(command, "dev", "up");
 }

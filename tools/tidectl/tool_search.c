@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "tools/tidectl/cli/cli_text.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/tool_ask.h"
 #include "net/body_codec.h"
@@ -17,6 +18,7 @@
 #define DEAD_PREFIX     "%DLQ%"
 #define RETRY_PREFIX    "%RETRY%"
 #define ENCODING_GZIP   2
+#define PACKED_BYTES    (256u << 10) /* a list decompresses bodies of up to this stored size */
 
 const struct tool_kind tool_search_kind = { "message", META_TABLE_TOPIC, true, NULL, NULL };
 
@@ -129,7 +131,7 @@ int tool_search_run(struct tool_search *search)
         done_count = cursors[k].size_bytes == 0 ? done_count + 1 : 0;
         if (done_count == 0)
             code = step(search, k, bytes_make(cursors[k].bytes, cursors[k].size_bytes), cursors);
-        if (env_now_ns(tool->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
+        if (search->is_quiet || env_now_ns(tool->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
             continue;
         told_ns = env_now_ns(tool->env);
         tool_say("searching: %" PRIu64 " filters and %" PRIu64 " blocks so far",
@@ -226,6 +228,15 @@ int tool_search_time(struct tool *tool, const struct tool_args *args, struct sea
     return TOOL_DONE;
 }
 
+void tool_search_limit_bodies(struct tool_search *search, const struct tool_args *args)
+{
+    search->has_body_limit = tool_args_has(args, "body-limit");
+    search->body_limit_bytes = u64_min(tool_args_number(args, "body-limit", 0), BODY_BYTES_MAX);
+    if (search->has_body_limit)
+        search->query.body_bytes_max = u32_max(search->query.body_bytes_max,
+            u32_max(PACKED_BYTES, (uint32_t)search->body_limit_bytes));
+}
+
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
 static void name_of(const struct tool_meta *meta, enum meta_table table, uint64_t id,
@@ -302,19 +313,60 @@ static bool is_text(struct bytes body)
     return text_is_utf8(body) && memchr(body.base, 0, body.size_bytes) == NULL;
 }
 
+static void put_base64(
+    struct mem *mem, struct json_value *object, const char *key, struct bytes body)
+{
+    size_t text_bytes = body.size_bytes / 3 * 4 + 8;
+    char *text = (char *)mem_alloc(mem, text_bytes);
+
+    if (text_base64_url(body, text, text_bytes) == STATUS_OK)
+        json_put_text(object, key, text);
+    mem_free(mem, text);
+}
+
 static void put_body(struct mem *mem, struct json_value *object, struct bytes body, bool is_whole)
 {
     for (int i = 0; !is_whole && i < 3 && body.size_bytes > 0 && !is_text(body); i++)
         body.size_bytes--; /* it may be cut within a character */
     if (is_text(body))
         json_put_bytes(object, is_whole ? "body" : "bodyBegin", body);
-    if (is_text(body) || !is_whole)
-        return;
-    size_t text_bytes = body.size_bytes / 3 * 4 + 8;
-    char *text = (char *)mem_alloc(mem, text_bytes);
-    if (text_base64_url(body, text, text_bytes) == STATUS_OK)
-        json_put_text(object, "bodyBase64Url", text);
-    mem_free(mem, text);
+    else if (is_whole)
+        put_base64(mem, object, "bodyBase64Url", body);
+}
+
+struct bytes tool_search_plain_body(
+    struct mem *mem, const struct record_message *message, uint8_t **owned)
+{
+    struct body_buffer plain;
+
+    *owned = NULL;
+    if ((message->classic.codec == RECORD_CODEC_NONE && message->body_encoding != ENCODING_GZIP) ||
+        body_codec_unpack(mem, message->body, BODY_BYTES_MAX, &plain) != STATUS_OK)
+        return message->body;
+    *owned = plain.base;
+    return bytes_make(plain.base, plain.size_bytes);
+}
+
+static void put_limited(const struct tool_search *search, struct json_value *object,
+    const struct search_hit *hit, const struct record_message *message)
+{
+    struct mem *mem = search->meta->tool->mem;
+    uint8_t *owned;
+    struct bytes body = tool_search_plain_body(mem, message, &owned);
+    uint64_t true_bytes = owned != NULL ? body.size_bytes : hit->body_bytes;
+
+    if (owned != NULL)
+        json_put_u64(object, "plainBytes", true_bytes);
+    else if (message->classic.codec != RECORD_CODEC_NONE)
+        json_put_text(
+            object, "bodyEncoding", body_codec_name((enum body_codec)message->classic.codec));
+    else if (message->body_encoding == ENCODING_GZIP)
+        json_put_text(object, "bodyEncoding", "gzip");
+    body.size_bytes = u64_min(body.size_bytes, search->body_limit_bytes);
+    put_body(mem, object, body, body.size_bytes == true_bytes);
+    if (body.size_bytes != true_bytes && json_get(object, "bodyBegin") == NULL)
+        put_base64(mem, object, "bodyBeginBase64Url", body);
+    mem_free(mem, owned);
 }
 
 static void put_lists(struct mem *mem, struct json_value *object, const struct record_message *from)
@@ -352,11 +404,12 @@ static bool put_unpacked(
     return true;
 }
 
-struct json_value *tool_search_message(const struct tool_meta *meta, uint32_t shard,
+struct json_value *tool_search_message(const struct tool_search *search, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message)
 {
     static const char *const types[] = { NULL, "normal", "fifo", "delay", "transaction", "lite",
         "priority" };
+    const struct tool_meta *meta = search->meta;
     struct json_value *object = json_make_object();
 
     json_put_bytes(object, "messageId", message->message_id);
@@ -381,6 +434,10 @@ struct json_value *tool_search_message(const struct tool_meta *meta, uint32_t sh
         json_put_bytes(object, "liteTopic", message->lite_topic);
     put_lists(meta->tool->mem, object, message);
     json_put_u64(object, "bodyBytes", hit->body_bytes);
+    if (search->has_body_limit) {
+        put_limited(search, object, hit, message);
+        return object;
+    }
     if (message->classic.codec != RECORD_CODEC_NONE &&
         put_unpacked(meta->tool->mem, object, message))
         return object;
@@ -422,10 +479,12 @@ static void cell_add(struct tool_table *table, const char *text, size_t limit_by
 void tool_search_print_text(const char *text)
 {
     for (; *text != 0; text += character_bytes(text)) {
-        if (is_control(text) && *text != '\n' && *text != '\t')
-            printf(" ");
-        else
-            printf("%.*s", (int)character_bytes(text), text);
+        char character[8], escaped[16] = " ";
+
+        (void)text_copy(character, sizeof(character), bytes_make(text, character_bytes(text)));
+        if (!is_control(text) || *text == '\n' || *text == '\t')
+            cli_text_escape(character, true, escaped, sizeof(escaped));
+        (void)fputs(escaped, stdout);
     }
 }
 

@@ -23,6 +23,9 @@ struct tool_search {
     void *context; /* in */
     /* in: it goes on without a shard that does not answer; tool_search_check() tells of that */
     bool may_lack_shards;
+    bool is_quiet;       /* in: the caller shows the progress */
+    bool has_body_limit; /* in: see tool_search_limit_bodies() */
+    uint64_t body_limit_bytes;
 
     uint32_t shard_count;        /* out: that were asked */
     struct search_effort effort; /* out: of all steps */
@@ -43,6 +46,11 @@ int tool_search_check(const struct tool_search *search, int code);
 int tool_search_topic(const struct tool_meta *meta, const char *name, struct topic_id *out);
 /* The flag --time, FROM or FROM..TO, into the query. */
 int tool_search_time(struct tool *tool, const struct tool_args *args, struct search_query *query);
+/* Applies the flag --body-limit, if it is given: tool_search_message() then decompresses each body
+ * and cuts it to that size. */
+void tool_search_limit_bodies(struct tool_search *search, const struct tool_args *args);
+#define TOOL_FLAG_BODY_LIMIT                                                                       \
+    { "body-limit", 0, TOOL_FLAG_SIZE, "SIZE", "decompress bodies, and cut them to this size" }
 
 /* Whether the topic that a sender named is gone. It is false for a topic of dead letters. */
 bool tool_search_is_deleted(const struct tool_meta *meta, struct topic_id topic);
@@ -56,8 +64,12 @@ void tool_search_put_place(
 void tool_search_put_position(
     const struct tool_meta *meta, struct json_value *object, uint32_t shard, uint64_t position);
 /* With its body if that is whole, and else as "bodyBegin" what there is of it. */
-struct json_value *tool_search_message(const struct tool_meta *meta, uint32_t shard,
+struct json_value *tool_search_message(const struct tool_search *search, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message);
+/* Returns the body as the application wrote it. The caller frees `*owned` from `mem`, which is NULL
+ * if the body is not compressed, or is cut or corrupt. */
+struct bytes tool_search_plain_body(
+    struct mem *mem, const struct record_message *message, uint8_t **owned);
 
 /* Cells of tables. What a client wrote has no control character there. */
 void tool_search_cell_text(struct tool_table *table, const struct json_value *row, const char *key);

@@ -142,7 +142,7 @@ static enum status find_shard(struct router_request *route, struct router_target
     }
     if (is_uncertain && !BUG(broker->env, uncertain_sent_again))
         *out = router_find(broker->router, route->target.id);
-    else if (send->is_classic)
+    else if (send->is_classic || send->has_queue)
         *out = find_queue(send, topic, instance->shard_count);
     else
         *out = choose_queue(send, topic, instance->shard_count);

@@ -28,6 +28,8 @@ struct produce_op {
     bool follows_routes; /* the client sends to the owners that its route names */
     /* The client has chosen `queue`, and the messages need not have the topic's type. */
     bool is_classic;
+    /* The caller has chosen `queue`. For FIFO messages that is the fixed queue of each of them. */
+    bool has_queue;
     const struct record_receipt *source;   /* as in shard_send */
     void (*done)(struct produce_op *send); /* runs once, never inside a call of this header */
     void *context;
@@ -42,7 +44,7 @@ struct produce_op {
     enum status status;
     struct quota_refusal throttled; /* with THROTTLED */
     bool is_instance_full;          /* with FULL: the instance's limit is reached, not the disks' */
-    uint32_t queue;                 /* also an input, with `is_classic` */
+    uint32_t queue;                 /* also an input, with `is_classic` or `has_queue` */
     uint64_t first_offset;
     const uint64_t *offsets; /* one for each message; valid until `done` returns */
 

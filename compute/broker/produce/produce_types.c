@@ -30,7 +30,7 @@ uint32_t produce_fixed_queue(UNUSED const struct broker *broker,
 
 static bool check_fifo(struct request *request, const struct produce_op *send)
 {
-    for (uint32_t i = 1; i < send->message_count; i++) {
+    for (uint32_t i = 1; i < send->message_count && !send->has_queue; i++) {
         if (order_key(&send->messages[i]) != order_key(&send->messages[0]))
             return request_refuse_with(request, CODE_ILLEGAL_MESSAGE_GROUP,
                 "the messages of one send must have one message group: send each group separately");

@@ -36,7 +36,8 @@ struct api_call {
 };
 
 /* Adds --name=text. Precondition: the line is not full. */
-void api_call_flag(struct api_call *call, struct api_line *line, const char *name, const char *text);
+void api_call_flag(
+    struct api_call *call, struct api_line *line, const char *name, const char *text);
 void api_call_word(struct api_call *call, struct api_line *line, const char *text);
 /* Makes the line that the route gives the request: its instance, its subject and its parameters,
  * apart from those that have the trait API_OWN. */

@@ -5,10 +5,10 @@
 #include "tools/tidectl/api/api_handlers.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 
-#define LISTED_BODY     "1KiB"
-#define SHOWN_BODY      "64KiB"
-#define SHOWN_DEFAULT   100u /* transactions */
-#define TAIL_WAIT       "10s"
+#define LISTED_BODY      "1KiB"
+#define SHOWN_BODY       "64KiB"
+#define SHOWN_DEFAULT    100u /* transactions */
+#define TAIL_WAIT        "10s"
 #define ALL_TRANSACTIONS "4194304"
 
 static uint64_t number_of(const struct api_call *call, const char *name, uint64_t fallback)
@@ -139,8 +139,8 @@ int api_messages_tail(struct api_call *call)
 
     api_call_line(call, &line);
     api_call_flag(call, &line, "cursor", api_request_text(&call->request, "cursor", "latest"));
-    api_call_flag(call, &line, "wait",
-        api_request_is_true(&call->request, "noWait") ? "0s" : TAIL_WAIT);
+    api_call_flag(
+        call, &line, "wait", api_request_is_true(&call->request, "noWait") ? "0s" : TAIL_WAIT);
     api_call_flag(call, &line, "body-limit", LISTED_BODY);
     return api_call_run(call, call->route->command, &line);
 }

@@ -8,9 +8,9 @@
 #include "base/text.h"
 #include "net/json.h"
 
-#define PATH_PREFIX    "/api/v1/"
-#define KEY_BYTES_MAX  64u
-#define REFUSE(...)    ((void)text_format(why, API_REQUEST_WHY_BYTES, __VA_ARGS__), STATUS_INVALID)
+#define PATH_PREFIX   "/api/v1/"
+#define KEY_BYTES_MAX 64u
+#define REFUSE(...)   ((void)text_format(why, API_REQUEST_WHY_BYTES, __VA_ARGS__), STATUS_INVALID)
 
 char *api_request_format(struct api_request *request, const char *format, ...)
 {

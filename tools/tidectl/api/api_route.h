@@ -11,10 +11,10 @@ struct json_value;
 enum api_trait {
     API_NUMBER = 1,
     API_BOOL = 2,
-    API_LIST = 4,       /* it may be repeated */
-    API_MAP = 8,        /* an object of texts */
-    API_WORD = 16,      /* it is an argument of the command, after those of the path */
-    API_OWN = 32,       /* the route's handler reads it */
+    API_LIST = 4,  /* it may be repeated */
+    API_MAP = 8,   /* an object of texts */
+    API_WORD = 16, /* it is an argument of the command, after those of the path */
+    API_OWN = 32,  /* the route's handler reads it */
     API_REQUIRED = 64,
     API_OPERATORS = 128, /* a user may not give it */
 };
@@ -38,8 +38,8 @@ struct api_route {
     const char *path; /* after /api/v1/; the names after {instance} are the command's arguments */
     const char *id;   /* OpenAPI's operationId */
     const char *summary;
-    const char *command;                    /* "message dlq list" */
-    const char *schema;                     /* of the answer, in openapi.json; "[]Topic": an array */
+    const char *command; /* "message dlq list" */
+    const char *schema;  /* of the answer, in openapi.json; "[]Topic": an array */
     const struct api_parameter *parameters; /* may be NULL */
     enum api_right right;
     unsigned actions;    /* enum access_action */

@@ -68,8 +68,9 @@ static unsigned serve(struct api_call *call, struct arena *arena)
         return http_status(api_call_fail(call, tool_exit_of(status), "%s", why));
     const struct api_route *route = call->route = api_route_find(&call->request, &has_path);
     if (route == NULL) {
-        call->error = has_path ? "this path does not take this method"
-                               : "there is no such page: /api/v1/openapi.json lists the API's paths";
+        call->error = has_path
+                          ? "this path does not take this method"
+                          : "there is no such page: /api/v1/openapi.json lists the API's paths";
         return has_path ? HTTP_NOT_ALLOWED : http_status(TOOL_NOT_FOUND);
     }
     if (api_route_check(route, &call->request, why) != STATUS_OK)

@@ -24,6 +24,7 @@ const char *story_word(enum story_kind kind)
         [STORY_RENEWED] = "renewed",
         [STORY_NACKED] = "nacked",
         [STORY_ACKNOWLEDGED] = "acknowledged",
+        [STORY_RETRIED] = "retried",
         [STORY_DEAD] = "dead-lettered",
         [STORY_RESENT] = "resent",
         [STORY_RESET] = "reset",
@@ -97,6 +98,15 @@ static void message_add(struct story *story, struct story_event event, const str
     copy_add(story, &event, record);
     if (record->message.lite_topic.size_bytes > 0)
         (void)text_copy(story->lite_topic, sizeof(story->lite_topic), record->message.lite_topic);
+    if (topic_is_retry(search_topic_of(event.place.topic)))
+        event.group = topic_owner_group(search_topic_of(event.place.topic));
+    if (event.group.value != 0 &&
+        (record->type == RECORD_TIMER || record->type == RECORD_MESSAGE)) {
+        event.count = record->message.classic.reconsume_count;
+        event.until_ms = record->type == RECORD_TIMER ? record->message.delivery_time_ms : 0;
+        event_add(story, event, STORY_RETRIED);
+        return;
+    }
     switch ((int)record->type) {
     case RECORD_TIMER:
     case RECORD_CARRY:

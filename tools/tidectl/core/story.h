@@ -25,6 +25,7 @@ enum story_kind {
     STORY_RENEWED,   /* until_ms; count: so many in a row, of which this is the last */
     STORY_NACKED,    /* until_ms: its invisible time was changed */
     STORY_ACKNOWLEDGED,
+    STORY_RETRIED,  /* a classic consumer sent it back; count: its retry; until_ms: 0 or when due */
     STORY_DEAD,     /* it became a dead letter, at `place` */
     STORY_RESENT,   /* its dead letter was copied to `place` */
     STORY_RESET,    /* an operator has set its group to the offset of `from` */

@@ -37,7 +37,9 @@ Test(tool_rules, refuses_only_what_would_be_ignored)
         { tool_cmd_dev, "down", "--tls x", "--dry-run" },
         { tool_cmd_dev, "logs", "-o json", "-o table" },
         { tool_cmd_message, "receive", "--dry-run", "--ack" },
-        { tool_cmd_message, "recall", "--dry-run", "" },
+        { tool_cmd_message, "recall", "--dry-run", "--dry-run --instance a" },
+        { tool_cmd_message, "send", "--leave-open", "--leave-open --instance a" },
+        { tool_cmd_message, "send", "--client a --instance a", "--client a" },
         { tool_cmd_instance, "create", "--shards 0", "--shards 1" },
         { tool_cmd_instance, "create", "--retention 0s", "--max-storage 0" },
         { tool_cmd_topic, "create", "--queues 0", "--queues 1" },
@@ -76,5 +78,5 @@ Test(tool_rules, fit_the_tables_of_commands)
             unlimited_count += !tool_rules_is_limited(command);
         }
     }
-    cr_expect_eq(unlimited_count, 4, "docs/reference/cli.md names them");
+    cr_expect_eq(unlimited_count, 6, "docs/reference/cli.md names them");
 }

@@ -12,7 +12,10 @@ def resend(case):
     first, *_ = expect(failing * 2, consumer, event="failed")
     wait_until(lambda: case.cluster.query("group", "show", case.name)["deadLetters"] == 3, "there are no dead letters")
     case.wait_for_commits()
-    states = {line["state"] for line in case.cluster.query("message", "story", first["id"])["groups"] if line["topic"] == case.name}
+    story = case.cluster.query("message", "story", first["id"])
+    events = [(line["event"], line["group"]) for line in story["events"] if line["event"] in ("sent", "waiting", "retried")]
+    assert sorted(events, key=str) == [("retried", case.name), ("sent", None)], events
+    states = {line["state"] for line in story["groups"] if line["topic"] == case.name}
     assert states == {"dead-lettered"}, states
     case.cluster.run("message", "dlq", "resend", case.name, "--all", "--yes")
     expect(failing * 4, consumer, event="failed")

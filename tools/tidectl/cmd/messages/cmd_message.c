@@ -1,4 +1,5 @@
-/* tidectl message: by the public gRPC port, as any client. Here: send, and what all verbs need. */
+/* tidectl message: the table of its verbs, what they share, and send. A send goes to the public gRPC
+ * port like that of any client, or with --instance to a compute node as an operator. */
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_kind.h"
@@ -9,10 +10,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/limits.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/message_body.h"
+#include "tools/tidectl/cmd/messages/message_line.h"
+#include "tools/tidectl/cmd/messages/message_sender.h"
 #include "tools/tidectl/tool_limit.h"
 
 #define SEND_WINDOW     64
@@ -244,6 +248,21 @@ static void note_failure(struct sending *sending, enum tool_exit kind, const cha
         sending->worst = kind;
 }
 
+/* Returns the receipt, which is borrowed, or NULL if there are enough of them. */
+static struct json_value *note_success(
+    struct sending *sending, uint64_t took_ns, const char *id, int64_t queue, int64_t offset)
+{
+    sending->latencies_us[sending->sent++] = (uint32_t)u64_min(took_ns / 1000, UINT32_MAX);
+    if (sending->sent > RECEIPTS_SHOWN)
+        return NULL;
+    struct json_value *receipt = json_make_object();
+    json_put_text(receipt, "messageId", id);
+    json_put_i64(receipt, "queue", queue);
+    json_put_i64(receipt, "offset", offset);
+    json_append(sending->receipts, receipt);
+    return receipt;
+}
+
 static void on_send_end(struct tool_client_call *call)
 {
     struct slot *slot = (struct slot *)call->context;
@@ -259,17 +278,11 @@ static void on_send_end(struct tool_client_call *call)
     } else if (slot->code != CODE_OK) {
         note_failure(sending, cmd_message_exit(slot->code), slot->text);
     } else {
-        sending->latencies_us[sending->sent++] = (uint32_t)u64_min(took_ns / 1000, UINT32_MAX);
-        if (sending->sent <= RECEIPTS_SHOWN) {
-            struct json_value *receipt = json_make_object();
+        /* The protocol's answer does not name the queue. */
+        struct json_value *receipt = note_success(sending, took_ns, slot->id, -1, slot->offset);
 
-            json_put_text(receipt, "messageId", slot->id);
-            json_put_i64(receipt, "queue", -1); /* the protocol's answer does not say it */
-            json_put_i64(receipt, "offset", slot->offset);
-            if (slot->handle[0] != 0)
-                json_put_text(receipt, "recallHandle", slot->handle);
-            json_append(sending->receipts, receipt);
-        }
+        if (receipt != NULL && slot->handle[0] != 0)
+            json_put_text(receipt, "recallHandle", slot->handle);
     }
     send_more(sending);
 }
@@ -402,6 +415,14 @@ static uint64_t busy_count(const struct sending *sending)
     return count;
 }
 
+/* Returns the time from which --rate allows the next message. */
+static uint64_t rate_due_ns(const struct sending *sending)
+{
+    if (sending->rate == 0)
+        return 0;
+    return sending->begun_ns + sending->started * 1000000u / sending->rate * 1000u;
+}
+
 /* Fills the window, unless the rate says: not yet. */
 static void send_more(struct sending *sending)
 {
@@ -412,8 +433,7 @@ static void send_more(struct sending *sending)
         if (sending->slots[i].is_busy || sending->is_stopped)
             continue;
         if (sending->rate > 0) {
-            uint64_t due_ns =
-                sending->begun_ns + sending->started * 1000000u / sending->rate * 1000u;
+            uint64_t due_ns = rate_due_ns(sending);
 
             if (due_ns > env_now_ns(env)) {
                 env_timer_start(env, &sending->timer,
@@ -520,6 +540,9 @@ static int type_check(const struct tool_args *args, bool is_delayed)
     count += tool_args_has(args, "message-group");
     count += tool_args_has(args, "priority");
     count += tool_args_has(args, "lite");
+    if (tool_args_has(args, "leave-open") && count > 0)
+        return tool_fail(
+            TOOL_USAGE, "--leave-open", NULL, "a transaction's message can have no other type");
     if (count > 1)
         return tool_fail(TOOL_USAGE, "message send",
             "use only one of --message-group, --delay, --deliver-at, --priority and --lite",
@@ -530,6 +553,16 @@ static int type_check(const struct tool_args *args, bool is_delayed)
     return TOOL_DONE;
 }
 
+static void sending_begin(struct sending *sending)
+{
+    struct tool *tool = sending->tool;
+
+    sending->receipts = json_make_array();
+    sending->latencies_us =
+        (uint32_t *)mem_alloc(tool->mem, sending->count * sizeof(*sending->latencies_us));
+    sending->begun_ns = env_now_ns(tool->env);
+}
+
 static int send_dry_run(const struct sending *sending)
 {
     char what[NAME_BYTES_MAX + 96];
@@ -537,6 +570,140 @@ static int send_dry_run(const struct sending *sending)
     (void)text_format(what, sizeof(what), "%" PRIu64 " message%s of %zu bytes to topic %s",
         sending->count, sending->count == 1 ? "" : "s", sending->body.size_bytes, sending->topic);
     return tool_print_dry_run(sending->tool, what, "sent");
+}
+
+/* ---- send, as an operator -------------------------------------------------------------------- */
+
+/* The message of the flags, without its id and its delivery time. */
+struct test_message {
+    struct record_message message;
+    struct bytes keys[TOOL_REPEAT_MAX];
+    struct record_property properties[PROPERTIES_MAX];
+};
+
+static void test_message_fill(struct test_message *out, const struct sending *sending, uint8_t type)
+{
+    const struct tool_args *args = sending->args;
+    const struct tool_flag_value *keys = tool_args_value(args, "key");
+    const struct tool_flag_value *pairs = tool_args_value(args, "property");
+
+    for (unsigned i = 0; i < keys->list_count; i++)
+        out->keys[i] = bytes_from_text(keys->list[i]);
+    for (unsigned i = 0; i < pairs->list_count; i++) {
+        const char *equals = strchr(pairs->list[i], '=');
+
+        out->properties[i] =
+            (struct record_property){ bytes_make(pairs->list[i], (size_t)(equals - pairs->list[i])),
+                bytes_from_text(equals + 1) };
+    }
+    out->message = (struct record_message){
+        .message_type = type == META_TOPIC_TRANSACTION ? type : META_TOPIC_NORMAL,
+        .body_encoding = APACHE__ROCKETMQ__V2__ENCODING__IDENTITY,
+        .has_tag = tool_args_has(args, "tag"),
+        .has_message_group = tool_args_has(args, "message-group"),
+        .has_priority = tool_args_has(args, "priority"),
+        .priority = (uint32_t)tool_args_number(args, "priority", 0),
+        .key_count = keys->list_count,
+        .property_count = pairs->list_count,
+        .keys = out->keys,
+        .properties = out->properties,
+        .tag = bytes_from_text(tool_args_text(args, "tag", "")),
+        .born_host = BYTES_LITERAL("tidectl"),
+        .message_group = bytes_from_text(tool_args_text(args, "message-group", "")),
+        .lite_topic = bytes_from_text(tool_args_text(args, "lite", "")),
+        .body = sending->body
+    };
+    if (tool_args_has(args, "leave-open"))
+        out->message.message_type = META_TOPIC_TRANSACTION;
+    if (out->message.message_group.size_bytes > 0)
+        out->message.message_type = META_TOPIC_FIFO;
+    if (out->message.has_priority)
+        out->message.message_type = META_TOPIC_PRIORITY;
+    if (out->message.lite_topic.size_bytes > 0)
+        out->message.message_type = META_TOPIC_LITE;
+}
+
+static void test_message_send(
+    struct sending *sending, struct message_sender *sender, struct record_message message, uint64_t run)
+{
+    struct tool *tool = sending->tool;
+    uint64_t started_ns = env_now_ns(tool->env);
+    uint8_t flags = tool_args_has(sending->args, "leave-open") ? OPERATOR_SEND_LEAVE_OPEN : 0;
+    char id[TOOL_MESSAGE_ID_BYTES];
+    struct operator_sent sent;
+
+    message_sender_id(run, sending->started++, id);
+    message.message_id = bytes_from_text(id);
+    message.client = run;
+    (void)cmd_message_due(sending->args, env_wall_ms(tool->env), &message.delivery_time_ms);
+    if (message.delivery_time_ms != 0)
+        message.message_type = META_TOPIC_DELAY;
+    size_t size_bytes = record_message_check(&message);
+    sending->is_stopped = size_bytes == 0;
+    if (sending->is_stopped) {
+        note_failure(sending, TOOL_USAGE, "the tag, a key or a property is too long");
+        return;
+    }
+    struct writer out = writer_make(mem_realloc(tool->mem, NULL, size_bytes), size_bytes);
+    record_message_encode(&out, &message);
+    ASSERT(!out.failed);
+    enum tool_exit code = message_sender_call(sender, flags, 0, writer_slice(&out), &sent);
+    mem_free(tool->mem, out.base);
+    if (code == TOOL_DONE)
+        (void)note_success(sending, env_now_ns(tool->env) - started_ns, id,
+            sent.queue < QUEUES_MAX ? (int64_t)sent.queue : -1, (int64_t)sent.offset);
+    else
+        note_failure(sending, code, sent.text);
+    sending->is_stopped = code != TOOL_DONE && code != TOOL_REFUSED;
+}
+
+static int send_as_operator(struct sending *sending)
+{
+    struct tool *tool = sending->tool;
+    uint64_t run = env_random(tool->env) | 1;
+    struct message_sender sender;
+    struct test_message test;
+    char id[TOOL_MESSAGE_ID_BYTES], detail[128];
+
+    message_sender_id(run, 0, id);
+    (void)text_format(detail, sizeof(detail), "id=%s count=%" PRIu64 " bytes=%zu", id,
+        sending->count, sending->body.size_bytes);
+    int code = message_sender_open(&sender, tool, sending->args, sending->topic, detail);
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return send_dry_run(sending);
+    test_message_fill(&test, sending, sender.topic_type);
+    sending_begin(sending);
+    while (!sending->is_stopped && sending->started < sending->count && !tool_limit_is_over(tool)) {
+        if (rate_due_ns(sending) > env_now_ns(tool->env))
+            (void)tool_wait(tool, u64_min(rate_due_ns(sending), tool_limit_end_ns(tool)));
+        else
+            test_message_send(sending, &sender, test.message, run);
+    }
+    return send_report(sending, env_now_ns(tool->env) - sending->begun_ns);
+}
+
+/* ---- send: the command ----------------------------------------------------------------------- */
+
+static int body_get(struct tool *tool, const struct tool_args *args, struct bytes *out)
+{
+    struct bytes text = bytes_from_text(tool_args_text(args, "body-base64", ""));
+    size_t size_bytes;
+
+    if (!tool_args_has(args, "body-base64"))
+        return message_body_get(tool, args, STDIN_FILENO, out);
+    if (args->word_count > 1 || tool_args_has(args, "file") || tool_args_has(args, "size"))
+        return tool_fail(TOOL_USAGE, "message send", NULL,
+            "give only one of BODY, --body-base64, --file and --size");
+    uint8_t *body = (uint8_t *)mem_alloc(tool->mem, text.size_bytes + 1);
+    if (message_line_base64(text, body, &size_bytes) == STATUS_OK && size_bytes <= BODY_BYTES_MAX) {
+        *out = bytes_make(body, size_bytes);
+        return TOOL_DONE;
+    }
+    mem_free(tool->mem, body);
+    return tool_fail(
+        TOOL_USAGE, "--body-base64", NULL, "the value must be base64 of at most 4MiB of bytes");
 }
 
 static int send(struct tool *tool, const struct tool_args *args)
@@ -559,7 +726,9 @@ static int send(struct tool *tool, const struct tool_args *args)
     if (code == TOOL_DONE)
         code = properties_check(args);
     if (code == TOOL_DONE)
-        code = message_body_get(tool, args, STDIN_FILENO, &sending->body);
+        code = body_get(tool, args, &sending->body);
+    if (code == TOOL_DONE && tool_args_has(args, "instance"))
+        return send_as_operator(sending);
     if (code == TOOL_DONE)
         code = tool_client_load(tool, tool_args_text(args, "client", NULL), &config);
     if (code != TOOL_DONE)
@@ -569,10 +738,7 @@ static int send(struct tool *tool, const struct tool_args *args)
     code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &sending->client);
     if (code != TOOL_DONE)
         return code;
-    sending->receipts = json_make_array();
-    sending->latencies_us =
-        (uint32_t *)mem_alloc(tool->mem, sending->count * sizeof(*sending->latencies_us));
-    sending->begun_ns = env_now_ns(tool->env);
+    sending_begin(sending);
     send_more(sending);
     while (busy_count(sending) > 0 || (!sending->is_stopped && sending->started < sending->count))
         (void)tool_wait(tool, 0);
@@ -603,6 +769,11 @@ static const struct tool_flag send_flags[] = {
     { "file", 0, TOOL_FLAG_TEXT, "PATH", "read the body from this file; - means standard input" },
     { "rate", 0, TOOL_FLAG_NUMBER, "N",
         "send at most N messages per second (default: 0, no limit)" },
+    { "body-base64", 0, TOOL_FLAG_TEXT, "TEXT", "the body in base64, instead of BODY" },
+    { "leave-open", 0, TOOL_FLAG_BOOL, "",
+        "send a TRANSACTION message and do not commit it; needs --instance" },
+    { "instance", 0, TOOL_FLAG_TEXT, "NAME",
+        "send as an operator to this instance, without client.json" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -621,6 +792,8 @@ static const struct tool_flag receive_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 static const struct tool_flag recall_flags[] = {
+    { "instance", 0, TOOL_FLAG_TEXT, "NAME",
+        "recall by message id, as an operator in this instance" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -634,6 +807,10 @@ static const struct tool_flag tail_flags[] = {
     { "tag", 0, TOOL_FLAG_TEXT, "EXPR",
         "only messages with this tag; write several tags as 'a || b'" },
     { "sql", 0, TOOL_FLAG_TEXT, "EXPR", "only messages that match this SQL92 expression" },
+    { "cursor", 0, TOOL_FLAG_TEXT, "CURSOR",
+        "print one page as an operator, from latest, earliest or the cursor of the last page" },
+    TOOL_FLAG_BODY_LIMIT,
+    { "instance", 0, TOOL_FLAG_TEXT, "NAME", "with --cursor: the instance (default: default)" },
     CLIENT_FLAG,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -659,7 +836,8 @@ const struct tool_command tool_cmd_message[] = {
         "Receive messages as a member of a consumer group",
         "tidectl message receive demo --group demo-group --count 10 --ack", receive_flags, 1, 1,
         NULL, cmd_message_receive },
-    { "message", "recall", "TOPIC HANDLE", "Cancel a DELAY message that is not due yet",
+    { "message", "recall", "TOPIC HANDLE | TOPIC ID --instance NAME",
+        "Cancel a DELAY message that is not due yet",
         "tidectl message recall reminders HANDLE", recall_flags, 2, 2, NULL, cmd_message_recall },
     { "message", "tail", "TOPIC [--from WHERE] [--count N]",
         "Print a topic's messages as they arrive, without a consumer group",
@@ -673,7 +851,7 @@ const struct tool_command tool_cmd_message[] = {
         "tidectl message resolve 01AABBCCDDEEFF00010000002A00000001 --commit", resolve_flags, 1, 1,
         NULL, cmd_message_resolve },
     { "message", "show", "ID", "Show a message and its dead letters by message id",
-        "tidectl message show 0156F7E71C361B21BC024CCDBE00000000", cmd_message_id_flags, 1, 1,
+        "tidectl message show 0156F7E71C361B21BC024CCDBE00000000", cmd_message_show_flags, 1, 1,
         &tool_search_kind, cmd_message_show },
     { "message", "query", "[TOPIC] [--key K] [--time FROM[..TO]]",
         "Find messages by key, or by topic and time",
@@ -686,5 +864,13 @@ const struct tool_command tool_cmd_message[] = {
         "List a group's dead letters, or resend them to the group",
         "tidectl message dlq resend billing --all --time -2h", cmd_message_dlq_flags, 2,
         TOOL_WORDS_MAX, &tool_search_kind, cmd_message_dlq },
+    { "message", "export", "TOPIC [--file PATH] [--time FROM[..TO]]",
+        "Write a topic's messages as JSON lines",
+        "tidectl message export orders --time -2h --file orders.jsonl", cmd_message_export_flags, 1,
+        1, &tool_search_kind, cmd_message_export },
+    { "message", "import", "TOPIC [--file PATH] [--from-line N]",
+        "Send the messages of a file of JSON lines to a topic",
+        "tidectl message import orders-copy --file orders.jsonl", cmd_message_import_flags, 1, 1,
+        NULL, cmd_message_import },
     { 0 },
 };

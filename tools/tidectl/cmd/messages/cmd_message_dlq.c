@@ -216,6 +216,7 @@ static int list(struct dead_letters *dead, const struct tool_args *args)
         return tool_fail(TOOL_USAGE, "message dlq list",
             "use --limit N or --time to choose what is listed",
             "this command does not accept message ids or --all");
+    tool_search_limit_bodies(&dead->search, args);
     dead->search.query.hit_max = (uint32_t)u64_min(dead->limit + 1, SEARCH_HITS_MAX);
     if (code == TOOL_DONE)
         code = tool_search_run(&dead->search);
@@ -369,6 +370,9 @@ static int resend(struct dead_letters *dead, const struct tool_args *args)
         return tool_fail(TOOL_USAGE, "message dlq resend",
             "to resend fewer messages, give their ids, or use --all with --time",
             "--limit applies only to `message dlq list`");
+    if (tool_args_has(args, "body-limit"))
+        return tool_fail(TOOL_USAGE, "message dlq resend", "remove it",
+            "--body-limit applies only to `message dlq list`");
     if (is_all == (args->word_count > 2))
         return tool_fail(TOOL_USAGE, "message dlq resend",
             "for example, tidectl message dlq resend billing --all --time -2h",
@@ -426,6 +430,7 @@ const struct tool_flag cmd_message_dlq_flags[] = {
         "only messages that became dead letters in this time range, such as -2h" },
     { "limit", 0, TOOL_FLAG_NUMBER, "N",
         "list at most N dead letters, oldest first (default: 32)" },
+    TOOL_FLAG_BODY_LIMIT,
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

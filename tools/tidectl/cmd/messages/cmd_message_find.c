@@ -1,6 +1,7 @@
 /* tidectl message show and query. */
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +30,7 @@ struct json_value *cmd_message_list_add(struct message_list *list, const struct 
     uint32_t shard, const struct search_hit *hit, const struct record *record)
 {
     const struct record_message *message = &record->message;
-    const struct message_row row = { tool_search_message(search->meta, shard, hit, message),
+    const struct message_row row = { tool_search_message(search, shard, hit, message),
         message->store_time_ms, hit->position, checksum_xxh3(message->message_id), shard,
         hit->number, search_is_readable(message->topic), search_named_place(record), false };
 
@@ -173,7 +174,9 @@ int cmd_message_by_id(
             .text = bytes_from_text(args->words[0]),
             .hit_max = COPIES_MAX },
         .may_lack_shards = true };
-    return tool_search_time(tool, args, &out->query);
+    int code =
+        tool_search_topic(tool->service, tool_args_text(args, "topic", NULL), &out->query.topic);
+    return code == TOOL_DONE ? tool_search_time(tool, args, &out->query) : code;
 }
 
 void cmd_message_narrow(struct tool_search *search, const struct record *record)
@@ -209,7 +212,7 @@ static void show_print(struct tool *tool, const struct json_value *message)
     static const char *const keys[] = { "messageId", "topic", "queue", "offset", "shard",
         "position", "type", "state", "stored", "born", "bornHost", "tag", "messageGroup",
         "originTopic", "deliveryTime", "priority", "liteTopic", "keys", "properties", "bodyBytes",
-        "bodyEncoding", "body", "bodyBase64Url" };
+        "plainBytes", "bodyEncoding", "body", "bodyBase64Url", "bodyBegin", "bodyBeginBase64Url" };
 
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         const struct json_value *value = json_get(message, keys[i]);
@@ -224,6 +227,47 @@ static void show_print(struct tool *tool, const struct json_value *message)
     }
 }
 
+struct raw_body {
+    bool is_found;
+    int error; /* errno of the write */
+};
+
+/* All copies of a message have one body, so the first that is found is written. */
+static bool raw_on_hit(struct tool_search *search, UNUSED uint32_t shard,
+    UNUSED const struct search_hit *hit, const struct record *record)
+{
+    struct raw_body *raw = (struct raw_body *)search->context;
+    struct mem *mem = search->meta->tool->mem;
+    uint8_t *owned;
+
+    if (raw->is_found)
+        return false;
+    raw->is_found = true;
+    cmd_message_narrow(search, record);
+    struct bytes body = tool_search_plain_body(mem, &record->message, &owned);
+    if (fwrite(body.base, 1, body.size_bytes, stdout) != body.size_bytes || fflush(stdout) != 0)
+        raw->error = errno;
+    mem_free(mem, owned);
+    return false;
+}
+
+static int raw_show(struct tool_search *search)
+{
+    struct raw_body raw = { 0 };
+
+    if (search->has_body_limit)
+        return tool_fail(
+            TOOL_USAGE, "--raw", "remove one of them", "it cannot be combined with --body-limit");
+    search->query.hit_max = 1;
+    search->on_hit = raw_on_hit;
+    search->context = &raw;
+    int code = tool_search_run(search);
+    if (raw.error != 0)
+        return tool_fail(
+            TOOL_FAILED, "standard output", NULL, "cannot write the body: %s", strerror(raw.error));
+    return code == TOOL_DONE && !raw.is_found ? cmd_message_no_id(search) : code;
+}
+
 int cmd_message_show(struct tool *tool, const struct tool_args *args)
 {
     struct message_list list = { .mem = tool->mem };
@@ -232,6 +276,9 @@ int cmd_message_show(struct tool *tool, const struct tool_args *args)
     int code = cmd_message_by_id(tool, args, what, &search);
 
     search.query.body_bytes_max = UINT32_MAX;
+    tool_search_limit_bodies(&search, args);
+    if (code == TOOL_DONE && tool_args_has(args, "raw"))
+        return raw_show(&search);
     search.on_hit = show_on_hit;
     search.context = &list;
     if (code == TOOL_DONE)
@@ -298,7 +345,7 @@ static void cell_queue(struct tool_table *table, const struct json_value *row, c
         tool_table_cell(table, "%" PRIu64, queue);
 }
 
-static const struct tool_column query_columns[] = {
+const struct tool_column cmd_message_query_columns[] = {
     { "MESSAGE", "messageId", tool_search_cell_text },
     { "STORED", "stored", NULL },
     { "TOPIC", "topic", NULL },
@@ -324,7 +371,7 @@ static int query_print(struct tool *tool, struct tool_search *search, struct que
     }
     struct json_value *found = cmd_message_list_end(&querying->list, querying->limit);
     bool has_more = json_get_bool(found, "more", false);
-    int code = tool_print(tool, query_columns, found, "messages");
+    int code = tool_print(tool, cmd_message_query_columns, found, "messages");
     if (has_more)
         tool_say("note: there are more messages; raise --limit or use a shorter --time range");
     return tool_search_check(search, code);
@@ -352,6 +399,7 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
             "give --key, or a topic and --time");
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
         key != NULL ? key : topic);
+    tool_search_limit_bodies(&search, args);
     int code = cmd_message_limit(args, &querying.limit);
     if (code == TOOL_DONE)
         code = tool_search_time(tool, args, &search.query);
@@ -366,9 +414,20 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
                              : list_drop(&querying.list, code);
 }
 
+const struct tool_flag cmd_message_show_flags[] = {
+    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
+        "search only this time range, such as -2h; this is faster" },
+    { "topic", 0, TOOL_FLAG_TEXT, "TOPIC", "search only this topic" },
+    { "raw", 0, TOOL_FLAG_BOOL, "", "write only the whole body, decompressed, to standard output" },
+    TOOL_FLAG_BODY_LIMIT,
+    TOOL_FLAG_INSTANCE,
+    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+};
+
 const struct tool_flag cmd_message_id_flags[] = {
     { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
         "search only this time range, such as -2h; this is faster" },
+    { "topic", 0, TOOL_FLAG_TEXT, "TOPIC", "only the message that was in this topic" },
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -378,6 +437,7 @@ const struct tool_flag cmd_message_query_flags[] = {
     { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
         "search only this time range; a time is earliest, -15m or an RFC 3339 time" },
     { "limit", 0, TOOL_FLAG_NUMBER, "N", "show at most N messages (default: 32)" },
+    TOOL_FLAG_BODY_LIMIT,
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

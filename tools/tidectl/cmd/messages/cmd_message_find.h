@@ -7,13 +7,18 @@
 #define MESSAGE_LIMIT_MAX     10000u
 #define MESSAGE_LISTED_BYTES  256u /* of a body in a list */
 
-extern const struct tool_flag cmd_message_id_flags[], cmd_message_query_flags[],
-    cmd_message_dlq_flags[];
+extern const struct tool_flag cmd_message_id_flags[], cmd_message_show_flags[],
+    cmd_message_query_flags[], cmd_message_dlq_flags[], cmd_message_export_flags[],
+    cmd_message_import_flags[];
+extern const struct tool_column cmd_message_query_columns[];
 
 int cmd_message_show(struct tool *tool, const struct tool_args *args);
 int cmd_message_query(struct tool *tool, const struct tool_args *args);
 int cmd_message_story(struct tool *tool, const struct tool_args *args);
 int cmd_message_dlq(struct tool *tool, const struct tool_args *args);
+int cmd_message_page(struct tool *tool, const struct tool_args *args); /* tail --cursor */
+int cmd_message_export(struct tool *tool, const struct tool_args *args);
+int cmd_message_import(struct tool *tool, const struct tool_args *args);
 
 /* ---- what they share ------------------------------------------------------------------------- */
 

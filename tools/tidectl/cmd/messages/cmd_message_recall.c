@@ -3,9 +3,15 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "compute/shard/core/sent_ids.h"
 #include "net/proto/limits.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/tidectl/cmd/messages/message_sender.h"
+#include "tools/tidectl/tool_ask.h"
+
+#define TIMERS_MAX 64u /* delayed messages with one id; a producer's retries can store several */
 
 int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *out_ms)
 {
@@ -31,6 +37,130 @@ int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *ou
     return TOOL_DONE;
 }
 
+static int recalled_print(struct tool *tool, const char *id)
+{
+    if (tool->output != TOOL_JSON) {
+        printf("%s ", tool->is_dry_run ? "would recall" : "recalled");
+        tool_search_print_text(id);
+        printf("\n");
+        return TOOL_DONE;
+    }
+    struct json_value *object = json_make_object();
+    json_put_text(object, "messageId", id);
+    json_put_bool(object, "recalled", !tool->is_dry_run);
+    if (tool->is_dry_run)
+        json_put_bool(object, "dryRun", true);
+    return tool_print_json(tool, object);
+}
+
+/* ---- by id, as an operator ------------------------------------------------------------------- */
+
+struct timer {
+    uint32_t shard;
+    uint64_t number, due_ms, key;
+};
+
+struct timers {
+    struct timer found[TIMERS_MAX];
+    uint32_t count;
+    bool has_more;
+    bool is_queued; /* a message with the id is in a queue already */
+};
+
+static bool on_timer(struct tool_search *search, uint32_t shard,
+    UNUSED const struct search_hit *hit, const struct record *record)
+{
+    struct timers *timers = (struct timers *)search->context;
+    struct record_message sent = record->message;
+
+    cmd_message_narrow(search, record);
+    if (!topic_is_timers(sent.topic)) {
+        timers->is_queued |= sent.message_type == META_TOPIC_DELAY;
+        return true;
+    }
+    for (uint32_t i = 0; i < timers->count; i++) {
+        if (timers->found[i].shard == shard && timers->found[i].number == sent.offset)
+            return true;
+    }
+    timers->has_more = timers->count == TIMERS_MAX;
+    sent.topic = search->query.topic;
+    if (!timers->has_more)
+        timers->found[timers->count++] =
+            (struct timer){ shard, sent.offset, sent.delivery_time_ms, sent_ids_key(&sent) };
+    return !timers->has_more;
+}
+
+/* Sets `*is_late` if the timer's time has come. */
+static int timer_recall(
+    const struct tool_search *search, const char *topic, const struct timer *timer, bool *is_late)
+{
+    struct tool *tool = search->meta->tool;
+    uint8_t bytes[4 * sizeof(uint64_t)];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct tool_asked asked;
+
+    if (tool->is_dry_run) {
+        *is_late |= timer->due_ms <= env_wall_ms(tool->env);
+        return TOOL_DONE;
+    }
+    writer_u64_le(&out, search->query.topic.value);
+    writer_u64_le(&out, timer->number);
+    writer_u64_le(&out, timer->due_ms);
+    writer_u64_le(&out, timer->key);
+    const struct ask_request request = { .instance = search->meta->instance.id,
+        .shard = timer->shard,
+        .verb = ASK_RECALL,
+        .note = { bytes_from_text(topic), bytes_from_text(search->what), false },
+        .bytes = writer_slice(&out) };
+    int code = tool_ask(search->meta, &request, search->what, &asked);
+    if (code == TOOL_DONE)
+        code = tool_ask_report(&request, &asked, STATUS_EXPIRED, search->what);
+    *is_late |= code == TOOL_DONE && asked.answers[0].status == STATUS_EXPIRED;
+    tool_ask_free(search->meta, &asked);
+    return code;
+}
+
+static int recall_by_id(struct tool *tool, const struct tool_args *args)
+{
+    struct timers timers = { 0 };
+    char what[128];
+    bool is_late = false;
+    int code = tool_kind_begin(tool, args, &tool_search_kind);
+    struct tool_search search = { .meta = tool->service,
+        .what = what,
+        .shard = ASK_EVERY_SHARD,
+        .query = { .by = SEARCH_BY_ID,
+            .text = bytes_from_text(args->words[1]),
+            .hit_max = TIMERS_MAX,
+            .body_bytes_max = UINT32_MAX }, /* a timer's key has a hash of the whole body */
+        .on_hit = on_timer,
+        .context = &timers };
+
+    (void)text_format(what, sizeof(what), "message %.100s", args->words[1]);
+    if (code == TOOL_DONE)
+        code = message_sender_check_format(tool->service, what);
+    if (code == TOOL_DONE)
+        code = tool_search_topic(tool->service, args->words[0], &search.query.topic);
+    if (code == TOOL_DONE)
+        code = tool_search_run(&search);
+    if (code == TOOL_DONE && timers.has_more)
+        return tool_fail(TOOL_REFUSED, what, "recall each by its handle",
+            "more than %u delayed messages have this id, so none was recalled", TIMERS_MAX);
+    if (code == TOOL_DONE && timers.count == 0 && !timers.is_queued)
+        return tool_search_none(&search, "no delayed message of this topic has this id",
+            "with --instance, give the message id and not the recall handle");
+    for (uint32_t i = 0; code == TOOL_DONE && i < timers.count; i++)
+        code = timer_recall(&search, args->words[0], &timers.found[i], &is_late);
+    if (code != TOOL_DONE)
+        return code;
+    if (is_late || timers.is_queued)
+        return tool_fail(TOOL_CONFLICT, what, NULL,
+            "too late to recall the message: its delivery time has come");
+    return tool_search_check(&search, recalled_print(tool, args->words[1]));
+}
+
+/* ---- by handle, as a client ------------------------------------------------------------------ */
+
 struct recalled {
     int code;
     char text[512];
@@ -51,7 +181,7 @@ static void on_answer(void *context, const void *message)
     (void)text_copy(recalled->id, sizeof(recalled->id), bytes_from_text(answer->message_id));
 }
 
-int cmd_message_recall(struct tool *tool, const struct tool_args *args)
+static int recall_by_handle(struct tool *tool, const struct tool_args *args)
 {
     Apache__Rocketmq__V2__RecallMessageRequest request =
         APACHE__ROCKETMQ__V2__RECALL_MESSAGE_REQUEST__INIT;
@@ -81,12 +211,12 @@ int cmd_message_recall(struct tool *tool, const struct tool_args *args)
         return tool_fail(TOOL_UNCERTAIN, topic.name, NULL, "cannot read the server's response");
     if (recalled.code != CODE_OK)
         return tool_fail(cmd_message_exit(recalled.code), topic.name, NULL, "%s", recalled.text);
-    if (tool->output != TOOL_JSON) {
-        printf("recalled %s\n", recalled.id);
-        return TOOL_DONE;
-    }
-    struct json_value *object = json_make_object();
-    json_put_text(object, "messageId", recalled.id);
-    json_put_bool(object, "recalled", true);
-    return tool_print_json(tool, object);
+    return recalled_print(tool, recalled.id);
+}
+
+int cmd_message_recall(struct tool *tool, const struct tool_args *args)
+{
+    if (tool_args_has(args, "instance"))
+        return recall_by_id(tool, args);
+    return recall_by_handle(tool, args);
 }

@@ -21,15 +21,34 @@ struct telling {
     uint32_t standing_count;
     uint64_t
         to_ms; /* the end of --time; 0: none. It picks the message, and does not cut its life */
-    bool is_in_time; /* a record with the message is */
+    struct topic_id topic; /* of --topic, which does the same; 0: any */
+    bool is_in_time;       /* a record with the message is, in that topic */
 };
+
+/* An import keeps ids, so two topics can have messages with one id. Retries and dead letters lie in
+ * topics of their groups, and stay part of the story. */
+static bool is_of_other_topic(const struct telling *telling, const struct record *record)
+{
+    struct topic_id topic = search_topic_of(record->message.topic);
+
+    if (record->type == RECORD_MOVE)
+        topic = record->move.topic;
+    if (topic_is_retry(topic) && record->message.classic.origin.value != 0)
+        topic = record->message.classic.origin;
+    return telling->topic.value != 0 && topic_owner_group(telling->topic).value == 0 &&
+           topic_owner_group(topic).value == 0 && topic.value != telling->topic.value;
+}
 
 static bool on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
     struct telling *telling = (struct telling *)search->context;
 
+    if (search->query.by == SEARCH_BY_ID && is_of_other_topic(telling, record))
+        return true;
     if (search->query.by == SEARCH_BY_ID &&
+        (telling->topic.value == 0 ||
+            search_topic_of(record->message.topic).value == telling->topic.value) &&
         (telling->to_ms == 0 || record->message.store_time_ms <= telling->to_ms)) {
         telling->is_in_time = true;
         cmd_message_narrow(search, record);
@@ -129,6 +148,11 @@ static void detail_text(const struct story_event *event, const char *place, char
         return;
     case STORY_ACKNOWLEDGED:
         (void)text_format(out, DETAIL_BYTES, "attempt %u", event->attempt);
+        return;
+    case STORY_RETRIED:
+        (void)text_format(out, DETAIL_BYTES, "a consumer sent it back for retry %u%s%s",
+            event->count, event->until_ms != 0 ? ", due at " : "",
+            event->until_ms != 0 ? until : "");
         return;
     case STORY_DEAD:
         (void)text_format(out, DETAIL_BYTES, "after attempt %u, to %s", event->attempt, place);
@@ -333,6 +357,8 @@ int cmd_message_story(struct tool *tool, const struct tool_args *args)
         tool->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
     telling.to_ms = search.query.to_ms;
     search.query.to_ms = 0;
+    telling.topic = search.query.topic;
+    search.query.topic = (struct topic_id){ 0 };
     if (code == TOOL_DONE)
         code = tool_search_run(&search);
     search.query.to_ms = telling.to_ms;

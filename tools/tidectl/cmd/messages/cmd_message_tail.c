@@ -14,7 +14,9 @@
 
 #include "base/text.h"
 #include "net/proto/limits.h"
+#include "tools/tidectl/cli/cli_text.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
 
 #define CODE_ILLEGAL_OFFSET 40019
@@ -123,8 +125,16 @@ static void print_line(const Apache__Rocketmq__V2__Message *message)
                       (uint64_t)system->store_timestamp->nanos / 1000000u,
             stored);
     cmd_message_body(message, body, sizeof(body));
-    printf("%s  %d@%" PRId64 "  %s  %s  %s\n", stored, (int)system->queue_id, system->queue_offset,
-        has_tag ? system->tag : "-", system->n_keys > 0 ? system->keys[0] : "-", body);
+    const char *const texts[] = { has_tag ? system->tag : "-",
+        system->n_keys > 0 ? system->keys[0] : "-", body };
+    printf("%s  %d@%" PRId64, stored, (int)system->queue_id, system->queue_offset);
+    for (size_t i = 0; i < ARRAY_COUNT(texts); i++) {
+        char escaped[PROPERTIES_BYTES_MAX + 1];
+
+        cli_text_escape(texts[i], false, escaped, sizeof(escaped));
+        printf("  %s", escaped);
+    }
+    printf("\n");
 }
 
 static void print_message(struct tail_queue *queue, const Apache__Rocketmq__V2__Message *message)
@@ -487,6 +497,9 @@ static void on_signal(void *context, int signal)
 
 int cmd_message_tail(struct tool *tool, const struct tool_args *args)
 {
+    if (tool_args_has(args, "cursor") || tool_args_has(args, "instance") ||
+        tool_args_has(args, "body-limit"))
+        return cmd_message_page(tool, args);
     struct tail *tail = (struct tail *)mem_alloc(tool->mem, sizeof(*tail));
     const char *from = tool_args_text(args, "from", "latest");
     int code = tool_client_load(tool, tool_args_text(args, "client", NULL), &tail->config);

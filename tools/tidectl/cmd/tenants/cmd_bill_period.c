@@ -7,9 +7,9 @@
 #include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/cmd/tenants/cmd_bill.h"
 
-#define DAY_MS      UINT64_C(86400000)
-#define DAY_BYTES   10u /* 2026-12-18 */
-#define MONTH_BYTES 7u
+#define DAY_MS         UINT64_C(86400000)
+#define DAY_BYTES      10u /* 2026-12-18 */
+#define MONTH_BYTES    7u
 #define MONTH_DAYS_MAX 31u
 
 struct period {

@@ -257,3 +257,22 @@ Test(story, a_transaction_is_known_by_its_first_offset)
     cr_expect_str_eq(told(), "half checked carried rolled-back committed");
     cr_expect(story.events[1].count == 1 && story.copy_count == 2);
 }
+
+Test(story, a_copy_that_a_classic_consumer_sent_back_is_a_retry_of_its_group)
+{
+    const struct topic_id retries = topic_retry((struct group_id){ 5 });
+    struct record timer =
+        holding(RECORD_TIMER, "ours", (struct search_place){ topic_timers(retries), 0, 77 });
+
+    timer.message.delivery_time_ms = 9000;
+    timer.message.classic.reconsume_count = 1;
+    add(10, "a", holding(RECORD_MESSAGE, "ours", sent_at));
+    add(11, "a", timer);
+    add(12, "a", holding(RECORD_DUE, "ours", (struct search_place){ retries, 0, 0 }));
+    add(13, "a", holding(RECORD_MESSAGE, "ours", (struct search_place){ retries, 0, 1 }));
+    cr_assert_str_eq(told(), "sent retried due retried");
+    cr_expect_eq(story.events[0].group.value, 0);
+    cr_expect(story.events[1].count == 1 && story.events[1].until_ms == 9000);
+    for (uint32_t i = 1; i < 4; i++)
+        cr_expect_eq(story.events[i].group.value, 5);
+}

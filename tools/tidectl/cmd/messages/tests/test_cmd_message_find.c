@@ -148,9 +148,10 @@ static int run(int (*command)(struct tool *tool, const struct tool_args *args), 
     for (char *word = strtok_r(words, " ", &rest); word; word = strtok_r(NULL, " ", &rest))
         argv[argc++] = word;
     cr_assert_eq(tool_args_parse(&args,
-                     command == cmd_message_query ? cmd_message_query_flags
-                     : command == cmd_message_dlq ? cmd_message_dlq_flags
-                                                  : cmd_message_id_flags,
+                     command == cmd_message_query  ? cmd_message_query_flags
+                     : command == cmd_message_show ? cmd_message_show_flags
+                     : command == cmd_message_dlq  ? cmd_message_dlq_flags
+                                                   : cmd_message_id_flags,
                      NULL, argc, argv, error),
         STATUS_OK);
     cr_assert(dup2(fileno(file), STDOUT_FILENO) >= 0 && dup2(fileno(file), STDERR_FILENO) >= 0);

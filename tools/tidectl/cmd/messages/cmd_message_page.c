@@ -1,0 +1,232 @@
+/* tidectl message tail --cursor: one page of a topic's new messages, read as an operator.
+ *
+ * While it waits, it only asks each shard whether the topic has news, which reads and writes no
+ * block. A shard with news is searched from the cursor on. No group and no quota is touched. */
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+#include "tools/tidectl/cmd/messages/message_sender.h"
+#include "tools/tidectl/cmd/messages/tail_cursor.h"
+#include "tools/tidectl/tool_ask.h"
+
+#define WAIT_MS_DEFAULT 10000u
+#define WAIT_MS_MAX     3600000u
+#define POLL_MS         500u
+#define COUNT_DEFAULT   100u
+#define NS_PER_MS       UINT64_C(1000000)
+
+struct paging {
+    struct tool *tool;
+    struct tool_search search;
+    struct tail_cursor cursor;
+    struct message_list list;
+    uint32_t limit;
+    uint32_t share_end; /* the shard that is being read may fill the list up to here */
+    bool is_cut;        /* that shard has more */
+    bool has_more;
+    bool has_news[SHARDS_PER_INSTANCE_MAX];
+    uint64_t ends[SHARDS_PER_INSTANCE_MAX]; /* of the shards with news */
+};
+
+static bool on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
+{
+    struct paging *paging = (struct paging *)search->context;
+    struct tail_cursor *cursor = &paging->cursor;
+
+    if (!search_is_readable(record->message.topic) ||
+        (hit->position == cursor->positions[shard] && hit->number < cursor->numbers[shard]))
+        return true;
+    paging->is_cut = paging->list.count >= paging->share_end;
+    if (paging->is_cut)
+        return false;
+    (void)cmd_message_list_add(&paging->list, search, shard, hit, record);
+    cursor->positions[shard] = hit->position;
+    cursor->numbers[shard] = hit->number + 1;
+    return true;
+}
+
+static void cursor_move(struct tail_cursor *cursor, uint32_t shard, uint64_t position)
+{
+    cursor->positions[shard] = position;
+    cursor->numbers[shard] = 0;
+}
+
+static enum status answer_take(struct paging *paging, const struct ask_answer *answer)
+{
+    struct reader in = { answer->bytes };
+    uint8_t has_news = 0;
+
+    paging->cursor.shard_count = u32_max(paging->cursor.shard_count, answer->shard + 1);
+    paging->has_news[answer->shard] = false;
+    if (answer->status == STATUS_NOT_FOUND)
+        return STATUS_OK;
+    TRY(reader_u8(&in, &has_news));
+    TRY(reader_u64_le(&in, &paging->ends[answer->shard]));
+    /* Without a position the tail starts at the end, whatever the shard says about news. */
+    if (has_news != 0 && paging->cursor.positions[answer->shard] != UINT64_MAX)
+        paging->has_news[answer->shard] = true;
+    else
+        cursor_move(&paging->cursor, answer->shard, paging->ends[answer->shard]);
+    return STATUS_OK;
+}
+
+static int news_ask(struct paging *paging)
+{
+    struct tool_meta *meta = paging->tool->service;
+    const char *what = paging->search.what;
+    uint8_t bytes[(1 + SHARDS_PER_INSTANCE_MAX) * sizeof(uint64_t)];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    struct tool_asked asked;
+
+    writer_u64_le(&out, paging->cursor.topic.value);
+    for (uint32_t i = 0; i < SHARDS_PER_INSTANCE_MAX; i++)
+        writer_u64_le(&out, paging->cursor.positions[i]);
+    ASSERT(!out.failed);
+    const struct ask_request request = { .instance = meta->instance.id,
+        .shard = ASK_EVERY_SHARD,
+        .verb = ASK_TOPIC_NEWS,
+        .bytes = writer_slice(&out) };
+    int code = tool_ask(meta, &request, what, &asked);
+    if (code == TOOL_DONE)
+        code = tool_ask_report(&request, &asked, STATUS_NOT_FOUND, what);
+    for (uint32_t i = 0; code == TOOL_DONE && i < asked.count; i++) {
+        if (answer_take(paging, &asked.answers[i]) != STATUS_OK)
+            code = tool_fail(TOOL_FAILED, what, "use the tidectl of the cluster's version",
+                "the answer of shard %u cannot be read", asked.answers[i].shard);
+    }
+    tool_ask_free(meta, &asked);
+    for (uint32_t i = paging->cursor.shard_count; i < SHARDS_PER_INSTANCE_MAX; i++)
+        paging->cursor.positions[i] = 0;
+    return code;
+}
+
+/* Each shard with news gets an equal share of the page, so that a busy one hides no other. */
+static int news_read(struct paging *paging)
+{
+    struct tail_cursor *cursor = &paging->cursor;
+    uint32_t left_count = 0;
+
+    for (uint32_t i = 0; i < cursor->shard_count; i++)
+        left_count += paging->has_news[i];
+    for (uint32_t i = 0; i < cursor->shard_count && left_count > 0; i++) {
+        if (!paging->has_news[i])
+            continue;
+        uint32_t share = (paging->limit - paging->list.count + left_count - 1) / left_count;
+
+        left_count--;
+        paging->share_end = paging->list.count + share;
+        paging->is_cut = false;
+        paging->search.shard = i;
+        paging->search.query.floor = cursor->positions[i];
+        paging->search.query.hit_max =
+            (uint32_t)u64_min((uint64_t)share + 1 + cursor->numbers[i], SEARCH_HITS_MAX);
+        int code = tool_search_run(&paging->search);
+        if (code != TOOL_DONE)
+            return code;
+        paging->has_more |= paging->is_cut;
+        if (!paging->is_cut && cursor->positions[i] < paging->ends[i])
+            cursor_move(cursor, i, paging->ends[i]);
+    }
+    return TOOL_DONE;
+}
+
+static int cursor_take(struct paging *paging, const char *text)
+{
+    struct tail_cursor *cursor = &paging->cursor;
+    struct topic_id topic = paging->search.query.topic;
+
+    cursor->topic = topic;
+    if (strcmp(text, "earliest") == 0)
+        return TOOL_DONE;
+    if (text[0] == 0 || strcmp(text, "latest") == 0) {
+        memset(cursor->positions, 0xff, sizeof(cursor->positions));
+        return TOOL_DONE;
+    }
+    if (tail_cursor_parse(bytes_from_text(text), cursor) != STATUS_OK)
+        return tool_fail(TOOL_USAGE, "--cursor",
+            "use latest, earliest, or the cursor that the last call printed",
+            "the cursor is not valid");
+    if (cursor->topic.value != topic.value)
+        return tool_fail(TOOL_USAGE, "--cursor", "start again with --cursor latest",
+            "the cursor belongs to another topic, or the topic was deleted and created again");
+    return TOOL_DONE;
+}
+
+static int flags_check(const struct tool_args *args)
+{
+    static const char *const others[] = { "from", "tag", "sql", "client" };
+
+    if (!tool_args_has(args, "cursor"))
+        return tool_fail(TOOL_USAGE, "message tail", "add --cursor latest",
+            "--instance and --body-limit need --cursor");
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
+        if (tool_args_has(args, others[i]))
+            return tool_fail(TOOL_USAGE, "--cursor", "remove one of them",
+                "it cannot be combined with --%s", others[i]);
+    }
+    if (tool_args_number(args, "count", 1) - 1 >= MESSAGE_LIMIT_MAX)
+        return tool_fail(TOOL_USAGE, "--count", NULL,
+            "with --cursor the value must be from 1 to %u", MESSAGE_LIMIT_MAX);
+    return TOOL_DONE;
+}
+
+static int page_print(struct paging *paging, struct json_value *page)
+{
+    char cursor[TAIL_CURSOR_TEXT_BYTES];
+
+    tail_cursor_format(&paging->cursor, cursor);
+    json_put_bool(page, "more", paging->has_more);
+    json_put_text(page, "cursor", cursor);
+    int code = tool_print(paging->tool, cmd_message_query_columns, page, "messages");
+    if (paging->tool->output != TOOL_JSON)
+        printf("cursor: %s\n", cursor);
+    return tool_search_check(&paging->search, code);
+}
+
+static int page_fill(struct paging *paging, const struct tool_args *args)
+{
+    struct tool *tool = paging->tool;
+    uint64_t wait_ms = u64_min(tool_args_number(args, "wait", WAIT_MS_DEFAULT), WAIT_MS_MAX);
+    uint64_t until_ns = env_now_ns(tool->env) + wait_ms * NS_PER_MS;
+    int code = tool_search_topic(tool->service, args->words[0], &paging->search.query.topic);
+
+    if (code == TOOL_DONE)
+        code = message_sender_check_format(tool->service, paging->search.what);
+    if (code == TOOL_DONE)
+        code = cursor_take(paging, tool_args_text(args, "cursor", ""));
+    while (code == TOOL_DONE) {
+        code = news_ask(paging);
+        if (code == TOOL_DONE)
+            code = news_read(paging);
+        if (code != TOOL_DONE || paging->list.count > 0 || !tool_pause(tool, POLL_MS, until_ns))
+            break;
+    }
+    return code;
+}
+
+int cmd_message_page(struct tool *tool, const struct tool_args *args)
+{
+    int code = flags_check(args);
+
+    if (code == TOOL_DONE)
+        code = tool_kind_begin(tool, args, &tool_search_kind);
+    if (code != TOOL_DONE)
+        return code;
+    struct paging paging = { .tool = tool,
+        .search = { .meta = tool->service,
+            .what = args->words[0],
+            .query = { .by = SEARCH_BY_TIME, .body_bytes_max = MESSAGE_LISTED_BYTES },
+            .on_hit = on_hit,
+            .context = &paging },
+        .list.mem = tool->mem,
+        .limit = (uint32_t)tool_args_number(args, "count", COUNT_DEFAULT) };
+    tool_search_limit_bodies(&paging.search, args);
+    code = page_fill(&paging, args);
+    struct json_value *page = cmd_message_list_end(&paging.list, paging.limit);
+    if (code == TOOL_DONE)
+        return page_print(&paging, page);
+    json_release(page);
+    return code;
+}
