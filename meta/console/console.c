@@ -24,7 +24,7 @@
 void console_send(struct http_admin_request *request, unsigned code, const char *type,
     struct bytes body, const char *const *headers)
 {
-    const char *all[2 * HEADERS_MAX + 1] = { "Content-Security-Policy", POLICY,
+    const char *all[2 * HEADERS_MAX + 1] = { "Content-Security-Policy", (POLICY),
         "X-Content-Type-Options", "nosniff", "Referrer-Policy", "no-referrer",
         "Cross-Origin-Resource-Policy", "same-origin" };
     size_t count = 0;

@@ -17,7 +17,7 @@ static void set_flag(void *flag)
 
 static void on_done(struct rpc_call *call)
 {
-    struct reader in = { call->answer };
+    struct reader in = { call->status == STATUS_OK ? call->answer : BYTES_NONE };
     struct ask_answer answer;
 
     for (answer_count = 0; ask_answer_next(&in, &answer) == STATUS_OK; answer_count++)
@@ -99,5 +99,25 @@ Test(ask_service, a_voter_orders_only_in_a_users_name)
     net_uuid(33, voter.bytes);
     cr_expect(fake_meta.note_count == 2 && strcmp(fake_meta.note_user, "@operator") == 0);
     cr_expect(uuid_equal(fake_meta.note.caller, voter));
+    compute_fixture_close(&r);
+}
+
+Test(ask_service, a_removed_voter_is_refused)
+{
+    struct meta_row row = { .table = META_TABLE_NODE,
+        .node = { .id = 33, .role = META_ROLE_META, .state = META_NODE_REMOVED } };
+
+    compute_fixture_config(&r);
+    compute_fixture_open(&r, 9);
+    compute_fixture_format(FORMAT_CONSOLE);
+    compute_fixture_run_ms(&r, 100);
+    actor = "@operator";
+    cr_expect_eq(ask_as(TLS_ROLE_META, ASK_GROUP_RESET, "g"), STATUS_OK);
+    net_uuid(33, row.node.uuid.bytes);
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 100);
+    cr_expect_eq(ask_as(TLS_ROLE_META, ASK_GROUP_RESET, "g"), STATUS_UNAUTHENTICATED);
+    cr_expect_eq(ask_as(TLS_ROLE_META, ASK_QUEUES, ""), STATUS_UNAUTHENTICATED);
+    cr_expect_eq(fake_meta.note_count, 1);
     compute_fixture_close(&r);
 }

@@ -24,12 +24,14 @@ static uint64_t after_ms(const struct tool_meta *meta, uint64_t ms)
     return env_now_ns(meta->tool->env) + u64_min(ms, meta->tool->timeout_ms) * 1000000u;
 }
 
-/* An operator's certificate of `tidectl dev` lies in the cluster's directory. */
+/* An operator's certificate of `tidectl dev` lies in the cluster's directory. The console runs with
+ * a node's, which lies one level deeper. */
 static bool is_dev(const struct tool_meta *meta)
 {
     char path[TOOL_PATH_BYTES + 32];
 
-    (void)text_format(path, sizeof(path), "%s/../cluster.json", meta->context.tls);
+    (void)text_format(path, sizeof(path), "%s/../%scluster.json", meta->context.tls,
+        meta->tool->actor != NULL ? "../" : "");
     return access(path, F_OK) == 0;
 }
 
