@@ -14,6 +14,7 @@
 #include "net/rpc/meta_client.h"
 
 #define OUTPUT_BYTES_MAX (32u << 20)
+#define QUEUED_MAX       64u /* one login may have a quarter of them */
 #define TIMEOUT_MS       30000u
 #define CORE_PARTS       2u /* one address may use this part of a core, in the long run */
 #define ADDRESSES_BYTES  (META_CLIENT_ADDRESSES_MAX * (NAME_BYTES_MAX + 1))
@@ -203,17 +204,17 @@ static struct job_counts jobs_count(const struct console_job *job, bool is_runni
 static bool job_may_run(const struct console_job *job)
 {
     struct job_counts running = jobs_count(job, true);
+    uint64_t limit = job->console->config->console_processes;
 
-    return running.all < CONSOLE_CHILDREN_MAX && running.of_login < CONSOLE_CHILDREN_MAX / 2 &&
-           (!job->is_tail || (running.tails < CONSOLE_CHILDREN_MAX / 2 &&
-                                 running.tails_of_login < CONSOLE_CHILDREN_MAX / 4));
+    return running.all < limit && running.of_login < limit / 2 &&
+           (!job->is_tail || (running.tails < limit / 2 && running.tails_of_login < limit / 4));
 }
 
 static bool job_may_wait(const struct console_job *job)
 {
     struct job_counts queued = jobs_count(job, false);
 
-    return queued.all < CONSOLE_QUEUED_MAX && queued.of_login < CONSOLE_QUEUED_MAX / 4;
+    return queued.all < QUEUED_MAX && queued.of_login < QUEUED_MAX / 4;
 }
 
 static void job_destroy(struct console_job *job)

@@ -20,9 +20,6 @@ enum console_code {
     CONSOLE_TIMEOUT = 504,
 };
 
-#define CONSOLE_CHILDREN_MAX 16u /* at once; one login may have half of them */
-#define CONSOLE_QUEUED_MAX   64u /* that wait for their turn; one login may have a quarter */
-
 struct console_health;
 struct console_job;
 

@@ -10,13 +10,11 @@ static const struct {
     uint64_t percent;
     uint64_t unit_bytes;
 } shares[] = {
-    { "node-state-bytes", 30, 1 },
-    { "node-cache-bytes", 20, 1 },
+    { "node-state-bytes", 30, 1 }, { "node-cache-bytes", 20, 1 },
     { "request-bytes", 10, 1 }, /* and the same again for answers */
-    { "connection-limit", 10, KIB(64) },
-    { "index-bytes", 30, 1 },
-    { "queue-bytes", 15, 1 },
+    { "connection-limit", 10, KIB(64) }, { "index-bytes", 30, 1 }, { "queue-bytes", 15, 1 },
     { "read-bytes", 15, 1 },
+    { "console-processes", 50, MIB(32) }, /* what one takes for 10,000 topics and groups */
 };
 
 void program_memory_fit(const struct config_table *table, void *config, uint64_t limit_bytes)

@@ -259,6 +259,15 @@ Test(console_child, no_login_takes_all_slots)
     cr_expect_eq(started_count, 17, "one queued request takes the free slot");
 }
 
+Test(console_child, a_setting_lowers_the_number_of_children)
+{
+    fixture.config.console_processes = 4;
+    cr_expect_eq(flood(TOPICS, "AK0"), 2 + 16);
+    cr_expect_eq(flood(TOPICS, "AK1"), 2 + 16);
+    cr_expect_eq(flood(TOPICS, "AK2"), 16);
+    cr_expect_eq(started_count, 4);
+}
+
 Test(console_child, live_tails_leave_slots_for_other_requests)
 {
     for (unsigned i = 0; i < 10; i++)
