@@ -9,7 +9,7 @@
 #include "compute/shard/shard_gauges.h"
 
 #define OPEN_MAX    32u
-#define STEP_WORK   8192u /* about a millisecond */
+#define STEP_WORK   2048u /* one or two milliseconds */
 #define PAUSE_MS    1u
 #define ARENA_BYTES (FIGURES_ROWS_MAX * (size_t)256)
 

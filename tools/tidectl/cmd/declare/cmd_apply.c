@@ -76,7 +76,7 @@ static void print_change(const struct json_value *change)
     const char *action = json_get_text(change, "action", "");
     const char *rule = json_get_text(change, "rule", NULL);
     const struct json_value *fields = json_get(change, "fields");
-    char sign = strcmp(action, "create") == 0 ? '+' : strcmp(action, "delete") == 0 ? '-' : '~';
+    int sign = strcmp(action, "create") == 0 ? '+' : strcmp(action, "delete") == 0 ? '-' : '~';
 
     if (rule != NULL)
         printf("%c rule of %s: %s", sign, json_get_text(change, "name", ""), rule);

@@ -117,6 +117,13 @@ static enum status make_node(struct reading *reading, struct yaml_tree like, str
     return STATUS_OK;
 }
 
+/* A program that writes null has no value. It does not mean a topic of that name. */
+static bool is_null(const yaml_event_t *event, struct bytes text)
+{
+    return event->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+           (bytes_equal_text(text, "null") || bytes_equal_text(text, "~"));
+}
+
 static enum status take_scalar(struct reading *reading, const yaml_event_t *event, uint32_t line)
 {
     struct bytes text = bytes_make(event->data.scalar.value, event->data.scalar.length);
@@ -126,7 +133,8 @@ static enum status take_scalar(struct reading *reading, const yaml_event_t *even
         return refuse(reading, line, "a value is longer than %u bytes", YAML_TREE_TEXT_BYTES_MAX);
     if (memchr(text.base, 0, text.size_bytes) != NULL)
         return refuse(reading, line, "a value contains a NUL character");
-    like.text = (const char *)arena_copy(reading->arena, text_trim(text)).base;
+    like.text =
+        is_null(event, text) ? "" : (const char *)arena_copy(reading->arena, text_trim(text)).base;
     TRY(make_node(reading, like, &node));
     return attach(reading, node, name_of(event->data.scalar.anchor));
 }

@@ -1,5 +1,6 @@
 /* Reads a YAML or JSON document into a tree whose nodes know their lines. It is the adapter of
- * libyaml. Every scalar stays text, so `no`, `1e3` and `007` are what they look like. */
+ * libyaml. Every scalar stays text, so `no`, `1e3` and `007` are what they look like. Only a
+ * `null` or `~` without quotes is the empty text. */
 #pragma once
 
 #include "base/arena.h"

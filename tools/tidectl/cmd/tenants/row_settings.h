@@ -16,7 +16,7 @@ struct row_setting {
     const char *flag;  /* "max-attempts"; NULL ends a table */
     const char *field; /* "maxAttempts" */
     const char *hint;  /* what a valid value looks like */
-    /* False: the text is no value of this setting. Ranges are checked by meta/state/rules/row_rule.h. */
+    /* False: the text is no value of this setting. meta/state/rules/row_rule.h checks ranges. */
     bool (*read)(const char *text, struct meta_row *row);
     /* `out` has ROW_SETTINGS_TEXT_BYTES. Two rows have the same setting if the texts are equal. */
     void (*write)(const struct meta_row *row, char *out);

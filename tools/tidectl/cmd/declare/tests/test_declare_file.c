@@ -75,7 +75,7 @@ Test(declare_file, names_stay_text_and_aliases_share_settings)
 
     read_text(
         BYTES_LITERAL("groups:\n- &usual {name: no, maxAttempts: 3}\n- {<<: *usual, name: 1e3}\n"
-                      "- {<<: *usual, name: 007}\n- {name: null, <<: *usual}\n"));
+                      "- {<<: *usual, name: 007}\n- {name: 'null', <<: *usual}\n"));
     cr_assert(file.error_count == 0 && file.groups.count == 4, "%s", file.errors[0].text);
     for (size_t i = 0; i < 4; i++) {
         cr_expect_str_eq(file.groups.rows[i].name, names[i]);
@@ -100,6 +100,7 @@ Test(declare_file, errors_name_their_line)
     expect_error(TOPIC "  queues: 4294967297\n", 3, "1 to 4096");
     expect_error(TOPIC "  queues: 1e3\n", 3, "whole number");
     expect_error(TOPIC "  queues:\n", 3, "has no value");
+    expect_error(TOPIC "- {\"name\": null}\n", 3, "name has no value");
     expect_error(TOPIC "  queues: [1]\n", 3, "one value");
     expect_error(TOPIC "  liteTtl: 1h\n", 3, "type LITE");
     expect_error(TOPIC "\tqueues: 1\n", 3, "not valid YAML");
