@@ -2,9 +2,10 @@
  *
  *   validate -> write the audit record -> find the topic -> produce -> commit a transaction
  *
- * A call is never abandoned. It runs to its end, for at most SEND_WAIT_MS, as a task of the broker. */
+ * A call is never abandoned. It runs for at most SEND_WAIT_MS, as a task of the broker. */
 #include "compute/admin/send_service.h"
 
+#include "base/checksum.h"
 #include "base/text.h"
 #include "compute/admin/ask_service.h"
 #include "compute/broker/produce/produce.h"
@@ -232,16 +233,46 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     produce_start(request, send, topic);
 }
 
+/* ---- the beginning --------------------------------------------------------------------------- */
+
+/* Returns a hash of all that the call's audit record says. */
+static uint64_t note_hash(const struct send_call *call)
+{
+    const struct ask_request *order = &call->asked.order;
+    const struct bytes parts[] = { bytes_make(&call->note.caller, sizeof(call->note.caller)),
+        order->actor, order->note.subject, order->note.detail };
+    uint64_t hash = order->instance.value;
+
+    for (size_t i = 0; i < ARRAY_COUNT(parts); i++)
+        hash = checksum_xxh3_seeded(parts[i], hash);
+    return hash;
+}
+
+/* Imports that run at the same time must not fill the audit with a record for each send. */
+static bool has_record(const struct send_call *call)
+{
+    uint64_t hash = note_hash(call);
+
+    for (uint32_t i = 0; i < SEND_SERVICE_NOTES_MAX && call->asked.order.note.is_sequel; i++) {
+        if (call->service->notes[i] == hash)
+            return true;
+    }
+    return false;
+}
+
 static void on_noted(struct ask_all *note)
 {
     struct send_call *call = (struct send_call *)note->context;
+    struct send_service *service = call->service;
 
     call->is_noted = note->status == STATUS_OK;
-    if (call->is_noted)
-        request_find_topic(&call->request, call->asked.order.note.subject, on_topic);
-    else
+    if (!call->is_noted) {
         request_refuse_with(&call->request, CODE_INTERNAL_SERVER_ERROR,
             "the audit record could not be written: nothing was stored, try again");
+        return;
+    }
+    service->notes[service->note_count++ % SEND_SERVICE_NOTES_MAX] = note_hash(call);
+    request_find_topic(&call->request, call->asked.order.note.subject, on_topic);
 }
 
 /* Takes the messages before the first invalid one. Returns false if there is none. */
@@ -270,11 +301,13 @@ static void call_start(struct send_call *call)
 
     if (!request_has_format(request, FORMAT_CONSOLE, "sends by an operator"))
         return;
-    if (validate_send_topic(call->asked.order.note.subject, &refusal) &&
-        messages_take(call, &refusal))
-        note_submit(call, STATUS_OK, on_noted);
-    else
+    if (!validate_send_topic(call->asked.order.note.subject, &refusal) ||
+        !messages_take(call, &refusal))
         request_refuse(request, &refusal);
+    else if (has_record(call))
+        request_find_topic(request, call->asked.order.note.subject, on_topic);
+    else
+        note_submit(call, STATUS_OK, on_noted);
 }
 
 static void on_request(struct rpc_request *rpc, void *context)

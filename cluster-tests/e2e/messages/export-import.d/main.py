@@ -247,6 +247,10 @@ def interruptions():
     for _ in range(2):
         query("message", "import", "careful", "--run-id", 77, stdin=b'{"body": "once"}\n')
     check(bodies("careful").count("once") == 1, "with the id of its run a line is not stored twice")
+    path = saved(b"".join(lines))
+    both = [start("message", "import", topic, "--file", path) for topic in (create("twin-1"), create("twin-2"))]
+    check([process.wait(120) for process in both] == [0, 0] and len([r for r in audit("send") if r["object"].startswith("twin-")]) == 2,
+          "two imports at the same time have one audit record each")
     query("message", "import", create("slow", "--max-send-tps", 100), stdin=b"".join(lines[:200]))
     check(sorted(bodies("slow"), key=int) == numbers[:200], "an import waits for the quota")
 

@@ -1,5 +1,5 @@
-/* tidectl message: the table of its verbs, what they share, and send. A send goes to the public gRPC
- * port like that of any client, or with --instance to a compute node as an operator. */
+/* tidectl message: the table of its verbs, what they share, and send. A send goes to the public
+ * gRPC port like that of any client, or with --instance to a compute node as an operator. */
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_kind.h"
@@ -623,8 +623,8 @@ static void test_message_fill(struct test_message *out, const struct sending *se
         out->message.message_type = META_TOPIC_LITE;
 }
 
-static void test_message_send(
-    struct sending *sending, struct message_sender *sender, struct record_message message, uint64_t run)
+static void test_message_send(struct sending *sending, struct message_sender *sender,
+    struct record_message message, uint64_t run)
 {
     struct tool *tool = sending->tool;
     uint64_t started_ns = env_now_ns(tool->env);
@@ -647,7 +647,7 @@ static void test_message_send(
     struct writer out = writer_make(mem_realloc(tool->mem, NULL, size_bytes), size_bytes);
     record_message_encode(&out, &message);
     ASSERT(!out.failed);
-    enum tool_exit code = message_sender_call(sender, flags, 0, writer_slice(&out), &sent);
+    enum tool_exit code = message_sender_call(sender, flags, 0, writer_slice(&out), tool_deadline_ns(tool), &sent);
     mem_free(tool->mem, out.base);
     if (code == TOOL_DONE)
         (void)note_success(sending, env_now_ns(tool->env) - started_ns, id,

@@ -53,10 +53,11 @@ struct importing {
     struct arena arena;
     struct tool_progress progress;
     struct batch batch;
-    uint32_t send_max;   /* messages in one send; a quota lowers it */
-    uint64_t count;      /* messages that were checked or stored */
-    uint64_t next_line;  /* the first line that is not known to be stored */
-    uint64_t doubt_line; /* the lines from next_line to this one may be stored */
+    uint32_t send_max;        /* messages in one send; a quota lowers it */
+    uint64_t count;           /* messages that were checked or stored */
+    uint64_t next_line;       /* the first line that is not known to be stored */
+    uint64_t uncertain_line;  /* the lines from next_line to this one may be stored */
+    uint64_t repeat_until_ns; /* a shard remembers those lines at least until then */
     char why[MESSAGE_LINE_ERROR_BYTES + 32];
 };
 
@@ -80,7 +81,7 @@ static void signals_catch(void)
 static int stop(struct importing *importing, enum tool_exit code, uint64_t line, const char *why)
 {
     (void)text_format(importing->why, sizeof(importing->why), "line %" PRIu64 ": %s", line, why);
-    return code;
+    return (int)code;
 }
 
 /* ---- sending --------------------------------------------------------------------------------- */
@@ -102,9 +103,9 @@ static void batch_drop(struct batch *batch, uint32_t count)
     }
 }
 
-static bool is_in_doubt(const struct importing *importing)
+static bool is_uncertain(const struct importing *importing)
 {
-    return importing->doubt_line >= importing->next_line;
+    return importing->uncertain_line >= importing->next_line;
 }
 
 /* Stores the first messages of the batch. Waits for a quota or a failover for up to --timeout. */
@@ -117,10 +118,9 @@ static int batch_send_first(struct importing *importing)
     importing->next_line = batch->lines[0];
     for (uint32_t try_count = 0;; try_count++) {
         uint32_t count = (uint32_t)u64_min(batch->count, importing->send_max);
-        uint64_t begun_ns = env_now_ns(tool->env);
         struct operator_sent sent;
         enum tool_exit code = message_sender_call(&importing->sender, batch->flags, batch->queue,
-            bytes_make(batch->records, batch->ends[count - 1]), &sent);
+            bytes_make(batch->records, batch->ends[count - 1]), deadline_ns, &sent);
 
         count = (uint32_t)u64_min(count, sent.count);
         if (code == TOOL_DONE) {
@@ -130,14 +130,16 @@ static int batch_send_first(struct importing *importing)
             batch_drop(batch, count);
             return TOOL_DONE;
         }
+        if (code == TOOL_UNCERTAIN && !is_uncertain(importing))
+            importing->repeat_until_ns = importing->sender.called_ns + REPEAT_MS * NS_PER_MS;
         if (code == TOOL_UNCERTAIN)
-            importing->doubt_line = u64_max(importing->doubt_line, batch->lines[count - 1]);
-        if (is_in_doubt(importing))
-            deadline_ns = u64_min(deadline_ns, begun_ns + REPEAT_MS * NS_PER_MS);
+            importing->uncertain_line = u64_max(importing->uncertain_line, batch->lines[count - 1]);
+        if (is_uncertain(importing))
+            deadline_ns = u64_min(deadline_ns, importing->repeat_until_ns);
         if (code == TOOL_REFUSED)
             importing->send_max = u32_max(count / 2, 1);
         bool is_final = code == TOOL_USAGE || code == TOOL_NOT_FOUND || code == TOOL_DENIED;
-        if (is_final || (is_interrupted && !is_in_doubt(importing)) ||
+        if (is_final || (is_interrupted && !is_uncertain(importing)) ||
             !tool_pause(tool, PAUSE_MS, deadline_ns) || env_now_ns(tool->env) >= deadline_ns)
             return stop(importing, code, batch->lines[0], sent.text);
     }
@@ -148,14 +150,14 @@ static int batch_send(struct importing *importing)
     int code = TOOL_DONE;
 
     while (code == TOOL_DONE && importing->batch.count > 0) {
-        if (is_interrupted && !is_in_doubt(importing))
+        if (is_interrupted && !is_uncertain(importing))
             return stop(importing, TOOL_FAILED, importing->batch.lines[0], "interrupted");
         code = batch_send_first(importing);
     }
     return code;
 }
 
-/* Lines without a queue are spread by their numbers, so that a repeated send meets its first try. */
+/* A line without a queue gets one by its number, so a repeated send reaches the same shard. */
 static int batch_add(struct importing *importing, struct message_line *line)
 {
     struct batch *batch = &importing->batch;
@@ -247,7 +249,7 @@ static int lines_take(struct importing *importing)
         struct bytes text;
         int code;
 
-        if (is_interrupted && !is_in_doubt(importing))
+        if (is_interrupted && !is_uncertain(importing))
             return stop(importing, TOOL_FAILED, importing->next_line, "interrupted");
         enum status status = line_reader_next(&importing->reader, INPUT_WAIT_MS, &text);
         if (status == STATUS_OK)
@@ -300,8 +302,8 @@ static void result_print(const struct importing *importing, int code)
     json_put_bool(object, "dryRun", tool->is_dry_run);
     if (code != TOOL_DONE)
         json_put_u64(object, "nextLine", importing->next_line);
-    if (is_in_doubt(importing)) {
-        json_put_u64(object, "uncertainToLine", importing->doubt_line);
+    if (is_uncertain(importing)) {
+        json_put_u64(object, "uncertainToLine", importing->uncertain_line);
         json_put_u64(object, "runId", importing->run);
     }
     (void)tool_print_json(tool, object);
@@ -318,7 +320,7 @@ static int report(const struct importing *importing, int code)
     if (code == TOOL_DONE)
         return TOOL_DONE;
     (void)fflush(stdout);
-    if (!is_in_doubt(importing)) {
+    if (!is_uncertain(importing)) {
         (void)text_format(
             hint, sizeof(hint), "resume with --from-line %" PRIu64, importing->next_line);
         return tool_fail((enum tool_exit)code, importing->name, hint, "%s", importing->why);
@@ -327,7 +329,7 @@ static int report(const struct importing *importing, int code)
         "lines %" PRIu64 " to %" PRIu64
         " may or may not be stored; resume with --from-line %" PRIu64 " --run-id %" PRIu64
         "; more than a minute after their send they may be stored twice",
-        importing->next_line, importing->doubt_line, importing->next_line, importing->run);
+        importing->next_line, importing->uncertain_line, importing->next_line, importing->run);
     return tool_fail(TOOL_UNCERTAIN, importing->name, hint, "%s", importing->why);
 }
 
@@ -370,7 +372,7 @@ static int input_open(struct importing *importing, const char *path)
 int cmd_message_import(struct tool *tool, const struct tool_args *args)
 {
     struct importing *importing = (struct importing *)mem_alloc(tool->mem, sizeof(*importing));
-    char detail[64];
+    char detail[96];
     int code = TOOL_DONE;
 
     importing->tool = tool;
@@ -378,7 +380,8 @@ int cmd_message_import(struct tool *tool, const struct tool_args *args)
     importing->run = tool_args_number(args, "run-id", env_random(tool->env) % RUN_ID_MAX);
     importing->send_max = SEND_MESSAGES_MAX;
     arena_init(&importing->arena, tool->mem, LINE_ARENA_BYTES);
-    (void)text_format(detail, sizeof(detail), "import from-line=%" PRIu64, importing->from_line);
+    (void)text_format(detail, sizeof(detail), "import run-id=%" PRIu64 " from-line=%" PRIu64,
+        importing->run, importing->from_line);
     if (importing->from_line - 1 >= INT64_MAX)
         code = tool_fail(TOOL_USAGE, "--from-line", NULL, "lines are counted from 1");
     if (code == TOOL_DONE && importing->run > RUN_ID_MAX)

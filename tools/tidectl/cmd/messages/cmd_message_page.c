@@ -200,8 +200,10 @@ static int page_fill(struct paging *paging, const struct tool_args *args)
         code = news_ask(paging);
         if (code == TOOL_DONE)
             code = news_read(paging);
-        if (code != TOOL_DONE || paging->list.count > 0 || !tool_pause(tool, POLL_MS, until_ns))
+        uint64_t now_ns = env_now_ns(tool->env);
+        if (code != TOOL_DONE || paging->list.count > 0 || now_ns >= until_ns)
             break;
+        (void)tool_wait(tool, u64_min(until_ns, now_ns + POLL_MS * NS_PER_MS));
     }
     return code;
 }

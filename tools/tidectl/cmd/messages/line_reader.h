@@ -1,5 +1,5 @@
-/* Reads a file or a pipe line by line, in constant memory. Lines may end with LF, CRLF or CR. A file
- * that begins with a byte-order mark of UTF-16, as PowerShell writes it, is converted to UTF-8. */
+/* Reads a file or a pipe line by line, in constant memory. Lines may end with LF, CRLF or CR. A
+ * file with a byte-order mark of UTF-16, as PowerShell writes it, is converted to UTF-8. */
 #pragma once
 
 #include "base/bytes.h"
@@ -28,7 +28,7 @@ struct line_reader {
 void line_reader_init(
     struct line_reader *reader, struct mem *mem, int input, size_t line_bytes_max);
 void line_reader_deinit(struct line_reader *reader);
-/* Returns the next line without its end. It is valid until the next call. Returns AGAIN if the input
- * had no data for `wait_ms` or a signal came, END after the last line, TOO_LARGE as soon as a line
- * exceeds the limit, INVALID for broken UTF-16, and IO with errno. */
+/* Returns the next line without its end. It is valid until the next call. Returns AGAIN if the
+ * input had no data for `wait_ms` or a signal came, END after the last line, TOO_LARGE as soon as a
+ * line exceeds the limit, INVALID for broken UTF-16, and IO with errno. */
 MUST_USE enum status line_reader_next(struct line_reader *reader, int wait_ms, struct bytes *out);

@@ -276,9 +276,9 @@ static void type_read(struct member at)
     const char *text = text_of(at);
 
     at.parsing->line.has_type = true;
-    for (uint8_t type = META_TOPIC_NORMAL; type < ARRAY_COUNT(type_names); type++) {
+    for (size_t type = META_TOPIC_NORMAL; type < ARRAY_COUNT(type_names); type++) {
         if (strcasecmp(text, type_names[type]) == 0) {
-            at.parsing->line.message.message_type = type;
+            at.parsing->line.message.message_type = (uint8_t)type;
             return;
         }
     }

@@ -40,12 +40,13 @@ int message_sender_open(struct message_sender *sender, struct tool *tool,
     return message_sender_check_format(tool->service, topic);
 }
 
-static enum status call_any(struct message_sender *sender, struct bytes request, struct bytes *out)
+static enum status call_any(
+    struct message_sender *sender, struct bytes request, uint64_t deadline_ns, struct bytes *out)
 {
     struct tool *tool = sender->meta->tool;
-    uint64_t deadline_ns = tool_deadline_ns(tool);
 
     for (;;) {
+        sender->called_ns = env_now_ns(tool->env);
         const struct meta_node *node = tool_ask_node(&sender->meta->view, sender->turn);
         enum status status = node == NULL ? STATUS_UNAVAILABLE
                                           : tool_meta_call_node(sender->meta, node, OPERATOR_SEND,
@@ -58,7 +59,7 @@ static enum status call_any(struct message_sender *sender, struct bytes request,
 }
 
 enum tool_exit message_sender_call(struct message_sender *sender, uint8_t flags, uint32_t queue,
-    struct bytes records, struct operator_sent *out)
+    struct bytes records, uint64_t deadline_ns, struct operator_sent *out)
 {
     struct tool *tool = sender->meta->tool;
     const struct operator_send send = { .order = { .instance = sender->meta->instance.id,
@@ -77,7 +78,7 @@ enum tool_exit message_sender_call(struct message_sender *sender, uint8_t flags,
 
     operator_send_encode(&request, &send);
     ASSERT(!request.failed);
-    enum status status = call_any(sender, writer_slice(&request), &answer);
+    enum status status = call_any(sender, writer_slice(&request), deadline_ns, &answer);
     mem_free(tool->mem, request.base);
     sender->is_sequel = true;
     if (status == STATUS_OK && operator_sent_decode(answer, out) == STATUS_OK &&

@@ -1,5 +1,5 @@
-/* Sends messages as an operator (OPERATOR_SEND in net/proto/operator_message.h), one call at a time.
- * All calls of one sender share one record in the audit. */
+/* Sends messages as an operator (OPERATOR_SEND in net/proto/operator_message.h), one call at a
+ * time. All calls of one sender share one record in the audit. */
 #pragma once
 
 #include "net/proto/operator_message.h"
@@ -8,6 +8,7 @@
 
 struct message_sender {
     uint8_t topic_type; /* out: enum meta_topic_type */
+    uint64_t called_ns; /* out: when the last call left */
 
     /* private */
     struct tool_meta *meta;
@@ -23,9 +24,9 @@ int message_sender_check_format(const struct tool_meta *meta, const char *what);
 int message_sender_open(struct message_sender *sender, struct tool *tool,
     const struct tool_args *args, const char *topic, const char *detail);
 /* Sends the first of `records` that can go together; out->count says how many those are. It tries
- * another node only while nothing can have been stored. Returns an enum tool_exit. It prints
- * nothing: out->text has the reason for a failure. */
+ * other nodes until `deadline_ns`, and only while nothing can have been stored. It prints nothing:
+ * out->text has the reason for a failure. */
 enum tool_exit message_sender_call(struct message_sender *sender, uint8_t flags, uint32_t queue,
-    struct bytes records, struct operator_sent *out);
+    struct bytes records, uint64_t deadline_ns, struct operator_sent *out);
 /* Writes the `number`th message id of `run` into `out` (TOOL_MESSAGE_ID_BYTES). */
 void message_sender_id(uint64_t run, uint64_t number, char *out);

@@ -1,5 +1,6 @@
 /* The cursor of `message tail --cursor`: the next record to read in the log of each shard. Its text
- * is base64url of a version byte and varints: topic, count, then (position, number) for each shard. */
+ * is base64url of a version byte and varints: topic, count, and for each shard its position and
+ * number. */
 #pragma once
 
 #include "base/bytes.h"

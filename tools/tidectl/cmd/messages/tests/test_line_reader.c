@@ -1,4 +1,4 @@
-/* Goal: every way to end or encode lines gives the same lines and numbers, however the bytes arrive.
+/* Goal: each line end and encoding gives the same lines and numbers, however the bytes arrive.
  * Method: a pipe that gets one byte at a time. */
 #include "tools/tidectl/cmd/messages/line_reader.h"
 
