@@ -647,7 +647,8 @@ static void test_message_send(struct sending *sending, struct message_sender *se
     struct writer out = writer_make(mem_realloc(tool->mem, NULL, size_bytes), size_bytes);
     record_message_encode(&out, &message);
     ASSERT(!out.failed);
-    enum tool_exit code = message_sender_call(sender, flags, 0, writer_slice(&out), tool_deadline_ns(tool), &sent);
+    enum tool_exit code =
+        message_sender_call(sender, flags, 0, writer_slice(&out), tool_deadline_ns(tool), &sent);
     mem_free(tool->mem, out.base);
     if (code == TOOL_DONE)
         (void)note_success(sending, env_now_ns(tool->env) - started_ns, id,

@@ -553,6 +553,9 @@ enum status message_line_parse(
     if (error[0] != 0)
         return STATUS_INVALID;
     if (json_parse(text, &object, reason) != STATUS_OK) {
+        if (strstr(reason, "JSON_ALLOW_NUL") != NULL)
+            refuse(
+                &parsing, "a string cannot contain \\u0000; write such a body as \"bodyBase64\"");
         refuse(&parsing, "invalid JSON: %s",
             reason + (strncmp(reason, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0));
         return STATUS_INVALID;

@@ -128,6 +128,7 @@ Test(message_line, names_what_is_wrong)
         { "[{\"body\": \"x\"}]", "one JSON object" },
         { "{\"body\": \"x\"", "invalid JSON" },
         { "{\"body\": \"x\", \"body\": \"y\"}", "duplicate" },
+        { "{\"body\": \"\\u0000\"}", "write such a body as" },
         { "{\"tag\": \"x\"}", "either \"body\" or" },
         { "{\"body\": \"x\", \"bodyBase64\": \"eA\"}", "either \"body\" or" },
         { "{\"body\": \"\"}", "no body" },
