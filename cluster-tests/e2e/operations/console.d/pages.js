@@ -15,6 +15,7 @@ const names = (noun, ...words) => told(noun, 'list', ...words).map((row) => row[
 const column = (table) => browser.value(`[...document.querySelectorAll('${table} tbody td:first-child')].map((cell) => cell.innerText)`);
 const closed = () => soon(async () => assert.equal(await browser.text('dialog'), ''));
 const step = (name, test) => check(name, () => test().finally(() => browser.value('document.querySelector("dialog")?.close()')));
+const fullStep = (name, test) => process.argv.at(-1) === 'full' && step(name, test);
 
 async function downloaded(button) {
   const folder = fs.mkdtempSync(`${scratch}/download-`);
@@ -107,7 +108,7 @@ async function checkOverview() {
   await shows('#tile-lag b', /^3$/);
   await shows('#events', /node\.joined · storage-1/);
   await click('#findings summary');
-  await shows('#findings', /only one voter.*add two more metadata nodes.*tidectl dev add meta/s);
+  await shows('#findings', /only one voter.*add two more metadata nodes.*tidectl token create --role meta/s);
   assert.ok(await browser.value('Chart.getChart(document.querySelector("#flow canvas")).data.datasets[0].data.some(({ own }) => own > 0)'));
 }
 
@@ -282,7 +283,7 @@ async function checkBills() {
   }
   await click('#hours tbody a');
   await shows('#items', /Items of \d{4}-\d\d-\d\d \d\d:00.*instance\s+1/s);
-  assert.match((await downloaded('Download CSV')).toString(), /^.*hour.*item.*\n(.*\n)*.*default.*messages/);
+  assert.match((await downloaded('Download CSV')).toString(), /^instance,hour,item,.*"default",[^\n]*"messages".*"\d{4}-\d\d","total"/s);
   await fill('#forms', { month: '2020-01' });
   await shows('#hours', /no bill for this period/);
 }
@@ -335,7 +336,7 @@ async function checkNodes() {
   tidectl('dev', 'kill', 'storage-1');
   await refreshed('#node-list', /storage-1\s+\S+\s+Storage\s+lost/);
   await click('#menu a', 'Overview');
-  await shows('#findings', /critical.*storage-1.*tidectl dev start storage-1/s);
+  await shows('#findings', /critical.*Start storage-1.*systemctl start tidemq-storage on the host/s);
 }
 
 async function checkTenant(secret) {
@@ -381,24 +382,24 @@ run(async (opened) => {
   let secret;
   await check('every text has its translation', checkTranslations);
   await step('Topics: a topic is created, changed, sent to and deleted', checkTopics);
-  await step('a list sorts, filters and pages by its address, and a refresh keeps focus and position', checkLists);
-  await step('Groups: a group is created and changed, and shows its lag and the members of both protocols', checkGroups);
-  await step('Overview: it shows remedies, traffic, who is behind and events', checkOverview);
-  await step('Groups: a reset shows its effect first', checkReset);
+  await fullStep('a list sorts, filters and pages by its address, and a refresh keeps focus and position', checkLists);
+  await fullStep('Groups: a group is created and changed, and shows its lag and the members of both protocols', checkGroups);
+  await fullStep('Overview: it shows remedies, traffic, who is behind and events', checkOverview);
+  await fullStep('Groups: a reset shows its effect first', checkReset);
   await step('a failed order is followed from its key to its dead letter, resent and consumed', checkFailedOrder);
-  await step('Dead letters: all of a group are resent', checkDeadLetters);
-  await step('Messages: a binary body of 4 MiB is found by time and id, shown and downloaded', checkMessages);
-  await step('Messages: the live tail loses nothing in a pause', checkTail);
-  await step('A message: a delayed one is recalled, and transactions are resolved', checkRecallAndResolve);
+  await fullStep('Dead letters: all of a group are resent', checkDeadLetters);
+  await fullStep('Messages: a binary body of 4 MiB is found by time and id, shown and downloaded', checkMessages);
+  await fullStep('Messages: the live tail loses nothing in a pause', checkTail);
+  await fullStep('A message: a delayed one is recalled, and transactions are resolved', checkRecallAndResolve);
   await step('hostile bodies, keys, tags and client names stay text', checkHostileText);
   await step('Users: a secret is shown once, rules are granted and revoked, and the audit has it', async () => { secret = await checkUsers(); });
-  await step('Capacity and bill: hours, totals and the CSV file', checkBills);
-  await step('the keyboard alone creates a group', checkKeyboard);
-  await step('every page fits a phone, in Chinese and in the dark', checkLooks);
+  await fullStep('Capacity and bill: hours, totals and the CSV file', checkBills);
+  await fullStep('the keyboard alone creates a group', checkKeyboard);
+  await fullStep('every page fits a phone, in Chinese and in the dark', checkLooks);
   await restartWithHttps('meta-1', (word) => !word.includes('open-changes'));
   await step('a tenant logs in over https, and sees and does only what its rules allow', () => checkTenant(secret));
   await step('without a login, changes are disabled with the reason', checkWithoutChanges);
-  await step('Nodes: every role is shown, and so is a lost node with its remedy', checkNodes);
+  await fullStep('Nodes: every role is shown, and so is a lost node with its remedy', checkNodes);
   await check('nothing failed in the pages, and nothing left their origin', () => {
     assert.deepEqual(browser.complaints, []);
     assert.deepEqual(browser.requests.filter((url) => ![`${base}/`, `${secure}/`, 'data:image/svg+xml'].some((start) => url.startsWith(start))), []);
