@@ -7,6 +7,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 
+#define PRINT_BYTES_MIN 128u
+
 static json_t *value_in(const struct json_value *value)
 {
     return (json_t *)(uintptr_t)value;
@@ -81,6 +83,27 @@ void json_release(struct json_value *value)
     json_decref(value_in(value));
 }
 
+struct printing {
+    struct mem *mem;
+    char *text;
+    size_t used_bytes, capacity_bytes;
+};
+
+/* The text grows, because measuring it first would take as long as printing it. */
+static int on_printed(const char *part, size_t size_bytes, void *context)
+{
+    struct printing *printing = (struct printing *)context;
+
+    if (printing->used_bytes + size_bytes >= printing->capacity_bytes) {
+        printing->capacity_bytes = 2 * (printing->used_bytes + size_bytes) + PRINT_BYTES_MIN;
+        printing->text =
+            (char *)mem_realloc(printing->mem, printing->text, printing->capacity_bytes);
+    }
+    memcpy(printing->text + printing->used_bytes, part, size_bytes);
+    printing->used_bytes += size_bytes;
+    return 0;
+}
+
 char *json_print(struct mem *mem, const struct json_value *value, enum json_style style)
 {
     static const size_t styles[] = {
@@ -88,12 +111,12 @@ char *json_print(struct mem *mem, const struct json_value *value, enum json_styl
     };
     size_t flags = styles[style] | JSON_ENCODE_ANY | JSON_REAL_PRECISION(15); /* 0.8 stays 0.8 */
 
-    size_t size_bytes = json_dumpb(value_in(value), NULL, 0, flags);
-    ASSERT(size_bytes > 0);
-    char *text = (char *)mem_alloc(mem, size_bytes + 1);
-    size_t again_bytes = json_dumpb(value_in(value), text, size_bytes, flags);
-    ASSERT(again_bytes == size_bytes);
-    return text;
+    struct printing printing = { .mem = mem };
+    int code = json_dump_callback(value_in(value), on_printed, &printing, flags);
+    ASSERT(code == 0);
+    ASSERT(printing.text != NULL);
+    printing.text[printing.used_bytes] = 0;
+    return printing.text;
 }
 
 void json_put(struct json_value *object, const char *key, struct json_value *child)
