@@ -29,9 +29,11 @@ set_source_files_properties(main.c PROPERTIES COMPILE_DEFINITIONS
 tide_program(tidectl SOURCES main.c USES tide_ctl)
 
 tide_test(tidectl_tests
-    SOURCES tests/*.c cmd/*/tests/*.c core/tests/*.c dev/tests/*.c ../../net/tests/test_json.c
+    SOURCES tests/*.c api/tests/*.c cmd/*/tests/*.c core/tests/*.c dev/tests/*.c ../../net/tests/test_json.c
     USES tide_ctl)
 tide_fuzz(fuzz_declare SOURCES cmd/declare/fuzz/fuzz_declare.c CORPUS cmd/declare/fuzz/corpus_declare USES tide_ctl)
+tide_fuzz(fuzz_api_request
+    SOURCES api/fuzz/fuzz_api_request.c CORPUS api/fuzz/corpus_api_request USES tide_ctl)
 
 # Backups.
 tide_test(backup_tests SOURCES backup/tests/*.c backup/core/tests/*.c USES tide_ctl)

@@ -160,7 +160,14 @@ int api_messages_resend(struct api_call *call)
     struct api_line line;
 
     timed_line(call, NULL, &line);
-    return code != TOOL_DONE ? code : api_call_run(call, call->route->command, &line);
+    if (code == TOOL_DONE)
+        code = api_call_run(call, call->route->command, &line);
+    /* The command takes a hidden topic for a deleted one, and does not resend its messages. */
+    if (code == TOOL_NOT_FOUND && !call->caller.sees_all &&
+        api_request_text(&call->request, "id", NULL) != NULL)
+        return api_call_fail(
+            call, TOOL_NOT_FOUND, "no dead letter that you may resend has this id");
+    return code;
 }
 
 /* ---- one message ----------------------------------------------------------------------------- */

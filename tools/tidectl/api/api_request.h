@@ -11,12 +11,12 @@
 #include "base/arena.h"
 #include "base/status.h"
 
-#define API_REQUEST_BYTES_MAX  (8u << 20) /* a message's largest body fits in base64 */
-#define API_SEGMENTS_MAX       8u
-#define API_SEGMENT_BYTES_MAX  255u
-#define API_VALUES_MAX         160u
-#define API_REQUEST_WHY_BYTES  512u
-#define API_REQUEST_ROOM_BYTES ((size_t)8 * API_REQUEST_BYTES_MAX) /* the limit of its arena */
+#define API_REQUEST_BYTES_MAX   (8u << 20) /* a message's largest body fits in base64 */
+#define API_SEGMENTS_MAX        8u
+#define API_SEGMENT_BYTES_MAX   255u
+#define API_VALUES_MAX          160u
+#define API_REQUEST_WHY_BYTES   512u
+#define API_REQUEST_ARENA_BYTES ((size_t)8 * API_REQUEST_BYTES_MAX)
 
 /* An array gives one value for each element, and an object one "KEY=VALUE" for each member. */
 struct api_value {

@@ -163,7 +163,7 @@ int api_serve(struct tool *tool, const struct tool_args *args)
     if (tool_args_has(args, "openapi"))
         return tool_print_json(tool, api_openapi_paths());
     env_uv_child_begin();
-    arena_init(&arena, tool->mem, API_REQUEST_ROOM_BYTES);
+    arena_init(&arena, tool->mem, API_REQUEST_ARENA_BYTES);
     tool->output = TOOL_JSON;
     tool->answer = &call.answer;
     respond(&call, serve(&call, &arena));
