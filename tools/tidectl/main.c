@@ -4,7 +4,9 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cli/cli_complete.h"
 #include "tools/tidectl/cli/cli_help.h"
+#include "tools/tidectl/cli/cli_terminal.h"
 #include "tools/tidectl/tool_commands.h"
 #include "tools/tidectl/tool_suggest.h"
 
@@ -89,8 +91,16 @@ static int without_noun(const char *stopped)
         return help(NULL, NULL);
     if (strcmp(stopped, "--version") == 0)
         return version_print();
-    return tool_fail(TOOL_USAGE, stopped,
-        "put a command's flags after it: tidectl NOUN VERB [flags]", "unknown global flag");
+    char hint[HINT_BYTES] = "put a command's flags after it: tidectl NOUN VERB [flags]";
+    char error[TOOL_ERROR_BYTES];
+    struct tool_args globals;
+    const char *nearest =
+        tool_args_parse(&globals, NULL, tool_global_flags, 0, NULL, error) == STATUS_OK
+            ? tool_args_suggest(&globals, stopped)
+            : NULL;
+    if (nearest != NULL)
+        (void)text_format(hint, sizeof(hint), "did you mean --%s?", nearest);
+    return tool_fail(TOOL_USAGE, stopped, hint, "unknown global flag");
 }
 
 /* Runs what the words name. Global flags may stand before and between the noun and the verb. */
@@ -101,9 +111,7 @@ static int dispatch(struct tool *tool, int argc, char **argv)
 
     if (noun == NULL)
         return without_noun(stopped);
-    const struct tool_command *command = strcmp(noun, "status") == 0
-                                             ? tool_commands_find("cluster", "status")
-                                             : tool_commands_find(noun, "");
+    const struct tool_command *command = tool_commands_find_verbless(noun);
     if (command != NULL)
         return tool_commands_run(tool, command, argc, argv);
     const char *verb = tool_args_take_word(tool_global_flags, &argc, argv, &stopped);
@@ -126,8 +134,15 @@ static int dispatch(struct tool *tool, int argc, char **argv)
 int main(int argc, char **argv)
 {
     static struct tool tool;
-    int code = dispatch(&tool, argc - 1, argv + 1);
+    bool wants_color = true;
 
+    /* Errors can come before the flags are parsed. */
+    for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++)
+        wants_color = wants_color && strcmp(argv[i], "--no-color") != 0;
+    cli_terminal_color_choose(wants_color);
+    int code = argc > 1 && strcmp(argv[1], CLI_COMPLETE_WORD) == 0
+                   ? cli_complete_run(&tool, argc - 2, argv + 2)
+                   : dispatch(&tool, argc - 1, argv + 1);
     (void)fflush(stdout);
     _exit(code); /* connections close with the process; what was to be kept is synced */
 }

@@ -148,14 +148,15 @@ bool tool_pause(struct tool *tool, uint64_t pause_ms, uint64_t deadline_ns)
 int tool_confirm(const struct tool_args *args, const char *what, const char *hint, const char *loss,
     const char *question)
 {
-    char answer[8] = "";
+    char answer[8] = "", shown[TOOL_LINE_BYTES];
 
     if (tool_args_has(args, "yes"))
         return TOOL_DONE;
     if (!isatty(STDIN_FILENO))
         return tool_fail(
             TOOL_USAGE, what, hint, "%s. This cannot be undone: add --yes to confirm", loss);
-    (void)fprintf(stderr, "%s? This cannot be undone. [y/N] ", question);
+    cli_text_escape(question, true, shown, sizeof(shown));
+    (void)fprintf(stderr, "%s? This cannot be undone. [y/N] ", shown);
     if (fgets(answer, sizeof(answer), stdin) == NULL || (answer[0] != 'y' && answer[0] != 'Y'))
         return tool_fail(TOOL_FAILED, what, NULL, "nothing was changed");
     return TOOL_DONE;

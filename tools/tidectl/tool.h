@@ -33,7 +33,7 @@ struct tool_meta;
 
 struct tool_command {
     const char *noun;     /* "topic" */
-    const char *verb;     /* "create"; NULL: the noun is the whole command */
+    const char *verb;     /* "create"; "": the noun is the whole command */
     const char *synopsis; /* "NAME [--queues N]" */
     const char *about;    /* one sentence */
     const char *example;
@@ -53,6 +53,7 @@ struct tool {
     uint64_t timeout_ms;
     uint64_t end_ns; /* of the whole command, see tool_limit.h; 0: it has no limit */
     bool is_dry_run;
+    bool is_watched; /* this run is one refresh of --watch */
     /* Where the cluster is; NULL: not said. What the environment says about another cluster than
      * the command line is left out. */
     const char *meta, *tls, *context, *dir;

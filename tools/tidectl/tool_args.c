@@ -6,6 +6,7 @@
 #include "base/config/config.h"
 #include "base/config/flags.h"
 #include "base/text.h"
+#include "tools/tidectl/tool_suggest.h"
 
 static void table_add(struct tool_args *args, const struct tool_flag *table)
 {
@@ -72,6 +73,7 @@ static enum status flag_take(
         index++;
     if (index == args->flag_count) {
         (void)text_format(error, TOOL_ERROR_BYTES, "unknown flag %s", argument->text);
+        args->unknown = argument->text;
         return STATUS_INVALID;
     }
     const struct tool_flag *flag = args->flags[index];
@@ -142,6 +144,19 @@ const char *tool_args_take_word(
             (void)flags_take_value(&flags, &argument);
     }
     return NULL;
+}
+
+const char *tool_args_suggest(const struct tool_args *args, const char *typed)
+{
+    char name[TOOL_ERROR_BYTES];
+    struct tool_suggest suggest = { .typed = name };
+
+    typed += strspn(typed, "-");
+    (void)text_copy(name, sizeof(name), bytes_make(typed, strcspn(typed, "=")));
+    for (unsigned i = 0; i < args->flag_count; i++)
+        tool_suggest_offer(&suggest, args->flags[i]->name);
+    tool_suggest_offer(&suggest, "help");
+    return suggest.nearest;
 }
 
 const struct tool_flag_value *tool_args_value(const struct tool_args *args, const char *name)

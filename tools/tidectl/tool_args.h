@@ -43,6 +43,7 @@ struct tool_args {
     const char *words[TOOL_WORDS_MAX];
     unsigned word_count;
     bool wants_help;
+    const char *unknown; /* borrowed: the flag that no table has, if parsing failed for that */
 };
 
 /* Tables are closed by TOOL_FLAG_END; either may be NULL. INVALID with a sentence in `error`
@@ -54,6 +55,9 @@ MUST_USE enum status tool_args_parse(struct tool_args *args, const struct tool_f
  * is for tool_args_parse(). NULL: another flag comes first, *stopped (borrowed), or nothing. */
 const char *tool_args_take_word(
     const struct tool_flag *global, int *argc, char **argv, const char **stopped);
+
+/* Returns the name of the flag that `typed` ("--queus=8") probably means, or NULL. */
+const char *tool_args_suggest(const struct tool_args *args, const char *typed);
 
 /* Asking for a flag that no table has is our mistake. */
 bool tool_args_has(const struct tool_args *args, const char *name);

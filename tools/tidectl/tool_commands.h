@@ -15,8 +15,15 @@ const struct tool_command *tool_commands_at(unsigned index);
 const struct tool_command *tool_commands_of(const char *noun);
 /* Returns a command, also a hidden one, or NULL. `verb` is "" for a noun that has no verbs. */
 const struct tool_command *tool_commands_find(const char *noun, const char *verb);
+/* Returns the command that `word` names without a verb, such as `login` or `status`, or NULL. */
+const struct tool_command *tool_commands_find_verbless(const char *word);
+/* Returns the flags of `command` beside its own: the global ones, and --watch for a view. */
+const struct tool_flag *tool_commands_shared_flags(const struct tool_command *command);
 /* Writes "topic create" or "login" to `out` (TOOL_COMMAND_NAME_BYTES). */
 void tool_commands_name(const struct tool_command *command, char *out);
+
+/* Creates tool->env if it is NULL, and sets tool->mem. Returns an enum tool_exit. */
+int tool_commands_start_loop(struct tool *tool, enum log_level log_level);
 
 /* Parses `argv`, which holds the words after the noun and the verb, and runs `command`. Returns an
  * enum tool_exit; a failure has been printed. `argv` must outlive the command.

@@ -30,11 +30,11 @@ static bool line_is_section(struct bytes line)
     return line.size_bytes > 0 && line.base[0] == '[';
 }
 
-/* [contexts.dev], also as [ contexts."dev" ] # why. */
-static bool line_is_context(struct bytes line, const char *name)
+/* Reads the name of [contexts.dev], also written as [ contexts."dev" ] # why. */
+static bool line_context_name(struct bytes line, char *out)
 {
     static const char before[] = "[contexts.";
-    char found[256];
+    char found[sizeof(before) + TOOL_CONTEXT_NAME_BYTES];
     size_t used = 0;
 
     for (size_t i = 0; i < line.size_bytes && used + 1 < sizeof(found); i++) {
@@ -43,11 +43,28 @@ static bool line_is_context(struct bytes line, const char *name)
         if (line.base[i] == ']')
             break;
     }
-    found[used] = 0;
-    size_t name_bytes = strlen(name);
-    return used == sizeof(before) + name_bytes &&
-           strncasecmp(found, before, sizeof(before) - 1) == 0 &&
-           memcmp(found + sizeof(before) - 1, name, name_bytes) == 0 && found[used - 1] == ']';
+    return used >= sizeof(before) && strncasecmp(found, before, sizeof(before) - 1) == 0 &&
+           found[used - 1] == ']' &&
+           text_copy(out, TOOL_CONTEXT_NAME_BYTES,
+               bytes_make(found + sizeof(before) - 1, used - sizeof(before)));
+}
+
+static bool line_is_context(struct bytes line, const char *name)
+{
+    char found[TOOL_CONTEXT_NAME_BYTES];
+
+    return line_context_name(line, found) && strcmp(found, name) == 0;
+}
+
+bool tool_context_next(const char **text, char *name)
+{
+    struct bytes line;
+
+    while (line_next(text, &line)) {
+        if (line_context_name(text_trim(line), name))
+            return true;
+    }
+    return false;
 }
 
 bool tool_context_read(
@@ -109,6 +126,29 @@ char *tool_context_edit(
     return out;
 }
 
+char *tool_context_with_current(struct mem *mem, const char *text, const char *name)
+{
+    char current[TOOL_CONTEXT_NAME_BYTES + 16];
+    char *out = NULL;
+    size_t out_bytes = 0;
+    struct bytes line, key, value;
+    const char *start = text, *end = text; /* of the line that is replaced; none: at the top */
+
+    for (const char *at = text; line_next(&at, &line) && !line_is_section(line);) {
+        if (config_split_line(line, &key, &value) == STATUS_OK && key.size_bytes == strlen("current") &&
+            strncasecmp((const char *)key.base, "current", key.size_bytes) == 0) {
+            start = (const char *)line.base;
+            end = at;
+            break;
+        }
+    }
+    (void)text_format(current, sizeof(current), "current = \"%s\"\n", name);
+    text_add(mem, &out, &out_bytes, bytes_make(text, (size_t)(start - text)));
+    text_add(mem, &out, &out_bytes, bytes_from_text(current));
+    text_add(mem, &out, &out_bytes, bytes_from_text(end));
+    return out;
+}
+
 static bool config_path(char *out, size_t out_bytes, bool make)
 {
     const char *file = getenv("TIDEMQ_CONFIG");
@@ -157,6 +197,21 @@ void tool_context_write(struct tool *tool, const char *name, const struct tool_c
 bool tool_context_path(char *out, size_t out_bytes)
 {
     return config_path(out, out_bytes, false);
+}
+
+int tool_context_load(struct tool *tool, char *path, char **text)
+{
+    size_t text_bytes;
+
+    if (!config_path(path, TOOL_PATH_BYTES, false))
+        return tool_fail(TOOL_USAGE, "config.toml", "set HOME or TIDEMQ_CONFIG",
+            "there is no home directory");
+    enum status status = tool_file_load(tool, path, text, &text_bytes);
+    if (status == STATUS_NOT_FOUND)
+        *text = mem_copy_text(tool->mem, "");
+    else if (status != STATUS_OK)
+        return tool_fail(tool_exit_of(status), path, NULL, "%s", status_text(status));
+    return TOOL_DONE;
 }
 
 enum status tool_context_select(struct tool *tool, const struct tool_context *context)

@@ -13,11 +13,13 @@
 
 #include "tools/tidectl/tool.h"
 
+#define TOOL_CONTEXT_NAME_BYTES 128
+
 struct tool_context {
-    char meta[TOOL_PATH_BYTES];   /* host:port[,host:port] */
-    char tls[TOOL_PATH_BYTES];    /* directory of an operator's certificate */
-    char client[TOOL_PATH_BYTES]; /* client.json */
-    char name[128];               /* in config.toml, if `meta` is from there; else empty */
+    char meta[TOOL_PATH_BYTES];         /* host:port[,host:port] */
+    char tls[TOOL_PATH_BYTES];          /* directory of an operator's certificate */
+    char client[TOOL_PATH_BYTES];       /* client.json */
+    char name[TOOL_CONTEXT_NAME_BYTES]; /* in config.toml, if `meta` is from there; else empty */
 };
 
 /* Empty where nothing says it. An enum tool_exit; what is wrong was said. */
@@ -35,7 +37,16 @@ void tool_context_learn(struct tool *tool, struct tool_context *context, const c
 MUST_USE enum status tool_context_select(struct tool *tool, const struct tool_context *context);
 bool tool_context_path(char *out, size_t out_bytes); /* of config.toml; false: there is no home */
 
-/* ---- for tests ------------------------------------------------------------------------------- */
+/* ---- the text of config.toml ----------------------------------------------------------------- */
+
+/* Writes the file's path (TOOL_PATH_BYTES), and loads its text from tool->mem. A missing file is
+ * an empty one. Returns an enum tool_exit. */
+int tool_context_load(struct tool *tool, char *path, char **text);
+/* Writes the name (TOOL_CONTEXT_NAME_BYTES) of the next context in *text, and moves *text behind
+ * its heading. Returns false if none is left. */
+bool tool_context_next(const char **text, char *name);
+/* Returns `text` with `name` as its current context, from `mem`. All other lines stay. */
+char *tool_context_with_current(struct mem *mem, const char *text, const char *name);
 
 /* `text`, which may be empty, with the context in it. From tool->mem. */
 char *tool_context_edit(

@@ -6,6 +6,9 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/text.h"
+#include "tools/tidectl/cli/cli_terminal.h"
+#include "tools/tidectl/cli/cli_text.h"
 
 #define CELL_BYTES 512
 
@@ -16,7 +19,8 @@ int tool_print_json(struct tool *tool, struct json_value *value)
         *tool->answer = value;
         return TOOL_DONE;
     }
-    char *text = json_print(tool->mem, value, JSON_STYLE_PAGE);
+    char *text = json_print(tool->mem, value, tool->is_watched ? JSON_STYLE_LINE : JSON_STYLE_PAGE);
+
     printf("%s\n", text);
     mem_free(tool->mem, text);
     json_release(value);
@@ -46,23 +50,36 @@ void tool_table_init(struct tool_table *table, struct tool *tool, const struct t
 
 void tool_table_cell(struct tool_table *table, const char *format, ...)
 {
-    char text[CELL_BYTES];
+    char text[CELL_BYTES + 4], shown[CELL_BYTES]; /* a cut character does not reach `shown` */
     va_list values;
 
     va_start(values, format);
     (void)vsnprintf(text, sizeof(text), format, values);
     va_end(values);
-    cell_add(table, text[0] == 0 ? "-" : text);
+    cli_text_escape(text, false, shown, sizeof(shown));
+    cell_add(table, shown[0] == 0 ? "-" : shown);
 }
 
-/* Characters, as a terminal counts most of them: continuation bytes of UTF-8 take no space. */
-static unsigned text_width(const char *text)
+/* Colours only the columns that hold our own words, so that a topic named "lost" stays plain. */
+static enum cli_color cell_color(const char *head, const char *text)
 {
-    unsigned width = 0;
+    static const struct {
+        enum cli_color color;
+        const char *words;
+    } states[] = {
+        { CLI_GREEN, " serving active up running ready awake valid " },
+        { CLI_YELLOW, " joining starting draining forwarding cordoned moving waking full held " },
+        { CLI_RED, " lost down failed revoked unreachable " },
+    };
+    char word[32];
 
-    for (; *text != 0; text++)
-        width += ((unsigned char)*text & 0xC0) != 0x80;
-    return width;
+    if (strcmp(head, "STATE") != 0 || !text_format(word, sizeof(word), " %s ", text))
+        return CLI_PLAIN;
+    for (size_t i = 0; i < ARRAY_COUNT(states); i++) {
+        if (strstr(states[i].words, word) != NULL)
+            return states[i].color;
+    }
+    return CLI_PLAIN;
 }
 
 void tool_table_print(struct tool_table *table)
@@ -76,18 +93,22 @@ void tool_table_print(struct tool_table *table)
     for (unsigned i = 0; i < table->cell_count; i++) {
         unsigned column = i % table->column_count;
 
-        widths[column] = (unsigned)u64_max(widths[column], text_width(table->cells[i]));
+        widths[column] = (unsigned)u64_max(widths[column], cli_text_width(table->cells[i]));
     }
     for (unsigned i = 0; i < table->cell_count; i++) {
         unsigned column = i % table->column_count;
         bool is_last = column + 1 == table->column_count;
+        enum cli_color color =
+            i == column ? CLI_BOLD : cell_color(table->cells[column], table->cells[i]);
 
-        printf("%s%*s", table->cells[i],
-            is_last ? 0 : (int)(widths[column] - text_width(table->cells[i]) + 2), "");
+        printf("%s%s%s%*s", cli_terminal_color_on(stdout, color), table->cells[i],
+            cli_terminal_color_off(stdout, color),
+            is_last ? 0 : (int)(widths[column] - cli_text_width(table->cells[i]) + 2), "");
         if (is_last)
             printf("\n");
-        mem_free(mem, table->cells[i]);
     }
+    for (unsigned i = 0; i < table->cell_count; i++)
+        mem_free(mem, table->cells[i]);
     mem_free(mem, (void *)table->cells);
 }
 

@@ -9,7 +9,7 @@
 
 struct tool_column;
 
-/* Cell by cell, for what no JSON has. An empty cell is a dash. */
+/* Cell by cell, for what no JSON has. An empty cell is a dash. Control characters are escaped. */
 struct tool_table {
     struct tool *tool;
     unsigned column_count;

@@ -23,6 +23,7 @@ static const struct rule rules[] = {
     { "dev", "up", "dry-run", RULE_NEVER, "`tidectl dev status` shows the running nodes" },
     { "dev", NULL, "tls", RULE_NEVER, "select the cluster with --dir DIR" },
     { "dev", "logs", "output", RULE_NOT_JSON, "log lines consist of key=value pairs" },
+    { "completion", NULL, "output", RULE_NOT_JSON, "the output is a script for the shell" },
     { "message", "receive", "dry-run", RULE_NEVER,
         "`tidectl message tail` shows messages and changes nothing" },
     { "message", "recall", "dry-run", RULE_NEEDS, "instance" },
@@ -50,6 +51,24 @@ static const struct rule rules[] = {
     { "storage", "join", "ttl", RULE_NO_WORD, "NODE" },
     { "storage", "join", "uses", RULE_NO_WORD, "NODE" },
 };
+
+struct view {
+    const char *noun, *verb;
+    const char *word; /* if not NULL, only the form with this first argument changes nothing */
+};
+
+/* Each refresh runs the command again, so none that changes something may be listed here. */
+static const struct view views[] = { { "acl", "list", NULL }, { "bill", "list", NULL },
+    { "bill", "show", NULL }, { "cluster", "health", NULL }, { "cluster", "status", NULL },
+    { "cluster", "upgrade", "status" }, { "compute", "capacity", NULL },
+    { "compute", "list", NULL }, { "dev", "status", NULL }, { "group", "list", NULL },
+    { "group", "show", NULL }, { "instance", "capacity", NULL }, { "instance", "endpoints", NULL },
+    { "instance", "list", NULL }, { "instance", "show", NULL }, { "instance", "usage", NULL },
+    { "message", "dlq", "list" }, { "message", "story", NULL }, { "message", "transactions", NULL },
+    { "meta", "list", NULL }, { "operator", "list", NULL }, { "shard", "list", NULL },
+    { "shard", "show", NULL }, { "storage", "list", NULL }, { "token", "list", NULL },
+    { "topic", "list", NULL }, { "topic", "show", NULL }, { "upgrade", "status", NULL },
+    { "user", "list", NULL } };
 
 static bool is_command(const struct tool_command *command, const char *noun, const char *verb)
 {
@@ -89,6 +108,36 @@ static int rule_check(const struct rule *rule, const struct tool_args *args)
             return tool_fail(TOOL_USAGE, what, rule->text, "this command prints no JSON");
         break;
     }
+    return TOOL_DONE;
+}
+
+static const struct view *view_find(const struct tool_command *command)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(views); i++) {
+        if (is_command(command, views[i].noun, views[i].verb))
+            return &views[i];
+    }
+    return NULL;
+}
+
+bool tool_rules_is_view(const struct tool_command *command)
+{
+    return view_find(command) != NULL;
+}
+
+int tool_rules_check_watch(const struct tool_command *command, const struct tool_args *args)
+{
+    const struct view *view = view_find(command);
+
+    if (view == NULL)
+        return TOOL_DONE;
+    if (!tool_args_has(args, "watch"))
+        return tool_args_has(args, "interval") ? tool_fail(TOOL_USAGE, "--interval", "add --watch",
+                                                     "it has no effect without --watch")
+                                               : TOOL_DONE;
+    if (view->word != NULL && (args->word_count == 0 || strcmp(args->words[0], view->word) != 0))
+        return tool_fail(TOOL_USAGE, "--watch", NULL, "only `tidectl %s %s %s` can be watched",
+            view->noun, view->verb, view->word);
     return TOOL_DONE;
 }
 

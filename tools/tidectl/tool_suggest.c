@@ -36,22 +36,23 @@ static size_t distance_of(const char *from, size_t from_bytes, const char *to, s
     return rows[from_bytes % 3][to_bytes];
 }
 
-void tool_suggest_offer(struct tool_suggest *suggest, const char *candidate)
+bool tool_suggest_offer(struct tool_suggest *suggest, const char *candidate)
 {
     size_t typed_bytes = strlen(suggest->typed), candidate_bytes = strlen(candidate);
     size_t shorter_bytes = (size_t)u64_min(typed_bytes, candidate_bytes);
 
     if (shorter_bytes == 0 || u64_max(typed_bytes, candidate_bytes) > WORD_BYTES_MAX)
-        return;
+        return false;
     size_t distance = distance_of(suggest->typed, typed_bytes, candidate, candidate_bytes);
     bool is_prefix = shorter_bytes >= PREFIX_BYTES_MIN &&
                      strncasecmp(suggest->typed, candidate, shorter_bytes) == 0;
     if (!is_prefix && distance > (typed_bytes + 1) / 3)
-        return;
-    if (suggest->nearest == NULL || distance < suggest->distance) {
-        suggest->nearest = candidate;
-        suggest->distance = distance;
-    }
+        return false;
+    if (suggest->nearest != NULL && distance >= suggest->distance)
+        return false;
+    suggest->nearest = candidate;
+    suggest->distance = distance;
+    return true;
 }
 
 const char *tool_suggest_among(const char *typed, const char *const *words, size_t count)

@@ -2,6 +2,7 @@
  * two swapped letters count as one edit and letter case does not count. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 /* Set `typed`, leave the rest zero, and offer each candidate. */
@@ -13,8 +14,8 @@ struct tool_suggest {
     size_t distance;
 };
 
-/* Keeps `candidate` if it is nearer than all earlier ones. A candidate is near enough if at most a
- * third of the typed letters differ, or if one of the two words begins with the other. */
-void tool_suggest_offer(struct tool_suggest *suggest, const char *candidate);
+/* Keeps `candidate`, and returns true, if it is near and nearer than all earlier ones. It is near
+ * if about a third of the typed letters differ at most, or if one word begins with the other. */
+bool tool_suggest_offer(struct tool_suggest *suggest, const char *candidate);
 /* Returns the nearest of `count` words, or NULL. */
 const char *tool_suggest_among(const char *typed, const char *const *words, size_t count);

@@ -310,6 +310,30 @@ static bool has_checkpoint(const struct catalog_shard *shard, const struct catal
     return shard->piece_count > 0 && pieces[shard->piece_count - 1].checkpoint > shard->first;
 }
 
+/* Returns how many of the piece's blocks from the position `first` on an earlier run has copied. */
+static uint64_t known_block_count(
+    const struct backup_copy *copy, const struct catalog_piece *piece, uint64_t first)
+{
+    const struct catalog_piece *known = known_find(copy, piece);
+    uint64_t end = known != NULL ? u64_min(known->next, piece->end) : 0;
+
+    return end - u64_min(end, first - u64_min(first, piece->base));
+}
+
+static void work_count(struct backup_copy *copy, const struct catalog *catalog)
+{
+    const struct catalog_piece *piece = catalog->pieces;
+
+    copy->pace.block_total = copy->pace.block_done = copy->pace.block_known = 0;
+    for (uint32_t i = 0; i < catalog->shard_count; i++) {
+        const struct catalog_shard *shard = &catalog->shards[i];
+
+        copy->pace.block_total += shard->end - shard->first;
+        for (uint64_t k = 0; k < shard->piece_count; k++)
+            copy->pace.block_known += known_block_count(copy, piece++, shard->first);
+    }
+}
+
 int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
 {
     struct catalog *catalog = &cut->catalog;
@@ -321,13 +345,12 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
     if (code != TOOL_DONE)
         return code;
     copy->is_overtaken = false;
-    copy->pace.block_total = copy->pace.block_done = 0;
-    for (uint32_t i = 0; i < catalog->shard_count; i++)
-        copy->pace.block_total += catalog->shards[i].end - catalog->shards[i].first;
+    work_count(copy, catalog);
     for (uint32_t i = 0; i < catalog->shard_count; pieces += catalog->shards[i++].piece_count) {
         struct catalog_shard *shard = &catalog->shards[i];
 
         for (uint64_t k = 0; k < shard->piece_count; k++) {
+            copy->pace.block_known -= known_block_count(copy, &pieces[k], shard->first);
             code = copy_piece(copy, &pieces[k], shard->first, &cut->is_overtaken[i]);
             if (code != TOOL_DONE)
                 return code;
@@ -337,6 +360,7 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
                                                           !has_checkpoint(shard, pieces));
         copy->is_overtaken |= cut->is_overtaken[i];
     }
+    backup_pace_end(&copy->pace);
     known_set(copy, catalog);
     return TOOL_DONE;
 }

@@ -399,6 +399,7 @@ int backup_restore_write(struct backup_restore *restore)
     restore->buffer = (uint8_t *)mem_realloc(mem, NULL, BUFFER_BYTES);
     for (struct catalog_part part = { 0 }; code == TOOL_DONE && catalog_next_part(catalog, &part);)
         code = write_instance(restore, &part, id++);
+    backup_pace_end(&restore->pace);
     mem_free(mem, restore->buffer);
     return code;
 }

@@ -10,6 +10,7 @@
 #include "compute/shard/core/state/hold.h"
 #include "compute/shard/core/state/timer_fold.h"
 #include "tools/tidectl/backup/backup_manifest.h"
+#include "tools/tidectl/tool_progress.h"
 
 #define LINES_MAX 20u /* of each list, for people */
 
@@ -18,6 +19,8 @@ struct reading {
     struct backup_survey *survey;
     struct compress *compress;
     uint8_t *raw; /* BLOCK_RAW_BYTES_MAX */
+    struct tool_progress progress;
+    uint64_t done_bytes, total_bytes; /* of the pieces that were read, and of all */
 
     /* of one shard */
     struct backup_log *log;
@@ -167,7 +170,10 @@ static int read_piece(struct reading *reading, uint32_t at)
             status = take_block(reading, at, &file, &is_in_run);
         is_in_run &= status == STATUS_OK;
         *is_damaged |= status != STATUS_OK && status != STATUS_END;
+        tool_progress_update(
+            &reading->progress, reading->done_bytes + file.offset, reading->total_bytes);
     }
+    reading->done_bytes += piece->bytes;
     *is_damaged |= file.offset != piece->bytes || file.walk.next != piece->next ||
                    file.walk.chain != piece->chain;
     backup_dir_file_close(&file);
@@ -216,11 +222,15 @@ int backup_survey_take(const struct backup_dir *dir, struct backup_survey *out)
     *out = (struct backup_survey){ .logs = (struct backup_log *)mem_alloc(
                                        mem, (catalog->shard_count + 1ull) * sizeof(out->logs[0])),
         .is_damaged = (bool *)mem_alloc(mem, catalog->piece_count + 1ull) };
+    for (uint32_t i = 0; i < catalog->piece_count; i++)
+        reading.total_bytes += catalog->pieces[i].bytes;
+    tool_progress_start(&reading.progress, dir->tool, "checking", TOOL_PROGRESS_BYTES);
     for (uint32_t i = 0; code == TOOL_DONE && i < catalog->shard_count; i++) {
         reading.log = &out->logs[i];
         code = read_shard(&reading, &catalog->shards[i], first);
         first += (uint32_t)catalog->shards[i].piece_count;
     }
+    tool_progress_end(&reading.progress);
     mem_free(mem, reading.raw);
     compress_destroy(reading.compress);
     return code;

@@ -100,7 +100,7 @@ void cli_help_command(const struct tool_command *command)
         flags_print(command->flags);
     }
     printf("\nglobal flags:\n");
-    flags_print(tool_global_flags);
+    flags_print(tool_commands_shared_flags(command));
     printf("\nexit codes: 0 done, 1 failed, 2 usage, 3 unreachable, 4 not found, 5 conflict, 6 not "
            "allowed,\n            7 refused by a limit, 8 outcome unknown, 9 check failed\n");
 }

@@ -52,7 +52,7 @@ void cli_text_escape(const char *text, bool keeps_lines, char *out, size_t out_b
     out[used] = 0;
 }
 
-/* The output is UTF-8 whatever the user's locale is, so the widths come from a locale of our own. */
+/* The output is UTF-8 whatever the user's locale is, so the widths come from C.UTF-8. */
 static unsigned character_width(uint32_t point)
 {
     static locale_t utf8;

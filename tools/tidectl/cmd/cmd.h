@@ -10,6 +10,7 @@ extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_c
 extern const struct tool_command tool_cmd_apply[], tool_cmd_export[];
 extern const struct tool_command tool_cmd_acl[], tool_cmd_operator[];
 extern const struct tool_command tool_cmd_audit[], tool_cmd_upgrade[];
+extern const struct tool_command tool_cmd_completion[], tool_cmd_context[];
 
 /* Verbs of `cluster` that have a file of their own. */
 extern const struct tool_flag cmd_events_flags[];

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "net/rpc/meta_client.h"
 #include "tools/tidectl/api/api_serve.h"
+#include "tools/tidectl/cli/cli_man.h"
 #include "tools/tidectl/dev/dev_certificate.h"
 #include "tools/tidectl/dev/dev_check.h"
 #include "tools/tidectl/dev/dev_cluster.h"
@@ -473,5 +474,7 @@ const struct tool_command tool_cmd_hidden[] = {
     { "dev", "console-api", "--meta HOST:PORT --tls DIR",
         "Serve one request of the console's API (internal: a metadata node starts it)",
         "tidectl dev console-api --openapi", api_serve_flags, 0, 0, NULL, api_serve },
+    { "dev", "man", "DIR", "Write the man pages into DIR (internal: `cmake --install` runs it)",
+        "tidectl dev man /usr/local/share/man/man1", NULL, 1, 1, NULL, cli_man_write },
     { 0 },
 };

@@ -3,8 +3,10 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cli/cli_list.h"
 #include "tools/tidectl/cmd/tenants/capacity_text.h"
 #include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/tool_progress.h"
 #include "tools/tidectl/tool_usable.h"
 
 #define LOOK_MS 5u /* between two looks at a node that drains */
@@ -148,7 +150,10 @@ static int wait_handed_over(
     struct tool_meta *meta, struct uuid node, const char *what, uint64_t deadline_ns)
 {
     struct env *env = meta->tool->env;
+    struct tool_progress progress;
+    unsigned total = 0;
 
+    tool_progress_start(&progress, meta->tool, what, "shards");
     for (;;) {
         /* The watch keeps the view current; a barrier, which is an entry of the log, confirms. */
         enum status status = holding_of(&meta->view, node).held_count > 0
@@ -156,8 +161,12 @@ static int wait_handed_over(
                                  : tool_meta_view(meta, deadline_ns);
         unsigned count = holding_of(&meta->view, node).held_count;
 
-        if (status == STATUS_OK && count == 0)
+        if (status == STATUS_OK && count == 0) {
+            tool_progress_end(&progress);
             return TOOL_DONE;
+        }
+        total = (unsigned)u64_max(total, count);
+        tool_progress_update(&progress, total - count, total);
         if (status != STATUS_OK || env_now_ns(env) >= deadline_ns)
             return tool_fail(TOOL_UNCERTAIN, what,
                 "the drain continues; run the same command to wait again, or see `tidectl shard "
@@ -257,9 +266,9 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_command tool_cmd_compute[] = {
-    { "compute", "list", "",
+    { "compute", "list", "[PATTERN]",
         "List the compute nodes, their states and the number of shards that they own",
-        "tidectl compute list -o json", NULL, 0, 0, &nodes, tool_kind_list },
+        "tidectl compute list -o json", NULL, 0, 1, &nodes, cli_list_kind },
     { "compute", "capacity", "",
         "Show how many compute nodes the traffic needs, and why that number changed",
         "tidectl compute capacity", NULL, 0, 0, &nodes, capacity },

@@ -2,6 +2,7 @@
  * prints the findings. Exit 9: a person is needed. */
 #include <stdio.h>
 
+#include "tools/tidectl/cli/cli_terminal.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/health_gather.h"
 #include "tools/tidectl/tool_limit.h"
@@ -10,6 +11,10 @@
 
 static const char *const severities[] = {
     [HEALTH_INFO] = "info", [HEALTH_WARNING] = "warning", [HEALTH_CRITICAL] = "critical"
+};
+
+static const enum cli_color colors[] = {
+    [HEALTH_INFO] = CLI_PLAIN, [HEALTH_WARNING] = CLI_YELLOW, [HEALTH_CRITICAL] = CLI_RED
 };
 
 static const char *or_null(const char *text)
@@ -50,10 +55,12 @@ static void report_print(const struct health_report *report)
     for (uint32_t i = 0; i < report->count; i++) {
         const struct health_finding *finding = &report->findings[i];
         const struct health_rule *rule = &health_rules[finding->kind];
+        enum cli_color color = colors[rule->severity];
 
         counts[rule->severity]++;
-        printf("%-8s  %s%s%s\n          %s\n          %s\n          %s$ %s\n\n",
-            severities[rule->severity], rule->id, finding->subject[0] != 0 ? "  " : "",
+        printf("%s%-8s%s  %s%s%s\n          %s\n          %s\n          %s$ %s\n\n",
+            cli_terminal_color_on(stdout, color), severities[rule->severity],
+            cli_terminal_color_off(stdout, color), rule->id, finding->subject[0] != 0 ? "  " : "",
             finding->subject, finding->problem, finding->advice, finding->host, finding->command);
     }
     if (report->omitted_count > 0)

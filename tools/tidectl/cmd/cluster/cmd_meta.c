@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/cli/cli_list.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_voters.h"
 
@@ -113,20 +114,20 @@ static int list(struct tool *tool, const struct tool_args *args)
     struct run run;
     int code = begin(tool, &run);
 
-    (void)args;
     if (code != TOOL_DONE)
         return code;
     struct tool_voters_count count = tool_voters_count(&run.list);
-    struct json_value *object = json_make_object(), *nodes = json_make_array();
+    struct cli_list nodes = { .mem = tool->mem, .key = "name", .pattern = args->words[0] };
+    struct json_value *object = json_make_object();
     for (uint32_t i = 0; i < run.list.count; i++)
-        json_append(nodes, tool_voters_json(&run.list, &run.list.members[i]));
+        cli_list_add(&nodes, tool_voters_json(&run.list, &run.list.members[i]));
     json_put_u64(object, "voters", count.voters);
     json_put_u64(object, "mayFail", count.spare);
     json_put_bool(object, "byLeader", run.list.own_id == run.list.leader_id);
     json_put_u64(object, "term", run.list.term);
     json_put_u64(object, "commitIndex", run.list.commit_index);
     json_put_u64(object, "electionTimeoutMs", run.list.election_ms);
-    json_put(object, "nodes", nodes);
+    json_put(object, "nodes", cli_list_finish(&nodes));
     code = tool_print(tool, columns, object, "nodes");
     if (tool->output != TOOL_JSON && fflush(stdout) == 0)
         say_standing(&run.list);
@@ -382,9 +383,9 @@ static int join(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_command tool_cmd_meta[] = {
-    { "meta", "list", "",
+    { "meta", "list", "[PATTERN]",
         "List the metadata nodes with their role, liveness and lag, and whether their states agree",
-        "tidectl meta list -o json", NULL, 0, 0, NULL, list },
+        "tidectl meta list -o json", NULL, 0, 1, NULL, list },
     { "meta", "join", "[NODE]",
         "Print the command that starts a new metadata node; with NODE, wait until it has caught up",
         "tidectl meta join meta-4 --timeout 5m", NULL, 0, 1, NULL, join },

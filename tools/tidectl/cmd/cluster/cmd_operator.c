@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "net/proto/operators.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/cli/cli_list.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 
@@ -69,7 +70,7 @@ static int fetch(struct tool_meta *meta, struct reader *out)
     return tool_meta_report(answer.status, "operator", answer.text);
 }
 
-static int list(struct tool *tool, UNUSED const struct tool_args *args)
+static int list(struct tool *tool, const struct tool_args *args)
 {
     struct operators_entry entry;
     struct reader in = { BYTES_NONE };
@@ -77,10 +78,10 @@ static int list(struct tool *tool, UNUSED const struct tool_args *args)
 
     if (code != TOOL_DONE)
         return code;
-    struct json_value *array = json_make_array();
+    struct cli_list rows = { .mem = tool->mem, .key = "name", .pattern = args->words[0] };
     while (operators_decode(&in, &entry) == STATUS_OK)
-        json_append(array, entry_json(tool->service, &entry));
-    return tool_print(tool, columns, array, NULL);
+        cli_list_add(&rows, entry_json(tool->service, &entry));
+    return tool_print(tool, columns, cli_list_finish(&rows), NULL);
 }
 
 /* By name or by the beginning of the id. A whole id may be of one that was never seen. */
@@ -152,9 +153,9 @@ static int revoke_one(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_command tool_cmd_operator[] = {
-    { "operator", "list", "",
+    { "operator", "list", "[PATTERN]",
         "List the operators that have logged in or have used an operator certificate",
-        "tidectl operator list -o json", NULL, 0, 0, &operators, list },
+        "tidectl operator list -o json", NULL, 0, 1, &operators, list },
     { "operator", "revoke", "NAME|ID [--dry-run] [--yes]",
         "Revoke an operator's certificate permanently; revoking the last operator needs --yes",
         "tidectl operator revoke operator-2", NULL, 1, 1, &operators, revoke_one },

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cli/cli_list.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_kind.h"
 
@@ -154,8 +155,8 @@ static const struct tool_flag loss_flags[] = {
 };
 
 const struct tool_command tool_cmd_shard[] = {
-    { "shard", "list", "", "List the shards with their owner, intended owner and replicas",
-        "tidectl shard list", NULL, 0, 0, &shards, tool_kind_list },
+    { "shard", "list", "[PATTERN]", "List the shards with their owner, intended owner and replicas",
+        "tidectl shard list", NULL, 0, 1, &shards, cli_list_kind },
     { "shard", "show", "NAME|ID", "Show the segments of a shard",
         "tidectl shard show default-s0 -o json", NULL, 1, 1, &shards, show },
     { "shard", "accept-loss", "NAME|ID [--dry-run] [--force] [--yes]",

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/tidectl/cli/cli_list.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/cmd_storage_scrub.h"
 #include "tools/tidectl/tool_usable.h"
@@ -217,7 +218,7 @@ static void say_lost(const struct meta_node *node, uint64_t count, const char *v
 static int list(struct tool *tool, const struct tool_args *args)
 {
     struct tool_meta *meta = tool->service;
-    struct json_value *array = json_make_array();
+    struct cli_list rows = { .mem = tool->mem, .key = "node", .pattern = args->words[0] };
     const struct meta_row *row = NULL;
     struct copies copies = { 0 };
     bool is_told = cmd_storage_copies(meta, &copies);
@@ -241,13 +242,13 @@ static int list(struct tool *tool, const struct tool_args *args)
             json_put_u64(object, "usedBytes", space.used_bytes);
             json_put_u64(object, "freeBytes", space.free_bytes);
         }
-        json_append(array, object);
+        cli_list_add(&rows, object);
     }
     if (copies.blocked_count > 0)
         tool_say("%" PRIu64 " segments wait for a node that can take a replica: add one with "
                  "`tidectl storage join`",
             copies.blocked_count);
-    return tool_print(tool, columns, array, NULL);
+    return tool_print(tool, columns, cli_list_finish(&rows), NULL);
 }
 
 /* ---- join ------------------------------------------------------------------------------------ */
@@ -353,9 +354,9 @@ static const struct tool_flag rebalance_flags[] = {
 };
 
 const struct tool_command tool_cmd_storage[] = {
-    { "storage", "list", "[--all]",
+    { "storage", "list", "[PATTERN] [--all]",
         "List the storage nodes with their state, zone, segments and space",
-        "tidectl storage list -o json", list_flags, 0, 0, &nodes, list },
+        "tidectl storage list -o json", list_flags, 0, 1, &nodes, list },
     { "storage", "join", "[NODE]",
         "Print a token and the command that starts a new node; with NODE, wait until it serves",
         "tidectl storage join --uses 2", join_flags, 0, 1, NULL, join },

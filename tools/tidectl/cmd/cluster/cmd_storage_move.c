@@ -7,6 +7,7 @@
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/cmd_storage.h"
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
+#include "tools/tidectl/tool_progress.h"
 
 #define LOOK_MS    250u
 #define TELL_MS    2000u   /* between two lines of progress */
@@ -24,6 +25,7 @@ struct progress {
     uint64_t still_ms, still_count, still_bytes; /* since then these have not changed */
     uint64_t search_ms;                          /* when lost blocks are looked for next */
     struct uuid node;                            /* that is emptied; zero: none */
+    struct tool_progress meter;
 };
 
 static uint64_t moved_bytes(const struct tool_view *view)
@@ -37,9 +39,13 @@ static uint64_t moved_bytes(const struct tool_view *view)
 }
 
 static struct progress progress_begin(
-    struct tool *tool, const struct tool_args *args, const char *what)
+    struct tool *tool, const struct tool_args *args, const char *what, const char *unit)
 {
+    struct tool_progress meter;
+
+    tool_progress_start(&meter, tool, what, unit);
     return (struct progress){ .meta = tool->service,
+        .meter = meter,
         .what = what,
         .deadline_ns = tool_args_has(args, "timeout") ? tool_deadline_ns(tool) : UINT64_MAX,
         .begun_ms = env_now_ms(tool->env),
@@ -164,7 +170,7 @@ static const char *left_words(const struct meta_node *node, struct cmd_storage_h
 static int wait_empty(struct progress *progress, struct uuid uuid)
 {
     struct tool_meta *meta = progress->meta;
-    uint64_t ask_ms = progress->begun_ms + BLOCKED_MS, count = 0;
+    uint64_t ask_ms = progress->begun_ms + BLOCKED_MS, count = 0, total = 0;
     int code = TOOL_DONE;
 
     while (code == TOOL_DONE) {
@@ -190,8 +196,11 @@ static int wait_empty(struct progress *progress, struct uuid uuid)
             if (cmd_storage_copies(meta, &copies) && copies.is_settled && copies.blocked_count > 0)
                 return refuse_blocked(progress->what, copies.blocked_count);
         }
+        total = u64_max(total, count);
+        tool_progress_update(&progress->meter, total - count, total);
         code = progress_step(progress, count, words);
     }
+    tool_progress_end(&progress->meter);
     return code;
 }
 
@@ -234,7 +243,7 @@ static int set_mark(struct tool *tool, const struct tool_args *args, struct meta
     char what[NAME_BYTES_MAX + 16];
 
     (void)text_format(what, sizeof(what), "node %s", args->words[0]);
-    struct progress progress = progress_begin(tool, args, what);
+    struct progress progress = progress_begin(tool, args, what, "segments");
     progress.node = node.uuid;
     if (drains && node.state == META_NODE_LOST && holding.alone_count > 0)
         return refuse_last_copies(what, holding.alone_count);
@@ -290,14 +299,47 @@ int cmd_storage_replace(struct tool *tool, const struct tool_args *args)
 
 /* ---- rebalance ------------------------------------------------------------------------------- */
 
+/* Estimates the bytes that still have to move: what the nodes use above their average. Zones and
+ * the leader's tolerance can end the work sooner. */
+static uint64_t uneven_bytes(const struct tool_view *view, const struct copies *copies)
+{
+    uint64_t sum_bytes = 0, node_count = 0, above_bytes = 0;
+
+    for (unsigned pass = 0; pass < 2; pass++) {
+        for (const struct meta_row *row = NULL;
+            (row = tool_view_next(view, META_TABLE_NODE, row)) != NULL;) {
+            struct copies_node space;
+
+            if (!cmd_storage_is_there(&row->node) || meta_node_is_leaving(&row->node) ||
+                !copies_node_find(copies, row->node.uuid, &space))
+                continue;
+            if (pass == 0) {
+                sum_bytes += space.used_bytes;
+                node_count++;
+            } else if (node_count > 0) {
+                above_bytes += space.used_bytes - u64_min(space.used_bytes, sum_bytes / node_count);
+            }
+        }
+    }
+    return above_bytes;
+}
+
 static int wait_even(struct progress *progress)
 {
     struct tool_meta *meta = progress->meta;
     struct copies copies = { 0 };
     int code = TOOL_DONE;
 
-    while (code == TOOL_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled))
+    while (code == TOOL_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled)) {
+        if (meta->view.is_whole) {
+            uint64_t done_bytes = moved_bytes(&meta->view) - progress->moved_bytes;
+
+            tool_progress_update(
+                &progress->meter, done_bytes, done_bytes + uneven_bytes(&meta->view, &copies));
+        }
         code = progress_step(progress, cmd_storage_repairing(&meta->view), "are being moved");
+    }
+    tool_progress_end(&progress->meter);
     if (code == TOOL_DONE)
         code = tool_meta_look(meta, progress->what);
     if (code == TOOL_DONE && copies.blocked_count > 0)
@@ -322,7 +364,7 @@ int cmd_storage_rebalance(struct tool *tool, const struct tool_args *args)
     bool is_on = !tool_args_has(args, "off");
     bool waits = is_on && !tool->is_dry_run && !tool_args_has(args, "no-wait");
     const struct meta_command command = { .type = META_STORAGE_REBALANCE, .position = is_on };
-    struct progress progress = progress_begin(tool, args, "rebalance");
+    struct progress progress = progress_begin(tool, args, "rebalance", TOOL_PROGRESS_BYTES);
     const char *outcome = is_on ? "on" : "off";
     int code = TOOL_DONE;
 

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "net/proto/enrol.h"
 #include "net/tls_certificate.h"
+#include "tools/tidectl/cli/cli_list.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/cmd_container.h"
 #include "tools/tidectl/tool_token.h"
@@ -46,12 +47,12 @@ static int list(struct tool *tool, UNUSED const struct tool_args *args)
         code = tool_token_list(&meta, &now_ms, &tickets);
     if (code != TOOL_DONE)
         return code;
-    struct json_value *array = json_make_array();
+    struct cli_list rows = { .mem = tool->mem, .key = "created" };
     while (enrol_ticket_decode(&tickets, &ticket) == STATUS_OK) {
         if (!ticket.is_revoked && now_ms < ticket.expires_ms)
-            json_append(array, ticket_json(&ticket));
+            cli_list_add(&rows, ticket_json(&ticket));
     }
-    return tool_print(tool, columns, array, NULL);
+    return tool_print(tool, columns, cli_list_finish(&rows), NULL);
 }
 
 /* ---- create ---------------------------------------------------------------------------------- */

@@ -1,0 +1,370 @@
+/* Reads the table of commands, and the arguments' names in each synopsis; see cli_complete.h. */
+#include "tools/tidectl/cli/cli_complete.h"
+
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/config/flags.h"
+#include "base/text.h"
+#include "tools/tidectl/tool_commands.h"
+#include "tools/tidectl/tool_context.h"
+#include "tools/tidectl/tool_meta.h"
+
+#define WORD_BYTES 512
+#define ASK_MS     1000u /* for names from the cluster */
+#define ALARM_S    2u    /* ends a completion that is blocked, for example on a name lookup */
+
+struct line {
+    struct tool *tool;
+    const struct tool_command *command;
+    const char *before;  /* the part of the current word that is no value: "" or "--flag=" */
+    const char *current; /* the rest of that word */
+    const char *instance;
+    unsigned word_count;            /* of the command's arguments before the current word */
+    const struct tool_flag *wanted; /* the flag whose value the current word is */
+    bool is_terminated;             /* by `--` */
+};
+
+/* A flag is known by its name and by what help calls its value. */
+static const struct {
+    const char *flag, *value, *choices;
+} enumerations[] = {
+    { "action", "ACTION", "pub|sub|get|create|update|delete" },
+    { "actions", "LIST", "pub|sub|get|create|update|delete|all" },
+    { "auto-create-topics", "BOOL", "true|false" },
+    { "from", "WHERE", "earliest|latest" },
+    { "lite", "HOW", "shared|exclusive" },
+    { "mode", "MODE", "unlimited|cumulative|reserved|dedicated" },
+    { "order", "ORDER", "concurrent|fifo" },
+    { "output", "FORMAT", "table|wide|json" },
+    { "permission", "P", "read|write|read-write" },
+    { "policy", "POLICY", "instant|standard" },
+    { "retry", "HOW", "ladder|exponential|fixed:10s" },
+    { "role", "ROLE", "compute|storage|meta|operator" },
+    { "route", "KIND", "direct|access-point" },
+    { "signal", "NAME", "KILL|TERM|STOP|CONT" },
+    { "to", "WHERE", "earliest|latest" },
+    { "type", "TYPE", "normal|fifo|delay|transaction|priority|lite|mixed" },
+};
+
+const char *cli_complete_choices(const struct tool_flag *flag)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(enumerations); i++) {
+        if (strcmp(flag->name, enumerations[i].flag) == 0 &&
+            strcmp(flag->value, enumerations[i].value) == 0)
+            return enumerations[i].choices;
+    }
+    return NULL;
+}
+
+/* ---- candidates ------------------------------------------------------------------------------ */
+
+/* `about` may be NULL. Nodes choose their own names, so a word may be anything. */
+static void offer(const struct line *line, struct bytes word, const char *about)
+{
+    size_t current_bytes = strlen(line->current);
+
+    if (word.size_bytes == 0 || word.size_bytes < current_bytes ||
+        memcmp(word.base, line->current, current_bytes) != 0 || !text_is_printable_ascii(word))
+        return;
+    printf("%s%.*s%s%s\n", line->before, (int)word.size_bytes, (const char *)word.base,
+        about != NULL ? "\t" : "", about != NULL ? about : "");
+}
+
+static void offer_choices(const struct line *line, const char *choices)
+{
+    while (*choices != 0) {
+        size_t size_bytes = strcspn(choices, "|");
+
+        offer(line, bytes_make(choices, size_bytes), NULL);
+        choices += size_bytes + (choices[size_bytes] == '|');
+    }
+}
+
+static void offer_nouns(const struct line *line)
+{
+    const struct tool_command *commands;
+
+    for (unsigned i = 0; (commands = tool_commands_at(i)) != NULL; i++)
+        offer(line, bytes_from_text(commands->noun), NULL);
+    offer_choices(line, "status|help|version");
+}
+
+static void offer_verbs(const struct line *line, const struct tool_command *command)
+{
+    for (; command != NULL && command->noun != NULL; command++)
+        offer(line, bytes_from_text(command->verb), command->about);
+}
+
+/* Returns the flag at `index` among the command's own and then the shared ones, or NULL. */
+static const struct tool_flag *flag_at(const struct line *line, unsigned index)
+{
+    const struct tool_flag *flag = line->command != NULL ? line->command->flags : NULL;
+
+    for (; flag != NULL && flag->kind != TOOL_FLAG_END; flag++) {
+        if (index-- == 0)
+            return flag;
+    }
+    flag = line->command != NULL ? tool_commands_shared_flags(line->command) : tool_global_flags;
+    return flag[index].kind != TOOL_FLAG_END ? &flag[index] : NULL;
+}
+
+static const struct tool_flag *flag_find(
+    const struct line *line, const struct flags_argument *argument)
+{
+    const struct tool_flag *flag;
+
+    for (unsigned i = 0; (flag = flag_at(line, i)) != NULL; i++) {
+        if (flags_match(argument, flag->name, flag->letter))
+            break;
+    }
+    return flag;
+}
+
+static void offer_flags(const struct line *line)
+{
+    const struct tool_flag *flag;
+    char word[WORD_BYTES];
+
+    for (unsigned i = 0; (flag = flag_at(line, i)) != NULL; i++) {
+        const struct flags_argument same = { .is_flag = true, .name = bytes_from_text(flag->name) };
+
+        (void)text_format(word, sizeof(word), "--%s", flag->name);
+        if (flag_find(line, &same) == flag) /* a command's own flag hides a shared one */
+            offer(line, bytes_from_text(word), flag->help);
+    }
+    offer(line, BYTES_LITERAL("--help"), "print the flags and an example");
+}
+
+/* ---- names ----------------------------------------------------------------------------------- */
+
+static bool loop_create(struct tool *tool)
+{
+    tool->timeout_ms = ASK_MS;
+    tool->is_dry_run = true; /* config.toml is not updated */
+    tool_place_from_environment(tool);
+    return tool_commands_start_loop(tool, LOG_ERROR) == TOOL_DONE;
+}
+
+static void offer_contexts(const struct line *line)
+{
+    char path[TOOL_PATH_BYTES], name[TOOL_CONTEXT_NAME_BYTES];
+    char *text = NULL;
+
+    if (!loop_create(line->tool) || tool_context_load(line->tool, path, &text) != TOOL_DONE)
+        return;
+    for (const char *at = text; tool_context_next(&at, name);)
+        offer(line, bytes_from_text(name), NULL);
+    mem_free(line->tool->mem, text);
+}
+
+/* Returns the row's name if the row is a `kind`. A kind is a noun such as "topic" or "storage". */
+static struct bytes row_name(const struct meta_row *row, const char *kind)
+{
+    if (row->table == META_TABLE_TOPIC && strcmp(kind, "topic") == 0)
+        return row->topic.name;
+    if (row->table == META_TABLE_GROUP && strcmp(kind, "group") == 0)
+        return row->group.name;
+    if (row->table == META_TABLE_USER && strcmp(kind, "user") == 0)
+        return row->user.access_key;
+    if (row->table == META_TABLE_INSTANCE && strcmp(kind, "instance") == 0)
+        return row->instance.name;
+    if (row->table == META_TABLE_NODE && row->node.state != META_NODE_REMOVED &&
+        strcmp(kind, api_json_role(&row->node)) == 0)
+        return row->node.name;
+    return BYTES_NONE;
+}
+
+static void offer_names(const struct line *line, const char *kind)
+{
+    static const struct {
+        const char *kind;
+        enum meta_table table;
+        bool is_of_instance;
+    } kinds[] = { { "topic", META_TABLE_TOPIC, true }, { "group", META_TABLE_GROUP, true },
+        { "user", META_TABLE_USER, true }, { "instance", META_TABLE_INSTANCE, false },
+        { "compute", META_TABLE_NODE, false }, { "storage", META_TABLE_NODE, false },
+        { "meta", META_TABLE_NODE, false } };
+    struct instance_id instance = { 0 };
+    const struct meta_row *row;
+    struct tool_meta meta;
+    size_t i = 0;
+
+    if (strcmp(kind, "context") == 0)
+        offer_contexts(line);
+    while (i < ARRAY_COUNT(kinds) && strcmp(kinds[i].kind, kind) != 0)
+        i++;
+    if (i == ARRAY_COUNT(kinds) || !loop_create(line->tool) ||
+        tool_meta_begin(line->tool, &meta) != TOOL_DONE)
+        return;
+    if (kinds[i].is_of_instance) {
+        row = tool_view_find(&meta.view, META_TABLE_INSTANCE, instance, line->instance);
+        if (row == NULL)
+            return;
+        instance = row->instance.id;
+    }
+    for (row = NULL; (row = tool_view_next_of(&meta.view, kinds[i].table, instance, row)) != NULL;)
+        offer(line, row_name(row, kind), NULL);
+}
+
+/* ---- values ---------------------------------------------------------------------------------- */
+
+static bool is_path(const char *placeholder)
+{
+    return strstr(placeholder, "FILE") != NULL || strstr(placeholder, "DIR") != NULL ||
+           strstr(placeholder, "PATH") != NULL || strstr(placeholder, ".json") != NULL;
+}
+
+static int complete_value(const struct line *line, const struct tool_flag *flag)
+{
+    if (is_path(flag->value))
+        return CLI_COMPLETE_FILES;
+    if (cli_complete_choices(flag) != NULL)
+        offer_choices(line, cli_complete_choices(flag));
+    else if (flag->kind == TOOL_FLAG_TEXT)
+        offer_names(line, flag->name);
+    return TOOL_DONE;
+}
+
+/* Writes what the synopsis calls the current argument, without its brackets; "" if it has none. */
+static void placeholder_get(const struct line *line, char *out)
+{
+    const char *at = line->command->synopsis;
+
+    for (unsigned index = 0;; index++) {
+        at += strspn(at, " [");
+        if (*at == '-' || *at == 0 || index == line->word_count)
+            break;
+        at += strcspn(at, " ");
+    }
+    (void)text_copy(out, WORD_BYTES, bytes_make(at, *at == '-' ? 0 : strcspn(at, " ]")));
+}
+
+static int complete_argument(const struct line *line)
+{
+    static const char *const kinds[][2] = { { "TOPIC", "topic" }, { "GROUP", "group" },
+        { "USER", "user" } };
+    const struct tool_command *command = line->command;
+    char name[WORD_BYTES];
+
+    placeholder_get(line, name);
+    if (is_path(name))
+        return CLI_COMPLETE_FILES;
+    if (strcmp(command->verb, "dlq") == 0 && line->word_count == 0)
+        offer_choices(line, "list|resend"); /* its synopsis has several forms */
+    else if (name[0] >= 'a' && name[0] <= 'z')
+        offer_choices(line, name);
+    else if (strcmp(command->verb, "create") == 0 || strcmp(command->verb, "join") == 0)
+        return TOOL_DONE; /* the name is a new one */
+    else if (strcmp(name, "NAME") == 0 || strcmp(name, "ACCESS_KEY") == 0 ||
+             strcmp(name, "OLD") == 0 || strcmp(name, "NEW") == 0 || strncmp(name, "NODE", 4) == 0)
+        offer_names(line, command->noun);
+    for (size_t i = 0; i < ARRAY_COUNT(kinds); i++) {
+        if (strcmp(name, kinds[i][0]) == 0)
+            offer_names(line, kinds[i][1]);
+    }
+    return TOOL_DONE;
+}
+
+/* ---- the line -------------------------------------------------------------------------------- */
+
+static void place_note(struct line *line, const char *flag, const char *value)
+{
+    const struct {
+        const char *flag;
+        const char **value;
+    } places[] = { { "dir", &line->tool->dir }, { "context", &line->tool->context },
+        { "meta", &line->tool->meta }, { "tls", &line->tool->tls },
+        { "instance", &line->instance } };
+
+    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
+        if (strcmp(flag, places[i].flag) == 0)
+            *places[i].value = value;
+    }
+}
+
+/* Reads the complete words. Unlike the real parser, it skips what it does not know. */
+static void words_read(struct line *line, int argc, char **argv)
+{
+    struct flags flags = { .argv = argv, .argc = argc, .has_terminator = true };
+    struct flags_argument argument;
+
+    while (flags_next(&flags, &argument)) {
+        const struct tool_flag *flag = argument.is_flag ? flag_find(line, &argument) : NULL;
+
+        line->word_count += !argument.is_flag;
+        if (flag == NULL || flag->kind == TOOL_FLAG_BOOL)
+            continue;
+        const char *value = flags_take_value(&flags, &argument);
+        if (value == NULL)
+            line->wanted = flag;
+        else
+            place_note(line, flag->name, value);
+    }
+    line->is_terminated = flags.is_terminated;
+}
+
+/* Completes --flag=VALUE. */
+static int complete_joined(struct line line, char *word)
+{
+    struct flags flags = { .argv = &word, .argc = 1 };
+    struct flags_argument argument;
+    char before[WORD_BYTES];
+
+    if (!flags_next(&flags, &argument) || argument.value == NULL)
+        return TOOL_DONE;
+    const struct tool_flag *flag = flag_find(&line, &argument);
+    (void)text_copy(before, sizeof(before), bytes_make(word, (size_t)(argument.value - word)));
+    line.before = before;
+    line.current = argument.value;
+    return flag != NULL ? complete_value(&line, flag) : TOOL_DONE;
+}
+
+static int complete(struct tool *tool, int argc, char **argv, char *current)
+{
+    struct line line = { .tool = tool, .before = "", .current = current, .instance = "default" };
+    const char *stopped, *verb = NULL;
+    const char *noun = tool_args_take_word(tool_global_flags, &argc, argv, &stopped);
+
+    if (noun != NULL)
+        line.command = tool_commands_find_verbless(noun);
+    if (noun != NULL && line.command == NULL)
+        verb = tool_args_take_word(tool_global_flags, &argc, argv, &stopped);
+    if (verb != NULL)
+        line.command = tool_commands_find(noun, verb);
+    tool->command = line.command;
+    words_read(&line, argc, argv);
+    if (line.wanted != NULL)
+        return complete_value(&line, line.wanted);
+    bool is_flag = current[0] == '-' && !line.is_terminated;
+    if (is_flag && strchr(current, '=') != NULL)
+        return complete_joined(line, current);
+    if (is_flag)
+        offer_flags(&line);
+    else if (line.command != NULL)
+        return complete_argument(&line);
+    else if (noun == NULL || (strcmp(noun, "help") == 0 && verb == NULL))
+        offer_nouns(&line);
+    else if (verb == NULL)
+        offer_verbs(&line, tool_commands_of(noun));
+    return TOOL_DONE;
+}
+
+/* A shell would report a process that the signal itself had ended. */
+static void on_alarm(UNUSED int number)
+{
+    _exit(TOOL_DONE);
+}
+
+int cli_complete_run(struct tool *tool, int argc, char **argv)
+{
+    int nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
+
+    if (nowhere >= 0)
+        (void)dup2(nowhere, STDERR_FILENO);
+    (void)signal(SIGALRM, on_alarm);
+    (void)alarm(ALARM_S);
+    return argc > 0 ? complete(tool, argc - 1, argv, argv[argc - 1]) : TOOL_DONE;
+}

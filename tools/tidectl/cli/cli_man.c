@@ -1,0 +1,203 @@
+/* Formats the table of commands with the macros of man(7); see cli_man.h. */
+#include "tools/tidectl/cli/cli_man.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "tools/tidectl/tool_commands.h"
+#include "tools/tidectl/tool_rules.h"
+
+#define DATE_BYTES 10 /* of 2026-12-30 */
+
+static const char *const exit_codes[] = {
+    [TOOL_DONE] = "The command succeeded.",
+    [TOOL_FAILED] = "The command failed. The error message gives the reason.",
+    [TOOL_USAGE] = "The command line is invalid.",
+    [TOOL_UNREACHABLE] = "The cluster is unreachable.",
+    [TOOL_NOT_FOUND] = "The object was not found, or fewer messages arrived than --count.",
+    [TOOL_CONFLICT] = "The command conflicts with the current state.",
+    [TOOL_DENIED] = "The caller is not authenticated, or not allowed to do this.",
+    [TOOL_REFUSED] = "A limit refused the command.",
+    [TOOL_UNCERTAIN] = "The outcome is unknown: the command may or may not have taken effect.",
+    [TOOL_CHECK_FAILED] = "A check found a problem.",
+};
+
+static const char *const variables[][2] = {
+    { "TIDEMQ_META, TIDEMQ_TLS", "The defaults of --meta and --tls." },
+    { "TIDEMQ_CONTEXT", "The default of --context." },
+    { "TIDEMQ_DIR", "The default of --dir." },
+    { "TIDEMQ_CONFIG", "The file with the contexts (default: ~/.config/tidemq/config.toml)." },
+    { "NO_COLOR", "If it is set and not empty, the output has no colours." },
+};
+
+/* Writes text so that the formatter takes none of it for a request, and so that a command that is
+ * copied from the page has the ASCII characters. */
+static void text_write(FILE *page, const char *text)
+{
+    static const char special[] = "-\\'`~^\"";
+    static const char *const escapes[] = { "\\-", "\\e", "\\(aq", "\\(ga", "\\(ti", "\\(ha",
+        "\\(dq" };
+
+    if (text[0] == '.')
+        (void)fputs("\\&", page);
+    for (; *text != 0; text++) {
+        const char *found = strchr(special, *text);
+
+        if (found != NULL)
+            (void)fputs(escapes[found - special], page);
+        else
+            (void)fputc(*text, page);
+    }
+}
+
+/* `before` and `after` are markup. */
+static void put(FILE *page, const char *before, const char *text, const char *after)
+{
+    (void)fputs(before, page);
+    text_write(page, text);
+    (void)fputs(after, page);
+}
+
+/* `noun` is NULL for the main page. The page is not hyphenated, which would break flags. */
+static void head_write(FILE *page, const char *noun, const char *date)
+{
+    (void)fputs(".TH TIDECTL", page);
+    if (noun != NULL)
+        (void)fputs("\\-", page);
+    for (const char *at = noun; at != NULL && *at != 0; at++)
+        (void)fputc(*at >= 'a' && *at <= 'z' ? *at - 'a' + 'A' : *at, page);
+    (void)fprintf(page, " 1 %.*s \"TideMQ %s\" \"TideMQ Manual\"\n.nh\n.ad l\n.SH NAME\n",
+        DATE_BYTES, date, TIDE_VERSION);
+}
+
+static void flags_write(FILE *page, const struct tool_flag *flag)
+{
+    for (; flag != NULL && flag->kind != TOOL_FLAG_END; flag++) {
+        (void)fputs(".TP\n", page);
+        if (flag->letter != 0)
+            (void)fprintf(page, "\\fB\\-%c\\fR, ", flag->letter);
+        put(page, "\\fB\\-\\-", flag->name, "\\fR");
+        if (flag->value[0] != 0)
+            put(page, " \\fI", flag->value, "\\fR");
+        put(page, "\n", flag->help, "\n");
+    }
+}
+
+static void usage_write(FILE *page, const struct tool_command *command)
+{
+    char name[TOOL_COMMAND_NAME_BYTES];
+
+    tool_commands_name(command, name);
+    put(page, "\\fBtidectl ", name, "\\fR");
+    put(page, command->synopsis[0] != 0 ? " " : "", command->synopsis, "\n");
+}
+
+static void command_write(FILE *page, const struct tool_command *command)
+{
+    char name[TOOL_COMMAND_NAME_BYTES];
+
+    tool_commands_name(command, name);
+    put(page, ".SS ", name, "\n");
+    put(page, "", command->about, ".\n");
+    if (tool_rules_is_view(command))
+        put(page, "", "With --watch, the output is refreshed.", "\n");
+    flags_write(page, command->flags);
+    put(page, ".PP\nExample:\n.B ", command->example, "\n");
+}
+
+static void noun_page_write(FILE *page, const struct tool_command *commands, const char *date)
+{
+    head_write(page, commands->noun, date);
+    put(page, "tidectl\\-", commands->noun, " \\- ");
+    if (commands->verb[0] == 0)
+        put(page, "", commands->about, "\n");
+    else
+        put(page, "the ", commands->noun, " commands of TideMQ\n");
+    (void)fputs(".SH SYNOPSIS\n", page);
+    for (const struct tool_command *command = commands; command->noun != NULL; command++) {
+        (void)fputs(command != commands ? ".br\n" : "", page);
+        usage_write(page, command);
+    }
+    (void)fputs(".SH DESCRIPTION\nThe global flags and the exit codes are described in\n"
+                ".BR tidectl (1).\n",
+        page);
+    for (const struct tool_command *command = commands; command->noun != NULL; command++)
+        command_write(page, command);
+    (void)fputs(".SH SEE ALSO\n.BR tidectl (1)\n", page);
+}
+
+static void main_page_write(FILE *page, const char *date)
+{
+    const struct tool_command *command;
+    char name[TOOL_COMMAND_NAME_BYTES];
+
+    head_write(page, NULL, date);
+    (void)fputs("tidectl \\- operate a TideMQ cluster\n"
+                ".SH SYNOPSIS\n.B tidectl\n.I NOUN VERB\n[arguments] [flags]\n"
+                ".SH DESCRIPTION\n.B tidectl\n"
+                "is the command\\-line tool of TideMQ, a message queue for RocketMQ clients.\n"
+                "It prints tables for people, and JSON for scripts.\n.SH COMMANDS\n",
+        page);
+    for (unsigned i = 0; (command = tool_commands_at(i)) != NULL; i++) {
+        put(page, ".SS tidectl\\-", command->noun, "(1)\n");
+        for (; command->noun != NULL; command++) {
+            tool_commands_name(command, name);
+            put(page, ".TP\n.B ", name, "\n");
+            put(page, "", command->about, ".\n");
+        }
+    }
+    (void)fputs(".SH OPTIONS\nEvery command takes these flags.\n"
+                "Only commands that show a state take \\-\\-watch and \\-\\-interval.\n",
+        page);
+    flags_write(page, tool_commands_shared_flags(tool_commands_find("cluster", "status")));
+    (void)fputs(".SH ENVIRONMENT\n", page);
+    for (size_t i = 0; i < ARRAY_COUNT(variables); i++) {
+        put(page, ".TP\n.B ", variables[i][0], "\n");
+        put(page, "", variables[i][1], "\n");
+    }
+    (void)fputs(".SH EXIT STATUS\n", page);
+    for (size_t i = 0; i < ARRAY_COUNT(exit_codes); i++) {
+        (void)fprintf(page, ".TP\n.B %zu\n", i);
+        put(page, "", exit_codes[i], "\n");
+    }
+    (void)fputs(
+        ".SH SEE ALSO\nThe manual is in\n.IR /usr/share/doc/tidemq\\-tools/manual .\n", page);
+}
+
+/* `commands` is NULL for the main page. Returns an enum tool_exit. */
+static int page_write(const char *dir, const struct tool_command *commands, const char *date)
+{
+    char path[TOOL_PATH_BYTES];
+
+    if (!text_format(path, sizeof(path), "%s/tidectl%s%s.1", dir, commands != NULL ? "-" : "",
+            commands != NULL ? commands->noun : ""))
+        return tool_fail(TOOL_USAGE, dir, NULL, "the path is too long");
+    FILE *page = fopen(path, "we");
+    if (page == NULL)
+        return tool_fail(TOOL_FAILED, path, NULL, "cannot create the page: %s", strerror(errno));
+    if (commands != NULL)
+        noun_page_write(page, commands, date);
+    else
+        main_page_write(page, date);
+    bool is_written = ferror(page) == 0;
+    if (fclose(page) != 0 || !is_written)
+        return tool_fail(TOOL_FAILED, path, NULL, "cannot write the page: %s", strerror(errno));
+    return TOOL_DONE;
+}
+
+int cli_man_write(struct tool *tool, const struct tool_args *args)
+{
+    const char *fixed = getenv("SOURCE_DATE_EPOCH"); /* for packages that are reproducible */
+    char date[TEXT_TIME_BYTES];
+    uint64_t seconds;
+
+    if (fixed == NULL || text_parse_u64(bytes_from_text(fixed), &seconds) != STATUS_OK)
+        seconds = env_wall_ms(tool->env) / 1000;
+    text_time(seconds * 1000, date);
+    int code = page_write(args->words[0], NULL, date);
+    for (unsigned i = 0; code == TOOL_DONE && tool_commands_at(i) != NULL; i++)
+        code = page_write(args->words[0], tool_commands_at(i), date);
+    return code;
+}

@@ -1,0 +1,7 @@
+/* Writes the man pages from the table of commands: tidectl.1, and tidectl-NOUN.1 for each noun. */
+#pragma once
+
+#include "tools/tidectl/tool.h"
+
+/* Runs the hidden command `dev man DIR`, which `cmake --install` uses. DIR must exist. */
+int cli_man_write(struct tool *tool, const struct tool_args *args);
