@@ -38,7 +38,7 @@ static const char *type_of(const char *path)
 bool console_files_find(const char *path, const char **type, struct bytes *body)
 {
 #define ROW(number, at, file) { at, console_files_##number, console_files_##number##_end },
-    const struct {
+    static const struct {
         const char *path;
         const uint8_t *base, *end;
     } files[] = { CONSOLE_FILES(ROW) };
