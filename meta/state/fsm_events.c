@@ -29,6 +29,8 @@ static const struct fields_entry head_fields[] = {
     FIXED_FIELD(head, counts, 4 * HEAD_RINGS),
 };
 
+#define SEND_TYPE (ASK_AUDIT_BASE + ASK_SEND)
+
 /* ---- the rings ------------------------------------------------------------------------------- */
 
 static bool first_visit(void *context, uint64_t key, UNUSED struct bytes row)
@@ -37,24 +39,41 @@ static bool first_visit(void *context, uint64_t key, UNUSED struct bytes row)
     return false;
 }
 
-static MUST_USE enum status drop_oldest(struct store *store, uint64_t kind)
+static bool send_visit(void *context, uint64_t key, struct bytes row)
 {
+    struct events_record record;
+
+    if (events_record_decode(row, &record) != STATUS_OK || record.type != SEND_TYPE)
+        return true;
+    *(uint64_t *)context = key;
+    return false;
+}
+
+/* Every producer may send messages through the console, so the record of a send replaces that of an
+ * earlier send. Otherwise such records could push all changes out of the audit. */
+static MUST_USE enum status drop_oldest(struct store *store, uint64_t kind, uint16_t new_type)
+{
+    const struct bill_keys all = { kind, 0, UINT64_MAX };
     uint64_t key = 0;
 
-    TRY(store_item_each(store, &(struct bill_keys){ kind, 0, UINT64_MAX }, first_visit, &key));
+    if (new_type == SEND_TYPE)
+        TRY(store_item_each(store, &all, send_visit, &key));
+    if (key == 0)
+        TRY(store_item_each(store, &all, first_visit, &key));
     return store_item_put(store, kind, key, BYTES_NONE);
 }
 
 /* Counts one more record of the ring, or drops its oldest. */
-static MUST_USE enum status make_space(struct store *store, enum events_ring ring, uint32_t *count)
+static MUST_USE enum status make_space(
+    struct store *store, enum events_ring ring, uint16_t new_type, uint32_t *count)
 {
     if (*count >= events_ring_limit(ring))
-        return drop_oldest(store, audit_ring_kind(ring));
+        return drop_oldest(store, audit_ring_kind(ring), new_type);
     ++*count;
     return STATUS_OK;
 }
 
-static MUST_USE enum status make_space_for_users(struct fsm_call *call)
+static MUST_USE enum status make_space_for_users(struct fsm_call *call, uint16_t new_type)
 {
     uint8_t bytes[4];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -67,7 +86,7 @@ static MUST_USE enum status make_space_for_users(struct fsm_call *call)
         return status;
     if (status == STATUS_OK && reader_u32_le(&stored, &count) != STATUS_OK)
         return STATUS_CORRUPT;
-    TRY(make_space(call->store, EVENTS_USERS, &count));
+    TRY(make_space(call->store, EVENTS_USERS, new_type, &count));
     writer_u32_le(&out, count);
     return store_item_put(call->store, STORE_KIND_EVENTS_HEAD, USERS_KEY, writer_slice(&out));
 }
@@ -87,9 +106,9 @@ static MUST_USE enum status add(struct fsm_call *call, struct events_record reco
     if (status == STATUS_OK && fields_decode(&stored, FIELDS(head_fields), &head) != STATUS_OK)
         return STATUS_CORRUPT;
     if (ring == EVENTS_USERS)
-        TRY(make_space_for_users(call));
+        TRY(make_space_for_users(call, record.type));
     else
-        TRY(make_space(call->store, ring, &head.counts[ring]));
+        TRY(make_space(call->store, ring, record.type, &head.counts[ring]));
     record.key = ++head.key;
     record.time_ms = call->command->time_ms;
     record.index = call->index;

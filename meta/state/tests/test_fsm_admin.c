@@ -2,6 +2,7 @@
  * set stays, and each wish is in the audit under the user's name. Method: two instances. */
 #include "base/text.h"
 #include "meta/state/audit.h"
+#include "net/proto/ask.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 #include "net/proto/group_defaults.h"
@@ -242,6 +243,26 @@ Test(fsm_admin, users_push_out_no_record_of_an_operator)
         cr_assert_eq(topic("boss", 1, 0, 4), STATUS_OK);
     cr_expect_eq(list(EVENTS_USERS).count, events_ring_limit(EVENTS_USERS));
     cr_expect_eq(list(EVENTS_AUDIT).count, count);
+}
+
+Test(fsm_admin, sends_push_out_no_change)
+{
+    const struct events_record send = { .type = ASK_AUDIT_BASE + ASK_SEND,
+        .user = BYTES_LITERAL("app"),
+        .instance = BYTES_LITERAL("i"),
+        .subject = BYTES_LITERAL("t") };
+    uint8_t bytes[EVENTS_RECORD_BYTES_MAX];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    cr_assert_eq(topic("boss", 1, 0, 4), STATUS_OK);
+    events_record_encode(&out, &send);
+    for (uint32_t i = 0; i < events_ring_limit(EVENTS_USERS) + 2; i++)
+        cr_assert_eq(
+            apply((struct meta_command){ .type = META_ORDER_NOTE, .payload = writer_slice(&out) }),
+            STATUS_OK);
+    struct listing listing = list(EVENTS_USERS);
+    cr_expect_eq(listing.count, events_ring_limit(EVENTS_USERS));
+    cr_expect_eq(strncmp(listing.text, "boss:", 5), 0, "%.40s", listing.text);
 }
 
 static enum status as_user(
