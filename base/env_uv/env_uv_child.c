@@ -18,9 +18,10 @@
 #include "base/env_uv/env_uv_private.h"
 #include "base/text.h"
 
-#define READ_BYTES  (64u << 10) /* in one turn of the loop; a pipe holds no more */
-#define REAP_MS_MAX 64u         /* between two looks; the pause doubles from 1 ms */
-#define NICENESS    10
+#define READ_BYTES     (64u << 10) /* in one turn of the loop; a pipe holds no more */
+#define REAP_MS_MAX    64u         /* between two looks; the pause doubles from 1 ms */
+#define DATA_BYTES_MAX (256u << 20)
+#define NICENESS       10
 
 struct process {
     struct env *env;
@@ -229,6 +230,10 @@ void env_uv_child_begin(void)
         (void)close(score);
     }
     (void)!nice(NICENESS);
+#ifndef TIDE_SLOW_CHECKS /* a sanitizer maps far more */
+    /* In a container, the kernel may kill the node too when a child has used up the memory. */
+    (void)setrlimit(RLIMIT_DATA, &(struct rlimit){ DATA_BYTES_MAX, DATA_BYTES_MAX });
+#endif
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     env_uv_process_seal();
 }

@@ -276,9 +276,9 @@ static void serve_child(
     if (why != NULL)
         console_refuse(console, request, CONSOLE_FORBIDDEN, why);
     else if (user.value != 0)
-        console_child_ask(console, request, request->user, request->user);
+        console_child_ask(console, request, user, request->user);
     else
-        console_child_ask(console, request, "", request->is_secure ? OPERATOR : LOCAL);
+        console_child_ask(console, request, user, request->is_secure ? OPERATOR : LOCAL);
 }
 
 /* `route` is NULL for one that a child answers. */

@@ -4,8 +4,10 @@
  * The child reads one line of JSON that describes the request and its sender, and then the body.
  * console_reply.h describes what it writes. The child checks the user's rights.
  *
- * A job is queued until there is a free slot for it. One login cannot take all slots, and live
- * tails, which mostly wait, cannot take all slots of a login or of the node. */
+ * A job is queued until there is a free slot for it. The users of one instance count as one login,
+ * because they can create further users. One login cannot take all slots, and neither can all
+ * tenants together. Live tails, which mostly wait, cannot take all slots of a login or of the node.
+ */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
@@ -25,7 +27,8 @@ struct console_job {
     struct console *console;
     struct http_admin_request *request; /* NULL: its port has closed */
     struct child child;
-    char *head; /* the first line of the child's input */
+    char *head;                /* the first line of the child's input */
+    struct instance_id tenant; /* 0: an operator */
     char actor[NAME_BYTES_MAX + 1];
     char addresses[ADDRESSES_BYTES]; /* of the voters */
     bool is_running, is_tail, is_change;
@@ -180,7 +183,7 @@ static void job_answer(const struct console_job *job)
 /* ---- jobs ------------------------------------------------------------------------------------ */
 
 struct job_counts {
-    uint32_t all, tails, of_login, tails_of_login;
+    uint32_t all, tails, of_tenants, of_login, tails_of_login;
 };
 
 /* Counts the jobs that run, or those that are queued. */
@@ -189,12 +192,14 @@ static struct job_counts jobs_count(const struct console_job *job, bool is_runni
     struct job_counts counts = { 0 };
 
     for (const struct console_job *other = job->console->jobs; other != NULL; other = other->next) {
-        bool is_same = strcmp(other->actor, job->actor) == 0;
+        bool is_same = other->tenant.value == job->tenant.value &&
+                       (job->tenant.value != 0 || strcmp(other->actor, job->actor) == 0);
 
         if (other->is_running != is_running)
             continue;
         counts.all++;
         counts.tails += other->is_tail;
+        counts.of_tenants += other->tenant.value != 0;
         counts.of_login += is_same;
         counts.tails_of_login += is_same && other->is_tail;
     }
@@ -207,6 +212,7 @@ static bool job_may_run(const struct console_job *job)
     uint64_t limit = job->console->config->console_processes;
 
     return running.all < limit && running.of_login < limit / 2 &&
+           (job->tenant.value == 0 || running.of_tenants < limit - 1) &&
            (!job->is_tail || (running.tails < limit / 2 && running.tails_of_login < limit / 4));
 }
 
@@ -214,7 +220,8 @@ static bool job_may_wait(const struct console_job *job)
 {
     struct job_counts queued = jobs_count(job, false);
 
-    return queued.all < QUEUED_MAX && queued.of_login < QUEUED_MAX / 4;
+    return queued.all < QUEUED_MAX && queued.of_login < QUEUED_MAX / 4 &&
+           (job->tenant.value == 0 || queued.of_tenants < QUEUED_MAX / 4 * 3);
 }
 
 static void job_destroy(struct console_job *job)
@@ -284,14 +291,15 @@ static void job_on_cancel(struct http_admin_request *request)
 }
 
 void console_child_ask(struct console *console, struct http_admin_request *request,
-    const char *user, const char *actor)
+    struct instance_id tenant, const char *actor)
 {
     struct console_job *job = (struct console_job *)mem_alloc(console->env->mem, sizeof(*job));
     const char *last = strrchr(request->path, '/');
 
     job->console = console;
     job->request = request;
-    job->head = head_make(console->env->mem, request, user, actor);
+    job->head = head_make(console->env->mem, request, tenant.value != 0 ? actor : "", actor);
+    job->tenant = tenant;
     job->is_tail = last != NULL && strcmp(last, "/tail") == 0;
     job->is_change = strcmp(request->method, "GET") != 0;
     (void)text_copy(job->actor, sizeof(job->actor), bytes_from_text(actor));

@@ -88,10 +88,10 @@ void console_bill(struct console *console, struct http_admin_request *request,
 void console_health(
     struct console *console, struct http_admin_request *request, struct instance_id user);
 
-/* console_child.c: answers of tidectl. `user` is an access key, or "" for an operator; `actor` is
- * the name in the audit. It ends the request, now or later. */
+/* console_child.c: answers of tidectl. `tenant` is 0 for an operator. `actor` is the name in the
+ * audit, which is a tenant's access key. It ends the request, now or later. */
 void console_child_ask(struct console *console, struct http_admin_request *request,
-    const char *user, const char *actor);
+    struct instance_id tenant, const char *actor);
 /* console.c: goes on with console_close(), if that has been called and no child is left. */
 void console_close_step(struct console *console);
 

@@ -27,6 +27,9 @@
 #define ADMIN_BODY_SMALL_BYTES (16u << 10)
 /* A refused body is read and dropped up to this size, so that its sender reads the answer. */
 #define ADMIN_BODY_DROPPED_BYTES_MAX (64u << 20)
+/* Large answers that wait for slow readers share a budget too. */
+#define ADMIN_ANSWERS_BYTES_MAX  (32u << 20)
+#define ADMIN_ANSWER_SMALL_BYTES (256u << 10)
 
 /* A request. It lives from its first line until the library says that it is completed. */
 struct admin_page {
@@ -41,6 +44,7 @@ struct admin_page {
     bool has_head;
     uint8_t *body;
     size_t body_bytes, capacity_bytes; /* received, also if they were dropped; allocated */
+    size_t answer_bytes;               /* that the response has copied */
     unsigned body_refusal;             /* 0, or the code with which the body is refused */
     struct admin_page *prev, *next;
     char encoded_path[];
@@ -54,7 +58,7 @@ struct http_admin {
     struct MHD_Daemon *daemon; /* NULL: off */
     void *poll;                /* NULL: it pauses, until `timer` */
     uint32_t in_vain_count;
-    size_t bodies_bytes; /* allocated */
+    size_t bodies_bytes, answers_bytes; /* allocated */
     struct env_timer timer;
     /* Scrapes are rendered and compressed one after the other, each in steps. */
     struct admin_page *scraped; /* NULL: none is being rendered */
@@ -400,6 +404,7 @@ static void page_on_completed(void *context, UNUSED struct MHD_Connection *conne
     ASSERT(!page->is_waiting);
     if (page->response != NULL)
         MHD_destroy_response(page->response);
+    ((struct http_admin *)context)->answers_bytes -= page->answer_bytes;
     body_free(page);
     mem_free(((struct http_admin *)context)->env->mem, page->text);
     mem_free(((struct http_admin *)context)->env->mem, page);
@@ -445,6 +450,17 @@ void http_admin_answer(struct http_admin_request *request, unsigned code, const 
     struct http_admin *admin = page->admin;
 
     ASSERT(page->code == 0);
+    if (!page->is_scrape && body.size_bytes > ADMIN_ANSWER_SMALL_BYTES &&
+        admin->answers_bytes > ADMIN_ANSWERS_BYTES_MAX) {
+        static const char *const no_headers[] = { NULL };
+
+        code = MHD_HTTP_SERVICE_UNAVAILABLE;
+        type = "application/json";
+        body = BYTES_LITERAL("{\"error\":\"too many large answers are unread: try again\"}");
+        headers = no_headers;
+    }
+    page->answer_bytes = page->is_scrape ? 0 : body.size_bytes;
+    admin->answers_bytes += page->answer_bytes;
     page->code = code;
     page->response = admin_response(
         type, body, page->is_scrape ? MHD_RESPMEM_PERSISTENT : MHD_RESPMEM_MUST_COPY);

@@ -55,13 +55,17 @@ static void setup(void)
 {
     static const char *const keys[] = { "AK0", "AK1", "AK2", "AK3", "AK4" };
     static struct meta_fixture_answer answer;
-    struct meta_command command = meta_fixture_instance("shop", 1);
+    static const char *const instances[] = { "shop", "second", "third", "fourth" };
+    struct meta_command command;
 
     meta_fixture_init(&fixture, 1);
     cr_assert(meta_fixture_start(&fixture));
-    meta_fixture_command(&fixture, &command, &answer);
+    for (size_t i = 0; i < ARRAY_COUNT(instances); i++) {
+        command = meta_fixture_instance(instances[i], 1);
+        meta_fixture_command(&fixture, &command, &answer);
+    }
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        command = meta_fixture_user(1, keys[i]);
+        command = meta_fixture_user(1 + i % ARRAY_COUNT(instances), keys[i]);
         command.row.user.secret_key = BYTES_LITERAL(PASSWORD);
         meta_fixture_command(&fixture, &command, &answer);
         cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
@@ -207,7 +211,7 @@ Test(console_child, settings_decide_who_may_change)
     cr_expect(says("{\"user\":null,\"isOperator\":true,\"instance\":null,\"mayChange\":false,"));
     cr_assert_eq(ask(of_page("GET", "/api/v1/session", "AK1")), 200);
     cr_expect_str_eq(port_fixture.body, "{\"user\":\"AK1\",\"isOperator\":false,\"instance\":"
-                                        "\"shop\",\"mayChange\":true,\"why\":null}");
+                                        "\"second\",\"mayChange\":true,\"why\":null}");
     fixture.config.console_open_changes = true;
     cr_expect_eq(ask(of_page("DELETE", TOPICS, NULL)), WAITS);
     fixture.config.console_read_only = true;
@@ -250,10 +254,11 @@ Test(console_child, no_login_takes_all_slots)
 {
     cr_expect_eq(flood(TOPICS, "AK0"), 8 + 16);
     cr_expect_eq(started_count, 8);
-    cr_expect_eq(flood(TOPICS, "AK1"), 8 + 16);
+    cr_expect_eq(flood(TOPICS, "AK4"), 0, "it belongs to the same instance");
+    cr_expect_eq(flood(TOPICS, "AK1"), 7 + 16);
     cr_expect_eq(flood(TOPICS, "AK2"), 16);
-    cr_expect_eq(flood(TOPICS, "AK3"), 16);
-    cr_expect_eq(flood(TOPICS, "AK4"), 0);
+    cr_expect_eq(flood(TOPICS, "AK3"), 0);
+    cr_expect_eq(flood(TOPICS, NULL), 1 + 16, "an operator still has a slot");
     cr_expect_eq(started_count, 16);
     cr_expect_eq(end_child(STATUS_OK, FINE, 1), 200);
     cr_expect_eq(started_count, 17, "one queued request takes the free slot");
@@ -263,9 +268,9 @@ Test(console_child, a_setting_lowers_the_number_of_children)
 {
     fixture.config.console_processes = 4;
     cr_expect_eq(flood(TOPICS, "AK0"), 2 + 16);
-    cr_expect_eq(flood(TOPICS, "AK1"), 2 + 16);
+    cr_expect_eq(flood(TOPICS, "AK1"), 1 + 16);
     cr_expect_eq(flood(TOPICS, "AK2"), 16);
-    cr_expect_eq(started_count, 4);
+    cr_expect_eq(started_count, 3);
 }
 
 Test(console_child, live_tails_leave_slots_for_other_requests)
