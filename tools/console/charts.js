@@ -34,13 +34,13 @@ export function draw(canvas, series, first, last, yOptions, format) {
   const marks = [];
   for (let at = Math.ceil(first / every) * every; at < last - every / 4; at += every) marks.push({ value: at });
   chart.data.datasets = series.map(({ label, name, points, kind, base }) => ({
-    label, data: points, pointRadius: points.length === 1 ? 3 : 0, pointHoverRadius: 0,
+    label, data: points, ...(points.length === 1 ? { pointRadius: 3, clip: 5 } : { pointRadius: 0 }), pointHoverRadius: 0,
     borderColor: colour(name), backgroundColor: `${colour(name)}${name === 'throttled' ? 'dd' : kind === 'area' ? '88' : '33'}`,
     borderWidth: { area: 0, line: 2, dashed: 1.5 }[kind], borderDash: kind === 'dashed' ? [5, 4] : [],
     fill: base ?? false, order: kind === 'area' ? 1 : 0,
   }));
   chart.options = {
-    animation: false, parsing: false, maintainAspectRatio: false, layout: { padding: { top: 4 } },
+    animation: false, parsing: false, maintainAspectRatio: false, layout: { padding: { top: 4, right: 4 } },
     interaction: { mode: 'nearest', axis: 'x', intersect: false },
     plugins: {
       legend: { display: false },

@@ -22,11 +22,11 @@ export const column = {
   storedBytes: () => ({ name: 'storedBytes', title: t('Size'), isNumber: true, format: size }),
   time: (name, title = t('Time'), format = time) => ({ name, title, kind: 'time', value: (row) => row[name] && exactTime(row[name]), cell: (row) => format(row[name]) }),
 
-  // Ids of one producer differ only at their end, so that is the part which a narrow column shows.
+  // The beginning of an id tells the producers apart, and its end the messages of one producer.
   messageId: (topicOf = ({ topic }) => topic) => ({
     name: 'messageId', title: t('Message'),
     cell: (row) => h('a.id', { href: address('messages', row.messageId, { topic: topicOf(row) }), title: row.messageId },
-      row.messageId.length > 14 ? `…${row.messageId.slice(-13)}` : row.messageId),
+      row.messageId.length > 14 ? `${row.messageId.slice(0, 6)}…${row.messageId.slice(-7)}` : row.messageId),
   }),
   keys: () => ({ name: 'keys', title: t('Key'), value: ({ keys }) => keys?.join(', '), format: clipped }),
   tag: () => ({ name: 'tag', title: t('Tag'), format: clipped }),

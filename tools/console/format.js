@@ -13,14 +13,14 @@ export const sum = (rows, name) => (rows.some((row) => row[name] === null) ? nul
 export const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.。]$/.test(text) ? '' : '.'}`;
 
 export const size = known((bytes) => {
-  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes * 1.024)) / 10));
   return `${tenths.format(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
 });
 
 export const duration = known((ms) => {
   if (ms < 1000) return t('{n} ms', { n: count(ms) });
   if (ms < 90e3) return t('{n} s', { n: count(ms / 1000) });
-  if (ms < 90 * 60e3) return t('{n} min', { n: count(ms / 60e3) });
+  if (ms < 90 * 60e3) return t('{n} min', { n: tenths.format(ms / 60e3) });
   return ms < 48 * 3600e3 ? t('{n} h', { n: tenths.format(ms / 3600e3) }) : t('{n} d', { n: tenths.format(ms / 86400e3) });
 });
 

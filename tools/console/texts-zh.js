@@ -451,7 +451,7 @@ export default {
   'Type {name} to confirm': '请输入 {name} 以确认',
   'units': '计量单位',
   'units a second': '单位/秒',
-  'units a second, last 5 minutes': '单位/秒，最近 5 分钟',
+  'units a second, last 3 minutes': '单位/秒，最近 3 分钟',
   'unreachable': '无法连接',
   'update': 'update：修改',
   'Use letters and digits.': '请使用字母和数字。',

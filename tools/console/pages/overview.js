@@ -10,7 +10,7 @@ import { table } from '../table.js';
 import { t } from '../texts.js';
 import { legend } from './capacity.js';
 
-const TRAFFIC_SECONDS = 300, EVENTS = 8;
+const TRAFFIC_SECONDS = 180, EVENTS = 8;
 
 export const title = () => t('Overview');
 
@@ -38,7 +38,7 @@ function healthCard({ data, error }) {
 }
 
 function trafficCard({ data, error }) {
-  const options = { remark: t('units a second, last 5 minutes'), actions: link('capacity', '', t('Capacity and bill')) };
+  const options = { remark: t('units a second, last 3 minutes'), actions: link('capacity', '', t('Capacity and bill')) };
   if (error?.status === 403) return null;
   if (error || data.seconds.length === 0) return card('flow', t('Traffic'), options, error ? failure(error) : note(t('No figures for this time.')));
   const last = secondOf(data.seconds.at(-1).at);

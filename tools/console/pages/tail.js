@@ -22,7 +22,9 @@ export async function load(get) {
   const { memory, params: { topic } } = view;
   memory.messages ??= [];
   if (!topic || memory.isPaused) return memory.messages;
-  const { messages, cursor, more } = await get(inInstance`topics/${topic}/tail`, { cursor: memory.cursor, noWait: !memory.cursor || undefined });
+  const where = inInstance`topics/${topic}/tail`;
+  memory.cursor ??= (await get(where, { noWait: true })).cursor; // so that a pause during the first wait loses nothing
+  const { messages, cursor, more } = await get(where, { cursor: memory.cursor });
   // A page that fell further and further behind a busy topic would not be live, so it skips to the end.
   return Object.assign(memory, { cursor: more ? undefined : cursor, hasSkipped: memory.hasSkipped || more,
     messages: [...messages.reverse(), ...memory.messages].slice(0, KEPT) }).messages;

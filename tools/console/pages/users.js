@@ -100,7 +100,7 @@ export function render([users, rules]) {
   return [userTabs([button(t('Grant access'), () => grant(users), { refusal }), button(t('Create user'), create, { kind: 'primary', refusal })]),
     card('all', null, null, table({
       id: 'users', rows: users, key: ({ accessKey }) => accessKey, sort: 'accessKey', pageRows: 10,
-      columns: [{ name: 'accessKey', title: t('Access key'), kind: 'name', format: (name) => h('b', null, name) }, { name: 'rights', title: t('Rights'), value: rightsOf, format: badge },
+      columns: [{ name: 'accessKey', title: t('Access key'), kind: 'name', format: (name) => h('b', null, name) }, { name: 'rights', title: t('Rights'), value: rightsOf, format: badge, isMinor: true },
         networks(t('Networks without credentials')), minor(column.time('created', t('Created'))),
         { name: 'actions', isNumber: true, cell: (user) => h('div.actions', null, small(t('Change'), () => edit(user)), small(t('Rotate'), () => rotate(user.accessKey)),
           small(t('Delete'), () => remove(user.accessKey), 'bad')) }],

@@ -122,6 +122,7 @@ async function checkReset() {
   assert.deepEqual([await browser.text('#preview'), await browser.text('dialog .primary')], ['', 'Preview']);
   await submit();
   await shows('#preview', /again: 0\. Messages skipped: 3\./);
+  await browser.picture('reset');
   assert.equal(lag(), 3);
   await submit({ typed: 'shipping' });
   await shows('#tile-lag b', /^0$/);
@@ -242,6 +243,7 @@ async function checkUsers() {
   async function secretShown() {
     await shows('#new-secret', /^\S{16,}$/);
     const secret = await browser.text('#new-secret');
+    await browser.picture('secret');
     await click('dialog button', 'Done');
     await soon(async () => assert.ok(!(await browser.value('document.body.textContent + location.href + JSON.stringify(localStorage)')).includes(secret)));
     return secret;
@@ -337,6 +339,7 @@ async function checkNodes() {
   await refreshed('#node-list', /storage-1\s+\S+\s+Storage\s+lost/);
   await click('#menu a', 'Overview');
   await shows('#findings', /critical.*Start storage-1.*systemctl start tidemq-storage on the host/s);
+  await browser.picture('remedies');
 }
 
 async function checkTenant(secret) {

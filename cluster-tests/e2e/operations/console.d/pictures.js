@@ -4,7 +4,7 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { joinClassic, startConsumer } = require('./clients');
 const { bin, clear, client, run, start, tidectl, told, visitorOf } = require('./harness');
 
-const DOCS = `${__dirname}/../../../../docs`, TRAFFIC_SECONDS = Number(process.env.TIDE_TRAFFIC_SECONDS ?? 300);
+const DOCS = `${__dirname}/../../../../docs`, TRAFFIC_SECONDS = Number(process.env.TIDE_TRAFFIC_SECONDS ?? 180);
 const ORDER = { order: 4711, customer: 'Lin Wei', currency: 'EUR', total: 129.9, items: [{ sku: 'KETTLE-17', quantity: 1 }], paid: true };
 
 function bench(seconds, ...words) {
@@ -42,7 +42,7 @@ async function openShop() {
   tidectl('acl', 'grant', 'checkout', '--topic', 'orders*', '--actions', 'pub,get');
   tidectl('acl', 'grant', 'warehouse', '--topic', 'orders', '--group', 'shipping', '--actions', 'sub');
   tidectl('user', 'update', client.accessKey, '--from', '127.0.0.1/32');
-  const lasting = 600;
+  const lasting = 600; // the most that tidebench takes
   for (const [topic, rate, size] of [['orders', '24', '600'], ['page-views', '85', '200'], ['inventory', '9', '300']]) bench(lasting, '--topic', topic, '--rate', rate, '--size', size);
   bench(lasting, '--topic', 'page-views', '--group', 'analytics', '--mode', 'receive');
   for (const [group, topic, pauseMs] of [['shipping', 'orders', 45], ['fraud-check', 'orders', 110], ['search-index', 'inventory', 125]]) consumeSlowly(group, topic, pauseMs).catch(() => {});
