@@ -9,7 +9,7 @@
 //   blank              optional: the data to render until the first load ends
 import { get, isLoggedIn, setLogin, settled } from './api.js';
 import { dropUnusedCharts } from './charts.js';
-import { closeDialogs } from './dialog.js';
+import { closeForms } from './dialog.js';
 import { patch } from './dom.js';
 import { frame, loginForm } from './frame.js';
 import * as audit from './pages/audit.js';
@@ -70,7 +70,7 @@ async function loadPage() {
   if (error && error.status === undefined) reportError(error);
   view.error = error ?? null;
   if (!error) Object.assign(mine, { data, loadedMs: Date.now() });
-  else if (error.status === 403 || error.status === 404) mine.data = undefined; // old content would claim that it is still there
+  else if (error.status === 403 || error.status === 404) mine.data = mine.page.blank; // old content would claim that it is still there
   const waitMs = mine.page.waitMs?.(costMs) ?? Math.max(REFRESH_MS, COST_FACTOR * costMs);
   Object.assign(mine, { isLoading: false, dueMs: performance.now() + (error ? Math.max(waitMs, 1000) : waitMs) });
   schedulePage();
@@ -102,7 +102,7 @@ function route() {
   loadPage();
   draw();
   if (!hasMoved) return;
-  closeDialogs();
+  closeForms();
   scrollTo(0, 0);
   document.getElementById('main')?.focus({ preventScroll: true });
 }
@@ -119,7 +119,7 @@ async function loadCluster() {
   if (clusterError?.status === 401 || (clusterError && loginError !== null)) {
     loginError = isLoggedIn() ? clusterError.message : '';
     setLogin();
-    closeDialogs();
+    closeForms();
     Object.assign(view, { session: null, cluster: null, health: null, instances: null });
     return route();
   }

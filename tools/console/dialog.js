@@ -33,8 +33,9 @@ function open() {
   return dialog;
 }
 
-export function closeDialogs() {
-  for (const dialog of document.querySelectorAll('dialog')) dialog.close();
+// A dialog that shows a secret stays. A user who rotates its own secret is logged out by that, and still needs the new one.
+export function closeForms() {
+  for (const dialog of document.querySelectorAll('dialog:has(form)')) dialog.close();
 }
 
 // Asks for `fields`, and calls run(values), which gives the sentence that reports its success. An error keeps the dialog open.

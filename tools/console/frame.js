@@ -73,7 +73,7 @@ function topBar(state, kind, loadedMs, isLoading) {
   const section = menu().find(([pages]) => pages.includes(view.page)) ? view.page : 'overview';
   return h('header', null,
     view.instances?.length > 0 && h('label.instance', null, h('span.quiet', null, t('Instance')),
-      h('select#instance', { draw: (select) => { select.value = view.instance; }, onchange: ({ target }) => go(address(section, '', {}, target.value)) },
+      h('select#instance', { value: view.instance, onchange: ({ target }) => go(address(section, '', {}, target.value)) },
         view.instances.map(({ instance, state: its }) => h('option', { value: instance }, its === 'asleep' ? t('{instance} (asleep)', { instance }) : instance)))),
     view.session && !view.session.mayChange && button(t('Read-only'), null, { kind: 'small', refusal: view.session.why ?? t('This console is read-only.') }),
     h('span#live.pill', { class: kind }, state),

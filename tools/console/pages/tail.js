@@ -34,7 +34,7 @@ export function render(messages) {
   const { memory, params: { topic } } = view;
   const onsubmit = (event) => {
     event.preventDefault();
-    memory.isPaused = false;
+    Object.assign(memory, { isPaused: false, cursor: view.error ? undefined : memory.cursor }); // the topic may have been created anew
     go(address('tail', '', valuesOf(event.target)));
   };
   const toggle = () => {

@@ -6,7 +6,7 @@ const { bin, client, dir } = require('./harness');
 process.env.GRPC_DEFAULT_SSL_ROOTS_FILE_PATH = `${dir}/ca.pem`;
 const { Producer, SimpleConsumer } = require(`${bin}/../clients/node/node_modules/rocketmq-client-nodejs`);
 
-const LONG_MS = 600000, HEART_BEAT = 34;
+const LONG_MS = 600000, HEARTBEAT = 34;
 const quiet = () => {};
 const options = {
   endpoints: client.endpoint, namespace: '', sslEnabled: true, requestTimeout: 60000, logger: { debug: quiet, info: quiet, warn: quiet, error: quiet },
@@ -37,7 +37,7 @@ async function startConsumer(consumerGroup, topic, filter = '*') {
 // accept clients from the loopback address.
 async function joinClassic(groupName, topic, subString, clientID) {
   const [host, port] = client.endpoint.split(':'), socket = net.connect(port, host).on('error', quiet);
-  const header = Buffer.from(JSON.stringify({ code: HEART_BEAT, language: 'JAVA', version: 401, opaque: 1, flag: 0, extFields: {} }));
+  const header = Buffer.from(JSON.stringify({ code: HEARTBEAT, language: 'JAVA', version: 401, opaque: 1, flag: 0, extFields: {} }));
   const body = Buffer.from(JSON.stringify({ clientID, producerDataSet: [], consumerDataSet: [{
     groupName, consumeType: 'CONSUME_PASSIVELY', messageModel: 'CLUSTERING', consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET', unitMode: false,
     subscriptionDataSet: [{ topic, subString, expressionType: 'TAG', tagsSet: [], codeSet: [], subVersion: 1, classFilterMode: false }],

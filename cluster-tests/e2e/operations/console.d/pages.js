@@ -173,6 +173,9 @@ async function checkMessages() {
   fs.writeFileSync(`${scratch}/large`, bytes);
   const id = send('files', '--file', `${scratch}/large`);
   await click('#menu a', 'Messages');
+  await fill('#search', { topic: 'nowhere' });
+  await click('#search button');
+  await shows('#notice', /nowhere/);
   await fill('#search', { topic: 'files', range: '-1h' });
   await click('#search button');
   await shows('#messages', /\(binary\)\s+4 MiB/);
@@ -365,6 +368,18 @@ async function checkTenant(secret) {
   await shows('#login', /Access key/);
 }
 
+async function checkOwnRotation() {
+  await browser.load(`${secure}/#/other/users`);
+  await logIn('owner', told('user', 'create', 'owner', '--admin', '--instance', 'other').secretKey);
+  await click('#users button', 'Rotate');
+  await submit({ typed: 'owner' });
+  await shows('#login', /Access key/);
+  const secret = await browser.text('#new-secret');
+  await click('dialog button', 'Done');
+  await logIn('owner', secret);
+  await shows('#users', /owner/);
+}
+
 async function checkWithoutChanges() {
   await browser.load(`${base}/#/default/topics`);
   await click('button[aria-disabled]', 'Create topic');
@@ -401,6 +416,7 @@ run(async (opened) => {
   await fullStep('every page fits a phone, in Chinese and in the dark', checkLooks);
   await restartWithHttps('meta-1', (word) => !word.includes('open-changes'));
   await step('a tenant logs in over https, and sees and does only what its rules allow', () => checkTenant(secret));
+  await fullStep('an admin that rotates its own secret is logged out, and still gets to see the new one', checkOwnRotation);
   await step('without a login, changes are disabled with the reason', checkWithoutChanges);
   await fullStep('Nodes: every role is shown, and so is a lost node with its remedy', checkNodes);
   await check('nothing failed in the pages, and nothing left their origin', () => {

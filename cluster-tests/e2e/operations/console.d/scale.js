@@ -47,6 +47,14 @@ async function loadMs(browser, [address, selector, pattern]) {
   }
 }
 
+// From a click on a link, in a console that is already open.
+async function switchMs(browser, [address]) {
+  await browser.value('location.hash = "#/default/none"');
+  await sleep(500);
+  const begun = await browser.value(`window.usableMs = null; location.hash = '#/default/${address}'; performance.now()`);
+  return await soon(async () => (await browser.value('window.usableMs')) ?? assert.fail(`${address} is not shown`)) - begun;
+}
+
 run(async (browser) => {
   const { shows } = visitorOf(browser);
   fs.writeFileSync(`${scratch}/all.json`, JSON.stringify({ topics: numbers.map((n) => ({ name: `topic-${n}` })), groups: numbers.map((n) => ({ name: `group-${n}` })) }));
@@ -63,7 +71,7 @@ run(async (browser) => {
     await check(`${page[0]} is usable with ${COUNT} topics and groups`, async () => {
       const times = [];
       while (times.length < LOADS) times.push(Math.round(await loadMs(browser, page)));
-      console.log(`# ${page[0]}: usable after ${times.join(', ')} ms (target: 1000 ms)`);
+      console.log(`# ${page[0]}: usable after ${times.join(', ')} ms when loaded anew, and ${Math.round(await switchMs(browser, page))} ms after a link (target: 1000 ms)`);
     });
   }
   await check('the filter finds one of the topics', async () => {
