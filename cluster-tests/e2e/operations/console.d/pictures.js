@@ -56,7 +56,7 @@ async function openShop() {
 }
 
 run(async (browser) => {
-  const id = await openShop(), { visit } = visitorOf(browser);
+  const id = await openShop(), { shows, visit } = visitorOf(browser);
   async function open(page) {
     await visit(`#/default/${page}`, 'main:not(:has(#loading)) .card', /\S/);
     await sleep(500);
@@ -71,7 +71,7 @@ run(async (browser) => {
   for (const [name, page, scheme, language] of [['overview', 'overview', 'light', 'en'], ['overview-zh', 'overview', 'light', 'zh-CN'], ['message', `messages/${id}`, 'dark', 'en']]) {
     await open(page);
     await become(1200, 740, scheme, language);
-    await sleep(500);
+    await shows('#live.good', /./);
     fs.writeFileSync(`${DOCS}/console-${name}.png`, (await browser.call('Page.captureScreenshot')).data, 'base64');
   }
   if (!process.env.TIDE_SCREENSHOTS) return;
