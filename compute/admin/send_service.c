@@ -10,6 +10,7 @@
 #include "compute/admin/ask_service.h"
 #include "compute/broker/produce/produce.h"
 #include "compute/broker/validate.h"
+#include "compute/broker/validate_import.h"
 #include "compute/router/ask_all.h"
 #include "net/proto/operator_message.h"
 #include "net/proto/transaction.h"
@@ -275,17 +276,39 @@ static void on_noted(struct ask_all *note)
     request_find_topic(&call->request, call->asked.order.note.subject, on_topic);
 }
 
+/* Restores the codec of a classic message from its record, which operator_send_next() has accepted.
+ * A message with a classic part is sent alone, so a message gets that part only if it needs it: for
+ * its codec, or because a later export could not be imported by the gRPC rules. */
+static enum status classic_restore(
+    struct reader record, struct arena *arena, struct record_message *message)
+{
+    struct record_frame frame;
+    struct record_message sent;
+    struct refusal unused;
+
+    TRY(record_next(&record, &frame));
+    TRY(record_message_decode(frame.body, arena, &sent));
+    message->classic.codec = sent.classic.codec;
+    if (sent.classic.codec != RECORD_CODEC_NONE || !validate_message(message, 0, &unused))
+        message->classic.serial = 1;
+    return STATUS_OK;
+}
+
 /* Takes the messages before the first invalid one. Returns false if there is none. */
 static bool messages_take(struct send_call *call, struct refusal *refusal)
 {
     struct reader records = { call->asked.records };
+    struct arena *arena = &call->request.arena;
+    bool is_classic = (call->asked.flags & OPERATOR_SEND_CLASSIC) != 0;
 
     (void)refusal_set(refusal, CODE_MESSAGE_CORRUPTED, "the message cannot be read");
     while (call->message_count < SEND_MESSAGES_MAX) {
         struct record_message *message = &call->messages[call->message_count];
+        const struct reader record = records;
 
-        if (operator_send_next(&records, &call->request.arena, message) != STATUS_OK ||
-            !validate_message(message, 0, refusal))
+        if (operator_send_next(&records, arena, message) != STATUS_OK ||
+            (is_classic && classic_restore(record, arena, message) != STATUS_OK) ||
+            !validate_import(message, is_classic, refusal))
             break;
         if (message->born_time_ms == 0)
             message->born_time_ms = cluster_view_time_ms(call->request.broker->view);

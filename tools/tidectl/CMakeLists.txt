@@ -19,7 +19,7 @@ tide_library(tide_json SOURCES ../../net/json.c USES tide_base PkgConfig::jansso
 tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/corpus_json USES tide_json)
 tide_library(tide_ctl
     SOURCES *.c api/*.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
-        ../../compute/broker/refusal.c ../../compute/broker/validate.c
+        ../../compute/broker/refusal.c ../../compute/broker/validate.c ../../compute/broker/validate_import.c
     EXCEPT main.c
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
         tide_row_rules PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})

@@ -105,7 +105,8 @@ static bool is_topic_known(const struct api_call *call)
 }
 
 /* For a user with rules, the limit applies after the filter. Otherwise hidden messages could push
- * out visible ones, and "more" would give them away. */
+ * out visible ones, and "more" would give them away. If the search itself was cut, visible messages
+ * may be missing, so "more" stays true. */
 int api_messages_search(struct api_call *call)
 {
     uint64_t limit = number_of(call, "limit", MESSAGE_LIMIT_DEFAULT);
@@ -127,8 +128,10 @@ int api_messages_search(struct api_call *call)
         return TOOL_DONE;
     }
     if (call->answer != NULL && is_sifted) {
+        bool is_cut = json_get_bool(call->answer, "more", false);
+
         api_filter_messages(call);
-        json_put_bool(call->answer, "more", rows_cut(call, "messages", limit) > limit);
+        json_put_bool(call->answer, "more", rows_cut(call, "messages", limit) > limit || is_cut);
     }
     return code;
 }
@@ -211,18 +214,19 @@ int api_messages_story(struct api_call *call)
                              : find(call, call->route->command, &line, api_filter_story, "events");
 }
 
+/* Several messages may have the id, so the download names the record that was checked and shown. */
 int api_messages_body(struct api_call *call)
 {
-    int code = call->caller.sees_all ? TOOL_DONE : api_messages_show(call);
+    int code = api_messages_show(call);
     const struct json_value *first = json_at(json_get(call->answer, "messages"), 0);
     struct api_line line;
 
-    if (code != TOOL_DONE)
+    if (first == NULL)
         return code;
     api_call_line(call, &line);
     api_call_flag(call, &line, "raw", "true");
-    if (first != NULL && api_request_text(&call->request, "topic", NULL) == NULL)
-        api_call_flag(call, &line, "topic", json_get_text(first, "topic", ""));
+    api_call_flag(call, &line, "place",
+        api_request_format(&call->request, "%s", json_get_text(first, "place", "")));
     call->type = "application/octet-stream";
     call->filename = api_request_format(&call->request, "%.100s.bin", call->subject);
     return api_call_run(call, call->route->command, &line);

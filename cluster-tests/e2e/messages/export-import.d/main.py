@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import time
+import zlib
 from pathlib import Path
 
 from check import check, summarize
@@ -207,6 +208,49 @@ def round_trips():
     refused("a full disk fails the export", 1, "incomplete", "message", "export", "orders", "--file", "/dev/full")
 
 
+def classic_messages():
+    drafts = [{"properties": {"ORIGIN_MESSAGE_ID": "0A" * 16, "p": "x" * 32765}}, {"tag": "a|b"}, {"properties": {"p": "a\nb"}},
+              {"messageGroup": "g" * 100}, {"body": ""}, {"properties": {"CORRELATION_ID": "7"}}]
+    drafts = [{"body": "x", **draft} for draft in drafts]
+    for draft in drafts:
+        refused(f"the gRPC rules refuse {str(draft)[:50]}", 2, "line 1", "message", "import", "orders", "--dry-run", stdin=lines_of([draft]))
+    drafts += [{"bodyEncoding": "zlib", "bodyBase64": b64(body)} for body in (zlib.compress(bytes(5 << 20)), b"\x78\x9c\xff")]
+    lines = drafts = [{"classic": True, "queue": 0, **draft} for draft in drafts]
+    for topic in ("classic", "classic-copy"):
+        query("message", "import", create(topic), stdin=lines_of(lines))
+        lines = exported(topic)
+        check(all(draft.items() <= line.items() for draft, line in zip(drafts, lines, strict=True)),
+              f"topic {topic} has the classic messages with their codecs")
+    for fields, pattern in (({"tag": "a\1"}, "bytes 1 and 2"), ({"properties": {"p": "\2"}}, "bytes 1 and 2"),
+                            ({"properties": {"p": "x" * 32766}}, "limit is 32767"), ({"properties": {"TAGS": "t"}}, "reserved"),
+                            ({"classic": False, "bodyEncoding": "lz4"}, "needs")):
+        refused(f"the classic rules refuse {str(fields)[:50]}", 2, pattern, "message", "import", "classic",
+                stdin=lines_of([{"classic": True, "body": "x", **fields}]))
+
+
+def large_lists():
+    query("message", "import", create("wide"),
+          stdin=lines_of({"body": "x", "keys": ["wide"], "properties": {"p": "x" * 16000}} for _ in range(800)))
+    for words in (("--key", "wide"), ("wide", "--time", "earliest")):
+        whole, cut = (query("message", "query", *words, "--limit", 10000, *flags) for flags in ((), ("--body-limit", 1000)))
+        ids = [[message["messageId"] for message in found["messages"]] for found in (whole, cut)]
+        check((len(ids[0]), whole["more"], cut["more"]) == (800, False, True) and 450 < len(ids[1]) < 525 and ids[1] == ids[0][:len(ids[1])],
+              f"with --body-limit, query {words[0]} keeps the oldest 8 MiB", len(ids[1]))
+
+
+def shared_ids():
+    query("message", "import", create("shared"), stdin=lines_of({"messageId": "same", "body": str(i), "queue": i // 2} for i in range(8)))
+    rows = query("message", "show", "same")["messages"]
+    check(len(rows) == 8 and all(run("message", "show", "same", "--raw", "--place", row["place"]).stdout.decode() == row["body"] for row in rows),
+          "--place chooses among messages with one id", rows)
+    refused("a place needs its id", 4, "at this place", "message", "show", "other", "--raw", "--place", rows[0]["place"])
+    refused("a damaged place is refused", 2, "not valid", "message", "show", "same", "--raw", "--place", "0.1")
+    request = {"method": "GET", "path": "/api/v1/instances/default/messages/same/body", "query": {}, "user": "", "actor": "@operator",
+               "peer": "127.0.0.1"}
+    done = run("dev", "console-api", stdin=lines_of([request]))
+    check(done.stdout.partition(b"\n")[2].decode() == rows[0]["body"], "the download is the first message that is shown", done)
+
+
 def bad_input():
     text = '\ufeff# orders\r\n\r\n{"type": "NORMAL", "body": "同"}\r\n  \r\n{"messageId": "a", "body": "同"}\r\n{"messageId": "a", "body": "同"}'
     for encoding in ("utf-8", "utf-16-le"):
@@ -302,7 +346,7 @@ def losing_a_node():
 
 def main():
     (CLUSTER / "client.json").rename(CLUSTER / "hidden.json")  # Only a command that names this file has a client's keys.
-    parts = [sending, recalling, tailing, cutting, round_trips, bad_input, interruptions]
+    parts = [sending, recalling, tailing, cutting, round_trips, classic_messages, large_lists, shared_ids, bad_input, interruptions]
     for part in parts + ([at_scale, losing_a_node] if "full" in sys.argv[3:] else []):
         try:
             part()

@@ -217,6 +217,7 @@ static int list(struct dead_letters *dead, const struct tool_args *args)
             "use --limit N or --time to choose what is listed",
             "this command does not accept message ids or --all");
     tool_search_limit_bodies(&dead->search, args);
+    dead->list.is_bounded = dead->search.has_body_limit;
     dead->search.query.hit_max = (uint32_t)u64_min(dead->limit + 1, SEARCH_HITS_MAX);
     if (code == TOOL_DONE)
         code = tool_search_run(&dead->search);

@@ -14,6 +14,7 @@
 #define COPIES_MAX     64u      /* of one id in one shard, for `show` */
 #define SENT_AGAIN_MS  3600000u /* a producer repeats a send within it, perhaps to another shard */
 #define ID_SHOWN_BYTES 100
+#define VALUE_BYTES    128u /* the memory that a key or a property takes beside its text */
 
 /* ---- lists ----------------------------------------------------------------------------------- */
 
@@ -26,14 +27,67 @@ static bool is_outdated(const struct message_row *row, const struct message_row 
                                             : row->number < other->number;
 }
 
+static int row_compare(const void *left, const void *right)
+{
+    const struct message_row *a = (const struct message_row *)left;
+    const struct message_row *b = (const struct message_row *)right;
+    const uint64_t keys[][2] = { { a->time_ms, b->time_ms }, { a->shard, b->shard },
+        { a->position, b->position }, { a->number, b->number } };
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        if (keys[i][0] != keys[i][1])
+            return keys[i][0] < keys[i][1] ? -1 : 1;
+    }
+    return 0;
+}
+
+static size_t row_bytes(
+    struct mem *mem, const struct json_value *json, const struct record_message *message)
+{
+    char *text = json_print(mem, json, JSON_STYLE_WIRE);
+    size_t size_bytes = strlen(text);
+
+    mem_free(mem, text);
+    return size_bytes + (size_t)VALUE_BYTES * (message->key_count + message->property_count);
+}
+
+/* Sorts the rows, and keeps the oldest that fit, at least one. A row that is newer than a dropped
+ * one is dropped too, so that the list has no gap. */
+static void list_trim(struct message_list *list)
+{
+    uint32_t kept = 0;
+
+    if (list->count > 0)
+        qsort(list->rows, list->count, sizeof(*list->rows), row_compare);
+    for (list->size_bytes = 0; kept < list->count; kept++) {
+        const struct message_row *row = &list->rows[kept];
+
+        if (kept > 0 && list->is_cut && row_compare(row, &list->first_dropped) >= 0)
+            break;
+        if (kept > 0 && list->size_bytes + row->size_bytes > MESSAGE_LIST_BYTES) {
+            list->is_cut = true;
+            list->first_dropped = *row;
+            break;
+        }
+        list->size_bytes += row->size_bytes;
+    }
+    while (list->count > kept)
+        json_release(list->rows[--list->count].json);
+}
+
 struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
     uint32_t shard, const struct search_hit *hit, const struct record *record)
 {
     const struct record_message *message = &record->message;
-    const struct message_row row = { tool_search_message(search, shard, hit, message),
+    struct message_row row = { tool_search_message(search, shard, hit, message),
         message->store_time_ms, hit->position, checksum_xxh3(message->message_id), shard,
-        hit->number, search_is_readable(message->topic), search_named_place(record), false };
+        hit->number, search_is_readable(message->topic), search_named_place(record), false, 0 };
 
+    if (list->size_bytes > MESSAGE_LIST_BYTES + MESSAGE_LIST_BYTES / 4) /* so that sorts are rare */
+        list_trim(list);
+    if (list->is_bounded)
+        row.size_bytes = row_bytes(list->mem, row.json, message);
+    list->size_bytes += row.size_bytes;
     list->has_waiting |= !row.is_readable;
     if (!row.is_readable && tool_search_is_deleted(search->meta, message->topic))
         json_put_text(row.json, "state", "topic-deleted");
@@ -63,27 +117,12 @@ struct json_value *cmd_message_list_add(struct message_list *list, const struct 
     return list->rows[list->count++].json;
 }
 
-static int row_compare(const void *left, const void *right)
-{
-    const struct message_row *a = (const struct message_row *)left;
-    const struct message_row *b = (const struct message_row *)right;
-    const uint64_t keys[][2] = { { a->time_ms, b->time_ms }, { a->shard, b->shard },
-        { a->position, b->position }, { a->number, b->number } };
-
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        if (keys[i][0] != keys[i][1])
-            return keys[i][0] < keys[i][1] ? -1 : 1;
-    }
-    return 0;
-}
-
 struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limit)
 {
     struct json_value *object = json_make_object(), *messages = json_make_array();
-    bool has_more = list->count > limit;
 
-    if (list->count > 0)
-        qsort(list->rows, list->count, sizeof(*list->rows), row_compare);
+    list_trim(list);
+    bool has_more = list->count > limit || list->is_cut;
     for (uint32_t i = 0; i < list->count; i++) {
         if (i < limit)
             json_append(messages, list->rows[i].json);
@@ -210,7 +249,7 @@ static bool show_on_hit(struct tool_search *search, uint32_t shard, const struct
 static void show_print(struct tool *tool, const struct json_value *message)
 {
     static const char *const keys[] = { "messageId", "topic", "queue", "offset", "shard",
-        "position", "type", "state", "stored", "born", "bornHost", "tag", "messageGroup",
+        "position", "place", "type", "state", "stored", "born", "bornHost", "tag", "messageGroup",
         "originTopic", "deliveryTime", "priority", "liteTopic", "keys", "properties", "bodyBytes",
         "plainBytes", "bodyEncoding", "body", "bodyBase64Url", "bodyBegin", "bodyBeginBase64Url" };
 
@@ -227,14 +266,42 @@ static void show_print(struct tool *tool, const struct json_value *message)
     }
 }
 
+/* A place names one record: "SHARD.POSITION.NUMBER". */
+static void places_put(struct message_list *list)
+{
+    for (uint32_t i = 0; i < list->count; i++) {
+        const struct message_row *row = &list->rows[i];
+        char place[64];
+
+        (void)text_format(
+            place, sizeof(place), "%u.%" PRIu64 ".%u", row->shard, row->position, row->number);
+        json_put_text(row->json, "place", place);
+    }
+}
+
+static bool place_parse(const char *text, uint64_t out[3])
+{
+    for (unsigned i = 0; i < 3; i++) {
+        size_t size_bytes = strcspn(text, ".");
+
+        if (text_parse_u64(bytes_make(text, size_bytes), &out[i]) != STATUS_OK ||
+            text[size_bytes] != (i < 2 ? '.' : 0))
+            return false;
+        text += size_bytes + 1;
+    }
+    return out[0] < SHARDS_PER_INSTANCE_MAX;
+}
+
 struct raw_body {
+    bool has_place;
+    uint64_t position, number; /* of that place */
     bool is_found;
     int error; /* errno of the write */
 };
 
-/* All copies of a message have one body, so the first that is found is written. */
+/* Clients choose ids, so several messages may have one. Without a place, the first is written. */
 static bool raw_on_hit(struct tool_search *search, UNUSED uint32_t shard,
-    UNUSED const struct search_hit *hit, const struct record *record)
+    const struct search_hit *hit, const struct record *record)
 {
     struct raw_body *raw = (struct raw_body *)search->context;
     struct mem *mem = search->meta->tool->mem;
@@ -242,6 +309,8 @@ static bool raw_on_hit(struct tool_search *search, UNUSED uint32_t shard,
 
     if (raw->is_found)
         return false;
+    if (raw->has_place && (hit->position != raw->position || hit->number != raw->number))
+        return true;
     raw->is_found = true;
     cmd_message_narrow(search, record);
     struct bytes body = tool_search_plain_body(mem, &record->message, &owned);
@@ -251,20 +320,34 @@ static bool raw_on_hit(struct tool_search *search, UNUSED uint32_t shard,
     return false;
 }
 
-static int raw_show(struct tool_search *search)
+static int raw_show(struct tool_search *search, const char *place)
 {
-    struct raw_body raw = { 0 };
+    struct raw_body raw = { .has_place = place != NULL };
+    uint64_t numbers[3];
 
     if (search->has_body_limit)
         return tool_fail(
             TOOL_USAGE, "--raw", "remove one of them", "it cannot be combined with --body-limit");
-    search->query.hit_max = 1;
+    if (place == NULL) {
+        search->query.hit_max = 1;
+    } else if (place_parse(place, numbers)) {
+        search->shard = (uint32_t)numbers[0];
+        search->query.floor = raw.position = numbers[1];
+        raw.number = numbers[2];
+    } else {
+        return tool_fail(TOOL_USAGE, "--place", "use a place that `message show` has printed",
+            "the place is not valid");
+    }
     search->on_hit = raw_on_hit;
     search->context = &raw;
     int code = tool_search_run(search);
     if (raw.error != 0)
         return tool_fail(
             TOOL_FAILED, "standard output", NULL, "cannot write the body: %s", strerror(raw.error));
+    if (code == TOOL_DONE && !raw.is_found && raw.has_place && search->silent_count == 0)
+        return tool_search_check(
+            search, tool_fail(TOOL_NOT_FOUND, search->what, "the message may have expired",
+                        "no message at this place has this id"));
     return code == TOOL_DONE && !raw.is_found ? cmd_message_no_id(search) : code;
 }
 
@@ -278,7 +361,9 @@ int cmd_message_show(struct tool *tool, const struct tool_args *args)
     search.query.body_bytes_max = UINT32_MAX;
     tool_search_limit_bodies(&search, args);
     if (code == TOOL_DONE && tool_args_has(args, "raw"))
-        return raw_show(&search);
+        return raw_show(&search, tool_args_text(args, "place", NULL));
+    if (code == TOOL_DONE && tool_args_has(args, "place"))
+        return tool_fail(TOOL_USAGE, "--place", "add --raw", "it applies only to --raw");
     search.on_hit = show_on_hit;
     search.context = &list;
     if (code == TOOL_DONE)
@@ -289,6 +374,7 @@ int cmd_message_show(struct tool *tool, const struct tool_args *args)
         return list_drop(&list, code);
     if (list.count == 0)
         return cmd_message_no_id(&search);
+    places_put(&list);
     struct json_value *found = cmd_message_list_end(&list, COPIES_MAX);
     const struct json_value *messages = json_get(found, "messages");
     if (json_get_bool(found, "more", false))
@@ -400,6 +486,7 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
         key != NULL ? key : topic);
     tool_search_limit_bodies(&search, args);
+    querying.list.is_bounded = search.has_body_limit;
     int code = cmd_message_limit(args, &querying.limit);
     if (code == TOOL_DONE)
         code = tool_search_time(tool, args, &search.query);
@@ -419,6 +506,7 @@ const struct tool_flag cmd_message_show_flags[] = {
         "search only this time range, such as -2h; this is faster" },
     { "topic", 0, TOOL_FLAG_TEXT, "TOPIC", "search only this topic" },
     { "raw", 0, TOOL_FLAG_BOOL, "", "write only the whole body, decompressed, to standard output" },
+    { "place", 0, TOOL_FLAG_TEXT, "PLACE", "with --raw, choose among messages with the same id" },
     TOOL_FLAG_BODY_LIMIT,
     TOOL_FLAG_INSTANCE,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },

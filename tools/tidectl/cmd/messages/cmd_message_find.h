@@ -5,7 +5,8 @@
 
 #define MESSAGE_LIMIT_DEFAULT 32u
 #define MESSAGE_LIMIT_MAX     10000u
-#define MESSAGE_LISTED_BYTES  256u /* of a body in a list */
+#define MESSAGE_LISTED_BYTES  256u       /* of a body in a list */
+#define MESSAGE_LIST_BYTES    (8u << 20) /* of the rows of a bounded list */
 
 extern const struct tool_flag cmd_message_id_flags[], cmd_message_show_flags[],
     cmd_message_query_flags[], cmd_message_dlq_flags[], cmd_message_export_flags[],
@@ -29,19 +30,25 @@ struct message_row {
     bool is_readable;
     struct search_place place; /* as later records name it */
     bool is_followed;          /* a search has looked for its recall or rollback */
+    size_t size_bytes;         /* in a bounded list */
 };
 
 /* Messages that were found, to be shown by their times. */
 struct message_list {
-    struct mem *mem; /* in; the rest is zero at first */
+    struct mem *mem; /* in */
+    /* in: only the oldest rows that fit MESSAGE_LIST_BYTES are kept. The rest is zero at first. */
+    bool is_bounded;
+    bool is_cut;                      /* rows were dropped for their size */
+    struct message_row first_dropped; /* its JSON is gone */
+    size_t size_bytes;
     struct message_row *rows;
     uint32_t count, capacity;
     bool has_waiting; /* a timer or a half message was added */
     uint32_t shard_counts[SHARDS_PER_INSTANCE_MAX];
 };
 
-/* Returns its JSON, borrowed. A timer or a half message has one row with the later records of its
- * message: that of the last. */
+/* Returns its JSON, borrowed until the next call. A timer or a half message has one row with the
+ * later records of its message: that of the last. */
 struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
     uint32_t shard, const struct search_hit *hit, const struct record *record);
 /* An object: "messages", the oldest `limit`, and "more". The list is gone after it. */

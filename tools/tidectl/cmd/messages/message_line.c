@@ -7,7 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "compute/broker/validate.h"
+#include "compute/broker/validate_import.h"
 #include "meta/console/api_json.h"
 #include "net/body_codec.h"
 #include "net/json.h"
@@ -138,6 +138,9 @@ static void put_body(struct mem *mem, struct json_value *object, const struct re
     if (from->classic.codec != RECORD_CODEC_NONE &&
         body_codec_unpack(mem, body, BODY_BYTES_MAX, &plain) == STATUS_OK)
         body = bytes_make(plain.base, plain.size_bytes);
+    else if (from->classic.codec != RECORD_CODEC_NONE)
+        json_put_text(
+            object, "bodyEncoding", body_codec_name((enum body_codec)from->classic.codec));
     else if (from->body_encoding == ENCODING_GZIP)
         json_put_text(object, "bodyEncoding", "gzip");
     if (is_plain_text(body))
@@ -290,10 +293,17 @@ static void encoding_read(struct member at)
 {
     const char *text = text_of(at);
 
+    for (unsigned codec = RECORD_CODEC_ZLIB; codec <= RECORD_CODEC_ZSTD; codec++) {
+        if (strcasecmp(text, body_codec_name((enum body_codec)codec)) == 0) {
+            at.parsing->line.message.classic.codec = (uint8_t)codec;
+            return;
+        }
+    }
     if (strcasecmp(text, "gzip") == 0)
         at.parsing->line.message.body_encoding = ENCODING_GZIP;
     else if (strcasecmp(text, "identity") != 0)
-        refuse(at.parsing, "\"%.64s\" is not a body encoding; use gzip or identity", text);
+        refuse(at.parsing,
+            "\"%.64s\" is not a body encoding; use identity, gzip, zlib, lz4 or zstd", text);
 }
 
 static void base64_read(struct member at)
@@ -360,7 +370,7 @@ static void properties_read(struct member at)
 static bool is_ignored(const char *key)
 {
     static const char *const keys[] = { "offset", "stored", "topic", "originTopic", "shard",
-        "position", "attempt", "bodyBytes" };
+        "position", "place", "attempt", "bodyBytes" };
 
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         if (strcmp(key, keys[i]) == 0)
@@ -472,12 +482,16 @@ static void message_check(struct parsing *parsing)
     field_check(parsing, META_TOPIC_LITE, "liteTopic", message->lite_topic.size_bytes > 0);
     if (message->lite_topic.size_bytes > LITE_NAME_BYTES_MAX)
         refuse(parsing, "\"liteTopic\" is longer than %u bytes", (unsigned)LITE_NAME_BYTES_MAX);
-    message->classic.serial = message->classic.flag != 0; /* only a classic part has a flag */
+    if (message->classic.codec != RECORD_CODEC_NONE && !parsing->line.is_classic)
+        refuse(parsing, "this \"bodyEncoding\" needs \"classic\": true");
+    /* Only a classic part has a flag and a codec. */
+    message->classic.serial =
+        message->classic.flag != 0 || message->classic.codec != RECORD_CODEC_NONE;
 
     struct record_message named = *message;
     if (named.message_id.size_bytes == 0)
         named.message_id = BYTES_LITERAL("0"); /* the import gives it an id */
-    if (parsing->error[0] == 0 && !validate_message(&named, 0, &refusal))
+    if (parsing->error[0] == 0 && !validate_import(&named, parsing->line.is_classic, &refusal))
         refuse(parsing, "%s", refusal.text);
 }
 

@@ -26,7 +26,8 @@ bool message_line_is_empty(struct bytes text);
 MUST_USE enum status message_line_parse(
     struct bytes text, struct arena *arena, struct message_line *out, char *error);
 /* Returns the line without its end, from `mem`. Returns NULL if a text of the message, other than
- * its body, is not UTF-8. A body that a classic client has compressed is decompressed. */
+ * its body, is not UTF-8. A body that a classic client has compressed is decompressed. If that
+ * fails, the body stays as it is, and the line names its codec. */
 char *message_line_format(struct mem *mem, const struct record_message *message);
 /* Decodes base64 of either alphabet, with or without padding. `out` has text.size_bytes + 1. */
 MUST_USE enum status message_line_base64(struct bytes text, uint8_t *out, size_t *out_bytes);

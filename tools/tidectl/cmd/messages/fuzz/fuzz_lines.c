@@ -32,6 +32,7 @@ static void try_line(struct mem *mem, struct arena *arena, struct bytes text)
     struct writer out = writer_make(mem_alloc(mem, size_bytes), size_bytes);
     record_message_encode(&out, &line.message);
     ASSERT(operator_send_next(&(struct reader){ writer_slice(&out) }, arena, &taken) == STATUS_OK);
+    taken.classic.serial |= line.is_classic; /* its line must be read by the same rules */
     char *printed = message_line_format(mem, &taken);
     ASSERT(printed != NULL);
     ASSERT(message_line_parse(bytes_from_text(printed), arena, &again, error) == STATUS_OK);
