@@ -331,7 +331,8 @@ void console_on_request(struct console *console, struct http_admin_request *requ
     struct bytes body = BYTES_NONE;
     bool is_file = console_files_find(request->path, &type, &body);
     bool is_own = console_route_parse(request->path, &route) == STATUS_OK;
-    bool is_for_child = !is_file && !is_own && strncmp(request->path, API, strlen(API)) == 0;
+    bool is_for_child = !is_file && !is_own && strncmp(request->path, API, strlen(API)) == 0 &&
+                        !console_route_is_of_figures(request->encoded_path);
 
     console->store = metadata_node_store(console->voter);
     if (!is_reading(request) && !is_for_child)

@@ -41,6 +41,18 @@ enum status console_route_parse(const char *path, struct console_route *out)
     return STATUS_NOT_FOUND;
 }
 
+bool console_route_is_of_figures(const char *encoded_path)
+{
+    if (strncmp(encoded_path, OF_INSTANCE, sizeof(OF_INSTANCE) - 1) != 0)
+        return false;
+    const char *rest = strchr(encoded_path + sizeof(OF_INSTANCE) - 1, '/');
+    for (size_t i = CONSOLE_CAPACITY; rest != NULL && i < ARRAY_COUNT(PATHS); i++) {
+        if (strcmp(rest, PATHS[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
 enum status console_route_since(const char *text, uint32_t *out)
 {
     uint64_t count, unit_seconds = 0;

@@ -25,5 +25,7 @@ struct console_route {
 
 /* NOT_FOUND: the node does not answer this path itself. */
 MUST_USE enum status console_route_parse(const char *path, struct console_route *out);
+/* Returns true for a path of an instance's figures, also if no instance can have that name. */
+bool console_route_is_of_figures(const char *encoded_path);
 /* "90", "90s", "5m" or "1h" in seconds; NULL is all that is kept. INVALID: 0, or more than that. */
 MUST_USE enum status console_route_since(const char *text, uint32_t *out);

@@ -164,6 +164,7 @@ Test(console_child, the_child_learns_the_request_and_its_sender)
     cr_expect_eq(ask(of_page("GET", TOPICS "/\xff", NULL)), 400);
     cr_expect_eq(ask(of_page("GET", TOPICS, "nobody")), 401);
     cr_expect_eq(ask(of_page("GET", "/topics", NULL)), 404);
+    cr_expect_eq(ask(of_page("GET", "/api/v1/instances/%ff/bill", NULL)), 404);
     cr_expect_eq(ask(of_page("DELETE", "/api/v1/instances", "@operator")), 405);
     cr_expect_eq(started_count, 3);
 }
