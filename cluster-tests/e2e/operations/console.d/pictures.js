@@ -5,7 +5,7 @@ const { joinClassic, startConsumer } = require('./clients');
 const { bin, clear, client, run, start, tidectl, told, visitorOf } = require('./harness');
 
 const DOCS = `${__dirname}/../../../../docs`, TRAFFIC_SECONDS = Number(process.env.TIDE_TRAFFIC_SECONDS ?? 180);
-const ORDER = { order: 4711, customer: 'Lin Wei', currency: 'EUR', total: 129.9, items: [{ sku: 'KETTLE-17', quantity: 1 }], paid: true };
+const ORDER = { order: 4711, customer: 'C-20815', currency: 'EUR', total: 129.9, items: [{ sku: 'KETTLE-17', quantity: 1 }], paid: true };
 
 function bench(seconds, ...words) {
   start(`${bin}/tidebench`, ['--endpoint', client.endpoint, '--access-key', client.accessKey, '--secret-key', client.secretKey,
