@@ -108,7 +108,7 @@ async function checkOverview() {
   await shows('#tile-lag b', /^3$/);
   await shows('#events', /node\.joined · storage-1/);
   await click('#findings summary');
-  await shows('#findings', /only one voter.*add two more metadata nodes.*tidectl token create --role meta/s);
+  await shows('#findings', /only one voter.*add two more metadata nodes.*tidectl dev add meta/s);
   assert.ok(await browser.value('Chart.getChart(document.querySelector("#flow canvas")).data.datasets[0].data.some(({ own }) => own > 0)'));
 }
 
@@ -341,7 +341,7 @@ async function checkNodes() {
   tidectl('dev', 'kill', 'storage-1');
   await refreshed('#node-list', /storage-1\s+\S+\s+Storage\s+lost/);
   await click('#menu a', 'Overview');
-  await shows('#findings', /critical.*Start storage-1.*systemctl start tidemq-storage on the host/s);
+  await shows('#findings', /critical.*Start storage-1.*tidectl dev start storage-1/s);
   await browser.picture('remedies');
 }
 
