@@ -99,7 +99,8 @@ def sending():
           == ["hello", ["4711"], "new", {"color": "red"}, receipt["queue"], receipt["offset"]], "an operator sends a message", message)
     check([(r["object"], receipt["messageId"] in r["arguments"]) for r in audit("send")] == [("orders", True)], "the send is audited",
           audit("send"))
-    for kind, flags, field, value in (("fifo", ["--message-group", "g"], "messageGroup", "g"), ("lite", ["--lite", "s1"], "liteTopic", "s1"),
+    for kind, flags, field, value in (("fifo", ["--message-group", "g"], "messageGroup", "g"),
+                                      ("lite", ["--lite", "s1"], "liteTopic", "s1"),
                                       ("priority", ["--priority", 2], "priority", 2), ("transaction", [], "offset", 0)):
         message = shown(send(create(kind, "--type", kind), "x", *flags)["messageId"])
         check((message["type"], message[field]) == (kind, value), f"an operator sends a message of type {kind}", message)
@@ -107,10 +108,12 @@ def sending():
     check([t["messageId"] for t in query("message", "transactions")["transactions"]] == [half], "a transaction can stay open")
     refused("the broker validates the message", 2, "tag must not", "message", "send", "orders", "x", "--tag", "a|b", *AS_OPERATOR)
     refused("the broker checks the topic's type", 2, "takes FIFO", "message", "send", "fifo", "x", *AS_OPERATOR)
-    check([r["outcome"] for r in audit("send") if r["object"] == "fifo"] == ["OK", "OK", "INVALID"], "the audit has the failure", audit("send"))
+    check([r["outcome"] for r in audit("send") if r["object"] == "fifo"] == ["OK", "OK", "INVALID"], "the audit has the failure",
+          audit("send"))
     refused("a topic must exist", 4, "nothing", "message", "send", "nothing", "x", *AS_OPERATOR)
     create("narrow", "--max-send-tps", 20)
-    refused("the quota holds", 7, "of the 200 messages were stored", "message", "send", "narrow", "--count", 200, "--size", "64KiB", *AS_OPERATOR)
+    refused("the quota holds", 7, "of the 200 messages were stored", "message", "send", "narrow", "--count", 200, "--size", "64KiB",
+            *AS_OPERATOR)
     query("instance", "create", "other", "--shards", 1, "--replicas", 1)
     refused("another instance's topic is unknown", 4, "orders", "message", "send", "orders", "x", "--instance", "other")
 
@@ -172,8 +175,10 @@ def cutting():
     hostile = send("bodies", "a\u202eb\x9bc", "--key", "k\u202e")["messageId"]
     for words in (("show", hostile), ("tail", "bodies", "--from", "earliest", "--wait", "0s", "--client", CLUSTER / "hidden.json")):
         printed = run("message", *words).stdout.decode()
-        check("a\\u202" in printed and not set(printed) & set("\u202e\x9b"), f"{words[0]} prints nothing that a terminal obeys", printed[-300:])
-    query("message", "import", "bodies", stdin=lines_of([{"messageId": "zipped", "bodyEncoding": "GZIP", "bodyBase64": b64(gzip.compress(text))}]))
+        check("a\\u202" in printed and not set(printed) & set("\u202e\x9b"), f"{words[0]} prints nothing that a terminal obeys",
+              printed[-300:])
+    query("message", "import", "bodies",
+          stdin=lines_of([{"messageId": "zipped", "bodyEncoding": "GZIP", "bodyBase64": b64(gzip.compress(text))}]))
     message = shown("zipped", "--body-limit", 6)
     check((message["bodyBegin"], message["plainBytes"]) == ("订单", 6000) and run("message", "show", "zipped", "--raw").stdout == text,
           "a compressed body is readable", message)
@@ -185,7 +190,8 @@ def round_trips():
                 "bodyBase64": b64(b"\xff\0%d" % i), **fields}
 
     drafts = {"orders": [draft(i, queue=i % 7, traceContext="00-ab") for i in range(200)] + [draft(0, classic=True, flag=5)],
-              "fifo": [draft(i, messageGroup=f"g{i % 11}") for i in range(100)], "lite": [draft(i, liteTopic=f"s{i % 3}") for i in range(20)],
+              "fifo": [draft(i, messageGroup=f"g{i % 11}") for i in range(100)],
+              "lite": [draft(i, liteTopic=f"s{i % 3}") for i in range(20)],
               "priority": [draft(i, priority=i % 3) for i in range(20)], "transaction": [draft(i) for i in range(5)],
               "delay": [draft(i, deliveryTime="2020-01-01T00:00:00.001Z") for i in range(5)], "bodies": []}
     for topic, messages in drafts.items():
@@ -213,7 +219,8 @@ def classic_messages():
               {"messageGroup": "g" * 100}, {"body": ""}, {"properties": {"CORRELATION_ID": "7"}}]
     drafts = [{"body": "x", **draft} for draft in drafts]
     for draft in drafts:
-        refused(f"the gRPC rules refuse {str(draft)[:50]}", 2, "line 1", "message", "import", "orders", "--dry-run", stdin=lines_of([draft]))
+        refused(f"the gRPC rules refuse {str(draft)[:50]}", 2, "line 1", "message", "import", "orders", "--dry-run",
+                stdin=lines_of([draft]))
     drafts += [{"bodyEncoding": "zlib", "bodyBase64": b64(body)} for body in (zlib.compress(bytes(5 << 20)), b"\x78\x9c\xff")]
     lines = drafts = [{"classic": True, "queue": 0, **draft} for draft in drafts]
     for topic in ("classic", "classic-copy"):
@@ -234,14 +241,16 @@ def large_lists():
     for words in (("--key", "wide"), ("wide", "--time", "earliest")):
         whole, cut = (query("message", "query", *words, "--limit", 10000, *flags) for flags in ((), ("--body-limit", 1000)))
         ids = [[message["messageId"] for message in found["messages"]] for found in (whole, cut)]
-        check((len(ids[0]), whole["more"], cut["more"]) == (800, False, True) and 450 < len(ids[1]) < 525 and ids[1] == ids[0][:len(ids[1])],
+        check((len(ids[0]), whole["more"], cut["more"]) == (800, False, True)
+              and 450 < len(ids[1]) < 525 and ids[1] == ids[0][:len(ids[1])],
               f"with --body-limit, query {words[0]} keeps the oldest 8 MiB", len(ids[1]))
 
 
 def shared_ids():
     query("message", "import", create("shared"), stdin=lines_of({"messageId": "same", "body": str(i), "queue": i // 2} for i in range(8)))
     rows = query("message", "show", "same")["messages"]
-    check(len(rows) == 8 and all(run("message", "show", "same", "--raw", "--place", row["place"]).stdout.decode() == row["body"] for row in rows),
+    check(len(rows) == 8
+          and all(run("message", "show", "same", "--raw", "--place", row["place"]).stdout.decode() == row["body"] for row in rows),
           "--place chooses among messages with one id", rows)
     refused("a place needs its id", 4, "at this place", "message", "show", "other", "--raw", "--place", rows[0]["place"])
     refused("a damaged place is refused", 2, "not valid", "message", "show", "same", "--raw", "--place", "0.1")
@@ -252,7 +261,8 @@ def shared_ids():
 
 
 def bad_input():
-    text = '\ufeff# orders\r\n\r\n{"type": "NORMAL", "body": "同"}\r\n  \r\n{"messageId": "a", "body": "同"}\r\n{"messageId": "a", "body": "同"}'
+    text = ('\ufeff# orders\r\n\r\n{"type": "NORMAL", "body": "同"}\r\n  \r\n'
+            '{"messageId": "a", "body": "同"}\r\n{"messageId": "a", "body": "同"}')
     for encoding in ("utf-8", "utf-16-le"):
         query("message", "import", create(encoding), "--file", saved(text.encode(encoding)))
         check(bodies(encoding) == ["同"] * 3, f"a file in {encoding} with a mark, CRLF, comments and equal lines is imported")
@@ -264,7 +274,8 @@ def bad_input():
                                 ("many values", b'{"keys": [' + b"1," * 1000000, "the line has more")):
         refused(f"{name} is refused with its line", 2, f"line 4: {pattern}.*nothing was imported", "message", "import", "careful", "--file",
                 saved(good + line))
-    check(query("message", "import", "careful", "--dry-run", stdin=good) == {"imported": 2, "dryRun": True}, "a dry run counts the messages")
+    check(query("message", "import", "careful", "--dry-run", stdin=good) == {"imported": 2, "dryRun": True},
+          "a dry run counts the messages")
     check(bodies("careful") == [], "neither a bad file nor a dry run has stored a message")
     refused("a pipe is imported up to its bad line", 2, "line 4: .*--from-line 4", "message", "import", "careful", stdin=good + b"x\n")
     refused("so is a file with a message of the wrong type", 2, "line 5: .*takes NORMAL.*--from-line 5", "message", "import", "careful",
@@ -318,7 +329,8 @@ def at_scale():
               saved(lines_of({"keys": [f"k{i}"], "tag": "t", "properties": {"n": str(i)}, "bodyBase64": b64(b"\0" + random.randbytes(511))}
                              for i in range(count))))
         figures = peak_of("message", "export", topic, "--file", path), peak_of("message", "import", create(f"{topic}-copy"), "--file", path)
-        print(f"# {count} messages: export {figures[0][0]:.1f} s and {figures[0][1]} KiB, import {figures[1][0]:.1f} s and {figures[1][1]} KiB")
+        print(f"# {count} messages: export {figures[0][0]:.1f} s and {figures[0][1]} KiB, "
+              f"import {figures[1][0]:.1f} s and {figures[1][1]} KiB")
         source = exported(topic)
         check(sorted(int(m["properties"]["n"]) for m in source) == list(range(count))
               and streams(exported(f"{topic}-copy"), "queue") == streams(source, "queue"), f"{count} messages survive a round trip")

@@ -142,7 +142,8 @@ def use_shop(user):
     pending = {message["messageId"]: 1 + (message["messageId"] in held)
                for message in messages["orders"] if message["messageId"] not in done}
     expect("the old cluster has what is to be kept", (len(held), len(pending), len(messages["%DLQ%strict"])) == (3, 20, 1))
-    settings = {command: old.ask(*command.split(), "--settings") for command in ("topic list --instance shop", "group list --instance shop")}
+    settings = {command: old.ask(*command.split(), "--settings")
+                for command in ("topic list --instance shop", "group list --instance shop")}
     settings["user list --instance shop"] = [{"accessKey": "shopapp", "admin": False}, {"accessKey": "shopdeploy", "admin": True}]
     old.do("instance", "update", "shop", "--broker-name", "broker-a", "--auto-create-topics", "true")
     settings["instance show shop"] = {"brokerName": "broker-a", "autoCreateTopics": True}

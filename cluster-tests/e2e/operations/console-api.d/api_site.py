@@ -107,6 +107,15 @@ class Site:
             return False
 
     def send(self, user: str | None, method: str, path: str, body: str | None = None, **headers: str) -> Answer:
+        """The tests ask faster than one address may, so they wait when the node tells them to."""
+        for _ in range(120):
+            answer = self.send_once(user, method, path, body, **headers)
+            if answer.status != http.client.TOO_MANY_REQUESTS or b"from this address" not in answer.body:
+                break
+            time.sleep(0.5)
+        return answer
+
+    def send_once(self, user: str | None, method: str, path: str, body: str | None = None, **headers: str) -> Answer:
         """Without a user, the request goes to the port that needs no login."""
         connection = http.client.HTTPConnection(self.clear, timeout=40)
         if user is not None:
