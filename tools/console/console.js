@@ -130,6 +130,10 @@ async function loadCluster() {
   // The health check waits for nodes that hang, and the page must not wait with it.
   const health = clusterError ? null : await ask('health');
   if (mine !== clusterRound) return;
+  // The overview shows the findings in place of the frame, so it must not wait for its own turn when they change.
+  const summary = JSON.stringify([health?.data?.status, health?.data?.findings.length]);
+  if (shown.page === overview && (shown.healthSummary ?? summary) !== summary) loadPage();
+  shown.healthSummary = summary;
   view.health = health;
   if (!document.hidden) clusterTimer = setTimeout(loadCluster, shown.page === capacity ? capacity.CLUSTER_MS : REFRESH_MS);
   draw();

@@ -20,7 +20,8 @@ export async function load(get) {
   const samples = memory.samples = (memory.samples ?? []).filter((sample) => sample.x > x - HISTORY_SECONDS);
   if (x - samples.at(-1)?.x > GAP_SECONDS) samples.push({ x: x - 1 });
   samples.push(group.complete ? { x, lag: group.lag, lagMs: group.lagMs } : { x });
-  return group;
+  // A sum over only some shards would look like the whole.
+  return group.complete === false ? { ...group, lag: null, lagMs: null, ready: null, inflight: null, deadLetters: null } : group;
 }
 
 // The settings of a new group, or of one that exists.
@@ -106,12 +107,12 @@ function membersCard({ members = [], differingFilters = [], subscriptionsDiffer 
     }));
 }
 
-function positionCards({ topics = [] }) {
+function positionCards({ topics = [], complete }) {
   const counts = [column.lag(), column.age(), { name: 'ready', title: t('Ready'), isNumber: true, isMinor: true }, { name: 'inflight', title: t('In flight'), isNumber: true, isMinor: true }];
   const queues = topics.flatMap(({ topic, queues: its }) => its.map((queue) => ({ ...queue, topic })));
   return [card('topics-card', t('Topics'), null, table({
     id: 'topics', prefix: 'topics', rows: topics, key: ({ topic }) => topic, sort: '-lag', columns: [column.topic(), ...counts],
-    none: empty(t('The group has not read a topic yet')),
+    none: empty(complete ? t('The group has not read a topic yet') : t('The lag is not known now')),
   })), queues.length > 0 && card('queues-card', t('Queues'), null, table({
     id: 'queues', prefix: 'queues', rows: queues, key: ({ topic, queue }) => `${topic} ${queue}`, sort: '-lag',
     columns: [column.topic(), { name: 'queue', title: t('Queue'), isNumber: true }, minor({ name: 'consumed', title: t('Finished up to'), isNumber: true }),

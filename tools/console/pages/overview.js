@@ -59,7 +59,7 @@ const figureTiles = (all) => tiles(
   tile('dead', t('Dead letters'), count(all.deadLetters), link('dead-letters', '', t('By group')), all.deadLetters > 0),
   tile('stored', t('Stored'), size(all.storedBytes), link('topics', '', t('Topics: {n}', { n: count(all.topics) }), { sort: '-storedBytes' })));
 
-const rankings = ({ behind, busiest, lag }) => h('div#rankings.halves.even', null,
+const rankings = ({ behind, busiest, lag, sendRate }) => h('div#rankings.halves.even', null,
   card('behind', t('Groups that are most behind'), null, table({
     id: 'behind-list', prefix: 'behind', rows: behind, key: ({ group }) => group, sort: '-lag',
     columns: [column.group(), column.lag(), column.age(), minor(column.deadLetters())],
@@ -68,7 +68,7 @@ const rankings = ({ behind, busiest, lag }) => h('div#rankings.halves.even', nul
   card('busiest', t('Busiest topics'), null, table({
     id: 'busiest-list', prefix: 'busiest', rows: busiest, key: ({ topic }) => topic, sort: '-sendRate',
     columns: [column.topic(), column.sendRate(), column.receiveRate(), minor(column.storedBytes())],
-    none: empty(t('No topic gets messages now'), link('topics', '', t('Send a test message from the page of a topic.'))),
+    none: sendRate === null ? empty(t('No figures for this time.')) : empty(t('No topic gets messages now'), link('topics', '', t('Send a test message from the page of a topic.'))),
   })));
 
 export function render({ figures, usage, health, events }) {

@@ -24,7 +24,10 @@ export async function load(get) {
   if (!topic || memory.isPaused) return memory.messages;
   const where = inInstance`topics/${topic}/tail`;
   memory.cursor ??= (await get(where, { noWait: true })).cursor; // so that a pause during the first wait loses nothing
-  const { messages, cursor, more } = await get(where, { cursor: memory.cursor });
+  const { messages, cursor, more } = await get(where, { cursor: memory.cursor }).catch((error) => {
+    if (error.status >= 400 && error.status < 429) memory.cursor = undefined; // the topic is gone, and a new one needs a new cursor
+    throw error;
+  });
   // A page that fell further and further behind a busy topic would not be live, so it skips to the end.
   return Object.assign(memory, { cursor: more ? undefined : cursor, hasSkipped: memory.hasSkipped || more,
     messages: [...messages.reverse(), ...memory.messages].slice(0, KEPT) }).messages;

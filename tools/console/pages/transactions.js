@@ -11,6 +11,7 @@ const LIMIT = 1000;
 
 export const title = () => t('Open transactions');
 export const load = (get) => get(inInstance`transactions`, { count: LIMIT });
+export const waitMs = () => Infinity; // each load wakes the instance, so an open page would keep it awake
 
 export const render = ({ open, transactions }) => [messageTabs(), card('results', null, null,
   transactions.length > 0 && note(t('Open a message to commit it or to roll it back.'), ' ',

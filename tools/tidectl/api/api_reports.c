@@ -10,13 +10,23 @@ static double figure(const struct json_value *row, const char *key)
     return json_as_number(json_get(row, key));
 }
 
-static double sum(const struct json_value *rows, const char *key)
+/* The sum is null if a part of it is unknown, because 0 would say that all is well. */
+static void put_sum(
+    struct json_value *object, const struct json_value *rows, const char *key, bool is_rate)
 {
     double total = 0;
 
-    for (size_t i = 0; i < json_count(rows); i++)
+    for (size_t i = 0; i < json_count(rows); i++) {
+        if (json_is_nothing(json_get(json_at(rows, i), key))) {
+            json_put_text(object, key, NULL);
+            return;
+        }
         total += figure(json_at(rows, i), key);
-    return total;
+    }
+    if (is_rate)
+        json_put_real(object, key, total);
+    else
+        json_put_u64(object, key, (uint64_t)total);
 }
 
 /* Returns the rows with the largest figures above 0, the largest first. */
@@ -57,11 +67,11 @@ int api_reports_overview(struct api_call *call)
         json_put_text(object, "instance", call->instance);
         json_put_u64(object, "topics", json_count(topics));
         json_put_u64(object, "groups", json_count(groups));
-        json_put_real(object, "sendRate", sum(topics, "sendRate"));
-        json_put_real(object, "receiveRate", sum(topics, "receiveRate"));
-        json_put_u64(object, "storedBytes", (uint64_t)sum(topics, "storedBytes"));
-        json_put_u64(object, "lag", (uint64_t)sum(groups, "lag"));
-        json_put_u64(object, "deadLetters", (uint64_t)sum(groups, "deadLetters"));
+        put_sum(object, topics, "sendRate", true);
+        put_sum(object, topics, "receiveRate", true);
+        put_sum(object, topics, "storedBytes", false);
+        put_sum(object, groups, "lag", false);
+        put_sum(object, groups, "deadLetters", false);
         json_put(object, "behind", largest(groups, "lag"));
         json_put(object, "busiest", largest(topics, "sendRate"));
     }
