@@ -77,7 +77,7 @@ export function button(title, run, { kind, refusal, label } = {}) {
   return h('button', { type: 'button', class: kind, 'aria-disabled': Boolean(refusal) && 'true', 'aria-label': label, title: refusal, onclick }, title);
 }
 
-// Why this session may not make a change, or undefined. `subject.may` lists a user's rights on a topic or a group.
+// Why this visitor may not make a change, or undefined. `subject.may` lists a user's rights on a topic or a group.
 export function refusalOf(right, subject) {
   if (!view.session.mayChange) return view.session.why ?? t('This console is read-only.');
   if (subject?.may && !subject.may.includes(right)) return t('Your access rules lack the right "{right}" for this. Ask the operator for it.', { right });
