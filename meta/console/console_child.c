@@ -228,6 +228,7 @@ static void job_destroy(struct console_job *job)
 {
     struct console *console = job->console;
 
+    ASSERT(job != console->jobs || job->prev == job || job->next != NULL);
     DL_DELETE(console->jobs, job);
     mem_free(console->env->mem, job->head);
     mem_free(console->env->mem, job);
