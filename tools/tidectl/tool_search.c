@@ -310,7 +310,8 @@ void tool_search_put_position(
 
 static bool is_text(struct bytes body)
 {
-    return text_is_utf8(body) && memchr(body.base, 0, body.size_bytes) == NULL;
+    return body.base == NULL ||
+           (text_is_utf8(body) && memchr(body.base, 0, body.size_bytes) == NULL);
 }
 
 static void put_base64(

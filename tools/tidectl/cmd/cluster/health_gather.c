@@ -184,7 +184,7 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
     struct env *env = meta->tool->env;
     uint64_t begun_ms = env_wall_ms(env), begun_ns = env_now_ns(env);
     struct bytes answer;
-    struct probe probe;
+    struct probe probe = { 0 };
 
     if (rollout_format_of(&node->row) < PROBE_FORMAT)
         return false;

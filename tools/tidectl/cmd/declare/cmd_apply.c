@@ -242,7 +242,7 @@ static int check_format(const struct tool_meta *meta)
 static int apply(struct tool *tool, const struct tool_args *args)
 {
     const char *path = tool_args_text(args, "file", "");
-    struct declare_file file;
+    struct declare_file file = { 0 };
     struct declare_plan plan;
 
     if (path[0] == 0)

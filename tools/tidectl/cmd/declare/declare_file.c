@@ -435,6 +435,13 @@ static uint32_t open_section(struct declare_file *file, const struct fields *fie
     return 0;
 }
 
+/* Precondition: open_section() has found entries in the section. */
+static const struct yaml_tree *first_of(const struct yaml_tree *section)
+{
+    ASSERT(section != NULL);
+    return section->first;
+}
+
 void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *out)
 {
     struct fields fields = {
@@ -456,11 +463,11 @@ void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *
     }
     (void)read_fields(out, root, &fields);
     if ((count = open_section(out, &fields, 0, FSM_TOPICS_MAX, &out->topics)) > 0)
-        read_rows(out, META_TABLE_TOPIC, fields.values[0]->first, count, &out->topics);
+        read_rows(out, META_TABLE_TOPIC, first_of(fields.values[0]), count, &out->topics);
     if ((count = open_section(out, &fields, 1, FSM_GROUPS_MAX, &out->groups)) > 0)
-        read_rows(out, META_TABLE_GROUP, fields.values[1]->first, count, &out->groups);
+        read_rows(out, META_TABLE_GROUP, first_of(fields.values[1]), count, &out->groups);
     if ((count = open_section(out, &fields, 2, RULES_MAX, &out->rules)) > 0)
-        read_rules(out, fields.values[2]->first, count);
+        read_rules(out, first_of(fields.values[2]), count);
 }
 
 void declare_file_free(struct declare_file *file)

@@ -58,6 +58,8 @@ static struct anchor *find_anchor(struct reading *reading, struct bytes name)
 {
     struct anchor *anchor;
 
+    if (name.base == NULL)
+        return NULL;
     HASH_FIND(hh, reading->anchors, name.base, name.size_bytes, anchor);
     return anchor;
 }
