@@ -138,9 +138,9 @@ def invented_offsets(case):
     producer = case.producer()
     producer.send(case.drafts(3, selector=0))
     with case.cluster.connect() as connection:
-        for offset in (4, 2**40, 2**63 - 1):
+        for offset in (4, 2**40, 2**63 - 1):  # The queue is young, so such a consumer is sent to its beginning.
             response = connection.call(wire.PULL, **pull_fields(case, queueOffset=offset))
-            assert (response["code"], response["extFields"].get("nextBeginOffset"), response["body"]) == (OFFSET_MOVED, "3", b""), response
+            assert (response["code"], response["extFields"].get("nextBeginOffset"), response["body"]) == (OFFSET_MOVED, "0", b""), response
         for changes in ({"queueOffset": -1}, {"queueOffset": 2**70}, {"queueId": QUEUES}, {"queueId": -1}, {"queueId": 2**31 - 1}):
             response = connection.call(wire.PULL, **pull_fields(case, **changes))
             assert response["code"] in (SYSTEM_ERROR, OFFSET_MOVED, INVALID_PARAMETER) and not response["body"], (changes, response)

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <yaml.h>
 
+#include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
 
@@ -84,6 +85,7 @@ static enum status set_anchor(
 /* Gives a complete node to its parent. */
 static enum status attach(struct reading *reading, struct yaml_tree *node, struct bytes anchor)
 {
+    ASSERT(node != NULL);
     if (anchor.size_bytes > 0)
         TRY(set_anchor(reading, anchor, node));
     if (reading->level_count == 0) {
