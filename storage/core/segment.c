@@ -143,6 +143,15 @@ bool segment_is_whole(const struct segment *segment)
            first_bad_not_given_up(segment) == SEGMENT_NOT_CORRUPT;
 }
 
+bool segment_is_written_off(const struct segment *segment)
+{
+    return segment->replica_count == 1 && segment->sealed_length != SEGMENT_OPEN &&
+           segment->durable < segment->sealed_length &&
+           segment_is_given_up(segment, segment->durable) &&
+           segment->lost_end >= segment->sealed_length &&
+           first_bad_not_given_up(segment) == SEGMENT_NOT_CORRUPT;
+}
+
 /* ---- the tail -------------------------------------------------------------------------------- */
 
 static void tail_resize(struct segment_table *table, struct segment *segment, uint32_t capacity)

@@ -122,6 +122,9 @@ static inline bool segment_is_given_up(const struct segment *segment, uint64_t i
 uint64_t segment_first_lacked(const struct segment *segment);
 /* All up to its seal is durable here, but for what is trimmed or given up. */
 bool segment_is_whole(const struct segment *segment);
+/* The only replica ends before its seal, and an operator has accepted the loss of all that it
+ * lacks. Nothing can be repaired, so the segment needs no more attention. */
+bool segment_is_written_off(const struct segment *segment);
 /* It goes on at `length`, without the blocks between; those below `first` are trimmed. Nothing is
  * queued. */
 void segment_leave_out(

@@ -468,6 +468,8 @@ void segment_store_metrics(const struct segment_store *store, struct storage_met
         out->live_blocks += segment->durable - segment->first;
         out->limbo_segments += segment->health == STORAGE_LIMBO &&
                                segment->sealed_length == SEGMENT_OPEN && !segment->is_deleted;
+        if (segment_is_written_off(segment))
+            continue;
         out->corrupt_segments +=
             segment->health == STORAGE_CORRUPT || (segment->has_bad && !segment_is_whole(segment));
         out->short_segments += segment->sealed_length != SEGMENT_OPEN &&

@@ -52,3 +52,28 @@ Test(segment, lacks_what_is_bad_or_was_asked_for_in_vain_unless_it_is_given_up)
     segment.lost_end = 20;
     cr_assert_eq(segment_first_lacked(&segment), SEGMENT_NOT_CORRUPT);
 }
+
+Test(segment, an_only_replica_is_written_off_when_the_loss_of_its_whole_end_is_accepted)
+{
+    struct volume volume = { .number = 1 };
+    struct segment_run run = { .first = 0, .count = 3, .volume = &volume };
+    struct segment segment = { .stored = 3,
+        .durable = 3,
+        .sealed_length = 6,
+        .replica_count = 1,
+        .bad_at = SEGMENT_NOT_CORRUPT,
+        .runs = { &run, 1, 1 },
+        .tail_first = 3 };
+
+    cr_assert_not(segment_is_written_off(&segment));
+    segment.lost_first = 3;
+    segment.lost_end = 5;
+    cr_assert_not(segment_is_written_off(&segment));
+    segment.lost_end = 6;
+    cr_assert(segment_is_written_off(&segment));
+    segment.bad_at = 1;
+    cr_assert_not(segment_is_written_off(&segment));
+    segment.bad_at = SEGMENT_NOT_CORRUPT;
+    segment.replica_count = 3;
+    cr_assert_not(segment_is_written_off(&segment));
+}
