@@ -28,7 +28,7 @@ FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 SETTINGS = {
     "meta": ["--election-timeout=1s"],  # the default, except on loopback
     "storage": ["--volume-bytes=32MiB"],
-    "compute": ["--allow-clear", "--remoting-ports=none", "--connection-limit-per-address=10000", "--invisible-push=15s",
+    "compute": ["--allow-clear", "--connection-limit-per-address=10000", "--invisible-push=15s",
                 "--transaction-first-check=2s", "--transaction-check-interval=2s", "--transaction-check-max=1000",
                 "--transaction-sender-wait=2s", "--linger-min=2s", "--linger-idle=1s", "--linger-max=4s"],
 }
