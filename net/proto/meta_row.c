@@ -184,6 +184,9 @@ static const struct field topic_fields[] = {
     { "ordered_queue_count", FIELD_U32, AT(topic.ordered_queue_count), 0, 10 },
     { "lite_ttl_ms", FIELD_U64, AT(topic.lite_ttl_ms), 0, 10 },
     { "number", FIELD_U32, AT(topic.number), 0, 14 },
+    { "mirror", FIELD_U8, AT(topic.mirror), META_MIRROR_SWITCHED, 15 },
+    { "mirror_source", FIELD_BLOB, AT(topic.mirror_source), META_MIRROR_SOURCE_BYTES_MAX, 15 },
+    { "mirror_queues", FIELD_BLOB, AT(topic.mirror_queues), META_MIRROR_QUEUES_BYTES_MAX, 15 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif

@@ -75,6 +75,12 @@ enum meta_topic_type { /* gRPC MessageType numbers */
     META_TOPIC_PRIORITY = 6,
     META_TOPIC_MIXED = 7, /* not a gRPC number: it accepts messages of the first four types */
 };
+/* Whether `tidectl mirror` copies a topic from another cluster. */
+enum meta_mirror {
+    META_MIRROR_NONE,
+    META_MIRROR_FOLLOWING, /* only the mirror writes to it, and its copied timers are dormant */
+    META_MIRROR_SWITCHED,  /* it is open to producers; the mirror may still add late messages */
+};
 enum meta_permission { META_PERM_READ = 1, META_PERM_WRITE = 2, META_PERM_READ_WRITE = 3 };
 enum meta_route { META_ROUTE_DIRECT = 0, META_ROUTE_ACCESS_POINT = 1 };
 enum meta_retry { META_RETRY_LADDER = 0, META_RETRY_EXPONENTIAL = 1, META_RETRY_FIXED = 2 };
@@ -263,6 +269,9 @@ static inline int meta_segment_place(const struct meta_segment *segment, struct 
 
 #define META_LITE_TTL_NONE UINT64_MAX /* in an update, where 0 leaves it as it is */
 
+#define META_MIRROR_SOURCE_BYTES_MAX 255u
+#define META_MIRROR_QUEUES_BYTES_MAX 4096u
+
 struct meta_topic {
     struct topic_id id;
     struct instance_id instance;
@@ -276,8 +285,11 @@ struct meta_topic {
     /* Of a FIFO or LITE topic that has grown: its message groups stay in the first so many queues.
      * 0: they are in all. */
     uint32_t ordered_queue_count;
-    uint64_t lite_ttl_ms; /* a lite topic without a message for so long expires; 0: never */
-    uint32_t number;      /* unique among the instance's topics; 0: none yet */
+    uint64_t lite_ttl_ms;       /* a lite topic without a message for so long expires; 0: never */
+    uint32_t number;            /* unique among the instance's topics; 0: none yet */
+    uint8_t mirror;             /* enum meta_mirror */
+    struct bytes mirror_source; /* the identity of the cluster that it is copied from */
+    struct bytes mirror_queues; /* the queues there, in their order here: "broker-a:4,broker-b:4" */
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
