@@ -9,7 +9,7 @@ extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_c
     tool_cmd_shard[], tool_cmd_storage[], tool_cmd_topic[], tool_cmd_user[], tool_cmd_whatif[];
 extern const struct tool_command tool_cmd_apply[], tool_cmd_export[];
 extern const struct tool_command tool_cmd_acl[], tool_cmd_operator[];
-extern const struct tool_command tool_cmd_audit[], tool_cmd_upgrade[];
+extern const struct tool_command tool_cmd_audit[], tool_cmd_mirror[], tool_cmd_upgrade[];
 extern const struct tool_command tool_cmd_completion[], tool_cmd_context[];
 
 /* Verbs of `cluster` that have a file of their own. */

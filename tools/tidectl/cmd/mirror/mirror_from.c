@@ -1,0 +1,311 @@
+/* Turns the flags into a source and a selection of topics; see mirror_from.h. */
+#include "tools/tidectl/cmd/mirror/mirror_from.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "net/tls_context.h"
+#include "tools/tidectl/tool_commands.h"
+
+#define SECRET_BYTES 512
+
+static const struct tool_flag from_flags[] = { MIRROR_FROM_FLAGS, { 0 } };
+static const struct tool_kind target_kind = { "topic", META_TABLE_TOPIC, true, NULL, NULL };
+
+/* ---- flags that contradict each other ---------------------------------------------------------- */
+
+static bool is_tidemq(const struct tool_args *args)
+{
+    return tool_args_has(args, "from-context") || tool_args_has(args, "from-meta");
+}
+
+static int refuse(const char *flag, const char *hint, const char *why, const char *other)
+{
+    char what[32];
+
+    (void)text_format(what, sizeof(what), "--%s", flag);
+    return tool_fail(TOOL_USAGE, what, hint, "%s --%s", why, other);
+}
+
+static int check_flags(const struct tool_args *args)
+{
+    static const char *const excludes[][2] = { { "from", "from-context" }, { "from", "from-meta" },
+        { "from-context", "from-meta" }, { "from-tls-unverified", "from-tls-ca" },
+        { "from-tls-unverified", "from-tls-name" } };
+    static const char *const needs[][2] = { { "from-access-key", "from" },
+        { "from-secret-file", "from" }, { "from-tls", "from" }, { "from-tls-ca", "from" },
+        { "from-tls-name", "from" }, { "from-tls-cert", "from" }, { "from-tls-key", "from" },
+        { "from-tls-unverified", "from" }, { "from-secret-file", "from-access-key" },
+        { "from-tls-cert", "from-tls-key" }, { "from-tls-key", "from-tls-cert" },
+        { "from-meta", "from-keys" }, { "from-keys", "from-meta" } };
+
+    for (const struct tool_flag *flag = from_flags; flag->kind != TOOL_FLAG_END; flag++) {
+        if (flag->kind == TOOL_FLAG_TEXT && tool_args_text(args, flag->name, "-")[0] == 0)
+            return refuse(flag->name, "-h lists the flags", "the value is empty in", flag->name);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(excludes); i++) {
+        if (tool_args_has(args, excludes[i][0]) && tool_args_has(args, excludes[i][1]))
+            return refuse(
+                excludes[i][0], "remove one of them", "it cannot be combined with", excludes[i][1]);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
+        if (tool_args_has(args, needs[i][0]) && !tool_args_has(args, needs[i][1]))
+            return refuse(
+                needs[i][0], "-h lists the flags", "it works only together with", needs[i][1]);
+    }
+    if (tool_args_has(args, "from-instance") && !is_tidemq(args))
+        return refuse("from-instance", "only a TideMQ source has instances",
+            "it works only together with --from-context or", "from-meta");
+    return TOOL_DONE;
+}
+
+/* ---- the source -------------------------------------------------------------------------------- */
+
+static int fail(const char *flag, const struct mirror_problem *problem)
+{
+    return tool_fail(
+        problem->code, flag, problem->hint[0] != 0 ? problem->hint : NULL, "%s", problem->why);
+}
+
+/* Loads the one line of a file into `out` (SECRET_BYTES). */
+static int secret_load(struct tool *tool, const char *path, char *out)
+{
+    char *text;
+    size_t text_bytes, decoded_bytes = 0;
+    enum status status = tool_file_load(tool, path, &text, &text_bytes);
+
+    if (status != STATUS_OK)
+        return tool_fail(
+            TOOL_USAGE, "--from-secret-file", NULL, "%s: %s", path, status_text(status));
+    char *decoded = (char *)mem_alloc(tool->mem, TEXT_DECODED_BYTES(text_bytes));
+    status = text_decode(bytes_make(text, text_bytes), decoded, &decoded_bytes);
+    struct bytes secret = text_trim(bytes_make(decoded, status == STATUS_OK ? decoded_bytes : 0));
+
+    while (secret.size_bytes > 0 && secret.base[secret.size_bytes - 1] == '\n')
+        secret = text_trim(bytes_make(secret.base, secret.size_bytes - 1));
+    bool is_good =
+        secret.size_bytes > 0 && text_copy(out, SECRET_BYTES, secret) && strchr(out, '\n') == NULL;
+    mem_free(tool->mem, decoded);
+    mem_free(tool->mem, text);
+    if (is_good)
+        return TOOL_DONE;
+    return tool_fail(TOOL_USAGE, "--from-secret-file", "the file must contain only the secret key",
+        "%s is not one line of 1 to %d characters", path, SECRET_BYTES - 1);
+}
+
+/* *out lives as long as the process, because the source may borrow it. */
+static int secret_find(struct tool *tool, const struct tool_args *args, const char **out)
+{
+    if (tool_args_has(args, "from-secret-file")) {
+        char *secret = (char *)mem_alloc(tool->mem, SECRET_BYTES);
+
+        *out = secret;
+        return secret_load(tool, tool_args_text(args, "from-secret-file", ""), secret);
+    }
+    *out = getenv(MIRROR_FROM_SECRET_VARIABLE);
+    if (*out != NULL && **out != 0)
+        return TOOL_DONE;
+    return tool_fail(TOOL_USAGE, "--from-access-key",
+        "add --from-secret-file FILE, or set " MIRROR_FROM_SECRET_VARIABLE,
+        "its secret key is missing");
+}
+
+static int open_apache(struct tool *tool, const struct tool_args *args, struct mirror_from *out)
+{
+    struct mirror_problem problem = { .code = TOOL_FAILED };
+    struct mirror_apache_options options = {
+        .name_servers = tool_args_text(args, "from", NULL),
+        .access_key = tool_args_text(args, "from-access-key", NULL),
+        .tls_ca = tool_args_text(args, "from-tls-ca", NULL),
+        .tls_name = tool_args_text(args, "from-tls-name", NULL),
+        .tls_cert = tool_args_text(args, "from-tls-cert", NULL),
+        .tls_key = tool_args_text(args, "from-tls-key", NULL),
+        .is_tls_unverified = tool_args_has(args, "from-tls-unverified"),
+    };
+
+    options.is_tls = tool_args_has(args, "from-tls") || options.is_tls_unverified ||
+                     options.tls_ca != NULL || options.tls_name != NULL || options.tls_cert != NULL;
+    int code = options.access_key != NULL ? secret_find(tool, args, &options.secret_key) : 0;
+    if (code != TOOL_DONE)
+        return code;
+    out->source = mirror_apache_open(tool, &options, &problem);
+    return out->source != NULL ? TOOL_DONE : fail("--from", &problem);
+}
+
+/* tool_meta_open() reads the cluster's place from `tool`, and only during the call. */
+static int open_cluster(struct tool *tool, const struct tool_args *args, struct tool_meta *out)
+{
+    const struct tool target = *tool;
+
+    tool->context = tool_args_text(args, "from-context", NULL);
+    tool->meta = tool_args_text(args, "from-meta", NULL);
+    tool->tls = tool_args_text(args, "from-keys", NULL);
+    tool->dir = NULL;
+    tool->is_place_said = tool->context != NULL;
+    int code = tool_meta_open(tool, out);
+    tool->context = target.context;
+    tool->meta = target.meta;
+    tool->tls = target.tls;
+    tool->dir = target.dir;
+    tool->is_place_said = target.is_place_said;
+    if (code != TOOL_DONE)
+        tool_say("note: this is about the source, which %s",
+            tool_args_has(args, "from-context") ? "--from-context names"
+                                                : "--from-meta and --from-keys name");
+    return code;
+}
+
+/* A certificate names its cluster, so this works under any address, and without a connection. */
+static bool is_same_cluster(const struct tool_meta *a, const struct tool_meta *b)
+{
+    struct tls_peer left, right;
+
+    return tls_context_self(a->tls, &left) && tls_context_self(b->tls, &right) &&
+           memcmp(left.cluster_uuid, right.cluster_uuid, sizeof(left.cluster_uuid)) == 0;
+}
+
+static int open_tidemq(struct tool *tool, const struct tool_args *args, struct mirror_from *out)
+{
+    const char *flag = tool_args_has(args, "from-context") ? "--from-context" : "--from-meta";
+    const char *target = tool_args_text(args, "instance", "default");
+    const char *instance = tool_args_text(args, "from-instance", target);
+    struct mirror_problem problem = { .code = TOOL_FAILED };
+
+    out->cluster = (struct tool_meta *)mem_alloc(tool->mem, sizeof(*out->cluster));
+    int code = open_cluster(tool, args, out->cluster);
+    if (code != TOOL_DONE)
+        return code;
+    if (strcmp(instance, target) == 0 && is_same_cluster(out->cluster, tool->service))
+        return tool_fail(TOOL_USAGE, flag,
+            "select the target with --context, or name another instance with --instance or "
+            "--from-instance",
+            "the source is the target itself: both are instance %s of the same cluster", instance);
+    out->source = mirror_tidemq_open(out->cluster, instance, &problem);
+    return out->source != NULL ? TOOL_DONE : fail(flag, &problem);
+}
+
+static int check_format(const struct tool_meta *target, const char *what)
+{
+    const struct meta_row *cluster = tool_view_next(&target->view, META_TABLE_CLUSTER, NULL);
+
+    if (cluster != NULL && cluster->cluster.format >= FORMAT_MIRROR)
+        return TOOL_DONE;
+    return tool_fail(TOOL_CONFLICT, what,
+        "upgrade all its nodes to this version, then run `tidectl cluster upgrade finalize`",
+        "this needs format %u, which the target does not have yet", FORMAT_MIRROR);
+}
+
+void mirror_from_words_add(char *words, const char *name, const char *value)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789%+,-./:=@_";
+    size_t used = strlen(words);
+
+    (void)text_format(words + used, MIRROR_FROM_WORDS_BYTES - used, " --%s", name);
+    if (value == NULL)
+        return;
+    const char *quote = value[strspn(value, plain)] != 0 ? "'" : "";
+    used = strlen(words);
+    (void)text_format(words + used, MIRROR_FROM_WORDS_BYTES - used, " %s", quote);
+    for (; *value != 0; value++) {
+        used += strlen(words + used);
+        (void)text_format(words + used, MIRROR_FROM_WORDS_BYTES - used, "%s",
+            *value == '\'' ? "'\\''" : (const char[]){ *value, 0 });
+    }
+    used += strlen(words + used);
+    (void)text_format(words + used, MIRROR_FROM_WORDS_BYTES - used, "%s", quote);
+}
+
+/* A suggested command must reach the same two clusters, so the target's place is repeated too. */
+static void words_collect(const struct tool_args *args, char *words)
+{
+    static const char *const places[] = { "context", "dir", "meta", "tls" };
+
+    for (const struct tool_flag *flag = from_flags; flag->kind != TOOL_FLAG_END; flag++) {
+        if (tool_args_has(args, flag->name))
+            mirror_from_words_add(words, flag->name,
+                flag->kind == TOOL_FLAG_BOOL ? NULL : tool_args_text(args, flag->name, ""));
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
+        if (tool_args_has(args, places[i]))
+            mirror_from_words_add(words, places[i], tool_args_text(args, places[i], ""));
+    }
+}
+
+int mirror_from_open(struct tool *tool, const struct tool_args *args, bool needs_source,
+    bool needs_format, struct mirror_from *out)
+{
+    char name[TOOL_COMMAND_NAME_BYTES];
+    int code = check_flags(args);
+
+    *out = (struct mirror_from){ 0 };
+    tool_commands_name(tool->command, name);
+    if (code == TOOL_DONE && needs_source && !tool_args_has(args, "from") && !is_tidemq(args))
+        code = tool_fail(TOOL_USAGE, name,
+            "add --from NAMESRV for Apache RocketMQ, or --from-context NAME for TideMQ",
+            "no source is named");
+    if (code == TOOL_DONE && tool_args_has(args, "from"))
+        code = open_apache(tool, args, out);
+    if (code == TOOL_DONE)
+        code = tool_kind_begin(tool, args, &target_kind);
+    if (code == TOOL_DONE && needs_format)
+        code = check_format(tool->service, name);
+    if (code == TOOL_DONE && is_tidemq(args))
+        code = open_tidemq(tool, args, out);
+    if (code == TOOL_DONE && out->source != NULL)
+        words_collect(args, out->words);
+    return code;
+}
+
+void mirror_from_close(struct mirror_from *from)
+{
+    if (from->source != NULL)
+        from->source->ops->close(from->source);
+    from->source = NULL;
+}
+
+/* ---- the selection ----------------------------------------------------------------------------- */
+
+static bool matches(const char *pattern, struct bytes topic)
+{
+    char name[2 * NAME_BYTES_MAX];
+
+    (void)text_copy(name, sizeof(name), topic);
+    return fnmatch(pattern, name, 0) == 0;
+}
+
+static bool selection_has(const void *context, struct bytes topic)
+{
+    const struct tool_flag_value *patterns = (const struct tool_flag_value *)context;
+
+    for (unsigned i = 0; i < patterns->list_count; i++) {
+        if (matches(patterns->list[i], topic))
+            return true;
+    }
+    return false;
+}
+
+struct mirror_selection mirror_from_selection(const struct tool_args *args)
+{
+    const struct tool_flag_value *patterns = tool_args_value(args, "topic");
+
+    return (struct mirror_selection){ patterns->is_set ? selection_has : NULL, patterns };
+}
+
+const char *mirror_from_unmatched(
+    const struct tool_args *args, const struct mirror_catalog *catalog)
+{
+    const struct tool_flag_value *patterns = tool_args_value(args, "topic");
+
+    for (unsigned i = 0; i < patterns->list_count; i++) {
+        bool is_matched = false;
+
+        for (uint32_t k = 0; k < catalog->topic_count && !is_matched; k++)
+            is_matched = catalog->topics[k].kind == MIRROR_TOPIC &&
+                         matches(patterns->list[i], catalog->topics[k].name);
+        if (!is_matched)
+            return patterns->list[i];
+    }
+    return NULL;
+}
