@@ -23,6 +23,18 @@ resolve_classic_jars() {
         dependency:build-classpath -Dmdep.outputFile="$PWD/classpath.txt"
 }
 
+# apache_servers VERSION: downloads Apache's name server, broker and mqadmin, and writes the words that start a JVM with them to
+# $cache/apache-VERSION.command. cluster-tests/lib/classic/apache.py reads that file.
+apache_servers() {
+    local version=$1
+    (
+        flock 9 && download "apache-$version" "$root/cluster-tests/perf/pom.xml" resolve_apache_servers &&
+            printf '%s\n' "${quick_java[@]}" --add-opens java.base/sun.nio.ch=ALL-UNNAMED -cp "$(cat "$have/classpath.txt")" \
+                >"$cache/apache-$version.command.$$" && mv "$cache/apache-$version.command"{.$$,}
+    ) 9>"$downloads/lock-apache-$version"
+}
+resolve_apache_servers() { mvn -q -B -P '!proxy' -Dapache.version="$version" dependency:build-classpath -Dmdep.outputFile="$PWD/classpath.txt"; }
+
 # classic_client NAME: builds the agent of `go`, of `grpc` or of a version of the Java client, and writes the words that start it to
 # $cache/classic-NAME.command. cluster-tests/lib/classic/agent.py reads that file.
 classic_client() {

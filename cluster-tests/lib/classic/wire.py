@@ -30,9 +30,11 @@ def heartbeat(client_id, group, topic):
 
 
 class Connection(contextlib.AbstractContextManager):
-    def __init__(self, address, keys, source="127.0.0.1"):
-        """`keys` is the access key and the secret key, or None for unsigned requests."""
+    def __init__(self, address, keys, source="127.0.0.1", tls=None):
+        """`keys` is the access key and the secret key, or None for unsigned requests. `tls` is an ssl.SSLContext."""
         self.socket, self.keys, self.opaques = connect(address, source), keys, itertools.count(1)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=address.split(":")[0])
         self.input = self.socket.makefile("rb")
 
     def __exit__(self, *_):
