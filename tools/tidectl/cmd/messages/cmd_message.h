@@ -7,6 +7,7 @@
 #define CODE_OK      20000 /* of RocketMQ's table */
 #define CODE_NOTHING 40401
 
+int cmd_message_send(struct tool *tool, const struct tool_args *args);
 int cmd_message_receive(struct tool *tool, const struct tool_args *args);
 int cmd_message_tail(struct tool *tool, const struct tool_args *args);
 int cmd_message_recall(struct tool *tool, const struct tool_args *args);

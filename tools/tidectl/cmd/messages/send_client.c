@@ -1,0 +1,252 @@
+/* `tidectl message send` as a gRPC client, with a window of messages in flight. See send_run.h. */
+#include <apache/rocketmq/v2/service.pb-c.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/messages/send_run.h"
+#include "tools/tidectl/tool_limit.h"
+
+#define SEND_WINDOW 64
+
+typedef Apache__Rocketmq__V2__Message pb_message;
+typedef Apache__Rocketmq__V2__Message__UserPropertiesEntry pb_property;
+
+struct slot {
+    struct tool_client_call call;
+    struct window *window;
+    uint64_t started_ns;
+    int code;
+    char text[SEND_SENTENCE_BYTES];
+    char id[TOOL_MESSAGE_ID_BYTES];
+    bool is_busy;
+    int64_t offset;
+    char handle[SEND_SENTENCE_BYTES]; /* to recall it by; empty: none */
+};
+
+struct window {
+    struct send_run *sending;
+    struct tool_client *client;
+    struct env_timer timer;
+    struct slot slots[SEND_WINDOW];
+};
+
+static void send_more(struct window *window);
+
+static void on_send_answer(void *context, const void *message)
+{
+    struct slot *slot = (struct slot *)context;
+    const Apache__Rocketmq__V2__SendMessageResponse *answer =
+        (const Apache__Rocketmq__V2__SendMessageResponse *)message;
+
+    if (answer->status == NULL)
+        return;
+    slot->code = (int)answer->status->code;
+    (void)text_copy(slot->text, sizeof(slot->text), bytes_from_text(answer->status->message));
+    if (answer->n_entries == 0)
+        return;
+    slot->offset = answer->entries[0]->offset;
+    (void)text_copy(
+        slot->handle, sizeof(slot->handle), bytes_from_text(answer->entries[0]->recall_handle));
+    memcpy(slot->window->sending->recall_handle, slot->handle, sizeof(slot->handle));
+}
+
+static void on_send_end(struct tool_client_call *call)
+{
+    struct slot *slot = (struct slot *)call->context;
+    struct send_run *sending = slot->window->sending;
+    uint64_t took_ns = env_now_ns(sending->tool->env) - slot->started_ns;
+
+    slot->is_busy = false;
+    if (call->status != STATUS_OK) {
+        send_run_note_failure(sending, tool_exit_of(call->status), call->text);
+        sending->is_stopped = sending->is_stopped || call->status == STATUS_DISCONNECTED;
+    } else if (slot->code == 0) {
+        send_run_note_failure(sending, TOOL_UNCERTAIN, "cannot read the server's response");
+    } else if (slot->code != CODE_OK) {
+        send_run_note_failure(sending, cmd_message_exit(slot->code), slot->text);
+    } else {
+        /* The protocol's answer does not name the queue. */
+        struct json_value *receipt =
+            send_run_note_success(sending, took_ns, slot->id, -1, slot->offset);
+
+        if (receipt != NULL && slot->handle[0] != 0)
+            json_put_text(receipt, "recallHandle", slot->handle);
+    }
+    send_more(slot->window);
+}
+
+static void properties_fill(const struct tool_args *args, pb_message *message, pb_property *entries,
+    pb_property **list, char (*keys)[SEND_PROPERTY_KEY_BYTES])
+{
+    const struct tool_flag_value *pairs = tool_args_value(args, "property");
+
+    for (unsigned i = 0; i < pairs->list_count; i++) {
+        const char *equals = strchr(pairs->list[i], '=');
+
+        (void)text_copy(keys[i], sizeof(keys[i]),
+            bytes_make(pairs->list[i], (size_t)(equals - pairs->list[i])));
+        apache__rocketmq__v2__message__user_properties_entry__init(&entries[i]);
+        entries[i].key = keys[i];
+        entries[i].value = (char *)(uintptr_t)(equals + 1);
+        list[i] = &entries[i];
+    }
+    message->n_user_properties = pairs->list_count;
+    message->user_properties = list;
+}
+
+/* A lite topic, a priority or a message group gives it its type. */
+static void type_fill(const struct tool_args *args, Apache__Rocketmq__V2__SystemProperties *system)
+{
+    const char *group = tool_args_text(args, "message-group", NULL);
+    const char *lite = tool_args_text(args, "lite", NULL);
+
+    if (lite != NULL) {
+        system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__LITE;
+        system->has_lite_topic_case =
+            APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC;
+        system->lite_topic = (char *)(uintptr_t)lite;
+    }
+    if (tool_args_has(args, "priority")) {
+        system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__PRIORITY;
+        system->has_priority_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY;
+        system->priority = (int32_t)tool_args_number(args, "priority", 0);
+    }
+    if (group == NULL)
+        return;
+    system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__FIFO;
+    system->has_message_group_case =
+        APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_MESSAGE_GROUP_MESSAGE_GROUP;
+    system->message_group = (char *)(uintptr_t)group;
+}
+
+/* `due` lives as long as `system`. The flags were checked. */
+static void due_fill(const struct send_run *sending, Apache__Rocketmq__V2__SystemProperties *system,
+    Google__Protobuf__Timestamp *due)
+{
+    uint64_t due_ms;
+
+    (void)cmd_message_due(sending->args, env_wall_ms(sending->tool->env), &due_ms);
+    if (due_ms == 0)
+        return;
+    due->seconds = (int64_t)(due_ms / 1000);
+    due->nanos = (int32_t)(due_ms % 1000) * 1000000;
+    system->delivery_timestamp = due;
+    system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__DELAY;
+}
+
+static void send_one(struct window *window, struct slot *slot)
+{
+    struct send_run *sending = window->sending;
+    const struct tool_flag_value *keys = tool_args_value(sending->args, "key");
+    const char *tag = tool_args_text(sending->args, "tag", NULL);
+    uint64_t wall_ms = env_wall_ms(sending->tool->env);
+    Apache__Rocketmq__V2__SendMessageRequest request =
+        APACHE__ROCKETMQ__V2__SEND_MESSAGE_REQUEST__INIT;
+    pb_message message = APACHE__ROCKETMQ__V2__MESSAGE__INIT;
+    pb_message *messages[] = { &message };
+    Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    Apache__Rocketmq__V2__SystemProperties system = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__INIT;
+    Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT, due = born;
+    pb_property entries[TOOL_REPEAT_MAX], *list[TOOL_REPEAT_MAX];
+    char names[TOOL_REPEAT_MAX][SEND_PROPERTY_KEY_BYTES];
+
+    tool_client_message_id(window->client, slot->id);
+    topic.name = (char *)(uintptr_t)sending->topic;
+    born.seconds = (int64_t)(wall_ms / 1000);
+    born.nanos = (int32_t)(wall_ms % 1000) * 1000000;
+    system.message_id = slot->id;
+    system.message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__NORMAL;
+    system.body_encoding = APACHE__ROCKETMQ__V2__ENCODING__IDENTITY;
+    system.born_timestamp = &born;
+    system.n_keys = keys->list_count;
+    system.keys = (char **)(uintptr_t)keys->list;
+    if (tag != NULL) {
+        system.has_tag_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
+        system.tag = (char *)(uintptr_t)tag;
+    }
+    type_fill(sending->args, &system);
+    due_fill(sending, &system, &due);
+    message.topic = &topic;
+    message.system_properties = &system;
+    message.body.data = (uint8_t *)(uintptr_t)sending->body.base;
+    message.body.len = sending->body.size_bytes;
+    properties_fill(sending->args, &message, entries, list, names);
+    request.n_messages = 1;
+    request.messages = messages;
+    slot->window = window;
+    slot->code = 0;
+    slot->started_ns = env_now_ns(sending->tool->env);
+    slot->call = (struct tool_client_call){ .method = "SendMessage",
+        .request = &request.base,
+        .timeout_ms = sending->tool->timeout_ms,
+        .answer = &apache__rocketmq__v2__send_message_response__descriptor,
+        .on_message = on_send_answer,
+        .on_end = on_send_end,
+        .context = slot };
+    slot->is_busy = tool_client_start(window->client, &slot->call);
+    if (!slot->is_busy) {
+        send_run_note_failure(sending, TOOL_UNREACHABLE, "the connection was lost");
+        sending->is_stopped = true;
+    }
+}
+
+static void on_rate(struct env_timer *timer)
+{
+    send_more(CONTAINER_OF(timer, struct window, timer));
+}
+
+static uint64_t busy_count(const struct window *window)
+{
+    uint64_t count = 0;
+
+    for (unsigned i = 0; i < SEND_WINDOW; i++)
+        count += window->slots[i].is_busy;
+    return count;
+}
+
+/* Fills the window, unless the rate says: not yet. */
+static void send_more(struct window *window)
+{
+    struct send_run *sending = window->sending;
+    struct env *env = sending->tool->env;
+
+    sending->is_stopped = sending->is_stopped || tool_limit_is_over(sending->tool);
+    for (unsigned i = 0; i < SEND_WINDOW && sending->started < sending->count; i++) {
+        if (window->slots[i].is_busy || sending->is_stopped)
+            continue;
+        if (sending->rate > 0) {
+            uint64_t due_ns = send_run_due_ns(sending);
+
+            if (due_ns > env_now_ns(env)) {
+                env_timer_start(env, &window->timer,
+                    u64_min(due_ns, tool_limit_end_ns(sending->tool)), on_rate);
+                return;
+            }
+        }
+        sending->started++;
+        send_one(window, &window->slots[i]);
+    }
+    if (busy_count(window) == 0 && (sending->is_stopped || sending->started == sending->count))
+        tool_wake(sending->tool);
+}
+
+int send_as_client(struct send_run *sending)
+{
+    struct tool *tool = sending->tool;
+    struct tool_client_config config;
+    int code = tool_client_load(tool, tool_args_text(sending->args, "client", NULL), &config);
+
+    if (code != TOOL_DONE)
+        return code;
+    if (tool->is_dry_run)
+        return send_run_print_dry(sending);
+    struct window *window = (struct window *)mem_alloc(tool->mem, sizeof(*window));
+    window->sending = sending;
+    code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &window->client);
+    if (code != TOOL_DONE)
+        return code;
+    send_run_begin(sending);
+    send_more(window);
+    while (busy_count(window) > 0 || (!sending->is_stopped && sending->started < sending->count))
+        (void)tool_wait(tool, 0);
+    return send_run_report(sending, env_now_ns(tool->env) - sending->begun_ns);
+}
