@@ -140,23 +140,7 @@ static int change(struct tool *tool, const struct tool_args *args)
 
 static int list(struct tool *tool, const struct tool_args *args)
 {
-    struct tool_meta *meta = tool->service;
-    struct list_figures figures;
-
-    if (tool_args_has(args, "settings"))
-        return tool_kind_list(tool, args);
-    list_figures_ask(meta, (struct topic_id){ 0 }, &figures);
-    const struct meta_row **rows = tool_kind_sorted(meta, META_TABLE_GROUP, args->words[0]);
-    struct json_value *array = json_make_array();
-    for (size_t i = 0; rows[i] != NULL; i++) {
-        struct json_value *object = group_json(&meta->view, rows[i]);
-
-        list_figures_put_group(&figures, rows[i]->group.id, object);
-        json_append(array, object);
-    }
-    mem_free(tool->mem, (void *)rows);
-    list_figures_free(&figures);
-    return tool_print(tool, list_columns, array, NULL);
+    return list_figures_print(tool, args, &groups, list_columns);
 }
 
 static int show(struct tool *tool, const struct tool_args *args)

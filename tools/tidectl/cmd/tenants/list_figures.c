@@ -338,6 +338,31 @@ bool list_figures_is_reader(const struct list_figures *figures, struct group_id 
     return sum_or_zero(figures, key_of_group(group))->row.group.position_count > 0;
 }
 
+int list_figures_print(struct tool *tool, const struct tool_args *args,
+    const struct tool_kind *kind, const struct tool_column *columns)
+{
+    struct tool_meta *meta = tool->service;
+    struct list_figures figures;
+
+    if (tool_args_has(args, "settings"))
+        return tool_kind_list(tool, args);
+    list_figures_ask(meta, (struct topic_id){ 0 }, &figures);
+    const struct meta_row **rows = tool_kind_sorted(meta, kind->table, args->words[0]);
+    struct json_value *array = json_make_array();
+    for (size_t i = 0; rows[i] != NULL; i++) {
+        struct json_value *object = kind->json(&meta->view, rows[i]);
+
+        if (kind->table == META_TABLE_TOPIC)
+            list_figures_put_topic(&figures, rows[i]->topic.id, object);
+        else
+            list_figures_put_group(&figures, rows[i]->group.id, object);
+        json_append(array, object);
+    }
+    mem_free(tool->mem, (void *)rows);
+    list_figures_free(&figures);
+    return tool_print(tool, columns, array, NULL);
+}
+
 void list_figures_cell_rate(struct tool_table *table, const struct json_value *row, const char *key)
 {
     char *text = json_print(table->tool->mem, json_get(row, key), JSON_STYLE_WIRE);

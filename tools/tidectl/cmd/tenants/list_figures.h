@@ -4,6 +4,7 @@
 #pragma once
 
 #include "net/proto/figures.h"
+#include "tools/tidectl/tool_kind.h"
 #include "tools/tidectl/tool_meta.h"
 
 struct list_figures {
@@ -43,6 +44,11 @@ void list_figures_put_group(
     const struct list_figures *figures, struct group_id group, struct json_value *object);
 /* True if the group has a position in one of the topics that were asked about. */
 bool list_figures_is_reader(const struct list_figures *figures, struct group_id group);
+
+/* Runs `topic list` or `group list`. With --settings it prints the kind's own columns, and asks no
+ * compute node. Returns an enum tool_exit. */
+int list_figures_print(struct tool *tool, const struct tool_args *args,
+    const struct tool_kind *kind, const struct tool_column *columns);
 
 /* Cells for these figures. */
 void list_figures_cell_rate(
