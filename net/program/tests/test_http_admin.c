@@ -3,6 +3,7 @@
  * backend.  */
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
+#include <errno.h>
 #include <netinet/in.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -174,20 +175,22 @@ Test(net_uv, admin_for_both_families)
     enum status status = STATUS_IN_USE;
     uint32_t holder_pid;
 
+    int probe = socket(AF_INET6, SOCK_STREAM, 0);
+    if (probe < 0 && errno == EAFNOSUPPORT)
+        cr_skip_test("this machine has no IPv6");
+    cr_assert_geq(probe, 0);
+    close(probe);
     fixture_open_uv(&admin.fixture);
     options.env = admin.fixture.env;
     for (unsigned i = 0; i < 200 && status == STATUS_IN_USE; i++) {
         options.address.port = (uint16_t)(20000 + ((unsigned)getpid() * 7 + i * 13) % 10000);
         status = http_admin_open(&options, &admin.admin, &holder_pid);
     }
-    if (status == STATUS_OK) {
-        admin.address = (struct env_address){ "127.0.0.1", options.address.port };
-        exchange_run(&admin, &(struct exchange){ REQUEST("GET", "/healthz"), { "alive" }, NULL });
-        http_admin_close(admin.admin);
-    }
+    cr_assert_eq(status, STATUS_OK, "cannot listen on [::]: %s", status_text(status));
+    admin.address = (struct env_address){ "127.0.0.1", options.address.port };
+    exchange_run(&admin, &(struct exchange){ REQUEST("GET", "/healthz"), { "alive" }, NULL });
+    http_admin_close(admin.admin);
     fixture_close_uv(&admin.fixture);
-    if (status != STATUS_OK)
-        cr_skip_test("this machine has no IPv6");
 }
 
 static void collect_slowly(const struct metrics_family *family, struct metrics_page *page)
