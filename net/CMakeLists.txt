@@ -9,7 +9,7 @@ tide_library(tide_body_codec SOURCES body_codec.c USES tide_base PkgConfig::zlib
 tide_fuzz(fuzz_body_codec SOURCES fuzz/fuzz_body_codec.c CORPUS fuzz/corpus_body_codec USES tide_body_codec)
 
 # Admin pages: libmicrohttpd is linked by programs alone.
-tide_library(tide_http_admin SOURCES program/http_admin.c program/http_gzip.c USES tide_base PkgConfig::libmicrohttpd PkgConfig::zlib)
+tide_library(tide_http_admin SOURCES program/http_admin*.c program/http_gzip.c USES tide_base PkgConfig::libmicrohttpd PkgConfig::zlib)
 
 # The keys and certificates of who has joined.
 tide_library(tide_node_files SOURCES program/node_files.c USES tide_clients tide_env_uv)
