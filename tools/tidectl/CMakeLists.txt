@@ -17,8 +17,10 @@ string(APPEND tide_libraries "libyaml ${yaml_0_1_VERSION}\\n")
 # JSON of files, of tools and of the console.
 tide_library(tide_json SOURCES ../../net/json.c USES tide_base PkgConfig::jansson)
 tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/corpus_json USES tide_json)
+file(GLOB mirror_sources CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" mirror/*.c mirror/*/*.c)
+list(FILTER mirror_sources EXCLUDE REGEX "/(tests|fuzz)/")
 tide_library(tide_ctl
-    SOURCES *.c api/*.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c
+    SOURCES *.c api/*.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c ${mirror_sources}
         ../../compute/broker/refusal.c ../../compute/broker/validate.c ../../compute/broker/validate_import.c
     EXCEPT main.c
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
@@ -40,6 +42,9 @@ tide_test(backup_tests SOURCES backup/tests/*.c backup/core/tests/*.c USES tide_
 target_link_options(backup_tests PRIVATE
     -Wl,--wrap=tool_meta_look,--wrap=tool_meta_command,--wrap=tool_meta_call_node)
 tide_fuzz(fuzz_backup SOURCES backup/fuzz/fuzz_backup.c CORPUS backup/fuzz/corpus_backup USES tide_ctl)
+
+# The mirror.
+tide_test(mirror_tests SOURCES mirror/*/tests/*.c USES tide_ctl)
 
 # The lines of `message import`.
 tide_fuzz(fuzz_lines SOURCES cmd/messages/fuzz/fuzz_lines.c CORPUS cmd/messages/fuzz/corpus_lines USES tide_ctl)

@@ -1,0 +1,101 @@
+/* Puts the verdicts of a picture into words, each with its remedy. See mirror_picture.h. */
+#include "base/text.h"
+#include "tools/tidectl/mirror/mirror_picture.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
+
+#define REPLACE_HINT                                                                               \
+    "mirror into another instance with --instance, delete the topic here with `tidectl topic "     \
+    "delete`, or leave it out with --topic"
+#define GROUP_HINT                                                                                 \
+    "move its consumers to a group that TideMQ allows, and delete this group at the source"
+
+/* Returns the first broker of the stored map that has no queue in the catalog. */
+static struct bytes missing_broker(const struct mirror_picture_topic *topic)
+{
+    struct bytes map = topic->row->mirror_queues, broker = BYTES_NONE;
+    uint32_t queue_count = topic->source == NULL ? 0 : topic->source->queue_count, id;
+
+    for (uint32_t place = 0; mirror_layout_origin(map, place, &broker, &id); place++) {
+        if (place >= queue_count || !bytes_equal(topic->source->queues[place].broker, broker))
+            break;
+    }
+    return broker;
+}
+
+static bool changed_explain(
+    const struct mirror_picture_topic *topic, struct mirror_problem *problem)
+{
+    char map[MIRROR_MAP_BYTES];
+
+    (void)mirror_layout_map(topic->source, map);
+    return mirror_problem_set(problem, TOOL_CONFLICT,
+        "give the topic its former queues at the source, or delete it here with `tidectl topic "
+        "delete` and run the mirror again to copy it from the start",
+        "the source has changed the topic's queues from %.*s to %s",
+        MIRROR_TEXT(topic->row->mirror_queues), map);
+}
+
+bool mirror_picture_check(const struct mirror_picture *picture,
+    const struct mirror_picture_topic *topic, struct mirror_problem *problem)
+{
+    struct bytes broker;
+
+    switch (topic->verdict) {
+    case MIRROR_NEW:
+    case MIRROR_EMPTY:
+    case MIRROR_RESUMABLE:
+        break;
+    case MIRROR_BROKER_MISSING:
+        broker = missing_broker(topic);
+        return mirror_problem_set(problem, TOOL_UNREACHABLE,
+            "start that broker; if it is lost for good, open the topic with `tidectl mirror switch "
+            "--force`",
+            "the source's broker %.*s is down or no longer has the topic, so its queues are not "
+            "copied",
+            MIRROR_TEXT(broker));
+    case MIRROR_MAP_UNKNOWN:
+        return mirror_problem_set(problem, TOOL_UNREACHABLE,
+            "start that broker; if it was removed for good, start the mirror again",
+            "the topic's queues are not known, because these brokers do not answer: %.*s",
+            MIRROR_TEXT(picture->catalog.silent_brokers));
+    case MIRROR_NOT_ALLOWED:
+        return mirror_problem_set(problem, TOOL_USAGE,
+            topic->kind != MIRROR_TOPIC
+                ? GROUP_HINT
+                : "leave it out with --topic, and move its clients to a topic that TideMQ allows",
+            "TideMQ does not allow %s: %s",
+            topic->kind == MIRROR_TOPIC ? "this topic" : "its group", topic->refusal);
+    case MIRROR_HAS_MESSAGES:
+        return mirror_problem_set(problem, TOOL_CONFLICT, REPLACE_HINT,
+            "the topic already has messages here, and a mirror needs an empty topic");
+    case MIRROR_OTHER_SHAPE:
+        return mirror_problem_set(problem, TOOL_CONFLICT,
+            "delete the empty topic here with `tidectl topic delete`; the mirror then creates it",
+            "the topic has %u queues here, but %u at the source", topic->row->queue_count,
+            topic->source->queue_count);
+    case MIRROR_OTHER_SOURCE:
+        return mirror_problem_set(problem, TOOL_CONFLICT, REPLACE_HINT,
+            "the topic here is a mirror of %.*s, but this source is %.*s",
+            MIRROR_TEXT(topic->row->mirror_source), MIRROR_TEXT(picture->catalog.identity));
+    case MIRROR_QUEUES_CHANGED:
+        return changed_explain(topic, problem);
+    case MIRROR_GONE:
+        if (topic->row->mirror == META_MIRROR_SWITCHED)
+            break; /* removing it from the source is the last step of a migration */
+        return mirror_problem_set(problem, TOOL_NOT_FOUND,
+            "start its brokers; if it was deleted, open the copy with `tidectl mirror switch "
+            "--force`, or delete the copy with `tidectl topic delete`",
+            "the source no longer lists the topic: it was deleted there, or its brokers are down");
+    }
+    return true;
+}
+
+bool mirror_picture_check_group(
+    const struct mirror_picture_group *group, struct mirror_problem *problem)
+{
+    return group->refusal == NULL ||
+           mirror_problem_set(problem, TOOL_USAGE, GROUP_HINT,
+               "TideMQ does not allow this group, so its positions and dead letters are not "
+               "copied: %s",
+               group->refusal);
+}

@@ -1,0 +1,37 @@
+/* See mirror_problem.h. */
+#include "tools/tidectl/mirror/mirror_problem.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/text.h"
+
+bool mirror_problem_set(
+    struct mirror_problem *problem, enum tool_exit code, const char *hint, const char *why, ...)
+{
+    struct mirror_problem made = { .code = code }; /* the arguments may point into `problem` */
+    va_list arguments;
+
+    va_start(arguments, why);
+    (void)vsnprintf(made.why, sizeof(made.why), why, arguments);
+    va_end(arguments);
+    (void)text_format(made.hint, sizeof(made.hint), "%s", hint == NULL ? "" : hint);
+    *problem = made;
+    return false;
+}
+
+bool mirror_problem_hint(struct mirror_problem *problem, const char *hint, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, hint);
+    (void)vsnprintf(problem->hint, sizeof(problem->hint), hint, arguments);
+    va_end(arguments);
+    return false;
+}
+
+int mirror_problem_print(const struct mirror_problem *problem, const char *what)
+{
+    return tool_fail(
+        problem->code, what, problem->hint[0] == 0 ? NULL : problem->hint, "%s", problem->why);
+}
