@@ -123,7 +123,7 @@ static void asked(struct bytes in, struct arena *arena)
     uint32_t count;
 
     if (forward_codec_request_decode(FORWARD_ASK, in, arena, &shard, &op) == STATUS_OK)
-        ASSERT(op.ask.request.size_bytes <= ASK_REQUEST_BYTES_MAX);
+        ASSERT(op.ask.request.size_bytes <= ask_request_bytes_max(op.ask.verb));
     if (ask_request_decode(in, &request) == STATUS_OK)
         ASSERT(ask_request_bytes(&request) >= in.size_bytes);
     if (group_reset_decode(in, &reset) == STATUS_OK)

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/sm.h"
+#include "compute/router/ask_mirror.h"
 #include "net/rpc/meta_client.h"
 #include "net/proto/events.h"
 
@@ -68,7 +69,7 @@ static void run_end(struct ask_all_run *run, enum status status)
 static bool is_audited(const struct ask_all *op)
 {
     return (!uuid_is_zero(op->caller) || op->user.size_bytes > 0) &&
-           ask_manner(op->request.verb) != ASK_QUESTION;
+           ask_manner(op->request.verb) != ASK_QUESTION && !ask_mirror_is_routine(&op->request);
 }
 
 /* The record as a command that is ready to go; its hash. */
@@ -286,7 +287,7 @@ static enum status run_check(struct ask_all_run *run)
         return STATUS_VERSION;
     if (ask_manner(request->verb) == ASK_UNKNOWN)
         return STATUS_UNSUPPORTED;
-    if (request->bytes.size_bytes > ASK_REQUEST_BYTES_MAX ||
+    if (request->bytes.size_bytes > ask_request_bytes_max(request->verb) ||
         request->note.subject.size_bytes > NAME_BYTES_MAX ||
         request->note.detail.size_bytes > ASK_DETAIL_BYTES_MAX)
         return STATUS_TOO_LARGE;
@@ -294,7 +295,7 @@ static enum status run_check(struct ask_all_run *run)
         (request->shard != ASK_EVERY_SHARD && request->shard >= instance->shard_count))
         return STATUS_NOT_FOUND;
     run->count = request->shard == ASK_EVERY_SHARD ? instance->shard_count : 1;
-    return STATUS_OK;
+    return ask_mirror_check(run->asker->view, instance, request);
 }
 
 static void run_on_begun(struct env_req *req)

@@ -599,8 +599,10 @@ static void question_encode(struct writer *out, const struct shard_op *op)
 static enum status question_decode(
     struct reader *in, UNUSED struct arena *arena, struct shard_op *op)
 {
+    struct shard_ask *ask = (struct shard_ask *)op;
+
     return reader_bytes(
-        in, u64_min(reader_left(in), ASK_REQUEST_BYTES_MAX), &((struct shard_ask *)op)->request);
+        in, u64_min(reader_left(in), ask_request_bytes_max(ask->verb)), &ask->request);
 }
 
 static const struct layout question_layout = { .fields = { FIELD(shard_ask, verb),

@@ -1,6 +1,6 @@
 # One owned shard: decides in cores, appends through the storage link, folds what it appends.
 tide_library(tide_shard
-    SOURCES *.c core/*.c core/admin/*.c core/classic/*.c core/ops/*.c core/state/*.c log/*.c log/core/*.c
+    SOURCES *.c core/*.c core/admin/*.c core/classic/*.c core/mirror/*.c core/ops/*.c core/state/*.c log/*.c log/core/*.c
     USES tide_proto)
 
 tide_test(shard_tests COST 2

@@ -269,8 +269,9 @@ void shard_op_step(struct shard_op *op)
                       (status != STATUS_NOT_FOUND && status != STATUS_NOT_OWNER);
     if (BUG(shard->env, head_released_on_info_ack) && op->wait.kind == SHARD_OP_ACK)
         is_early = true;
-    if (op->wait.kind == SHARD_OP_OFFSET_SET && op->wait.position == SHARD_NO_POSITION)
-        is_early = true; /* a commit that changes nothing */
+    if ((op->wait.kind == SHARD_OP_OFFSET_SET || op->wait.kind == SHARD_OP_ASK) &&
+        op->wait.position == SHARD_NO_POSITION)
+        is_early = true; /* a commit or an order that changes nothing */
     if (status == STATUS_OK) {
         shard_op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
     } else if (status == STATUS_AGAIN) {

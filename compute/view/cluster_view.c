@@ -151,6 +151,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .instance = row->topic.instance,
             .type = row->topic.type,
             .permission = row->topic.permission,
+            .mirror = row->topic.mirror,
             .queue_count = row->topic.queue_count,
             .shard_base = row->topic.shard_base,
             .lite_ttl_ms = row->topic.lite_ttl_ms,

@@ -50,6 +50,7 @@ struct view_topic {
     struct instance_id instance;
     char name[NAME_BYTES_MAX + 1];
     uint8_t type, permission;
+    uint8_t mirror; /* enum meta_mirror */
     uint32_t queue_count, shard_base;
     uint64_t lite_ttl_ms;  /* 0: none */
     uint32_t max_send_tps; /* 0: no cap */

@@ -94,6 +94,8 @@ MUST_USE enum status fsm_number_start_search(struct fsm_call *call);
  * CAPACITY_HISTORY_BYTES. */
 MUST_USE enum status fsm_instance_new(
     struct fsm_call *call, struct meta_row *row, uint8_t *history);
+/* Creates the topic as TOPIC_CREATE does, with the row's mirror fields. */
+MUST_USE enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted);
 /* Refuses while a restore is under way. */
 MUST_USE enum status fsm_restore_check_none(struct fsm_call *call);
 /* The new account of a restored instance begins behind what its logs brought. */

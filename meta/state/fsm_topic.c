@@ -8,13 +8,21 @@
 enum status fsm_topic_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
-    struct meta_row before, instance;
-    uint64_t queues; /* of all topics that the instance ever had */
-    const char *why;
 
     if (row.table != META_TABLE_TOPIC)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
-    why = name_rule_topic(row.topic.name, call->format);
+    row.topic.mirror = META_MIRROR_NONE; /* only TOPIC_MIRROR sets these */
+    row.topic.mirror_source = row.topic.mirror_queues = BYTES_NONE;
+    return fsm_topic_new(call, &row);
+}
+
+enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
+{
+    struct meta_row row = *wanted;
+    struct meta_row before, instance;
+    uint64_t queues; /* of all topics that the instance ever had */
+    const char *why = name_rule_topic(row.topic.name, call->format);
+
     if (why == NULL)
         why = row_rule_topic(&row.topic);
     if (why != NULL)
@@ -64,6 +72,11 @@ enum status fsm_topic_update(struct fsm_call *call)
     if (asked.queue_count != 0 && asked.queue_count < row.topic.queue_count)
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "queues can be added, not taken away: the topic has %u", row.topic.queue_count);
+    if (asked.queue_count > row.topic.queue_count && row.topic.mirror == META_MIRROR_FOLLOWING)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "topic %.*s is a mirror and has the queues of its source: add queues after `tidectl "
+            "mirror switch`",
+            FSM_NAME(row.topic.name));
     if (asked.queue_count > QUEUES_MAX)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic has 1 to %d queues", QUEUES_MAX);
     if (asked.max_send_tps > CAPACITY_TPS_MAX && asked.max_send_tps != CAPACITY_TPS_NONE)

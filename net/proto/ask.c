@@ -33,6 +33,11 @@ const char *ask_name(uint16_t verb)
     return verb_of(verb)->name;
 }
 
+size_t ask_request_bytes_max(uint16_t verb)
+{
+    return verb == ASK_MIRROR_APPEND ? ASK_APPEND_BYTES_MAX : ASK_REQUEST_BYTES_MAX;
+}
+
 size_t ask_request_bytes(const struct ask_request *request)
 {
     return ASK_HEAD_BYTES + request->note.subject.size_bytes + request->note.detail.size_bytes +
@@ -64,7 +69,7 @@ enum status ask_request_decode(struct bytes payload, struct ask_request *out)
     TRY(reader_u8(&in, &is_sequel));
     TRY(reader_blob(&in, NAME_BYTES_MAX, &request.note.subject));
     TRY(reader_blob(&in, ASK_DETAIL_BYTES_MAX, &request.note.detail));
-    TRY(reader_blob(&in, ASK_REQUEST_BYTES_MAX, &request.bytes));
+    TRY(reader_blob(&in, ask_request_bytes_max(request.verb), &request.bytes));
     if (reader_left(&in) > 0 && (reader_blob(&in, NAME_BYTES_MAX, &request.actor) != STATUS_OK ||
                                     request.actor.size_bytes == 0))
         return STATUS_INVALID;

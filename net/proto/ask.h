@@ -21,8 +21,9 @@
 
 #define ASK_EVERY_SHARD       UINT32_MAX
 #define ASK_REQUEST_BYTES_MAX (256u << 10)
-#define ASK_ANSWER_BYTES_MAX  (6u << 20)  /* of one shard: the largest message fits */
-#define ASK_ANSWERS_BYTES_MAX (24u << 20) /* of all */
+#define ASK_APPEND_BYTES_MAX  BLOCK_RAW_BYTES_MAX /* of a request of ASK_MIRROR_APPEND */
+#define ASK_ANSWER_BYTES_MAX  (6u << 20)          /* of one shard: the largest message fits */
+#define ASK_ANSWERS_BYTES_MAX (24u << 20)         /* of all */
 #define ASK_DETAIL_BYTES_MAX  1024u
 #define ASK_AUDIT_BASE        2000u /* + the verb: the type of an order's record in the audit */
 
@@ -61,6 +62,8 @@ struct ask_answer {
 
 enum ask_manner ask_manner(uint16_t verb);
 const char *ask_name(uint16_t verb); /* "unknown" for one of a later version */
+/* The limit of the `bytes` of a request with this verb. */
+size_t ask_request_bytes_max(uint16_t verb);
 
 size_t ask_request_bytes(const struct ask_request *request); /* upper bound */
 void ask_request_encode(struct writer *out, const struct ask_request *request);

@@ -18,7 +18,17 @@
  *   ASK_MIRROR_REPORT     a struct mirror_runner, then struct mirror_report for lanes of any shards.
  *                         It renews the leases. Answer: the cursors of lanes that others have leased
  *   ASK_MIRROR_POSITIONS  struct mirror_position for lanes of any shards.
- *                         Answer: those of this shard, with `outcome` and `offset` filled in */
+ *                         Answer: those of this shard, with `outcome` and `offset` filled in
+ *
+ * The shard gives each appended message its place and its store time. It takes the records as
+ * consecutive source offsets, and reads only one field of their place: the `topic` of a retry or a
+ * dead letter is the id *here* of the topic that the message was first sent to, or 0.
+ *
+ * Other refusals of an append. NOT_FOUND: the node knows no such topic or group in the instance.
+ * DENIED: the topic is no mirror. INVALID: the queue is not in that shard, or the bytes are wrong.
+ * TOO_LARGE: a message, or all of them together, do not fit into a block. FULL: there is no space.
+ *
+ * The audit gets no record of a request with `is_sequel`, unless it accepts a loss. */
 #pragma once
 
 #include "net/proto/ask.h"

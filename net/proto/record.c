@@ -525,6 +525,58 @@ static const struct codec marks_codec = { .fields = { FIELD(time_ms), FIELD(mark
                                               FIELD(marks.marks) },
     .is_valid = marks_is_valid };
 
+static enum status start_read(UNUSED struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    out->offset.group.value = 0;
+    out->offset.is_reset = false;
+    return out->offset.offset <= RECORD_START_OFFSET_MAX ? STATUS_OK : STATUS_INVALID;
+}
+
+static const struct codec start_codec = { .fields = { FIELD(time_ms), FIELD(offset.topic),
+                                              FIELD(offset.queue), FIELD(offset.offset) },
+    .read = start_read };
+
+void record_cursor_encode(struct writer *out, const struct record_cursor *cursor)
+{
+    const uint64_t numbers[] = { cursor->key, cursor->is_founder, cursor->next, cursor->run_first,
+        cursor->run_end, cursor->run_target, cursor->copied_count, cursor->skipped_count,
+        cursor->last_time_ms, cursor->last_digest };
+
+    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++)
+        writer_varint(out, numbers[i]);
+}
+
+enum status record_cursor_decode(struct reader *in, struct record_cursor *out)
+{
+    uint64_t *const numbers[] = { &out->next, &out->run_first, &out->run_end, &out->run_target,
+        &out->copied_count, &out->skipped_count, &out->last_time_ms, &out->last_digest };
+
+    TRY(reader_varint(in, &out->key));
+    TRY(read_u32(in, &out->is_founder));
+    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++)
+        TRY(reader_varint(in, numbers[i]));
+    bool is_valid = out->is_founder <= 1 && out->run_first <= out->run_end &&
+                    out->run_end <= out->next && out->next <= RECORD_START_OFFSET_MAX &&
+                    out->run_target <= 2 * RECORD_START_OFFSET_MAX;
+    return is_valid ? STATUS_OK : STATUS_INVALID;
+}
+
+static uint8_t cursor_write(struct writer *out, const struct record *record)
+{
+    record_cursor_encode(out, &record->cursor);
+    return RECORD_VERSION;
+}
+
+static enum status cursor_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    return record_cursor_decode(in, &out->cursor);
+}
+
+static const struct codec cursor_codec = { .fields = { FIELD(time_ms), FIELD(cursor.topic),
+                                               FIELD(cursor.queue) },
+    .write = cursor_write,
+    .read = cursor_read };
+
 static void entries_write(struct writer *out, const struct record_consume *consume)
 {
     for (uint32_t i = 0; i < consume->count; i++) {

@@ -47,6 +47,7 @@
  *               The source is done, and the message is one of another queue of this shard, the
  *               group's dead letters: one record, so it is in one place. Versions as MESSAGE.
  *               In version 3 the group may have no position, and `offset` may be RECORD_NO_OFFSET.
+ *               From format 15 on, a dead letter that a mirror has copied has that in any version.
  *   RENEW       as INVISIBLE; they are renewed further
  *   BARRIER     time
  *               Says nothing: who wrote it still owned the shard.
@@ -138,6 +139,15 @@
  *               With group 0, every position gets these marks in addition. Otherwise:
  *               The marks of the group's position are these from now on (core_use.h). 1: classic
  *               consumers use the queue. 2: they have yet to follow a reset; a DELIVERY clears it.
+ *   START       time topic queue offset
+ *               The queue has never had a message. Its first one gets this offset.
+ *   CURSOR      time topic queue key is_founder next run_first run_end run_target copied_count
+ *               skipped_count last_time last_digest
+ *               The whole cursor of a mirror's lane (mirror.h). It follows the messages that have
+ *               advanced it, in the same block.
+ *   POSITION    as OFFSET
+ *               A mirror has copied the group's position. The position counts as copied until a
+ *               record of the group's consumers, or a reset, names it.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -351,6 +361,18 @@ struct record_marks {
     uint32_t marks;
 };
 
+/* The durable part of a struct mirror_cursor (mirror.h), which explains the fields. */
+struct record_cursor {
+    struct topic_id topic;
+    uint32_t queue;
+    uint32_t is_founder; /* 1: the queue had neither a message nor a lane when this lane began */
+    uint64_t key;
+    uint64_t next, run_first, run_end, run_target;
+    uint64_t copied_count, skipped_count, last_time_ms, last_digest;
+};
+
+#define RECORD_START_OFFSET_MAX (UINT64_C(1) << 60) /* of a START, and of a cursor's offsets */
+
 #define RECORD_NO_OFFSET (UINT64_MAX - 1) /* no message has it */
 #define RECORD_NO_LETTER UINT32_MAX
 
@@ -483,7 +505,8 @@ struct record {
         struct record_filter filter;
         struct record_claim claim;
         struct record_wait wait;
-        struct record_offset offset;
+        struct record_offset offset; /* of a START: without a group */
+        struct record_cursor cursor;
         struct record_marks marks;
         struct record_checkpoint checkpoint;
         struct record_receipt move; /* of a RESEND: group, queue and offset of the dead letter */
@@ -525,6 +548,9 @@ void record_encode(struct writer *out, const struct record *record);
 bool record_join_ack(struct writer *out, const struct record *ack);
 /* Sets what the type has, a message as record_message_peek() does. After a failure *out is junk. */
 MUST_USE enum status record_decode(const struct record_frame *frame, struct record *out);
+/* A CURSOR's fields from `key` on, which a checkpoint also has. */
+void record_cursor_encode(struct writer *out, const struct record_cursor *cursor);
+MUST_USE enum status record_cursor_decode(struct reader *in, struct record_cursor *out);
 MUST_USE enum status record_rules_decode(struct reader *in, struct record_rules *out);
 void record_owner_encode(struct writer *out, const struct record_owner *owner);
 MUST_USE enum status record_owner_decode(struct reader *in, struct record_owner *out);

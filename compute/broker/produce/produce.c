@@ -48,6 +48,13 @@ void produce_start(struct request *request, struct produce_op *send, const struc
             "no writable queue: topic \"%s\" may not be written", topic->name);
         return;
     }
+    if (topic->mirror == META_MIRROR_FOLLOWING && !BUG(request->broker->env, mirror_takes_sends)) {
+        request_refuse_with(request, CODE_FORBIDDEN,
+            "topic \"%s\" is a mirror of another cluster, so nothing was stored: send to that "
+            "cluster, or open the topic here with `tidectl mirror switch`",
+            topic->name);
+        return;
+    }
     /* The shard may have forgotten the retry of such a send, and would store it a second time. */
     if (broker_reads_stale_requests(request->broker, request->begun_ns)) {
         request_refuse_with(request, CODE_INTERNAL_SERVER_ERROR,

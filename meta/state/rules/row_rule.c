@@ -29,6 +29,11 @@ const char *row_rule_topic(const struct meta_topic *topic)
         return "a topic has 1 to 4096 queues";
     if (topic->ordered_queue_count > topic->queue_count)
         return "a topic's message groups lie in no more queues than it has";
+    if ((topic->mirror == META_MIRROR_NONE) != (topic->mirror_source.size_bytes == 0) ||
+        (topic->mirror == META_MIRROR_NONE && topic->mirror_queues.size_bytes > 0))
+        return "a mirrored topic names its source, and no other topic does";
+    if (topic->mirror != META_MIRROR_NONE && topic->type == META_TOPIC_LITE)
+        return "a topic of type LITE cannot be mirrored";
     return topic->max_send_tps > CAPACITY_TPS_MAX ? ROW_RULE_TOPIC_CAP : row_rule_lite_ttl(topic);
 }
 

@@ -95,7 +95,8 @@ enum status core_ask(struct shard_core *core, struct ask_work *work)
         shard_core_format(core) >= ASK_FORMAT ? decide(core, work) : STATUS_VERSION;
     if (!core_ask_is_proven(op, status))
         return status;
-    op->head.wait.position = shard_core_barrier(core);
+    op->head.wait.position =
+        status == STATUS_OK && work->needs_no_proof ? SHARD_NO_POSITION : shard_core_barrier(core);
     TRY(writer_done(&work->answer));
     op->answer = writer_slice(&work->answer);
     return status;

@@ -26,6 +26,9 @@ struct ask_work {
     struct arena arena;    /* lives until the answer is told */
     uint64_t turn_cost;    /* spent in this call */
     bool has_written;      /* an ORDER has begun to write: a failure is told as uncertain */
+    /* The answer OK is told at once, and no record proves it. So an owner that was replaced may
+     * give it. This is for verbs that are repeated every second, and mostly change nothing. */
+    bool needs_no_proof;
 
     /* private */
     struct shard_ask *op;

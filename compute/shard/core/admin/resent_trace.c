@@ -1,6 +1,7 @@
 /* See resent_trace.h. */
 #include "compute/shard/core/admin/resent_trace.h"
 
+#include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/resent_queue.h"
 
@@ -108,6 +109,8 @@ static enum status copy_write(
             .group = group, .queue = message->queue, .offset = message->offset
         };
     }
+    if (message->topic.value == topic_retry(group).value)
+        core_retries_begin(core, group, number);
     const struct shard_queue *queue = shard_state_queue(&core->state, message->topic, number);
     message->queue = number;
     message->offset = queue == NULL ? 0 : queue->next_offset;

@@ -43,6 +43,12 @@ static void position_begin(
     core_use_on_moved(core, &record.offset, topic_is_retry(topic));
 }
 
+void core_retries_begin(struct shard_core *core, struct group_id group, uint32_t queue)
+{
+    core->has_classic = true;
+    position_begin(core, group, topic_retry(group), queue);
+}
+
 /* ---- sending back ---------------------------------------------------------------------------- */
 
 /* A dead letter is listed and resent as a message of the topic that it was first sent to. If it
@@ -138,8 +144,7 @@ enum status core_retries_send(struct shard_core *core, struct shard_send *op)
     }
     if (core->restriction == SHARD_NO_GROWTH)
         return STATUS_OVERLOAD; /* the consumer keeps the message, and tries it again itself */
-    core->has_classic = true;
-    position_begin(core, topic_owner_group(op->topic), op->topic, op->queue);
+    core_retries_begin(core, topic_owner_group(op->topic), op->queue);
     return core_send_copy(core, op, &copy);
 }
 

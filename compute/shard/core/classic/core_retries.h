@@ -22,6 +22,9 @@ static inline bool core_retries_is_sent_back(const struct shard_send *op)
 /* Decides such a send, which has one message. The results are those of core_send(). */
 MUST_USE enum status core_retries_send(struct shard_core *core, struct shard_send *op);
 
+/* Call it before a copy is appended to the group's retries. The group gets a position there. */
+void core_retries_begin(struct shard_core *core, struct group_id group, uint32_t queue);
+
 /* These two move some copies before a step of the operation. AGAIN: none was moved yet; the caller
  * loads wait.load_position, if there is one, and calls again. Any other result is OK, because the
  * operation goes on also if copies cannot be moved now. */

@@ -109,6 +109,8 @@ void shard_core_start(struct shard_core *core, uint64_t next_position)
 void shard_core_time(struct shard_core *core, uint64_t clock_ms)
 {
     core->cluster_ms = clock_ms - (core->drift_ms == NULL ? 0 : *core->drift_ms);
+    if (core->clock_ms == 0)
+        core->since_ms = u64_max(core->now_ms, clock_ms);
     if (core->clock_ms == 0 || clock_ms < core->clock_ms) {
         core->ahead_ms = core->now_ms - u64_min(core->now_ms, clock_ms);
         core->clock_ms = clock_ms;

@@ -120,6 +120,7 @@ struct shard_core {
     uint64_t ahead_ms;        /* it is so far ahead of cluster time */
     uint64_t clock_ms;        /* cluster time when `ahead_ms` was looked at last; 0: not yet */
     uint64_t cluster_ms;      /* the leader's time now: timers go by it; it may fall a little */
+    uint64_t since_ms;        /* the log's time when this owner began to serve */
     const uint64_t *drift_ms; /* borrowed: see shard_options */
     const uint32_t *format;   /* borrowed: see shard_options */
     uint64_t retention_ms;    /* 0: for ever */

@@ -3,6 +3,7 @@
 #include "compute/shard/core/state/checkpoint.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/state/timer_fold.h"
 
 /* A group's kind says the form of its deliveries. */
@@ -13,16 +14,26 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJEC
 #define OBJECT_WAITING 9  /* a group, and the offsets that wait for a filter */
 #define OBJECT_HALVES 16 /* a queue, and its transactions */
 
+#define OBJECT_MIRRORED 48 /* before a queue, which is followed by its lanes */
+
+#define MARK_COPIED 4u /* among the marks of OBJECT_MARKS: consumption.is_copied */
+
 #define HEAD_BYTES_MAX 96
+
+static_assert((MARK_COPIED & RECORD_MARKS_ALL) == 0, "no MARKS record has this bit");
+static_assert(CHECKPOINT_QUEUE_BYTES_MAX + LANE_SET_BYTES_MAX < RECORD_PART_BYTES_MAX,
+    "a queue with lanes fits");
 
 size_t checkpoint_object_bytes(
     const struct shard_queue *queue, const struct consumption *consumption)
 {
+    size_t head_bytes = HEAD_BYTES_MAX + (consumption == NULL ? lane_set_bytes(queue->lanes) : 0);
+
     if (consumption == NULL && queue->timers != NULL)
-        return HEAD_BYTES_MAX + queue_index_bytes(&queue->index) + timer_page_bytes(queue->timers);
+        return head_bytes + queue_index_bytes(&queue->index) + timer_page_bytes(queue->timers);
     if (consumption == NULL && queue->halves != NULL)
-        return HEAD_BYTES_MAX + queue_index_bytes(&queue->index) + half_set_bytes(queue->halves);
-    return HEAD_BYTES_MAX + (queue->lite_name != NULL ? lite_state_object_bytes(consumption) : 0) +
+        return head_bytes + queue_index_bytes(&queue->index) + half_set_bytes(queue->halves);
+    return head_bytes + (queue->lite_name != NULL ? lite_state_object_bytes(consumption) : 0) +
            (consumption == NULL ? queue_index_bytes(&queue->index)
                                 : consumption_bytes(consumption));
 }
@@ -48,11 +59,13 @@ void checkpoint_object_encode(
         consumption == NULL ? CONSUMPTION_PLAIN : consumption_form(consumption);
     unsigned queue_kind = queue->timers == NULL ? OBJECT_QUEUE : OBJECT_TIMERS;
 
+    if (consumption == NULL && queue->lanes != NULL)
+        writer_u8(out, OBJECT_MIRRORED);
     if (queue->lite_name != NULL)
         lite_state_object_encode(out, queue, consumption);
-    if (consumption != NULL && consumption->marks != 0) {
+    if (consumption != NULL && (consumption->marks != 0 || consumption->is_copied)) {
         writer_u8(out, OBJECT_MARKS);
-        writer_u8(out, consumption->marks);
+        writer_u8(out, (uint8_t)(consumption->marks | (consumption->is_copied ? MARK_COPIED : 0)));
     }
     if (consumption != NULL && consumption->reset_mark != 0) {
         writer_u8(out, OBJECT_RESET);
@@ -82,6 +95,8 @@ void checkpoint_object_encode(
         timer_page_encode(out, queue->timers);
     if (queue->halves != NULL)
         half_set_encode(out, queue->halves);
+    if (queue->lanes != NULL)
+        lane_set_encode(out, queue->lanes);
 }
 
 /* `need` bytes behind the first `used` ones, which stay. */
@@ -347,11 +362,28 @@ static enum status reset_object_decode(
     return STATUS_OK;
 }
 
+static enum status mirrored_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint8_t kind;
+
+    TRY(reader_u8(in, &kind));
+    TRY(object_decode(in, state, key));
+    struct shard_queue *queue =
+        shard_state_queue(state, (struct topic_id){ key->topic }, key->queue);
+    if (queue == NULL || key->group != 0 || !lane_set_may_end_in(queue->topic, queue->queue))
+        return STATUS_INVALID;
+    return lane_set_decode(
+        in, state->mem, queue->topic, queue->queue, queue->next_offset, &queue->lanes);
+}
+
 enum status checkpoint_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     uint8_t kind, marks;
 
+    if (reader_left(in) > 0 && in->rest.base[0] == OBJECT_MIRRORED)
+        return mirrored_object_decode(in, state, key);
     if (reader_left(in) == 0 || in->rest.base[0] != OBJECT_MARKS)
         return reset_object_decode(in, state, key);
     TRY(reader_u8(in, &kind));
@@ -359,9 +391,10 @@ enum status checkpoint_object_decode(
     TRY(reset_object_decode(in, state, key));
     struct consumption *group = shard_state_consumption(
         state, (struct group_id){ key->group }, (struct topic_id){ key->topic }, key->queue);
-    if (group == NULL || marks == 0 || marks > RECORD_MARKS_ALL)
+    if (group == NULL || marks == 0 || marks > (RECORD_MARKS_ALL | MARK_COPIED))
         return STATUS_INVALID;
-    group->marks = marks;
+    group->marks = marks & RECORD_MARKS_ALL;
+    group->is_copied = (marks & MARK_COPIED) != 0;
     return STATUS_OK;
 }
 

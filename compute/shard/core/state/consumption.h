@@ -51,6 +51,7 @@ struct consumption {
     uint64_t next;
     uint64_t reset_mark; /* 1 + the position of the block with its last RESET; 0: it had none */
     uint8_t marks;       /* of its last MARKS record */
+    bool is_copied;      /* a mirror has set it, and the group has not consumed here since */
     uint32_t unacked_count;
     uint32_t renewed_count; /* of them, those with a client */
     uint32_t unsure_count;  /* of those, the ones that may not have arrived */

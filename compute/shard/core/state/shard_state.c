@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "base/prefetch.h"
 #include "compute/shard/core/state/checkpoint.h"
+#include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/state/timer_fold.h"
 
 #define CAPACITY_FIRST       4
@@ -43,6 +44,7 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
     for (uint32_t i = 0; i < queue->group_count; i++)
         consumption_destroy(state, queue->groups[i]);
     mem_free(state->mem, queue->groups);
+    mem_free(state->mem, queue->lanes);
     timer_fold_drop(state, queue);
     half_set_destroy(queue->halves, state->mem);
     lite_state_drop_queue(state, queue);
@@ -316,6 +318,8 @@ uint64_t shard_state_memory(struct shard_state *state)
             sizeof(*queue) + queue->index.count * sizeof(struct queue_index_entry);
         if (queue->halves != NULL)
             state->memory_bytes += half_set_memory(queue->halves);
+        if (queue->lanes != NULL)
+            state->memory_bytes += queue->lanes->count * sizeof(struct lane);
         if (queue->timers != NULL)
             state->memory_bytes += timer_page_memory(queue->timers);
         for (uint32_t k = 0; k < queue->group_count; k++) {

@@ -31,6 +31,7 @@ struct state_key {
 
 #define QUEUE_OFFSET_MAX (UINT64_MAX - 1) /* never reached: offsets do not wrap */
 
+struct lane_set;
 struct timer_page;
 
 struct shard_queue {
@@ -47,6 +48,7 @@ struct shard_queue {
     uint32_t group_count;
     struct timer_page *timers; /* owned: what an internal queue of timers has instead; else NULL */
     char *lite_name;           /* owned; NULL: it is no lite topic */
+    struct lane_set *lanes;    /* owned; NULL: no mirror has written to it */
 
     /* private */
     uint32_t group_capacity;

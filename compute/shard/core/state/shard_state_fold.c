@@ -4,6 +4,7 @@
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/ops/core_footprint.h"
 #include "compute/shard/core/state/index_page.h"
+#include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/state/shard_state.h"
 #include "compute/shard/core/state/timer_fold.h"
@@ -141,7 +142,8 @@ static enum status fold_message(
 }
 
 /* The group's state in a queue, or NULL: it comes with a later part, or it began in a gap and
- * begins anew with its next receive. Group 0 is the queue itself. */
+ * begins anew with its next receive. Group 0 is the queue itself. The group has done something
+ * here, so its position is no longer one that a mirror has copied. */
 static enum status fold_group(struct shard_state *state, struct group_id group,
     struct topic_id topic, uint32_t queue, bool is_begin, struct consumption **out)
 {
@@ -153,6 +155,8 @@ static enum status fold_group(struct shard_state *state, struct group_id group,
     else if (is_loaded(state, shard_state_key(topic, queue, group)))
         *out =
             shard_state_consumption_make(state, shard_state_queue_make(state, topic, queue), group);
+    if (*out != NULL)
+        (*out)->is_copied = false;
     return STATUS_OK;
 }
 
@@ -361,9 +365,71 @@ static enum status fold_marks(
         for (uint32_t k = 0; k < state->queues[i]->group_count; k++)
             state->queues[i]->groups[k]->marks |= (uint8_t)marks->marks;
     }
-    if (group != NULL) /* else it comes with a later part, or began in a gap */
-        group->marks = (uint8_t)marks->marks;
+    if (group == NULL) /* it comes with a later part, or began in a gap */
+        return STATUS_OK;
+    group->marks = (uint8_t)marks->marks;
+    group->is_copied = false;
     return STATUS_OK;
+}
+
+static enum status fold_position(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    const struct record_offset *offset = &record->offset;
+
+    TRY(fold_offset(state, record, position));
+    struct consumption *group =
+        shard_state_consumption(state, offset->group, offset->topic, offset->queue);
+    if (group != NULL)
+        group->is_copied = true;
+    return STATUS_OK;
+}
+
+/* The queue of a mirror's lane, or NULL: it comes with a later part. */
+static enum status fold_mirrored(
+    struct shard_state *state, struct topic_id topic, uint32_t number, struct shard_queue **out)
+{
+    *out = NULL;
+    if (!lane_set_may_end_in(topic, number))
+        return STATUS_CORRUPT;
+    if (is_loaded(state, shard_state_key(topic, number, (struct group_id){ 0 })))
+        *out = shard_state_queue_make(state, topic, number);
+    return STATUS_OK;
+}
+
+static enum status fold_start(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_offset *start = &record->offset;
+    struct shard_queue *queue;
+
+    TRY(fold_mirrored(state, start->topic, start->queue, &queue));
+    if (queue == NULL)
+        return STATUS_OK;
+    if (queue->next_offset != 0)
+        return state->has_gap ? STATUS_OK : STATUS_CORRUPT;
+    queue->min_offset = queue->next_offset = start->offset;
+    for (uint32_t i = 0; i < queue->group_count; i++) {
+        consumption_trim(queue->groups[i], start->offset);
+        shard_state_schedule(state, queue->groups[i]);
+    }
+    return STATUS_OK;
+}
+
+static enum status fold_cursor(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_cursor *cursor = &record->cursor;
+    struct shard_queue *queue;
+
+    TRY(fold_mirrored(state, cursor->topic, cursor->queue, &queue));
+    if (queue == NULL)
+        return STATUS_OK;
+    if (state->has_gap)
+        queue->next_offset = u64_max(queue->next_offset, lane_run_target_end(cursor));
+    if (lane_run_target_end(cursor) > queue->next_offset)
+        return STATUS_CORRUPT;
+    return lane_set_put(&queue->lanes, state->mem, cursor);
 }
 
 /* A classic consumer sends its dead letters like messages, so it may repeat one. It needs no
@@ -392,6 +458,8 @@ static enum status fold_move(
     TRY(add_message(state, &record->message, position));
     if (record->message.classic.serial != 0)
         group = fold_classic_move(state, record);
+    else if (move->offset == RECORD_NO_OFFSET) /* a mirror's copy ends no delivery here */
+        return STATUS_OK;
     else
         TRY(fold_group(state, move->group, move->topic, move->queue, false, &group));
     if (group == NULL)

@@ -1,0 +1,48 @@
+/* See ask_mirror.h. */
+#include "compute/router/ask_mirror.h"
+
+#include "net/proto/mirror.h"
+
+static bool is_mirror_verb(uint16_t verb)
+{
+    return verb == ASK_MIRROR_CURSORS || verb == ASK_MIRROR_APPEND || verb == ASK_MIRROR_REPORT ||
+           verb == ASK_MIRROR_POSITIONS;
+}
+
+static enum status check_append(struct cluster_view *view, const struct view_instance *instance,
+    const struct ask_request *request)
+{
+    struct reader in = { request->bytes };
+    struct mirror_append head;
+
+    TRY(reader_copy(&in, &head, sizeof(head)));
+    const struct view_topic *topic = cluster_view_topic_by_id(view, head.lane.topic);
+    if (topic == NULL || topic->instance.value != request->instance.value)
+        return STATUS_NOT_FOUND;
+    if (topic->mirror == META_MIRROR_NONE && topic_owner_group(topic->id).value == 0)
+        return STATUS_DENIED;
+    if (head.lane.queue >= topic->queue_count || head.lane.shard != request->shard ||
+        head.lane.shard != cluster_view_shard_number(topic, instance->shard_count, head.lane.queue))
+        return STATUS_INVALID;
+    return instance->is_full && reader_left(&in) > 0 ? STATUS_FULL : STATUS_OK;
+}
+
+enum status ask_mirror_check(struct cluster_view *view, const struct view_instance *instance,
+    const struct ask_request *request)
+{
+    if (is_mirror_verb(request->verb) && *cluster_view_format(view) < FORMAT_MIRROR)
+        return STATUS_VERSION;
+    return request->verb == ASK_MIRROR_APPEND ? check_append(view, instance, request) : STATUS_OK;
+}
+
+bool ask_mirror_is_routine(const struct ask_request *request)
+{
+    struct reader in = { request->bytes };
+    struct mirror_append head;
+
+    if (!is_mirror_verb(request->verb) || !request->note.is_sequel)
+        return false;
+    return request->verb != ASK_MIRROR_APPEND ||
+           reader_copy(&in, &head, sizeof(head)) != STATUS_OK ||
+           head.expected == MIRROR_NO_OFFSET || head.first <= head.expected;
+}

@@ -1,0 +1,28 @@
+/* Core. The target's side of a mirror: the verbs of net/proto/mirror.h.
+ *
+ *   core_mirror.c           cursors, reports and leases
+ *   core_mirror_append.c    the compare-and-append
+ *   core_mirror_position.c  the positions of groups
+ *
+ * A shard does not know which topics are mirrors. compute/router/ask_mirror.h checks that first. */
+#pragma once
+
+#include "compute/shard/core/admin/core_ask.h"
+#include "compute/shard/core/state/lane_set.h"
+
+/* Returns NULL if the shard has no such lane. */
+struct lane *core_mirror_lane(const struct shard_core *core, const struct mirror_lane *name);
+/* Adds the lane's cursor to the answer. If there is no such lane, its `next` is MIRROR_NO_OFFSET. */
+void core_mirror_answer(
+    struct shard_core *core, struct ask_work *work, const struct mirror_lane *name);
+
+/* Whether a runner other than this one has the lane's lease. */
+bool core_mirror_is_leased(
+    const struct shard_core *core, struct lane *lane, const struct mirror_runner *runner);
+/* Gives the lease to the runner, or renews it. A runner without an id takes none. */
+void core_mirror_lease(
+    const struct shard_core *core, struct lane *lane, const struct mirror_runner *runner);
+
+/* Visits the cursors of all lanes, for metrics. Their `lane.shard` is 0. */
+void core_mirror_each(struct shard_core *core,
+    void (*visit)(const struct mirror_cursor *cursor, void *context), void *context);
