@@ -55,6 +55,15 @@ classic_client() {
 make_classic_go() { (cd "$(dirname "$2")" && go build -o "$1/agent" .); }
 make_classic_java() { classic_jars client 5.5.1 && javac -J-XX:TieredStopAtLevel=1 -proc:none -encoding UTF-8 -d "$1/classes" -cp "$jars" "$2"; }
 
+# shop_client VERSION: builds the applications of the mirror's tests for that version of the Java client, as the agent VERSION-shop.
+shop_client() {
+    local version=$1
+    make_client "shop-$version" make_shop "$clients/classic-java/Shop.java" && classic_jars client "$version" || return
+    printf '%s\n' "${quick_java[@]}" -Duser.home=. -cp "$cache/shop-$version/classes:$jars" Shop >"$cache/classic-$version-shop.command.$$" &&
+        mv "$cache/classic-$version-shop.command"{.$$,}
+}
+make_shop() { classic_jars client "$version" && javac -J-XX:TieredStopAtLevel=1 -proc:none -encoding UTF-8 -d "$1/classes" -cp "$jars" "$2"; }
+
 # choose_classic_clients DEFAULT MORE ARGUMENT...: reads the arguments `[full] [CLIENT...] [CASE...]` of a script, and builds the clients.
 # If no client is named, they are those of the list DEFAULT, and with `full` also those of MORE.
 choose_classic_clients() {
@@ -80,4 +89,22 @@ run_classic_test() {
         bases+=("$ports")
     done
     PYTHONPATH=$root/cluster-tests/lib exec python3 -B "$0.d/main.py" "$classic_length" "${bases[*]}" "$classic_clients" "${classic_cases[@]}"
+}
+
+# run_mirror_test ARGUMENT...: like run_classic_test, with ports for TideMQ and for Apache RocketMQ. The arguments are `[full] [VERSION] [CASE...]`.
+# VERSION is that of Apache's servers. Maven Central has the client 4.9.8, but the servers of version 4 only up to 4.9.7.
+run_mirror_test() {
+    local word server=5.5.1 client=5.5.1
+    classic_cases=() classic_length=short
+    for word; do
+        case $word in
+        full) classic_length=full ;;
+        4.*) server=$word client=4.9.8 ;;
+        5.*) server=$word ;;
+        *) classic_cases+=("$word") ;;
+        esac
+    done
+    { apache_servers "$server" && shop_client $client; } || give_up "Apache RocketMQ $server and its client are downloaded"
+    classic_clients="$server $client-shop"
+    run_classic_test 2
 }

@@ -46,14 +46,14 @@ def encode(body):
 
 
 class Agent:
-    def __init__(self, client, folder, java_properties=()):
+    def __init__(self, client, folder, java_properties=(), java_flags=()):
         """`client` is a name that classic_client of classic.sh has built. The client's logs go into `folder`."""
         folder.mkdir(parents=True)
-        self.client, self.is_java = client, client[0].isdigit()
+        self.client, self.folder, self.is_java = client, folder, client[0].isdigit()
         self.ids, self.pending, self.events, self.lock = itertools.count(1), {}, {}, threading.Lock()
         words = (BUILT / f"classic-{client}.command").read_text().splitlines()
         if self.is_java:
-            words[1:1] = [f"-D{text}" for text in (*JAVA_PROPERTIES, *java_properties)]
+            words[-1:-1] = [*(f"-D{text}" for text in (*JAVA_PROPERTIES, *java_properties)), *java_flags]
         with open(folder / "stderr", "w") as log:
             self.process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, cwd=folder,
                                             env={**os.environ, "HOME": str(folder)})
@@ -77,14 +77,14 @@ class Agent:
         for reply in list(self.pending.values()):
             reply.set_exception(ClientError(f"the process of the client {self.client} has ended"))
 
-    def call(self, verb, name, **fields):
+    def call(self, verb, name, timeout=120, **fields):
         reply = Future()
         with self.lock:
             number = next(self.ids)
             self.pending[number] = reply
             self.process.stdin.write(json.dumps({"id": number, "verb": verb, "name": name, **fields}, default=encode).encode() + b"\n")
             self.process.stdin.flush()
-        return reply.result(timeout=120)
+        return reply.result(timeout=timeout)
 
     def kill(self):
         self.process.kill()

@@ -21,7 +21,7 @@ from classic import wire
 from classic.agent import BUILT
 
 CREATE_TOPIC, UPDATE_BROKER, MIN_OFFSET, CLUSTER_INFO, CREATE_GROUP, SEND_BATCH, DELETE_EXPIRED = 17, 25, 31, 106, 200, 320, 329
-KEYS = ("admin", "secret-of-admin")
+KEYS = ("administrator", "secret-of-admin")  # Version 4 needs keys of at least seven characters.
 WAIT_SECONDS = 180
 BROKER_SETTINGS = {
     "brokerClusterName": "DefaultCluster", "brokerId": 0, "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",

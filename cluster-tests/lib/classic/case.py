@@ -20,6 +20,7 @@ from check import check, results, summarize
 
 from classic import wire
 from classic.agent import Agent
+from classic.apache import Apache
 from classic.cluster import Cluster
 
 WAIT_SECONDS = 90  # This only ends a case that has failed. It is longer than the slowest timers of the clients.
@@ -29,9 +30,9 @@ JAVA_SETTINGS = {"HeartbeatBrokerInterval": 3000, "PersistConsumerOffsetInterval
 SYSTEM_PROPERTY = re.compile(r"[A-Z0-9_]+|__\w+")
 
 
-def wait_until(condition, describe):
+def wait_until(condition, describe, seconds=WAIT_SECONDS):
     """`describe` is the text of the failure, or a function that returns it."""
-    deadline = time.monotonic() + WAIT_SECONDS
+    deadline = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < deadline, f"timed out: {describe() if callable(describe) else describe}"
         time.sleep(0.2)
@@ -242,10 +243,16 @@ class Run:
         self.clusters.append(cluster)
         return cluster
 
-    def new_agent(self, client, *java_properties):
-        agent = Agent(client, self.folder / f"{client}-{next(self.numbers)}", java_properties)
+    def new_agent(self, client, *java_properties, java_flags=()):
+        agent = Agent(client, self.folder / f"{client}-{next(self.numbers)}", java_properties, java_flags)
         self.agents.append(agent)
         return agent
+
+    def new_apache(self, **options):
+        """Prepares Apache RocketMQ for a script that has called run_mirror_test. The options are those of Apache.create()."""
+        apache = Apache.create(self.folder / f"apache-{next(self.numbers)}", self.port_bases.pop(), self.clients[0], **options)
+        self.agents.append(apache)
+        return apache
 
     def stop(self):
         while self.agents:

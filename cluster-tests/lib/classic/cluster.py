@@ -24,11 +24,14 @@ class Cluster:
     def stop(self):
         subprocess.run([TIDECTL, "dev", "down", "--dir", self.folder], capture_output=True, check=False)
 
+    def environment(self):
+        """Returns the variables with which tidectl talks to this cluster."""
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMQ_")}
+        return {**environment, "TIDEMQ_CONFIG": str(self.folder.with_suffix(".toml")), "TIDEMQ_DIR": str(self.folder)}
+
     def run(self, *words):
         """Runs tidectl, which must succeed, and returns its output."""
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("TIDEMQ_")}
-        environment["TIDEMQ_CONFIG"] = str(self.folder.with_suffix(".toml"))
-        done = subprocess.run([TIDECTL, *map(str, words), "--dir", self.folder, "--timeout", "120s"], env=environment,
+        done = subprocess.run([TIDECTL, *map(str, words), "--dir", self.folder, "--timeout", "120s"], env=self.environment(),
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
         assert done.returncode == 0, f"tidectl {' '.join(map(str, words))}: {done.stderr}"
         return done.stdout
