@@ -8,6 +8,7 @@ import os
 import subprocess
 import tarfile
 
+import classic_data
 import cluster
 import typed
 
@@ -195,6 +196,7 @@ def check_all(checks):
     checks.offsets()
     checks.deliveries()
     typed.check(checks)
+    classic_data.check(checks, difference)
     checks.sends("new")
 
 
