@@ -53,6 +53,8 @@ struct shard_options {
     uint64_t (*lives)(const struct meta_segment *segment, void *context);
     /* After so long without a message a lite topic of this topic expires; 0, NULL: never. */
     uint64_t (*lite_ttl_ms)(struct topic_id topic, void *context);
+    /* Whether the topic's mirror is switched, which wakes its copied timers. NULL: never. */
+    bool (*is_switched)(struct topic_id topic, void *context);
     void *context;
     uint32_t alike_count;    /* tries before this one, in a row, that ended with the same report */
     struct standby *standby; /* gives up what it has read; borrowed during create; NULL: none */

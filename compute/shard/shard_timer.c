@@ -1,6 +1,7 @@
 /* See shard_timer.h. */
 #include "compute/shard/shard_timer.h"
 
+#include "compute/shard/core/mirror/core_dormant.h"
 #include "compute/shard/core/ops/core_due.h"
 #include "compute/shard/core/state/hold.h"
 #include "compute/shard/shard_private.h"
@@ -10,6 +11,7 @@
 #define STEPS_MAX    64u    /* in a turn */
 #define MESSAGES_MAX 2048u  /* read or written in a turn; the last block may add its own */
 #define LOOK_MS      1000u  /* cluster time may leap */
+#define WAKE_MS      500u   /* between two looks at dormant timers */
 
 struct lane_work {
     enum status (*step)(struct shard_core *core, struct timer_want *want);
@@ -76,6 +78,10 @@ void shard_timer_turn(struct shard *shard)
 
     if (BUG(shard->env, timer_by_wall_clock))
         core->cluster_ms = env_wall_ms(shard->env);
+    if (core->cluster_ms / WAKE_MS != timers->wake_period) {
+        timers->wake_period = core->cluster_ms / WAKE_MS;
+        core_dormant_wake(core, shard->options.is_switched, shard->options.context);
+    }
     bool is_fired = !shard->log.is_full && lane_run(shard, &timers->fire, fire_work);
     bool is_carried = !shard->log.is_full && lane_run(shard, &timers->carry, carry_work);
     uint64_t at_ms = core->cluster_ms + LOOK_MS;
@@ -99,6 +105,8 @@ void shard_timer_turn(struct shard *shard)
 
 uint64_t shard_timer_next_ms(struct shard *shard)
 {
+    if (core_dormant_has_any(&shard->core))
+        return 0; /* only an owner notices that their topic is switched */
     shard->core.state.timers.look_ms = 0; /* pages may have gone since */
     return u64_min(core_due_at_ms(&shard->core), core_timer_carry_at_ms(&shard->core));
 }

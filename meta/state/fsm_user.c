@@ -8,7 +8,7 @@
 
 #define SECRET_BYTES_MIN 8u
 
-static bool is_too_short(const struct meta_user *user)
+bool fsm_user_is_too_short(const struct meta_user *user)
 {
     return user->secret_key.size_bytes < SECRET_BYTES_MIN &&
            user->sealed.size_bytes < SECRET_BYTES_MIN + SEAL_OVERHEAD_BYTES;
@@ -65,7 +65,7 @@ enum status fsm_user_create(struct fsm_call *call)
     const char *why = name_rule_access_key(row.user.access_key);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
-    if (is_too_short(&row.user))
+    if (fsm_user_is_too_short(&row.user))
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.user.instance.value, &instance));
     enum status status = find(call, &before);
@@ -86,10 +86,12 @@ enum status fsm_user_rotate(struct fsm_call *call)
     struct meta_row row;
 
     TRY(fsm_user_find(call, &row));
-    if (is_too_short(&call->command->row.user))
+    if (fsm_user_is_too_short(&call->command->row.user))
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
     row.user.secret_key = call->command->row.user.secret_key;
     row.user.sealed = call->command->row.user.sealed;
+    if (call->format >= FORMAT_MIRROR) /* it differs after each rotation, whatever the clock says */
+        row.user.rotated_ms = u64_max(call->command->time_ms, row.user.rotated_ms + 1);
     return put_with_secret(call, &row);
 }
 

@@ -1,8 +1,10 @@
-/* What the commands about users share (fsm_user.c, fsm_acl.c). */
+/* What the commands about users share (fsm_user.c, fsm_user_mirror.c, fsm_acl.c). */
 #pragma once
 
 #include "meta/state/fsm_call.h"
 
+/* Returns true if the secret, open or sealed, has fewer characters than a user needs. */
+bool fsm_user_is_too_short(const struct meta_user *user);
 /* Reads the user that the command names. Refuses unless it belongs to the command's instance. */
 MUST_USE enum status fsm_user_find(struct fsm_call *call, struct meta_row *out);
 /* Refuses a new user whose rules or networks are invalid, or whose networks are taken. */

@@ -35,7 +35,8 @@ const char *ask_name(uint16_t verb)
 
 size_t ask_request_bytes_max(uint16_t verb)
 {
-    return verb == ASK_MIRROR_APPEND ? ASK_APPEND_BYTES_MAX : ASK_REQUEST_BYTES_MAX;
+    return verb == ASK_MIRROR_APPEND || verb == ASK_MIRROR_TIMERS_COPY ? ASK_APPEND_BYTES_MAX
+                                                                       : ASK_REQUEST_BYTES_MAX;
 }
 
 size_t ask_request_bytes(const struct ask_request *request)

@@ -219,6 +219,8 @@ static const struct field user_fields[] = {
     { "networks", FIELD_BLOB, AT(user.networks), META_USER_NETWORKS_BYTES_MAX, 14 },
     { "rules", FIELD_BLOB, AT(user.rules), META_USER_RULES_BYTES_MAX, 14 },
     { "restricted", FIELD_BOOL, AT(user.is_restricted), 0, 14 },
+    { "rotated_ms", FIELD_U64, AT(user.rotated_ms), 0, 15 },
+    { "mirror_source", FIELD_U64, AT(user.mirror_source), 0, 15 },
 };
 
 static const struct {

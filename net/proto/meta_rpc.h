@@ -325,6 +325,8 @@ struct meta_user {
     struct bytes networks; /* requests without credentials from these networks act as this user */
     struct bytes rules;    /* its access rules */
     bool is_restricted;    /* it may do only what its rules allow */
+    uint64_t rotated_ms;   /* when it got its secret; 0: at its creation, or before format 15 */
+    uint64_t mirror_source; /* a hash of the source that it was copied from; 0: it was made here */
 };
 
 struct meta_row {

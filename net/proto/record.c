@@ -477,6 +477,22 @@ static const struct codec recall_codec = { .fields = { FIELD(time_ms), FIELD(tim
                                                FIELD(timer_end.page), FIELD(timer_end.number),
                                                FIELD(timer_end.due_ms), FIELD(timer_end.key) } };
 
+static bool dormant_is_valid(const struct record *record)
+{
+    const struct record_dormant *dormant = &record->dormant;
+
+    return dormant->kind >= RECORD_DORMANT_ADD && dormant->kind <= RECORD_DORMANT_CLEAR &&
+           dormant->topic.value < TOPIC_HALF_BIT && dormant->number <= RECORD_TIMER_NUMBER_MAX &&
+           (dormant->kind > RECORD_DORMANT_LIVE || dormant->origin != 0) &&
+           (dormant->kind != RECORD_DORMANT_CURSOR || dormant->page < SHARDS_PER_INSTANCE_MAX);
+}
+
+static const struct codec dormant_codec = {
+    .fields = { FIELD(time_ms), FIELD(dormant.kind), FIELD(dormant.topic), FIELD(dormant.page),
+        FIELD(dormant.number), FIELD(dormant.origin), FIELD(dormant.key) },
+    .is_valid = dormant_is_valid
+};
+
 static bool step_is_valid(const struct record *record)
 {
     return record->step.kind >= RECORD_STEP_SPOT && record->step.kind <= RECORD_STEP_RETRY;

@@ -148,6 +148,15 @@
  *   POSITION    as OFFSET
  *               A mirror has copied the group's position. The position counts as copied until a
  *               record of the group's consumers, or a reset, names it.
+ *   DORMANT     time kind topic page number origin key
+ *               About the timers that a mirror has copied (core_dormant.h). What a kind lacks is 0:
+ *                 1 ADD     the page gets that timer, whose message is in the CARRY that follows.
+ *                           If the page is new, it is dormant
+ *                 2 LIVE    the same, but a new page is not dormant
+ *                 3 END     that timer ends if it still waits, and loses its key
+ *                 4 WAKE    the topic's pages are no longer dormant
+ *                 5 CURSOR  the log of source shard `page` is copied below position `number`
+ *                 6 CLEAR   the topic's dormant pages and its cursors are gone
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -403,6 +412,22 @@ struct record_timer_end {
     uint64_t number, due_ms, key;
 };
 
+enum record_dormant_kind {
+    RECORD_DORMANT_ADD = 1,
+    RECORD_DORMANT_LIVE,
+    RECORD_DORMANT_END,
+    RECORD_DORMANT_WAKE,
+    RECORD_DORMANT_CURSOR,
+    RECORD_DORMANT_CLEAR,
+};
+
+struct record_dormant {
+    uint32_t kind; /* enum record_dormant_kind */
+    uint32_t page;
+    struct topic_id topic;
+    uint64_t number, origin, key;
+};
+
 enum record_step_kind {
     RECORD_STEP_SPOT = 1,
     RECORD_STEP_BEGIN = 2,
@@ -518,6 +543,7 @@ struct record {
         struct record_timer timer;
         struct record_timer_end timer_end;
         struct record_step step;
+        struct record_dormant dormant;
         struct record_lite lite;
         struct bytes pages; /* the content of PAGES and FOOTPRINT */
         uint64_t trim_position;

@@ -69,7 +69,8 @@ MUST_USE enum status core_ask(struct shard_core *core, struct ask_work *work);
 /* Does this outcome wait for op->head.wait.position? */
 static inline bool core_ask_is_proven(const struct shard_ask *op, enum status status)
 {
-    if (op->verb == ASK_TOPIC_NEWS) /* a tail asks again soon, so "nothing new" needs no write */
+    /* A tail or a mirror asks again soon, so "nothing new" needs no write. */
+    if (op->verb == ASK_TOPIC_NEWS || op->verb == ASK_MIRROR_READ)
         return status == STATUS_OK;
     return status == STATUS_OK ||
            (status_class(status) == STATUS_CLASS_FINAL && ask_manner(op->verb) != ASK_POLL);

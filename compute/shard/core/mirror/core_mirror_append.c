@@ -9,6 +9,7 @@
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/mirror/core_dormant.h"
 #include "compute/shard/core/mirror/core_mirror.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "net/proto/meta_rpc.h"
@@ -56,6 +57,8 @@ static enum status check_records(struct appending *appending)
         if (bound_bytes == 0)
             return STATUS_TOO_LARGE;
         appending->size_bytes += size_bytes + GROWTH_BYTES_MAX;
+        if (message.delivery_time_ms != 0)
+            appending->size_bytes += CORE_DORMANT_RECORD_BYTES;
         slack_bytes = u64_max(slack_bytes, bound_bytes - u64_min(bound_bytes, size_bytes));
     }
     /* Each record asks the block for its upper bound, which is higher than its size. */
@@ -196,8 +199,9 @@ static struct record_receipt letter_source(
     return from;
 }
 
-/* `record` has the message as it came, in `size_bytes`. */
-static void write_message(struct shard_core *core, const struct mirror_lane *name,
+/* `record` has the message as it came, in `size_bytes`. Returns false if the message is here
+ * already, because its copied timer has fired (core_dormant.h). */
+static bool write_message(struct shard_core *core, const struct mirror_lane *name,
     struct record *record, size_t size_bytes)
 {
     struct record_message *message = &record->message;
@@ -207,6 +211,8 @@ static void write_message(struct shard_core *core, const struct mirror_lane *nam
 
     message->topic = name->topic;
     message->queue = name->queue;
+    if (core_dormant_take(core, message))
+        return false;
     message->offset = queue_end(core, name);
     message->store_time_ms = record->time_ms = u64_max(core->now_ms, core->state.time_ms);
     message->classic.origin = origin;
@@ -222,6 +228,7 @@ static void write_message(struct shard_core *core, const struct mirror_lane *nam
         shard_core_write_sent(core, record, size_bytes + GROWTH_BYTES_MAX, sent_ids_key(message));
     if (core->interest_count > 0)
         core_interest_on_message(core, message);
+    return true;
 }
 
 static void write_all(struct shard_core *core, struct appending *appending)
@@ -233,12 +240,17 @@ static void write_all(struct shard_core *core, struct appending *appending)
 
     shard_core_batch(core, appending->size_bytes);
     struct record_cursor cursor = lane != NULL ? lane->cursor : begin_lane(core, head);
+    const struct record_cursor before = cursor;
     advance(core, appending, &cursor);
     for (struct reader in = { appending->records }; reader_left(&in) > 0;) {
         enum status status = message_next(appending, &in, &record.message, &size_bytes);
 
         ASSERT(status == STATUS_OK); /* check_records() has read the same bytes */
-        write_message(core, &head->lane, &record, size_bytes);
+        if (!write_message(core, &head->lane, &record, size_bytes)) {
+            cursor.run_first = before.run_first; /* the run ends before this append */
+            cursor.run_end = before.run_end;
+            cursor.run_target = before.run_target;
+        }
     }
     if (BUG(core, mirror_cursor_in_next_block))
         shard_core_close(core);

@@ -59,6 +59,8 @@ static struct timer_page *next_page(const struct shard_core *core, uint32_t *at)
         *at = shard_state_queue_index(&core->state, core->due.topic, 0);
     struct timer_page *page = timer_fold_next(&core->state, at);
 
+    while (page != NULL && page->is_dormant && page->queue->topic.value == core->due.topic.value)
+        page = timer_fold_next(&core->state, at);
     return page != NULL && page->queue->topic.value == core->due.topic.value ? page : NULL;
 }
 

@@ -184,7 +184,7 @@ static enum status send_each(struct shard_core *core, struct shard_send *op)
         if (!core_timer_is_wanted(core, op->messages[i].delivery_time_ms) ||
             topic_is_half(op->topic))
             continue;
-        TRY(core_timer_check(core, op->topic, op->messages[i].delivery_time_ms));
+        TRY(core_timer_check(core, op->topic, op->messages[i].delivery_time_ms, false));
         size_bytes += RECORD_MOVE_BYTES_MAX;
     }
     if (op->messages[0].message_type == META_TOPIC_LITE)

@@ -41,26 +41,29 @@ static bool has_space(const struct shard_core *core, const struct timer_page *pa
     return page->count + count <= TIMER_PAGE_COUNT && page->first >= number_min(core);
 }
 
-enum status core_timer_check(const struct shard_core *core, struct topic_id topic, uint64_t due_ms)
+enum status core_timer_check(
+    const struct shard_core *core, struct topic_id topic, uint64_t due_ms, bool is_dormant)
 {
     const struct timer_page *last = timer_fold_page(&core->state, topic, due_ms, UINT64_MAX);
     bool is_last = last != NULL && (last->queue->queue + 1) % TIMER_PAGE_OF_HOUR == 0;
 
-    return is_last && !has_space(core, last, SEND_MESSAGES_MAX) ? STATUS_OVERLOAD : STATUS_OK;
+    /* The last page of an hour takes no mixture of dormant timers and others. */
+    if (is_last && (last->is_dormant != is_dormant || !has_space(core, last, SEND_MESSAGES_MAX)))
+        return STATUS_OVERLOAD;
+    return STATUS_OK;
 }
 
 /* A page begins at the count of all messages so far. So no number comes twice in its hour, even
  * when the pages before it have gone: an old handle recalls no other message. */
-uint64_t core_timer_start(struct shard_core *core, struct record *record)
+void core_timer_place(const struct shard_core *core, struct record *record, bool is_dormant)
 {
     struct record_message *message = &record->message;
     uint64_t due_ms = message->delivery_time_ms;
     const struct timer_page *last =
         timer_fold_page(&core->state, message->topic, due_ms, UINT64_MAX);
-    const struct timer_page *page = last != NULL && has_space(core, last, 1) ? last : NULL;
+    const struct timer_page *page =
+        last != NULL && has_space(core, last, 1) && last->is_dormant == is_dormant ? last : NULL;
 
-    core_tally_add(core, message->topic, TALLY_TIMERS_SET);
-    record->type = RECORD_TIMER;
     record->timer = (struct record_timer){ .queue = message->queue,
         .index = page == NULL ? 0 : page->count,
         .link = link_of(core, page, due_ms) };
@@ -69,8 +72,15 @@ uint64_t core_timer_start(struct shard_core *core, struct record *record)
     message->offset = last == NULL ? 0 : last->first + last->count;
     if (page == NULL)
         message->offset = u64_max(message->offset, number_min(core) + core->state.message_count);
+}
+
+uint64_t core_timer_start(struct shard_core *core, struct record *record)
+{
+    core_tally_add(core, record->message.topic, TALLY_TIMERS_SET);
+    core_timer_place(core, record, false);
+    record->type = RECORD_TIMER;
     (void)shard_core_write(core, record);
-    return message->offset | SHARD_TIMER_BIT;
+    return record->message.offset | SHARD_TIMER_BIT;
 }
 
 enum status core_timer_recall(struct shard_core *core, struct shard_recall *op)
@@ -289,6 +299,8 @@ uint64_t core_timer_late_ms(const struct shard_core *core)
     for (uint32_t at = 0; (page = timer_fold_next(&core->state, &at)) != NULL;) {
         const struct timer_spot *spot = timer_page_find(page, page->put_off.position);
 
+        if (page->is_dormant)
+            continue;
         due_ms = u64_min(due_ms, u64_min(timer_page_due_ms(page), timer_page_far_ms(page)));
         if (page->unread.end != 0)
             due_ms = u64_min(due_ms, page->unread.due_ms);
@@ -313,9 +325,11 @@ static void carry(struct visit *visit)
     if (core->open != NULL && core->open->raw_bytes >= CARRIED_BYTES)
         shard_core_close(core);
     struct bytes body = raw_block_body(visit->block, visit->next - 1);
-    timer.link = link_of(core, visit_page(visit), due_ms);
+    const struct timer_page *page = visit_page(visit);
+    ASSERT(page != NULL);
+    timer.link = link_of(core, page, due_ms);
     if (core->is_full && core->is_tight && core->retention_ms != 0 &&
-        due_ms + core->retention_ms <= core->cluster_ms)
+        !page->is_dormant && due_ms + core->retention_ms <= core->cluster_ms)
         core_timer_write_due(core, body, timer.queue);
     else
         core_timer_write_copy(core, body, timer);

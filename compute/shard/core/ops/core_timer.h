@@ -22,10 +22,12 @@ static inline bool core_timer_is_wanted(const struct shard_core *core, uint64_t 
 
 /* OVERLOAD: its hour has all the pages that it may have. */
 MUST_USE enum status core_timer_check(
-    const struct shard_core *core, struct topic_id topic, uint64_t due_ms);
+    const struct shard_core *core, struct topic_id topic, uint64_t due_ms, bool is_dormant);
 /* `record` has the message with its topic, queue and store time. Returns the timer's number, with
  * SHARD_TIMER_BIT. */
 uint64_t core_timer_start(struct shard_core *core, struct record *record);
+/* Gives such a record the place of the next timer, in a dormant page or in another one. */
+void core_timer_place(const struct shard_core *core, struct record *record, bool is_dormant);
 /* OK, also if it was recalled before: wait.position is set. EXPIRED: it is too late. OVERLOAD. */
 MUST_USE enum status core_timer_recall(struct shard_core *core, struct shard_recall *op);
 

@@ -515,6 +515,14 @@ static enum status fold_recall(
                                                               : STATUS_OK;
 }
 
+static enum status fold_dormant(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_dormant *dormant = &record->dormant;
+
+    return timer_fold_dormant(state, dormant, is_page_loaded(state, dormant->topic, dormant->page));
+}
+
 static enum status fold_step(
     struct shard_state *state, const struct record *record, UNUSED uint64_t position)
 {

@@ -33,6 +33,8 @@ void timer_fold_drop(struct shard_state *state, struct shard_queue *queue)
 
 void timer_fold_schedule(struct shard_state *state, struct timer_page *page, uint64_t due_ms)
 {
+    if (page->is_dormant)
+        due_ms = UINT64_MAX;
     if (heap_contains(&page->due)) {
         if (page->due.key == due_ms)
             return;
@@ -122,6 +124,10 @@ enum status timer_fold_end(struct shard_state *state, const struct record *recor
         page->fired_ms = u64_max(page->fired_ms, record->message.delivery_time_ms);
     else
         page->recalled_ms = u64_max(page->recalled_ms, end->due_ms);
+    /* The source of a copied timer will still fire it, and the page has to recognize that copy. */
+    if (timer_origins_has_key(&page->origins, end->number - page->first))
+        page->recalled_ms = u64_max(page->recalled_ms,
+            (is_due ? state->time_ms : u64_min(end->due_ms, INT64_MAX)) + TIMER_FIRED_KEEP_MS);
     if (page->waiting_count == 0 && !page_leaves(state, page))
         timer_fold_schedule(state, page, UINT64_MAX);
     return STATUS_OK;
@@ -193,6 +199,84 @@ enum status timer_fold_step(struct shard_state *state, const struct record *reco
     }
     if (!page_leaves(state, page))
         timer_fold_schedule(state, page, timer_page_due_ms(page));
+    return STATUS_OK;
+}
+
+static enum status dormant_add(struct shard_state *state, const struct record_dormant *dormant)
+{
+    struct shard_queue *queue =
+        shard_state_queue_make(state, topic_timers(dormant->topic), dormant->page);
+    struct timer_page *page = queue->timers;
+
+    if (page == NULL) {
+        page = page_make(state, queue);
+        page->first = dormant->number;
+        page->is_dormant = dormant->kind == RECORD_DORMANT_ADD;
+    }
+    if (dormant->number != page->first + page->count || page->count == TIMER_PAGE_COUNT)
+        return state->has_gap ? STATUS_OK : STATUS_CORRUPT;
+    timer_origins_add(&page->origins, state->mem, page->count, dormant->origin, dormant->key);
+    page->count++;
+    page->waiting_count++;
+    return STATUS_OK;
+}
+
+static enum status dormant_end(struct shard_state *state, const struct record_dormant *dormant)
+{
+    struct timer_page *page = page_of(state, dormant->topic, dormant->page);
+
+    if (page == NULL)
+        return state->has_gap ? STATUS_OK : STATUS_CORRUPT;
+    timer_origins_drop_key(&page->origins, dormant->number - page->first);
+    if (!timer_page_is_waiting(page, dormant->number))
+        return STATUS_OK;
+    timer_page_end(page, state->mem, dormant->number);
+    if (page->waiting_count == 0 && !page_leaves(state, page))
+        timer_fold_schedule(state, page, UINT64_MAX);
+    return STATUS_OK;
+}
+
+/* WAKE or CLEAR. Pages that are not loaded yet will come with the record's effect. */
+static void dormant_change_all(struct shard_state *state, const struct record_dormant *dormant)
+{
+    const struct topic_id timers = topic_timers(dormant->topic);
+
+    for (uint32_t i = shard_state_queue_index(state, timers, 0);
+        i < state->queue_count && state->queues[i]->topic.value == timers.value;) {
+        struct timer_page *page = state->queues[i]->timers;
+
+        if (dormant->kind == RECORD_DORMANT_CLEAR && (page == NULL || page->is_dormant)) {
+            shard_state_queue_drop(state, state->queues[i]);
+            continue;
+        }
+        if (page != NULL && page->is_dormant) {
+            page->is_dormant = false;
+            timer_fold_schedule(state, page, timer_page_due_ms(page));
+        }
+        i++;
+    }
+}
+
+enum status timer_fold_dormant(
+    struct shard_state *state, const struct record_dormant *dormant, bool is_loaded)
+{
+    switch ((enum record_dormant_kind)dormant->kind) {
+    case RECORD_DORMANT_ADD:
+    case RECORD_DORMANT_LIVE:
+        state->message_count++; /* it keeps the numbers of timers unique: core_timer_place() */
+        return is_loaded ? dormant_add(state, dormant) : STATUS_OK;
+    case RECORD_DORMANT_END:
+        return is_loaded ? dormant_end(state, dormant) : STATUS_OK;
+    case RECORD_DORMANT_CURSOR:
+        if (is_loaded)
+            shard_state_queue_make(state, topic_timers(dormant->topic), dormant->page)
+                ->next_offset = dormant->number + 1;
+        break;
+    case RECORD_DORMANT_WAKE:
+    case RECORD_DORMANT_CLEAR:
+        dormant_change_all(state, dormant);
+        break;
+    }
     return STATUS_OK;
 }
 

@@ -15,6 +15,10 @@ MUST_USE enum status timer_fold_copy(
 /* DUE or RECALL. */
 MUST_USE enum status timer_fold_end(struct shard_state *state, const struct record *record);
 MUST_USE enum status timer_fold_step(struct shard_state *state, const struct record *record);
+/* A DORMANT record. `is_loaded` says whether the page or the cursor that it names is loaded. A
+ * cursor is a queue among the pages of the year 1970, whose next offset is 1 + its position. */
+MUST_USE enum status timer_fold_dormant(
+    struct shard_state *state, const struct record_dormant *dormant, bool is_loaded);
 /* After a TIME or a TRIM record. */
 void timer_fold_set_back(struct shard_state *state);
 void timer_fold_trim(struct shard_state *state);

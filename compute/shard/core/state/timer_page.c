@@ -11,8 +11,10 @@
 #define HEAD_BYTES_MAX 160u
 #define SPOT_BYTES_MAX 20u
 #define HAS_UNREAD     (2 * TIMER_PAGE_COUNT)
+#define HAS_ORIGINS    (4 * TIMER_PAGE_COUNT)
 
-static_assert(2 * HEAD_BYTES_MAX + TIMER_PAGE_COUNT / 8 + TIMER_PAGE_SPOTS_MAX * SPOT_BYTES_MAX <
+static_assert(2 * HEAD_BYTES_MAX + TIMER_PAGE_COUNT / 8 + TIMER_PAGE_SPOTS_MAX * SPOT_BYTES_MAX +
+                      TIMER_PAGE_COUNT * TIMER_ORIGINS_ENTRY_BYTES <
                   RECORD_PART_BYTES_MAX,
     "a page fits a checkpoint's part");
 
@@ -29,6 +31,7 @@ void timer_page_deinit(struct timer_page *page, struct mem *mem)
 {
     spots_drop(page, mem);
     mem_free(mem, page->ended);
+    timer_origins_deinit(&page->origins, mem);
 }
 
 /* ---- timers ---------------------------------------------------------------------------------- */
@@ -321,12 +324,14 @@ uint64_t timer_page_lowest(const struct timer_page *page)
 
 uint64_t timer_page_memory(const struct timer_page *page)
 {
-    return sizeof(*page) + page->ended_bytes + page->spot_count * sizeof(page->spots[0]);
+    return sizeof(*page) + page->ended_bytes + page->spot_count * sizeof(page->spots[0]) +
+           timer_origins_memory(&page->origins);
 }
 
 size_t timer_page_bytes(const struct timer_page *page)
 {
-    return HEAD_BYTES_MAX + page->ended_bytes + (size_t)page->spot_count * SPOT_BYTES_MAX;
+    return HEAD_BYTES_MAX + page->ended_bytes + (size_t)page->spot_count * SPOT_BYTES_MAX +
+           (page->origins.capacity == 0 ? 0 : 1 + (size_t)page->count * TIMER_ORIGINS_ENTRY_BYTES);
 }
 
 static void chain_encode(struct writer *out, const struct timer_chain *chain)
@@ -344,7 +349,8 @@ void timer_page_encode(struct writer *out, const struct timer_page *page)
     while (ended_bytes > 0 && page->ended[ended_bytes - 1] == 0)
         ended_bytes--;
     writer_varint(out, page->first);
-    writer_varint(out, page->count + (page->unread.end != 0 ? HAS_UNREAD : 0));
+    writer_varint(out, page->count + (page->unread.end != 0 ? HAS_UNREAD : 0) +
+                           (page->origins.capacity > 0 ? HAS_ORIGINS : 0));
     writer_varint(out, page->fired_ms);
     writer_varint(out, page->recalled_ms);
     chain_encode(out, &page->chain);
@@ -362,6 +368,10 @@ void timer_page_encode(struct writer *out, const struct timer_page *page)
         writer_varint(out, step << 1 ^ (0 - (step >> 63)));
         last = page->spots[i];
     }
+    if (page->origins.capacity == 0)
+        return;
+    writer_u8(out, page->is_dormant);
+    timer_origins_encode(out, &page->origins, page->count);
 }
 
 static enum status chain_decode(struct reader *in, struct timer_chain *chain)
@@ -395,6 +405,17 @@ static enum status ended_decode(struct reader *in, struct mem *mem, struct timer
     return STATUS_OK;
 }
 
+static enum status origins_decode(struct reader *in, struct mem *mem, struct timer_page *page)
+{
+    uint8_t is_dormant;
+
+    TRY(reader_u8(in, &is_dormant));
+    if (is_dormant > 1)
+        return STATUS_INVALID;
+    page->is_dormant = is_dormant == 1;
+    return timer_origins_decode(in, mem, page->count, &page->origins);
+}
+
 enum status timer_page_decode(struct reader *in, struct mem *mem, struct timer_page *page)
 {
     struct timer_spot spot = { 0 };
@@ -402,6 +423,8 @@ enum status timer_page_decode(struct reader *in, struct mem *mem, struct timer_p
 
     TRY(reader_varint(in, &page->first));
     TRY(reader_varint(in, &count));
+    bool has_origins = count >= HAS_ORIGINS;
+    count -= has_origins ? HAS_ORIGINS : 0;
     bool has_unread = count >= HAS_UNREAD;
     count -= has_unread ? HAS_UNREAD : 0;
     if (count == 0 || count > TIMER_PAGE_COUNT || page->first > RECORD_TIMER_NUMBER_MAX)
@@ -426,6 +449,8 @@ enum status timer_page_decode(struct reader *in, struct mem *mem, struct timer_p
         spot.due_ms += step >> 1 ^ (0 - (step & 1));
         TRY(timer_page_add(page, mem, spot));
     }
+    if (has_origins)
+        TRY(origins_decode(in, mem, page));
     bool has_blocks = timer_page_lowest(page) != UINT64_MAX;
     return has_blocks == (page->waiting_count > 0) ? STATUS_OK : STATUS_INVALID;
 }

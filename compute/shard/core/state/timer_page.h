@@ -15,10 +15,12 @@
  * In a checkpoint, varints: first count fired_ms recalled_ms, chain and walk (end first due_ms),
  * `unread` likewise if 65,536 was added to count,
  * `ended` as a blob without its last zeroes, then count (position due_ms)..., positions as steps
- * and times as zigzag steps. */
+ * and times as zigzag steps. If 131,072 was added to count, is_dormant:u8 and the names of copied
+ * timers (timer_origins.h) follow. */
 #pragma once
 
 #include "base/heap.h"
+#include "compute/shard/core/state/timer_origins.h"
 #include "net/proto/record.h"
 
 #define TIMER_PAGE_COUNT     RECORD_TIMER_INDEXES
@@ -26,6 +28,7 @@
 #define TIMER_PAGE_HOUR_MS   3600000u
 #define TIMER_PAGE_OF_HOUR   4096u /* pages */
 #define TIMER_SPOT_DENSE     16u   /* messages; large ones count several times */
+#define TIMER_FIRED_KEEP_MS  (7 * UINT64_C(86400000)) /* see core_dormant.h */
 
 struct shard_queue;
 
@@ -52,6 +55,8 @@ struct timer_page {
     uint64_t fired_ms, recalled_ms; /* the latest due time of those that ended so */
     struct timer_chain chain, walk, unread;
     uint32_t spot_count;
+    bool is_dormant; /* it has only copied timers, and makes none due: core_dormant.h */
+    struct timer_origins origins;
 
     /* Not of the log. */
     struct heap_node due; /* by its earliest spot */
