@@ -22,6 +22,7 @@ list(FILTER mirror_sources EXCLUDE REGEX "/(tests|fuzz)/")
 tide_library(tide_ctl
     SOURCES *.c api/*.c cli/*.c cmd/*/*.c backup/*.c backup/core/*.c core/*.c dev/*.c ${mirror_sources}
         ../../compute/broker/refusal.c ../../compute/broker/validate.c ../../compute/broker/validate_import.c
+        ../../compute/gateway/remoting/core/remoting_frame.c ../../compute/gateway/remoting/remoting_message.c
     EXCEPT main.c
     USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_seal tide_shard
         tide_row_rules PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})

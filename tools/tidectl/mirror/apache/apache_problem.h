@@ -1,0 +1,14 @@
+/* Turns what went wrong at Apache RocketMQ into a sentence with its remedy. */
+#pragma once
+
+#include "tools/tidectl/mirror/apache/apache_link.h"
+
+/* Fills in the problem. Characters that a terminal would act on become '?', because parts of the
+ * text come from the source. Returns false, for a caller that fails with it. */
+bool apache_problem_set(struct mirror_problem *problem, enum tool_exit code, const char *hint,
+    const char *format, ...) PRINTF_LIKE(4, 5);
+/* Describes an answer whose code is an error. `subject` is the request's topic or group, if any. */
+void apache_problem_of_answer(struct mirror_problem *problem, const struct apache_link *link,
+    enum apache_request request, struct bytes subject, const struct remoting_frame *answer);
+void apache_problem_malformed(
+    struct mirror_problem *problem, const struct apache_link *link, enum apache_request request);
