@@ -106,7 +106,7 @@ void shard_timer_turn(struct shard *shard)
 uint64_t shard_timer_next_ms(struct shard *shard)
 {
     if (core_dormant_has_any(&shard->core))
-        return 0; /* only an owner notices that their topic is switched */
+        return 0;                         /* only an owner notices that their topic is switched */
     shard->core.state.timers.look_ms = 0; /* pages may have gone since */
     return u64_min(core_due_at_ms(&shard->core), core_timer_carry_at_ms(&shard->core));
 }

@@ -17,7 +17,7 @@ struct shard_timers {
     struct shard_timer_lane fire, carry, scan;
     struct env_timer timer;
     uint64_t wake_period; /* of cluster time, in which dormant timers were last looked at */
-    uint64_t timer_ms; /* cluster time that it is set for; 0: it is not */
+    uint64_t timer_ms;    /* cluster time that it is set for; 0: it is not */
 };
 
 /* In a turn, while the shard serves and knows what time it is. */

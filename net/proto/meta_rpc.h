@@ -320,12 +320,12 @@ struct meta_user {
     struct bytes secret_key; /* only to compute nodes and to the command that made it */
     bool enabled;
     uint64_t created_ms;
-    struct bytes sealed;   /* secret_key as stored, see meta/security/seal_row.h */
-    bool is_admin;         /* it may make and change topics and groups of its instance */
-    struct bytes networks; /* requests without credentials from these networks act as this user */
-    struct bytes rules;    /* its access rules */
-    bool is_restricted;    /* it may do only what its rules allow */
-    uint64_t rotated_ms;   /* when it got its secret; 0: at its creation, or before format 15 */
+    struct bytes sealed;    /* secret_key as stored, see meta/security/seal_row.h */
+    bool is_admin;          /* it may make and change topics and groups of its instance */
+    struct bytes networks;  /* requests without credentials from these networks act as this user */
+    struct bytes rules;     /* its access rules */
+    bool is_restricted;     /* it may do only what its rules allow */
+    uint64_t rotated_ms;    /* when it got its secret; 0: at its creation, or before format 15 */
     uint64_t mirror_source; /* a hash of the source that it was copied from; 0: it was made here */
 };
 

@@ -57,9 +57,10 @@ struct mirror_timer {
     struct topic_id topic;
     uint64_t origin; /* names the timer among those of its topic and hour; never 0 */
     uint64_t due_ms;
-    uint64_t queue_end; /* of WAITS: its message will get this offset at the source, or a later one */
-    uint32_t queue;     /* of WAITS */
-    uint32_t kind;      /* enum mirror_timer_kind */
+    uint64_t
+        queue_end;  /* of WAITS: its message will get this offset at the source, or a later one */
+    uint32_t queue; /* of WAITS */
+    uint32_t kind;  /* enum mirror_timer_kind */
 };
 
 struct mirror_timer_cursor {

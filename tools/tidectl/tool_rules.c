@@ -65,10 +65,10 @@ static const struct view views[] = { { "acl", "list", NULL }, { "bill", "list", 
     { "group", "show", NULL }, { "instance", "capacity", NULL }, { "instance", "endpoints", NULL },
     { "instance", "list", NULL }, { "instance", "show", NULL }, { "instance", "usage", NULL },
     { "message", "dlq", "list" }, { "message", "story", NULL }, { "message", "transactions", NULL },
-    { "meta", "list", NULL }, { "operator", "list", NULL }, { "shard", "list", NULL },
-    { "shard", "show", NULL }, { "storage", "list", NULL }, { "token", "list", NULL },
-    { "topic", "list", NULL }, { "topic", "show", NULL }, { "upgrade", "status", NULL },
-    { "user", "list", NULL } };
+    { "meta", "list", NULL }, { "mirror", "status", NULL }, { "operator", "list", NULL },
+    { "shard", "list", NULL }, { "shard", "show", NULL }, { "storage", "list", NULL },
+    { "token", "list", NULL }, { "topic", "list", NULL }, { "topic", "show", NULL },
+    { "upgrade", "status", NULL }, { "user", "list", NULL } };
 
 static bool is_command(const struct tool_command *command, const char *noun, const char *verb)
 {

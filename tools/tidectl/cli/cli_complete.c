@@ -223,6 +223,8 @@ static int complete_value(const struct line *line, const struct tool_flag *flag)
         return CLI_COMPLETE_FILES;
     if (cli_complete_choices(flag) != NULL)
         offer_choices(line, cli_complete_choices(flag));
+    else if (strcmp(flag->name, "from-context") == 0)
+        offer_contexts(line);
     else if (flag->kind == TOOL_FLAG_TEXT)
         offer_names(line, flag->name);
     return TOOL_DONE;
@@ -235,7 +237,8 @@ static void placeholder_get(const struct line *line, char *out)
 
     for (unsigned index = 0;; index++) {
         at += strspn(at, " [");
-        if (*at == '-' || *at == 0 || index == line->word_count)
+        if (*at == '-' || *at == 0 || index == line->word_count ||
+            strncmp(at + strcspn(at, " ."), "...", 3) == 0) /* it may be repeated */
             break;
         at += strcspn(at, " ");
     }
@@ -244,8 +247,8 @@ static void placeholder_get(const struct line *line, char *out)
 
 static int complete_argument(const struct line *line)
 {
-    static const char *const kinds[][2] = { { "TOPIC", "topic" }, { "GROUP", "group" },
-        { "USER", "user" } };
+    static const char *const kinds[][2] = { { "TOPIC", "topic" }, { "TOPIC...", "topic" },
+        { "GROUP", "group" }, { "USER", "user" } };
     const struct tool_command *command = line->command;
     char name[WORD_BYTES];
 

@@ -10,7 +10,7 @@
 #include "compute/shard/core/state/timer_fold.h"
 #include "net/proto/mirror_timers.h"
 
-#define DUE_MS_MAX  ((uint64_t)(UINT32_MAX / TIMER_PAGE_OF_HOUR) * TIMER_PAGE_HOUR_MS)
+#define DUE_MS_MAX ((uint64_t)(UINT32_MAX / TIMER_PAGE_OF_HOUR) * TIMER_PAGE_HOUR_MS)
 
 /* ---- finding and ending ---------------------------------------------------------------------- */
 
@@ -287,7 +287,8 @@ static enum status copy_timer(struct shard_core *core, struct ask_work *work,
 {
     struct record record; /* not zeroed: most of it belongs to other types */
     struct record_message *message = &record.message;
-    bool is_live = topic_is_retry(event->topic) ? consumes_retries(core, event->topic) : is_switched;
+    bool is_live =
+        topic_is_retry(event->topic) ? consumes_retries(core, event->topic) : is_switched;
     uint64_t number;
 
     if (find(&core->state, event->topic, event->due_ms, TIMER_ORIGIN, event->origin, &number) !=
@@ -321,7 +322,8 @@ static void copy_recall(struct shard_core *core, const struct mirror_timer *even
     const struct timer_page *page =
         find(&core->state, event->topic, event->due_ms, TIMER_ORIGIN, event->origin, &number);
 
-    if (page != NULL && timer_page_is_waiting(page, number) && !BUG(core, dormant_timer_not_recalled))
+    if (page != NULL && timer_page_is_waiting(page, number) &&
+        !BUG(core, dormant_timer_not_recalled))
         write_end(core, page, number);
 }
 

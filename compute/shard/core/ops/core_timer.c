@@ -328,8 +328,8 @@ static void carry(struct visit *visit)
     const struct timer_page *page = visit_page(visit);
     ASSERT(page != NULL);
     timer.link = link_of(core, page, due_ms);
-    if (core->is_full && core->is_tight && core->retention_ms != 0 &&
-        !page->is_dormant && due_ms + core->retention_ms <= core->cluster_ms)
+    if (core->is_full && core->is_tight && core->retention_ms != 0 && !page->is_dormant &&
+        due_ms + core->retention_ms <= core->cluster_ms)
         core_timer_write_due(core, body, timer.queue);
     else
         core_timer_write_copy(core, body, timer);

@@ -26,8 +26,8 @@
 #define TIMER_PAGE_COUNT     RECORD_TIMER_INDEXES
 #define TIMER_PAGE_SPOTS_MAX (3 * TIMER_PAGE_COUNT) /* a crash in a carry leaves copies */
 #define TIMER_PAGE_HOUR_MS   3600000u
-#define TIMER_PAGE_OF_HOUR   4096u /* pages */
-#define TIMER_SPOT_DENSE     16u   /* messages; large ones count several times */
+#define TIMER_PAGE_OF_HOUR   4096u                    /* pages */
+#define TIMER_SPOT_DENSE     16u                      /* messages; large ones count several times */
 #define TIMER_FIRED_KEEP_MS  (7 * UINT64_C(86400000)) /* see core_dormant.h */
 
 struct shard_queue;

@@ -8,5 +8,13 @@ const struct tool_command tool_cmd_mirror[] = {
         "Show what a mirror would copy from another cluster, and what it cannot",
         "tidectl mirror plan --from namesrv-1:9876 --topic 'orders*'", cmd_mirror_plan_flags, 0, 0,
         NULL, cmd_mirror_plan },
+    { "mirror", "status", "[--from NAMESRV] [--verify]",
+        "Show what is left to copy for each topic, and where each group runs",
+        "tidectl mirror status --from namesrv-1:9876 --watch", cmd_mirror_status_flags, 0, 0, NULL,
+        cmd_mirror_status },
+    { "mirror", "switch", "TOPIC... | --all [--from NAMESRV] [--source-gone]",
+        "Open mirrored topics to producers, if that is safe",
+        "tidectl mirror switch orders --from namesrv-1:9876", cmd_mirror_switch_flags, 0,
+        TOOL_WORDS_MAX, NULL, cmd_mirror_switch },
     { 0 },
 };

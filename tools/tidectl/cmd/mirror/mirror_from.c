@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
 #include "tools/tidectl/tool_commands.h"
 
 #define SECRET_BYTES 512
@@ -61,12 +62,6 @@ static int check_flags(const struct tool_args *args)
 }
 
 /* ---- the source -------------------------------------------------------------------------------- */
-
-static int fail(const char *flag, const struct mirror_problem *problem)
-{
-    return tool_fail(
-        problem->code, flag, problem->hint[0] != 0 ? problem->hint : NULL, "%s", problem->why);
-}
 
 /* Loads the one line of a file into `out` (SECRET_BYTES). */
 static int secret_load(struct tool *tool, const char *path, char *out)
@@ -130,7 +125,7 @@ static int open_apache(struct tool *tool, const struct tool_args *args, struct m
     if (code != TOOL_DONE)
         return code;
     out->source = mirror_apache_open(tool, &options, &problem);
-    return out->source != NULL ? TOOL_DONE : fail("--from", &problem);
+    return out->source != NULL ? TOOL_DONE : mirror_problem_print(&problem, "--from");
 }
 
 /* tool_meta_open() reads the cluster's place from `tool`, and only during the call. */
@@ -182,7 +177,7 @@ static int open_tidemq(struct tool *tool, const struct tool_args *args, struct m
             "--from-instance",
             "the source is the target itself: both are instance %s of the same cluster", instance);
     out->source = mirror_tidemq_open(out->cluster, instance, &problem);
-    return out->source != NULL ? TOOL_DONE : fail(flag, &problem);
+    return out->source != NULL ? TOOL_DONE : mirror_problem_print(&problem, flag);
 }
 
 static int check_format(const struct tool_meta *target, const char *what)
@@ -196,7 +191,8 @@ static int check_format(const struct tool_meta *target, const char *what)
         "this needs format %u, which the target does not have yet", FORMAT_MIRROR);
 }
 
-void mirror_from_words_add(char *words, const char *name, const char *value)
+/* Appends " --NAME VALUE", quoted for a shell if necessary. `value` may be NULL. */
+static void words_add(char *words, const char *name, const char *value)
 {
     static const char plain[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789%+,-./:=@_";
@@ -224,12 +220,12 @@ static void words_collect(const struct tool_args *args, char *words)
 
     for (const struct tool_flag *flag = from_flags; flag->kind != TOOL_FLAG_END; flag++) {
         if (tool_args_has(args, flag->name))
-            mirror_from_words_add(words, flag->name,
+            words_add(words, flag->name,
                 flag->kind == TOOL_FLAG_BOOL ? NULL : tool_args_text(args, flag->name, ""));
     }
     for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
         if (tool_args_has(args, places[i]))
-            mirror_from_words_add(words, places[i], tool_args_text(args, places[i], ""));
+            words_add(words, places[i], tool_args_text(args, places[i], ""));
     }
 }
 
@@ -291,6 +287,14 @@ struct mirror_selection mirror_from_selection(const struct tool_args *args)
     const struct tool_flag_value *patterns = tool_args_value(args, "topic");
 
     return (struct mirror_selection){ patterns->is_set ? selection_has : NULL, patterns };
+}
+
+void mirror_from_words_topics(const struct tool_args *args, char *words)
+{
+    const struct tool_flag_value *patterns = tool_args_value(args, "topic");
+
+    for (unsigned i = 0; i < patterns->list_count; i++)
+        words_add(words, "topic", patterns->list[i]);
 }
 
 const char *mirror_from_unmatched(

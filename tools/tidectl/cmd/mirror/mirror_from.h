@@ -60,7 +60,5 @@ struct mirror_selection mirror_from_selection(const struct tool_args *args);
 /* Returns a pattern of --topic that matches no topic of the catalog, or NULL. */
 const char *mirror_from_unmatched(
     const struct tool_args *args, const struct mirror_catalog *catalog);
-
-/* Appends " --NAME VALUE" to `words` (MIRROR_FROM_WORDS_BYTES), quoted for a shell if necessary.
- * `value` may be NULL. */
-void mirror_from_words_add(char *words, const char *name, const char *value);
+/* Appends the flags --topic to the `words` of a struct mirror_from. */
+void mirror_from_words_topics(const struct tool_args *args, char *words);

@@ -23,6 +23,9 @@ int cmd_group_topic_named(
 /* Of the shards that answered, also where one did not. is_answered: by shard number. */
 int cmd_group_lag(struct tool_meta *meta, const struct meta_group *group, const char *what,
     struct arena *arena, struct group_lag *out, bool is_answered[SHARDS_PER_INSTANCE_MAX]);
+/* Adds the group's gRPC members at all compute nodes to `out`, which starts as zeroes. */
+int cmd_group_members_ask(struct tool_meta *meta, const struct meta_group *group, const char *what,
+    struct arena *arena, struct group_members *out);
 /* Adds lag and members to `object`, which has the settings that `columns` show, and prints it. */
 int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct meta_group *group,
     const struct tool_column *columns, struct json_value *object);

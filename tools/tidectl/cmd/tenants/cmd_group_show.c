@@ -168,7 +168,7 @@ static void put_lag(struct json_value *object, const struct tool_meta *meta,
 /* ---- members --------------------------------------------------------------------------------- */
 
 /* A node that was lost has no clients any more. */
-static int members_ask(struct tool_meta *meta, const struct meta_group *group, const char *what,
+int cmd_group_members_ask(struct tool_meta *meta, const struct meta_group *group, const char *what,
     struct arena *arena, struct group_members *out)
 {
     const uint64_t request[] = { meta->instance.id.value, group->id.value };
@@ -355,7 +355,7 @@ static int gather(struct tool_meta *meta, const struct meta_group *group, struct
     (void)text_format(what, sizeof(what), "group %s", json_get_text(object, "group", ""));
     arena_init(&arena, meta->tool->mem, CMD_GROUP_ARENA_BYTES);
     int code = cmd_group_lag(meta, group, what, &arena, &lag, is_answered);
-    int members_code = members_ask(meta, group, what, &arena, &members);
+    int members_code = cmd_group_members_ask(meta, group, what, &arena, &members);
     json_put_bool(object, "complete", code == TOOL_DONE && members_code == TOOL_DONE);
     put_lag(object, meta, &lag, is_answered, only);
     for (uint32_t i = 0; i < members.count; i++)

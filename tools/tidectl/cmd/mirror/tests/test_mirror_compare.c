@@ -15,7 +15,8 @@ static uint32_t queue_read(const char *queue, uint64_t offset, uint32_t count_ma
     return count;
 }
 
-static struct mirror_compare run(const char *source, const char *target, struct mirror_cursor cursor)
+static struct mirror_compare run(
+    const char *source, const char *target, struct mirror_cursor cursor)
 {
     struct mirror_compare compare;
     uint64_t there[3], here[2];

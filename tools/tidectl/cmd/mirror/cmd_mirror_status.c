@@ -1,0 +1,384 @@
+/* tidectl mirror status: what is left for each topic and group. Without the source it needs only
+ * one question to each shard, so that the console can ask for it often. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tools/tidectl/cmd/mirror/cmd_mirror.h"
+#include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/tidectl/cmd/mirror/mirror_verify.h"
+#include "tools/tidectl/cmd/tenants/cmd_group.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
+
+const struct tool_flag cmd_mirror_status_flags[] = {
+    MIRROR_TOPIC_FLAG,
+    { "verify", 0, TOOL_FLAG_BOOL, "",
+        "read all messages on both sides, and compare their counts and checksums" },
+    MIRROR_FROM_FLAGS,
+    { 0 },
+};
+
+struct status_report {
+    struct json_value *topics, *groups, *runners;
+    uint64_t left_count, lag_ms;
+    bool knows_left, knows_lag;
+    bool is_behind; /* something is left, or may be */
+};
+
+/* ---- topics ------------------------------------------------------------------------------------ */
+
+static void runner_add(struct status_report *report, const char *runner)
+{
+    for (size_t i = 0; runner != NULL && i < json_count(report->runners); i++) {
+        if (strcmp(json_at_text(report->runners, i, ""), runner) == 0)
+            return;
+    }
+    if (runner != NULL)
+        json_append_bytes(report->runners, bytes_from_text(runner));
+}
+
+static const char *topic_state(
+    const struct mirror_picture_topic *topic, const struct mirror_summary *sum, bool is_fine)
+{
+    uint8_t mark = topic->row != NULL ? topic->row->mirror : META_MIRROR_NONE;
+
+    if (mark == META_MIRROR_SWITCHED && topic->verdict != MIRROR_OTHER_SOURCE)
+        return "switched";
+    if (topic->verdict >= MIRROR_NOT_ALLOWED)
+        return "refused";
+    if (mark == META_MIRROR_NONE)
+        return "not-started";
+    if (sum->leased_count == 0 || sum->expired_count > 0)
+        return "stopped";
+    return is_fine && sum->left_count == 0 && sum->begun_count >= topic->row->queue_count &&
+                   sum->lag_ms <= MIRROR_SAFETY_LAG_MS_MAX
+               ? "caught-up"
+               : "copying";
+}
+
+/* `problem` is NULL if nothing is wrong with the topic. */
+static void topic_add(struct status_report *report, const struct mirror_picture_topic *topic,
+    const struct mirror_problem *problem)
+{
+    static const char *const marks[] = { "none", "following", "switched" };
+    const struct mirror_summary sum = mirror_summary_of_topic(topic);
+    const struct meta_topic *row = topic->row;
+    uint8_t mark = row != NULL ? (uint8_t)u64_min(row->mirror, META_MIRROR_SWITCHED) : 0;
+    bool knows_left = sum.lane_count > 0 && sum.unknown_count == 0;
+    bool knows_lag = sum.begun_count > 0 && (mark != META_MIRROR_SWITCHED || sum.leased_count > 0);
+    struct json_value *object = json_make_object();
+
+    mirror_print_put_name(object, "topic", topic->name);
+    json_put_text(object, "state", topic_state(topic, &sum, problem == NULL));
+    json_put_text(object, "mirror", marks[mark]);
+    mirror_print_put_name(object, "source", row != NULL ? row->mirror_source : BYTES_NONE);
+    json_put_u64(object, "queues", mark != 0 ? row->queue_count : sum.lane_count);
+    mirror_print_put_count(object, "copied", sum.copied_count, sum.lane_count > 0);
+    mirror_print_put_count(object, "left", sum.left_count, knows_left);
+    mirror_print_put_count(object, "skipped", sum.skipped_count, sum.lane_count > 0);
+    mirror_print_put_count(object, "lagMs", sum.lag_ms, knows_lag);
+    json_put_text(object, "runner", sum.runner);
+    mirror_print_put_time(object, "lastMessage", sum.last_time_ms);
+    mirror_print_put_problem(object, problem);
+    json_append(report->topics, object);
+    runner_add(report, sum.runner);
+    report->left_count += sum.left_count;
+    report->knows_left |= knows_left;
+    report->knows_lag |= knows_lag;
+    report->lag_ms = u64_max(report->lag_ms, knows_lag ? sum.lag_ms : 0);
+    /* Without the source, only a fresh report of the mirror shows that nothing is left. */
+    bool is_unsure = !knows_left || sum.begun_count < sum.lane_count ||
+                     (sum.seen_count < sum.lane_count && sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
+    report->is_behind |=
+        problem != NULL || sum.left_count > 0 || (mark != META_MIRROR_SWITCHED && is_unsure);
+}
+
+/* ---- groups ------------------------------------------------------------------------------------ */
+
+static struct json_value *side_json(struct status_report *report,
+    const struct mirror_picture *picture, struct bytes group, enum mirror_kind kind)
+{
+    const struct mirror_summary sum = mirror_summary_of_group(picture, group, kind);
+    struct json_value *object = json_make_object();
+
+    json_put_u64(object, "copied", sum.copied_count);
+    mirror_print_put_count(object, "left", sum.left_count, sum.unknown_count == 0);
+    json_put_u64(object, "skipped", sum.skipped_count);
+    /* Retries whose copy has not begun still belong to the group at the source. */
+    if (kind == MIRROR_DEAD || sum.begun_count > 0) {
+        report->left_count += sum.left_count;
+        report->is_behind |= sum.left_count > 0;
+    }
+    return object;
+}
+
+/* `group` is NULL if the source was not asked. Returns an enum tool_exit. */
+static int group_add(struct status_report *report, struct tool_meta *meta,
+    const struct mirror_picture *picture, struct bytes name,
+    const struct mirror_picture_group *group)
+{
+    struct json_value *object = json_make_object();
+    struct mirror_safety_group facts = { 0 };
+    struct mirror_problem problem;
+    int code = TOOL_DONE;
+
+    if (group != NULL)
+        facts = mirror_summary_positions(picture, group, NULL, false);
+    if (group != NULL && group->row != NULL)
+        code = mirror_summary_members(meta, group->row, &facts.target_member_count, NULL);
+    else
+        facts.behind_count++; /* the group itself is still to be copied */
+    mirror_print_put_name(object, "group", name);
+    json_put_text(object, "state",
+        group != NULL ? mirror_safety_place_name(mirror_safety_place_of(&facts)) : NULL);
+    json_put(object, "topics",
+        group != NULL ? mirror_summary_topics(picture, group->source) : json_make_array());
+    mirror_print_put_count(object, "sourceMembers", facts.source_member_count, group != NULL);
+    mirror_print_put_count(object, "members", facts.target_member_count, group != NULL);
+    json_put(object, "deadLetters", side_json(report, picture, name, MIRROR_DEAD));
+    json_put(object, "retries", side_json(report, picture, name, MIRROR_RETRY));
+    bool is_fine = group == NULL || mirror_picture_check_group(group, &problem);
+    if (is_fine && facts.source_member_count > 0 && facts.target_member_count > 0)
+        is_fine = mirror_problem_set(&problem, TOOL_CONFLICT, "stop its consumers on one side",
+            "it runs on both sides, so messages are consumed twice");
+    else if (is_fine && facts.source_member_count > 0 && facts.moved_count > 0)
+        is_fine = mirror_problem_set(&problem, TOOL_CONFLICT,
+            "if you move it again, it repeats what it has consumed at the source since then",
+            "it has consumed here before, so its positions are no longer copied");
+    mirror_print_put_problem(object, is_fine ? NULL : &problem);
+    json_append(report->groups, object);
+    return code;
+}
+
+static int picture_add(
+    struct status_report *report, struct tool_meta *meta, const struct mirror_picture *picture)
+{
+    const struct meta_group *last = NULL;
+    struct mirror_problem problem;
+    int code = TOOL_DONE;
+
+    for (uint32_t i = 0; i < picture->topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        if (topic->kind == MIRROR_TOPIC) {
+            topic_add(
+                report, topic, mirror_summary_check(picture, topic, &problem) ? NULL : &problem);
+        } else if (picture->source == NULL && topic->group != last) {
+            last = topic->group;
+            (void)group_add(report, meta, picture, topic->group->name, NULL);
+        }
+    }
+    for (uint32_t i = 0; i < picture->group_count && code == TOOL_DONE; i++)
+        code =
+            group_add(report, meta, picture, picture->groups[i].source->name, &picture->groups[i]);
+    return code;
+}
+
+/* ---- for people -------------------------------------------------------------------------------- */
+
+static void cell_side(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *side = json_get(row, key);
+    uint64_t copied_count = json_get_u64(side, "copied", 0);
+    uint64_t left_count = json_get_u64(side, "left", 0);
+    uint64_t skipped_count = json_get_u64(side, "skipped", 0);
+
+    if (copied_count + left_count + skipped_count == 0)
+        tool_table_cell(table, "-");
+    else
+        tool_table_cell(table, "%" PRIu64 " copied%s%.0" PRIu64 "%s%s%.0" PRIu64 "%s", copied_count,
+            left_count > 0 ? ", " : "", left_count, left_count > 0 ? " left" : "",
+            skipped_count > 0 ? ", " : "", skipped_count, skipped_count > 0 ? " lost" : "");
+}
+
+static bool has_row(const struct json_value *rows, const char *key, const char *value)
+{
+    for (size_t i = 0; i < json_count(rows); i++) {
+        if (strcmp(json_get_text(json_at(rows, i), key, ""), value) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void advice_print(const struct json_value *status, const char *words)
+{
+    const struct json_value *topics = json_get(status, "topics");
+    const struct json_value *groups = json_get(status, "groups");
+    bool is_following = has_row(topics, "mirror", "following");
+    bool is_running = json_count(json_get(status, "runners")) > 0;
+
+    printf("\n");
+    if (json_get_bool(status, "caughtUp", false) && !json_is_nothing(json_get(status, "left")))
+        printf("Nothing is left to copy.\n");
+    else if (json_get_u64(status, "left", 0) > 0)
+        printf("%" PRIu64 " message%s left to copy.\n", json_get_u64(status, "left", 0),
+            json_get_u64(status, "left", 0) == 1 ? " is" : "s are");
+    if (!is_running)
+        mirror_print_line("No mirror is running.%s%s%s",
+            words[0] != 0 ? " To start one: tidectl mirror run" : "", words, "");
+    if (has_row(groups, "state", "at-source") && is_following)
+        printf("To move a group, stop it at the source, wait until it is ready, and start it "
+               "here.\n");
+    if (has_row(groups, "state", "waiting"))
+        printf("Do not start a waiting group here yet: its last positions have not arrived.\n");
+    if (json_is_nothing(json_get(status, "source")))
+        printf("This is what the target alone knows. Add the source's flags, such as --from, to "
+               "see where each group runs.\n");
+}
+
+static void status_print(struct tool *tool, const struct json_value *status, const char *words)
+{
+    static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL },
+        { "STATE", "state", NULL }, { "QUEUES", "queues", NULL }, { "COPIED", "copied", NULL },
+        { "LEFT", "left", NULL }, { "ACCEPTED LOSS", "skipped", tool_cell_limit },
+        { "LAG", "lagMs", cmd_group_cell_age }, { "LAST COPIED MESSAGE", "lastMessage", NULL },
+        { "RUNNER", "runner", NULL }, { 0 } };
+    static const struct tool_column group_columns[] = { { "GROUP", "group", NULL },
+        { "STATE", "state", NULL }, { "MEMBERS AT SOURCE", "sourceMembers", NULL },
+        { "MEMBERS HERE", "members", NULL }, { "DEAD LETTERS", "deadLetters", cell_side },
+        { "RETRIES", "retries", cell_side }, { "TOPICS", "topics", mirror_print_cell_names },
+        { 0 } };
+    static const struct tool_column alone_columns[] = { { "GROUP", "group", NULL },
+        { "DEAD LETTERS", "deadLetters", cell_side }, { "RETRIES", "retries", cell_side }, { 0 } };
+    const struct json_value *source = json_get(status, "source");
+    const struct json_value *topics = json_get(status, "topics");
+    const char *instance = json_get_text(status, "instance", "");
+    bool is_reachable = json_get_bool(source, "reachable", false);
+
+    if (json_count(topics) == 0) {
+        mirror_print_line(is_reachable ? "The source has no matching topic for instance %s."
+                                       : "No matching topic of instance %s is mirrored.",
+            instance);
+        return;
+    }
+    mirror_print_line("mirror of %s into instance %s",
+        json_get_text(
+            is_reachable ? source : json_at(topics, 0), is_reachable ? "identity" : "source", "?"),
+        instance);
+    mirror_print_table(tool, topic_columns, topics);
+    mirror_print_table(
+        tool, is_reachable ? group_columns : alone_columns, json_get(status, "groups"));
+    mirror_print_problems(topics, "topic");
+    mirror_print_problems(json_get(status, "groups"), "group");
+    advice_print(status, words);
+    if (json_get(status, "verify") != NULL)
+        mirror_verify_print(tool, json_get(status, "verify"));
+}
+
+/* ---- the command ------------------------------------------------------------------------------- */
+
+/* Returns true if the rows are all that is needed, and adds them then. A question would wake the
+ * instance, which neither an instance without mirrors nor the console's refresh should do. */
+static bool rows_suffice(struct status_report *report, const struct tool_meta *meta,
+    const struct mirror_selection *selection)
+{
+    const struct meta_row **rows = tool_kind_sorted(meta, META_TABLE_TOPIC, NULL);
+    bool is_spared = meta->instance.is_asleep && meta->tool->answer != NULL, has_mirror = false;
+
+    for (size_t i = 0; rows[i] != NULL; i++) {
+        const struct meta_topic *row = &rows[i]->topic;
+        const struct mirror_picture_topic topic = {
+            .name = row->name, .row = row, .verdict = MIRROR_RESUMABLE
+        };
+
+        if (row->mirror == META_MIRROR_NONE ||
+            (selection->has != NULL && !selection->has(selection->context, row->name)))
+            continue;
+        has_mirror = true;
+        if (is_spared)
+            topic_add(report, &topic, NULL);
+    }
+    mem_free(meta->tool->mem, (void *)rows);
+    return is_spared || !has_mirror;
+}
+
+static void report_put(struct json_value *status, const struct status_report *report)
+{
+    json_put_bool(status, "caughtUp", json_count(report->topics) > 0 && !report->is_behind);
+    mirror_print_put_count(status, "left", report->left_count, report->knows_left);
+    mirror_print_put_count(status, "lagMs", report->lag_ms, report->knows_lag);
+    json_put(status, "runners", report->runners);
+    json_put(status, "topics", report->topics);
+    json_put(status, "groups", report->groups);
+}
+
+/* Takes the picture with the source, or without it if it does not answer; `unreachable` then says
+ * why. Returns an enum tool_exit. */
+static int picture_take(struct mirror_picture *picture, struct mirror_source *source,
+    struct mirror_target *target, const struct mirror_selection *selection,
+    struct mirror_problem *unreachable)
+{
+    struct mirror_problem problem;
+
+    if (source != NULL) {
+        if (mirror_summary_take(
+                picture, source, target, selection, MIRROR_PICTURE_POSITIONS, &problem))
+            return TOOL_DONE;
+        if (problem.code != TOOL_UNREACHABLE)
+            return mirror_problem_print(&problem, "mirror status");
+        *unreachable = problem;
+        mirror_picture_free(picture, target->meta->tool->mem);
+    }
+    if (mirror_picture_take(picture, NULL, target, selection, 0, &problem))
+        return TOOL_DONE;
+    return mirror_problem_print(&problem, "mirror status");
+}
+
+static int status_show(struct tool *tool, const struct tool_args *args, struct mirror_from *from,
+    struct mirror_picture *picture)
+{
+    const struct mirror_selection selection = mirror_from_selection(args);
+    struct status_report report = { json_make_array(), json_make_array(), json_make_array(),
+        .left_count = 0 };
+    struct mirror_problem problem, unreachable = { .code = TOOL_DONE };
+    struct json_value *status = json_make_object();
+    struct mirror_target *target = (struct mirror_target *)mem_alloc(tool->mem, sizeof(*target));
+    int code = TOOL_DONE;
+
+    json_put_bytes(status, "instance", tool->service->instance.name);
+    json_put_text(status, "source", NULL);
+    if (from->source != NULL || !rows_suffice(&report, tool->service, &selection)) {
+        code = mirror_target_open(target, tool->service, &problem)
+                   ? picture_take(picture, from->source, target, &selection, &unreachable)
+                   : mirror_problem_print(&problem, "mirror status");
+        if (code == TOOL_DONE)
+            code = picture_add(&report, tool->service, picture);
+    }
+    report.is_behind |= unreachable.code != TOOL_DONE;
+    report_put(status, &report);
+    if (code != TOOL_DONE) {
+        json_release(status);
+        return code;
+    }
+    if (from->source != NULL) {
+        struct json_value *source = mirror_print_source(&picture->catalog);
+
+        json_put_bool(source, "reachable", unreachable.code == TOOL_DONE);
+        mirror_print_put_problem(source, &unreachable);
+        json_put(status, "source", source);
+    }
+    if (tool_args_has(args, "verify") && unreachable.code == TOOL_DONE)
+        code = mirror_verify_run(picture, target, status);
+    if (tool->output == TOOL_JSON) {
+        (void)tool_print_json(tool, status);
+    } else {
+        mirror_from_words_topics(args, from->words);
+        status_print(
+            tool, status, unreachable.code == TOOL_DONE && from->source ? from->words : "");
+        json_release(status);
+    }
+    return unreachable.code == TOOL_DONE ? code : mirror_problem_print(&unreachable, "source");
+}
+
+int cmd_mirror_status(struct tool *tool, const struct tool_args *args)
+{
+    struct mirror_picture picture = { 0 };
+    struct mirror_from from;
+    int code = mirror_from_open(tool, args, tool_args_has(args, "verify"), false, &from);
+
+    if (code == TOOL_DONE)
+        code = status_show(tool, args, &from, &picture);
+    mirror_picture_free(&picture, tool->mem);
+    mirror_from_close(&from);
+    return code;
+}

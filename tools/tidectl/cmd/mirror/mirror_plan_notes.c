@@ -1,0 +1,207 @@
+/* Adds the target's side to the notes of the source; see mirror_plan_notes.h. */
+#include "tools/tidectl/cmd/mirror/mirror_plan_notes.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/config/config.h"
+#include "base/text.h"
+#include "meta/state/rules/row_rule.h"
+#include "tools/tidectl/cmd/mirror/mirror_digests.h"
+#include "tools/tidectl/cmd/mirror/mirror_from.h"
+#include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/tidectl/cmd/tenants/row_settings.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
+
+#define AGE_SAMPLES_MAX 16u /* topics whose oldest message is read */
+#define MINUTE_MS       UINT64_C(60000)
+#define HOUR_MS         (60 * MINUTE_MS)
+
+/* The subject is `kind` and `name`, as in "group billing". */
+PRINTF_LIKE(5, 6)
+static void note_add(struct json_value *notes, const char *code, const char *kind,
+    struct bytes name, const char *format, ...)
+{
+    char text[MIRROR_PRINT_LINE_BYTES];
+    struct json_value *note = json_make_object();
+    va_list values;
+
+    json_put_text(note, "code", code);
+    (void)text_format(text, sizeof(text), "%s%s%.*s", kind,
+        kind[0] != 0 && name.size_bytes > 0 ? " " : "", MIRROR_TEXT(name));
+    mirror_print_put_name(note, "subject", bytes_from_text(text));
+    va_start(values, format);
+    (void)vsnprintf(text, sizeof(text), format, values);
+    va_end(values);
+    mirror_print_put_name(note, "text", bytes_from_text(text));
+    json_append(notes, note);
+}
+
+/* ---- topics and groups ------------------------------------------------------------------------- */
+
+static void topics_note(struct json_value *notes, const struct mirror_picture *picture)
+{
+    for (uint32_t i = 0; i < picture->topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        if (topic->verdict == MIRROR_EMPTY && topic->row->type != topic->source->settings.type)
+            note_add(notes, "other_type", "topic", topic->name,
+                "It exists here with the type %s, but has the type %s at the source. Delete the "
+                "empty topic here if it is to get the source's type.",
+                row_settings_type_name(topic->row),
+                row_settings_type_name(&topic->source->settings));
+        if (topic->is_deferred && picture->source->is_tidemq) {
+            note_add(notes, "retries_deferred", "all groups", BYTES_LITERAL(""),
+                "The source has more shards than this instance, so the retries of classic "
+                "consumers are copied only after their group has left the source. They are lost "
+                "if the source is lost. Mirror into an instance with at least %u shards to avoid "
+                "that.",
+                topic->source->queue_count);
+            break;
+        }
+    }
+}
+
+static void groups_note(struct json_value *notes, const struct mirror_picture *picture)
+{
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        const struct mirror_group *group = picture->groups[i].source;
+        const struct meta_group *row = picture->groups[i].row;
+
+        if (group->other_topics.size_bytes > 0)
+            note_add(notes, "other_topics", "group", group->name,
+                "It also consumes topics that are not copied: %.*s. A group moves with all its "
+                "topics, so select those too, or give their consumers another group.",
+                MIRROR_TEXT(group->other_topics));
+        if (row != NULL && row->fifo != group->settings.fifo)
+            note_add(notes, "other_order", "group", group->name,
+                "It exists here with another order than at the source. Change that with `tidectl "
+                "group update %.*s --order %s`.",
+                MIRROR_TEXT(group->name), group->settings.fifo ? "fifo" : "concurrent");
+    }
+}
+
+/* ---- the target's limits ----------------------------------------------------------------------- */
+
+/* Returns the age of the oldest message in a sample of the topics, or 0. A source keeps all its
+ * topics for about the same time. */
+static uint64_t oldest_age_ms(struct tool *tool, const struct mirror_picture *picture)
+{
+    struct mirror_digests *read = (struct mirror_digests *)mem_alloc(tool->mem, sizeof(*read));
+    uint64_t now_ms = env_wall_ms(tool->env), oldest_ms = now_ms;
+    uint32_t sample_count = 0;
+
+    read->tool = tool;
+    read->source = picture->source;
+    for (uint32_t i = 0; i < picture->catalog.topic_count && sample_count < AGE_SAMPLES_MAX; i++) {
+        const struct mirror_topic *topic = &picture->catalog.topics[i];
+        const struct mirror_queue *queue = topic->queues, *end = queue + topic->queue_count;
+
+        while (queue < end && (!queue->is_seen || queue->min_offset >= queue->max_offset))
+            queue++;
+        if (topic->kind != MIRROR_TOPIC || queue == end)
+            continue;
+        sample_count++;
+        read->topic = topic;
+        read->queue = (uint32_t)(queue - topic->queues);
+        mirror_digests_start(read, queue->min_offset, 1);
+        mirror_digests_wait(read);
+        if (read->status == STATUS_TIMEOUT)
+            break;
+        if (read->status == STATUS_OK && read->first_time_ms != 0)
+            oldest_ms = u64_min(oldest_ms, read->first_time_ms);
+    }
+    mem_free(tool->mem, read);
+    return now_ms - oldest_ms;
+}
+
+static void retention_note(
+    struct json_value *notes, const struct mirror_picture *picture, const struct tool_meta *meta)
+{
+    const struct meta_instance *instance = &meta->instance;
+    uint64_t age_ms = oldest_age_ms(meta->tool, picture);
+    uint64_t unit_ms = age_ms > HOUR_MS ? HOUR_MS : MINUTE_MS;
+    char has[CONFIG_NUMBER_BYTES], needs[CONFIG_NUMBER_BYTES];
+
+    if (age_ms <= instance->retention_ms)
+        return;
+    config_format_duration_ms(instance->retention_ms, has);
+    config_format_duration_ms((age_ms + unit_ms - 1) / unit_ms * unit_ms, needs);
+    note_add(notes, "retention", "instance", instance->name,
+        "It keeps a message for %s after its copy, but the source has messages of an age of up to "
+        "%s. A group that is so far behind would lose messages here. Raise the retention with "
+        "`tidectl instance update %.*s --retention %s`.",
+        has, needs, MIRROR_TEXT(instance->name), needs);
+}
+
+static void storage_note(struct json_value *notes, struct tool_meta *meta, uint64_t size_bytes)
+{
+    const struct meta_instance *instance = &meta->instance;
+    char needs[MIRROR_PRINT_SIZE_BYTES], has[MIRROR_PRINT_SIZE_BYTES];
+    uint64_t stored_bytes = 0, limit_bytes = 0;
+    struct tool_answer answer;
+
+    tool_meta_call_id(meta, META_STORED, instance->id.value, tool_deadline_ns(meta->tool), &answer);
+    struct reader in = { answer.result };
+    if (reader_u64_le(&in, &stored_bytes) != STATUS_OK ||
+        reader_u64_le(&in, &limit_bytes) != STATUS_OK)
+        limit_bytes = instance->max_storage_bytes; /* a new leader does not know the sizes yet */
+    uint64_t free_bytes = limit_bytes - u64_min(stored_bytes, limit_bytes);
+    if (limit_bytes != 0 && size_bytes > free_bytes)
+        note_add(notes, "storage_limit", "instance", instance->name,
+            "About %s are to be copied, before compression, but its storage limit leaves only %s. "
+            "The mirror waits at that limit. Raise it with `tidectl instance update %.*s "
+            "--max-storage SIZE`.",
+            mirror_print_size(size_bytes, needs), mirror_print_size(free_bytes, has),
+            MIRROR_TEXT(instance->name));
+}
+
+static void count_note(struct json_value *notes, const struct tool_meta *meta,
+    enum meta_table table, uint32_t new_count)
+{
+    bool is_topic = table == META_TABLE_TOPIC;
+    uint32_t count = new_count, limit = is_topic ? FSM_TOPICS_MAX : FSM_GROUPS_MAX;
+    const struct meta_row *row = NULL;
+
+    while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
+        count++;
+    if (count > limit)
+        note_add(notes, is_topic ? "topic_limit" : "group_limit", "instance", meta->instance.name,
+            "It would have %u %s, but an instance can have only %u. Divide the topics among "
+            "several instances with --topic and --instance.",
+            count, is_topic ? "topics" : "groups", limit);
+}
+
+struct json_value *mirror_plan_notes(const struct mirror_picture *picture,
+    const struct mirror_target *target, const struct tool_args *args, uint64_t size_bytes)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+    const char *unmatched = mirror_from_unmatched(args, catalog);
+    struct json_value *notes = json_make_array();
+    uint32_t topic_count = 0, group_count = 0;
+
+    if (unmatched != NULL)
+        note_add(notes, "no_match", "--topic", bytes_from_text(unmatched),
+            "No topic of the source matches this pattern.");
+    if (catalog->silent_brokers.size_bytes > 0)
+        note_add(notes, "silent_brokers", "source", BYTES_LITERAL(""),
+            "These brokers do not answer, so this plan lacks their part: %.*s. Start them, and "
+            "make the plan again.",
+            MIRROR_TEXT(catalog->silent_brokers));
+    for (uint32_t i = 0; i < catalog->note_count; i++)
+        note_add(notes, catalog->notes[i].code, "", catalog->notes[i].subject, "%.*s",
+            MIRROR_TEXT(catalog->notes[i].text));
+    topics_note(notes, picture);
+    groups_note(notes, picture);
+    retention_note(notes, picture, target->meta);
+    storage_note(notes, target->meta, size_bytes);
+    for (uint32_t i = 0; i < picture->topic_count; i++)
+        topic_count +=
+            picture->topics[i].kind == MIRROR_TOPIC && picture->topics[i].verdict == MIRROR_NEW;
+    for (uint32_t i = 0; i < picture->group_count; i++)
+        group_count += picture->groups[i].row == NULL && picture->groups[i].refusal == NULL;
+    count_note(notes, target->meta, META_TABLE_TOPIC, topic_count);
+    count_note(notes, target->meta, META_TABLE_GROUP, group_count);
+    return notes;
+}

@@ -1,0 +1,171 @@
+/* The output of `mirror switch`; see mirror_switch_report.h. */
+#include "tools/tidectl/cmd/mirror/mirror_switch_report.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
+
+/* ---- JSON -------------------------------------------------------------------------------------- */
+
+static struct json_value *queue_json(
+    const struct meta_topic *row, uint32_t number, const struct mirror_picture_lane *lane)
+{
+    static const struct mirror_cursor none = { .next = 0 };
+    const struct mirror_cursor *cursor = lane != NULL ? lane->cursor : &none;
+    struct json_value *object = json_make_object();
+    struct bytes broker = BYTES_LITERAL("");
+    char name[NAME_BYTES_MAX + 16];
+    uint32_t id = number;
+
+    (void)mirror_layout_origin(row->mirror_queues, number, &broker, &id);
+    (void)text_format(
+        name, sizeof(name), "%.*s%s%u", MIRROR_TEXT(broker), broker.size_bytes > 0 ? "/" : "", id);
+    json_put_u64(object, "queue", number);
+    mirror_print_put_name(object, "sourceQueue", bytes_from_text(name));
+    mirror_print_put_count(object, "lastOffset", cursor->next - 1, cursor->copied_count > 0);
+    mirror_print_put_count(object, "nextOffset", cursor->next, lane != NULL);
+    mirror_print_put_time(object, "lastTime", cursor->last_time_ms);
+    mirror_print_put_count(object, "targetEnd", cursor->max_offset, lane != NULL);
+    /* A new owner of the shard has not heard where the source ended. */
+    mirror_print_put_count(object, "left", lane != NULL ? mirror_picture_left(lane) : 0,
+        lane != NULL && (lane->source != NULL || cursor->runner.id != 0));
+    json_put_u64(object, "skipped", cursor->skipped_count);
+    return object;
+}
+
+struct json_value *mirror_switch_queues(const struct mirror_picture_topic *topic)
+{
+    struct json_value *queues = json_make_array();
+
+    for (uint32_t number = 0; number < topic->row->queue_count; number++) {
+        const struct mirror_picture_lane *found = NULL;
+
+        for (uint32_t i = 0; i < topic->lane_count && found == NULL; i++) {
+            if (topic->lanes[i].cursor != NULL && topic->lanes[i].lane.queue == number)
+                found = &topic->lanes[i];
+        }
+        json_append(queues, queue_json(topic->row, number, found));
+    }
+    return queues;
+}
+
+PRINTF_LIKE(2, 3) static void step_add(struct json_value *next, const char *format, ...)
+{
+    char text[MIRROR_PRINT_LINE_BYTES];
+    va_list values;
+
+    va_start(values, format);
+    (void)vsnprintf(text, sizeof(text), format, values);
+    va_end(values);
+    json_append_bytes(next, bytes_from_text(text));
+}
+
+struct json_value *mirror_switch_next(
+    const struct mirror_picture *picture, const char *instance, const char *words, bool is_gone)
+{
+    struct json_value *next = json_make_array();
+    bool is_running = false;
+
+    for (uint32_t i = 0; i < picture->topic_count; i++)
+        is_running |= mirror_summary_of_topic(&picture->topics[i]).leased_count > 0;
+    step_add(next,
+        "Move the %s to this cluster. `tidectl instance endpoints %s` shows its addresses.",
+        is_gone ? "consumers and the producers"
+                : "producers, and any group that has not started here,",
+        instance);
+    if (is_gone) {
+        step_add(next, "What the source stored after each queue's last copied offset is not here. "
+                       "Producers have to send it again, unless the source comes back.");
+        step_add(next, "If the source comes back, keep clients away from it. A running mirror then "
+                       "appends the rest of its messages here, behind the newer ones.");
+        return next;
+    }
+    if (is_running)
+        step_add(next, "Keep the mirror running. It copies what still appears at the source: late "
+                       "sends, delayed messages, transactions and retries.");
+    else
+        step_add(next,
+            "No mirror is running. Start one for what still appears at the source, such as late "
+            "sends, delayed messages, transactions and retries: `tidectl mirror run%s`.",
+            words);
+    step_add(next,
+        "Stop the mirror when `tidectl mirror plan%s` lists no clients, no delayed messages and no "
+        "open transactions, and `tidectl mirror status` with the same flags shows that nothing is "
+        "left, also no retries.",
+        words);
+    return next;
+}
+
+/* ---- for people -------------------------------------------------------------------------------- */
+
+void mirror_switch_print_notes(const struct mirror_catalog *catalog)
+{
+    static const char *const codes[] = { "waiting_delayed", "open_transactions", "proxy_clients" };
+
+    for (uint32_t i = 0; i < catalog->note_count; i++) {
+        const struct mirror_note *note = &catalog->notes[i];
+
+        for (size_t k = 0; k < ARRAY_COUNT(codes); k++) {
+            if (strcmp(note->code, codes[k]) == 0)
+                tool_say("note: %.*s: %.*s", MIRROR_TEXT(note->subject), MIRROR_TEXT(note->text));
+        }
+    }
+}
+
+void mirror_switch_print_reasons(const struct json_value *topics, bool is_forced)
+{
+    char what[NAME_BYTES_MAX + 8];
+
+    for (size_t i = 0; i < json_count(topics); i++) {
+        const struct json_value *topic = json_at(topics, i), *reasons = json_get(topic, "reasons");
+
+        (void)text_format(what, sizeof(what), "topic %s", json_get_text(topic, "topic", "?"));
+        for (size_t k = 0; k < json_count(reasons); k++) {
+            const char *text = json_get_text(json_at(reasons, k), "text", "");
+
+            if (is_forced)
+                tool_say("note: %s: %s", what, text);
+            else
+                (void)tool_fail(TOOL_CONFLICT, what,
+                    json_get_text(json_at(reasons, k), "hint", NULL), "%s", text);
+        }
+    }
+}
+
+void mirror_switch_print(struct tool *tool, const struct json_value *report)
+{
+    static const struct tool_column columns[] = { { "QUEUE", "queue", NULL },
+        { "SOURCE QUEUE", "sourceQueue", NULL }, { "LAST COPIED OFFSET", "lastOffset", NULL },
+        { "STORED AT THE SOURCE", "lastTime", NULL }, { "KNOWN TO BE LEFT", "left", NULL },
+        { "ACCEPTED LOSS", "skipped", tool_cell_limit }, { 0 } };
+    const struct json_value *topics = json_get(report, "topics"), *next = json_get(report, "next");
+    bool is_gone = json_get_bool(report, "sourceGone", false);
+
+    for (size_t i = 0; i < json_count(topics); i++) {
+        const struct json_value *topic = json_at(topics, i);
+        const char *name = json_get_text(topic, "topic", "?");
+        const char *outcome = json_get_text(topic, "outcome", "");
+
+        if (strcmp(outcome, "refused") == 0)
+            continue;
+        if (is_gone && i > 0)
+            printf("\n");
+        if (strcmp(outcome, "would-switch") == 0)
+            mirror_print_line("would be: topic %s switched", name);
+        else
+            mirror_print_line("topic %s %s", name,
+                strcmp(outcome, "unchanged") == 0 ? "unchanged: it was switched before"
+                                                  : "switched: it is open to producers");
+        if (is_gone)
+            tool_print_table(tool, columns, json_get(topic, "queues"));
+    }
+    if (json_count(next) > 0)
+        printf("\nNext:\n");
+    for (size_t i = 0; i < json_count(next); i++)
+        mirror_print_line("%zu. %s", i + 1, json_at_text(next, i, ""));
+}

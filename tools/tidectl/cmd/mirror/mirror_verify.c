@@ -1,0 +1,389 @@
+/* Compares one queue after the other, and holds one read of each side in memory. The cursors of the
+ * picture fix the range, so the mirror and producers may go on meanwhile. See mirror_verify.h. */
+#include "tools/tidectl/cmd/mirror/mirror_verify.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/mirror/mirror_compare.h"
+#include "tools/tidectl/cmd/mirror/mirror_digests.h"
+#include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
+#include "tools/tidectl/tool_limit.h"
+#include "tools/tidectl/tool_progress.h"
+
+#define RETRY_MS 250u
+
+enum result { RESULT_EQUAL, RESULT_INCOMPLETE, RESULT_DIFFERENT }; /* the worse one is greater */
+static const char *const result_names[] = { "equal", "incomplete", "different" };
+
+static const char *const reasons[][2] = {
+    [MIRROR_COMPARE_EXPIRED_AT_SOURCE] = { "expired_at_source", "the source no longer has them" },
+    [MIRROR_COMPARE_EXPIRED_HERE] = { "expired_here", "they have expired here" },
+    [MIRROR_COMPARE_NOT_COPIED] = { "not_copied", "they are not copied yet" },
+    [MIRROR_COMPARE_ACCEPTED_LOSS] = { "accepted_loss", "an accepted loss hides their place here" },
+    [MIRROR_COMPARE_UNREADABLE] = { "unreadable", "they could not be read" },
+};
+
+struct total {
+    enum result result;
+    uint64_t compared_count, uncompared_count, different_count, source_checksum, target_checksum;
+};
+
+struct verifying {
+    struct tool *tool;
+    struct mirror_catalog copy; /* of the target */
+    struct mirror_digests there, here;
+    struct tool_progress progress;
+    uint64_t done_count, total_count;
+    int code; /* of the last read that failed */
+};
+
+/* ---- one queue --------------------------------------------------------------------------------- */
+
+static uint32_t digests_from(const struct mirror_digests *digests, uint64_t offset)
+{
+    return offset < digests->first || offset - digests->first >= digests->count
+               ? 0
+               : digests->count - (uint32_t)(offset - digests->first);
+}
+
+/* Returns the side that could not be read, or NULL. */
+static const struct mirror_digests *step(
+    struct verifying *verifying, struct mirror_compare *compare)
+{
+    struct mirror_digests *there = &verifying->there, *here = &verifying->here;
+    uint64_t left_count = compare->source_end - compare->source_offset;
+
+    if (digests_from(there, compare->source_offset) == 0)
+        mirror_digests_start(there, compare->source_offset, left_count);
+    if (digests_from(here, compare->target_offset) == 0)
+        mirror_digests_start(
+            here, compare->target_offset, compare->target_end - compare->target_offset);
+    mirror_digests_wait(there);
+    mirror_digests_wait(here);
+    if (there->status == STATUS_NOT_FOUND)
+        mirror_compare_source_bounds(compare, there->min_offset, there->max_offset);
+    else if (there->status != STATUS_OK)
+        return there;
+    if (here->status == STATUS_NOT_FOUND)
+        mirror_compare_target_bounds(compare, here->min_offset, here->max_offset);
+    else if (here->status != STATUS_OK)
+        return here;
+    uint32_t there_count = digests_from(there, compare->source_offset);
+    uint32_t here_count = digests_from(here, compare->target_offset);
+    mirror_compare_add(compare, there->digests + there->count - there_count, there_count,
+        here->digests + here->count - here_count, here_count);
+    return NULL;
+}
+
+/* A shard may move or a broker restart during a long comparison, so failed reads are repeated. But
+ * once a side has stayed away for the whole timeout, the following queues do not wait again. */
+static void queue_compare(
+    struct verifying *verifying, struct mirror_compare *compare, struct mirror_problem *problem)
+{
+    struct tool *tool = verifying->tool;
+    uint64_t deadline_ns = tool_deadline_ns(tool);
+
+    verifying->there.count = verifying->here.count = 0;
+    while (mirror_compare_continues(compare)) {
+        if (tool_limit_is_over(tool)) {
+            verifying->code = TOOL_FAILED;
+            (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "--timeout was over");
+            mirror_compare_give_up(compare);
+            continue;
+        }
+        const struct mirror_digests *failed = step(verifying, compare);
+        if (failed == NULL) {
+            deadline_ns = tool_deadline_ns(tool);
+        } else if (failed->problem.code != TOOL_UNREACHABLE || verifying->code != TOOL_DONE ||
+                   !tool_pause(tool, RETRY_MS, deadline_ns)) {
+            verifying->code =
+                failed->problem.code == TOOL_UNREACHABLE ? TOOL_UNREACHABLE : TOOL_FAILED;
+            (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "cannot read the %s: %s",
+                failed == &verifying->there ? "source" : "target", failed->problem.why);
+            mirror_compare_give_up(compare);
+        }
+        tool_progress_update(&verifying->progress, verifying->done_count + compare->compared_count,
+            verifying->total_count);
+    }
+    verifying->done_count += compare->compared_count;
+}
+
+static void difference_explain(const struct mirror_compare *compare, struct mirror_problem *problem)
+{
+    static const char *const texts[] = {
+        [MIRROR_COMPARE_CONTENT] = "the two sides have different messages at",
+        [MIRROR_COMPARE_MISSING_HERE] = "the target lacks the message of",
+        [MIRROR_COMPARE_MISSING_AT_SOURCE] = "more was copied than the source has now; it ends at",
+    };
+
+    (void)mirror_problem_set(problem, TOOL_CHECK_FAILED, NULL, "%s source offset %" PRIu64,
+        texts[compare->difference], compare->difference_offset);
+}
+
+static struct json_value *gaps_json(const struct mirror_compare *compare, struct total *total)
+{
+    struct json_value *gaps = json_make_array();
+
+    for (uint32_t i = 0; i < compare->gap_count; i++) {
+        struct json_value *gap = json_make_object();
+
+        json_put_u64(gap, "first", compare->gaps[i].first);
+        json_put_u64(gap, "end", compare->gaps[i].end);
+        json_put_text(gap, "reason", reasons[compare->gaps[i].reason][0]);
+        json_append(gaps, gap);
+        total->uncompared_count += compare->gaps[i].end - compare->gaps[i].first;
+    }
+    return gaps;
+}
+
+static void total_add(struct total *sum, const struct total *part)
+{
+    sum->result = part->result > sum->result ? part->result : sum->result;
+    sum->compared_count += part->compared_count;
+    sum->uncompared_count += part->uncompared_count;
+    sum->different_count += part->different_count;
+    sum->source_checksum += part->source_checksum;
+    sum->target_checksum += part->target_checksum;
+}
+
+static void total_put(struct json_value *object, const struct total *total)
+{
+    char text[2 * sizeof(uint64_t) + 1];
+
+    json_put_text(object, "result", result_names[total->result]);
+    json_put_u64(object, "compared", total->compared_count);
+    json_put_u64(object, "different", total->different_count);
+    (void)text_format(text, sizeof(text), "%016" PRIx64, total->source_checksum);
+    json_put_text(object, "sourceChecksum", text);
+    (void)text_format(text, sizeof(text), "%016" PRIx64, total->target_checksum);
+    json_put_text(object, "targetChecksum", text);
+}
+
+/* Prepares the comparison. A lane that cannot be compared gets one that has ended already. */
+static void lane_begin(struct verifying *verifying, const struct mirror_picture_lane *lane,
+    struct mirror_compare *compare, struct mirror_problem *problem)
+{
+    const struct mirror_queue *queue = lane->source;
+    const struct mirror_topic *copy = verifying->here.topic;
+    const struct mirror_cursor *cursor = lane->cursor;
+    bool is_seen = queue != NULL && queue->is_seen;
+    uint64_t min = queue != NULL ? queue->min_offset : 0;
+    const struct mirror_cursor empty = { .next = min, .run_first = min, .run_end = min };
+
+    if (cursor == NULL)
+        cursor = &empty;
+    mirror_compare_init(compare, cursor, min, is_seen ? queue->max_offset : cursor->next);
+    verifying->here.queue = lane->lane.queue;
+    if (queue == NULL)
+        (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "the source does not list this queue");
+    else if (!is_seen)
+        (void)mirror_problem_set(problem, TOOL_UNREACHABLE, NULL, "its broker does not answer");
+    else if (cursor->copied_count > 0 && (copy == NULL || lane->lane.queue >= copy->queue_count))
+        (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "the target does not list this queue");
+    else
+        return;
+    if (queue != NULL)
+        verifying->code = (int)problem->code;
+    mirror_compare_give_up(compare);
+}
+
+static struct json_value *lane_verify(
+    struct verifying *verifying, const struct mirror_picture_lane *lane, struct total *sum)
+{
+    struct json_value *object = json_make_object();
+    struct mirror_problem problem = { .code = TOOL_DONE };
+    struct mirror_compare compare;
+
+    lane_begin(verifying, lane, &compare, &problem);
+    queue_compare(verifying, &compare, &problem);
+    struct total total = { .compared_count = compare.compared_count,
+        .different_count = compare.different_count,
+        .source_checksum = compare.source_checksum,
+        .target_checksum = compare.target_checksum };
+    if (problem.code != TOOL_DONE || !mirror_compare_is_complete(&compare))
+        total.result = RESULT_INCOMPLETE;
+    if (compare.difference != MIRROR_COMPARE_NONE) {
+        total.result = RESULT_DIFFERENT;
+        difference_explain(&compare, &problem);
+    }
+    json_put_u64(object, "queue", lane->source != NULL ? verifying->there.queue : lane->lane.queue);
+    total_put(object, &total);
+    json_put_u64(object, "first", compare.first);
+    json_put_u64(object, "end", compare.source_offset);
+    mirror_print_put_count(
+        object, "firstDifference", compare.difference_offset, total.result == RESULT_DIFFERENT);
+    mirror_print_put_name(object, "why", bytes_from_text(problem.why));
+    json_put(object, "uncompared", gaps_json(&compare, &total));
+    total_add(sum, &total);
+    return object;
+}
+
+/* ---- all topics -------------------------------------------------------------------------------- */
+
+/* Retries are left out, because the group consumes and moves them on both sides. */
+static bool is_verified(const struct mirror_picture_topic *topic)
+{
+    for (uint32_t i = 0; topic->kind == MIRROR_DEAD && i < topic->lane_count; i++) {
+        if (topic->lanes[i].source == NULL || topic->lanes[i].source->max_offset > 0)
+            return true;
+    }
+    return topic->kind == MIRROR_TOPIC;
+}
+
+static const struct mirror_topic *copy_find(
+    const struct mirror_catalog *copy, const struct mirror_picture_topic *topic)
+{
+    for (uint32_t i = 0; topic->source != NULL && i < copy->topic_count; i++) {
+        const struct mirror_topic *found = &copy->topics[i];
+
+        if (found->kind == topic->kind &&
+            (topic->kind == MIRROR_TOPIC ? bytes_equal(found->name, topic->name)
+                                         : bytes_equal(found->group, topic->source->group)))
+            return found;
+    }
+    return NULL;
+}
+
+static struct json_value *topic_verify(
+    struct verifying *verifying, const struct mirror_picture_topic *topic, struct total *sum)
+{
+    struct json_value *object = json_make_object(), *queues = json_make_array();
+    struct total total = { .result = RESULT_EQUAL };
+
+    verifying->there.topic = topic->source;
+    verifying->here.topic = copy_find(&verifying->copy, topic);
+    for (uint32_t i = 0; i < topic->lane_count; i++) {
+        verifying->there.queue = i;
+        json_append(queues, lane_verify(verifying, &topic->lanes[i], &total));
+    }
+    /* A topic that was never copied has no difference, but it must not look verified. */
+    if (total.result == RESULT_EQUAL && total.compared_count == 0 && total.uncompared_count > 0)
+        total.result = RESULT_INCOMPLETE;
+    mirror_print_put_name(object, "topic", topic->name);
+    total_put(object, &total);
+    json_put_u64(object, "uncompared", total.uncompared_count);
+    json_put(object, "queues", queues);
+    total_add(sum, &total);
+    return object;
+}
+
+static int topics_verify(
+    struct verifying *verifying, const struct mirror_picture *picture, struct json_value *status)
+{
+    struct json_value *object = json_make_object(), *topics = json_make_array();
+    struct total total = { .result = RESULT_EQUAL };
+
+    for (uint32_t i = 0; i < picture->topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        for (uint32_t k = 0; topic->kind != MIRROR_RETRY && k < topic->lane_count; k++) {
+            if (topic->lanes[k].cursor != NULL)
+                verifying->total_count += topic->lanes[k].cursor->copied_count;
+        }
+    }
+    tool_progress_start(&verifying->progress, verifying->tool, "comparing", "messages");
+    for (uint32_t i = 0; i < picture->topic_count; i++) {
+        if (is_verified(&picture->topics[i]))
+            json_append(topics, topic_verify(verifying, &picture->topics[i], &total));
+    }
+    tool_progress_end(&verifying->progress);
+    json_put_bool(object, "equal", total.result == RESULT_EQUAL);
+    total_put(object, &total);
+    json_put_u64(object, "uncompared", total.uncompared_count);
+    json_put(object, "topics", topics);
+    json_put(status, "verify", object);
+    return total.result == RESULT_DIFFERENT ? TOOL_CHECK_FAILED : verifying->code;
+}
+
+int mirror_verify_run(
+    struct mirror_picture *picture, struct mirror_target *target, struct json_value *status)
+{
+    /* All topics, because the target lists a group's dead letters only with a topic it consumes. */
+    const struct mirror_selection all = { 0 };
+    struct tool *tool = target->meta->tool;
+    struct mirror_source *source = picture->source;
+    struct mirror_problem problem;
+    struct mirror_source *copy = mirror_tidemq_open(target->meta, target->name, &problem);
+
+    if (copy == NULL)
+        return mirror_problem_print(&problem, "--verify");
+    struct verifying *verifying = (struct verifying *)mem_alloc(tool->mem, sizeof(*verifying));
+    verifying->tool = verifying->there.tool = verifying->here.tool = tool;
+    verifying->there.source = source;
+    verifying->here.source = copy;
+    arena_init(&verifying->copy.arena, tool->mem, SIZE_MAX / 2);
+    bool is_ready = copy->ops->catalog(copy, &all, &verifying->copy, &problem) &&
+                    source->ops->look(source, &picture->catalog, &problem);
+    int code = is_ready ? topics_verify(verifying, picture, status)
+                        : mirror_problem_print(&problem, "--verify");
+    copy->ops->close(copy);
+    arena_deinit(&verifying->copy.arena);
+    mem_free(tool->mem, verifying);
+    return code;
+}
+
+/* ---- for people -------------------------------------------------------------------------------- */
+
+/* A live topic has a range that is not copied yet in each queue, so those get one line together. */
+static void topic_explain(const struct json_value *topic)
+{
+    const struct json_value *queues = json_get(topic, "queues");
+    const char *name = json_get_text(topic, "topic", "?");
+    uint64_t counts[ARRAY_COUNT(reasons)] = { 0 };
+
+    for (size_t i = 0; i < json_count(queues); i++) {
+        const struct json_value *queue = json_at(queues, i), *gaps = json_get(queue, "uncompared");
+        uint64_t number = json_get_u64(queue, "queue", 0);
+
+        if (json_get_text(queue, "why", NULL) != NULL)
+            mirror_print_line(
+                "topic %s, queue %" PRIu64 ": %s", name, number, json_get_text(queue, "why", ""));
+        for (size_t k = 0; k < json_count(gaps); k++) {
+            const struct json_value *gap = json_at(gaps, k);
+            uint64_t first = json_get_u64(gap, "first", 0), end = json_get_u64(gap, "end", 0);
+            size_t reason = 0;
+
+            while (reason + 1 < ARRAY_COUNT(reasons) &&
+                   strcmp(reasons[reason][0], json_get_text(gap, "reason", "")) != 0)
+                reason++;
+            if (reason < MIRROR_COMPARE_ACCEPTED_LOSS)
+                counts[reason] += end - first;
+            else
+                mirror_print_line("topic %s, queue %" PRIu64 ": source offsets %" PRIu64
+                                  " to %" PRIu64 " were not compared, because %s",
+                    name, number, first, end - 1, reasons[reason][1]);
+        }
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(counts); i++) {
+        if (counts[i] > 0)
+            mirror_print_line("topic %s: %" PRIu64 " of its messages %s not compared, because %s",
+                name, counts[i], counts[i] == 1 ? "was" : "were", reasons[i][1]);
+    }
+}
+
+void mirror_verify_print(struct tool *tool, const struct json_value *verify)
+{
+    static const struct tool_column columns[] = { { "VERIFIED TOPIC", "topic", NULL },
+        { "RESULT", "result", NULL }, { "COMPARED", "compared", NULL },
+        { "DIFFERENT", "different", NULL }, { "NOT COMPARED", "uncompared", NULL },
+        { "SOURCE CHECKSUM", "sourceChecksum", NULL },
+        { "TARGET CHECKSUM", "targetChecksum", NULL }, { 0 } };
+    const struct json_value *topics = json_get(verify, "topics");
+    uint64_t compared_count = json_get_u64(verify, "compared", 0);
+    uint64_t uncompared_count = json_get_u64(verify, "uncompared", 0);
+
+    mirror_print_table(tool, columns, topics);
+    printf("\n");
+    for (size_t i = 0; i < json_count(topics); i++)
+        topic_explain(json_at(topics, i));
+    if (json_get_u64(verify, "different", 0) > 0)
+        printf("The copy differs from the source. Check whether the source has lost messages or "
+               "was replaced.\nTo copy a topic again, delete it here and start the mirror.\n");
+    else
+        printf("%" PRIu64 " message%s compared, and none differs.%s\n", compared_count,
+            compared_count == 1 ? " was" : "s were",
+            uncompared_count > 0 ? " -o json lists the offsets that were not compared." : "");
+}
