@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "compute/broker/clients/members.h"
+#include "net/proto/mirror_read.h"
 
 #define GROUP_ARENA_BYTES (128u << 20)
 #define GROUP_MEMBERS_MS  UINT64_C(2000)
@@ -172,8 +173,26 @@ static void members_on_request(struct rpc_request *request, void *context)
     mem_free(admin->env->mem, out.base);
 }
 
+static void clients_on_request(struct rpc_request *request, void *context)
+{
+    struct group_admin *admin = (struct group_admin *)context;
+    struct reader in = { request->payload };
+    struct instance_id instance;
+
+    if (reader_u64_le(&in, &instance.value) != STATUS_OK) {
+        rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
+        return;
+    }
+    struct writer out = writer_make(
+        mem_realloc(admin->env->mem, NULL, GROUP_MEMBERS_BYTES_MAX), GROUP_MEMBERS_BYTES_MAX);
+    members_list_instance(admin->env, admin->sessions, instance, &out);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+    mem_free(admin->env->mem, out.base);
+}
+
 void group_admin_serve(struct group_admin *admin, struct rpc_server *server)
 {
+    rpc_server_handle(server, MIRROR_CLIENTS, 1u << TLS_ROLE_OPERATOR, clients_on_request, admin);
     rpc_server_handle(server, GROUP_MEMBERS,
         1u << TLS_ROLE_OPERATOR | 1u << TLS_ROLE_META | 1u << TLS_ROLE_COMPUTE, members_on_request,
         admin);

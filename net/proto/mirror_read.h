@@ -6,10 +6,16 @@
  *                    Answer: for some of them a struct mirror_slice, followed by the bodies of its
  *                    MESSAGE records as blobs. A wish is left out if it may wait and its queue has
  *                    nothing new, or if the answer is full. NOT_FOUND: all were left out
- *   ASK_MIRROR_LOOK  a struct mirror_look. Answer: struct mirror_fact, by topic and queue */
+ *   ASK_MIRROR_LOOK  a struct mirror_look. Answer: struct mirror_fact, by topic and queue
+ *
+ * One call goes to each compute node instead, because only the nodes know the gRPC clients:
+ *   MIRROR_CLIENTS   instance u64. Answer: is_cut u8, then for each client that is present its
+ *                    group u64 (0 for a producer), and as blobs its id, address, language, version */
 #pragma once
 
 #include "net/proto/ask.h"
+
+#define MIRROR_CLIENTS 0x032b
 
 #define MIRROR_READ_WISHES_MAX 8192u
 #define MIRROR_READ_BYTES      (4u << 20) /* of an answer; its first message may exceed that */

@@ -4,6 +4,8 @@
 #include "base/assert.h"
 #include "net/proto/group.h"
 
+#define PRESENT_NS UINT64_C(10000000000) /* a client may be between two connections for so long */
+
 struct listing {
     struct env *env;
     struct instance_id instance;
@@ -49,4 +51,38 @@ void members_list(struct env *env, struct session_table *sessions, struct instan
     ASSERT(out->used_bytes == 0);
     writer_u8(out, 0);
     session_each(sessions, list_session, &listing);
+}
+
+static void list_present(struct session *session, void *context)
+{
+    const struct listing *listing = (const struct listing *)context;
+    struct writer *out = listing->out;
+    size_t used_bytes = out->used_bytes;
+    bool is_consumer = session->kind == SESSION_PUSH || session->kind == SESSION_SIMPLE;
+
+    if (session->instance.value != listing->instance.value || out->base[0] != 0 ||
+        (is_consumer && session->group.value == 0) ||
+        (!session_is_connected(session) &&
+            env_now_ns(listing->env) - session->seen_ns >= PRESENT_NS))
+        return;
+    writer_u64_le(out, session->group.value);
+    writer_blob(out, bytes_from_text(session->client_id));
+    writer_blob(out, bytes_from_text(session->address));
+    writer_blob(out, bytes_from_text(session->language));
+    writer_blob(out, bytes_from_text(session->version));
+    if (out->failed) {
+        out->failed = false;
+        out->used_bytes = used_bytes;
+        out->base[0] = 1;
+    }
+}
+
+void members_list_instance(
+    struct env *env, struct session_table *sessions, struct instance_id instance, struct writer *out)
+{
+    struct listing listing = { env, instance, { 0 }, out };
+
+    ASSERT(out->used_bytes == 0);
+    writer_u8(out, 0);
+    session_each(sessions, list_present, &listing);
 }
