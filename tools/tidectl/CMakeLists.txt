@@ -46,6 +46,8 @@ tide_fuzz(fuzz_backup SOURCES backup/fuzz/fuzz_backup.c CORPUS backup/fuzz/corpu
 
 # The mirror.
 tide_test(mirror_tests SOURCES mirror/*/tests/*.c USES tide_ctl)
+tide_fuzz(fuzz_apache
+    SOURCES mirror/apache/fuzz/fuzz_apache.c CORPUS mirror/apache/fuzz/corpus_apache USES tide_ctl)
 
 # The lines of `message import`.
 tide_fuzz(fuzz_lines SOURCES cmd/messages/fuzz/fuzz_lines.c CORPUS cmd/messages/fuzz/corpus_lines USES tide_ctl)

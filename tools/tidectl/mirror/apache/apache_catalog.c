@@ -227,10 +227,25 @@ static bool on_runtime(const struct apache_question *question, const struct remo
     return true;
 }
 
-/* The mirror needs nothing else from this answer, so it does not insist on the right to it. */
-static void on_runtime_refused(
+/* The mirror needs nothing else from these answers, so it does not insist on a right to them. */
+static void on_check_refused(
     UNUSED const struct apache_question *question, UNUSED const struct mirror_problem *problem)
 {
+}
+
+/* Only the runtime figures prove that a server is TideMQ, but Apache takes seconds to collect them.
+ * So they are asked for only if the settings lack one that Apache always has. */
+static bool on_settings(const struct apache_question *question, const struct remoting_frame *answer)
+{
+    struct apache_question next = *question;
+
+    question->broker->is_apache =
+        apache_tables_setting(answer->body, "storePathRootDir").size_bytes > 0;
+    next.request = APACHE_RUNTIME;
+    next.on_answer = on_runtime;
+    if (!question->broker->is_apache)
+        apache_cluster_ask(question->round, &next, NULL);
+    return true;
 }
 
 static void tables_ask(struct answers *answers)
@@ -243,9 +258,9 @@ static void tables_ask(struct answers *answers)
     question.request = APACHE_GROUPS;
     question.on_answer = on_groups;
     page_ask(&question, &answers->group_pages);
-    question.request = APACHE_RUNTIME;
-    question.on_answer = on_runtime;
-    question.on_refusal = on_runtime_refused;
+    question.request = APACHE_SETTINGS;
+    question.on_answer = on_settings;
+    question.on_refusal = on_check_refused;
     if (!answers->broker->is_apache)
         apache_cluster_ask(&answers->build->round, &question, NULL);
 }
