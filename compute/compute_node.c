@@ -10,6 +10,7 @@
 #include "compute/quota/admission.h"
 #include "compute/broker/consume/consume.h"
 #include "compute/forget.h"
+#include "compute/monitoring/mirror_lag.h"
 #include "compute/monitoring/topic_metrics.h"
 #include "compute/broker/transaction/transactions.h"
 #include "compute/gateway/grpc/grpc_gateway.h"
@@ -446,12 +447,22 @@ static void count_timers(struct shard *shard, void *context)
     metrics->retention_held_s = u64_max(metrics->retention_held_s, figures.held_ms / 1000);
 }
 
+static void note_mirror_lag(struct shard *shard, void *context)
+{
+    struct compute_node *node = (struct compute_node *)context;
+
+    node->metrics.mirror_lag_ms =
+        u64_max(node->metrics.mirror_lag_ms, mirror_lag_of(node->view, shard).lag_ms);
+}
+
 void compute_node_on_scrape(void *context)
 {
     struct compute_node *node = (struct compute_node *)context;
 
     node->metrics.timer_count = node->metrics.timer_late_ms = node->metrics.retention_held_s = 0;
     ownership_each_serving(node->ownership, count_timers, &node->metrics);
+    node->metrics.mirror_lag_ms = 0;
+    ownership_each_serving(node->ownership, note_mirror_lag, node);
     transactions_show(node->transactions);
     sleep_gauges_add_totals(&node->monitoring, &node->metrics);
     node->metrics.paced_count = node->pace.paced_count;

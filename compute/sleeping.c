@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "compute/forget.h"
+#include "compute/monitoring/mirror_lag.h"
 #include "compute/shard/shard_sleep.h"
 #include "net/rpc/meta_client.h"
 
@@ -167,9 +168,11 @@ static void report_visit(const struct view_shard *row, void *context)
         shard == NULL ? NULL : cluster_view_instance(options->view, row->row.instance);
     struct sleep_idle idle;
 
+    /* A topic that follows another cluster keeps its shards awake. If its mirror died, the instance
+     * would otherwise fall asleep, and no metric would show the growing lag. */
     if (instance != NULL && sleep_is_allowed(&sleeping->rules, &instance->capacity) &&
         shard_sleep_is_idle(shard, sleeping->rules.after_ms, row->row.sleep.brief_epoch, &idle) &&
-        !forget_is_due(options->view, shard))
+        !forget_is_due(options->view, shard) && mirror_lag_of(options->view, shard).lane_count == 0)
         sleep_idle_encode(&sleeping->report, &idle); /* what does not fit comes later */
 }
 

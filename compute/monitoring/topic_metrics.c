@@ -1,5 +1,5 @@
 /* See topic_metrics.h. The first family of a scrape fills the rows, and the last one drops those of
- * instances. A topic's row stays as long as the topic: a counter must not fall.
+ * instances and mirrors. A topic's row stays as long as the topic: a counter must not fall.
  *
  * A scrape goes in steps (base/metrics.h). Only a scrape drops rows, so it can keep its place by a
  * pointer. */
@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/metrics.h"
 #include "compute/monitoring/group_metrics.h"
+#include "compute/monitoring/mirror_lag.h"
 #include "compute/monitoring/sleep_gauges.h"
 
 #define PERMISSION_READ       4u /* as RocketMQ counts */
@@ -20,8 +21,10 @@
 /* How far a family has come. Only the first family has the stages before SERIES. */
 enum stage { STAGE_BEGIN, STAGE_SHARDS, STAGE_SERIES };
 
+enum mirror_figure { MIRROR_LAG_MS = TALLY_FIGURES, MIRROR_LEFT, MIRROR_SKIPPED, TOPIC_FIGURES };
+
 enum instance_figure {
-    INSTANCE_LATE_MS = TALLY_FIGURES,
+    INSTANCE_LATE_MS = TOPIC_FIGURES,
     INSTANCE_TOPICS,
     INSTANCE_GROUPS,
     INSTANCE_PERMISSION,
@@ -36,7 +39,7 @@ struct topic_row {
 
 struct topic_metrics {
     const struct monitoring_sources *sources; /* borrowed */
-    struct topic_row *topics, *instances;
+    struct topic_row *topics, *mirrors, *instances;
     struct sleep_gauges_shards shards; /* of the scrape */
     const struct topic_row *next;      /* in the family that is being collected */
     uint32_t visit_count;              /* that are not counted as work yet */
@@ -60,6 +63,25 @@ static void row_drop(struct topic_metrics *metrics, struct topic_row **rows, str
 {
     HASH_DELETE(hh, *rows, row);
     mem_free(metrics->sources->env->mem, row);
+}
+
+static void rows_drop(struct topic_metrics *metrics, struct topic_row **rows)
+{
+    while (*rows != NULL)
+        row_drop(metrics, rows, *rows);
+}
+
+static void visit_lane(struct topic_id topic, const struct mirror_lag *lane, void *context)
+{
+    struct topic_metrics *metrics = (struct topic_metrics *)context;
+    struct topic_row *row = row_at(metrics, &metrics->mirrors, topic.value);
+
+    metrics->visit_count++;
+    if (row == NULL)
+        return;
+    row->figures[MIRROR_LAG_MS] = u64_max(row->figures[MIRROR_LAG_MS], lane->lag_ms);
+    row->figures[MIRROR_LEFT] += lane->left_count;
+    row->figures[MIRROR_SKIPPED] += lane->skipped_count;
 }
 
 static void visit_tally(
@@ -86,6 +108,7 @@ static void add_shard(struct topic_metrics *metrics, struct shard_id id)
         return;
     if (shard != NULL) {
         shard_group_tallies(shard, visit_tally, metrics);
+        mirror_lag_each(sources->view, shard, visit_lane, metrics);
         shard_figures(shard, &figures);
     } else {
         sleep_gauges_topics(&view->row, visit_tally, metrics);
@@ -120,6 +143,7 @@ static void rows_reset(struct topic_metrics *metrics)
 {
     struct topic_row *row, *next;
 
+    rows_drop(metrics, &metrics->mirrors); /* a scrape that was given up has left them */
     HASH_ITER(hh, metrics->topics, row, next)
     {
         metrics->visit_count++;
@@ -170,7 +194,7 @@ static bool labels_of(
 {
     const struct group_id none = { 0 };
 
-    if (figure >= TALLY_FIGURES)
+    if (figure >= TOPIC_FIGURES)
         return group_metrics_labels(
             sources, (struct instance_id){ id }, (struct topic_id){ 0 }, none, out);
     const struct view_topic *topic =
@@ -178,7 +202,7 @@ static bool labels_of(
     bool is_of_timers =
         figure == TALLY_TIMERS || figure == TALLY_TIMERS_SET || figure == TALLY_TIMERS_DUE;
     return topic != NULL &&
-           (topic->type == META_TOPIC_MIXED ||
+           (figure >= TALLY_FIGURES || topic->type == META_TOPIC_MIXED ||
                topic->type == (is_of_timers ? META_TOPIC_DELAY : META_TOPIC_TRANSACTION)) &&
            group_metrics_labels(sources, topic->instance, topic->id, none, out);
 }
@@ -194,7 +218,9 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
         if (figure == TALLY_HALVES && !rows_fill(metrics, page))
             return;
         *stage = STAGE_SERIES;
-        metrics->next = figure < TALLY_FIGURES ? metrics->topics : metrics->instances;
+        metrics->next = figure < TALLY_FIGURES   ? metrics->topics
+                        : figure < TOPIC_FIGURES ? metrics->mirrors
+                                                 : metrics->instances;
     }
     for (; metrics->next != NULL;
         metrics->next = (const struct topic_row *)metrics->next->hh.next) {
@@ -203,8 +229,10 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
         if (labels_of(metrics->sources, metrics->next->id, figure, labels))
             metrics_put(page, family, labels, metrics->next->figures[figure]);
     }
-    while (figure == INSTANCE_PERMISSION && metrics->instances != NULL)
-        row_drop(metrics, &metrics->instances, metrics->instances);
+    if (figure == INSTANCE_PERMISSION) {
+        rows_drop(metrics, &metrics->mirrors);
+        rows_drop(metrics, &metrics->instances);
+    }
 }
 
 struct topic_metrics *topic_metrics_create(const struct monitoring_sources *sources)
@@ -223,10 +251,9 @@ struct topic_metrics *topic_metrics_create(const struct monitoring_sources *sour
 
 void topic_metrics_destroy(struct topic_metrics *metrics)
 {
-    while (metrics->topics != NULL)
-        row_drop(metrics, &metrics->topics, metrics->topics);
-    while (metrics->instances != NULL)
-        row_drop(metrics, &metrics->instances, metrics->instances);
+    rows_drop(metrics, &metrics->topics);
+    rows_drop(metrics, &metrics->mirrors);
+    rows_drop(metrics, &metrics->instances);
     sleep_gauges_list_free(metrics->sources, &metrics->shards);
     mem_free(metrics->sources->env->mem, metrics);
 }

@@ -4,7 +4,7 @@ tide_library(tide_shard
     USES tide_proto)
 
 tide_test(shard_tests COST 2
-    SOURCES core/tests/*.c core/admin/tests/*.c core/classic/tests/*.c core/ops/tests/*.c core/state/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
+    SOURCES core/tests/*.c core/admin/tests/*.c core/classic/tests/*.c core/mirror/tests/*.c core/ops/tests/*.c core/state/tests/*.c log/core/tests/*.c log/tests/test_block_pack.c
     USES tide_shard)
 # The shard's machinery, with peers in memory in place of the clients.
 tide_test(shard_sim_tests
@@ -17,3 +17,4 @@ tide_fuzz(fuzz_log SOURCES fuzz/fuzz_log.c CORPUS fuzz/corpus_log USES tide_shar
 tide_fuzz(fuzz_fold SOURCES fuzz/fuzz_fold.c CORPUS fuzz/corpus_fold USES tide_shard)
 tide_fuzz(fuzz_inspect SOURCES fuzz/fuzz_inspect.c CORPUS fuzz/corpus_inspect USES tide_shard)
 tide_fuzz(fuzz_member SOURCES fuzz/fuzz_member.c CORPUS fuzz/corpus_member USES tide_shard)
+tide_fuzz(fuzz_mirror SOURCES fuzz/fuzz_mirror.c CORPUS fuzz/corpus_mirror USES tide_shard)

@@ -1,6 +1,7 @@
 /* See shard_group.h. */
 #include "compute/shard/shard_group.h"
 
+#include "compute/shard/core/mirror/core_mirror.h"
 #include "compute/shard/shard_private.h"
 
 void shard_group_each(struct shard *shard, core_group_visit visit, void *context)
@@ -18,4 +19,13 @@ void shard_group_tallies(struct shard *shard, core_tally_visit visit, void *cont
 {
     if (shard->opened_ns != 0)
         core_tally_each(&shard->core, visit, context);
+}
+
+void shard_group_lanes(struct shard *shard,
+    void (*visit)(const struct mirror_cursor *cursor, void *context), void *context)
+{
+    if (!shard_is_serving(shard))
+        return;
+    shard_look_at_time(shard);
+    core_mirror_each(&shard->core, visit, context);
 }

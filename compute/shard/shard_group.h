@@ -10,3 +10,7 @@
 void shard_group_each(struct shard *shard, core_group_visit visit, void *context);
 /* core_tally_each(), on the same terms. */
 void shard_group_tallies(struct shard *shard, core_tally_visit visit, void *context);
+/* core_mirror_each(), of a shard that serves. */
+struct mirror_cursor;
+void shard_group_lanes(struct shard *shard,
+    void (*visit)(const struct mirror_cursor *cursor, void *context), void *context);

@@ -115,6 +115,13 @@ void shard_group_tallies(UNUSED struct shard *shard, core_tally_visit visit, voi
     }
 }
 
+void shard_group_lanes(UNUSED struct shard *shard,
+    void (*visit)(const struct mirror_cursor *cursor, void *context), void *context)
+{
+    if (fake_reads.lane != NULL)
+        visit(fake_reads.lane, context);
+}
+
 void shard_group_each(UNUSED struct shard *shard, core_group_visit visit, void *context)
 {
     for (uint32_t i = 0; i < fake_reads.group_count; i++) {

@@ -53,11 +53,12 @@ struct fake_reads_script {
     unsigned ask_count;
     /* Answers a question or order. NULL: the answer is the request. */
     enum status (*on_ask)(struct shard_id shard, struct shard_ask *op);
-    struct group_queue queue;        /* where each shard says that groups stand */
-    uint32_t group_count;            /* so many, from 201 on */
-    uint64_t buried_count;           /* once */
-    struct topic_id tally_topic;     /* 0: shards tell of none */
-    uint64_t tallies[TALLY_FIGURES]; /* totals are told once */
+    struct group_queue queue;         /* where each shard says that groups stand */
+    uint32_t group_count;             /* so many, from 201 on */
+    uint64_t buried_count;            /* once */
+    struct topic_id tally_topic;      /* 0: shards tell of none */
+    uint64_t tallies[TALLY_FIGURES];  /* totals are told once */
+    const struct mirror_cursor *lane; /* that each shard has; NULL: none */
     struct shard_offset_set last_set;
     struct shard_pull last_pull; /* as it was submitted */
     unsigned set_count, pull_count;

@@ -49,7 +49,8 @@ void produce_start(struct request *request, struct produce_op *send, const struc
         return;
     }
     if (topic->mirror == META_MIRROR_FOLLOWING && !BUG(request->broker->env, mirror_takes_sends)) {
-        request_refuse_with(request, CODE_FORBIDDEN,
+        /* A classic producer would try again after FORBIDDEN, and hide this sentence in a cause. */
+        request_refuse_with(request, send->is_classic ? CODE_BAD_REQUEST : CODE_FORBIDDEN,
             "topic \"%s\" is a mirror of another cluster, so nothing was stored: send to that "
             "cluster, or open the topic here with `tidectl mirror switch`",
             topic->name);

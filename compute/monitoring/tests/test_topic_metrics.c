@@ -6,6 +6,7 @@
 
 #include "compute/ownership.h"
 #include "compute/tests/compute_fixture.h"
+#include "net/proto/mirror.h"
 
 #define OF_TOPIC    "instance_id=\"default\",topic=\"mine\"} "
 #define OF_INSTANCE "instance_id=\"default\"} "
@@ -96,4 +97,38 @@ Test(topic_metrics, instances)
             .is_full = true } });
     compute_fixture_run_ms(&r, 100);
     cr_expect_eq(scrape("rocketmq_broker_permission{", OF_INSTANCE), 4);
+}
+
+static void put_mirror(enum meta_mirror mirror)
+{
+    fake_meta_put(&(struct meta_row){ .table = META_TABLE_TOPIC,
+        .topic = { .id = { 150 },
+            .instance = { 1 },
+            .name = BYTES_LITERAL("mine"),
+            .type = META_TOPIC_NORMAL,
+            .queue_count = 4,
+            .mirror = (uint8_t)mirror } });
+    compute_fixture_run_ms(&r, 100);
+}
+
+Test(topic_metrics, a_mirror_has_lag_until_it_is_switched)
+{
+    static const struct mirror_cursor lane = {
+        .lane.topic = { 150 }, .next = 10, .source_end = 17, .skipped_count = 2, .lag_ms = 1500
+    };
+    uint64_t shard_count = ownership_serving_count(r.node->ownership);
+
+    fake_reads.lane = &lane;
+    put_mirror(META_MIRROR_FOLLOWING);
+    for (unsigned i = 0; i < 2; i++) { /* a scrape does not add to the one before */
+        cr_expect_eq(scrape("tidemq_compute_mirror_lag_milliseconds{", OF_TOPIC), 1500);
+        cr_expect_eq(scrape("tidemq_compute_mirror_left_count{", OF_TOPIC), 7 * shard_count);
+        cr_expect_eq(scrape("tidemq_compute_mirror_skipped_count{", OF_TOPIC), 2 * shard_count);
+    }
+    compute_node_on_scrape(r.node);
+    cr_expect_eq(r.node->metrics.mirror_lag_ms, 1500);
+    put_mirror(META_MIRROR_SWITCHED);
+    cr_expect_eq(scrape("tidemq_compute_mirror_lag_milliseconds{", OF_TOPIC), UINT64_MAX);
+    compute_node_on_scrape(r.node);
+    cr_expect_eq(r.node->metrics.mirror_lag_ms, 0);
 }

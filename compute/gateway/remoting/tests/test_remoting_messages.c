@@ -250,3 +250,29 @@ Test(remoting_messages, a_send_to_the_retry_topic)
     cr_assert_eq(classic_call(request), 0);
     cr_expect_eq(pull_copy("%DLQ%g"), 0);
 }
+
+/* Java's producer does not repeat a send that ends with code 13. */
+Test(remoting_messages, a_mirror_refuses_sends_until_it_is_switched)
+{
+    struct meta_row row = { .table = META_TABLE_TOPIC,
+        .topic = { .id = { 150 },
+            .instance = { 1 },
+            .name = BYTES_LITERAL("copy"),
+            .type = META_TOPIC_MIXED,
+            .permission = META_PERM_READ_WRITE,
+            .queue_count = 1,
+            .mirror = META_MIRROR_FOLLOWING } };
+
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&classic.r, 100);
+    cr_expect_eq(classic_call(classic_about(105, "AK", "copy")), 0);
+    CLASSIC_EXPECT_HAS("\"perm\":6");
+    cr_expect_eq(classic_call(send_to("copy", "0", "")), 13);
+    CLASSIC_EXPECT_HAS("tidectl mirror switch");
+    cr_expect_eq(classic_call(send_to("copy", "0", "TIMER_DELAY_SEC\0015")), 13);
+    cr_expect_eq(fake_shard.send_count, 0);
+    row.topic.mirror = META_MIRROR_SWITCHED;
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&classic.r, 100);
+    cr_expect_eq(classic_call(send_to("copy", "0", "")), 0);
+}

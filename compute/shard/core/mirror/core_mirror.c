@@ -84,9 +84,14 @@ void core_mirror_answer(
 void core_mirror_each(struct shard_core *core,
     void (*visit)(const struct mirror_cursor *cursor, void *context), void *context)
 {
-    for (uint32_t i = 0; i < core->state.queue_count; i++) {
-        const struct shard_queue *queue = core->state.queues[i];
+    const struct shard_state *state = &core->state;
 
+    for (uint32_t i = 0; i < state->queue_count; i++) {
+        const struct shard_queue *queue = state->queues[i];
+
+        /* A topic can have thousands of lite topics behind its queues, and none has a lane. */
+        if (queue->queue >= QUEUES_MAX && queue->queue < UINT32_MAX)
+            i = shard_state_queue_index(state, queue->topic, UINT32_MAX) - 1;
         for (uint32_t k = 0; queue->lanes != NULL && k < queue->lanes->count; k++) {
             const struct mirror_cursor cursor = cursor_of(core, queue, &queue->lanes->at[k], 0);
 

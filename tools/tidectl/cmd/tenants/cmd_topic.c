@@ -29,6 +29,11 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
         json_put_u64(object, "liteTtlMs", row->topic.lite_ttl_ms);
     if (row->topic.ordered_queue_count != 0)
         json_put_u64(object, "orderedQueues", row->topic.ordered_queue_count);
+    if (row->topic.mirror != META_MIRROR_NONE) {
+        json_put_text(object, "mirror",
+            row->topic.mirror == META_MIRROR_FOLLOWING ? "following" : "switched");
+        json_put_bytes(object, "mirrorSource", row->topic.mirror_source);
+    }
     return object;
 }
 
@@ -239,6 +244,16 @@ static void print_settings(const struct meta_topic *topic, const struct json_val
     if (topic->ordered_queue_count != 0)
         printf(", message groups stay in the first %u queues", topic->ordered_queue_count);
     printf("\n");
+    if (topic->mirror == META_MIRROR_NONE)
+        return;
+    /* The source has chosen its own name, so it must not be able to control the terminal. */
+    const char *source = text_is_printable_ascii(topic->mirror_source)
+                             ? json_get_text(object, "mirrorSource", "")
+                             : "another cluster";
+    if (topic->mirror == META_MIRROR_FOLLOWING)
+        printf("mirror: follows %s; it refuses sends until `tidectl mirror switch`\n", source);
+    else
+        printf("mirror: switched from %s; it accepts sends\n", source);
 }
 
 static int show(struct tool *tool, const struct tool_args *args)

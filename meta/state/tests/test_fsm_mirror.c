@@ -1,0 +1,135 @@
+/* Goal: a topic goes from following to switched and never back, each step may be repeated, and no
+ * other command sets or loses its mark. Method: commands against a store. */
+#include "meta/state/tests/fsm_fixture.h"
+#include "meta/tests/meta_fixture.h"
+
+static struct fsm_fixture fixture; /* tests are processes of their own */
+static struct fsm_heard heard;
+
+static void begin(void)
+{
+    struct meta_command commands[] = { meta_fixture_node(
+                                           META_NODE_REGISTER, META_ROLE_STORAGE, 32, 1),
+        meta_fixture_node(META_NODE_ACTIVATE, META_ROLE_STORAGE, 32, 1),
+        meta_fixture_instance("default", 1) };
+
+    fsm_fixture_init(&fixture);
+    commands[2].row.instance.replicas = commands[2].row.instance.ack_quorum = 1;
+    commands[2].row.instance.receipt_keys[0].id = 1;
+    commands[2].row.instance.receipt_keys[0].key[0] = 77;
+    for (unsigned i = 0; i < ARRAY_COUNT(commands); i++)
+        cr_assert_eq(
+            fsm_fixture_apply(&fixture, &commands[i], &heard), STATUS_OK, "%s", heard.text);
+    fsm_fixture_raise(&fixture, FORMAT_MIRROR);
+}
+
+static void end(void)
+{
+    fsm_fixture_reopen(&fixture);
+    fsm_fixture_deinit(&fixture);
+}
+
+TestSuite(fsm_mirror, .init = begin, .fini = end);
+
+static struct meta_topic orders(enum meta_mirror mirror)
+{
+    return (struct meta_topic){ .instance = { 1 },
+        .name = BYTES_LITERAL("orders"),
+        .type = META_TOPIC_MIXED,
+        .permission = META_PERM_READ_WRITE,
+        .queue_count = 8,
+        .mirror = (uint8_t)mirror,
+        .mirror_source = BYTES_LITERAL("rocketmq A"),
+        .mirror_queues = BYTES_LITERAL("a:4,b:4") };
+}
+
+static enum status apply(enum meta_command_type type, struct meta_topic topic)
+{
+    return fsm_fixture_apply(&fixture,
+        &(struct meta_command){
+            .type = type, .row = { .table = META_TABLE_TOPIC, .topic = topic } },
+        &heard);
+}
+
+static enum status mirror(struct meta_topic topic)
+{
+    return apply(META_TOPIC_MIRROR, topic);
+}
+
+Test(fsm_mirror, a_topic_follows_one_source_until_it_is_switched)
+{
+    struct meta_topic other = orders(META_MIRROR_FOLLOWING);
+
+    cr_expect_eq(mirror(orders(META_MIRROR_SWITCHED)), STATUS_NOT_FOUND);
+    cr_assert_eq(mirror(orders(META_MIRROR_FOLLOWING)), STATUS_OK, "%s", heard.text);
+    cr_expect(heard.rows[0].topic.id.value != 0 && heard.rows[0].topic.number != 0);
+    cr_assert_eq(mirror(orders(META_MIRROR_FOLLOWING)), STATUS_OK);
+    cr_expect_str_eq(heard.text, "unchanged");
+    cr_expect(bytes_equal_text(heard.rows[0].topic.mirror_queues, "a:4,b:4"));
+    other.mirror_queues = BYTES_LITERAL("a:4,c:4");
+    cr_expect_eq(mirror(other), STATUS_CONFLICT);
+    for (unsigned state = META_MIRROR_NONE; state <= META_MIRROR_SWITCHED; state++) {
+        other = orders((enum meta_mirror)state);
+        other.mirror_source = BYTES_LITERAL("rocketmq B");
+        cr_expect_eq(mirror(other), STATUS_CONFLICT);
+    }
+    other.mirror_source = other.mirror_queues = BYTES_NONE;
+    cr_assert_eq(mirror(other), STATUS_OK);
+    cr_expect_eq(heard.rows[0].topic.mirror, META_MIRROR_SWITCHED);
+    cr_expect(bytes_equal_text(heard.rows[0].topic.mirror_source, "rocketmq A"));
+    cr_assert_eq(mirror(orders(META_MIRROR_SWITCHED)), STATUS_OK);
+    cr_expect_str_eq(heard.text, "unchanged");
+    cr_expect_eq(mirror(orders(META_MIRROR_FOLLOWING)), STATUS_CONFLICT);
+}
+
+Test(fsm_mirror, a_topic_that_exists_is_marked_and_unmarked)
+{
+    struct meta_topic wanted = orders(META_MIRROR_FOLLOWING);
+
+    cr_assert_eq(apply(META_TOPIC_CREATE, wanted), STATUS_OK);
+    cr_expect_eq(heard.rows[0].topic.mirror, META_MIRROR_NONE, "a create sets no mark");
+    cr_expect_eq(heard.rows[0].topic.mirror_source.size_bytes, 0);
+    uint64_t id = heard.rows[0].topic.id.value;
+    cr_expect_eq(mirror(orders(META_MIRROR_SWITCHED)), STATUS_CONFLICT);
+    wanted.queue_count = 4;
+    cr_expect_eq(mirror(wanted), STATUS_CONFLICT);
+    wanted.queue_count = 8;
+    wanted.ordered_queue_count = 4;
+    cr_assert_eq(mirror(wanted), STATUS_OK);
+    cr_expect(heard.rows[0].topic.id.value == id && heard.rows[0].topic.ordered_queue_count == 4);
+    cr_assert_eq(mirror(orders(META_MIRROR_NONE)), STATUS_OK);
+    cr_expect_eq(heard.rows[0].topic.mirror, META_MIRROR_NONE);
+    cr_expect_eq(heard.rows[0].topic.mirror_queues.size_bytes, 0);
+}
+
+Test(fsm_mirror, an_update_keeps_the_mark_and_the_queues)
+{
+    struct meta_topic update = { .instance = { 1 }, .name = BYTES_LITERAL("orders") };
+
+    cr_assert_eq(mirror(orders(META_MIRROR_FOLLOWING)), STATUS_OK);
+    update.permission = META_PERM_READ;
+    update.mirror = META_MIRROR_SWITCHED;
+    cr_assert_eq(apply(META_TOPIC_UPDATE, update), STATUS_OK);
+    cr_expect_eq(heard.rows[0].topic.mirror, META_MIRROR_FOLLOWING);
+    update.queue_count = 9;
+    cr_expect_eq(apply(META_TOPIC_UPDATE, update), STATUS_CONFLICT);
+    cr_expect_not_null(strstr(heard.text, "tidectl mirror switch"));
+    cr_assert_eq(mirror(orders(META_MIRROR_SWITCHED)), STATUS_OK);
+    cr_expect_eq(apply(META_TOPIC_UPDATE, update), STATUS_OK);
+}
+
+Test(fsm_mirror, a_row_is_checked_and_the_longest_fits)
+{
+    static const uint8_t blob[META_MIRROR_QUEUES_BYTES_MAX] = { 'x' };
+    struct meta_topic wanted = orders(META_MIRROR_FOLLOWING);
+
+    wanted.type = META_TOPIC_LITE;
+    cr_expect_eq(mirror(wanted), STATUS_INVALID);
+    wanted.type = META_TOPIC_NORMAL;
+    wanted.mirror_source = BYTES_NONE;
+    cr_expect_eq(mirror(wanted), STATUS_INVALID);
+    wanted.mirror_source = bytes_make(blob, META_MIRROR_SOURCE_BYTES_MAX);
+    wanted.mirror_queues = bytes_make(blob, sizeof(blob));
+    cr_assert_eq(mirror(wanted), STATUS_OK, "%s", heard.text);
+    cr_expect_eq(heard.rows[0].topic.mirror_queues.size_bytes, sizeof(blob));
+}
