@@ -1,6 +1,7 @@
 /* The metadata service; see tool_meta.h. */
 #include "tools/tidectl/tool_meta.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/rpc/rpc_client.h"
 #include "net/tls_context.h"
@@ -534,6 +535,25 @@ void tool_meta_narrow(struct tool_meta *meta,
             view->rows[kept++] = view->rows[i];
     }
     view->count = kept;
+}
+
+/* The copies fit, because the old arena had the same limit and held them too. */
+void tool_meta_compact(struct tool_meta *meta)
+{
+    struct meta_row instance = { .table = META_TABLE_INSTANCE, .instance = meta->instance };
+    struct arena old = meta->arena;
+    enum status status = STATUS_OK;
+
+    arena_init(&meta->arena, meta->tool->mem, TOOL_META_ARENA_BYTES);
+    for (unsigned i = 0; i < meta->view.count && status == STATUS_OK; i++)
+        status = row_copy(meta, &meta->view.rows[i], &meta->view.rows[i]);
+    if (status == STATUS_OK && meta->instance.id.value != 0)
+        status = row_copy(meta, &instance, &instance);
+    ASSERT(status == STATUS_OK);
+    meta->instance = instance.instance;
+    for (uint32_t i = 0; i < meta->peer_count; i++)
+        meta->peers[i].address = arena_copy(&meta->arena, meta->peers[i].address);
+    arena_deinit(&old);
 }
 
 static bool view_is_new(const struct tool_meta *meta)

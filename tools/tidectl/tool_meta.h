@@ -95,6 +95,9 @@ MUST_USE enum status tool_meta_view_any(struct tool_meta *meta, uint64_t deadlin
 /* Removes the rows that `admits` refuses from the view, also those that arrive later. */
 void tool_meta_narrow(struct tool_meta *meta,
     bool (*admits)(const struct meta_row *row, const void *context), const void *context);
+/* For a program that runs on: frees all answers, and the old versions of the view's rows. Only the
+ * view and meta->instance stay valid; slices that were copied out of them end. */
+void tool_meta_compact(struct tool_meta *meta);
 /* Says why (nothing for OK) and gives the exit code. `what`: "topic orders". */
 int tool_meta_report(enum status status, const char *what, const char *sentence);
 /* A view until the run's deadline, or why there is none. An enum tool_exit. */

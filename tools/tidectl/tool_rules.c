@@ -48,6 +48,9 @@ static const struct rule rules[] = {
     { "cluster", "restore", "rate", RULE_NOT_WITH, "abort" },
     { "cluster", "restore", "accept-loss", RULE_NOT_WITH, "abort" },
     { "cluster", "restore", "new-secrets", RULE_NOT_WITH, "abort" },
+    { "mirror", "run", "dry-run", RULE_NEVER,
+        "`tidectl mirror plan` shows what would be copied and changes nothing" },
+    { "mirror", "run", "rate", RULE_NOT_ZERO, NULL },
     { "storage", "join", "ttl", RULE_NO_WORD, "NODE" },
     { "storage", "join", "uses", RULE_NO_WORD, "NODE" },
 };
@@ -158,5 +161,6 @@ bool tool_rules_is_limited(const struct tool_command *command)
 {
     return !is_command(command, "message", "tail") && !is_command(command, "message", "export") &&
            !is_command(command, "message", "import") && !is_command(command, "cluster", "backup") &&
-           !is_command(command, "cluster", "restore") && !is_command(command, "dev", "up");
+           !is_command(command, "cluster", "restore") && !is_command(command, "dev", "up") &&
+           !is_command(command, "mirror", "run");
 }

@@ -143,7 +143,7 @@ static void call_send(struct mirror_call *call)
     mem_free(mem, out.base);
 }
 
-/* Sends waiting calls while the node has room for them. */
+/* Sends waiting calls while the node has space for them. */
 static void peer_send(struct mirror_link *link, struct mirror_link_peer *peer)
 {
     while (peer->waiting != NULL && peer->open_count < MIRROR_LINK_OPEN_MAX) {

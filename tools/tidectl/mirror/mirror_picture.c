@@ -92,6 +92,19 @@ static const struct meta_group *group_row(const struct mirror_picture *picture, 
         &key, picture->group_rows, picture->group_row_count, sizeof(key), group_row_compare);
 }
 
+static int group_compare(const void *name, const void *group)
+{
+    return name_order(
+        *(const struct bytes *)name, ((const struct mirror_picture_group *)group)->source->name);
+}
+
+const struct mirror_picture_group *mirror_picture_group(
+    const struct mirror_picture *picture, struct bytes name)
+{
+    return (const struct mirror_picture_group *)bsearch(
+        &name, picture->groups, picture->group_count, sizeof(*picture->groups), group_compare);
+}
+
 /* ---- lanes ----------------------------------------------------------------------------------- */
 
 /* Returns the cursors of one topic. They are borrowed from the picture. */
@@ -221,14 +234,12 @@ static void group_topic_relate(
     struct mirror_picture *picture, uint32_t shard_count, struct mirror_picture_topic *topic)
 {
     struct bytes name = topic->source->group;
+    const struct mirror_picture_group *group = mirror_picture_group(picture, name);
 
     topic->group = group_row(picture, name);
     topic->is_deferred =
         mirror_layout_is_deferred(topic->source, picture->source->is_tidemq, shard_count);
-    for (uint32_t i = 0; topic->group == NULL && i < picture->group_count; i++) {
-        if (bytes_equal(picture->groups[i].source->name, name))
-            topic->refusal = picture->groups[i].refusal;
-    }
+    topic->refusal = group != NULL ? group->refusal : NULL;
     if (topic->group != NULL)
         topic->verdict = MIRROR_RESUMABLE;
     else
@@ -435,8 +446,10 @@ bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *s
     *picture = (struct mirror_picture){ .source = source, .selection = *selection };
     arena_init(&picture->arena, mem, ARENA_BYTES);
     arena_init(&picture->catalog.arena, mem, ARENA_BYTES);
-    return (source == NULL || source_look(picture, parts, problem)) &&
-           mirror_picture_retake_target(picture, target, problem) &&
+    if (source != NULL && !source_look(picture, parts, problem))
+        return false;
+    picture->has_source = source != NULL;
+    return mirror_picture_retake_target(picture, target, problem) &&
            ((parts & MIRROR_PICTURE_POSITIONS) == 0 || positions_ask(picture, target, problem));
 }
 

@@ -48,6 +48,7 @@ struct mirror_picture_group {
 struct mirror_picture {
     struct mirror_source *source;  /* borrowed; may be NULL */
     struct mirror_catalog catalog; /* empty without a source */
+    bool has_source;               /* the source has answered, so a failure was the target's */
     /* Entry i belongs to topic i of the catalog. The selected topics that are mirrors here but are
      * not in the catalog follow, by name: with a source only those that were copied from it, and
      * without one all, followed by the dead letters and retries that have cursors. */
@@ -79,6 +80,9 @@ void mirror_picture_free(struct mirror_picture *picture, struct mem *mem);
 /* Returns the target's topic of that name, mirrored or not, or NULL. */
 const struct meta_topic *mirror_picture_row(
     const struct mirror_picture *picture, struct bytes name);
+/* Returns the source's group of that name, or NULL. */
+const struct mirror_picture_group *mirror_picture_group(
+    const struct mirror_picture *picture, struct bytes name);
 /* Returns true if nothing is wrong with the topic. Otherwise it describes the verdict and its
  * remedy. The code is TOOL_UNREACHABLE for the verdicts that only need the mirror to wait. */
 bool mirror_picture_check(const struct mirror_picture *picture,
@@ -86,6 +90,10 @@ bool mirror_picture_check(const struct mirror_picture *picture,
 /* The same for a group. */
 bool mirror_picture_check_group(
     const struct mirror_picture_group *group, struct mirror_problem *problem);
+
+/* Describes that the cursor's runner copies its topic already. Returns false. */
+bool mirror_picture_explain_lease(
+    const struct mirror_cursor *cursor, struct mirror_problem *problem);
 
 /* Returns the number of the lane's messages that are not copied yet, as far as that is known. A
  * deferred retry lane that has not begun counts all its messages, also those that were consumed. */

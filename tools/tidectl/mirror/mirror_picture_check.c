@@ -99,3 +99,11 @@ bool mirror_picture_check_group(
                "copied: %s",
                group->refusal);
 }
+
+bool mirror_picture_explain_lease(
+    const struct mirror_cursor *cursor, struct mirror_problem *problem)
+{
+    return mirror_problem_set(problem, TOOL_CONFLICT,
+        "stop that mirror first, or give the two mirrors different topics with --topic",
+        "another mirror is copying this topic: %s", cursor->runner.name);
+}

@@ -10,11 +10,6 @@
 #include "tools/tidectl/mirror/mirror_problem.h"
 #include "tools/tidectl/tool_limit.h"
 
-/* These numbers stand here only until ask.def and meta_command.def have them. */
-#define ASK_MIRROR_CURSORS   104
-#define ASK_MIRROR_POSITIONS 107
-#define META_TOPIC_MIRROR    ((enum meta_command_type)140)
-
 #define RETRY_MS           100u
 #define NS_PER_MS          UINT64_C(1000000)
 #define CALL_POSITIONS_MAX 1024u /* the shard writes their records into one block */
@@ -311,15 +306,22 @@ bool mirror_target_positions(struct mirror_target *target, struct mirror_positio
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
+static bool command_run(struct mirror_target *target, const struct meta_command *command,
+    struct mirror_problem *problem)
+{
+    struct tool_answer answer;
+
+    tool_meta_command(target->meta, command, deadline_ns(target), &answer);
+    return answer.status == STATUS_OK || meta_explain(answer.status, answer.text, problem);
+}
+
 static bool topic_command(
     struct mirror_target *target, const struct meta_topic *row, struct mirror_problem *problem)
 {
     const struct meta_command command = { .type = META_TOPIC_MIRROR,
         .row = { .table = META_TABLE_TOPIC, .topic = *row } };
-    struct tool_answer answer;
 
-    tool_meta_command(target->meta, &command, deadline_ns(target), &answer);
-    return answer.status == STATUS_OK || meta_explain(answer.status, answer.text, problem);
+    return command_run(target, &command, problem);
 }
 
 bool mirror_target_follow(struct mirror_target *target, const struct mirror_topic *source,
@@ -354,20 +356,53 @@ bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *r
     return topic_command(target, &wanted, problem);
 }
 
-bool mirror_target_group_create(
-    struct mirror_target *target, const struct mirror_group *source, struct mirror_problem *problem)
+static struct meta_command group_command(const struct mirror_target *target,
+    enum meta_command_type type, const struct mirror_group *source)
 {
-    struct meta_command command = { .type = META_GROUP_CREATE,
+    struct meta_command command = { .type = type,
         .row = { .table = META_TABLE_GROUP, .group = source->settings } };
     struct meta_group *row = &command.row.group;
-    struct tool_answer answer;
 
     row->id.value = 0;
     row->number = 0;
     row->created_ms = 0;
     row->instance = target->instance;
     row->name = source->name;
-    tool_meta_command(target->meta, &command, deadline_ns(target), &answer);
-    return answer.status == STATUS_OK || answer.status == STATUS_CONFLICT ||
-           meta_explain(answer.status, answer.text, problem);
+    return command;
+}
+
+bool mirror_target_group_create(
+    struct mirror_target *target, const struct mirror_group *source, struct mirror_problem *problem)
+{
+    const struct meta_command command = group_command(target, META_GROUP_CREATE, source);
+
+    return command_run(target, &command, problem) || problem->code == TOOL_CONFLICT;
+}
+
+bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
+    const struct mirror_topic *source, struct mirror_problem *problem)
+{
+    uint32_t cap = source->settings.max_send_tps;
+    const struct meta_command command = { .type = META_TOPIC_UPDATE,
+        .row = { .table = META_TABLE_TOPIC,
+            .topic = { .instance = target->instance,
+                .name = row->name,
+                .max_send_tps = cap != 0 ? cap : CAPACITY_TPS_NONE } } };
+
+    return cap == row->max_send_tps || command_run(target, &command, problem);
+}
+
+bool mirror_target_group_update(struct mirror_target *target, const struct meta_group *row,
+    const struct mirror_group *source, struct mirror_problem *problem)
+{
+    const struct meta_command command = group_command(target, META_GROUP_UPDATE, source);
+    const struct meta_group *wanted = &source->settings;
+
+    if (row->fifo == wanted->fifo && row->max_attempts == wanted->max_attempts &&
+        row->retry == wanted->retry && row->retry_fixed_ms == wanted->retry_fixed_ms &&
+        row->max_renew_ms == wanted->max_renew_ms &&
+        row->max_receive_tps == wanted->max_receive_tps &&
+        row->is_lite_exclusive == wanted->is_lite_exclusive)
+        return true;
+    return command_run(target, &command, problem);
 }

@@ -53,5 +53,11 @@ bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *r
 bool mirror_target_group_create(struct mirror_target *target, const struct mirror_group *source,
     struct mirror_problem *problem);
 
+/* These two take over the source's settings if they differ: a topic's cap, and all of a group. */
+bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
+    const struct mirror_topic *source, struct mirror_problem *problem);
+bool mirror_target_group_update(struct mirror_target *target, const struct meta_group *row,
+    const struct mirror_group *source, struct mirror_problem *problem);
+
 /* Describes why a shard did not carry out a call. Returns false. */
 bool mirror_target_explain(const struct mirror_call *call, struct mirror_problem *problem);
