@@ -122,8 +122,24 @@ static void denial_hint(const struct apache_link *link, enum apache_request requ
             APACHE_TEXT(subject), APACHE_READER_GROUP);
     else
         (void)text_format(out, MIRROR_TEXT_BYTES,
-            "at the source, give user %s the right Get on the cluster and on all topics and groups",
+            "at the source, give user %s the rights Get, List and Sub on Topic:* and Group:*, and "
+            "Get on the cluster",
             key);
+}
+
+/* Version 4 puts the class of its exception before a refusal, and a line of the stack behind it. */
+static struct bytes remark_shorten(struct bytes remark)
+{
+    size_t size_bytes = 0;
+
+    (void)apache_names_strip(&remark, "org.apache.rocketmq.acl.common.AclException: ");
+    for (; size_bytes < u64_min(remark.size_bytes, REMARK_BYTES_MAX); size_bytes++) {
+        struct bytes rest = bytes_after(remark, size_bytes);
+
+        if (apache_names_strip(&rest, ", org.apache.rocketmq.acl."))
+            break;
+    }
+    return text_trim(bytes_make(remark.base, size_bytes));
 }
 
 /* A broker that is starting, stopping or overloaded answers with these. */
@@ -154,8 +170,7 @@ void apache_problem_of_answer(struct mirror_problem *problem, const struct apach
         code = TOOL_NOT_FOUND;
         (void)text_format(hint, sizeof(hint), "the topic was deleted at this broker");
     }
-    (void)apache_names_strip(&remark, "org.apache.rocketmq.acl.common.AclException: ");
-    remark.size_bytes = (size_t)u64_min(remark.size_bytes, REMARK_BYTES_MAX);
+    remark = remark_shorten(remark);
     apache_problem_set(problem, code, hint, "%s refused to %s%s%.*s: %.*s (code %d)", link->title,
         action_of(request), subject.size_bytes > 0 ? " " : "", APACHE_TEXT(subject),
         APACHE_TEXT(remark), answer->code);
