@@ -69,7 +69,7 @@ Test(tool_rules, fit_the_tables_of_commands)
 {
     static const struct tool_command *const nouns[] = { tool_cmd_dev, tool_cmd_hidden,
         tool_cmd_cluster, tool_cmd_login, tool_cmd_instance, tool_cmd_storage, tool_cmd_topic,
-        tool_cmd_group, tool_cmd_message };
+        tool_cmd_group, tool_cmd_message, tool_cmd_mirror };
     unsigned unlimited_count = 0;
 
     for (size_t i = 0; i < ARRAY_COUNT(nouns); i++) {
@@ -78,5 +78,5 @@ Test(tool_rules, fit_the_tables_of_commands)
             unlimited_count += !tool_rules_is_limited(command);
         }
     }
-    cr_expect_eq(unlimited_count, 6, "docs/reference/cli.md names them");
+    cr_expect_eq(unlimited_count, 7, "docs/reference/cli.md names them");
 }
