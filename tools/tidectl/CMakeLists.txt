@@ -46,6 +46,11 @@ tide_fuzz(fuzz_backup SOURCES backup/fuzz/fuzz_backup.c CORPUS backup/fuzz/corpu
 
 # The mirror.
 tide_test(mirror_tests SOURCES mirror/*/tests/*.c USES tide_ctl)
+tide_test(mirror_run_tests SOURCES mirror/tests/*.c USES tide_ctl tide_env_sim)
+foreach(name tool_wait tool_wake tool_say tool_fail tool_meta_view tool_meta_command tool_meta_refresh
+        mirror_link_call mirror_link_cancel)
+    target_link_options(mirror_run_tests PRIVATE -Wl,--wrap=${name})
+endforeach()
 tide_fuzz(fuzz_apache
     SOURCES mirror/apache/fuzz/fuzz_apache.c CORPUS mirror/apache/fuzz/corpus_apache USES tide_ctl)
 

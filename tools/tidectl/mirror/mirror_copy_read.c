@@ -12,7 +12,7 @@
 
 #define READ_MESSAGES_MAX   4096u
 #define READ_BYTES_MIN      (16u << 10)
-#define READ_AHEAD_BYTES    (MIRROR_BATCH_BYTES / 2) /* a flow with more unsent bytes reads no more */
+#define READ_AHEAD_BYTES    (MIRROR_BATCH_BYTES / 2) /* unsent; with more, a flow does not read */
 #define MESSAGE_BYTES_GUESS (1u << 20)               /* before a topic's first read */
 #define LATE_MESSAGES       64u /* may have arrived since the queue's end was seen */
 #define READS_PER_S         8u  /* at least, with --rate: small reads keep the load even */

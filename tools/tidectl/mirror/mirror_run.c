@@ -13,7 +13,6 @@
 #define PICTURE_SHARE   5u    /* pictures take at most a fifth of the time */
 #define EXTRAS_MS       500u  /* of one round */
 #define PATIENCE_MS     3000u /* of one call to the target; the next round tries again */
-#define QUIET_MS        3000u /* a shorter outage, such as a failover, is not worth a line */
 #define LEASE_POLL_MS   250u
 #define LATE_REPORT_MS  1500u /* the last report of a dead mirror may arrive so much later */
 #define DRAIN_MS        1000u
@@ -22,7 +21,6 @@
 #define SHORT_PASS_MS   3000u
 #define CAUGHT_UP_MS    3000u  /* the lag below which a follower says that it has caught up */
 #define BEHIND_MS       15000u /* the lag above which it shows progress again */
-#define GOES_ON         (-1)   /* instead of an exit code */
 
 static uint64_t now_ms(const struct mirror_run *run)
 {
@@ -174,91 +172,6 @@ static void progress_show(struct mirror_run *run, bool was_reached)
     run->shown_count = copied_count;
 }
 
-/* ---- outages --------------------------------------------------------------------------------- */
-
-void mirror_run_outage(struct mirror_run *run, struct mirror_outage *outage,
-    const struct mirror_problem *problem, uint64_t since_ms)
-{
-    if (since_ms == 0)
-        since_ms = now_ms(run);
-    if (!outage->is_present)
-        outage->problem = *problem;
-    outage->is_present = true;
-    outage->since_ms = outage->since_ms == 0 ? since_ms : u64_min(outage->since_ms, since_ms);
-}
-
-/* Returns GOES_ON for an outage. Any other failure of a whole round ends the run. */
-static int failure_note(struct mirror_run *run, struct mirror_outage *outage,
-    const struct mirror_problem *problem, uint64_t since_ms)
-{
-    if (problem->code != TOOL_UNREACHABLE)
-        return mirror_problem_print(problem, "mirror run");
-    mirror_run_outage(run, outage, problem, since_ms);
-    return GOES_ON;
-}
-
-static int outage_judge(struct mirror_run *run, struct mirror_outage *outage, const char *side)
-{
-    uint64_t lasted_ms = now_ms(run) - outage->since_ms;
-
-    if (!outage->is_present) {
-        if (outage->is_said)
-            tool_say("the %s answers again after %" PRIu64 " s", side, lasted_ms / 1000);
-        *outage = (struct mirror_outage){ 0 };
-        return GOES_ON;
-    }
-    outage->is_present = false;
-    if (run->is_until_caught_up || !run->has_started) {
-        outage->problem.code = TOOL_UNREACHABLE;
-        return lasted_ms < run->tool->timeout_ms
-                   ? GOES_ON
-                   : mirror_problem_print(&outage->problem, "mirror run");
-    }
-    if (!outage->is_said && lasted_ms >= QUIET_MS) {
-        char what[32];
-
-        (void)text_format(what, sizeof(what), "waiting for the %s", side);
-        (void)mirror_problem_print(&outage->problem, what);
-        outage->is_said = true;
-    }
-    return GOES_ON;
-}
-
-static int outages_judge(struct mirror_run *run)
-{
-    const struct mirror_copy *copy = &run->copy;
-    struct bytes silent = run->picture->catalog.silent_brokers;
-    struct mirror_problem problem;
-
-    for (const struct mirror_flow *flow = copy->flows; flow != NULL; flow = flow_after(flow)) {
-        if (flow->read_failed_ms != 0 && !flow->track->is_shut && flow->source != NULL)
-            mirror_run_outage(run, &run->source_outage, &copy->read_problem, flow->read_failed_ms);
-        if (flow->append_failed_ms != 0)
-            mirror_run_outage(
-                run, &run->target_outage, &copy->append_problem, flow->append_failed_ms);
-        run->has_started = run->has_started || flow->is_synced;
-    }
-    if (silent.size_bytes > 0) {
-        (void)mirror_problem_set(&problem, TOOL_UNREACHABLE,
-            "start them; if they were removed for good, start the mirror again",
-            "these brokers do not answer: %.*s", MIRROR_TEXT(silent));
-        mirror_run_outage(run, &run->source_outage, &problem, 0);
-    }
-    for (uint32_t i = 0; i < run->picture->group_count && !run->source_outage.is_present; i++) {
-        const struct mirror_group *group = run->picture->groups[i].source;
-
-        if (group->is_seen)
-            continue;
-        (void)mirror_problem_set(&problem, TOOL_UNREACHABLE, "check that all its brokers are up",
-            "the source does not tell the positions of group %.*s", MIRROR_TEXT(group->name));
-        mirror_run_outage(run, &run->source_outage, &problem, 0);
-    }
-    if (!run->source_outage.is_present && !run->target_outage.is_present)
-        run->has_started = true;
-    int code = outage_judge(run, &run->source_outage, "source");
-    return code != GOES_ON ? code : outage_judge(run, &run->target_outage, "target");
-}
-
 /* ---- the beginning --------------------------------------------------------------------------- */
 
 /* Returns the cursor of a topic whose lease was renewed last, or NULL if none is leased. */
@@ -313,9 +226,9 @@ int mirror_run_begin(struct mirror_run *run)
     struct mirror_picture *picture =
         (struct mirror_picture *)mem_alloc(run->tool->mem, sizeof(*picture));
     struct mirror_problem problem;
-    int code = GOES_ON;
+    int code = MIRROR_GOES_ON;
 
-    while (code == GOES_ON) {
+    while (code == MIRROR_GOES_ON) {
         run->looked_ms = now_ms(run);
         if (mirror_picture_take(picture, run->source, run->target, &run->selection,
                 MIRROR_PICTURE_GROUPS, &problem))
@@ -374,21 +287,22 @@ static int look(struct mirror_run *run, bool *is_seen)
             run->picture_ms = now_ms(run) + u64_max(PICTURE_MS, PICTURE_SHARE * taken_ms);
             run->looked_ms = began_ms;
             *is_seen = true;
-            return GOES_ON;
+            return MIRROR_GOES_ON;
         }
-        int code = failure_note(
+        int code = mirror_run_failure(
             run, has_source ? &run->target_outage : &run->source_outage, &problem, began_ms);
-        if (code != GOES_ON || run->is_interrupted || (!has_source && run->is_until_caught_up))
+        if (code != MIRROR_GOES_ON || run->is_interrupted ||
+            (!has_source && run->is_until_caught_up))
             return code;
         /* The positions need neither a name server nor all shards. */
         began_ms = now_ms(run);
     }
     if (!ops->look(run->source, &run->picture->catalog, &problem) ||
         !ops->look_groups(run->source, &run->picture->catalog, &problem))
-        return failure_note(run, &run->source_outage, &problem, began_ms);
+        return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
     run->looked_ms = began_ms;
     *is_seen = true;
-    return GOES_ON;
+    return MIRROR_GOES_ON;
 }
 
 static int extras_copy(struct mirror_run *run)
@@ -416,35 +330,36 @@ static int extras_copy(struct mirror_run *run)
         is_fine && run->has_extras && !run->is_interrupted && now_ms(run) - began_ms < EXTRAS_MS);
     mem_free(run->tool->mem, pairs);
     if (is_fine)
-        return GOES_ON;
+        return MIRROR_GOES_ON;
     run->has_extras = false;
     if (problem.code == TOOL_UNREACHABLE)
-        return failure_note(run, &run->source_outage, &problem, began_ms);
+        return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
     /* A user or a timer that cannot be copied is no reason to stop the messages. */
     mirror_copy_tell(&run->copy, &run->extras_problem, &problem, "mirror run");
-    return GOES_ON;
+    return MIRROR_GOES_ON;
 }
 
 /* `is_seen` says that this round has looked at the source already. */
 static int round_run(struct mirror_run *run, bool is_seen)
 {
     struct mirror_problem problem;
-    int code = is_seen ? GOES_ON : look(run, &is_seen);
+    int code = is_seen ? MIRROR_GOES_ON : look(run, &is_seen);
 
     run->has_extras = false;
-    if (code == GOES_ON && is_seen && !run->is_interrupted) {
+    if (code == MIRROR_GOES_ON && is_seen && !run->is_interrupted) {
         uint64_t began_ms = now_ms(run);
 
         mirror_run_flows_feed(run);
         if (!mirror_run_positions_copy(run, &problem))
-            code = failure_note(run, &run->target_outage, &problem, began_ms);
+            code = mirror_run_failure(run, &run->target_outage, &problem, began_ms);
         mirror_run_flows_feed(run); /* a group that has moved opens its retries */
     }
-    if (code == GOES_ON && is_hopeless(run))
+    if (code == MIRROR_GOES_ON && is_hopeless(run))
         return mirror_run_exit_code(run);
-    if (code == GOES_ON && is_seen && run->source->ops->copy_extras != NULL && !run->is_interrupted)
+    if (code == MIRROR_GOES_ON && is_seen && run->source->ops->copy_extras != NULL &&
+        !run->is_interrupted)
         code = extras_copy(run);
-    return code == GOES_ON ? outages_judge(run) : code;
+    return code == MIRROR_GOES_ON ? mirror_run_outages_judge(run) : code;
 }
 
 /* Keeps a process that runs for months in order. */
@@ -485,7 +400,7 @@ static bool is_finished(struct mirror_run *run)
     return false;
 }
 
-/* Waits until `due_ms`. With `is_eager`, a run that is not following yet waits only for its goals. */
+/* Waits until `due_ms`. With `is_eager`, a run that has not caught up waits only for its goals. */
 static void round_await(struct mirror_run *run, uint64_t due_ms, bool is_eager)
 {
     is_eager = is_eager && !run->is_caught_up;
@@ -506,19 +421,19 @@ static int first_adopt(struct mirror_run *run)
         return mirror_problem_print(&problem, "mirror run");
     run->picture_ms = now_ms(run) + PICTURE_MS;
     run->target->patience_ms = u64_min(run->target->patience_ms, PATIENCE_MS);
-    return GOES_ON;
+    return MIRROR_GOES_ON;
 }
 
 int mirror_run_follow(struct mirror_run *run)
 {
-    int code = run->is_interrupted ? GOES_ON : first_adopt(run);
+    int code = run->is_interrupted ? MIRROR_GOES_ON : first_adopt(run);
 
-    for (bool is_first = true; code == GOES_ON && !run->is_interrupted; is_first = false) {
+    for (bool is_first = true; code == MIRROR_GOES_ON && !run->is_interrupted; is_first = false) {
         uint64_t began_ms = now_ms(run);
         bool was_reached = !is_first && has_reached(run, false);
 
         code = round_run(run, is_first);
-        if (code != GOES_ON || run->is_interrupted)
+        if (code != MIRROR_GOES_ON || run->is_interrupted)
             break;
         if (run->is_until_caught_up && was_reached && is_finished(run)) {
             run->is_caught_up = true;
@@ -535,5 +450,5 @@ int mirror_run_follow(struct mirror_run *run)
         run->copy.held_bytes > 0 && now_ms(run) - began_ms < DRAIN_MS;)
         nap(run, POLL_MS);
     tool_progress_end(&run->progress);
-    return code != GOES_ON ? code : mirror_run_exit_code(run);
+    return code != MIRROR_GOES_ON ? code : mirror_run_exit_code(run);
 }

@@ -1,13 +1,22 @@
-/* What the files of a run share: mirror_run.c has the rounds, mirror_run_rows.c follows the topics
- * and groups of the source, mirror_run_flows.c begins lanes, and mirror_run_positions.c copies the
- * groups' positions. */
+/* What the files of a run share. mirror_run.c has the rounds, mirror_run_rows.c follows the topics
+ * and groups of the source, mirror_run_flows.c begins lanes, mirror_run_positions.c copies the
+ * groups' positions, and mirror_run_outage.c decides how long to wait for a cluster. */
 #pragma once
 
 #include "tools/tidectl/mirror/mirror_run.h"
 
+#define MIRROR_GOES_ON (-1) /* instead of an exit code */
+
 /* Notes that the outage is present in this round. `since_ms` is when it began, or 0 for now. */
 void mirror_run_outage(struct mirror_run *run, struct mirror_outage *outage,
     const struct mirror_problem *problem, uint64_t since_ms);
+
+/* The same for the failure of a call. Returns MIRROR_GOES_ON if it is an outage. Any other failure
+ * is printed, and its exit code is returned. */
+int mirror_run_failure(struct mirror_run *run, struct mirror_outage *outage,
+    const struct mirror_problem *problem, uint64_t since_ms);
+/* Ends a round. Returns MIRROR_GOES_ON, or the exit code for an outage that has lasted too long. */
+int mirror_run_outages_judge(struct mirror_run *run);
 
 /* Returns the subject "KIND NAME", and creates it if there is none. `kind` may be empty. */
 struct mirror_subject *mirror_run_subject(

@@ -17,7 +17,7 @@ struct mirror_problem {
     char hint[MIRROR_TEXT_BYTES];
 };
 
-/* ---- the catalog: what the source has ---------------------------------------------------------- */
+/* ---- the catalog: what the source has -------------------------------------------------------- */
 
 enum mirror_kind {
     MIRROR_TOPIC,
@@ -104,7 +104,7 @@ struct mirror_selection {
     const void *context;
 };
 
-/* ---- reading messages -------------------------------------------------------------------------- */
+/* ---- reading messages ------------------------------------------------------------------------ */
 
 /* Reads consecutive messages of one queue from `offset` on. The source fetches as much as it can
  * within the limits, if need be with several requests at once, and ends the read as soon as it has
@@ -137,7 +137,7 @@ struct mirror_read {
     void *work; /* private to the source */
 };
 
-/* ---- the source -------------------------------------------------------------------------------- */
+/* ---- the source ------------------------------------------------------------------------------ */
 
 /* A mirrored topic, for the parts that only a TideMQ source has. */
 struct mirror_pair {
