@@ -104,19 +104,20 @@ static void denial_hint(const struct apache_link *link, enum apache_request requ
 {
     const char *key = link->client->access_key;
 
-    if (apache_names_contain(remark, "pulling message is forbidden") ||
-        apache_names_contain(remark, "subscription group no permission"))
+    if (apache_names_contain(remark, APACHE_REMARK_FOREIGN_RETRIES))
+        (void)text_format(out, MIRROR_TEXT_BYTES, "%s", APACHE_HINT_POP_RETRIES);
+    else if (apache_names_contain(remark, "pulling message is forbidden") ||
+             apache_names_contain(remark, "subscription group no permission"))
         (void)text_format(out, MIRROR_TEXT_BYTES,
             "the broker's brokerPermission and the topic's perm must allow reading, and the group "
-            "%s must have consumeEnable",
-            APACHE_READER_GROUP);
+            "that it names must have consumeEnable");
     else if (key == NULL)
         (void)text_format(out, MIRROR_TEXT_BYTES,
             "give the source's credentials with --from-access-key and --from-secret-file");
     else if (is_about_credentials(remark))
         (void)text_format(out, MIRROR_TEXT_BYTES,
             "check --from-access-key and its secret: every broker must know this user");
-    else if (request == APACHE_PULL)
+    else if (request == APACHE_PULL && !apache_names_strip(&subject, APACHE_RETRY_PREFIX))
         (void)text_format(out, MIRROR_TEXT_BYTES,
             "at the source, give user %s the right Sub on topic %.*s and on group %s", key,
             APACHE_TEXT(subject), APACHE_READER_GROUP);

@@ -27,6 +27,7 @@ struct apache_queue {
     UT_hash_handle hh;
     uint64_t key;
     bool has_bounds;
+    bool is_owner_only; /* see APACHE_REMARK_FOREIGN_RETRIES */
     uint64_t min_offset, max_offset;
     uint32_t pull_count;    /* the messages that one pull brings */
     uint32_t message_bytes; /* their average size; 0: not known yet */
@@ -184,11 +185,11 @@ static void fail_call(struct work *work, enum apache_request request,
 
 /* ---- pulls ----------------------------------------------------------------------------------- */
 
-void apache_read_request(
-    struct remoting_out *out, uint32_t queue, uint64_t offset, uint32_t count, uint32_t wait_ms)
+void apache_read_request(struct remoting_out *out, struct bytes group, uint32_t queue,
+    uint64_t offset, uint32_t count, uint32_t wait_ms)
 {
     remoting_out_init(out, APACHE_PULL);
-    remoting_out_put(out, "consumerGroup", BYTES_LITERAL(APACHE_READER_GROUP));
+    remoting_out_put(out, "consumerGroup", group);
     remoting_out_put_number(out, "queueId", queue);
     remoting_out_put_number(out, "queueOffset", (int64_t)offset);
     remoting_out_put_number(out, "maxMsgNums", count);
@@ -208,10 +209,14 @@ static void piece_pull(struct piece *piece)
 {
     struct work *work = piece->work;
     uint32_t wait_ms = piece->next >= work->queue->max_offset ? work->read->wait_ms : 0;
+    struct bytes group = BYTES_LITERAL(APACHE_READER_GROUP);
     struct remoting_out request;
 
-    apache_read_request(
-        &request, work->queue_id, piece->next, (uint32_t)(piece->end - piece->next), wait_ms);
+    /* Retries are copied only after their group has left the source, so no consumer is disturbed. */
+    if (work->queue->is_owner_only)
+        group = bytes_after(bytes_from_text(work->topic), strlen(APACHE_RETRY_PREFIX));
+    apache_read_request(&request, group, work->queue_id, piece->next,
+        (uint32_t)(piece->end - piece->next), wait_ms);
     remoting_out_put(&request, "topic", bytes_from_text(work->topic));
     piece->call = apache_link_call(&work->broker->pulls, &request,
         wait_ms > 0 ? wait_ms + HOLD_CHECK_MS : 0, on_pulled, piece);
@@ -296,6 +301,8 @@ static bool answer_take(struct piece *piece, const struct remoting_frame *answer
     return false;
 }
 
+static void work_restart(struct work *work);
+
 static void on_pulled(
     void *context, const struct remoting_frame *answer, const struct mirror_problem *problem)
 {
@@ -304,6 +311,12 @@ static void on_pulled(
     uint32_t index = (uint32_t)(piece - work->pieces);
 
     piece->call = NULL;
+    if (answer != NULL && work->kind == MIRROR_RETRY && !work->queue->is_owner_only &&
+        apache_names_contain(answer->remark, APACHE_REMARK_FOREIGN_RETRIES)) {
+        work->queue->is_owner_only = true;
+        work_restart(work);
+        return;
+    }
     /* Only the first piece decides what a read without messages reports. */
     if (index == 0 && piece->size_bytes == 0)
         work->status = STATUS_OK;
@@ -373,6 +386,10 @@ static bool may_pull(struct work *work)
             "create it with mqadmin updateSubGroup -g " APACHE_READER_GROUP,
             "broker %s lacks the group %s, with which the mirror reads", broker->name_text,
             APACHE_READER_GROUP);
+    if (work->queue->is_owner_only && work->origin.size_bytes > 0)
+        return apache_problem_set(&work->problem, TOOL_DENIED, APACHE_HINT_POP_RETRIES,
+            "topic %s at broker %s has retries that cannot be read", work->topic,
+            broker->name_text);
     if (row == NULL ||
         ((row->permission & META_PERM_READ) != 0 && work->queue_id < row->read_count))
         return true;
@@ -445,6 +462,14 @@ static void on_min_offset(
 
     if (bound_take(work, APACHE_MIN_OFFSET, answer, problem, &work->queue->min_offset))
         bound_ask(work, APACHE_MAX_OFFSET, on_max_offset);
+}
+
+static void work_restart(struct work *work)
+{
+    pieces_cut(work, 0);
+    mem_free(work->mem, work->pieces);
+    work->pieces = NULL;
+    bound_ask(work, APACHE_MIN_OFFSET, on_min_offset);
 }
 
 static struct apache_queue *queue_ensure(struct apache_cluster *cluster, uint64_t key)

@@ -46,5 +46,5 @@ void apache_read_cancel(struct mirror_source *source, struct mirror_read *read);
 /* Frees what the reads have learned about the queues. */
 void apache_read_forget(struct apache_cluster *cluster);
 /* Makes a pull that commits nothing. The caller adds the topic. */
-void apache_read_request(
-    struct remoting_out *out, uint32_t queue, uint64_t offset, uint32_t count, uint32_t wait_ms);
+void apache_read_request(struct remoting_out *out, struct bytes group, uint32_t queue,
+    uint64_t offset, uint32_t count, uint32_t wait_ms);

@@ -358,11 +358,13 @@ static void topic_survey(struct survey *survey, struct mirror_topic *topic)
         } else if (count > largest_count && !broker->lacks_reader) {
             largest_count = count;
             question.broker = broker;
-            apache_read_request(&request, queue->id,
+            apache_read_request(&request, BYTES_LITERAL(APACHE_READER_GROUP), queue->id,
                 queue->max_offset - u64_min(count, SAMPLE_MESSAGES), SAMPLE_MESSAGES, 0);
         }
     }
-    if (largest_count > 0)
+    /* Some brokers give a group's retries only to that group, whose name a plan must not use. */
+    if (largest_count > 0 &&
+        (topic->kind != MIRROR_RETRY || apache_catalog_pop_origin(topic).size_bytes > 0))
         apache_cluster_ask(&survey->round, &question, &request);
 }
 

@@ -62,7 +62,16 @@ static void answer_pull(
         u64_min((uint64_t)remoting_frame_number(in, "maxMsgNums", 0), server->pull_limit);
     struct writer body = writer_make(messages, sizeof(messages));
 
-    cr_assert(bytes_equal_text(remoting_frame_field(in, "consumerGroup"), "TOOLS_CONSUMER"));
+    struct bytes group = remoting_frame_field(in, "consumerGroup");
+    bool is_owner = bytes_equal_text(group, "billing") &&
+                    bytes_equal_text(remoting_frame_field(in, "topic"), "%RETRY%billing");
+
+    cr_assert(bytes_equal_text(group, "TOOLS_CONSUMER") || (server->guards_retries && is_owner));
+    if (server->guards_retries && !is_owner) {
+        out->code = REMOTING_NO_PERMISSION;
+        out->remark = BYTES_LITERAL("retry topic does not match consumer group.");
+        return;
+    }
     cr_assert_eq(remoting_frame_number(in, "sysFlag", 1) & 1, 0, "a pull must not commit");
     server->pull_count++;
     remoting_out_put_number(out, "minOffset", (int64_t)server->min_offset);

@@ -34,6 +34,7 @@ struct fixture_server {
     struct fixture_peer peers[FIXTURE_CONNS_MAX];
 
     bool is_unlisted, is_mute, packs_tables;
+    bool guards_retries; /* as version 5.5 does with access control */
     int32_t refused_request, refusal_code;
     const char *refusal, *broken_body; /* either replaces the answer to `refused_request` */
     const char *topics;                /* more members of the table of topics */

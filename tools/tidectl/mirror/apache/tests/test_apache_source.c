@@ -217,6 +217,16 @@ Test(apache_source, a_closed_topic_names_the_command_that_opens_it)
     cr_expect_str_eq(origin, "orders");
 }
 
+Test(apache_source, guarded_retries_are_read_as_their_group_and_no_group_is_invented)
+{
+    a->guards_retries = true;
+    cr_assert(apache_fixture_catalog(NULL));
+    cr_expect(read_at("%RETRY%billing", 0, 0) == STATUS_OK && last.message_count == 32);
+    cr_expect_eq(read_at("%RETRY%billing_orders", 0, 100), STATUS_OK);
+    cr_expect_eq(read_at("%RETRY%billing_orders", 0, 99), STATUS_DENIED);
+    EXPECT_PART(fixture.problem.hint, "finish its retries");
+}
+
 Test(apache_source, a_cancelled_read_is_never_done)
 {
     cr_assert(apache_fixture_catalog(NULL));
