@@ -77,8 +77,8 @@ static void list_present(struct session *session, void *context)
     }
 }
 
-void members_list_instance(
-    struct env *env, struct session_table *sessions, struct instance_id instance, struct writer *out)
+void members_list_instance(struct env *env, struct session_table *sessions,
+    struct instance_id instance, struct writer *out)
 {
     struct listing listing = { env, instance, { 0 }, out };
 

@@ -9,5 +9,5 @@
 void members_list(struct env *env, struct session_table *sessions, struct instance_id instance,
     struct group_id group, struct writer *out);
 /* The same for the answer to MIRROR_CLIENTS (net/proto/mirror_read.h). */
-void members_list_instance(
-    struct env *env, struct session_table *sessions, struct instance_id instance, struct writer *out);
+void members_list_instance(struct env *env, struct session_table *sessions,
+    struct instance_id instance, struct writer *out);

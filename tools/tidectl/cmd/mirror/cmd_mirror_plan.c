@@ -221,7 +221,7 @@ int cmd_mirror_plan(struct tool *tool, const struct tool_args *args)
 {
     struct mirror_picture picture = { 0 };
     struct mirror_from from;
-    int code = mirror_from_open(tool, args, true, false, &from);
+    int code = mirror_from_open(tool, args, true, &from);
 
     if (code == TOOL_DONE)
         code = plan_show(tool, args, &from, &picture);

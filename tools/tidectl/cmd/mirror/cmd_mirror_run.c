@@ -215,7 +215,7 @@ int cmd_mirror_run(struct tool *tool, const struct tool_args *args)
 {
     struct running *running = (struct running *)mem_alloc(tool->mem, sizeof(*running));
     struct mirror_problem problem;
-    int code = mirror_from_open(tool, args, true, true, &running->from);
+    int code = mirror_from_open(tool, args, true, &running->from);
 
     if (code == TOOL_DONE && !mirror_target_open(&running->target, tool->service, &problem))
         code = mirror_problem_print(&problem, "mirror run");

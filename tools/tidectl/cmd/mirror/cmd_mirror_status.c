@@ -1,13 +1,10 @@
 /* tidectl mirror status: what is left for each topic and group. Without the source it needs only
  * one question to each shard, so that the console can ask for it often. */
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/tidectl/cmd/mirror/mirror_status_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
 #include "tools/tidectl/cmd/mirror/mirror_verify.h"
-#include "tools/tidectl/cmd/tenants/cmd_group.h"
 #include "tools/tidectl/mirror/mirror_problem.h"
 
 const struct tool_flag cmd_mirror_status_flags[] = {
@@ -112,6 +109,42 @@ static struct json_value *side_json(struct status_report *report,
     return object;
 }
 
+/* Returns false if the group needs the operator's attention. */
+static bool group_check(const struct mirror_picture *picture,
+    const struct mirror_picture_group *group, const struct mirror_safety_group *facts,
+    struct mirror_problem *problem)
+{
+    if (!mirror_picture_check_group(group, problem))
+        return false;
+    if (facts->source_member_count > 0 && facts->target_member_count > 0)
+        return mirror_problem_set(problem, TOOL_CONFLICT, "stop its consumers on one side",
+            "it runs on both sides, so messages are consumed twice");
+    for (uint32_t i = 0; facts->source_member_count > 0 && i < group->source->commit_count; i++) {
+        const struct mirror_picture_topic *topic =
+            &picture->topics[group->source->commits[i].topic];
+
+        if (topic->row != NULL && topic->row->mirror == META_MIRROR_SWITCHED &&
+            topic->verdict != MIRROR_OTHER_SOURCE)
+            return mirror_problem_set(problem, TOOL_CONFLICT,
+                "stop it at the source and start it here",
+                "it runs at the source, so it does not get what is sent to the switched topic %.*s "
+                "here",
+                MIRROR_TEXT(topic->name));
+    }
+    if (facts->source_member_count > 0 && facts->moved_count > 0)
+        return mirror_problem_set(problem, TOOL_CONFLICT,
+            "if you move it again, it repeats what it has consumed at the source since then",
+            "it has consumed here before, so its positions are no longer copied");
+    for (uint32_t i = 0; i < picture->topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        if (topic->kind != MIRROR_TOPIC && bytes_equal(topic->source->group, group->source->name) &&
+            !mirror_summary_check(picture, topic, problem))
+            return false;
+    }
+    return true;
+}
+
 /* `group` is NULL if the source was not asked. Returns an enum tool_exit. */
 static int group_add(struct status_report *report, struct tool_meta *meta,
     const struct mirror_picture *picture, struct bytes name,
@@ -137,14 +170,7 @@ static int group_add(struct status_report *report, struct tool_meta *meta,
     mirror_print_put_count(object, "members", facts.target_member_count, group != NULL);
     json_put(object, "deadLetters", side_json(report, picture, name, MIRROR_DEAD));
     json_put(object, "retries", side_json(report, picture, name, MIRROR_RETRY));
-    bool is_fine = group == NULL || mirror_picture_check_group(group, &problem);
-    if (is_fine && facts.source_member_count > 0 && facts.target_member_count > 0)
-        is_fine = mirror_problem_set(&problem, TOOL_CONFLICT, "stop its consumers on one side",
-            "it runs on both sides, so messages are consumed twice");
-    else if (is_fine && facts.source_member_count > 0 && facts.moved_count > 0)
-        is_fine = mirror_problem_set(&problem, TOOL_CONFLICT,
-            "if you move it again, it repeats what it has consumed at the source since then",
-            "it has consumed here before, so its positions are no longer copied");
+    bool is_fine = group == NULL || group_check(picture, group, &facts, &problem);
     mirror_print_put_problem(object, is_fine ? NULL : &problem);
     json_append(report->groups, object);
     return code;
@@ -172,97 +198,6 @@ static int picture_add(
         code =
             group_add(report, meta, picture, picture->groups[i].source->name, &picture->groups[i]);
     return code;
-}
-
-/* ---- for people -------------------------------------------------------------------------------- */
-
-static void cell_side(struct tool_table *table, const struct json_value *row, const char *key)
-{
-    const struct json_value *side = json_get(row, key);
-    uint64_t copied_count = json_get_u64(side, "copied", 0);
-    uint64_t left_count = json_get_u64(side, "left", 0);
-    uint64_t skipped_count = json_get_u64(side, "skipped", 0);
-
-    if (copied_count + left_count + skipped_count == 0)
-        tool_table_cell(table, "-");
-    else
-        tool_table_cell(table, "%" PRIu64 " copied%s%.0" PRIu64 "%s%s%.0" PRIu64 "%s", copied_count,
-            left_count > 0 ? ", " : "", left_count, left_count > 0 ? " left" : "",
-            skipped_count > 0 ? ", " : "", skipped_count, skipped_count > 0 ? " lost" : "");
-}
-
-static bool has_row(const struct json_value *rows, const char *key, const char *value)
-{
-    for (size_t i = 0; i < json_count(rows); i++) {
-        if (strcmp(json_get_text(json_at(rows, i), key, ""), value) == 0)
-            return true;
-    }
-    return false;
-}
-
-static void advice_print(const struct json_value *status, const char *words)
-{
-    const struct json_value *topics = json_get(status, "topics");
-    const struct json_value *groups = json_get(status, "groups");
-    bool is_following = has_row(topics, "mirror", "following");
-    bool is_running = json_count(json_get(status, "runners")) > 0;
-
-    printf("\n");
-    if (json_get_bool(status, "caughtUp", false) && !json_is_nothing(json_get(status, "left")))
-        printf("Nothing is left to copy.\n");
-    else if (json_get_u64(status, "left", 0) > 0)
-        printf("%" PRIu64 " message%s left to copy.\n", json_get_u64(status, "left", 0),
-            json_get_u64(status, "left", 0) == 1 ? " is" : "s are");
-    if (!is_running)
-        mirror_print_line("No mirror is running.%s%s%s",
-            words[0] != 0 ? " To start one: tidectl mirror run" : "", words, "");
-    if (has_row(groups, "state", "at-source") && is_following)
-        printf("To move a group, stop it at the source, wait until it is ready, and start it "
-               "here.\n");
-    if (has_row(groups, "state", "waiting"))
-        printf("Do not start a waiting group here yet: its last positions have not arrived.\n");
-    if (json_is_nothing(json_get(status, "source")))
-        printf("This is what the target alone knows. Add the source's flags, such as --from, to "
-               "see where each group runs.\n");
-}
-
-static void status_print(struct tool *tool, const struct json_value *status, const char *words)
-{
-    static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL },
-        { "STATE", "state", NULL }, { "QUEUES", "queues", NULL }, { "COPIED", "copied", NULL },
-        { "LEFT", "left", NULL }, { "ACCEPTED LOSS", "skipped", tool_cell_limit },
-        { "LAG", "lagMs", cmd_group_cell_age }, { "LAST COPIED MESSAGE", "lastMessage", NULL },
-        { "RUNNER", "runner", NULL }, { 0 } };
-    static const struct tool_column group_columns[] = { { "GROUP", "group", NULL },
-        { "STATE", "state", NULL }, { "MEMBERS AT SOURCE", "sourceMembers", NULL },
-        { "MEMBERS HERE", "members", NULL }, { "DEAD LETTERS", "deadLetters", cell_side },
-        { "RETRIES", "retries", cell_side }, { "TOPICS", "topics", mirror_print_cell_names },
-        { 0 } };
-    static const struct tool_column alone_columns[] = { { "GROUP", "group", NULL },
-        { "DEAD LETTERS", "deadLetters", cell_side }, { "RETRIES", "retries", cell_side }, { 0 } };
-    const struct json_value *source = json_get(status, "source");
-    const struct json_value *topics = json_get(status, "topics");
-    const char *instance = json_get_text(status, "instance", "");
-    bool is_reachable = json_get_bool(source, "reachable", false);
-
-    if (json_count(topics) == 0) {
-        mirror_print_line(is_reachable ? "The source has no matching topic for instance %s."
-                                       : "No matching topic of instance %s is mirrored.",
-            instance);
-        return;
-    }
-    mirror_print_line("mirror of %s into instance %s",
-        json_get_text(
-            is_reachable ? source : json_at(topics, 0), is_reachable ? "identity" : "source", "?"),
-        instance);
-    mirror_print_table(tool, topic_columns, topics);
-    mirror_print_table(
-        tool, is_reachable ? group_columns : alone_columns, json_get(status, "groups"));
-    mirror_print_problems(topics, "topic");
-    mirror_print_problems(json_get(status, "groups"), "group");
-    advice_print(status, words);
-    if (json_get(status, "verify") != NULL)
-        mirror_verify_print(tool, json_get(status, "verify"));
 }
 
 /* ---- the command ------------------------------------------------------------------------------- */
@@ -363,8 +298,7 @@ static int status_show(struct tool *tool, const struct tool_args *args, struct m
         (void)tool_print_json(tool, status);
     } else {
         mirror_from_words_topics(args, from->words);
-        status_print(
-            tool, status, unreachable.code == TOOL_DONE && from->source ? from->words : "");
+        mirror_status_print(tool, status, from->words);
         json_release(status);
     }
     return unreachable.code == TOOL_DONE ? code : mirror_problem_print(&unreachable, "source");
@@ -374,7 +308,7 @@ int cmd_mirror_status(struct tool *tool, const struct tool_args *args)
 {
     struct mirror_picture picture = { 0 };
     struct mirror_from from;
-    int code = mirror_from_open(tool, args, tool_args_has(args, "verify"), false, &from);
+    int code = mirror_from_open(tool, args, tool_args_has(args, "verify"), &from);
 
     if (code == TOOL_DONE)
         code = status_show(tool, args, &from, &picture);

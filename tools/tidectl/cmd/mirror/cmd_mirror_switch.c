@@ -179,7 +179,7 @@ static int source_look(struct switching *switching)
     return code;
 }
 
-/* A source that refuses the credentials has answered too. */
+/* A refusal is an answer too, and a wrong flag must not pass for a lost source. */
 static bool source_answers(struct switching *switching)
 {
     struct mirror_source *source = switching->from.source;
@@ -194,7 +194,7 @@ static bool source_answers(struct switching *switching)
                    source->ops->look(source, &catalog, &problem);
     tool->timeout_ms = timeout_ms;
     arena_deinit(&catalog.arena);
-    return is_read || problem.code == TOOL_DENIED;
+    return is_read || problem.code != TOOL_UNREACHABLE;
 }
 
 static int look(struct switching *switching)
@@ -406,7 +406,7 @@ int cmd_mirror_switch(struct tool *tool, const struct tool_args *args)
     switching->selection = (struct mirror_selection){ is_wanted, switching };
     switching->is_gone = tool_args_has(args, "source-gone");
     switching->topics = json_make_array();
-    int code = mirror_from_open(tool, args, false, false, &switching->from);
+    int code = mirror_from_open(tool, args, false, &switching->from);
     if (code == TOOL_DONE && switching->from.source == NULL && !switching->is_gone)
         code = tool_fail(TOOL_USAGE, WHAT,
             "add --from NAMESRV or --from-context NAME; if the source is lost, add --source-gone",

@@ -180,17 +180,6 @@ static int open_tidemq(struct tool *tool, const struct tool_args *args, struct m
     return out->source != NULL ? TOOL_DONE : mirror_problem_print(&problem, flag);
 }
 
-static int check_format(const struct tool_meta *target, const char *what)
-{
-    const struct meta_row *cluster = tool_view_next(&target->view, META_TABLE_CLUSTER, NULL);
-
-    if (cluster != NULL && cluster->cluster.format >= FORMAT_MIRROR)
-        return TOOL_DONE;
-    return tool_fail(TOOL_CONFLICT, what,
-        "upgrade all its nodes to this version, then run `tidectl cluster upgrade finalize`",
-        "this needs format %u, which the target does not have yet", FORMAT_MIRROR);
-}
-
 /* Appends " --NAME VALUE", quoted for a shell if necessary. `value` may be NULL. */
 static void words_add(char *words, const char *name, const char *value)
 {
@@ -229,8 +218,8 @@ static void words_collect(const struct tool_args *args, char *words)
     }
 }
 
-int mirror_from_open(struct tool *tool, const struct tool_args *args, bool needs_source,
-    bool needs_format, struct mirror_from *out)
+int mirror_from_open(
+    struct tool *tool, const struct tool_args *args, bool needs_source, struct mirror_from *out)
 {
     char name[TOOL_COMMAND_NAME_BYTES];
     int code = check_flags(args);
@@ -245,8 +234,6 @@ int mirror_from_open(struct tool *tool, const struct tool_args *args, bool needs
         code = open_apache(tool, args, out);
     if (code == TOOL_DONE)
         code = tool_kind_begin(tool, args, &target_kind);
-    if (code == TOOL_DONE && needs_format)
-        code = check_format(tool->service, name);
     if (code == TOOL_DONE && is_tidemq(args))
         code = open_tidemq(tool, args, out);
     if (code == TOOL_DONE && out->source != NULL)

@@ -47,11 +47,10 @@ struct mirror_from {
 };
 
 /* Checks the flags, connects tool->service to the target's instance, and opens the source. Nothing
- * is sent to the source yet. It refuses a target whose format is too old only if `needs_format`.
- * Returns an enum tool_exit; what is wrong was said.
+ * is sent to the source yet. Returns an enum tool_exit; what is wrong was said.
  * Precondition: the command has MIRROR_FROM_FLAGS, and its `kind` is NULL. */
-int mirror_from_open(struct tool *tool, const struct tool_args *args, bool needs_source,
-    bool needs_format, struct mirror_from *out);
+int mirror_from_open(
+    struct tool *tool, const struct tool_args *args, bool needs_source, struct mirror_from *out);
 void mirror_from_close(struct mirror_from *from);
 
 /* Returns the selection of --topic, which borrows `args`.

@@ -103,7 +103,7 @@ bool mirror_summary_check(const struct mirror_picture *picture,
         "%" PRIu64 " %s expired at the source before the mirror copied %s", count,
         count == 1 ? "message has" : "messages have", count == 1 ? "it" : "them");
     return mirror_problem_hint(problem,
-        "continue without them: add `--accept-loss %.*s` to `tidectl mirror run`",
+        "continue without them: add `--accept-loss '%.*s'` to `tidectl mirror run`",
         MIRROR_TEXT(topic->name));
 }
 

@@ -9,6 +9,7 @@
 #include "tools/tidectl/cmd/mirror/mirror_compare.h"
 #include "tools/tidectl/cmd/mirror/mirror_digests.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/tidectl/cmd/mirror/mirror_summary.h"
 #include "tools/tidectl/mirror/mirror_problem.h"
 #include "tools/tidectl/tool_limit.h"
 #include "tools/tidectl/tool_progress.h"
@@ -260,7 +261,8 @@ static struct json_value *topic_verify(
         json_append(queues, lane_verify(verifying, &topic->lanes[i], &total));
     }
     /* A topic that was never copied has no difference, but it must not look verified. */
-    if (total.result == RESULT_EQUAL && total.compared_count == 0 && total.uncompared_count > 0)
+    if (total.result == RESULT_EQUAL && total.compared_count == 0 &&
+        (total.uncompared_count > 0 || mirror_summary_of_topic(topic).begun_count == 0))
         total.result = RESULT_INCOMPLETE;
     mirror_print_put_name(object, "topic", topic->name);
     total_put(object, &total);
@@ -383,7 +385,8 @@ void mirror_verify_print(struct tool *tool, const struct json_value *verify)
         printf("The copy differs from the source. Check whether the source has lost messages or "
                "was replaced.\nTo copy a topic again, delete it here and start the mirror.\n");
     else
-        printf("%" PRIu64 " message%s compared, and none differs.%s\n", compared_count,
+        printf("%" PRIu64 " message%s compared, and none differs%s.%s\n", compared_count,
             compared_count == 1 ? " was" : "s were",
+            json_get_bool(verify, "equal", false) ? "" : ", but the comparison is incomplete",
             uncompared_count > 0 ? " -o json lists the offsets that were not compared." : "");
 }

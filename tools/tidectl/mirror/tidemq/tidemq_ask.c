@@ -58,7 +58,8 @@ static bool hint_health(const char *side, struct mirror_problem *problem)
         problem, "run `tidectl cluster health` for the %s to find the cause", side);
 }
 
-bool tidemq_explain(const struct mirror_call *call, const char *side, struct mirror_problem *problem)
+bool tidemq_explain(
+    const struct mirror_call *call, const char *side, struct mirror_problem *problem)
 {
     if (call->status == STATUS_FULL)
         return mirror_problem_set(problem, TOOL_UNREACHABLE,

@@ -140,7 +140,8 @@ static int client_compare(const void *left, const void *right)
     return member_compare(a->id, b->id);
 }
 
-bool tidemq_clients_wait(struct tidemq *source, const struct tidemq_client **out, uint32_t *out_count)
+bool tidemq_clients_wait(
+    struct tidemq *source, const struct tidemq_client **out, uint32_t *out_count)
 {
     struct tidemq_clients *all = source->clients;
     uint32_t kept_count = 0;

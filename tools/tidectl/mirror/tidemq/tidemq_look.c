@@ -159,7 +159,8 @@ static bool starts_take(struct tidemq *source, struct probing *probing, uint32_t
     return status == STATUS_END;
 }
 
-static bool probes_run(struct tidemq *source, struct probing *probing, struct mirror_problem *problem)
+static bool probes_run(
+    struct tidemq *source, struct probing *probing, struct mirror_problem *problem)
 {
     if (!tidemq_asks_run(&source->link, "source", probing->asks, source->shard_count, problem))
         return false;
@@ -297,10 +298,9 @@ static void group_set(struct grouping *grouping, struct mirror_group *group,
 
     grouping->commits.used_bytes = grouping->others.used_bytes = 0;
     for (size_t i = 0; i < count; i++) {
-        const struct mirror_commit commit = {
-            tidemq_index_find(&grouping->index.topics, facts[i].topic.value), facts[i].queue,
-            facts[i].offset
-        };
+        const struct mirror_commit commit = { tidemq_index_find(
+                                                  &grouping->index.topics, facts[i].topic.value),
+            facts[i].queue, facts[i].offset };
 
         if (facts[i].kind == MIRROR_FACT_MEMBERS)
             group->member_count += (uint32_t)facts[i].count;

@@ -59,7 +59,8 @@ static inline uint32_t tidemq_shard_of(
 
 /* ---- tidemq_ask.c ------------------------------------------------------------------------------ */
 
-void tidemq_buffer_add(struct tidemq_buffer *buffer, struct mem *mem, const void *base, size_t size);
+void tidemq_buffer_add(
+    struct tidemq_buffer *buffer, struct mem *mem, const void *base, size_t size);
 void tidemq_buffer_free(struct tidemq_buffer *buffer, struct mem *mem);
 
 static inline struct bytes tidemq_buffer_bytes(const struct tidemq_buffer *buffer)
@@ -93,7 +94,8 @@ void tidemq_asks_destroy(struct mem *mem, struct tidemq_ask *asks, uint32_t coun
 bool tidemq_asks_run(struct mirror_link *link, const char *side, struct tidemq_ask *asks,
     uint32_t count, struct mirror_problem *problem);
 /* These two describe a failure, and return false. */
-bool tidemq_explain(const struct mirror_call *call, const char *side, struct mirror_problem *problem);
+bool tidemq_explain(
+    const struct mirror_call *call, const char *side, struct mirror_problem *problem);
 bool tidemq_explain_answer(const char *side, uint32_t shard, struct mirror_problem *problem);
 /* The same for a call to the metadata service. */
 bool tidemq_explain_meta(
@@ -141,8 +143,8 @@ void tidemq_read_cancel(struct mirror_source *base, struct mirror_read *read);
 void tidemq_read_close(struct tidemq *source);
 
 /* Both copy a bounded step, and set *has_more if more is left. They never clear it. */
-bool tidemq_users_copy(
-    struct tidemq *source, struct tool_meta *target, bool *has_more, struct mirror_problem *problem);
+bool tidemq_users_copy(struct tidemq *source, struct tool_meta *target, bool *has_more,
+    struct mirror_problem *problem);
 bool tidemq_timers_copy(struct tidemq *source, struct tool_meta *target,
     const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
     struct mirror_problem *problem);

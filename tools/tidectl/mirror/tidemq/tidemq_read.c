@@ -171,7 +171,8 @@ static void shard_schedule(struct shard_reads *shard, uint64_t delay_ms)
     struct env *env = shard->source->tool->env;
     uint64_t at_ns = env_now_ns(env) + delay_ms * TIDEMQ_NS_PER_MS;
 
-    if (shard->is_open || shard->waiting == NULL || (shard->timer_ns != 0 && shard->timer_ns <= at_ns))
+    if (shard->is_open || shard->waiting == NULL ||
+        (shard->timer_ns != 0 && shard->timer_ns <= at_ns))
         return;
     shard->timer_ns = at_ns;
     env_timer_start(env, &shard->timer, at_ns, shard_on_timer);
@@ -271,7 +272,8 @@ static void shard_on_timer(struct env_timer *timer)
         pending->is_sent = true;
         pending->is_fresh = false;
         pending->wish.may_wait = now_ns < pending->until_ns;
-        tidemq_buffer_add(&shard->sent, tool->mem, (const void *)&pending, sizeof(struct pending *));
+        tidemq_buffer_add(
+            &shard->sent, tool->mem, (const void *)&pending, sizeof(struct pending *));
         tidemq_buffer_add(&shard->wishes, tool->mem, &pending->wish, sizeof(pending->wish));
     }
     shard->is_open = true;

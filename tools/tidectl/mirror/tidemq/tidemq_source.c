@@ -137,8 +137,8 @@ static void group_topic_add(const struct tidemq *source, struct mirror_catalog *
     const struct mirror_group *group, enum mirror_kind kind)
 {
     const struct group_id id = group->settings.id;
-    const struct meta_topic settings = { .id = kind == MIRROR_DEAD ? topic_dead(id)
-                                                                   : topic_retry(id),
+    const struct meta_topic settings = { .id =
+                                             kind == MIRROR_DEAD ? topic_dead(id) : topic_retry(id),
         .queue_count = source->shard_count };
     char name[NAME_BYTES_MAX + 16];
 

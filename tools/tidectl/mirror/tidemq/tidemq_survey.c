@@ -8,8 +8,8 @@
 #define SAMPLE_BYTES    (16u << 10)
 
 struct counts {
-    uint64_t timers, halves;         /* of a topic */
-    uint64_t members, held, resent;  /* of a group */
+    uint64_t timers, halves;        /* of a topic */
+    uint64_t members, held, resent; /* of a group */
 };
 
 struct survey {
@@ -153,9 +153,10 @@ static void grpc_clients_add(struct survey *survey)
 
         if (client->group.value != 0 && group == UINT32_MAX)
             continue;
-        client_add(survey, (struct mirror_client){ client->group.value == 0,
-                               group == UINT32_MAX ? BYTES_NONE : survey->catalog->groups[group].name,
-                               client->id, client->address, client->language, client->version });
+        client_add(
+            survey, (struct mirror_client){ client->group.value == 0,
+                        group == UINT32_MAX ? BYTES_NONE : survey->catalog->groups[group].name,
+                        client->id, client->address, client->language, client->version });
     }
 }
 
@@ -181,7 +182,8 @@ static bool members_add(struct survey *survey, struct bytes group, struct bytes 
     }
     if (is_broadcast)
         note(survey, "broadcast_offsets", "group", group,
-            "Broadcasting consumers keep their offsets in files, by broker name. Those offsets stay "
+            "Broadcasting consumers keep their offsets in files, by broker name. Those offsets "
+            "stay "
             "valid only if the target's instance has the source's broker name.");
     return status == STATUS_END;
 }
@@ -216,7 +218,8 @@ static bool classic_clients_add(struct survey *survey, struct mirror_problem *pr
 /* ---- sizes ----------------------------------------------------------------------------------- */
 
 /* Asks for the newest messages of the topic's first queue that has any. */
-static void sample_ask(struct survey *survey, const struct mirror_topic *topic, struct tidemq_ask *asks)
+static void sample_ask(
+    struct survey *survey, const struct mirror_topic *topic, struct tidemq_ask *asks)
 {
     for (uint32_t i = 0; i < topic->queue_count; i++) {
         const struct mirror_queue *queue = &topic->queues[i];

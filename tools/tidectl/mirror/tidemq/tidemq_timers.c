@@ -31,8 +31,8 @@ struct place {
 };
 
 struct tidemq_timers {
-    struct mirror_link link; /* to the target */
-    uint32_t shard_count;    /* of the target */
+    struct mirror_link link;     /* to the target */
+    uint32_t shard_count;        /* of the target */
     struct tidemq_buffer tracks; /* by source id */
     uint64_t tracks_hash;
     struct place *places; /* for each track and source shard; NULL: they have to be loaded */
@@ -52,7 +52,8 @@ static const struct track *track_find(const struct tidemq *source, struct topic_
         &source->timers->tracks, sizeof(struct track), topic.value);
 }
 
-static struct place *place_of(const struct tidemq *source, const struct track *track, uint32_t shard)
+static struct place *place_of(
+    const struct tidemq *source, const struct track *track, uint32_t shard)
 {
     uint32_t count;
     size_t index = (size_t)(track - tracks_of(source, &count));
@@ -141,8 +142,8 @@ static void cursors_take(
         if (entry == NULL || cursor.shard >= source->shard_count)
             continue;
         struct place *place = place_of(source, entry->track, cursor.shard);
-        place->saved = place->cursor_count++ == 0 ? cursor.position
-                                                  : u64_min(place->saved, cursor.position);
+        place->saved =
+            place->cursor_count++ == 0 ? cursor.position : u64_min(place->saved, cursor.position);
         if (cursor.has_timers != 0)
             place->recalls = u64_min(place->recalls, cursor.position);
     }
@@ -193,8 +194,8 @@ struct copying {
     struct topic_id lost;        /* a topic of the event LOST, or 0 */
 };
 
-static void event_add(struct copying *copying, uint32_t shard, const struct mirror_timer *event,
-    struct bytes body)
+static void event_add(
+    struct copying *copying, uint32_t shard, const struct mirror_timer *event, struct bytes body)
 {
     struct tidemq_buffer *request = &copying->asks[shard].request;
     struct mem *mem = copying->source->tool->mem;
@@ -344,7 +345,8 @@ static enum status prepare_copying(struct copying *copying)
     arena_init(&arena, source->tool->mem, LISTS_BYTES_MAX);
     enum status status = events_add(copying, &arena);
     arena_deinit(&arena);
-    for (struct reader in = { copying->wishes }; reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;) {
+    for (struct reader in = { copying->wishes };
+        reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;) {
         struct place *place = place_of(source, track_find(source, wish.topic), copying->span.shard);
 
         place->has_events = place->has_adds = false;
@@ -352,8 +354,8 @@ static enum status prepare_copying(struct copying *copying)
     return status;
 }
 
-static bool answer_copy(struct tidemq *source, struct tool_meta *target, const struct tidemq_ask *ask,
-    struct mirror_problem *problem)
+static bool answer_copy(struct tidemq *source, struct tool_meta *target,
+    const struct tidemq_ask *ask, struct mirror_problem *problem)
 {
     struct tidemq_timers *timers = source->timers;
     struct reader in = { tidemq_buffer_bytes(&ask->answer) };
@@ -370,15 +372,15 @@ static bool answer_copy(struct tidemq *source, struct tool_meta *target, const s
         prepare_clearing(&copying, lost);
     else if (status == STATUS_OK)
         status = prepare_copying(&copying);
-    bool is_fine =
-        status == STATUS_OK
-            ? tidemq_asks_run(&timers->link, "target", copying.asks, timers->shard_count, problem)
-            : tidemq_explain_answer("source", ask->shard, problem);
+    bool is_fine = status == STATUS_OK ? tidemq_asks_run(&timers->link, "target", copying.asks,
+                                             timers->shard_count, problem)
+                                       : tidemq_explain_answer("source", ask->shard, problem);
     tidemq_asks_destroy(source->tool->mem, copying.asks, timers->shard_count);
     timers->is_behind = timers->is_behind || copying.span.has_more != 0 || lost != NULL;
     if (is_fine && lost != NULL) {
-        tool_say("note: shard %u of the source no longer has the log that its delayed messages were "
-                 "copied from, so they are copied again",
+        tool_say(
+            "note: shard %u of the source no longer has the log that its delayed messages were "
+            "copied from, so they are copied again",
             ask->shard);
         places_drop(source);
     }
@@ -439,7 +441,8 @@ bool tidemq_timers_copy(struct tidemq *source, struct tool_meta *target,
     struct mirror_problem *problem)
 {
     if (source->timers == NULL) {
-        source->timers = (struct tidemq_timers *)mem_alloc(source->tool->mem, sizeof(*source->timers));
+        source->timers =
+            (struct tidemq_timers *)mem_alloc(source->tool->mem, sizeof(*source->timers));
         source->timers->shard_count = target->instance.shard_count;
         mirror_link_init(&source->timers->link, target, target->instance.id);
     }

@@ -64,8 +64,9 @@ static const struct meta_user *users_find(const struct tidemq_buffer *list, cons
     const struct named *found =
         (const struct named *)tidemq_buffer_find(list, sizeof(*found), key->hash);
 
-    return found != NULL && bytes_equal(found->user->access_key, key->user->access_key) ? found->user
-                                                                                        : NULL;
+    return found != NULL && bytes_equal(found->user->access_key, key->user->access_key)
+               ? found->user
+               : NULL;
 }
 
 /* Returns a hash of all that is copied. */
@@ -139,10 +140,12 @@ static bool change_next(const struct copying *copying, struct change *out)
     struct mem *mem = source->tool->mem;
 
     if (!view->is_whole || !copying->target->view.is_whole ||
-        source->meta->view_status != STATUS_OK || tool_view_instance(view, source->instance) == NULL)
+        source->meta->view_status != STATUS_OK ||
+        tool_view_instance(view, source->instance) == NULL)
         return false;
     struct tidemq_buffer there = users_list(view, source->instance, mem);
-    struct tidemq_buffer here = users_list(&copying->target->view, copying->target->instance.id, mem);
+    struct tidemq_buffer here =
+        users_list(&copying->target->view, copying->target->instance.id, mem);
     bool is_found = change_find(copying, &there, &here, out);
     tidemq_buffer_free(&there, mem);
     tidemq_buffer_free(&here, mem);
