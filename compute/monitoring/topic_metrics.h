@@ -1,6 +1,6 @@
-/* Transactions, timers and the size of instances under RocketMQ's names, and the lag of mirrors. They are looked up when
- * somebody scrapes. A node tells of the shards that it serves, and of its part of those that sleep
- * (sleep_gauges.h). It keeps the totals of those that it has served. */
+/* Transactions, timers and the size of instances under RocketMQ's names, and the lag of mirrors.
+ * They are looked up when somebody scrapes. A node tells of the shards that it serves, and of its
+ * part of those that sleep (sleep_gauges.h). It keeps the totals of those that it has served. */
 #pragma once
 
 #include "compute/monitoring/monitoring_sources.h"

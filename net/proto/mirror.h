@@ -15,8 +15,8 @@
  *                         Answer: the lane's struct mirror_cursor, also with CONFLICT and IN_USE.
  *                         CONFLICT: the cursor is not the expected one, or a topic's queue has
  *                         messages but no lane. IN_USE: another runner has the lane's lease
- *   ASK_MIRROR_REPORT     a struct mirror_runner, then struct mirror_report for lanes of any shards.
- *                         It renews the leases. Answer: the cursors of lanes that others have leased
+ *   ASK_MIRROR_REPORT     a struct mirror_runner, then struct mirror_report for lanes anywhere.
+ *                         It renews the leases. Answer: the cursors of lanes leased by others
  *   ASK_MIRROR_POSITIONS  struct mirror_position for lanes of any shards.
  *                         Answer: those of this shard, with `outcome` and `offset` filled in
  *

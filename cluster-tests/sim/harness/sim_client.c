@@ -7,6 +7,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_isolation.h"
 #include "cluster-tests/sim/scenarios/messages/sim_offsets.h"
+#include "cluster-tests/sim/scenarios/mirror/sim_mirror.h"
 #include "cluster-tests/sim/scenarios/messages/sim_transaction.h"
 #include "net/hmac.h"
 #include "net/grpc/grpc.h"
@@ -342,6 +343,8 @@ static void on_timer(struct env_timer *timer)
         sim_producer_step(process);
     else if (process->kind == SIM_COMMITTER)
         sim_offsets_step(process);
+    else if (process->kind == SIM_MIRROR_CLIENT)
+        sim_mirror_step(process);
     else if (process->kind == SIM_PROBE)
         sim_isolation_step(process);
     else

@@ -29,6 +29,7 @@
 #define SIM_CODE_TOO_MANY 42900
 
 struct sim_clients;
+struct sim_mirror;
 struct sim_transactions;
 
 /* One machine's connection to one compute node. */
@@ -49,7 +50,13 @@ struct sim_machine {
     char authorization[256], client_id[32];
 };
 
-enum sim_kind_of_process { SIM_PRODUCER, SIM_CONSUMER, SIM_PROBE, SIM_COMMITTER };
+enum sim_kind_of_process {
+    SIM_PRODUCER,
+    SIM_CONSUMER,
+    SIM_PROBE,
+    SIM_COMMITTER,
+    SIM_MIRROR_CLIENT
+};
 
 typedef void (*sim_message_cb)(struct grpc_client_call *call, struct bytes message, void *context);
 typedef void (*sim_end_cb)(
@@ -130,6 +137,7 @@ struct sim_clients {
     struct sim_world *world;
     struct history history;
     struct sim_transactions *transactions; /* sim_transaction.h; NULL: none now */
+    struct sim_mirror *mirror;             /* sim_mirror.h; NULL: none */
     struct sim_watched watched;
     struct sim_delay_clients delay;
     struct sim_machine machines[SIM_MACHINES];

@@ -16,6 +16,7 @@
 #include "cluster-tests/sim/scenarios/cluster/sim_join.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_neighbour.h"
 #include "cluster-tests/sim/scenarios/messages/sim_offsets.h"
+#include "cluster-tests/sim/scenarios/mirror/sim_mirror.h"
 #include "cluster-tests/sim/harness/sim_operator.h"
 #include "cluster-tests/sim/scenarios/messages/sim_priority.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_restore.h"
@@ -664,6 +665,26 @@ static void classic_story(struct run *run)
     sim_classic_destroy(classic);
 }
 
+static void mirror_story(struct run *run)
+{
+    struct sim_mirror *mirror = sim_mirror_start(&run->op, run->clients);
+
+    sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
+    sim_nemesis_heal(&run->nemesis);
+    sim_operator_replace(&run->op);
+    check_text(run, sim_drain_end(&run->nemesis.drain));
+    const char *undrained = sim_mirror_drain(mirror);
+    power_cut_of_all(run);
+    const char *unread = sim_mirror_audit(mirror);
+    check_text(run, sim_mirror_judge(mirror));
+    if (undrained != NULL || unread != NULL)
+        fail(run, SIM_NO_LIVENESS, "%s", undrained != NULL ? undrained : unread);
+    judge(run);
+    run->result->sends_ok = run->clients->sends_ok;
+    run->result->got = run->clients->got;
+    sim_mirror_destroy(mirror);
+}
+
 void sim_run(const struct sim_run_options *options, struct sim_result *out)
 {
     struct mem mem;
@@ -693,6 +714,8 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
         sim_watch_begin(&run->watch, &run->op, &run->nemesis);
         if (run->world.options.classic != 0)
             classic_story(run);
+        else if (run->world.options.mirror != 0)
+            mirror_story(run);
         else if (run->world.options.deletions == 0)
             story(run);
         else

@@ -1,6 +1,6 @@
 /* Goal: an append reaches a shard only for a mirrored topic of its instance, also when it is large
- * and the shard is on another node, and a running mirror leaves the audit alone. Method: two compute
- * nodes over shards that answer with the request. */
+ * and the shard is on another node, and a running mirror leaves the audit alone. Method: two
+ * compute nodes over shards that answer with the request. */
 #include <criterion/criterion.h>
 
 #include "compute/router/ask_all.h"

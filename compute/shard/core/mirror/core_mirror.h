@@ -12,7 +12,7 @@
 
 /* Returns NULL if the shard has no such lane. */
 struct lane *core_mirror_lane(const struct shard_core *core, const struct mirror_lane *name);
-/* Adds the lane's cursor to the answer. If there is no such lane, its `next` is MIRROR_NO_OFFSET. */
+/* Adds the lane's cursor to the answer. Without such a lane, its `next` is MIRROR_NO_OFFSET. */
 void core_mirror_answer(
     struct shard_core *core, struct ask_work *work, const struct mirror_lane *name);
 

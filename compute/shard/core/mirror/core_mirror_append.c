@@ -181,8 +181,8 @@ static void advance(
         cursor->last_time_ms = head->last_time_ms;
 }
 
-/* A dead letter is resent into its first topic. If this shard has no queue of that topic, the letter
- * is resent as a retry, like one whose first topic is not known. */
+/* A dead letter is resent into its first topic. If this shard has no queue of that topic, the
+ * letter is resent as a retry, like one whose first topic is not known. */
 static struct record_receipt letter_source(
     const struct shard_state *state, const struct record_message *letter, struct topic_id origin)
 {

@@ -1,5 +1,5 @@
-/* Goal: an append stores each message once, at the source's offset and in one block with its cursor,
- * or changes nothing. Method: a core with its log in memory. */
+/* Goal: an append stores each message once, at the source's offset and in one block with its
+ * cursor, or changes nothing. Method: a core with its log in memory. */
 #include "compute/shard/core/mirror/tests/mirror_harness.h"
 #include "net/proto/search.h"
 
