@@ -51,6 +51,7 @@ foreach(name tool_wait tool_wake tool_say tool_fail tool_meta_view tool_meta_com
         mirror_link_call mirror_link_cancel)
     target_link_options(mirror_run_tests PRIVATE -Wl,--wrap=${name})
 endforeach()
+tide_fuzz(fuzz_tidemq SOURCES mirror/tidemq/fuzz/fuzz_tidemq.c CORPUS mirror/tidemq/fuzz/corpus_tidemq USES tide_ctl)
 tide_fuzz(fuzz_apache
     SOURCES mirror/apache/fuzz/fuzz_apache.c CORPUS mirror/apache/fuzz/corpus_apache USES tide_ctl)
 
