@@ -4,7 +4,7 @@ import time
 
 from check import check
 from classic.case import run_script, wait_until
-from regions import QUEUES, Producer, Regions, as_client, exported, lags, load, pull, send, stored_count, time_text, waiting_count
+from regions import QUEUES, Producer, Regions, as_client, exported, load, pull, send, store_times, stored_count, time_text, waiting_count
 
 STANDBY = "--context west --from-context east"
 BACK = "--context east --instance home --from-context west --from-instance default"
@@ -59,6 +59,7 @@ class Story:
         east.run("message", "send", "alarms", "an alarm", "--priority", 2)
         east.run("message", "send", "payments", "an open payment", "--leave-open", "--instance", "default")
         self.remind(east, "next month", 30 * 86400)
+        self.handle = self.remind(east, "recalled while no mirror runs", 3600)
         self.producer = Producer(east, self.shop, "orders")
         plan = self.regions.ask(f"tidectl mirror plan {STANDBY}")
         assert {"orders", "load", "reminders", "moves", "alarms", "payments"} <= {topic["topic"] for topic in plan["topics"]}, plan
@@ -76,7 +77,9 @@ class Story:
         east, west = self.east, self.west
         self.wait(lambda: "user default cannot be copied" in self.mirror.said() and "clerk" in self.users(), "the taken key is reported")
         assert self.regions.follow("tidectl user delete default --context west --yes").returncode == 0
+        self.wait(lambda: waiting_count(west) == 2, "the delayed messages are copied")
         self.mirror.kill()
+        as_client(east, self.shop, "recall", "reminders", self.handle)
         east.run("user", "delete", "clerk", "--yes")
         old_keys, self.shop = self.shop, ("shop", east.query("user", "rotate", "shop", "--yes")["secretKey"])
         self.producer.keys = self.shop
@@ -99,13 +102,13 @@ class Story:
 
     def measure_lag(self):
         """every message of the load reaches the standby"""
-        load(self.east, self.shop, "load", 100, 1)
+        as_client(self.east, self.shop, "send", "load", "the first")
         before = self.catch_up()  # The restarted mirror has now taken over the topic.
-        began = time.time()
         load(self.east, self.shop, "load", self.options["rate"], self.options["seconds"])
         count = self.catch_up() - before
-        found = lags(self.west, "load", began)
-        assert len(found) == count > 0, f"{len(found)} of {count} messages were exported"
+        there, here = store_times(self.east, "load"), store_times(self.west, "load")
+        assert there.keys() == here.keys() and count > 0, f"the source has {len(there)} messages, and the standby {len(here)}"
+        found = sorted(here[place] - there[place] for place in sorted(there, key=there.get)[-count:])
         print(f"# {count} messages in {self.options['seconds']} s; lag of the standby: p50 {found[count // 2]:.3f} s, "
               f"p99 {found[count * 99 // 100]:.3f} s, max {found[-1]:.3f} s", flush=True)
 
@@ -134,6 +137,7 @@ class Story:
             self.wait(lambda: 0 < waiting_count(west) == waiting_count(east), "the same timers wait in both clusters")
 
         self.consumed = self.receive(east, 20)
+        self.wait(lambda: waiting_count(west) == 1, "the restarted mirror has copied the recall")
         handle = self.remind(east, "recalled", 3600)
         self.wait(lambda: waiting_count(west) == 2, "the delayed message is copied")
         as_client(east, self.shop, "recall", "reminders", handle)
@@ -175,7 +179,7 @@ class Story:
     def go_back(self):
         """the way back ends in a new instance with all messages and users, and doubles no delayed message"""
         east, west, home = self.east, self.west, ("--instance", "home")
-        self.regions.start(east)
+        self.regions.start(east, shard_count=6)
         east.run("user", "delete", "default", "--yes")
         self.regions.ask("tidectl instance create home --broker-name default --context east")
         self.mirror = self.regions.mirror(f"tidectl mirror run {BACK}", west, east)

@@ -42,10 +42,10 @@ class Regions:
             f'[contexts.{name}]\nmeta = "{cluster.nodes()["meta-1"]["rpc"]}"\ntls = "{cluster.folder}/operator"\n'
             for name, cluster in (("east", self.east), ("west", self.west))))
 
-    def start(self, cluster):
+    def start(self, cluster, shard_count=4):
         """A new instance has one replica, because the cluster has one storage node."""
         settings = cluster.folder.with_suffix(".conf")
-        settings.write_text("meta.default-replicas = 1\n")
+        settings.write_text(f"meta.default-replicas = 1\nmeta.default-shards = {shard_count}\n")
         cluster.run("dev", "up", "--detach", "--port-base", cluster.port_base, "--config", settings)
 
     @staticmethod
@@ -147,10 +147,10 @@ def load(cluster, keys, topic, rate, seconds):
     return done.stdout
 
 
-def lags(cluster, topic, since):
-    """Returns for each message that was copied since then the seconds from its making until the standby stored it, in rising order."""
-    words = [TIDECTL, "message", "export", topic, "--time", time_text(since), "--dir", cluster.folder]
+def store_times(cluster, topic):
+    """Returns the store time of each message by its queue and offset. The export can be large, so it is not kept."""
+    words = [TIDECTL, "message", "export", topic, "--dir", cluster.folder]
     with subprocess.Popen(words, env=cluster.environment(), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as export:
-        found = sorted(seconds_of(message["stored"]) - seconds_of(message["born"]) for message in map(json.loads, export.stdout or ()))
+        times = {(message["queue"], message["offset"]): seconds_of(message["stored"]) for message in map(json.loads, export.stdout or ())}
     assert export.returncode == 0, "the export has failed"
-    return found
+    return times
