@@ -93,7 +93,8 @@ static void rest(struct actor *actor)
     struct sim_standby *standby = actor->standby;
 
     if (!standby->is_stopped)
-        env_timer_after_ms(standby->env, &actor->timer, 1 + prng_below(&standby->prng, 60), on_timer);
+        env_timer_after_ms(
+            standby->env, &actor->timer, 1 + prng_below(&standby->prng, 60), on_timer);
 }
 
 static void on_answer(struct rpc_call *call)
@@ -179,7 +180,8 @@ static void send_delayed(struct actor *actor)
 
 static void recall(struct actor *actor, struct value *value)
 {
-    const uint64_t handle[] = { actor->standby->topics[SOURCE].value, value->number, value->due_ms, 0 };
+    const uint64_t handle[] = { actor->standby->topics[SOURCE].value, value->number, value->due_ms,
+        0 };
 
     value->is_recall_tried = true;
     (void)request_begin(actor, handle, sizeof(handle));
@@ -207,7 +209,8 @@ static void on_timers_copied(struct actor *actor, UNUSED struct reader answer)
             if (event.kind == MIRROR_TIMER_RECALLED)
                 value->is_recall_copied |= !standby->is_switching;
             else
-                value->is_copied |= span.end == standby->span_end && value->due_ms > standby->read_ms;
+                value->is_copied |=
+                    span.end == standby->span_end && value->due_ms > standby->read_ms;
         }
     }
 }
@@ -275,7 +278,8 @@ static bool message_next(struct reader *in, struct record_message *out)
 static void on_messages_read(struct actor *actor, struct reader in)
 {
     struct sim_standby *standby = actor->standby;
-    struct mirror_append head = { .lane = { standby->topics[TARGET], 1, 0, standby->shards[TARGET] },
+    struct mirror_append head = { .lane = { standby->topics[TARGET], 1, 0,
+                                      standby->shards[TARGET] },
         .expected = actor->cursor,
         .first = actor->cursor == MIRROR_NO_OFFSET ? 0 : actor->cursor };
     struct writer *out = request_begin(actor, &head, sizeof(head));
@@ -356,7 +360,8 @@ static void on_timer(struct env_timer *timer)
     struct actor *actor = CONTAINER_OF(timer, struct actor, timer);
     struct sim_standby *standby = actor->standby;
     uint64_t lot = prng_below(&standby->prng, 100), back = prng_below(&standby->prng, 20);
-    struct value *value = &standby->values[standby->value_count - u64_min(standby->value_count, back + 1)];
+    struct value *value =
+        &standby->values[standby->value_count - u64_min(standby->value_count, back + 1)];
     bool has_source = sim_world_now_ms(standby->world) < standby->stop_ms;
 
     switch_if_due(standby);
@@ -409,7 +414,8 @@ struct sim_standby *sim_standby_start(struct sim_operator *op)
     standby->copied_end = MIRROR_NO_OFFSET;
     prng_init(&standby->prng, world->options.seed ^ 0x312203u);
     topics_make(standby);
-    standby->switch_ms = sim_world_now_ms(world) + span_ms / 2 + prng_below(&standby->prng, span_ms / 2 + 1);
+    standby->switch_ms =
+        sim_world_now_ms(world) + span_ms / 2 + prng_below(&standby->prng, span_ms / 2 + 1);
     standby->stop_ms = prng_chance(&standby->prng, 500)
                            ? standby->switch_ms - prng_below(&standby->prng, span_ms / 4 + 1)
                            : UINT64_MAX;
@@ -553,7 +559,8 @@ const char *sim_standby_judge(struct sim_standby *standby)
         standby->value_count, copied_count, recalled_count);
     if (standby->world->options.faults == 0 && standby->world->options.seconds >= 10 &&
         (copied_count == 0 || recalled_count == 0))
-        fail(standby, "a run without faults has copied no timer or no recall, of", standby->value_count);
+        fail(standby, "a run without faults has copied no timer or no recall, of",
+            standby->value_count);
     return standby->why[0] != 0 ? standby->why : NULL;
 }
 
