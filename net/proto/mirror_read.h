@@ -10,7 +10,8 @@
  *
  * One call goes to each compute node instead, because only the nodes know the gRPC clients:
  *   MIRROR_CLIENTS   instance u64. Answer: is_cut u8, then for each client that is present its
- *                    group u64 (0 for a producer), and as blobs its id, address, language, version */
+ *                    group u64 (0 for a producer), and as blobs its id, address, language
+ *                    and version */
 #pragma once
 
 #include "net/proto/ask.h"

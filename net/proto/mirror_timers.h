@@ -1,6 +1,6 @@
 /* How `tidectl mirror` copies waiting delayed messages between two TideMQ clusters. The requests
  * are verbs of ask.def, and need format 15. Numbers are little endian, and structs travel as they
- * are in memory. compute/shard/core/mirror/core_dormant.h says what the target does with the timers.
+ * are in memory. compute/shard/core/mirror/core_dormant.h says what the target does with timers.
  *
  * The mirror follows the log of each source shard. It copies the timers that still wait when it
  * reads them, and their recalls. Each target shard keeps a log position for each topic and source

@@ -1,6 +1,6 @@
 /* Any bytes as a series of requests between two TideMQ clusters (net/proto/mirror_read.h and
- * mirror_timers.h). A shard's core must not crash or leak, and another owner must get the same state
- * from the log, also from a checkpoint.
+ * mirror_timers.h). A shard's core must not crash or leak, and another owner must get the same
+ * state from the log, also from a checkpoint.
  *
  *   input := (step u8, request blob)*     step: a verb, or one of enum step */
 #include "base/assert.h"

@@ -1,6 +1,6 @@
 """A slow link between a program and some ports of this machine, which can be cut.
 
-Nodes tell their callers where to find them, so a relay on other ports would be bypassed. The program therefore runs in a network
+Nodes tell their callers where to find them, so a forwarder on other ports would be bypassed. The program therefore runs in a network
 namespace of its own. There this file, as a script, opens the same ports, hands their sockets to the Link, and becomes the program.
 """
 import asyncio
@@ -18,9 +18,9 @@ CHUNK_BYTES = 256 * 1024
 class Link:
     def __init__(self, folder):
         self.path, self.delays, self.is_cut, self.far_connections = folder / "link.sock", {}, False, set()
-        self.door = socket.socket(socket.AF_UNIX)
-        self.door.bind(str(self.path))
-        self.door.listen()
+        self.handover = socket.socket(socket.AF_UNIX)
+        self.handover.bind(str(self.path))
+        self.handover.listen()
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
         threading.Thread(target=self.take_listeners, daemon=True).start()
@@ -44,7 +44,7 @@ class Link:
 
     def take_listeners(self):
         while True:
-            with self.door.accept()[0] as caller:
+            with self.handover.accept()[0] as caller:
                 for descriptor in socket.recv_fds(caller, 1, 64)[1]:
                     server = asyncio.start_server(self.serve, sock=socket.socket(fileno=descriptor), limit=CHUNK_BYTES)
                     asyncio.run_coroutine_threadsafe(server, self.loop).result()
@@ -92,9 +92,9 @@ def enter(path, ports, *words):
     listeners = [socket.create_server(("127.0.0.1", int(port))) for port in ports.split(",")]
     for listener in listeners:
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    with socket.socket(socket.AF_UNIX) as door:
-        door.connect(path)
-        socket.send_fds(door, [b"x"], [listener.fileno() for listener in listeners])
+    with socket.socket(socket.AF_UNIX) as handover:
+        handover.connect(path)
+        socket.send_fds(handover, [b"x"], [listener.fileno() for listener in listeners])
     os.execv(words[0], words)
 
 

@@ -4,7 +4,20 @@ import time
 
 from check import check
 from classic.case import run_script, wait_until
-from regions import QUEUES, Producer, Regions, as_client, exported, load, pull, send, store_times, stored_count, time_text, waiting_count
+from regions import (
+    QUEUES,
+    Producer,
+    Regions,
+    as_client,
+    exported,
+    load,
+    pull,
+    send,
+    store_times,
+    stored_count,
+    time_text,
+    waiting_count,
+)
 
 STANDBY = "--context west --from-context east"
 BACK = "--context east --instance home --from-context west --from-instance default"
@@ -28,13 +41,13 @@ class Story:
         return {user["accessKey"]: user for user in self.west.query("user", "list")}
 
     def remind(self, cluster, body, seconds):
-        """Sends a delayed message, and returns its recall handle."""
+        """Sends a delayed message, and returns its receipt."""
         due = time.time() + seconds
         receipt, = as_client(cluster, self.shop, "send", "reminders", body, "--deliver-at", time_text(due))["receipts"]
         if seconds < 3600:
             self.reminders.append(body)
             self.last_due = max(self.last_due, due)
-        return receipt.get("recallHandle")
+        return receipt
 
     def has_reminders(self, cluster, *flags):
         return sorted(message["body"] for message in exported(cluster, "reminders", *flags)) == sorted(self.reminders)
@@ -58,8 +71,8 @@ class Story:
         east.run("message", "send", "moves", "a move", "--message-group", "cart-1", "--count", 3)
         east.run("message", "send", "alarms", "an alarm", "--priority", 2)
         east.run("message", "send", "payments", "an open payment", "--leave-open", "--instance", "default")
-        self.remind(east, "next month", 30 * 86400)
-        self.handle = self.remind(east, "recalled while no mirror runs", 3600)
+        self.far_id = self.remind(east, "next month", 30 * 86400)["messageId"]
+        self.handle = self.remind(east, "recalled while no mirror runs", 3600)["recallHandle"]
         self.producer = Producer(east, self.shop, "orders")
         plan = self.regions.ask(f"tidectl mirror plan {STANDBY}")
         assert {"orders", "load", "reminders", "moves", "alarms", "payments"} <= {topic["topic"] for topic in plan["topics"]}, plan
@@ -138,7 +151,7 @@ class Story:
 
         self.consumed = self.receive(east, 20)
         self.wait(lambda: waiting_count(west) == 1, "the restarted mirror has copied the recall")
-        handle = self.remind(east, "recalled", 3600)
+        handle = self.remind(east, "recalled", 3600)["recallHandle"]
         self.wait(lambda: waiting_count(west) == 2, "the delayed message is copied")
         as_client(east, self.shop, "recall", "reminders", handle)
         self.wait(lambda: waiting_count(west) == 1, "the recall is copied")
@@ -199,6 +212,8 @@ class Story:
         self.wait(is_done, "nothing is left")
         assert self.has_reminders(east, *home), exported(east, "reminders", *home)
         assert self.mirror.stop() == 0, self.mirror.said()
+        east.run("message", "recall", "reminders", self.far_id, *home)
+        wait_until(lambda: waiting_count(east) == 0, "an operator recalls the message for next month")
 
 
 def main(run):

@@ -1,4 +1,4 @@
-/* Delayed messages on their way to a standby (--mirror=2), in place of the usual clients. The source
+/* Delayed messages on their way to a standby (--mirror=2), instead of the usual clients. The source
  * and the standby are two topics of the simulated cluster, so the faults hit both.
  *
  * Delayed messages enter the source, and some are recalled. Several runners without state copy the

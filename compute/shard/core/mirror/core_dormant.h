@@ -1,4 +1,4 @@
-/* Core. The timers that a mirror has copied from another TideMQ cluster (net/proto/mirror_timers.h).
+/* Core. The timers that a mirror has copied from a TideMQ source (net/proto/mirror_timers.h).
  * They are ordinary timers in ordinary pages, so retention carries them forward. But a *dormant*
  * page makes nothing due. It wakes when its topic is switched.
  *

@@ -4,7 +4,7 @@
 #include "compute/shard/core/state/timer_page.h"
 #include "net/proto/mirror_read.h"
 
-#define LOADS_MAX       64u /* a slow backlog must not delay the other queues of a request for long */
+#define LOADS_MAX       64u /* a slow backlog must not delay the other queues for long */
 #define ITEMS_PER_COST  16u /* see core_ask_spend() */
 #define BYTES_PER_COST  4096u
 #define FACT_BYTES      (2u << 20) /* of an answer, plus the facts of one queue */

@@ -8,7 +8,7 @@
 /* Reads the head of the next slice, and finds the blobs of its messages. */
 MUST_USE enum status tidemq_answer_slice(
     struct reader *in, uint32_t wish_count, struct mirror_slice *out, struct bytes *out_blobs);
-/* Decodes the messages of a slice into `arena`, and checks that they are what the wish asked for. */
+/* Decodes the messages of a slice into `arena`, and checks that they are those of the wish. */
 MUST_USE enum status tidemq_answer_messages(const struct mirror_wish *wish,
     const struct mirror_slice *slice, struct bytes blobs, struct arena *arena,
     struct record_message **out);

@@ -57,7 +57,7 @@ static inline uint32_t tidemq_shard_of(
     return (topic->settings.shard_base + queue) % source->shard_count;
 }
 
-/* ---- tidemq_ask.c ------------------------------------------------------------------------------ */
+/* ---- tidemq_ask.c ---------------------------------------------------------------------------- */
 
 void tidemq_buffer_add(
     struct tidemq_buffer *buffer, struct mem *mem, const void *base, size_t size);
@@ -101,7 +101,7 @@ bool tidemq_explain_answer(const char *side, uint32_t shard, struct mirror_probl
 bool tidemq_explain_meta(
     const char *side, enum status status, const char *sentence, struct mirror_problem *problem);
 
-/* ---- the other files --------------------------------------------------------------------------- */
+/* ---- the other files ------------------------------------------------------------------------- */
 
 /* Brings the source's view up to date, and checks that it has the instance. */
 bool tidemq_view(struct tidemq *source, struct mirror_problem *problem);

@@ -2,8 +2,8 @@
  * (net/proto/mirror_timers.h). It keeps nothing about single timers: only a position for each topic
  * and source shard, which it loads from the target after a start or a failure.
  *
- * One question reads a shard's log for all topics. A topic that is far behind, such as a new one, is
- * asked for separately, so that it does not delay the others. */
+ * One question reads a shard's log for all topics. A topic that is far behind, such as a new one,
+ * is asked for separately, so that it does not delay the others. */
 #include "base/checksum.h"
 #include "net/proto/mirror_timers.h"
 #include "tools/tidectl/mirror/tidemq/tidemq_private.h"

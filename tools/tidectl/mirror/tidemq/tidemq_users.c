@@ -3,7 +3,8 @@
  * while they agree, and reads a secret only for a new or rotated user.
  *
  * Only copies from this source are changed or deleted. Copying ends with the first switch: from
- * then on the target's operators own its users, and a source that returns must not undo their work. */
+ * then on the target's operators own its users, and a source that returns must not undo their
+ * work. */
 #include "base/checksum.h"
 #include "base/text.h"
 #include "tools/tidectl/mirror/tidemq/tidemq_private.h"

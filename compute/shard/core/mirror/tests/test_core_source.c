@@ -1,5 +1,5 @@
-/* Goal: a source shard gives a mirror its stored messages, bounds and positions, and changes none of
- * them. Method: questions to a shard core whose cache keeps no block. */
+/* Goal: a source shard gives a mirror its stored messages, bounds and positions, and changes
+ * nothing. Method: questions to a shard core whose cache keeps no block. */
 #include "compute/shard/core/mirror/tests/standby_harness.h"
 
 TestSuite(core_source, .init = begin, .fini = end);
