@@ -6,6 +6,7 @@
 #include "compute/router/ask_all.h"
 #include "compute/tests/compute_fixture.h"
 #include "net/proto/mirror.h"
+#include "net/proto/mirror_timers.h"
 
 static struct compute_fixture r;
 static struct mirror_append head;
@@ -124,4 +125,32 @@ Test(ask_mirror, the_audit_has_only_what_is_no_routine)
         fake_meta.note_count == 1 && fake_meta.note.type == ASK_AUDIT_BASE + ASK_MIRROR_APPEND);
     cr_expect_eq(order(ASK_MIRROR_POSITIONS, 0, false), STATUS_OK);
     cr_expect_eq(fake_meta.note_count, 2);
+}
+
+static enum status copy_timer(uint64_t topic, uint32_t queue)
+{
+    const struct mirror_timer_span span = { .topic_count = 1 };
+    const struct mirror_timer_wish wish = { .topic = { topic } };
+    const struct mirror_timer event = {
+        .topic = { topic }, .queue = queue, .kind = MIRROR_TIMER_WAITS
+    };
+    struct writer out = writer_make(&head, sizeof(head)); /* order() sends these bytes */
+
+    writer_copy(&out, &span, sizeof(span));
+    writer_copy(&out, &wish, sizeof(wish));
+    writer_copy(&out, &event, sizeof(event));
+    writer_blob(&out, BYTES_NONE);
+    return order(ASK_MIRROR_TIMERS_COPY, out.used_bytes, true);
+}
+
+Test(ask_mirror, only_a_mirror_of_the_instance_takes_timers)
+{
+    cr_expect_eq(copy_timer(151, 0), STATUS_INVALID); /* a queue of another shard */
+    put_topic(2, META_MIRROR_FOLLOWING);
+    cr_expect_eq(copy_timer(152, 1), STATUS_NOT_FOUND);
+    put_topic(1, META_MIRROR_NONE);
+    cr_expect_eq(copy_timer(151, 1), STATUS_DENIED);
+    cr_expect_eq(fake_reads.ask_count, 0);
+    put_topic(1, META_MIRROR_FOLLOWING);
+    cr_expect_eq(copy_timer(151, 1), STATUS_OK);
 }

@@ -228,3 +228,43 @@ Test(core_dormant, bad_requests_change_nothing)
     cr_assert_eq(give_timers(request), STATUS_CONFLICT);
     cr_assert_eq(target.core.state.queue_count, 0);
 }
+
+Test(core_dormant, the_record_has_its_documented_bytes)
+{
+    const struct record record = {
+        .type = RECORD_DORMANT, .time_ms = 9, .dormant = { RECORD_DORMANT_ADD, 300, { 7 }, 4, 5, 6 }
+    };
+    const uint8_t expected[] = { 8, 0, 0, 0, 66, 1, 0, 0, 9, 1, 7, 0xac, 2, 4, 5, 6 };
+    struct writer out = writer_make(request_bytes, sizeof(request_bytes));
+    struct record_frame frame;
+    struct record decoded;
+
+    record_encode(&out, &record);
+    cr_assert(bytes_equal(writer_slice(&out), bytes_make(expected, sizeof(expected))));
+    cr_assert_eq(record_next(&(struct reader){ writer_slice(&out) }, &frame), STATUS_OK);
+    cr_assert_eq(record_format(&frame), FORMAT_MIRROR);
+    request_bytes[RECORD_HEADER_BYTES + 1] = RECORD_DORMANT_CLEAR + 1;
+    cr_assert_eq(record_decode(&frame, &decoded), STATUS_INVALID);
+}
+
+/* A pull of the retry queue or a parked poll shows that the group consumes here. */
+Test(core_dormant, retries_wake_when_their_group_consumes_here)
+{
+    static uint8_t space[4096];
+    const struct topic_id retries = topic_retry((struct group_id){ 5 });
+    const size_t wish_at = sizeof(struct mirror_timer_span);
+    struct shard_interest poll = { .group = { 5 }, .topic = TOPIC };
+    bool has_more;
+
+    (void)send_at(&source, 0, START_MS + 1000);
+    struct bytes request = read_timers(writer_make(space, sizeof(space)), &has_more);
+    memcpy(space + wish_at, &retries, sizeof(retries));
+    memcpy(space + wish_at + sizeof(struct mirror_timer_wish), &retries, sizeof(retries));
+    cr_assert_eq(give_timers(request), STATUS_OK);
+    switch_at(START_MS + 2000);
+    cr_assert_eq(waiting(&target), 1);
+    core_interest_add(&target.core, &poll);
+    work(&target);
+    cr_assert_eq(waiting(&target), 0);
+    core_interest_remove(&target.core, &poll);
+}
