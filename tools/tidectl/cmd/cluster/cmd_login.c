@@ -15,6 +15,7 @@ struct login {
     struct node_files files;
     struct tool_context context;
     bool is_over;
+    bool is_kept; /* --if-needed has found a certificate */
 };
 
 static int token_read(const struct tool_args *args, struct enrol_token *out)
@@ -77,6 +78,37 @@ static int enrol(struct login *login)
     return status == STATUS_OK ? TOOL_DONE : tool_operator_fail(files->failed, status);
 }
 
+/* Returns true if the context's directory has a certificate that has not expired. The directory is
+ * named after the token's cluster, so a token of another cluster always leads to a new login. */
+static bool has_certificate(struct login *login)
+{
+    struct node_files *files = &login->files;
+    struct tls_certificate own;
+
+    (void)text_format(files->directory, sizeof(files->directory), "%s", login->context.tls);
+    return node_files_load(files) == STATUS_OK &&
+           tls_certificate_read(bytes_from_text(files->certificate), &own) == STATUS_OK &&
+           env_wall_ms(login->tool->env) < own.ends_ms;
+}
+
+/* Returns true if config.toml has the context already. That one stays as it is, because it may have
+ * learned newer addresses than those of the command line. */
+static bool has_context(struct login *login)
+{
+    char path[TOOL_PATH_BYTES], tls[TOOL_PATH_BYTES], meta[TOOL_PATH_BYTES], *text;
+    struct tool_context *context = &login->context;
+
+    if (tool_context_load(login->tool, path, &text) != TOOL_DONE)
+        return false;
+    bool is_there = tool_context_read(text, context->name, "tls", tls, sizeof(tls)) &&
+                    strcmp(tls, context->tls) == 0 &&
+                    tool_context_read(text, context->name, "meta", meta, sizeof(meta));
+    if (is_there)
+        memcpy(context->meta, meta, sizeof(meta));
+    mem_free(login->tool->mem, text);
+    return is_there;
+}
+
 static int login_print(const struct login *login)
 {
     const struct enrol_client *client = &login->client;
@@ -89,10 +121,15 @@ static int login_print(const struct login *login)
         json_put_text(object, "clusterId", id);
         json_put_text(object, "context", login->context.name);
         json_put_text(object, "meta", login->context.meta);
-        json_put_bytes(object, "name", client->grant.name);
+        if (login->is_kept)
+            json_put_text(object, "name", NULL);
+        else
+            json_put_bytes(object, "name", client->grant.name);
         return tool_print_json(login->tool, object);
     }
-    if (login->tool->is_dry_run)
+    if (login->is_kept)
+        printf("already logged in to cluster %s, with context %s\n", id, login->context.name);
+    else if (login->tool->is_dry_run)
         printf("would log in to cluster %s\n", id);
     else
         printf("logged in to cluster %s as %.*s\ncontext %s selected\n", id,
@@ -126,9 +163,10 @@ static int login_run(struct tool *tool, const struct tool_args *args)
         address_format(&client->addresses[i], meta + used, TOOL_PATH_BYTES - used);
         used = strlen(meta);
     }
-    if (tool->is_dry_run)
+    login.is_kept = tool_args_has(args, "if-needed") && has_certificate(&login);
+    if (tool->is_dry_run || (login.is_kept && has_context(&login)))
         return login_print(&login);
-    code = enrol(&login);
+    code = login.is_kept ? TOOL_DONE : enrol(&login);
     if (code != TOOL_DONE)
         return code;
     code = tool_operator_select(tool, &login.context);
@@ -139,6 +177,8 @@ static const struct tool_flag flags[] = {
     { "token", 0, TOOL_FLAG_TEXT, "TOKEN", "token from `tidectl token create --role operator`" },
     { "token-file", 0, TOOL_FLAG_TEXT, "FILE", "read the token from this file" },
     { "name", 0, TOOL_FLAG_TEXT, "NAME", "name of the context on this host (default: default)" },
+    { "if-needed", 0, TOOL_FLAG_BOOL, "",
+        "keep a certificate for the token's cluster if it has not expired" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
