@@ -283,3 +283,13 @@ groups:
         annotations:
           summary: "Messages of topic {{ $labels.topic }} have waited more than five minutes for group {{ $labels.consumer_group }} of instance {{ $labels.instance_id }}."
           runbook: docs/operating/runbooks/messages.md#a-consumer-group-falls-behind
+  - name: tidemq-mirrors
+    rules:
+      - alert: TideMQMirrorLags
+        # The compute nodes export the lag, so it also grows when the mirror has died.
+        expr: max by (cluster, instance_id) (tidemq_compute_mirror_lag_milliseconds) / 1000 > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror into instance {{ $labels.instance_id }} is {{ $value | humanizeDuration }} behind its source, or has stopped."
+          runbook: docs/operating/runbooks/mirror.md#a-mirror-is-behind-or-has-stopped

@@ -310,3 +310,14 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQGroupLags"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQGroupLags",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: MirrorLags, once for an instance, and no longer after the switch
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_mirror_lag_milliseconds{cluster="c",instance="a",instance_id="shop",topic="t"}', values: 900x30 60000+60000x20 stale}
+      - {series: 'tidemq_compute_mirror_lag_milliseconds{cluster="c",instance="b",instance_id="shop",topic="u"}', values: 900x30 60000+60000x20 stale}
+      - {series: 'tidemq_compute_mirror_lag_milliseconds{cluster="c",instance="b",instance_id="spike",topic="t"}', values: 900x37 90000x2 900x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQMirrorLags"})', exp_samples: []}
+      - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQMirrorLags",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQMirrorLags",alertstate="firing",instance_id="shop"})', exp_samples: [{value: 1}]}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQMirrorLags"})', exp_samples: []}

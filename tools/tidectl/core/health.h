@@ -11,6 +11,8 @@
 #define HEALTH_CUTS_MAX     32u /* of one node */
 #define HEALTH_TEXT_BYTES   640u
 
+#define HEALTH_MIRROR_LAG_MS 60000u /* the same as in the alert */
+
 /* ---- facts ----------------------------------------------------------------------------------- */
 
 enum health_certificate { HEALTH_OF_NODE, HEALTH_OF_PUBLIC, HEALTH_OF_CA, HEALTH_CERTIFICATES };
@@ -36,6 +38,7 @@ struct health_node {
     uint64_t bad_segments, unreadable_pages;
     uint64_t lost_blocks; /* of the last scrub: no replica had them */
     uint64_t scrub_overdue_seconds;
+    uint64_t mirror_lag_ms;       /* the largest in its shards */
     uint64_t unfinished_segments; /* that it has to fetch, or the end of which */
 };
 
@@ -46,6 +49,15 @@ struct health_shard {
     struct uuid awaited; /* WAITS: a replica that is away */
     bool is_stalled;
     bool has_lost_blocks; /* storage nodes miss them, and no replica gives them */
+};
+
+/* An instance with mirrored topics whose lag is above HEALTH_MIRROR_LAG_MS. */
+struct health_mirror {
+    const struct meta_instance *instance;
+    uint32_t topic_count;
+    struct bytes topic; /* the one with the largest lag */
+    uint64_t lag_ms;
+    bool is_stopped; /* no mirror reports on that topic */
 };
 
 struct health_facts {
@@ -64,6 +76,8 @@ struct health_facts {
     uint32_t shard_count;
     const struct meta_segment *segments;
     uint32_t segment_count;
+    const struct health_mirror *mirrors;
+    uint32_t mirror_count;
     int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
     bool is_provisioner_late;
     bool is_restoring;

@@ -8,6 +8,7 @@
 #include "net/proto/enrol.h"
 #include "net/proto/probe.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/cmd/cluster/health_mirrors.h"
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
 #include "tools/tidectl/tool_voters.h"
 
@@ -143,6 +144,7 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
     node->unfinished_segments = probe_gauge(probe, "tidemq_storage_short_segments_count", "", 0) +
                                 probe_gauge(probe, "tidemq_storage_incoming_segments_count", "", 0);
     node->scrub_overdue_seconds = probe_gauge(probe, "tidemq_storage_scrub_overdue_seconds", "", 0);
+    node->mirror_lag_ms = probe_gauge(probe, "tidemq_compute_mirror_lag_max_milliseconds", "", 0);
     node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
 }
 
@@ -243,6 +245,17 @@ static void ask_for_losses(
             shards[i].has_lost_blocks |=
                 shards[i].row.id.value == search.lost.losses[k].segment.shard.value;
     }
+}
+
+/* The shards are asked only if a node's gauge says that one of them is behind. */
+static void ask_for_mirrors(struct tool_meta *meta, struct health_facts *facts)
+{
+    bool is_behind = false;
+
+    for (uint32_t i = 0; i < facts->node_count; i++)
+        is_behind |= facts->nodes[i].mirror_lag_ms > HEALTH_MIRROR_LAG_MS;
+    if (is_behind)
+        health_mirrors_gather(meta, NODE_MS, facts);
 }
 
 /* ---- voters ---------------------------------------------------------------------------------- */
@@ -376,4 +389,5 @@ void health_gather(struct tool_meta *meta, struct health_facts *out)
     ask_authority(meta, out);
     ask_nodes(meta, nodes, shards, out);
     ask_for_losses(meta, shards, out);
+    ask_for_mirrors(meta, out);
 }

@@ -15,6 +15,9 @@ static struct witness_answer standings[4];
 static struct meta_instance shop;
 static struct health_shard shards[HEALTH_FINDINGS_MAX + 50];
 static struct meta_segment segments[2];
+static const struct health_mirror behind = {
+    .instance = &shop, .topic_count = 2, .topic = { (const uint8_t *)"orders", 6 }, .lag_ms = 61500
+};
 static struct health_facts facts;
 static struct health_report report;
 
@@ -209,6 +212,8 @@ static void make_well(void)
         "$ tidectl shard accept-loss shop-s0 --dry-run")                                           \
     X(instance_full, (shop.is_full = true, shop.max_storage_bytes = 5u << 20),                     \
         "instance.full:shop", "$ tidectl instance update shop --max-storage 10MiB")                \
+    X(mirror_lag, (facts.mirrors = &behind, facts.mirror_count = 1), "mirror.lag:shop",            \
+        "$ tidectl mirror status --instance shop")                                                 \
     X(restore, facts.is_restoring = true, "restore.unfinished", "$ tidectl cluster restore DIR")   \
     X(expires, nodes[C1].seconds_left[HEALTH_OF_NODE]--, "certificate.expires:c1",                 \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
@@ -293,6 +298,24 @@ Test(health, what_the_loss_of_a_zone_closes)
         "a: the shards of these instances: shop. b: the shards of these instances: shop. ");
     segments[1].state = META_SEGMENT_SEALED;
     cr_assert_str_eq(zones(), "");
+}
+
+Test(health, a_mirror_that_is_behind_or_has_stopped)
+{
+    struct health_mirror mirror = behind;
+    const struct health_finding *finding = &report.findings[0];
+
+    make_well();
+    facts.mirrors = &mirror;
+    facts.mirror_count = 1;
+    health_judge(&facts, &report);
+    cr_assert_eq(health_worst(&report), HEALTH_WARNING);
+    cr_assert_not_null(strstr(finding->problem, "topic orders is 61 s behind its source. "));
+    cr_assert_not_null(strstr(finding->advice, "--rate"));
+    mirror.is_stopped = true;
+    health_judge(&facts, &report);
+    cr_assert_not_null(strstr(finding->problem, "no mirror reports on it"));
+    cr_assert_not_null(strstr(finding->advice, "start it again"));
 }
 
 Test(health, what_passes_counts_only_if_it_is_seen_twice)
