@@ -4,6 +4,7 @@ import { trafficChart } from '../charts.js';
 import { column, minor } from '../columns.js';
 import { h } from '../dom.js';
 import { count, rate, secondOf, size, time } from '../format.js';
+import { loadMirror, mirrorsCard } from '../mirror.js';
 import { badge, card, command, empty, failure, heading, link, note, severityWord, tile, tiles } from '../parts.js';
 import { inInstance, view } from '../router.js';
 import { table } from '../table.js';
@@ -20,7 +21,7 @@ export async function load(get) {
   const [figures, usage, health, events] = await Promise.all([settled(get(inInstance`overview`)),
     settled(get(inInstance`usage`, { since: `${TRAFFIC_SECONDS}s` })), forOperator('findings'), forOperator('events', { limit: EVENTS })]);
   if (figures.error && (!health || health.error)) throw figures.error;
-  return { figures, usage, health, events };
+  return { figures, usage, health, events, mirror: figures.data?.mirroredTopics > 0 && await loadMirror(get) };
 }
 
 function finding({ severity, problem, advice, command: remedy, host, see }) {
@@ -71,8 +72,8 @@ const rankings = ({ behind, busiest, lag, sendRate }) => h('div#rankings.halves.
     none: sendRate === null ? empty(t('No figures for this time.')) : empty(t('No topic gets messages now'), link('topics', '', t('Send a test message from the page of a topic.'))),
   })));
 
-export function render({ figures, usage, health, events }) {
+export function render({ figures, usage, health, events, mirror }) {
   const isWell = health?.data?.status === 'ok';
   return [heading(title()), health && !isWell && healthCard(health), figures.error ? failure(figures.error) : figureTiles(figures.data),
-    trafficCard(usage), figures.data && rankings(figures.data), isWell && healthCard(health), events && eventsCard(events)];
+    mirror && mirrorsCard(mirror), trafficCard(usage), figures.data && rankings(figures.data), isWell && healthCard(health), events && eventsCard(events)];
 }

@@ -4,6 +4,7 @@ import { column, minor } from '../columns.js';
 import { ask, changedOf } from '../dialog.js';
 import { h } from '../dom.js';
 import { count, duration, durationFlag, rate, size, time } from '../format.js';
+import { loadMirror, mirrorCard } from '../mirror.js';
 import { badge, button, card, empty, facts, heading, refusalOf, tile, tiles } from '../parts.js';
 import { address, go, inInstance, view } from '../router.js';
 import { table } from '../table.js';
@@ -12,7 +13,11 @@ import { t, wordOf } from '../texts.js';
 const permissions = () => ({ 'read-write': t('Send and receive'), read: t('Receive only'), write: t('Send only') });
 
 export const title = () => t('Topic');
-export const load = (get) => get(inInstance`topics/${view.name}`);
+
+export async function load(get) {
+  const topic = await get(inInstance`topics/${view.name}`);
+  return { ...topic, mirrorStatus: topic.mirror && await loadMirror(get, topic.topic) };
+}
 
 // The settings of a new topic, or of one that exists.
 export const topicFields = (topic) => [
@@ -75,6 +80,7 @@ export const render = (topic) => [
     button(t('Delete'), () => remove(topic), { kind: 'bad', refusal: refusalOf('delete', topic) })] }),
   tiles(tile('sent', t('Sent'), rate(topic.sendRate), t('messages a second')), tile('received', t('Received'), rate(topic.receiveRate), t('messages a second')),
     tile('messages', t('Messages'), count(topic.messages), t('stored now')), tile('stored', t('Size'), size(topic.storedBytes), t('estimated'))),
+  topic.mirrorStatus && mirrorCard(topic.mirrorStatus),
   h('div.halves', null,
     card('readers', t('Groups'), null, table({
       id: 'groups', prefix: 'groups', rows: topic.groups ?? [], key: ({ group }) => group, sort: '-lag', columns: [column.group(), column.lag(), column.age()],

@@ -29,6 +29,15 @@ static void put_sum(
         json_put_u64(object, key, (uint64_t)total);
 }
 
+static size_t count_with(const struct json_value *rows, const char *key)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < json_count(rows); i++)
+        count += json_get_text(json_at(rows, i), key, NULL) != NULL;
+    return count;
+}
+
 /* Returns the rows with the largest figures above 0, the largest first. */
 static struct json_value *largest(const struct json_value *rows, const char *key)
 {
@@ -66,6 +75,7 @@ int api_reports_overview(struct api_call *call)
 
         json_put_text(object, "instance", call->instance);
         json_put_u64(object, "topics", json_count(topics));
+        json_put_u64(object, "mirroredTopics", count_with(topics, "mirror"));
         json_put_u64(object, "groups", json_count(groups));
         put_sum(object, topics, "sendRate", true);
         put_sum(object, topics, "receiveRate", true);

@@ -107,7 +107,7 @@ static const struct api_parameter dead_resend[] = {
     { "confirm", API_OWN },
     { 0 },
 };
-static const struct api_parameter by_id[] = {
+static const struct api_parameter one_topic[] = {
     { "topic", 0 },
     { 0 },
 };
@@ -208,6 +208,10 @@ const struct api_route api_route_table[] = {
         .command = "message tail", .schema = "Messages", .parameters = topic_tail,
         .right = API_RIGHT_TOPIC, .actions = ACCESS_SUB,
         .handle = api_messages_tail, .filter = api_filter_messages },
+    { "GET", INSTANCE "mirrors", "listMirrors",
+        "List the topics that are copied from another cluster, with their state and lag",
+        .command = "mirror status", .schema = "[]Mirror", .parameters = one_topic,
+        .right = API_RIGHT_MEMBER, .handle = api_mirror_status },
     { "GET", INSTANCE "groups", "listGroups",
         "List the groups with their lag and dead letters",
         .command = "group list", .schema = "[]Group", .parameters = name_list,
@@ -247,15 +251,15 @@ const struct api_route api_route_table[] = {
         .right = API_RIGHT_MEMBER, .handle = api_messages_search, .filter = api_filter_messages },
     { "GET", INSTANCE "messages/{id}", "showMessage",
         "Show a message and its dead letters",
-        .command = "message show", .schema = "Messages", .parameters = by_id,
+        .command = "message show", .schema = "Messages", .parameters = one_topic,
         .right = API_RIGHT_MEMBER, .handle = api_messages_show },
     { "GET", INSTANCE "messages/{id}/story", "messageStory",
         "Show a message's history and its state in each group",
-        .command = "message story", .schema = "Story", .parameters = by_id,
+        .command = "message story", .schema = "Story", .parameters = one_topic,
         .right = API_RIGHT_MEMBER, .handle = api_messages_story },
     { "GET", INSTANCE "messages/{id}/body", "messageBody",
         "Download a message's whole body",
-        .command = "message show", .parameters = by_id,
+        .command = "message show", .parameters = one_topic,
         .right = API_RIGHT_MEMBER, .handle = api_messages_body },
     { "POST", INSTANCE "messages/{id}/recall", "recallMessage",
         "Cancel a delayed message; a user needs pub on its topic",

@@ -65,7 +65,7 @@ class Site:
         self.tls = ssl.create_default_context(cafile=directory / "ca.pem")
         self.voter: subprocess.Popen[bytes] | None = None
         node = next(one for one in json.loads((directory / "cluster.json").read_text())["nodes"] if one["name"] == "meta-1")
-        self.clear = node["http"]
+        self.clear, self.rpc = node["http"], node["rpc"]
         words = Path(f"/proc/{node['pid']}/cmdline").read_text().split("\0")[1:-1]
         self.words = [word for word in words if not word.startswith("--console-open-changes")]
         self.document = self.send(None, "GET", "/openapi.json").json

@@ -139,6 +139,30 @@ def check_users() -> None:
     check({entry["instance"] for entry in do(BOSS, "instanceAudit")} == {"default"}, "an admin reads the audit of its instance")
 
 
+def add_mirrors() -> None:
+    """Copies one visible and one hidden topic from another instance, so that the isolation checks meet mirrored topics too."""
+    site.tidectl("instance", "create", "origin", "--shards", "1", "--replicas", "1")
+    for topic in ["opencopy", "hidcopy"]:
+        site.tidectl("topic", "create", topic, "--queues", "1", "--instance", "origin")
+        site.tidectl("message", "send", topic, "copied", "--instance", "origin")
+    source = ["--from-meta", site.rpc, "--from-keys", str(site.directory / "operator"), "--from-instance", "origin"]
+    site.output("mirror", "run", *source, "--until-caught-up", "--timeout", "60s")
+
+
+def check_mirrors() -> None:
+    listed = do(OPERATOR, "listMirrors")
+    figures = [(row["topic"], row["mirror"], row["copied"], row["skipped"], "runner" in row) for row in listed]
+    check(figures == [(topic, "following", 1, 0, True) for topic in ["hidcopy", "opencopy"]], "an operator sees all mirrors", listed)
+    seen = do(NARROW, "listMirrors")
+    check([(row["topic"], "runner" in row) for row in seen] == [("opencopy", False)], "a user sees its own, without the runner", seen)
+    check([do(login, "overview")["mirroredTopics"] for login in [OPERATOR, NARROW]] == [2, 1], "the overview counts them")
+    named = [len(do(NARROW, "listMirrors", topic=topic)) for topic in ["opencopy", "hidcopy", "opentopic", "*"]]
+    check(named == [1, 0, 0, 0], "`topic` names one visible mirror, and is no pattern", named)
+    refused(400, "a request cannot name a source", OPERATOR, "listMirrors", **{"from": site.clear})
+    site.tidectl("mirror", "switch", "--all", "--source-gone")  # Otherwise the stopped mirror would become a finding.
+    check({row["state"] for row in do(OPERATOR, "listMirrors")} == {"switched"}, "a switched topic stays in the list")
+
+
 def check_reports() -> None:
     day = do(BOSS, "listBills")
     month = do(BOSS, "listBills", month=day["period"][:7])
@@ -241,7 +265,9 @@ def main() -> None:
     do(OPERATOR, "grantRule", user=NARROW, topic="open*", group="open*", actions="all")
     do(OPERATOR, "grantRule", user=DENIED, topic="hid*", group="hid*", actions="all", deny=True)
     own = {name: values[0] for name, values in opened.items()} | {"user": DENIED}
+    add_mirrors()
 
+    check_mirrors()
     check_topics_and_groups()
     check_users()
     isolation.check_instance(site, BOSS, {name: values[0] for name, values in rival.items()})

@@ -3,7 +3,7 @@ const assert = require('node:assert/strict');
 const { randomBytes } = require('node:crypto');
 const fs = require('node:fs');
 const { joinClassic, startConsumer } = require('./clients');
-const { check, clear, client, restartWithHttps, run, scratch, secure, soon, tidectl, told, visitorOf } = require('./harness');
+const { bin, check, clear, client, dir, read, restartWithHttps, run, scratch, secure, soon, start, tidectl, told, visitorOf } = require('./harness');
 
 const SOURCES = `${__dirname}/../../../../tools/console`;
 const MARKUP = '"><img id=in src=in onerror=window.ran=1>', HOSTILE = `${MARKUP}\u202egpj.exe`, HOSTILE_SHOWN = /"><img id=in src=in onerror=window\.ran=1>\\u202egpj\.exe/;
@@ -368,6 +368,22 @@ async function checkTenant(secret) {
   await shows('#login', /Access key/);
 }
 
+async function checkMirror() {
+  tidectl('instance', 'create', 'standby', '--replicas', '1', '--shards', '1');
+  send('parcels', 'a parcel to copy');
+  const { rpc } = JSON.parse(read('cluster.json')).nodes.find(({ name }) => name === 'meta-1');
+  const flags = ['--instance', 'standby', '--from-meta', rpc, '--from-keys', `${dir}/operator`, '--from-instance', 'default'];
+  const mirror = start(`${bin}/tidectl`, ['mirror', 'run', '--dir', dir, '--topic', 'parcels', ...flags]);
+  await browser.load(`${base}/#/standby/overview`);
+  await refreshed('#mirror', new RegExp(`parcels\\s+caught up\\s.*pid ${mirror.pid}\\s+\\d+ m?s\\s+0\\s+0`, 's'));
+  await click('#mirror a', 'parcels');
+  await shows('#mirror', /refuses sends.*Source\s+\S.*Copied\s+[1-9].*Accepted losses\s+0/s);
+  mirror.kill('SIGKILL');
+  await refreshed('#mirror .badge', /^stopped$/);
+  tidectl('mirror', 'switch', 'parcels', '--instance', 'standby', '--source-gone');
+  await refreshed('#mirror', /switched.*open to producers(?!.*Behind)/s);
+}
+
 async function checkOwnRotation() {
   await browser.load(`${secure}/#/other/users`);
   await logIn('owner', told('user', 'create', 'owner', '--admin', '--instance', 'other').secretKey);
@@ -414,6 +430,7 @@ run(async (opened) => {
   await fullStep('Capacity and bill: hours, totals and the CSV file', checkBills);
   await fullStep('the keyboard alone creates a group', checkKeyboard);
   await fullStep('every page fits a phone, in Chinese and in the dark', checkLooks);
+  await fullStep('a mirror shows its source, runner and lag, and when it has stopped or is switched', checkMirror);
   await restartWithHttps('meta-1', (word) => !word.includes('open-changes'));
   await step('a tenant logs in over https, and sees and does only what its rules allow', () => checkTenant(secret));
   await fullStep('an admin that rotates its own secret is logged out, and still gets to see the new one', checkOwnRotation);
