@@ -2,10 +2,9 @@
 include(GNUInstallDirs)
 set(deploy "${CMAKE_SOURCE_DIR}/tools/deploy")
 
-foreach(role meta storage compute)
-    install(TARGETS tidemq-${role} COMPONENT ${role})
-    # The prefix may be given as late as `cmake --install --prefix`, so the unit is written then.
-    # Settings that an operator has edited stay.
+# The prefix may be given as late as `cmake --install --prefix`, so the unit is written then.
+# Later code of the same component can use the variable `settings`.
+function(tide_install_unit name component)
     install(CODE "
         set(prefix \"\${CMAKE_INSTALL_PREFIX}\")
         set(units \"\${prefix}/lib/systemd/system\")
@@ -16,12 +15,20 @@ foreach(role meta storage compute)
         if(prefix MATCHES \"^/usr(/local)?/?$\")
             set(settings /etc/tidemq)
         endif()
-        file(READ \"${deploy}/systemd/tidemq-${role}.service\" unit)
+        file(READ \"${deploy}/systemd/${name}\" unit)
         string(REPLACE /usr/bin/tidemq \"\${prefix}/${CMAKE_INSTALL_BINDIR}/tidemq\" unit \"\${unit}\")
+        string(REPLACE /usr/libexec/ \"\${prefix}/libexec/\" unit \"\${unit}\")
         string(REPLACE /etc/tidemq \"\${settings}\" unit \"\${unit}\")
-        file(WRITE \"${CMAKE_BINARY_DIR}/tidemq-${role}.service\" \"\${unit}\")
-        file(INSTALL \"${CMAKE_BINARY_DIR}/tidemq-${role}.service\" DESTINATION \"\${units}\"
-            FILE_PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
+        file(WRITE \"${CMAKE_BINARY_DIR}/${name}\" \"\${unit}\")
+        file(INSTALL \"${CMAKE_BINARY_DIR}/${name}\" DESTINATION \"\${units}\"
+            FILE_PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)" COMPONENT ${component})
+endfunction()
+
+foreach(role meta storage compute)
+    install(TARGETS tidemq-${role} COMPONENT ${role})
+    tide_install_unit(tidemq-${role}.service ${role})
+    # Settings that an operator has edited stay.
+    install(CODE "
         if(NOT EXISTS \"\$ENV{DESTDIR}\${settings}/${role}.conf\")
             file(INSTALL \"${deploy}/config/${role}.conf\" DESTINATION \"\${settings}\"
                 FILE_PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ)
@@ -32,6 +39,12 @@ install(TARGETS tidectl tidedump tidebench COMPONENT tools)
 if(TARGET tidemq-provisioner)
     install(TARGETS tidemq-provisioner COMPONENT tools)
 endif()
+
+# The unit of a mirror. It has no settings until an operator copies the example.
+install(PROGRAMS "${deploy}/systemd/tidemq-mirror" DESTINATION libexec COMPONENT tools)
+install(FILES "${deploy}/config/mirror.conf" DESTINATION ${CMAKE_INSTALL_DATADIR}/tidemq COMPONENT tools)
+tide_install_unit(tidemq-mirror@.service tools)
+
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/tidemq-tools/manual COMPONENT tools
     FILES_MATCHING PATTERN "*.md" PATTERN "*.svg" PATTERN examples EXCLUDE)
 

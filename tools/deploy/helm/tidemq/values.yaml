@@ -70,6 +70,32 @@ autoscaling:
   # A pod that does not serve after so long is late, and another is asked for.
   startSeconds: 120
 
+# A pod that copies another cluster into this one, as docs/operating/mirror-service.md describes. Enable it when this cluster runs.
+mirror:
+  enabled: false
+  # The instance of this cluster that receives the copy.
+  instance: default
+  # A Secret that you create. It is mounted at /var/run/mirror. Its keys:
+  #   target-token   what `tidectl token create --role operator` printed in this cluster
+  #   source-token   the same from a TideMQ source
+  #   secret-key     the secret of apache.accessKey
+  secret: ""
+  # The source is one of these two. Addresses are host:port, separated by commas.
+  apache: {nameServers: "", accessKey: ""}
+  # `instance` is the source's. Empty: it has the same name as here.
+  tidemq: {meta: "", instance: ""}
+  # Patterns such as `orders*`. Empty: all topics.
+  topics: []
+  # More flags of `tidectl mirror run`, such as --rate=20MiB or --from-tls-ca=/var/run/mirror/ca.pem.
+  flags: []
+  # It holds only the mirror's certificates.
+  volume: {size: 1Gi, storageClass: ""}
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+    limits: {memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+
 # The containers `tidectl` and `provisioner` of each metadata pod, and the Job that restarts outdated pods.
 tidectl:
   resources:
