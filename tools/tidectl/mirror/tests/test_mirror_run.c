@@ -134,6 +134,22 @@ Test(mirror_run, the_rate_is_kept_and_shared_fairly)
         cr_assert_gt(orders->queues[i].cursor.next, 400);
 }
 
+static void tick_watches_the_turns(UNUSED uint64_t age_ms)
+{
+    for (uint32_t i = 0; i < orders->queue_count && !is_copied(second); i++)
+        cr_assert_leq(orders->queues[i].cursor.next, 2);
+}
+
+Test(mirror_run, large_messages_take_turns_with_many_small_queues)
+{
+    fake_topic_add("videos", MIRROR_TOPIC, 32, 4)->body_bytes = BODY_BYTES_MAX;
+    fake_topic_add("wide", MIRROR_TOPIC, 2000, 1);
+    fake.round_trip_ms = 100;
+    fake.on_tick = tick_watches_the_turns;
+    assert_exit(ONCE, TOOL_DONE);
+    cr_assert(is_copied(orders) && is_copied(second));
+}
+
 static void tick_floods(uint64_t age_ms)
 {
     if (age_ms == 3000) {
