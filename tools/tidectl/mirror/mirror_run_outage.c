@@ -13,6 +13,8 @@ void mirror_run_outage(struct mirror_run *run, struct mirror_outage *outage,
 {
     if (since_ms == 0)
         since_ms = mirror_copy_now_ms(&run->copy);
+    if (outage->since_ms == 0)
+        run->picture_ms = 0; /* a deleted topic looks like an outage until a picture shows it */
     if (!outage->is_present)
         outage->problem = *problem;
     outage->is_present = true;

@@ -446,6 +446,7 @@ Test(mirror_run, a_follower_meets_new_and_deleted_topics)
     fake.on_tick = tick_changes_the_topics;
     assert_exit(FOLLOW, TOOL_NOT_FOUND);
     assert_said_once("topic refunds: copying begins");
+    cr_assert_eq(fake_said_count("waiting for the"), 0, "a deletion is no outage: %s", fake.said);
     assert_said_once("topic orders stopped: the topic was deleted here");
     assert_said_once("topic payments: the source no longer lists");
     cr_assert(fake_row("orders") == NULL && fake_row("payments") != NULL && is_copied(third));
