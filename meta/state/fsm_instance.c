@@ -25,17 +25,6 @@ static bool node_visit(void *context, const struct meta_row *row)
     return owners->count < PLACEMENT_NODES_MAX;
 }
 
-static bool shard_visit(void *context, const struct meta_row *row)
-{
-    struct owners *owners = (struct owners *)context;
-
-    for (uint32_t i = 0; i < owners->count; i++) {
-        if (uuid_equal(owners->nodes[i].uuid, row->shard.desired))
-            owners->nodes[i].load++;
-    }
-    return true;
-}
-
 static bool has_same_settings(const struct meta_instance *a, const struct meta_instance *b)
 {
     return a->shard_count == b->shard_count && a->replicas == b->replicas &&
@@ -59,7 +48,8 @@ static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta
 
     ASSERT(owners.nodes != NULL);
     TRY(store_all(call->store, META_TABLE_NODE, node_visit, &owners));
-    TRY(store_all(call->store, META_TABLE_SHARD, shard_visit, &owners));
+    for (uint32_t i = 0; i < owners.count; i++)
+        TRY(store_desired_count(call->store, owners.nodes[i].uuid, &owners.nodes[i].load));
     for (uint32_t i = 0; i < instance->shard_count; i++) {
         struct meta_row row = { .table = META_TABLE_SHARD };
         int owner = placement_owner(owners.nodes, owners.count);

@@ -265,6 +265,7 @@ enum status store_reload(struct store *store)
 {
     ASSERT(!store->in_transaction);
     store->request_count = 0;
+    store_cache_clear(store);
     store_changes_reset(store);
     enum status status = state_read(store);
     if (status == STATUS_END)
@@ -277,6 +278,7 @@ enum status store_reload(struct store *store)
 void store_close(struct store *store)
 {
     sql_close(store->sql);
+    store_cache_clear(store);
     arena_deinit(&store->scratch);
     mem_free(store->mem, store->changes.bytes);
     mem_free(store->mem, store);
@@ -311,6 +313,11 @@ uint64_t store_durable_index(const struct store *store)
 uint64_t store_hash(const struct store *store)
 {
     return store->hash;
+}
+
+uint64_t store_read_count(const struct store *store)
+{
+    return store->read_count;
 }
 
 uint32_t store_format(const struct store *store)
@@ -398,7 +405,7 @@ static struct sql_stmt *by_key(struct store *store, const char *text, uint64_t a
     return stmt;
 }
 
-/* Takes the row with this key out of the hash; *was_there: there was one. */
+/* Takes the row with this key out of the hash and the cache; *was_there: there was one. */
 static MUST_USE enum status hash_take_out(
     struct store *store, const struct key *key, enum meta_table table, bool *was_there)
 {
@@ -406,8 +413,10 @@ static MUST_USE enum status hash_take_out(
     enum status status = sql_step(stmt);
 
     *was_there = status == STATUS_OK;
-    if (status == STATUS_OK)
+    if (status == STATUS_OK) {
         store->hash -= hash_row(sql_column_bytes(stmt, 0));
+        status = store_cache_take_out(store, table, sql_column_bytes(stmt, 0));
+    }
     sql_reset(stmt);
     return status == STATUS_END ? STATUS_OK : status;
 }
@@ -456,6 +465,7 @@ enum status store_put(struct store *store, const struct meta_row *row)
         TRY(row_write(store, row->table, &key, writer_slice(&out)));
     if (row->table == META_TABLE_CLUSTER)
         store->format = row->cluster.format;
+    store_cache_put(store, row, writer_slice(&out));
     changes_add(store, writer_slice(&out));
     return STATUS_OK;
 }
@@ -482,6 +492,7 @@ static MUST_USE enum status row_take(
 enum status store_get(struct store *store, struct arena *arena, enum meta_table table, uint64_t a,
     uint64_t b, struct meta_row *out)
 {
+    store->read_count++;
     return row_take(by_key(store, texts_of(table)->get, a, b), arena, table, out);
 }
 
@@ -492,6 +503,7 @@ enum status store_find(struct store *store, struct arena *arena, enum meta_table
 
     sql_bind_u64(stmt, 0, scope);
     sql_bind_bytes(stmt, 1, name);
+    store->read_count++;
     return row_take(stmt, arena, table, out);
 }
 
@@ -513,6 +525,7 @@ enum status store_each(struct store *store, enum meta_table table, uint64_t *a, 
         struct reader in = { encoded };
         struct meta_row row;
 
+        store->read_count++;
         status = row_read(&in, table, &row);
         if (status != STATUS_OK)
             break;
@@ -551,6 +564,8 @@ static MUST_USE enum status walk_over(struct store *store, enum meta_table table
 enum status store_all(
     struct store *store, enum meta_table table, store_row_visit visit, void *context)
 {
+    if (table == META_TABLE_NODE)
+        return store_cache_nodes(store, visit, context);
     return walk_over(store, table, (struct walk){ 0, visit, context });
 }
 

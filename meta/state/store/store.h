@@ -43,6 +43,8 @@ uint64_t store_applied_index(const struct store *store); /* committed */
 uint64_t store_applied_term(const struct store *store);
 uint64_t store_durable_index(const struct store *store); /* survives a power cut */
 uint64_t store_hash(const struct store *store);
+/* Returns how many rows have been read from the tables since the store was opened. */
+uint64_t store_read_count(const struct store *store);
 uint32_t store_format(const struct store *store);  /* the cluster's: what may be written */
 uint64_t store_time_ms(const struct store *store); /* of the last command */
 void store_set_time_ms(struct store *store, uint64_t time_ms);
@@ -89,6 +91,8 @@ MUST_USE enum status store_all(
     struct store *store, enum meta_table table, store_row_visit visit, void *context);
 MUST_USE enum status store_segments(
     struct store *store, struct shard_id shard, store_row_visit visit, void *context);
+/* Counts the shards that are desired at the node. Only the first call reads the table. */
+MUST_USE enum status store_desired_count(struct store *store, struct uuid node, uint32_t *out);
 
 /* ---- items ----------------------------------------------------------------------------------- */
 

@@ -1,9 +1,17 @@
-/* The store's state, shared by its three files: store.c has the rows, counters and remembered
- * responses, store_item.c the table of items, and store_copy.c the snapshot file. */
+/* The store's state, shared by its four files: store.c has the rows, counters and remembered
+ * responses, store_item.c the table of items, store_copy.c the snapshot file, and store_cache.c
+ * what is kept in memory. */
 #pragma once
 
 #include "base/sql.h"
 #include "meta/state/store/store.h"
+
+struct store_cache {
+    bool has_nodes, has_desired;      /* that part is loaded */
+    struct store_cached_node **nodes; /* in the order of their ids */
+    uint32_t node_count, node_capacity;
+    struct store_desired *desired;
+};
 
 struct store {
     struct mem *mem;
@@ -16,9 +24,11 @@ struct store {
     uint64_t hash;
     uint64_t time_ms;
     uint32_t format;
+    uint64_t read_count;
     uint64_t request_count;
     bool in_transaction;
     struct store_changes changes;
+    struct store_cache cache;
     bool has_ledger; /* its table is there */
     store_observer observer;
     void *observer_context;
@@ -33,3 +43,12 @@ MUST_USE enum status store_take(struct sql_stmt *stmt, struct arena *arena, stru
 MUST_USE enum status store_reload(struct store *store);
 /* Checks whether the table of items exists, and adds the hash of its rows to *sum. */
 MUST_USE enum status store_item_load(struct store *store, uint64_t *sum);
+
+/* Visits the rows of all nodes, as store_all() does. */
+MUST_USE enum status store_cache_nodes(struct store *store, store_row_visit visit, void *context);
+/* Called with a stored row that is about to be replaced or deleted. */
+MUST_USE enum status store_cache_take_out(
+    struct store *store, enum meta_table table, struct bytes encoded);
+/* Called with each row that has been written or deleted. */
+void store_cache_put(struct store *store, const struct meta_row *row, struct bytes encoded);
+void store_cache_clear(struct store *store);
