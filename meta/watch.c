@@ -9,18 +9,24 @@
 
 #define RING_COUNT_MAX 65536u
 #define ITEM_BYTES     (64u << 10)
-#define ITEMS_PER_TURN 16u
-#define CHANGES_PER_TURN 512u /* mostly one row each; a thousand shards that move make 5,000 */
+#define ITEMS_PER_TURN 16u /* of changes for each watcher, and of snapshots for all together */
+#define ITEM_READS_MAX 1024u /* rows that are read for one item of a snapshot */
 #define TIME_MS      500
-#define CONGESTED_MS 10
+#define CONGESTED_NS 10000000u
+#define NEXT_TURN_NS 1000000u
 
-struct change { /* of one index; rows behind it */
+struct change_row {
+    uint32_t size_bytes;
+    bool has_secrets, is_for_compute;
+};
+
+/* The rows of one index. Their encoded bytes follow the array. */
+struct change {
     struct change *prev, *next;
     uint64_t index;
     uint32_t row_count;
-    bool has_secrets;
     size_t size_bytes;
-    uint8_t bytes[];
+    struct change_row rows[];
 };
 
 enum watcher_state { BEGIN, ROWS, CATCH_UP, FOLLOWING };
@@ -35,6 +41,7 @@ struct watcher {
     uint64_t sent_index;   /* CATCH_UP, FOLLOWING: changes up to here were sent */
     enum meta_table table; /* ROWS: the next row is at or behind (a, b) */
     uint64_t a, b;
+    uint64_t retry_ns; /* its connection is congested, so nothing is prepared for it until then */
 };
 
 struct watch {
@@ -57,7 +64,7 @@ struct watch {
 
 struct item {
     struct writer out;
-    uint32_t row_count;
+    uint32_t row_count, read_count;
     struct watcher *watcher;
 };
 
@@ -76,13 +83,18 @@ struct watch *watch_create(const struct watch_options *options)
     return watch;
 }
 
+static size_t change_bytes(uint32_t row_count, size_t size_bytes)
+{
+    return sizeof(struct change) + row_count * sizeof(struct change_row) + size_bytes;
+}
+
 static void ring_drop_first(struct watch *watch)
 {
     struct change *change = watch->ring;
 
     DL_DELETE(watch->ring, change);
     watch->ring_from = change->index;
-    watch->ring_bytes -= sizeof(*change) + change->size_bytes;
+    watch->ring_bytes -= change_bytes(change->row_count, change->size_bytes);
     watch->ring_count--;
     mem_free(watch->env->mem, change);
 }
@@ -107,18 +119,30 @@ uint64_t watch_snapshot_count(const struct watch *watch)
     return watch->snapshot_count;
 }
 
-static bool rows_have_secrets(struct reader rows)
+static bool has_secrets(const struct meta_row *row)
 {
-    struct meta_row row;
+    return row->table == META_TABLE_USER || row->table == META_TABLE_INSTANCE;
+}
 
-    while (reader_left(&rows) > 0) {
+/* An owner gets the segments of its shard when it acquires the shard. From the watch, a compute node
+ * needs only those whose replicas have changed (compute/shard/log/log_sets.h). */
+static bool is_for_compute(const struct meta_row *row)
+{
+    return row->table != META_TABLE_SEGMENT || row->deleted || row->segment.set_index != 0;
+}
+
+static void change_fill(struct change *change, struct reader rows)
+{
+    memcpy(&change->rows[change->row_count], rows.rest.base, rows.rest.size_bytes);
+    for (uint32_t i = 0; i < change->row_count; i++) {
+        size_t left_bytes = reader_left(&rows);
+        struct meta_row row;
         enum status status = meta_row_decode(&rows, &row);
 
         ASSERT(status == STATUS_OK); /* encoded by the store a moment ago */
-        if (row.table == META_TABLE_USER || row.table == META_TABLE_INSTANCE)
-            return true;
+        change->rows[i] = (struct change_row){ (uint32_t)(left_bytes - reader_left(&rows)),
+            has_secrets(&row), is_for_compute(&row) };
     }
-    return false;
 }
 
 /* At the end of this turn, or later if that is sooner than what is armed. */
@@ -140,15 +164,13 @@ void watch_publish(struct watch *watch, uint64_t index, const struct store_chang
     if (changes->row_count == 0)
         return;
     struct change *change =
-        (struct change *)mem_alloc(watch->env->mem, sizeof(*change) + changes->used_bytes);
+        (struct change *)mem_alloc(watch->env->mem, change_bytes(changes->row_count, changes->used_bytes));
     change->index = index;
     change->row_count = changes->row_count;
     change->size_bytes = changes->used_bytes;
-    memcpy(change->bytes, changes->bytes, changes->used_bytes);
-    change->has_secrets =
-        rows_have_secrets((struct reader){ bytes_make(change->bytes, change->size_bytes) });
+    change_fill(change, (struct reader){ bytes_make(changes->bytes, changes->used_bytes) });
     DL_APPEND(watch->ring, change);
-    watch->ring_bytes += sizeof(*change) + change->size_bytes;
+    watch->ring_bytes += change_bytes(change->row_count, change->size_bytes);
     watch->ring_count++;
     while (watch->ring_count > 1 &&
            (watch->ring_bytes > watch->options.ring_bytes || watch->ring_count > RING_COUNT_MAX))
@@ -226,12 +248,41 @@ static void item_add(struct item *item, const struct meta_row *row)
     explicit_bzero(&scratch, sizeof(scratch));
 }
 
-static bool snapshot_visit(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
+static void item_add_encoded(struct item *item, struct bytes encoded)
+{
+    item->row_count++;
+    writer_bytes(&item->out, encoded);
+}
+
+/* Only compute nodes ask for secrets. */
+static bool snapshot_visit(void *context, const struct meta_row *row, struct bytes encoded)
 {
     struct item *item = (struct item *)context;
 
-    item_add(item, row);
-    return item->out.used_bytes < ITEM_BYTES;
+    if (has_secrets(row))
+        item_add(item, row);
+    else if (!item->watcher->with_secrets || is_for_compute(row))
+        item_add_encoded(item, encoded);
+    return item->out.used_bytes < ITEM_BYTES && ++item->read_count < ITEM_READS_MAX;
+}
+
+static void item_add_change(struct item *item, const struct change *change)
+{
+    const uint8_t *at = (const uint8_t *)&change->rows[change->row_count];
+
+    for (uint32_t i = 0; i < change->row_count; at += change->rows[i++].size_bytes) {
+        struct reader in = { bytes_make(at, change->rows[i].size_bytes) };
+        struct meta_row row;
+
+        if (change->rows[i].has_secrets) {
+            enum status status = meta_row_decode(&in, &row);
+
+            ASSERT(status == STATUS_OK);
+            item_add(item, &row); /* hidden or opened, the secrets are never longer */
+        } else if (!item->watcher->with_secrets || change->rows[i].is_for_compute) {
+            item_add_encoded(item, in.rest);
+        }
+    }
 }
 
 /* ---- one watcher ----------------------------------------------------------------------------- */
@@ -291,29 +342,26 @@ static const struct change *ring_above(const struct watch *watch, uint64_t index
     return found;
 }
 
-static bool send_change(struct watcher *watcher, const struct change *change)
+/* Sends `first` and as many later changes as fit, in one item. */
+static bool send_changes(struct watcher *watcher, const struct change *first)
 {
     struct watch *watch = watcher->watch;
-    struct reader rows = { bytes_make(change->bytes, change->size_bytes) };
     struct item item = { .watcher = watcher };
-    size_t size_bytes = 64 + change->size_bytes;
-    uint8_t *bytes = (uint8_t *)mem_alloc(watch->env->mem, size_bytes);
+    const struct change *last = first;
+    size_t size_bytes = 64 + first->size_bytes;
 
-    item_begin(&item, bytes, size_bytes);
-    if (change->has_secrets) { /* hidden or opened, they are never longer */
-        struct meta_row row;
-
-        while (meta_row_decode(&rows, &row) == STATUS_OK)
-            item_add(&item, &row);
-        ASSERT(reader_left(&rows) == 0);
-    } else {
-        writer_bytes(&item.out, rows.rest);
-        item.row_count = change->row_count;
+    while (last->next != NULL && size_bytes + last->next->size_bytes <= ITEM_BYTES) {
+        last = last->next;
+        size_bytes += last->size_bytes;
     }
-    bool is_sent = item_send(watcher, &item, change->index);
+    uint8_t *bytes = (uint8_t *)mem_alloc(watch->env->mem, size_bytes);
+    item_begin(&item, bytes, size_bytes);
+    for (const struct change *change = first; change != last->next; change = change->next)
+        item_add_change(&item, change);
+    bool is_sent = item_send(watcher, &item, last->index);
     mem_free(watch->env->mem, bytes);
     if (is_sent)
-        watcher->sent_index = change->index;
+        watcher->sent_index = last->index;
     return is_sent;
 }
 
@@ -333,7 +381,7 @@ static bool watcher_step(struct watcher *watcher, bool *is_idle)
     }
     const struct change *change = ring_above(watch, watcher->sent_index);
     if (change != NULL)
-        return send_change(watcher, change);
+        return send_changes(watcher, change);
     if (watcher->state == CATCH_UP) {
         if (!send_plain(watcher, META_WATCH_SNAPSHOT_END, watch->index))
             return false;
@@ -344,23 +392,29 @@ static bool watcher_step(struct watcher *watcher, bool *is_idle)
     return true;
 }
 
-/* false: more is to be sent soon. */
-static bool watcher_pump(struct watcher *watcher, bool is_time)
+/* Returns when the watcher wants its next turn, or UINT64_MAX if it has everything. A returning zone
+ * asks for many snapshots at once. `snapshot_items` keeps them from blocking the event loop. */
+static uint64_t watcher_pump(struct watcher *watcher, bool is_time, uint32_t *snapshot_items)
 {
+    uint64_t now_ns = env_now_ns(watcher->watch->env);
     bool is_idle = false;
 
-    for (unsigned i = 0; i < (watcher->state == FOLLOWING ? CHANGES_PER_TURN : ITEMS_PER_TURN);
-         i++) {
-        if (!watcher_step(watcher, &is_idle))
-            return false;
-        if (is_idle)
-            break;
+    if (now_ns < watcher->retry_ns)
+        return watcher->retry_ns;
+    for (uint32_t i = 0; !is_idle; i++) {
+        bool is_snapshot = watcher->state == ROWS;
+
+        if (i == ITEMS_PER_TURN || (is_snapshot && *snapshot_items == ITEMS_PER_TURN))
+            return now_ns + NEXT_TURN_NS;
+        if (!watcher_step(watcher, &is_idle)) {
+            watcher->retry_ns = now_ns + CONGESTED_NS;
+            return watcher->retry_ns;
+        }
+        *snapshot_items += is_snapshot;
     }
-    if (!is_idle)
-        return false;
     if (is_time && send_plain(watcher, META_WATCH_TIME, watcher->watch->index))
         watcher->sent_index = watcher->watch->index;
-    return true;
+    return UINT64_MAX;
 }
 
 static void on_timer(struct env_timer *timer)
@@ -369,23 +423,19 @@ static void on_timer(struct env_timer *timer)
     struct watcher *watcher, *next;
     uint64_t now_ns = env_now_ns(watch->env);
     bool is_time = now_ns >= watch->time_at_ns;
-    bool is_congested = false;
+    uint64_t at_ns = UINT64_MAX;
+    uint32_t snapshot_items = 0;
 
     if (is_time)
         watch->time_at_ns = now_ns + (uint64_t)TIME_MS * 1000000u;
     DL_FOREACH_SAFE(watch->watchers, watcher, next)
     {
-        if (!watcher_pump(watcher, is_time))
-            is_congested = true;
+        at_ns = u64_min(at_ns, watcher_pump(watcher, is_time, &snapshot_items));
         if (watcher->is_stuck)
             watcher_end(watcher, STATUS_UNAVAILABLE);
     }
-    if (watch->watchers == NULL)
-        return;
-    uint64_t at_ns = watch->time_at_ns;
-    if (is_congested)
-        at_ns = u64_min(at_ns, now_ns + (uint64_t)CONGESTED_MS * 1000000u);
-    env_timer_start(watch->env, &watch->timer, at_ns, on_timer);
+    if (watch->watchers != NULL)
+        env_timer_start(watch->env, &watch->timer, u64_min(at_ns, watch->time_at_ns), on_timer);
 }
 
 /* ---- coming and going ------------------------------------------------------------------------ */

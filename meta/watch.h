@@ -3,7 +3,8 @@
  * again, so nobody is queued for. The snapshot is read in pieces between turns: rows that change
  * meanwhile are in the ring and follow before SNAPSHOT_END. An index counts within the history of
  * one start: a node that was restored from a backup goes through old indexes again, with other
- * changes. Secrets go to compute nodes that ask. */
+ * changes. Secrets go to compute nodes that ask. These get only the segments whose replicas have
+ * changed. */
 #pragma once
 
 #include "meta/security/seal_row.h"

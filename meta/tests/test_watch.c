@@ -358,3 +358,71 @@ Test(watch, who_comes_to_a_voter_that_hears_of_no_leader)
     free(alone);
     meta_fixture_deinit(&fixture);
 }
+
+struct segment_follower {
+    uint32_t segment_count, item_count;
+    uint64_t index;
+};
+
+static void segments_on_begin(UNUSED void *context)
+{
+}
+
+static void segments_on_row(const struct meta_row *row, void *context)
+{
+    ((struct segment_follower *)context)->segment_count += row->table == META_TABLE_SEGMENT;
+}
+
+static void segments_on_index(
+    uint64_t index, UNUSED uint64_t time_ms, UNUSED bool is_snapshot, void *context)
+{
+    struct segment_follower *follower = (struct segment_follower *)context;
+
+    follower->item_count += index > follower->index;
+    follower->index = index;
+}
+
+/* Applies 100 changes, each of one segment. Every tenth of these has had its replicas changed. */
+static void put_segments(struct metadata_node *node, uint64_t shard)
+{
+    for (uint32_t seq = 1; seq <= 100; seq++) {
+        uint64_t index = store_applied_index(node->store) + 1;
+        const struct meta_row row = { .table = META_TABLE_SEGMENT,
+            .segment = { .id = { .shard = { shard }, .epoch = 1, .seq = seq },
+                .state = META_SEGMENT_SEALED,
+                .replica_count = 1,
+                .replicas = { meta_fixture_uuid(1) },
+                .set_index = seq % 10 == 1 ? index : 0 } };
+
+        store_changes_reset(node->store);
+        cr_assert_eq(store_begin(node->store), STATUS_OK);
+        cr_assert_eq(store_put(node->store, &row), STATUS_OK);
+        watch_publish(node->watch, index, store_changes(node->store));
+        cr_assert_eq(store_commit(node->store, index, 1), STATUS_OK);
+    }
+}
+
+/* Goal: a compute node gets only the segments whose replicas have changed, in the snapshot and
+ * later, and still learns the newest index. The changes of one turn travel in one item. */
+Test(watch, a_compute_node_gets_only_moved_segments)
+{
+    for (uint32_t is_compute = 0; is_compute <= 1; is_compute++) {
+        struct meta_fixture fixture;
+        struct segment_follower follower = { 0 };
+        const struct meta_client_watch_handlers hears = { segments_on_begin, segments_on_row,
+            segments_on_index, &follower };
+
+        begin(&fixture, 7);
+        put_segments(fixture.voter, 1);
+        meta_client_watch(fixture.meta, &hears, is_compute != 0);
+        env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 20000000);
+        cr_assert_eq(follower.segment_count, is_compute ? 10 : 100);
+        put_segments(fixture.voter, 2);
+        env_sim_run_until(fixture.world, env_sim_now_ns(fixture.world) + 20000000);
+        cr_assert_eq(follower.segment_count, is_compute ? 20 : 200);
+        cr_assert_eq(follower.index, store_applied_index(fixture.voter->store));
+        cr_assert_eq(follower.item_count, 2);
+        meta_fixture_crash(&fixture);
+        meta_fixture_deinit(&fixture);
+    }
+}
