@@ -89,11 +89,15 @@ void fitness_rank(struct lease *lease, uint64_t now_ns,
 {
     struct lease_node *sorted[LEASE_NODES_MAX], *owners[LEASE_NODES_MAX];
     uint32_t count = sort_nodes(lease, now_ns, sorted), owner_count = 0;
+    bool has_cuts = false;
 
+    /* Comparing all pairs is needed only if some node reports a cut. */
+    for (uint32_t i = 0; i < count; i++)
+        has_cuts |= sorted[i]->links.peer_cut_count > 0;
     for (uint32_t i = 0; i < count; i++) {
         struct lease_node *node = sorted[i];
         enum lease_fitness before = node->fitness;
-        bool is_cut = is_cut_from_any(node, owners, owner_count);
+        bool is_cut = has_cuts && is_cut_from_any(node, owners, owner_count);
         bool reaches_less =
             owner_count > 0 && node->links.storage_cut_count > owners[0]->links.storage_cut_count;
 

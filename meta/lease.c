@@ -2,6 +2,7 @@
 #include "meta/lease.h"
 
 #include "base/assert.h"
+#include "base/checksum.h"
 
 #define LEASE_CLOCKS_MIN 3
 #define CLOCK_MS_MAX     (UINT64_MAX / 8) /* no sum of such overflows */
@@ -16,15 +17,32 @@ void lease_deinit(struct lease *lease)
     mem_free(lease->mem, lease->nodes);
     lease->nodes = NULL;
     lease->count = 0;
+    memset(lease->slots, 0, sizeof(lease->slots));
+}
+
+/* Returns the node's slot, or the empty slot that it would get. */
+static uint32_t slot_of(const struct lease *lease, struct uuid uuid)
+{
+    uint32_t slot = (uint32_t)checksum_xxh3(bytes_make(&uuid, sizeof(uuid))) % LEASE_SLOTS;
+
+    while (lease->slots[slot] != 0 && !uuid_equal(lease->nodes[lease->slots[slot] - 1].uuid, uuid))
+        slot = (slot + 1) % LEASE_SLOTS;
+    return slot;
+}
+
+/* Nodes are added and removed rarely, and looked up with every heartbeat. */
+static void fill_slots(struct lease *lease)
+{
+    memset(lease->slots, 0, sizeof(lease->slots));
+    for (uint32_t i = 0; i < lease->count; i++)
+        lease->slots[slot_of(lease, lease->nodes[i].uuid)] = (uint16_t)(i + 1);
 }
 
 struct lease_node *lease_find(const struct lease *lease, struct uuid uuid)
 {
-    for (uint32_t i = 0; i < lease->count; i++) {
-        if (uuid_equal(lease->nodes[i].uuid, uuid))
-            return &lease->nodes[i];
-    }
-    return NULL;
+    uint16_t number = lease->slots[slot_of(lease, uuid)];
+
+    return number == 0 ? NULL : &lease->nodes[number - 1];
 }
 
 void lease_forget(struct lease *lease, struct uuid uuid)
@@ -35,6 +53,7 @@ void lease_forget(struct lease *lease, struct uuid uuid)
         return;
     lease->count--;
     memmove(node, node + 1, (size_t)(&lease->nodes[lease->count] - node) * sizeof(*node));
+    fill_slots(lease);
 }
 
 /* Compute nodes come and go, each with an id of its own, and one that is lost holds nothing. */
@@ -69,6 +88,7 @@ static struct lease_node *add(struct lease *lease, const struct meta_node *row)
         &lease->nodes[at + 1], &lease->nodes[at], (lease->count - at) * sizeof(struct lease_node));
     lease->nodes[at] = (struct lease_node){ .uuid = row->uuid, .id = row->id };
     lease->count++;
+    fill_slots(lease);
     return &lease->nodes[at];
 }
 

@@ -6,6 +6,7 @@
 #include "net/proto/meta_rpc.h"
 
 #define LEASE_NODES_MAX  1024
+#define LEASE_SLOTS      (2 * LEASE_NODES_MAX)
 #define LEASE_APART_MS   5000
 #define LEASE_AGREE_MS   1000
 #define LEASE_CLOCK_NS   5000000000u  /* a clock that was set back is believed after it */
@@ -69,6 +70,7 @@ struct lease {
     /* private */
     struct mem *mem;
     uint32_t capacity;
+    uint16_t slots[LEASE_SLOTS]; /* a hash table by uuid: the index in `nodes` plus 1, or 0 */
 };
 
 void lease_init(struct lease *lease, struct mem *mem);

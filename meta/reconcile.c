@@ -153,22 +153,14 @@ void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row)
     }
 }
 
-static uint32_t draining_count(const struct lease *lease)
-{
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; i < lease->count; i++)
-        count += lease->nodes[i].is_draining;
-    return count;
-}
-
 bool reconcile_renew(struct reconcile *reconcile, const struct meta_renew *renew)
 {
-    uint32_t before = draining_count(&reconcile->lease);
+    const struct lease_node *node = lease_find(&reconcile->lease, renew->node.node);
+    bool was_draining = node != NULL && node->is_draining;
     bool is_known = lease_renew(&reconcile->lease, renew, env_now_ns(reconcile->env));
 
     /* No shard opens before the time is known, and this may be the clock that was missing. */
-    if (draining_count(&reconcile->lease) != before || !reconcile->propose->clock.time.is_known)
+    if ((is_known && node->is_draining != was_draining) || !reconcile->propose->clock.time.is_known)
         look_soon(reconcile);
     return is_known;
 }
@@ -320,6 +312,7 @@ struct look {
     struct placement_plan plan;
     struct placement_node nodes[LEASE_NODES_MAX];
     uint64_t lives[LEASE_NODES_MAX]; /* the incarnation of each that is there; 0: it is not */
+    int places[LEASE_NODES_MAX];     /* of each node of the lease in `nodes`; -1: it has none */
     uint32_t shard_capacity;
 };
 
@@ -334,8 +327,10 @@ static void look_at_nodes(struct look *look)
         bool stays = is_there && node->state == META_NODE_ACTIVE && !node->is_draining;
         bool is_avoided = node->is_cordoned || node->fitness == LEASE_AVOIDED;
 
+        look->places[i] = -1;
         if (node->role != META_ROLE_COMPUTE || node->state == META_NODE_REMOVED)
             continue;
+        look->places[i] = (int)look->plan.node_count;
         look->lives[look->plan.node_count] = is_there ? node->incarnation : 0;
         look->nodes[look->plan.node_count++] = (struct placement_node){ .uuid = node->uuid,
             .id = node->id,
@@ -347,11 +342,10 @@ static void look_at_nodes(struct look *look)
 
 static int look_find(const struct look *look, struct uuid uuid)
 {
-    for (uint32_t i = 0; i < look->plan.node_count && !uuid_is_zero(uuid); i++) {
-        if (uuid_equal(look->nodes[i].uuid, uuid))
-            return (int)i;
-    }
-    return -1;
+    const struct lease *lease = &look->reconcile->lease;
+    const struct lease_node *node = uuid_is_zero(uuid) ? NULL : lease_find(lease, uuid);
+
+    return node == NULL ? -1 : look->places[node - lease->nodes];
 }
 
 static bool look_visit(void *context, const struct meta_row *row)
