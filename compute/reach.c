@@ -1,8 +1,11 @@
 /* See reach.h. */
+#define uthash_malloc(size)    mem_alloc(reach->options.env->mem, size)
+#define uthash_free(ptr, size) mem_free(reach->options.env->mem, ptr)
+
 #include "compute/reach.h"
 
 #include "base/assert.h"
-#include "base/list.h"
+#include "base/hash.h"
 #include "base/text.h"
 #include "compute/router/forward_codec.h"
 #include "compute/shard/log/storage_link.h"
@@ -14,6 +17,8 @@
 #define SILENT_TICKS   5u /* a link, or the leader, has not answered for two seconds or more */
 #define STALLED_TICKS  4u
 #define ISOLATED_TICKS 6u
+#define TURN_LINKS     16u /* about this many working links are probed in a tick */
+#define ALARM_TICKS    6u
 #define DEADLINE_MS    2500u /* long enough for the rpc client to give a silent connection up */
 #define PROBE_BYTES    2048u
 /* While something is wrong: a path may also drop only jumbo frames. */
@@ -26,13 +31,14 @@ struct link {
     uint64_t incarnation;
     struct rpc_call call;
     bool is_asking;
-    uint32_t silent_count; /* ticks since its last answer */
+    uint32_t silent_count; /* ticks with a probe since its last answer */
+    uint32_t rested_count; /* ticks since its last probe */
     bool is_told;          /* that it is cut was logged */
     bool is_owner;         /* of a shard; known only while this node hears no leader */
     /* A compute node's last answer: */
     bool hears_leader, refuses_clients;
     uint32_t working_count;
-    struct link *prev, *next;
+    UT_hash_handle hh;
 };
 
 struct reach {
@@ -44,6 +50,7 @@ struct reach {
     uint32_t cut_count;        /* links */
     uint32_t leaderless_count; /* ticks since the leader's last answer */
     uint32_t isolated_count;   /* ticks in a row at which this node looked isolated */
+    uint32_t alarm_count;      /* all links are probed for this many more ticks */
     bool is_isolated, refuses_clients, is_stopped;
 };
 
@@ -61,12 +68,8 @@ static struct link *link_find(const struct reach *reach, struct uuid node)
 {
     struct link *link;
 
-    DL_FOREACH(reach->links, link)
-    {
-        if (uuid_equal(link->node, node))
-            return link;
-    }
-    return NULL;
+    HASH_FIND(hh, reach->links, &node, sizeof(node), link);
+    return link;
 }
 
 /* ---- probes ---------------------------------------------------------------------------------- */
@@ -200,7 +203,7 @@ static struct link *link_follow(struct reach *reach, const struct view_node *row
         link = (struct link *)mem_alloc(reach->options.env->mem, sizeof(*link));
         link->reach = reach;
         link->node = row->uuid;
-        DL_APPEND(reach->links, link);
+        HASH_ADD(hh, reach->links, node, sizeof(link->node), link);
     }
     if (link->incarnation != row->incarnation) {
         link->silent_count = row->state == META_NODE_LOST ? SILENT_TICKS : 0;
@@ -216,7 +219,7 @@ static void link_drop(struct reach *reach, struct link *link)
     if (link->is_asking)
         rpc_peers_cancel(reach->peers, &link->call);
     rpc_peers_forget(reach->peers, link->node);
-    DL_DELETE(reach->links, link);
+    HASH_DELETE(hh, reach->links, link);
     mem_free(reach->options.env->mem, link);
 }
 
@@ -251,13 +254,44 @@ static void report_cut_peer(struct meta_links *report, uint32_t id)
         report->cut_peer_ids[at] = id;
 }
 
+/* A link that works waits for its turn. The turn follows from the cluster's time and the other
+ * node's id, so all nodes probe one node in the same tick and notice its failure together. */
+static bool link_is_due(const struct link *link, const struct view_node *row)
+{
+    const struct reach *reach = link->reach;
+    uint32_t round_ticks = (HASH_COUNT(reach->links) + TURN_LINKS - 1) / TURN_LINKS;
+    uint64_t tick = cluster_view_time_ms(reach->options.view) / TICK_MS;
+
+    if (reach->alarm_count > 0 || reach->report.is_stalled || !hears_leader(reach) ||
+        BUG(reach->options.env, all_links_probed))
+        return true;
+    if (link->silent_count > 0 || link->refuses_clients || row->state == META_NODE_LOST)
+        return true;
+    return (tick + row->id) % round_ticks == 0 || link->rested_count + 1 >= round_ticks;
+}
+
+static void link_tick(struct link *link, const struct view_node *row)
+{
+    bool is_due = link_is_due(link, row);
+
+    /* A probe has had no answer for a whole tick. The same fault may have cut other links. */
+    if (link->silent_count == 1 && row->state != META_NODE_LOST)
+        link->reach->alarm_count = ALARM_TICKS;
+    link->rested_count = is_due ? 0 : link->rested_count + 1;
+    link->silent_count += is_due && !link_is_cut(link);
+    link_tell(link, row);
+    if (is_due)
+        link_ask(link, row);
+}
+
 static void look_at_links(struct reach *reach)
 {
     struct meta_links report = { .is_known = true };
     struct link *link, *next;
 
     reach->cut_count = 0;
-    DL_FOREACH_SAFE(reach->links, link, next)
+    reach->alarm_count -= reach->alarm_count > 0;
+    HASH_ITER(hh, reach->links, link, next)
     {
         const struct view_node *row = cluster_view_node(reach->options.view, link->node);
 
@@ -266,9 +300,7 @@ static void look_at_links(struct reach *reach)
             continue;
         }
         link->is_owner = false;
-        link->silent_count += !link_is_cut(link);
-        link_tell(link, row);
-        link_ask(link, row);
+        link_tick(link, row);
         reach->cut_count += link_is_cut(link);
         if (row->role == META_ROLE_STORAGE) {
             /* Its connection may look alive, so a read there would wait for seconds. */
@@ -331,8 +363,7 @@ static void judge_without_leader(struct reach *reach, struct census *census)
     bool has_leader = false;
 
     census->working_count += ownership_each_working(reach->options.ownership, NULL, NULL);
-    DL_FOREACH(reach->links, link)
-    {
+    for (link = reach->links; link != NULL; link = (const struct link *)link->hh.next) {
         if (link_is_cut(link))
             continue;
         census->working_count += link->working_count;
@@ -437,7 +468,8 @@ bool reach_is_refusing(const struct reach *reach, struct uuid node)
 
 void reach_put_cuts(const struct reach *reach, struct writer *out)
 {
-    for (const struct link *link = reach->links; link != NULL; link = link->next) {
+    for (const struct link *link = reach->links; link != NULL;
+        link = (const struct link *)link->hh.next) {
         if (link_is_cut(link))
             probe_node_encode(out, PROBE_LINK_CUT, link->node, 1);
     }

@@ -1,10 +1,13 @@
 /* Detects the links of this compute node that are cut, and decides whether the node is isolated.
  *
- * Twice a second the node probes every storage node and every other compute node. A probe and its
- * answer are larger than an Ethernet packet, so they fail where only small packets pass. They have
- * their own connections, so that load does not delay them. A link is *cut* after two seconds
- * without an answer. The renewal takes this to the leader, which compares the nodes
- * (meta/fitness.h).
+ * Twice a second the node probes storage nodes and other compute nodes. A probe and its answer are
+ * larger than an Ethernet packet, so they fail where only small packets pass. They have their own
+ * connections, so that load does not delay them. A link is *cut* after two seconds without an
+ * answer. The renewal takes this to the leader, which compares the nodes (meta/fitness.h).
+ *
+ * With more than 16 links, those that work take turns, so that a node's probes do not grow with the
+ * cluster. The node probes all links in each tick while one of its shards stalls, while it hears no
+ * leader, and for three seconds after a link has become silent.
  *
  * A node that hears no leader cannot learn from its watch that shards have moved. It asks the other
  * compute nodes which shards they serve, and goes on forwarding to them.
