@@ -323,8 +323,7 @@ void log_reader_read(struct log_reader *reader)
     reader->is_patient &= segment_equal(reader->segment.id, segment->row.id);
     reader->segment = segment->row;
     (void)follow(reader);
-    if (storage_link_is_silent(reader->link, reader->segment.replicas[reader->replica]))
-        reader->replica = (uint8_t)((reader->replica + 1) % reader->segment.replica_count);
+    reader->replica = storage_link_first_replica(reader->link, &reader->segment, reader->replica);
     if (is_corrupt(reader)) /* all of its replicas were removed */
         confirm(reader);
     else

@@ -25,6 +25,7 @@ struct link_node {
     struct storage_link *link; /* borrowed */
     struct storage_link_part *waiting;
     uint32_t inflight_count;
+    uint64_t silent_until_ns; /* it has not answered a fence, a read or a probe in time */
     struct link_node *prev, *next;
 };
 
@@ -314,11 +315,23 @@ bool storage_link_may_tidy(struct storage_link *link)
 
 void storage_link_note_silent(struct storage_link *link, struct uuid node)
 {
-    link->silent_node = node;
-    link->silent_until_ns = env_now_ns(link->env) + SILENT_NS;
+    node_get(link, node)->silent_until_ns = env_now_ns(link->env) + SILENT_NS;
 }
 
-bool storage_link_is_silent(const struct storage_link *link, struct uuid node)
+uint8_t storage_link_first_replica(
+    struct storage_link *link, const struct meta_segment *segment, uint8_t preferred)
 {
-    return uuid_equal(link->silent_node, node) && env_now_ns(link->env) < link->silent_until_ns;
+    uint64_t now_ns = env_now_ns(link->env), best_ns = UINT64_MAX;
+    uint8_t best = preferred;
+
+    for (uint8_t i = 0; i < segment->replica_count && best_ns > now_ns; i++) {
+        uint8_t replica = (uint8_t)((preferred + i) % segment->replica_count);
+        uint64_t until_ns = node_get(link, segment->replicas[replica])->silent_until_ns;
+
+        if (until_ns < best_ns) {
+            best = replica;
+            best_ns = until_ns;
+        }
+    }
+    return best;
 }

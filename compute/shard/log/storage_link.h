@@ -40,10 +40,8 @@ struct storage_link {
     uint64_t held_ns;       /* since then */
     struct append_rounds rounds;
     struct env_timer timer;
-    uint64_t timer_at_ns;    /* 0: off */
-    uint64_t tidy_ns;        /* until then rolls that no client waits for have had their turn */
-    struct uuid silent_node; /* the last that did not answer a fence or a read in time */
-    uint64_t silent_until_ns;
+    uint64_t timer_at_ns; /* 0: off */
+    uint64_t tidy_ns;     /* until then rolls that no client waits for have had their turn */
 };
 
 struct storage_link *storage_link_create(struct env *env, struct rpc_peers *peers);
@@ -69,6 +67,9 @@ void storage_link_leave(struct storage_link *link, struct append_member *member)
 bool storage_link_may_tidy(struct storage_link *link);
 
 /* A node whose disk hangs keeps its connection, and each read that begins there waits for its
- * deadline. So for a while readers begin with another replica. One node is remembered. */
+ * deadline. So for a while readers begin with another replica. */
 void storage_link_note_silent(struct storage_link *link, struct uuid node);
-bool storage_link_is_silent(const struct storage_link *link, struct uuid node);
+/* Returns the first replica from `preferred` on that is not silent. If all are, it returns the one
+ * that was noted longest ago. */
+uint8_t storage_link_first_replica(
+    struct storage_link *link, const struct meta_segment *segment, uint8_t preferred);

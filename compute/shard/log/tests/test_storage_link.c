@@ -266,3 +266,24 @@ Test(storage_link, parts_do_not_wait_for_ever_newer_blocks)
     cr_expect_eq(fixture.fake->append_rpc_count, 1);
     log_fixture_close(&fixture);
 }
+
+/* The loss of a zone makes many nodes silent at once, and readers must avoid each of them. */
+Test(storage_link, every_silent_node_is_remembered)
+{
+    const struct meta_segment segment = { .replica_count = 3,
+        .replicas = { { { 0xA1 } }, { { 0xA2 } }, { { 0xA3 } } } };
+    struct fixture fixture;
+
+    log_fixture_open(&fixture, 5);
+    cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 1), 1);
+    storage_link_note_silent(fixture.link, segment.replicas[1]);
+    for (uint8_t i = 0; i < 20; i++)
+        storage_link_note_silent(fixture.link, (struct uuid){ { 0xB0, i } });
+    cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 1), 2);
+    run_us(&fixture, 1000);
+    storage_link_note_silent(fixture.link, segment.replicas[2]);
+    cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 1), 0);
+    storage_link_note_silent(fixture.link, segment.replicas[0]);
+    cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 0), 1, "the oldest note");
+    log_fixture_close(&fixture);
+}
