@@ -839,7 +839,7 @@ static void compute_make_messaging(struct compute_node *node)
     node->renewal = renewal_create(&renewal);
 
     const struct forget_options forget = {
-        .env = node->env, .view = node->view, .ownership = node->ownership
+        .env = node->env, .self = &node->self, .view = node->view, .ownership = node->ownership
     };
     node->forget = forget_create(&forget);
 

@@ -102,7 +102,8 @@ static void go_on_later(struct pass *pass)
 static void look_at_shards(struct pass *pass)
 {
     pass->count = pass->next = 0;
-    cluster_view_shards(pass->options.view, look_at_shard, pass);
+    cluster_view_shards_desired_at(
+        pass->options.view, pass->options.self->uuid, look_at_shard, pass);
     pass->is_running = !pass->is_quick || pass->count > 0;
     if (pass->is_running)
         go_on_later(pass);

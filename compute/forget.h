@@ -13,6 +13,7 @@ struct forget;
 /* All pointers are borrowed. */
 struct forget_options {
     struct env *env;
+    const struct compute_self *self;
     struct cluster_view *view;
     struct ownership *ownership;
 };

@@ -201,7 +201,7 @@ static void report_on_timer(struct env_timer *timer)
         u64_min(ownership_count(options->ownership) + 1, SLEEP_IDLES_MAX) * SLEEP_IDLE_BYTES;
     sleeping->report = writer_make(mem_alloc(options->env->mem, size_bytes), size_bytes);
     if (sleeping->rules.after_ms != 0)
-        cluster_view_shards(options->view, report_visit, sleeping);
+        cluster_view_shards_desired_at(options->view, options->self->uuid, report_visit, sleeping);
     sleeping->call = (struct meta_client_call){ .method = META_IDLE,
         .payload = bytes_make(sleeping->report.base, sleeping->report.used_bytes),
         .deadline_ns = env_now_ns(options->env) + CALL_MS * MS,

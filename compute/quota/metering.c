@@ -340,7 +340,8 @@ static void fill(struct bill_link *link, struct reader asks, struct bill_buffer 
         ownership_each_serving(metering->options.ownership, settled_visit, link);
     if (link->order.wants_lists != 0)
         session_each(metering->options.sessions, client_visit, &clients);
-    cluster_view_shards(metering->options.view, deleted_visit,
+    cluster_view_shards_desired_at(metering->options.view, metering->options.self->uuid,
+        deleted_visit,
         &(struct deleted_list){ &metering->options, out, 0 });
     size_t end_bytes = out->used_bytes + CUTS_BYTES;
     while (out->used_bytes < end_bytes && BILL_TAKE(&asks, BILL_ASK, ask) == STATUS_OK)

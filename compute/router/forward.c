@@ -46,30 +46,16 @@ static void forward_look_later(struct forwarder *forwarder)
     env_timer_after_ms(forwarder->env, &forwarder->timer, FORWARD_LOOK_MS, forward_on_timer);
 }
 
-struct owned {
-    struct uuid node;
-    bool is_owner;
-};
-
-static void owned_visit(const struct view_shard *shard, void *context)
-{
-    struct owned *owned = (struct owned *)context;
-
-    owned->is_owner |= uuid_equal(shard->row.owner.node, owned->node);
-}
-
 /* Compute nodes come and go, each with a uuid of its own. One that metadata called lost is worth an
  * attempt only while it may still serve a shard: see can_ask() in router.c. If it comes back, it
  * registers again, and its row says so. One that was removed never comes back. */
 static bool forward_has_left(const struct forwarder *forwarder, struct uuid uuid)
 {
     const struct view_node *row = cluster_view_node(forwarder->options.view, uuid);
-    struct owned owned = { .node = uuid };
 
     if (row != NULL && row->state != META_NODE_LOST)
         return row->state == META_NODE_REMOVED;
-    cluster_view_shards(forwarder->options.view, owned_visit, &owned);
-    return !owned.is_owner;
+    return !cluster_view_owns_shards(forwarder->options.view, uuid);
 }
 
 /* Each attempt that fails is told, too. */
@@ -285,20 +271,14 @@ struct owners {
     unsigned count;
 };
 
-static void add_owner(const struct view_shard *row, void *context)
+static void add_owner(const struct view_node *owner, void *context)
 {
     struct owners *owners = (struct owners *)context;
-    struct uuid owner = row->row.owner.node;
 
-    if (uuid_is_zero(owner) || uuid_equal(owner, owners->forwarder->options.self->uuid) ||
-        owners->count == FORWARD_NODES_MAX)
-        return;
-    for (unsigned i = 0; i < owners->count; i++) {
-        if (uuid_equal(owners->nodes[i], owner))
-            return;
-    }
-    if (forward_is_up(owners->forwarder, owner))
-        owners->nodes[owners->count++] = owner;
+    if (owners->count < FORWARD_NODES_MAX &&
+        !uuid_equal(owner->uuid, owners->forwarder->options.self->uuid) &&
+        forward_is_up(owners->forwarder, owner->uuid))
+        owners->nodes[owners->count++] = owner->uuid;
 }
 
 void forward_tell_clients(struct forwarder *forwarder, const struct forward_clients *clients)
@@ -306,7 +286,7 @@ void forward_tell_clients(struct forwarder *forwarder, const struct forward_clie
     struct owners owners = { .forwarder = forwarder };
     struct forward_buffer buffer;
 
-    cluster_view_shards(forwarder->options.view, add_owner, &owners);
+    cluster_view_each_owner(forwarder->options.view, add_owner, &owners);
     if (owners.count == 0)
         return;
     forward_buffer_init(&buffer, forwarder->env->mem, forward_codec_clients_bytes(clients));

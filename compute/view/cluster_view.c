@@ -70,7 +70,7 @@ static void number_unlist(struct cluster_view *view, struct view_row *row)
 static void number_list(struct cluster_view *view, struct view_row *row)
 {
     struct view_row **rows = numbered_rows(view, row->table);
-    const struct view_number_key key = { row->name_key.instance,
+    const struct view_number_key key = { row->table == META_TABLE_TOPIC ? row->topic.instance.value : row->group.instance.value,
         row->table == META_TABLE_TOPIC ? row->topic.number : row->group.number };
 
     number_unlist(view, row);
@@ -83,6 +83,39 @@ static void number_list(struct cluster_view *view, struct view_row *row)
     HASH_ADD(hh_number, *rows, number_key, sizeof(row->number_key), row);
 }
 
+static size_t row_bytes(enum meta_table table)
+{
+    static const size_t member_bytes[] = { [META_TABLE_NODE] = sizeof(struct view_node),
+        [META_TABLE_INSTANCE] = sizeof(struct view_instance),
+        [META_TABLE_SHARD] = sizeof(struct view_shard),
+        [META_TABLE_TOPIC] = sizeof(struct view_topic),
+        [META_TABLE_GROUP] = sizeof(struct view_group),
+        [META_TABLE_USER] = sizeof(struct view_user) };
+
+    return offsetof(struct view_row, node) + member_bytes[table];
+}
+
+static void name_unlist(struct cluster_view *view, struct view_row *row)
+{
+    if (row->name_key != NULL)
+        HASH_DELETE(hh_name, view->by_name, row);
+    mem_free(view->env->mem, row->name_key);
+    row->name_key = NULL;
+}
+
+static void name_list(
+    struct cluster_view *view, struct view_row *row, const struct view_name_key *name)
+{
+    size_t size_bytes = view_name_key_bytes(name);
+
+    name_unlist(view, row);
+    if (name->name[0] == 0)
+        return;
+    row->name_key = mem_alloc(view->env->mem, size_bytes);
+    memcpy(row->name_key, name, size_bytes);
+    HASH_ADD_KEYPTR(hh_name, view->by_name, row->name_key, size_bytes, row);
+}
+
 static void row_drop(struct cluster_view *view, struct view_row *row)
 {
     if (row->table == META_TABLE_SHARD && view->handlers.on_shard_gone != NULL)
@@ -93,14 +126,16 @@ static void row_drop(struct cluster_view *view, struct view_row *row)
         LL_DELETE2(view->storages, row, next_storage);
     HASH_DELETE(hh_id, view->by_id, row);
     view->instance_count -= row->table == META_TABLE_INSTANCE;
-    if (row->name_key.name[0] != 0)
-        HASH_DELETE(hh_name, view->by_name, row);
+    name_unlist(view, row);
+    view_lists_leave(view, row);
     if (row->table == META_TABLE_SHARD) {
         HASH_DELETE(hh_number, view->by_number, row);
         mem_free(view->env->mem, row->shard.gauges);
     }
     if (row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP)
         number_unlist(view, row);
+    if (row->table == META_TABLE_GROUP)
+        mem_free(view->env->mem, row->group.own_topics);
     if (row->table == META_TABLE_USER && view->handlers.on_user != NULL)
         view->handlers.on_user(row->user.id, view->handlers.context);
     if (row->table == META_TABLE_USER)
@@ -165,6 +200,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
     }
     if (row->table == META_TABLE_GROUP) {
         to->group = (struct view_group){ .id = row->group.id,
+            .own_topics = to->group.own_topics,
             .instance = row->group.instance,
             .fifo = row->group.fifo,
             .is_lite_exclusive = row->group.is_lite_exclusive,
@@ -328,7 +364,7 @@ static void view_on_row(const struct meta_row *from, void *context)
         return;
     }
     if (row == NULL) {
-        row = (struct view_row *)mem_alloc(view->env->mem, sizeof(*row));
+        row = (struct view_row *)mem_alloc(view->env->mem, row_bytes(from->table));
         row->table = from->table;
         row->id_key = id;
         HASH_ADD(hh_id, view->by_id, id_key, sizeof(row->id_key), row);
@@ -338,13 +374,9 @@ static void view_on_row(const struct meta_row *from, void *context)
                 (struct view_number_key){ from->shard.instance.value, from->shard.number };
             HASH_ADD(hh_number, view->by_number, number_key, sizeof(row->number_key), row);
         }
-    } else if (row->name_key.name[0] != 0) {
-        HASH_DELETE(hh_name, view->by_name, row);
     }
     row->is_marked = false;
-    row->name_key = name;
-    if (name.name[0] != 0)
-        HASH_ADD(hh_name, view->by_name, name_key, view_name_key_bytes(&row->name_key), row);
+    name_list(view, row, &name);
     bool was_storage = is_storage(row);
     uint32_t queue_count = row->table == META_TABLE_TOPIC ? row->topic.queue_count : 0;
     if (row->table == META_TABLE_SHARD && row->shard.row.id.value != 0 &&
@@ -353,6 +385,7 @@ static void view_on_row(const struct meta_row *from, void *context)
     if (row->table == META_TABLE_SHARD && row->shard.row.is_asleep && !from->shard.is_asleep)
         row->shard.woken_ns = env_now_ns(view->env);
     fill_row(view->env->mem, row, from);
+    view_lists_join(view, row);
     if (row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP)
         number_list(view, row);
     if (!was_storage && is_storage(row))
@@ -508,7 +541,10 @@ static const struct view_topic *topic_of_group(
 
     if (instance == NULL)
         return NULL;
-    struct view_topic *topic = is_dead ? &group->dead : &group->retries;
+    if (group->own_topics == NULL)
+        group->own_topics =
+            (struct view_topic *)mem_alloc(view->env->mem, 2 * sizeof(struct view_topic));
+    struct view_topic *topic = &group->own_topics[is_dead];
     *topic = (struct view_topic){ .id = is_dead ? topic_dead(group->id) : topic_retry(group->id),
         .number = group->number,
         .instance = group->instance,
@@ -624,18 +660,6 @@ const struct view_group *cluster_view_group_by_number(
     return row == NULL ? NULL : &row->group;
 }
 
-void cluster_view_each_topic(struct cluster_view *view, struct instance_id instance,
-    void (*visit)(const struct view_topic *topic, void *context), void *context)
-{
-    struct view_row *row, *next;
-
-    HASH_ITER(hh_id, view->by_id, row, next)
-    {
-        if (row->table == META_TABLE_TOPIC && row->topic.instance.value == instance.value)
-            visit(&row->topic, context);
-    }
-}
-
 void cluster_view_each_user(struct cluster_view *view,
     void (*visit)(const struct view_user *user, void *context), void *context)
 {
@@ -645,30 +669,6 @@ void cluster_view_each_user(struct cluster_view *view,
     {
         if (row->table == META_TABLE_USER)
             visit(&row->user, context);
-    }
-}
-
-void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,
-    void (*visit)(const struct view_group *group, void *context), void *context)
-{
-    struct view_row *row, *next;
-
-    HASH_ITER(hh_id, view->by_id, row, next)
-    {
-        if (row->table == META_TABLE_GROUP && row->group.instance.value == instance.value)
-            visit(&row->group, context);
-    }
-}
-
-void cluster_view_each_topic_of_type(struct cluster_view *view, enum meta_topic_type type,
-    void (*visit)(const struct view_topic *topic, void *context), void *context)
-{
-    struct view_row *row, *next;
-
-    HASH_ITER(hh_id, view->by_id, row, next)
-    {
-        if (row->table == META_TABLE_TOPIC && row->topic.type == type)
-            visit(&row->topic, context);
     }
 }
 
@@ -712,41 +712,9 @@ bool cluster_view_adopt(
     row->shard.row.standby = (struct uuid){ 0 };
     row->shard.row.is_asleep = false;
     row->shard.moved_ns = env_now_ns(view->env);
+    view_lists_join(view, row);
     row_tell(view, row);
     return true;
-}
-
-uint32_t cluster_view_storage_count(const struct cluster_view *view)
-{
-    uint32_t count = 0;
-
-    for (const struct view_row *row = view->by_id; row != NULL;
-         row = (const struct view_row *)row->hh_id.next)
-        count += row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE &&
-                 row->node.state != META_NODE_REMOVED;
-    return count;
-}
-
-const struct view_node *cluster_view_live_compute(struct cluster_view *view, struct uuid but)
-{
-    for (struct view_row *row = view->by_id; row != NULL;
-         row = (struct view_row *)row->hh_id.next) {
-        if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_COMPUTE &&
-            row->node.state == META_NODE_ACTIVE && !uuid_equal(row->node.uuid, but))
-            return &row->node;
-    }
-    return NULL;
-}
-
-void cluster_view_each_compute(struct cluster_view *view,
-    void (*visit)(const struct view_node *node, void *context), void *context)
-{
-    for (struct view_row *row = view->by_id; row != NULL;
-         row = (struct view_row *)row->hh_id.next) {
-        if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_COMPUTE &&
-            (row->node.state == META_NODE_ACTIVE || row->node.state == META_NODE_DRAINING))
-            visit(&row->node, context);
-    }
 }
 
 const struct view_node *cluster_view_node(struct cluster_view *view, struct uuid node)

@@ -66,9 +66,9 @@ struct view_group {
     uint32_t max_attempts;
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms;
-    uint32_t max_receive_tps;        /* 0: no cap */
-    uint32_t number;                 /* 0: none yet */
-    struct view_topic dead, retries; /* filled in when they are asked for */
+    uint32_t max_receive_tps;      /* 0: no cap */
+    uint32_t number;               /* 0: none yet */
+    struct view_topic *own_topics; /* dead letters and retries; NULL until they are asked for */
 };
 struct view_user {
     struct user_id id;
@@ -138,16 +138,16 @@ const struct view_topic *cluster_view_topic_by_number(
     struct cluster_view *view, struct instance_id instance, uint32_t number);
 const struct view_group *cluster_view_group_by_number(
     struct cluster_view *view, struct instance_id instance, uint32_t number);
-/* Visits the instance's topics, without dead letters and retries. It walks all rows. */
+/* Visits the instance's topics, without dead letters and retries. */
 void cluster_view_each_topic(struct cluster_view *view, struct instance_id instance,
     void (*visit)(const struct view_topic *topic, void *context), void *context);
 /* Visits the users of all instances. It walks all rows. */
 void cluster_view_each_user(struct cluster_view *view,
     void (*visit)(const struct view_user *user, void *context), void *context);
-/* In the order in which they came. It walks all rows. */
+/* In the order in which they came. */
 void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,
     void (*visit)(const struct view_group *group, void *context), void *context);
-/* Of all instances. It walks all rows. */
+/* Visits the topics of that type in all instances. */
 void cluster_view_each_topic_of_type(struct cluster_view *view, enum meta_topic_type type,
     void (*visit)(const struct view_topic *topic, void *context), void *context);
 /* Each topic and each group of all instances. It walks all rows. */
@@ -159,7 +159,16 @@ const struct view_user *cluster_view_user_by_id(struct cluster_view *view, struc
 const struct view_shard *cluster_view_shard(struct cluster_view *view, struct shard_id id);
 const struct view_shard *cluster_view_shard_by_number(
     struct cluster_view *view, struct instance_id instance, uint32_t number);
-/* Each shard row, in the order in which they came. */
+/* Visits the shards that are desired at the node. Only these can be serving there. */
+void cluster_view_shards_desired_at(struct cluster_view *view, struct uuid node,
+    void (*visit)(const struct view_shard *shard, void *context), void *context);
+/* Returns true if the row of some shard names the node as its owner. */
+bool cluster_view_owns_shards(const struct cluster_view *view, struct uuid node);
+/* Visits each such compute node, whatever its state is. */
+void cluster_view_each_owner(struct cluster_view *view,
+    void (*visit)(const struct view_node *node, void *context), void *context);
+/* Visits the shards of the whole cluster, in the order in which they came. Periodic work should use
+ * one of the functions above. */
 void cluster_view_shards(struct cluster_view *view,
     void (*visit)(const struct view_shard *shard, void *context), void *context);
 /* Another compute node says that it serves the shard in this epoch. A later epoch than the row's

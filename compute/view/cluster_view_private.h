@@ -1,6 +1,6 @@
 /* The state that the files of the view share. cluster_view.c keeps the rows, cluster_view_time.c
- * the cluster time, cluster_view_spares.c chooses spare storage nodes, and cluster_view_barrier.c
- * confirms look-ups at the leader. */
+ * the cluster time, cluster_view_lists.c lists related rows, cluster_view_spares.c chooses spare
+ * storage nodes, and cluster_view_barrier.c confirms look-ups at the leader. */
 #pragma once
 
 #include "base/hash.h"
@@ -22,12 +22,24 @@ struct view_number_key {
     uint64_t instance, number;
 };
 
+#define VIEW_LINKS 2 /* a row is in at most this many lists */
+
+struct view_link {
+    struct view_list *list; /* NULL: it is in none */
+    struct view_row *row;
+    struct view_link *prev, *next;
+};
+
+/* Every node has every row, so a row is allocated only up to the end of its member of the union. */
 struct view_row {
     enum meta_table table;
     bool is_marked; /* not repeated by the snapshot so far */
     struct view_id_key id_key;
-    struct view_name_key name_key;     /* name[0] == 0: no name */
+    void *name_key; /* a struct view_name_key up to the end of its name; NULL: no name */
     struct view_number_key number_key; /* shards, topics and groups */
+    struct view_row *next_storage;     /* in cluster_view.storages */
+    struct view_link links[VIEW_LINKS];
+    UT_hash_handle hh_id, hh_name, hh_number;
     union {
         struct view_node node;
         struct view_instance instance;
@@ -36,8 +48,6 @@ struct view_row {
         struct view_group group;
         struct view_user user;
     };
-    struct view_row *next_storage; /* in cluster_view.storages */
-    UT_hash_handle hh_id, hh_name, hh_number;
 };
 
 struct cluster_view {
@@ -48,6 +58,7 @@ struct cluster_view {
     struct view_row *by_id, *by_name, *by_number;
     struct view_row *topics_by_number, *groups_by_number; /* those that have one; hh_number */
     struct view_row *storages; /* nodes: asked for in turns of shards, where topics are many */
+    struct view_list *lists;
     bool is_ready;
     uint64_t index;
     uint64_t time_ms, time_at_ns;
@@ -74,3 +85,6 @@ struct cluster_view {
 void view_time_move(struct cluster_view *view, uint64_t time_ms);
 /* Completes, from the event loop, the confirmations whose index the watch has reached. */
 void view_confirm_settle(struct cluster_view *view);
+/* Puts the row into the lists to which its fields assign it now. */
+void view_lists_join(struct cluster_view *view, struct view_row *row);
+void view_lists_leave(struct cluster_view *view, struct view_row *row);

@@ -2,9 +2,13 @@
  * is closed and its calls end as rpc_client.h says. Clients that are closing are counted, so that
  * `closed` fires when the last is gone. Of a node that was removed only its uuid is kept, as soon
  * as it is not there. */
+#define uthash_malloc(size)    mem_alloc(peers->options.env->mem, size)
+#define uthash_free(ptr, size) mem_free(peers->options.env->mem, ptr)
+
 #include "net/rpc/rpc_peers.h"
 
 #include "base/assert.h"
+#include "base/hash.h"
 #include "base/list.h"
 
 #define RPC_PEERS_NODES_MAX 1024
@@ -15,7 +19,7 @@ struct peer_node {
     bool is_down;              /* refused, or lost and not back yet */
     bool is_removed;
     struct rpc_peers *peers; /* borrowed */
-    struct peer_node *prev, *next;
+    UT_hash_handle hh;
 };
 
 /* A call to a node nobody told us of, or that is gone for good, on its way back. */
@@ -42,12 +46,8 @@ static struct peer_node *peer_node_find(const struct rpc_peers *peers, struct uu
 {
     struct peer_node *node;
 
-    DL_FOREACH(peers->nodes, node)
-    {
-        if (uuid_equal(node->uuid, uuid))
-            return node;
-    }
-    return NULL;
+    HASH_FIND(hh, peers->nodes, &uuid, sizeof(uuid), node);
+    return node;
 }
 
 struct rpc_peers *rpc_peers_create(const struct rpc_peers_options *options)
@@ -70,9 +70,9 @@ static void peers_on_back(void *argument)
     ASSERT(peers->pending_count > 0);
     if (--peers->pending_count > 0 || !peers->is_closing)
         return;
-    DL_FOREACH_SAFE(peers->nodes, node, next)
+    HASH_ITER(hh, peers->nodes, node, next)
     {
-        DL_DELETE(peers->nodes, node);
+        HASH_DELETE(hh, peers->nodes, node);
         mem_free(peers->options.env->mem, node);
     }
     mem_free(peers->options.env->mem, peers);
@@ -145,7 +145,7 @@ void rpc_peers_node(struct rpc_peers *peers, struct uuid uuid, const struct env_
         node->uuid = uuid;
         node->peers = peers;
         peers->node_count++;
-        DL_APPEND(peers->nodes, node);
+        HASH_ADD(hh, peers->nodes, uuid, sizeof(node->uuid), node);
         peer_node_connect(node, address);
         return;
     }
@@ -167,7 +167,7 @@ void rpc_peers_forget(struct rpc_peers *peers, struct uuid uuid)
         return;
     peer_node_disconnect(node);
     peers->node_count--;
-    DL_DELETE(peers->nodes, node);
+    HASH_DELETE(hh, peers->nodes, node);
     mem_free(peers->options.env->mem, node);
 }
 
@@ -266,8 +266,7 @@ void rpc_peers_close(struct rpc_peers *peers, void (*closed)(void *context), voi
     peers->is_closing = true;
     peers->closed = closed;
     peers->closed_context = context;
-    DL_FOREACH(peers->nodes, node)
-    {
+    for (node = peers->nodes; node != NULL; node = (struct peer_node *)node->hh.next) {
         if (node->client != NULL)
             peer_node_disconnect(node);
     }

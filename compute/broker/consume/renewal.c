@@ -120,7 +120,8 @@ static void renewal_take(struct renewal *renewal, const struct forward_clients *
     struct taking taking = { renewal, clients };
 
     find_places(renewal);
-    cluster_view_shards(renewal->options.view, take_one, &taking);
+    cluster_view_shards_desired_at(
+        renewal->options.view, renewal->options.self->uuid, take_one, &taking);
 }
 
 static void on_clients(struct rpc_request *request, void *context)

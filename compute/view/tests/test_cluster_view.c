@@ -403,3 +403,67 @@ Test(cluster_view, a_user_keeps_copies_of_its_networks_and_rules, .init = make, 
     cr_expect_eq(user.networks.size_bytes, 0);
     cr_expect(bytes_equal_text(user.rules, "rules"));
 }
+
+static void put_shard(uint64_t id, uint8_t desired, uint8_t owner, bool is_deleted)
+{
+    const struct meta_row row = { .table = META_TABLE_SHARD,
+        .deleted = is_deleted,
+        .shard = { .id = { id },
+            .instance = { 1 },
+            .number = (uint32_t)id,
+            .desired = { { desired } },
+            .owner = { .node = { { owner } } } } };
+
+    fake_meta_put(&row);
+    run_ms(5);
+}
+
+static void note_shard(const struct view_shard *shard, void *context)
+{
+    *(uint64_t *)context = *(uint64_t *)context * 10 + shard->row.id.value;
+}
+
+static void note_topic(const struct view_topic *visited, void *context)
+{
+    *(uint64_t *)context = *(uint64_t *)context * 10 + visited->id.value;
+}
+
+/* Returns the ids of the visited shards, as the digits of one number. */
+static uint64_t desired_at(uint8_t node)
+{
+    uint64_t digits = 0;
+
+    cluster_view_shards_desired_at(view, (struct uuid){ { node } }, note_shard, &digits);
+    return digits;
+}
+
+/* A walk visits only the rows of its node or instance, also after they have moved or gone. */
+Test(cluster_view, lists_follow_their_rows, .init = make, .fini = done)
+{
+    const struct uuid first = { { 1 } }, second = { { 2 } };
+    uint64_t of_instance = 0, of_type = 0;
+
+    put_shard(1, 1, 1, false);
+    put_shard(2, 1, 0, false);
+    put_shard(3, 2, 1, false);
+    cr_expect_eq(desired_at(1), 12);
+    cr_expect_eq(desired_at(2), 3);
+    cr_expect_not(cluster_view_owns_shards(view, second));
+    cr_assert(
+        cluster_view_adopt(view, (struct shard_id){ 1 }, 5, (struct owner_id){ .node = second }));
+    cr_expect_eq(desired_at(1), 2);
+    cr_expect_eq(desired_at(2), 31);
+    cr_expect(cluster_view_owns_shards(view, first));
+    cr_expect(cluster_view_owns_shards(view, second));
+    put_shard(3, 2, 1, true);
+    cr_expect_eq(desired_at(2), 1);
+    cr_expect_not(cluster_view_owns_shards(view, first));
+
+    for (uint64_t id = 1; id <= 4; id++)
+        put_topic(id, 1 + id % 2, id <= 2 ? "a" : "b", false);
+    put_topic(1, 2, "a", true);
+    cluster_view_each_topic(view, (struct instance_id){ 1 }, note_topic, &of_instance);
+    cluster_view_each_topic_of_type(view, META_TOPIC_NORMAL, note_topic, &of_type);
+    cr_expect_eq(of_instance, 24);
+    cr_expect_eq(of_type, 234);
+}
