@@ -451,7 +451,11 @@ bool env_sim_step(struct env_sim_world *world)
     }
     env_sim_event_stop(node, event);
     world->running = node;
+    if (world->observer.on_event != NULL)
+        world->observer.on_event(world->observer.context, node->index, false);
     execute(node, event);
+    if (world->observer.on_event != NULL)
+        world->observer.on_event(world->observer.context, node->index, true);
     world->running = NULL;
     world_bury(world);
     return true;
@@ -558,6 +562,11 @@ uint64_t env_sim_disk_draw_ns(struct env_sim_node *node)
     return env_sim_draw_ns(
                &node->disk.prng, options->disk_delay_us_min, options->disk_delay_us_max) *
            (node->disk_factor == 0 ? 1 : node->disk_factor);
+}
+
+void env_sim_observe(struct env_sim_world *world, const struct env_sim_observer *observer)
+{
+    world->observer = *observer;
 }
 
 uint64_t env_sim_trace_hash(const struct env_sim_world *world)

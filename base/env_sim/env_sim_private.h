@@ -15,10 +15,11 @@
 
 #include "base/checksum.h"
 #include "base/env_sim/env_sim.h"
+#include "base/env_sim/env_sim_observer.h"
 #include "base/heap.h"
 #include "base/list.h"
 
-#define SIM_NODES_MAX 64
+#define SIM_NODES_MAX 320
 #define SIM_START_NS  1000000000u /* not 0: "never" is a 0 in many structs */
 
 /* ---- events --------------------------------------------------------------------------------- */
@@ -193,6 +194,7 @@ struct env_stream {
     struct env_req *writes; /* in order; the first one is under way when `pump` is started */
     size_t lost_bytes;      /* written to nobody */
     bool is_stalled;
+    struct env_sim_tap tap;
 };
 
 /* ---- nodes ---------------------------------------------------------------------------------- */
@@ -247,6 +249,7 @@ struct env_sim_world {
     bool is_cut[SIM_NODES_MAX][SIM_NODES_MAX];
     bool drops_large[SIM_NODES_MAX][SIM_NODES_MAX];
     uint32_t jitter_us;
+    struct env_sim_observer observer;
 };
 
 static inline struct env_sim_node *sim_node(struct env *env)

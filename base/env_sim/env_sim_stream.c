@@ -163,6 +163,7 @@ static void write_lost(struct env_stream *stream, size_t size_bytes)
 
 static void pump_execute(struct env_stream *stream)
 {
+    const struct env_sim_observer *observer = &stream->node->world->observer;
     struct env_req *req = stream->writes;
     struct sim_req *sim = sim_req(req);
     uint64_t size_bytes = 0;
@@ -176,8 +177,11 @@ static void pump_execute(struct env_stream *stream)
         stream->is_stalled = true;
         return;
     }
-    for (unsigned i = 0; i < sim->stream.slice_count; i++)
+    for (unsigned i = 0; i < sim->stream.slice_count; i++) {
         size_bytes += sim->stream.slices[i].size_bytes;
+        if (observer->on_write != NULL)
+            observer->on_write(observer->context, &stream->tap, sim->stream.slices[i]);
+    }
     for (unsigned i = 0; i < sim->stream.slice_count && stream->peer != NULL; i++)
         bytes_send(stream->peer, sim->stream.slices[i], size_bytes > ENV_SIM_PACKET_BYTES);
     if (stream->peer == NULL)
@@ -526,6 +530,8 @@ static enum status connect_pair(struct env_sim_node *node, struct sim_req *sim)
     here->peer = there;
     there->peer = here;
     there->listener = listener;
+    here->tap = (struct env_sim_tap){ node->index, other->index, address->port, { 0 } };
+    there->tap = (struct env_sim_tap){ other->index, node->index, address->port, { 0 } };
     env_sim_event_start(
         other, &there->accept, SIM_STREAM_ACCEPT, node->world->now_ns + delay_draw_ns(node->world));
     *sim->connect.out = here;

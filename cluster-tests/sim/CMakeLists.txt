@@ -14,3 +14,7 @@ tide_test(campaign_tests SOURCES test_campaign.c USES tide_sim LABEL sim TIMEOUT
 tide_test(share_model_tests SOURCES share_model.c test_share_model.c USES tide_compute tide_meta LABEL sim TIMEOUT 300)
 tide_test(quota_sim_tests SOURCES test_quota.c USES tide_sim LABEL sim TIMEOUT 300)
 tide_test(tenants_sim_tests SOURCES test_tenants.c USES tide_sim LABEL sim TIMEOUT 300)
+
+# One cluster that grows to hundreds of nodes: see scale/README.md.
+tide_program(scale_sim SOURCES scale/main.c scale/scale_cluster.c scale/scale_load.c scale/scale_meter.c scale/scale_report.c
+    USES tide_compute tide_shard tide_meta tide_storage tide_clients tide_grpc tide_http_admin tide_env_sim)
