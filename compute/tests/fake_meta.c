@@ -460,9 +460,8 @@ struct storage_link *storage_link_create(struct env *env, struct rpc_peers *stor
     return link;
 }
 
-void storage_link_note_silent(struct storage_link *link, struct uuid node)
+void storage_link_note_silent(UNUSED struct storage_link *link, UNUSED struct uuid node)
 {
-    link->silent_node = node;
 }
 
 void storage_link_destroy(struct storage_link *link)
