@@ -117,7 +117,9 @@ Test(store_cache, creating_an_instance_reads_no_other_instances_shards)
         uint64_t before = store_read_count(fixture.store);
 
         (void)text_format(name, sizeof(name), "shop%u", i);
-        const struct meta_command create = meta_fixture_instance(name, 4);
+        struct meta_command create = meta_fixture_instance(name, 4);
+        create.row.instance.replicas = create.row.instance.ack_quorum = 1;
+        create.row.instance.retention_ms = 86400000;
         cr_assert_eq(fsm_fixture_apply(&fixture, &create, &heard), STATUS_OK, "%s", heard.text);
         read_counts[i] = store_read_count(fixture.store) - before;
     }
