@@ -116,9 +116,10 @@ class Steps:
         self.apache.kill("broker-b")
         reasons = self.reasons("orders")
         check(bool(reasons & {"mirror_stuck", "broker_silent"}), "a lost broker prevents the switch", reasons)
-        verified = {topic["topic"]: topic for topic in self.mirror("status", "--verify")[1]["verify"]["topics"]}
+        code, status = self.mirror("status", "--verify")
+        verified = {topic["topic"]: topic for topic in status["verify"]["topics"]}
         results = [queue["result"] for queue in verified["orders"]["queues"]]
-        check(results == ["equal", "equal", "incomplete", "incomplete"], "its queues are not called equal", verified["orders"])
+        check((code, results) == (UNREACHABLE, ["equal"] * 2 + ["incomplete"] * 2), "its queues are not called equal", verified["orders"])
         self.apache.kill("broker-a", "namesrv")
         code, status = self.mirror("status")
         check(code == UNREACHABLE and status["topic"]["orders"]["copied"] > 400, "without the source, the target's counts are shown", status)

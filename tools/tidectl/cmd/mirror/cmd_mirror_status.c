@@ -86,8 +86,9 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
     /* Without the source, only a fresh report of the mirror shows that nothing is left. */
     bool is_unsure = !knows_left || sum.begun_count < sum.lane_count ||
                      (sum.seen_count < sum.lane_count && sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
-    report->is_behind |=
-        problem != NULL || sum.left_count > 0 || (mark != META_MIRROR_SWITCHED && is_unsure);
+    /* A switched topic that nothing copies or lists any more has finished its migration. */
+    bool is_over = mark == META_MIRROR_SWITCHED && topic->source == NULL && sum.leased_count == 0;
+    report->is_behind |= problem != NULL || sum.left_count > 0 || (is_unsure && !is_over);
 }
 
 /* ---- groups ------------------------------------------------------------------------------------ */
@@ -229,7 +230,7 @@ static bool rows_suffice(struct status_report *report, const struct tool_meta *m
 
 static void report_put(struct json_value *status, const struct status_report *report)
 {
-    json_put_bool(status, "caughtUp", json_count(report->topics) > 0 && !report->is_behind);
+    json_put_bool(status, "caughtUp", report->knows_left && !report->is_behind);
     mirror_print_put_count(status, "left", report->left_count, report->knows_left);
     mirror_print_put_count(status, "lagMs", report->lag_ms, report->knows_lag);
     json_put(status, "runners", report->runners);

@@ -79,8 +79,8 @@ struct json_value *mirror_switch_next(
                 : "producers, and any group that has not started here,",
         instance);
     if (is_gone) {
-        step_add(next, "What the source stored after each queue's last copied offset is not here. "
-                       "Producers have to send it again, unless the source comes back.");
+        step_add(next, "Send again what is not here: the messages behind each queue's last copied "
+    "offset, the source's open transactions, and the delayed messages that waited at an Apache RocketMQ source.");
         step_add(next, "If the source comes back, keep clients away from it. A running mirror then "
                        "appends the rest of its messages here, behind the newer ones.");
         return next;

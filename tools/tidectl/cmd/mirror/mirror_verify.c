@@ -260,6 +260,12 @@ static struct json_value *topic_verify(
         verifying->there.queue = i;
         json_append(queues, lane_verify(verifying, &topic->lanes[i], &total));
     }
+    /* After a switch, it is normal that the source no longer has the topic. */
+    if (topic->verdict == MIRROR_BROKER_MISSING)
+        verifying->code = TOOL_UNREACHABLE;
+    else if ((topic->verdict == MIRROR_GONE || topic->verdict == MIRROR_QUEUES_CHANGED) &&
+             topic->row->mirror == META_MIRROR_FOLLOWING && total.result == RESULT_INCOMPLETE)
+        verifying->code = TOOL_FAILED;
     /* A topic that was never copied has no difference, but it must not look verified. */
     if (total.result == RESULT_EQUAL && total.compared_count == 0 &&
         (total.uncompared_count > 0 || mirror_summary_of_topic(topic).begun_count == 0))
