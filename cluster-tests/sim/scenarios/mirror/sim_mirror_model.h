@@ -36,11 +36,11 @@ struct sim_mirror_queue {
     uint64_t committed;
 
     struct mirror_lane lane;
-    uint64_t copied_end;  /* the highest `next` of any answer */
-    uint64_t equal_end;   /* the same, when the switch began */
-    uint64_t max_offset;  /* of the last answer */
+    uint64_t copied_end;    /* the highest `next` of any answer */
+    uint64_t equal_end;     /* the same, when the switch began */
+    uint64_t max_offset;    /* of the last answer */
     uint64_t uncertain_min; /* the lowest position that an unanswered call may still set */
-    bool is_confirmed;    /* the group stood at `committed` before it began to consume here */
+    bool is_confirmed;      /* the group stood at `committed` before it began to consume here */
     struct sim_mirror_place places[SIM_MIRROR_PLACES_MAX]; /* from `first` on */
 };
 

@@ -19,7 +19,7 @@ struct plan_total {
     uint32_t refused_count;
 };
 
-/* ---- JSON -------------------------------------------------------------------------------------- */
+/* ---- JSON ------------------------------------------------------------------------------------ */
 
 static const char *topic_action(const struct mirror_picture_topic *topic, bool is_fine)
 {
@@ -153,7 +153,7 @@ static struct json_value *plan_json(const struct mirror_picture *picture,
     return plan;
 }
 
-/* ---- for people -------------------------------------------------------------------------------- */
+/* ---- for people ------------------------------------------------------------------------------ */
 
 static void plan_print(struct tool *tool, const struct json_value *plan)
 {

@@ -22,7 +22,7 @@ struct status_report {
     bool is_behind; /* something is left, or may be */
 };
 
-/* ---- topics ------------------------------------------------------------------------------------ */
+/* ---- topics ---------------------------------------------------------------------------------- */
 
 static void runner_add(struct status_report *report, const char *runner)
 {
@@ -91,7 +91,7 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
     report->is_behind |= problem != NULL || sum.left_count > 0 || (is_unsure && !is_over);
 }
 
-/* ---- groups ------------------------------------------------------------------------------------ */
+/* ---- groups ---------------------------------------------------------------------------------- */
 
 static struct json_value *side_json(struct status_report *report,
     const struct mirror_picture *picture, struct bytes group, enum mirror_kind kind)
@@ -201,7 +201,7 @@ static int picture_add(
     return code;
 }
 
-/* ---- the command ------------------------------------------------------------------------------- */
+/* ---- the command ----------------------------------------------------------------------------- */
 
 /* Returns true if the rows are all that is needed, and adds them then. A question would wake the
  * instance, which neither an instance without mirrors nor the console's refresh should do. */

@@ -37,7 +37,7 @@ struct switching {
     struct json_value *topics;           /* of the report */
 };
 
-/* ---- the topics -------------------------------------------------------------------------------- */
+/* ---- the topics ------------------------------------------------------------------------------ */
 
 static const struct meta_topic *row_find(const struct tool_meta *meta, struct bytes topic)
 {
@@ -118,7 +118,7 @@ static int names_check(const struct switching *switching)
         picture->source != NULL ? " from " : "", MIRROR_TEXT(picture->catalog.identity));
 }
 
-/* ---- looking ----------------------------------------------------------------------------------- */
+/* ---- looking --------------------------------------------------------------------------------- */
 
 static int picture_take(struct switching *switching, struct mirror_source *source)
 {
@@ -253,7 +253,7 @@ static uint32_t topics_check(struct switching *switching)
     return unsafe_count;
 }
 
-/* ---- changing ---------------------------------------------------------------------------------- */
+/* ---- changing -------------------------------------------------------------------------------- */
 
 /* Also creates the groups that have appeared since a mirror last ran. */
 static bool positions_copy(struct switching *switching, struct mirror_problem *problem)
@@ -334,7 +334,7 @@ static int topics_switch(struct switching *switching)
         "the topics are switched, but their queues could not be read");
 }
 
-/* ---- the command ------------------------------------------------------------------------------- */
+/* ---- the command ----------------------------------------------------------------------------- */
 
 static void report_print(struct switching *switching, bool is_refused)
 {

@@ -14,7 +14,7 @@
 static const struct tool_flag from_flags[] = { MIRROR_FROM_FLAGS, { 0 } };
 static const struct tool_kind target_kind = { "topic", META_TABLE_TOPIC, true, NULL, NULL };
 
-/* ---- flags that contradict each other ---------------------------------------------------------- */
+/* ---- flags that contradict each other -------------------------------------------------------- */
 
 static bool is_tidemq(const struct tool_args *args)
 {
@@ -61,7 +61,7 @@ static int check_flags(const struct tool_args *args)
     return TOOL_DONE;
 }
 
-/* ---- the source -------------------------------------------------------------------------------- */
+/* ---- the source ------------------------------------------------------------------------------ */
 
 /* Loads the one line of a file into `out` (SECRET_BYTES). */
 static int secret_load(struct tool *tool, const char *path, char *out)
@@ -248,7 +248,7 @@ void mirror_from_close(struct mirror_from *from)
     from->source = NULL;
 }
 
-/* ---- the selection ----------------------------------------------------------------------------- */
+/* ---- the selection --------------------------------------------------------------------------- */
 
 static bool matches(const char *pattern, struct bytes topic)
 {

@@ -38,7 +38,7 @@ static void note_add(struct json_value *notes, const char *code, const char *kin
     json_append(notes, note);
 }
 
-/* ---- topics and groups ------------------------------------------------------------------------- */
+/* ---- topics and groups ----------------------------------------------------------------------- */
 
 static void topics_note(struct json_value *notes, const struct mirror_picture *picture)
 {
@@ -82,7 +82,7 @@ static void groups_note(struct json_value *notes, const struct mirror_picture *p
     }
 }
 
-/* ---- the target's limits ----------------------------------------------------------------------- */
+/* ---- the target's limits --------------------------------------------------------------------- */
 
 /* Returns the age of the oldest message in a sample of the topics, or 0. A source keeps all its
  * topics for about the same time. */

@@ -7,7 +7,7 @@
 
 #define MIRROR_SAFETY_LAG_MS_MAX 5000u /* a running mirror with less lag is close behind */
 
-/* ---- groups ------------------------------------------------------------------------------------ */
+/* ---- groups ---------------------------------------------------------------------------------- */
 
 struct mirror_safety_group {
     bool is_seen; /* all brokers of the source answered about it */
@@ -27,7 +27,7 @@ enum mirror_safety_place {
 enum mirror_safety_place mirror_safety_place_of(const struct mirror_safety_group *group);
 const char *mirror_safety_place_name(enum mirror_safety_place place);
 
-/* ---- topics ------------------------------------------------------------------------------------ */
+/* ---- topics ---------------------------------------------------------------------------------- */
 
 struct mirror_safety_topic {
     bool is_seen;        /* the source answered about each of its queues */

@@ -7,7 +7,7 @@
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 #include "tools/tidectl/mirror/mirror_problem.h"
 
-/* ---- lanes ------------------------------------------------------------------------------------- */
+/* ---- lanes ----------------------------------------------------------------------------------- */
 
 static void lane_add(struct mirror_summary *sum, const struct mirror_picture_lane *lane)
 {
@@ -107,7 +107,7 @@ bool mirror_summary_check(const struct mirror_picture *picture,
         MIRROR_TEXT(topic->name));
 }
 
-/* ---- groups ------------------------------------------------------------------------------------ */
+/* ---- groups ---------------------------------------------------------------------------------- */
 
 bool mirror_summary_consumes(const struct mirror_picture *picture, const struct mirror_group *group,
     const struct mirror_picture_topic *topic)

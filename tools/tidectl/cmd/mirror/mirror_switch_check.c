@@ -28,7 +28,7 @@ void mirror_switch_reason_add(
     json_append(reasons, reason);
 }
 
-/* ---- order ------------------------------------------------------------------------------------- */
+/* ---- order ----------------------------------------------------------------------------------- */
 
 static bool has_lock(const struct json_value *locks, struct bytes topic)
 {
@@ -65,7 +65,7 @@ int mirror_switch_find_ordered(const struct mirror_picture *picture, struct tool
     return TOOL_DONE;
 }
 
-/* ---- the reasons ------------------------------------------------------------------------------- */
+/* ---- the reasons ----------------------------------------------------------------------------- */
 
 static void copy_check(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_switch_watch watch,

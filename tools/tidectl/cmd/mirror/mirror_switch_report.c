@@ -10,7 +10,7 @@
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
 #include "tools/tidectl/mirror/mirror_problem.h"
 
-/* ---- JSON -------------------------------------------------------------------------------------- */
+/* ---- JSON ------------------------------------------------------------------------------------ */
 
 static struct json_value *queue_json(
     const struct meta_topic *row, uint32_t number, const struct mirror_picture_lane *lane)
@@ -80,7 +80,8 @@ struct json_value *mirror_switch_next(
         instance);
     if (is_gone) {
         step_add(next, "Send again what is not here: the messages behind each queue's last copied "
-    "offset, the source's open transactions, and the delayed messages that waited at an Apache RocketMQ source.");
+                       "offset, the source's open transactions, and the delayed messages that "
+                       "waited at an Apache RocketMQ source.");
         step_add(next, "If the source comes back, keep clients away from it. A running mirror then "
                        "appends the rest of its messages here, behind the newer ones.");
         return next;
@@ -101,7 +102,7 @@ struct json_value *mirror_switch_next(
     return next;
 }
 
-/* ---- for people -------------------------------------------------------------------------------- */
+/* ---- for people ------------------------------------------------------------------------------ */
 
 void mirror_switch_print_notes(const struct mirror_catalog *catalog)
 {

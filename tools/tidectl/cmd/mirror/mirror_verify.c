@@ -41,7 +41,7 @@ struct verifying {
     int code; /* of the last read that failed */
 };
 
-/* ---- one queue --------------------------------------------------------------------------------- */
+/* ---- one queue ------------------------------------------------------------------------------- */
 
 static uint32_t digests_from(const struct mirror_digests *digests, uint64_t offset)
 {
@@ -222,7 +222,7 @@ static struct json_value *lane_verify(
     return object;
 }
 
-/* ---- all topics -------------------------------------------------------------------------------- */
+/* ---- all topics ------------------------------------------------------------------------------ */
 
 /* Retries are left out, because the group consumes and moves them on both sides. */
 static bool is_verified(const struct mirror_picture_topic *topic)
@@ -333,7 +333,7 @@ int mirror_verify_run(
     return code;
 }
 
-/* ---- for people -------------------------------------------------------------------------------- */
+/* ---- for people ------------------------------------------------------------------------------ */
 
 /* A live topic has a range that is not copied yet in each queue, so those get one line together. */
 static void topic_explain(const struct json_value *topic)
