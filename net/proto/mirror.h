@@ -40,7 +40,8 @@
 #define MIRROR_RUNNER_NAME_BYTES 56
 
 /* One process of `tidectl mirror run`. Leases only tell an operator that two of them copy the same
- * topic; correctness never depends on a lease, so owners keep them in memory. */
+ * topic; correctness never depends on a lease, so owners keep them in memory. A report with the
+ * runner's id and an empty name gives its leases back. */
 struct mirror_runner {
     uint64_t id;                         /* random; 0: none */
     char name[MIRROR_RUNNER_NAME_BYTES]; /* "host, pid 12", padded with NULs */

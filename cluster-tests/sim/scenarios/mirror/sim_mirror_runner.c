@@ -252,6 +252,7 @@ void sim_mirror_runner_start(struct sim_mirror *mirror, uint32_t number)
     struct sim_mirror_runner *runner = &mirror->runners[number];
 
     runner->mirror = mirror;
+    runner->self = (struct mirror_runner){ .name = "a runner" };
     prng_init(&runner->prng, prng_next(&mirror->prng));
     restart(runner);
     env_timer_after_ms(mirror->env, &runner->timer, 1 + number, on_timer);

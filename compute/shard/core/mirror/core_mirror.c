@@ -164,6 +164,8 @@ enum status core_ask_mirror_report(struct shard_core *core, struct ask_work *wor
             continue;
         }
         core_mirror_lease(core, lane, &runner);
+        if (runner.name[0] == 0) /* the runner is ending, and the next one need not wait */
+            lane->runner = (struct mirror_runner){ 0 };
         lane->reported_ms = core->now_ms;
         lane->source_end = report.source_end;
         lane->lag_ms = report.lag_ms;

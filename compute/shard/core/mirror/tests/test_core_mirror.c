@@ -174,3 +174,15 @@ Test(core_mirror, a_second_runner_waits_for_the_lease)
     cr_assert_eq(append(14, 14, "e"), STATUS_OK);
     cr_expect_eq(strlen(cursor.runner.name), MIRROR_RUNNER_NAME_BYTES - 1);
 }
+
+Test(core_mirror, only_its_holder_gives_a_lease_back)
+{
+    head.runner = (struct mirror_runner){ .id = 2 };
+    cr_assert_eq(report(14, 0), STATUS_OK);
+    cr_expect_eq(append(14, 14, "e"), STATUS_IN_USE);
+    head.runner.id = 1;
+    cr_assert_eq(report(20, 0), STATUS_OK);
+    head.runner = (struct mirror_runner){ 2, "two" };
+    cr_expect_eq(append(14, 14, "e"), STATUS_OK);
+    cr_expect_eq(cursor.source_end, 20);
+}
