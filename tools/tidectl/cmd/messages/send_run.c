@@ -73,7 +73,8 @@ static double latency_ms(const struct send_run *sending, unsigned percent)
 {
     if (sending->sent == 0)
         return 0;
-    return sending->latencies_us[(sending->sent - 1) * percent / 100] / 1000.0;
+    uint64_t index = (sending->sent - 1) * percent / 100;
+    return sending->latencies_us[index] / 1000.0;
 }
 
 /* To thousandths: more digits would only look exact. */
