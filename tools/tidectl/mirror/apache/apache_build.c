@@ -36,7 +36,8 @@ static bool page_begin(struct apache_paging *paging, struct bytes body)
 }
 
 /* Asks for the next page if there is one. Returns false if the table never ends. */
-static bool page_end(const struct apache_question *question, struct apache_paging *paging, int64_t total)
+static bool page_end(
+    const struct apache_question *question, struct apache_paging *paging, int64_t total)
 {
     if (paging->row_count >= total)
         return true;
@@ -65,7 +66,8 @@ static bool on_topics(const struct apache_question *question, const struct remot
         row.name = apache_json_text(at.key, &answers->arena);
         void *rows =
             apache_notes_grow(&answers->arena, answers->topics, answers->topic_count, sizeof(row));
-        if (!apache_build_has_space(answers->build, rows) || !apache_build_has_space(answers->build, row.name.base))
+        if (!apache_build_has_space(answers->build, rows) ||
+            !apache_build_has_space(answers->build, row.name.base))
             return true;
         if (apache_json_get(mappings, (const char *)row.name.base).size_bytes > 0)
             row.obstacle = "it is a static topic";
@@ -217,8 +219,8 @@ static void tables_keep(struct apache_answers *answers)
 
 static int answers_compare(const void *a, const void *b)
 {
-    return apache_names_compare(
-        ((const struct apache_answers *)a)->broker->name, ((const struct apache_answers *)b)->broker->name);
+    return apache_names_compare(((const struct apache_answers *)a)->broker->name,
+        ((const struct apache_answers *)b)->broker->name);
 }
 
 bool apache_build_fetch(struct apache_build *build, struct mirror_problem *problem)

@@ -1,5 +1,5 @@
-/* The work of one call of catalog(). apache_build.c fetches the brokers' tables, and apache_catalog.c
- * makes the catalog from them. */
+/* The state of one catalog() call. apache_build.c fetches the brokers' tables, and
+ * apache_catalog.c makes the catalog from them. */
 #pragma once
 
 #include "tools/tidectl/mirror/apache/apache_source.h"
@@ -50,7 +50,7 @@ static inline bool apache_build_has_space(struct apache_build *build, const void
 }
 
 /* Asks every broker for its topics and groups. The topics go to the brokers, and the groups to
- * `build`. Precondition: `answers` has room for `broker_count` elements. */
+ * `build`. Precondition: `answers` has space for `broker_count` elements. */
 bool apache_build_fetch(struct apache_build *build, struct mirror_problem *problem);
 /* Returns NULL if no broker has this group. */
 struct apache_group_entry *apache_build_group(const struct apache_build *build, struct bytes name);

@@ -59,7 +59,8 @@ static const struct apache_broker *broker_with(
 }
 
 /* `rest` is "GROUP", or for POP consumers "GROUP+TOPIC" or "GROUP_TOPIC". */
-static struct apache_group_entry *retry_group_find(const struct apache_build *build, struct bytes rest)
+static struct apache_group_entry *retry_group_find(
+    const struct apache_build *build, struct bytes rest)
 {
     struct apache_group_entry *group = apache_build_group(build, rest);
 
@@ -168,7 +169,8 @@ static void group_topic_consider(struct apache_build *build, struct bytes name)
 }
 
 /* Visits each topic of the cluster once. */
-static void topics_visit(struct apache_build *build, void (*visit)(struct apache_build *build, struct bytes name))
+static void topics_visit(
+    struct apache_build *build, void (*visit)(struct apache_build *build, struct bytes name))
 {
     for (uint32_t i = 0; i < build->broker_count; i++) {
         const struct apache_broker *broker = build->answers[i].broker;
@@ -188,8 +190,8 @@ static bool on_topic_groups(
     struct apache_json_cursor at = apache_json_enter(apache_json_get(answer->body, "groupList"));
 
     while (apache_json_next(&at)) {
-        struct apache_group_entry *group =
-            apache_build_group((const struct apache_build *)question->context, apache_json_word(at.value));
+        struct apache_group_entry *group = apache_build_group(
+            (const struct apache_build *)question->context, apache_json_word(at.value));
 
         if (group != NULL)
             group->is_wanted = true;
@@ -312,7 +314,8 @@ bool apache_catalog_take(struct mirror_source *source, const struct mirror_selec
         return false;
     arena_init(&build.scratch, mem, APACHE_TABLE_BYTES_MAX);
     build.broker_count = build.cluster->broker_count;
-    build.answers = (struct apache_answers *)mem_alloc(mem, build.broker_count * sizeof(*build.answers));
+    build.answers =
+        (struct apache_answers *)mem_alloc(mem, build.broker_count * sizeof(*build.answers));
     bool is_built = build_run(&build, problem);
     mem_free(mem, build.answers);
     arena_deinit(&build.scratch);

@@ -135,7 +135,7 @@ struct bytes apache_json_get(struct bytes object, const char *key)
 
 struct bytes apache_json_word(struct bytes value)
 {
-    if (value.size_bytes < 2 || value.base[0] != '"')
+    if (value.base == NULL || value.size_bytes < 2 || value.base[0] != '"')
         return value;
     return bytes_make(value.base + 1, value.size_bytes - 2);
 }

@@ -218,7 +218,7 @@ static int commit_compare(const void *a, const void *b)
     return (x->queue > y->queue) - (x->queue < y->queue);
 }
 
-/* The group's arrays are used again if they are large enough. Returns false if the arena is full. */
+/* The group's arrays are reused if they are large enough. Returns false if the arena is full. */
 static bool group_update(
     struct arena *arena, struct mirror_group *group, const struct findings *found)
 {

@@ -1,8 +1,8 @@
 /* Reads consecutive messages of one queue. See apache_source.h.
  *
  * A broker gives at most 32 messages for a pull, and only 8 from its disk. A read therefore splits
- * its range into *pieces*, and pulls them all at once. A piece that comes back short is pulled again
- * for its rest. How much a pull brings, and how large the messages are, is remembered for the queue.
+ * its range into *pieces*, and pulls them all at once. A piece that comes back short is pulled
+ * again for its rest. Each queue remembers how much a pull brings, and how large its messages are.
  *
  * No pull is made outside the queue's known bounds. Version 4 answers such a pull by writing a
  * message to its topic OFFSET_MOVED_EVENT, and the mirror must not change the source. */
@@ -212,7 +212,7 @@ static void piece_pull(struct piece *piece)
     struct bytes group = BYTES_LITERAL(APACHE_READER_GROUP);
     struct remoting_out request;
 
-    /* Retries are copied only after their group has left the source, so no consumer is disturbed. */
+    /* Retries are copied only after their group has left the source, so this disturbs nobody. */
     if (work->queue->is_owner_only)
         group = bytes_after(bytes_from_text(work->topic), strlen(APACHE_RETRY_PREFIX));
     apache_read_request(&request, group, work->queue_id, piece->next,
@@ -341,7 +341,7 @@ static void on_pulled(
 }
 
 /* Splits what the queue is known to have, within the read's limits, into pieces. The last piece
- * asks for as much as a pull may bring: it finds new messages, and shows if pulls can be larger. */
+ * asks for as much as a pull may bring: it finds new messages, and shows if pulls can grow. */
 static void pieces_start(struct work *work)
 {
     const struct mirror_read *read = work->read;
@@ -374,7 +374,7 @@ static bool is_within_bounds(const struct work *work)
            work->read->offset <= work->queue->max_offset;
 }
 
-/* Returns false, and notes the remedy, if the broker would refuse a pull or change because of it. */
+/* Returns false, and notes the remedy, if the broker would refuse a pull or be changed by it. */
 static bool may_pull(struct work *work)
 {
     const struct apache_broker *broker = work->broker;

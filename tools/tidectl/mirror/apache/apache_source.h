@@ -15,7 +15,7 @@ struct bytes apache_catalog_pop_origin(const struct mirror_topic *topic);
 
 /* ---- apache_notes.c -------------------------------------------------------------------------- */
 
-/* Makes room for one more element in an array that lives in the arena. The capacity follows from
+/* Makes space for one more element in an array that lives in the arena. The capacity follows from
  * the count, so it is not stored. Returns the array, or NULL if the arena is full. */
 void *apache_notes_grow(struct arena *arena, void *array, uint32_t count, size_t element_bytes);
 /* Adds a note about "KIND NAME", unless the catalog has one with this code and subject. */

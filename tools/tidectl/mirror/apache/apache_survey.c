@@ -1,8 +1,8 @@
 /* Finds what `mirror plan` and `mirror switch` show beyond the catalog: the connected clients, the
  * size of messages, and what cannot be carried over. See apache_source.h.
  *
- * A question that a broker refuses does not fail the survey. It becomes a note, so that the operator
- * knows what was not checked. */
+ * A question that a broker refuses does not fail the survey. It becomes a note, so that the
+ * operator knows what was not checked. */
 #include <stdlib.h>
 
 #include "tools/tidectl/mirror/apache/apache_message.h"
