@@ -33,7 +33,9 @@ apache_servers() {
                 >"$cache/apache-$version.command.$$" && mv "$cache/apache-$version.command"{.$$,}
     ) 9>"$downloads/lock-apache-$version"
 }
-resolve_apache_servers() { mvn -q -B -P '!proxy' -Dapache.version="$version" dependency:build-classpath -Dmdep.outputFile="$PWD/classpath.txt"; }
+resolve_apache_servers() {
+    mvn -q -B -P '!proxy' -Dapache.version="$version" dependency:build-classpath -Dmdep.outputFile="$PWD/classpath.txt"
+}
 
 # classic_client NAME: builds the agent of `go`, of `grpc` or of a version of the Java client, and writes the words that start it to
 # $cache/classic-NAME.command. cluster-tests/lib/classic/agent.py reads that file.
@@ -59,10 +61,12 @@ make_classic_java() { classic_jars client 5.5.1 && javac -J-XX:TieredStopAtLevel
 shop_client() {
     local version=$1
     make_client "shop-$version" make_shop "$clients/classic-java/Shop.java" && classic_jars client "$version" || return
-    printf '%s\n' "${quick_java[@]}" -Duser.home=. -cp "$cache/shop-$version/classes:$jars" Shop >"$cache/classic-$version-shop.command.$$" &&
-        mv "$cache/classic-$version-shop.command"{.$$,}
+    printf '%s\n' "${quick_java[@]}" -Duser.home=. -cp "$cache/shop-$version/classes:$jars" Shop \
+        >"$cache/classic-$version-shop.command.$$" && mv "$cache/classic-$version-shop.command"{.$$,}
 }
-make_shop() { classic_jars client "$version" && javac -J-XX:TieredStopAtLevel=1 -proc:none -encoding UTF-8 -d "$1/classes" -cp "$jars" "$2"; }
+make_shop() {
+    classic_jars client "$version" && javac -J-XX:TieredStopAtLevel=1 -proc:none -encoding UTF-8 -d "$1/classes" -cp "$jars" "$2"
+}
 
 # choose_classic_clients DEFAULT MORE ARGUMENT...: reads the arguments `[full] [CLIENT...] [CASE...]` of a script, and builds the clients.
 # If no client is named, they are those of the list DEFAULT, and with `full` also those of MORE.
@@ -91,7 +95,7 @@ run_classic_test() {
     PYTHONPATH=$root/cluster-tests/lib exec python3 -B "$0.d/main.py" "$classic_length" "${bases[*]}" "$classic_clients" "${classic_cases[@]}"
 }
 
-# run_mirror_test ARGUMENT...: like run_classic_test, with ports for TideMQ and for Apache RocketMQ. The arguments are `[full] [VERSION] [CASE...]`.
+# run_mirror_test [full] [VERSION] [CASE...]: like run_classic_test, with ports for TideMQ and for Apache RocketMQ.
 # VERSION is that of Apache's servers. Maven Central has the client 4.9.8, but the servers of version 4 only up to 4.9.7.
 run_mirror_test() {
     local word server=5.5.1 client=5.5.1

@@ -18,6 +18,7 @@ import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.*;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
+import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.*;
@@ -28,10 +29,12 @@ import org.apache.rocketmq.remoting.protocol.RemotingSerializable;
 public class Shop {
     public static class Command {
         public int id, count, size;
+        public boolean timers; // The old cluster has timers, and not only delay levels.
         public String verb, name, side, nameServer, accessKey, secretKey;
     }
 
-    static final Map<String, String> PRODUCERS = Map.of("checkout", "orders", "cashier", "payments", "scheduler", "reminders", "accounting", "invoices");
+    static final Map<String, String> PRODUCERS =
+        Map.of("checkout", "orders", "cashier", "payments", "scheduler", "reminders", "accounting", "invoices");
     static final Map<String, List<String>> CONSUMERS =
         Map.of("shipping", List.of("orders", "reminders", "invoices"), "bookkeeping", List.of("payments"), "reports", List.of("invoices"));
     static final int BATCH = 32, KEYS = 61, PAUSE_MS = 40, TIMEOUT_MS = 60_000;
@@ -67,7 +70,7 @@ public class Shop {
         byte[] body = Arrays.copyOfRange(TEXT, from, from + size);
         body[0] = (byte) number; // This makes bodies that are not text.
         Message message = new Message(topic, "tag" + number % 3, "key" + key + " n" + number, body);
-        message.setFlag(number % 5);
+        message.setFlag(topic.equals("invoices") ? 0 : number % 5); // Apache loses the flag when it checks a transaction.
         message.putUserProperty("number", String.valueOf(number));
         message.putUserProperty("key", String.valueOf(key));
         message.putUserProperty("city", "杭州 = a b");
@@ -105,6 +108,17 @@ public class Shop {
         return producer;
     }
 
+    // The client gives a request for a route only 3 s, which can be too little on a busy machine.
+    static <T> T route(Callable<T> fetch) throws Exception {
+        for (int attempt = 1;; attempt++) {
+            try {
+                return fetch.call();
+            } catch (MQClientException error) {
+                if (attempt == 10) throw error;
+            }
+        }
+    }
+
     static void inParallel(int threads, Callable<?> task) throws Exception {
         List<Future<?>> results = new ArrayList<>();
         for (int i = 0; i < threads; i++) results.add(THREADS.submit(task));
@@ -136,7 +150,7 @@ public class Shop {
             } else {
                 client = started(new DefaultMQProducer(command.name, hook(command)), command);
             }
-            queues = client.fetchPublishMessageQueues(topic);
+            queues = route(() -> client.fetchPublishMessageQueues(topic));
             int step = topic.equals("orders") || topic.equals("payments") ? BATCH : 1;
             AtomicInteger left = new AtomicInteger(command.count);
             inParallel(topic.equals("payments") ? 1 : 4, () -> {
@@ -170,7 +184,10 @@ public class Shop {
             while (messages.size() < count) messages.add(message(topic, key, count == 1 && turn % 20 == 0 ? 6000 : command.size));
             Message first = messages.get(0);
             long due = System.currentTimeMillis();
-            if (topic.equals("reminders")) {
+            if (topic.equals("reminders") && command.timers && turn % 2 == 0) {
+                MessageAccessor.putProperty(first, "TIMER_DELIVER_MS", String.valueOf(due + 5000));
+                due += 3000; // Apache's timers fire up to two seconds early.
+            } else if (topic.equals("reminders")) {
                 first.setDelayTimeLevel(2);
                 due += 5000;
             }
@@ -179,7 +196,7 @@ public class Shop {
                 SendResult result;
                 if (topic.equals("invoices")) result = client.sendMessageInTransaction(first, null);
                 else if (count > 1) result = client.send(messages, queues.get(key % queues.size()));
-                else if (topic.equals("payments")) result = client.send(first, (all, unused, hash) -> all.get((Integer) hash % all.size()), key);
+                else if (topic.equals("payments")) result = client.send(first, (all, unused, none) -> all.get(key % all.size()), null);
                 else result = client.send(first);
                 if (result.getSendStatus() != SendStatus.SEND_OK) throw new IOException(result.toString());
             } catch (Exception error) {
@@ -187,7 +204,8 @@ public class Shop {
                 outcome = "failed";
             }
             for (Message message : messages) {
-                record("sent", command.side, topic, number(message), MessageClientIDSetter.getUniqID(message), digest(message), key, due, outcome);
+                record("sent", command.side, topic, number(message), MessageClientIDSetter.getUniqID(message), digest(message),
+                    key, due, outcome);
             }
         }
 
@@ -236,7 +254,7 @@ public class Shop {
             int delivery = deliveries.incrementAndGet(), number = number(message);
             boolean isSlow = command.count > 0 && delivery > command.count, isFirst = message.getReconsumeTimes() == 0;
             try {
-                if (isSlow) Thread.sleep(PAUSE_MS);
+                if (isSlow) Thread.sleep(3 * PAUSE_MS);
             } catch (InterruptedException stopping) {
                 // The next line handles it.
             }
@@ -259,13 +277,14 @@ public class Shop {
 
     static Object fill(Command command) throws Exception {
         DefaultMQProducer producer = started(new DefaultMQProducer("filler", hook(command)), command);
-        List<MessageQueue> queues = producer.fetchPublishMessageQueues(command.name);
+        List<MessageQueue> queues = route(() -> producer.fetchPublishMessageQueues(command.name));
         AtomicInteger turns = new AtomicInteger();
         long start = System.nanoTime();
         inParallel(16, () -> {
             for (int turn; (turn = turns.getAndIncrement()) * BATCH < command.count;) {
                 List<Message> messages = new ArrayList<>();
-                while (messages.size() < Math.min(BATCH, command.count - turn * BATCH)) messages.add(message(command.name, turn % KEYS, command.size));
+                int count = Math.min(BATCH, command.count - turn * BATCH);
+                while (messages.size() < count) messages.add(message(command.name, turn % KEYS, command.size));
                 SendResult result = producer.send(messages, queues.get(turn % queues.size()));
                 if (result.getSendStatus() != SendStatus.SEND_OK) throw new IOException(result.toString());
             }
@@ -282,7 +301,7 @@ public class Shop {
         configure(consumer, command);
         consumer.setConsumerPullTimeoutMillis(TIMEOUT_MS);
         consumer.start();
-        List<MessageQueue> queues = new ArrayList<>(new TreeSet<>(consumer.fetchSubscribeMessageQueues(command.name)));
+        List<MessageQueue> queues = new ArrayList<>(new TreeSet<>(route(() -> consumer.fetchSubscribeMessageQueues(command.name))));
         AtomicInteger turns = new AtomicInteger(), count = new AtomicInteger();
         long start = System.nanoTime();
         inParallel(queues.size(), () -> {

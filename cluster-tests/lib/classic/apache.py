@@ -22,7 +22,7 @@ from classic.agent import BUILT
 
 CREATE_TOPIC, UPDATE_BROKER, MIN_OFFSET, CLUSTER_INFO, CREATE_GROUP, SEND_BATCH, DELETE_EXPIRED = 17, 25, 31, 106, 200, 320, 329
 KEYS = ("administrator", "secret-of-admin")  # Version 4 needs keys of at least seven characters.
-WAIT_SECONDS = 180
+WAIT_SECONDS = 300
 BROKER_SETTINGS = {
     "brokerClusterName": "DefaultCluster", "brokerId": 0, "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
     "autoCreateTopicEnable": "false", "mappedFileSizeCommitLog": 16 << 20, "mappedFileSizeConsumeQueue": 200000,
@@ -68,13 +68,14 @@ class Apache:
         (folder / "conf").mkdir(parents=True)
         # A broker also listens two ports below its own, and one above.
         ports = {"namesrv": port_base, **{f"broker-{chr(ord('a') + i)}": port_base + 100 * i + 104 for i in range(brokers)}}
-        (folder / "apache.json").write_text(json.dumps({"version": version, "ports": ports, "acl": acl, "tls": tls, "java_flags": java_flags}))
+        state = {"version": version, "ports": ports, "acl": acl, "tls": tls, "java_flags": java_flags}
+        (folder / "apache.json").write_text(json.dumps(state))
         self = cls(folder)
         for name, port in ports.items():
             values = {"listenPort": port, "bindAddress": "127.0.0.1"}
             if name != "namesrv":
-                values |= {"brokerName": name, "namesrvAddr": self.address(), **BROKER_SETTINGS, **(ACL_SETTINGS[version[0]] if acl else {}),
-                           **(settings or {})}
+                values |= {"brokerName": name, "namesrvAddr": self.address(), **BROKER_SETTINGS,
+                           **(ACL_SETTINGS[version[0]] if acl else {}), **(settings or {})}
             (folder / f"conf/{name}.conf").write_text("".join(f"{key}={value}\n" for key, value in values.items()))
         for name in ("logback_namesrv", "logback_broker", "logback_tools"):
             (folder / f"conf/{name}.xml").write_text(LOG_SETTINGS % "ch.qos.logback")
@@ -117,9 +118,10 @@ class Apache:
             assert not self.pid(server), f"{server} is already running"
             main = "namesrv.NamesrvStartup" if server == "namesrv" else "broker.BrokerStartup"
             with open(self.folder / f"{server}.log", "a") as log:
-                # The servers inherit the lock of take_ports.
+                # The servers inherit the lock of take_ports, and outlive the terminal as a cluster of `tidectl dev up` does.
                 process = subprocess.Popen([*self.java(server), f"org.apache.rocketmq.{main}", "-c", self.folder / f"conf/{server}.conf"],
-                                           stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder, close_fds=False)
+                                           stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder, close_fds=False,
+                                           start_new_session=True)
             (self.folder / f"{server}.pid").write_text(str(process.pid))
 
     def wait_until_ready(self, *servers):
@@ -134,7 +136,7 @@ class Apache:
             wire.connect(self.address(server)).close()
             if server == "namesrv" or server in parse(self.call("namesrv", CLUSTER_INFO)["body"])["brokerAddrTable"]:
                 return True
-            # A broker that was faster than the name server would wait 10 s for its next attempt. A change of its settings makes it register.
+            # A broker that was faster than the name server would wait 10 s for its next attempt. A changed setting makes it register.
             self.configure(server, brokerPermission=6)
         return False
 

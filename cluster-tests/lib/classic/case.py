@@ -304,6 +304,7 @@ def run_script(main):
     except Exception:
         check(False, "the script runs to its end", traceback.format_exc())
     finally:
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)  # A second signal must not interrupt the cleaning.
         run.stop()
     if all(results):
         shutil.rmtree(run.folder)
