@@ -122,7 +122,7 @@ class Steps:
         check((code, results) == (UNREACHABLE, ["equal"] * 2 + ["incomplete"] * 2), "its queues are not called equal", verified["orders"])
         self.apache.kill("broker-a", "namesrv")
         code, status = self.mirror("status")
-        check(code == UNREACHABLE and status["topic"]["orders"]["copied"] > 400, "without the source, the target's counts are shown", status)
+        check(code == UNREACHABLE and status["topic"]["orders"]["copied"] > 400, "without it, the target's counts are shown", status)
         code, answer = self.mirror("switch", "orders", "--source-gone")
         queues = [(queue["sourceQueue"], queue["lastOffset"]) for queue in answer["topic"]["orders"]["queues"]]
         check(code == 0 and queues[1:] == [("broker-a/1", 102), ("broker-b/0", 102), ("broker-b/1", 102)],

@@ -1,4 +1,4 @@
-/* The flags that all verbs of `tidectl mirror` share: they name the source and select its topics. */
+/* The flags that all verbs of `tidectl mirror` share. They name the source and its topics. */
 #pragma once
 
 #include "tools/tidectl/mirror/mirror_source.h"

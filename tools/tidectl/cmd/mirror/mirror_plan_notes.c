@@ -158,10 +158,10 @@ static void storage_note(struct json_value *notes, struct tool_meta *meta, uint6
 }
 
 static void count_note(struct json_value *notes, const struct tool_meta *meta,
-    enum meta_table table, uint32_t new_count)
+    enum meta_table table, uint32_t limit, uint32_t new_count)
 {
     bool is_topic = table == META_TABLE_TOPIC;
-    uint32_t count = new_count, limit = is_topic ? FSM_TOPICS_MAX : FSM_GROUPS_MAX;
+    uint32_t count = new_count;
     const struct meta_row *row = NULL;
 
     while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
@@ -201,7 +201,7 @@ struct json_value *mirror_plan_notes(const struct mirror_picture *picture,
             picture->topics[i].kind == MIRROR_TOPIC && picture->topics[i].verdict == MIRROR_NEW;
     for (uint32_t i = 0; i < picture->group_count; i++)
         group_count += picture->groups[i].row == NULL && picture->groups[i].refusal == NULL;
-    count_note(notes, target->meta, META_TABLE_TOPIC, topic_count);
-    count_note(notes, target->meta, META_TABLE_GROUP, group_count);
+    count_note(notes, target->meta, META_TABLE_TOPIC, FSM_TOPICS_MAX, topic_count);
+    count_note(notes, target->meta, META_TABLE_GROUP, FSM_GROUPS_MAX, group_count);
     return notes;
 }
