@@ -33,7 +33,8 @@ static struct json_value *queue_json(
     mirror_print_put_count(object, "targetEnd", cursor->max_offset, lane != NULL);
     /* A new owner of the shard has not heard where the source ended. */
     mirror_print_put_count(object, "left", lane != NULL ? mirror_picture_left(lane) : 0,
-        lane != NULL && (lane->source != NULL || cursor->runner.id != 0));
+        lane != NULL &&
+            (lane->source != NULL || cursor->runner.id != 0 || cursor->source_end != 0));
     json_put_u64(object, "skipped", cursor->skipped_count);
     return object;
 }
