@@ -38,6 +38,11 @@ void mirror_copy_end(struct mirror_copy *copy)
         mirror_copy_read_cancel(flow);
 }
 
+bool mirror_copy_is_busy(const struct mirror_copy *copy)
+{
+    return copy->held_bytes > 0 || copy->reports != NULL;
+}
+
 void mirror_copy_deinit(struct mirror_copy *copy)
 {
     mirror_copy_end(copy);
@@ -88,8 +93,9 @@ struct mirror_flow *mirror_copy_flow_add(
         flow->source_end = cursor->source_end;
         flow->last_time_ms = cursor->last_time_ms;
     }
+    /* A new owner of the shard has had no report, so its lag says nothing about the lane. */
     mirror_lag_init(&flow->lag, mirror_copy_now_ms(copy),
-        cursor != NULL && cursor->runner.id != 0 ? cursor->lag_ms : UINT64_MAX);
+        cursor != NULL && cursor->source_end != 0 ? cursor->lag_ms : UINT64_MAX);
     track->id = flow->lane.topic;
     LL_PREPEND2(track->flows, flow, track_next);
     HASH_ADD(hh, copy->flows, lane, LANE_KEY_BYTES, flow);

@@ -43,7 +43,9 @@ static void batch_remove_first(struct mirror_flow *flow)
 {
     struct mirror_batch *batch = flow->batches;
 
-    DL_DELETE(flow->batches, batch);
+    flow->batches = batch->next;
+    if (flow->batches != NULL)
+        flow->batches->prev = batch->prev; /* the last batch */
     flow->copy->held_bytes -= batch->capacity_bytes;
     mem_free(flow->copy->env->mem, batch->bytes);
     mem_free(flow->copy->env->mem, batch);

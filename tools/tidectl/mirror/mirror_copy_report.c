@@ -69,9 +69,8 @@ static bool is_reported(const struct mirror_flow *flow)
     return flow->has_cursor && flow->leased_ms == 0 && mirror_copy_is_running(flow->track);
 }
 
-static void on_timer(struct env_timer *timer)
+static void reports_send(struct mirror_copy *copy)
 {
-    struct mirror_copy *copy = CONTAINER_OF(timer, struct mirror_copy, report_timer);
     struct mirror_reporting *open[SHARDS_PER_INSTANCE_MAX] = { 0 };
     uint32_t left_counts[SHARDS_PER_INSTANCE_MAX] = { 0 };
     const struct mirror_flow *flow;
@@ -102,7 +101,21 @@ static void on_timer(struct env_timer *timer)
             open[shard] = NULL;
         }
     }
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct mirror_copy *copy = CONTAINER_OF(timer, struct mirror_copy, report_timer);
+
+    reports_send(copy);
     env_timer_after_ms(copy->env, timer, REPORT_EVERY_MS, on_timer);
+}
+
+void mirror_copy_release(struct mirror_copy *copy)
+{
+    env_timer_stop(copy->env, &copy->report_timer);
+    copy->runner.name[0] = 0; /* see net/proto/mirror.h */
+    reports_send(copy);
 }
 
 void mirror_copy_report_start(struct mirror_copy *copy)

@@ -15,7 +15,8 @@
 #define PATIENCE_MS     3000u /* of one call to the target; the next round tries again */
 #define LEASE_POLL_MS   250u
 #define LATE_REPORT_MS  1500u /* the last report of a dead mirror may arrive so much later */
-#define DRAIN_MS        1000u
+#define DRAIN_MS        800u
+#define DRAIN_POLL_MS   5u
 #define CERTIFICATES_MS 3600000u
 #define COMPACT_BYTES   (1u << 20)
 #define SHORT_PASS_MS   3000u
@@ -424,6 +425,14 @@ static int first_adopt(struct mirror_run *run)
     return MIRROR_GOES_ON;
 }
 
+static void drain(struct mirror_run *run)
+{
+    uint64_t began_ms = now_ms(run);
+
+    while (mirror_copy_is_busy(&run->copy) && now_ms(run) - began_ms < DRAIN_MS)
+        nap(run, DRAIN_POLL_MS);
+}
+
 int mirror_run_follow(struct mirror_run *run)
 {
     int code = run->is_interrupted ? MIRROR_GOES_ON : first_adopt(run);
@@ -446,9 +455,9 @@ int mirror_run_follow(struct mirror_run *run)
         round_await(run, began_ms + ROUND_MS, !was_reached || !has_reached(run, false));
     }
     mirror_copy_end(&run->copy);
-    for (uint64_t began_ms = now_ms(run);
-        run->copy.held_bytes > 0 && now_ms(run) - began_ms < DRAIN_MS;)
-        nap(run, POLL_MS);
+    drain(run);
+    mirror_copy_release(&run->copy);
+    drain(run);
     tool_progress_end(&run->progress);
     return code != MIRROR_GOES_ON ? code : mirror_run_exit_code(run);
 }

@@ -181,7 +181,7 @@ static void on_signal(void *context, int signal)
     mirror_run_interrupt(&running->run);
 }
 
-/* A follower waits for topics that do not exist yet, but a single pass would hide a typing error. */
+/* A follower waits for topics that do not exist yet. A single pass would hide a typing error. */
 static int selection_check(const struct mirror_run *run, const struct tool_args *args)
 {
     const struct mirror_catalog *catalog = &run->picture->catalog;

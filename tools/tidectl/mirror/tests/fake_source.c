@@ -70,7 +70,7 @@ static void topic_list(struct mirror_catalog *out, uint64_t index)
 {
     const struct fake_topic *from = &fake.topics[index];
     struct mirror_topic *topic = &out->topics[out->topic_count++];
-    uint32_t half = from->queue_count / 2;
+    uint32_t half = u32_max(from->queue_count / 2, 1);
 
     *topic = (struct mirror_topic){ .name = bytes_from_text(from->name),
         .kind = from->kind,

@@ -10,12 +10,14 @@
 
 static const struct mirror_runner rival = { 2, "elsewhere, pid 7" };
 
-enum status __wrap_tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns);
-void __wrap_tool_meta_refresh(struct tool_meta *meta);
-void __wrap_tool_meta_command(struct tool_meta *meta, const struct meta_command *command,
-    uint64_t deadline_ns, struct tool_answer *out);
-void __wrap_mirror_link_call(struct mirror_link *link, struct mirror_call *call);
-void __wrap_mirror_link_cancel(struct mirror_call *call);
+enum status fake_tool_meta_view(struct tool_meta *meta, uint64_t deadline_ns) __asm__(
+    "__wrap_tool_meta_view");
+void fake_tool_meta_refresh(struct tool_meta *meta) __asm__("__wrap_tool_meta_refresh");
+void fake_tool_meta_command(struct tool_meta *meta, const struct meta_command *command,
+    uint64_t deadline_ns, struct tool_answer *out) __asm__("__wrap_tool_meta_command");
+void fake_mirror_link_call(struct mirror_link *link, struct mirror_call *call) __asm__(
+    "__wrap_mirror_link_call");
+void fake_mirror_link_cancel(struct mirror_call *call) __asm__("__wrap_mirror_link_cancel");
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
@@ -65,18 +67,18 @@ void fake_target_init(void)
         (struct meta_row){ .table = META_TABLE_INSTANCE, .instance = fake.meta.instance });
 }
 
-enum status __wrap_tool_meta_view(UNUSED struct tool_meta *meta, UNUSED uint64_t deadline_ns)
+enum status fake_tool_meta_view(UNUSED struct tool_meta *meta, UNUSED uint64_t deadline_ns)
 {
     fake_sleep(CALL_MS);
     return STATUS_OK;
 }
 
-void __wrap_tool_meta_refresh(UNUSED struct tool_meta *meta)
+void fake_tool_meta_refresh(UNUSED struct tool_meta *meta)
 {
 }
 
 /* Names and identities are literals of the tests, so only the queue map needs a copy. */
-void __wrap_tool_meta_command(UNUSED struct tool_meta *meta, const struct meta_command *command,
+void fake_tool_meta_command(UNUSED struct tool_meta *meta, const struct meta_command *command,
     UNUSED uint64_t deadline_ns, struct tool_answer *out)
 {
     static char maps[FAKE_ROWS_MAX][64];
@@ -202,6 +204,10 @@ static void reports_take(struct reader in, struct writer *out)
             cursor_put(out, queue);
             continue;
         }
+        if (runner.name[0] == 0 && !fake.is_killed) {
+            queue->cursor.runner.id = 0;
+            queue->leased_ms = 0;
+        }
         queue->reported_ms = fake_now_ms();
         queue->cursor.source_end = report.source_end;
         queue->cursor.lag_ms = report.lag_ms;
@@ -268,12 +274,12 @@ static void on_call_timer(struct env_timer *timer)
     call->done(call);
 }
 
-void __wrap_mirror_link_call(UNUSED struct mirror_link *link, struct mirror_call *call)
+void fake_mirror_link_call(UNUSED struct mirror_link *link, struct mirror_call *call)
 {
     env_timer_after_ms(fake.env, &call->timer, CALL_MS, on_call_timer);
 }
 
-void __wrap_mirror_link_cancel(struct mirror_call *call)
+void fake_mirror_link_cancel(struct mirror_call *call)
 {
     env_timer_stop(fake.env, &call->timer);
 }

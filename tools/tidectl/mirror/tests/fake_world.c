@@ -16,18 +16,18 @@ static struct env_timer tick_timer;
 static uint64_t run_began_ms;
 static bool is_woken;
 
-bool __wrap_tool_wait(struct tool *tool, uint64_t until_ns);
-void __wrap_tool_wake(struct tool *tool);
-void __wrap_tool_say(const char *format, ...) PRINTF_LIKE(1, 2);
-int __wrap_tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why, ...)
-    PRINTF_LIKE(4, 5);
+bool fake_tool_wait(struct tool *tool, uint64_t until_ns) __asm__("__wrap_tool_wait");
+void fake_tool_wake(struct tool *tool) __asm__("__wrap_tool_wake");
+void fake_tool_say(const char *format, ...) __asm__("__wrap_tool_say") PRINTF_LIKE(1, 2);
+int fake_tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why,
+    ...) __asm__("__wrap_tool_fail") PRINTF_LIKE(4, 5);
 
 static void on_wait_timer(UNUSED struct env_timer *timer)
 {
     is_woken = true;
 }
 
-bool __wrap_tool_wait(UNUSED struct tool *tool, uint64_t until_ns)
+bool fake_tool_wait(UNUSED struct tool *tool, uint64_t until_ns)
 {
     static struct env_timer timer;
 
@@ -40,12 +40,12 @@ bool __wrap_tool_wait(UNUSED struct tool *tool, uint64_t until_ns)
     return until_ns == 0 || env_now_ns(fake.env) < until_ns;
 }
 
-void __wrap_tool_wake(UNUSED struct tool *tool)
+void fake_tool_wake(UNUSED struct tool *tool)
 {
     is_woken = true;
 }
 
-void __wrap_tool_say(const char *format, ...)
+void fake_tool_say(const char *format, ...)
 {
     size_t used_bytes = strlen(fake.said);
     char line[2048];
@@ -57,7 +57,7 @@ void __wrap_tool_say(const char *format, ...)
     (void)text_format(fake.said + used_bytes, sizeof(fake.said) - used_bytes, "%s\n", line);
 }
 
-int __wrap_tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why, ...)
+int fake_tool_fail(enum tool_exit code, const char *what, const char *hint, const char *why, ...)
 {
     char reason[1024];
     va_list values;
@@ -65,7 +65,7 @@ int __wrap_tool_fail(enum tool_exit code, const char *what, const char *hint, co
     va_start(values, why);
     (void)vsnprintf(reason, sizeof(reason), why, values);
     va_end(values);
-    __wrap_tool_say("%s: %s (hint: %s)", what, reason, hint == NULL ? "none" : hint);
+    fake_tool_say("%s: %s (hint: %s)", what, reason, hint == NULL ? "none" : hint);
     return (int)code;
 }
 
@@ -88,7 +88,7 @@ void fake_sleep(uint64_t pause_ms)
     uint64_t until_ns = env_now_ns(fake.env) + pause_ms * 1000000u;
 
     while (env_now_ns(fake.env) < until_ns)
-        (void)__wrap_tool_wait(&fake.tool, until_ns);
+        (void)fake_tool_wait(&fake.tool, until_ns);
 }
 
 void fake_begin(void)

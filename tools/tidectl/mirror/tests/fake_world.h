@@ -66,6 +66,7 @@ struct fake_world {
     uint64_t filled_topic; /* the id of a topic that has messages from a producer */
     bool is_shard_down[FAKE_SHARDS];
     uint32_t fault_in_hundred; /* of appends that are lost, or whose answer is lost */
+    bool is_killed;            /* a run ends without giving its leases back */
     uint64_t rival_until_ms;   /* another mirror renews all leases until then */
 };
 

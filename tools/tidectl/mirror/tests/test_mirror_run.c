@@ -75,6 +75,9 @@ Test(mirror_run, topics_groups_positions_and_dead_letters_are_copied)
         topic_dead(fake_row(FAKE_GROUP)->group.id).value);
     cr_assert_eq(second->queues[1].origin, fake_row("orders")->topic.id.value);
     cr_assert_eq(fake.run.copy.copied_count, 39303);
+    assert_exit(ONCE, TOOL_DONE);
+    cr_assert_eq(fake.run.copy.copied_count, 0);
+    cr_assert_eq(fake_said_count("lease"), 0, "a clean exit gives the leases back");
 }
 
 static void tick_interrupts_soon(uint64_t age_ms)
@@ -86,6 +89,7 @@ Test(mirror_run, lost_appends_lost_answers_and_restarts_store_each_message_once)
 {
     fake_topic_add("orders", MIRROR_TOPIC, 4, 40000)->queues[0].commit = 39000;
     fake.fault_in_hundred = 40;
+    fake.is_killed = true;
     for (int i = 0; i < 3; i++) {
         fake.on_tick = tick_interrupts_soon;
         assert_exit((struct mirror_run){ .bytes_per_s = 2u << 20 }, TOOL_DONE);
