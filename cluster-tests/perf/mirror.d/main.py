@@ -56,7 +56,7 @@ def main(run):
     results = []
     for number in range(1, rounds + 1):
         consumer = rate("read", apache.address())
-        sends, mirror = in_new_instance(send, f"sends-{number}"), in_new_instance(copy, f"copy-{number}")
+        sends, mirror = in_new_instance(send, f"sends{number}"), in_new_instance(copy, f"copy{number}")
         results.append((consumer, sends, mirror, mirror / min(consumer, sends)))
         print("# round {}: consumer {:.0f}, batch sends {:.0f}, mirror {:.0f}; ratio {:.2f}".format(number, *results[-1]))
     print("# medians in messages a second: consumer {:.0f}, batch sends {:.0f}, mirror {:.0f}; ratio {:.2f} (goal: at least 0.5)"
