@@ -17,6 +17,7 @@
 #include "cluster-tests/sim/scenarios/tenants/sim_neighbour.h"
 #include "cluster-tests/sim/scenarios/messages/sim_offsets.h"
 #include "cluster-tests/sim/scenarios/mirror/sim_mirror.h"
+#include "cluster-tests/sim/scenarios/mirror/sim_standby.h"
 #include "cluster-tests/sim/harness/sim_operator.h"
 #include "cluster-tests/sim/scenarios/messages/sim_priority.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_restore.h"
@@ -685,6 +686,25 @@ static void mirror_story(struct run *run)
     sim_mirror_destroy(mirror);
 }
 
+static void standby_story(struct run *run)
+{
+    struct sim_standby *standby = sim_standby_start(&run->op);
+
+    sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
+    sim_nemesis_heal(&run->nemesis);
+    sim_operator_replace(&run->op);
+    check_text(run, sim_drain_end(&run->nemesis.drain));
+    const char *undrained = sim_standby_drain(standby);
+    power_cut_of_all(run);
+    if (undrained != NULL)
+        fail(run, SIM_NO_LIVENESS, "%s", undrained);
+    else
+        check_text(run, sim_standby_judge(standby));
+    sim_client_stop(run->clients);
+    judge(run);
+    sim_standby_destroy(standby);
+}
+
 void sim_run(const struct sim_run_options *options, struct sim_result *out)
 {
     struct mem mem;
@@ -714,6 +734,8 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
         sim_watch_begin(&run->watch, &run->op, &run->nemesis);
         if (run->world.options.classic != 0)
             classic_story(run);
+        else if (run->world.options.mirror == 2)
+            standby_story(run);
         else if (run->world.options.mirror != 0)
             mirror_story(run);
         else if (run->world.options.deletions == 0)

@@ -15,6 +15,7 @@
 #define VALUES_MAX    1024u
 #define ACTORS        4u
 #define DELAY_MS_MAX  2500u
+#define STALL_MS_MAX  1000u
 #define CALL_MS       2000u
 #define DRAIN_MS_MAX  300000u
 #define REQUEST_BYTES (512u << 10) /* the events of all values fit, also if they were carried */
@@ -30,7 +31,7 @@ struct value {
 
 struct actor {
     struct sim_standby *standby;
-    struct env_timer timer;
+    struct env_timer timer, stall;
     struct rpc_call call;
     void (*next)(struct actor *actor, struct reader answer); /* NULL: the errand is over */
     bool is_calling, is_fine;
@@ -51,9 +52,10 @@ struct sim_standby {
     uint64_t stop_ms, switch_ms; /* stop_ms: when the source is lost, or UINT64_MAX */
     bool is_switching, is_switch_open, is_switched, is_healed, is_stopped, is_closed;
     uint32_t value_count;
-    uint64_t read_ms;    /* the store time of the newest message that a runner has read */
-    uint64_t span_end;   /* the highest of any request for the target */
-    uint64_t copied_end; /* the lane's cursor */
+    uint32_t timer_actor_count; /* so many copy timers; if it is one, no request becomes stale */
+    uint64_t read_ms;           /* the store time of the newest message that a runner has read */
+    uint64_t span_end;          /* the highest of any request for the target */
+    uint64_t copied_end;        /* the lane's cursor */
     uint64_t ends[SIDE_COUNT], waiting_counts[SIDE_COUNT]; /* of the last look */
     enum side side;                                        /* that is looked at or read */
     char why[200];
@@ -215,6 +217,11 @@ static void on_timers_copied(struct actor *actor, UNUSED struct reader answer)
     }
 }
 
+static void on_stalled(struct env_timer *timer)
+{
+    ask(CONTAINER_OF(timer, struct actor, stall), TARGET, ASK_MIRROR_TIMERS_COPY, on_timers_copied);
+}
+
 static void on_timers_read(struct actor *actor, struct reader in)
 {
     struct sim_standby *standby = actor->standby;
@@ -243,7 +250,11 @@ static void on_timers_read(struct actor *actor, struct reader in)
         writer_copy(out, &event, sizeof(event));
         writer_blob(out, body);
     }
-    ask(actor, TARGET, ASK_MIRROR_TIMERS_COPY, on_timers_copied);
+    /* While a runner stalls, the others may copy the messages and recalls of its timers. */
+    actor->is_calling = true;
+    env_timer_after_ms(standby->env, &actor->stall,
+        prng_chance(&standby->prng, 100) ? prng_below(&standby->prng, STALL_MS_MAX) : 0,
+        on_stalled);
 }
 
 static void on_timer_cursors(struct actor *actor, struct reader in)
@@ -371,7 +382,7 @@ static void on_timer(struct env_timer *timer)
         send_delayed(actor);
     } else if (lot < 50 && !standby->is_healed && value->origin != 0) {
         recall(actor, value);
-    } else if (lot % 2 == 0) {
+    } else if (lot % 2 == 0 && actor < standby->actors + standby->timer_actor_count) {
         (void)request_begin(actor, NULL, 0);
         ask(actor, TARGET, ASK_MIRROR_TIMER_CURSORS, on_timer_cursors);
     } else {
@@ -413,6 +424,7 @@ struct sim_standby *sim_standby_start(struct sim_operator *op)
     standby->env = world->operator_env;
     standby->copied_end = MIRROR_NO_OFFSET;
     prng_init(&standby->prng, world->options.seed ^ 0x312203u);
+    standby->timer_actor_count = prng_chance(&standby->prng, 500) ? 1 : ACTORS;
     topics_make(standby);
     standby->switch_ms =
         sim_world_now_ms(world) + span_ms / 2 + prng_below(&standby->prng, span_ms / 2 + 1);
@@ -494,6 +506,7 @@ static bool is_drained(struct sim_standby *standby)
 const char *sim_standby_drain(struct sim_standby *standby)
 {
     standby->is_healed = true;
+    actors_stop(standby);
     for (uint64_t ms = 0; ms < DRAIN_MS_MAX; ms += DELAY_MS_MAX) {
         standby->is_stopped = false;
         for (uint32_t i = 0; i < ACTORS; i++)
