@@ -9,6 +9,7 @@ from regions import (
     Producer,
     Regions,
     as_client,
+    bodies,
     exported,
     load,
     pull,
@@ -50,7 +51,7 @@ class Story:
         return receipt
 
     def has_reminders(self, cluster, *flags):
-        return sorted(message["body"] for message in exported(cluster, "reminders", *flags)) == sorted(self.reminders)
+        return bodies(cluster, self.shop, "reminders", *flags) == sorted(self.reminders)
 
     def receive(self, cluster, count):
         messages = as_client(cluster, self.shop, "receive", "orders", "--group", "billing", "--count", count, "--ack", "--wait", "60s")["messages"]
@@ -184,7 +185,7 @@ class Story:
     def fire_timers(self):
         """each delayed message and the retry arrive once at the standby, and the recalled one is gone"""
         west = self.west
-        wait_until(lambda: self.has_reminders(west), lambda: f"the standby has {exported(west, 'reminders')}")
+        wait_until(lambda: self.has_reminders(west), lambda: f"the standby has {bodies(west, self.shop, 'reminders')}")
         wait_until(lambda: sum(pull(west, self.shop, "mailer", "%RETRY%mailer", queue).count(b"a retry") for queue in range(4)) == 1,
                    "the retry arrives")
         wait_until(lambda: waiting_count(west) == 1, "only the message for next month waits")
@@ -196,8 +197,10 @@ class Story:
         east.run("user", "delete", "default", "--yes")
         self.regions.ask("tidectl instance create home --broker-name default --context east")
         self.mirror = self.regions.mirror(f"tidectl mirror run {BACK}", west, east)
-        self.wait(lambda: waiting_count(east) == 1 and self.has_reminders(east, *home), "the delayed messages are copied")
+        self.wait(lambda: waiting_count(east) == 1, "the message for next month is copied", 90 + self.options["cut"])
+        self.wait(lambda: len(east.query("user", "list", *home)) == len(self.users()), "the users are copied")
         self.wait(lambda: stored_count(east, "load", *home) == stored_count(west, "load"), "the load is copied", 90 + self.options["cut"])
+        self.wait(lambda: self.has_reminders(east, *home), "the due messages are copied")
         self.remind(west, "due after the planned switch", 3)
         self.wait(lambda: waiting_count(east) == 2 or self.has_reminders(east, *home), "the new delayed message is copied")
         self.wait(lambda: self.regions.follow(f"tidectl mirror switch --all {BACK}").returncode == 0, "the switch is safe")
@@ -210,7 +213,7 @@ class Story:
             return status["left"] == 0
 
         self.wait(is_done, "nothing is left")
-        assert self.has_reminders(east, *home), exported(east, "reminders", *home)
+        assert self.has_reminders(east, *home), bodies(east, self.shop, "reminders", *home)
         assert self.mirror.stop() == 0, self.mirror.said()
         east.run("message", "recall", "reminders", self.far_id, *home)
         wait_until(lambda: waiting_count(east) == 0, "an operator recalls the message for next month")

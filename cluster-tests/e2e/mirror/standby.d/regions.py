@@ -99,11 +99,22 @@ def stored_count(cluster, topic, *flags):
     return sum(queue["maxOffset"] for queue in cluster.query("topic", "show", topic, *flags)["owners"])
 
 
-def as_client(cluster, keys, *words):
-    """Runs `tidectl message` as a gRPC client with these keys."""
+def client_file(cluster, keys):
     path = cluster.folder / f"client-{keys[0]}.json"
     path.write_text(json.dumps({"endpoint": cluster.address(), "accessKey": keys[0], "secretKey": keys[1], "tls": True, "ca": "ca.pem"}))
-    return cluster.query("message", *words, "--client", path)
+    return path
+
+
+def as_client(cluster, keys, *words):
+    """Runs `tidectl message` as a gRPC client with these keys."""
+    return cluster.query("message", *words, "--client", client_file(cluster, keys))
+
+
+def bodies(cluster, keys, topic, *flags):
+    """Returns the sorted bodies of a small topic. Unlike an export, this does not read the blocks of other topics."""
+    count = stored_count(cluster, topic, *flags)
+    words = ("message", "tail", topic, "--from", "earliest", "--count", count, "--client", client_file(cluster, keys), "-o", "json")
+    return sorted(json.loads(line)["body"] for line in cluster.run(*words).splitlines()) if count else []
 
 
 def send(cluster, keys, topic, body, queue=0, properties=""):
