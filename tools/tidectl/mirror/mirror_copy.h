@@ -107,7 +107,7 @@ void mirror_copy_init(struct mirror_copy *copy, struct mirror_source *source,
     struct mirror_target *target, uint64_t bytes_per_s);
 /* Ends all reads. Batches that were read are still appended. */
 void mirror_copy_end(struct mirror_copy *copy);
-/* Sends a last report, which gives the leases back, so that the next mirror need not wait for them. */
+/* Sends a last report that gives the leases back, so that the next mirror need not wait. */
 void mirror_copy_release(struct mirror_copy *copy);
 /* Returns true while batches or reports are on their way. */
 bool mirror_copy_is_busy(const struct mirror_copy *copy);

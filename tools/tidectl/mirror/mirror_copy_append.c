@@ -35,6 +35,7 @@ static struct mirror_batch *batch_add(struct mirror_flow *flow)
     batch->first = flow->read_offset;
     batch->used_bytes = sizeof(struct mirror_append);
     batch_grow(flow->copy, batch, batch->used_bytes);
+    ASSERT(flow->batches == NULL || flow->batches->prev != NULL);
     DL_APPEND(flow->batches, batch);
     return batch;
 }
@@ -43,9 +44,7 @@ static void batch_remove_first(struct mirror_flow *flow)
 {
     struct mirror_batch *batch = flow->batches;
 
-    flow->batches = batch->next;
-    if (flow->batches != NULL)
-        flow->batches->prev = batch->prev; /* the last batch */
+    DL_DELETE(flow->batches, batch);
     flow->copy->held_bytes -= batch->capacity_bytes;
     mem_free(flow->copy->env->mem, batch->bytes);
     mem_free(flow->copy->env->mem, batch);
