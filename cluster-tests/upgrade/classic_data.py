@@ -143,6 +143,7 @@ def check(checks: Any, difference: Any) -> None:
         with connect(client, wanted["keys"]) as connection:
             codes = [connection.call(wire.SEND, b"x", **send_fields(topic))["code"] for topic in ("orders", "notes", "files")]
             found = [checks.cluster.ask("acl", "list", "--instance", INSTANCE), codes, len(pull(connection, TOPIC))]
-        return "access rules still allow and deny", difference([wanted["rules"], [NO_PERMISSION] * 3, len(wanted["messages"][TOPIC])], found)
+        expected = [wanted["rules"], [NO_PERMISSION] * 3, len(wanted["messages"][TOPIC])]
+        return "access rules still allow and deny", difference(expected, found)
 
     checks.each(lambda look: look(), [messages, offsets, locks, rules])
