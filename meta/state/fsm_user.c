@@ -62,7 +62,7 @@ enum status fsm_user_create(struct fsm_call *call)
 
     if (row.table != META_TABLE_USER)
         return fsm_call_refuse(call, STATUS_INVALID, "a user's settings are missing");
-    const char *why = name_rule_access_key(row.user.access_key);
+    const char *why = name_rule_access_key(row.user.access_key, call->format);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
     if (fsm_user_is_too_short(&row.user))

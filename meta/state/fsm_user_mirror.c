@@ -16,7 +16,7 @@ enum status fsm_user_secret(struct fsm_call *call)
 
 static MUST_USE enum status create(struct fsm_call *call, struct meta_row *row)
 {
-    const char *why = name_rule_access_key(row->user.access_key);
+    const char *why = name_rule_access_key(row->user.access_key, call->format);
     struct meta_row instance;
 
     if (why != NULL)

@@ -467,7 +467,7 @@ export default {
   'units a second, last 3 minutes': '单位/秒，最近 3 分钟',
   'unreachable': '无法连接',
   'update': 'update：修改',
-  'Use letters and digits.': '请使用字母和数字。',
+  'Use letters, digits, underscores, hyphens and dots.': '请使用字母、数字、下划线、连字符和点。',
   'User': '用户',
   'Users': '用户',
   'Users and access rules': '用户与访问规则',

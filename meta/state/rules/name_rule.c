@@ -115,11 +115,16 @@ const char *name_rule_group(struct bytes name, uint32_t format)
     return NULL;
 }
 
-const char *name_rule_access_key(struct bytes name)
+/* Applications that come from RocketMQ keep their keys, which often have these characters. A first
+ * '-' would look like a flag, and a key of dots like a step in the console's paths. */
+const char *name_rule_access_key(struct bytes name, uint32_t format)
 {
     if (name.size_bytes == 0 || name.size_bytes > ACCESS_KEY_BYTES_MAX)
         return "an access key has 1 to 255 characters";
-    if (!consists_of(name, ""))
-        return "an access key has letters and digits only";
+    if (format < FORMAT_MIRROR)
+        return consists_of(name, "") ? NULL : "an access key has letters and digits only";
+    if (!consists_of(bytes_make(name.base, 1), "_") || !consists_of(name, "_-."))
+        return "an access key has letters, digits and '_', and also '-' and '.' after its first "
+               "character";
     return NULL;
 }

@@ -12,4 +12,4 @@ const char *name_rule_broker(struct bytes name);
  * clients' namespaces, and the trace topic can be created. */
 const char *name_rule_topic(struct bytes name, uint32_t format);
 const char *name_rule_group(struct bytes name, uint32_t format);
-const char *name_rule_access_key(struct bytes name);
+const char *name_rule_access_key(struct bytes name, uint32_t format);

@@ -36,7 +36,7 @@ Test(name_rule, what_may_be_created)
         cr_assert_eq(
             name_rule_group(bytes, FORMAT_MESSAGING) == NULL, cases[i].group, "%s", cases[i].name);
         cr_assert_eq(name_rule_instance(bytes) == NULL, cases[i].instance, "%s", cases[i].name);
-        cr_assert_eq(name_rule_access_key(bytes) == NULL, cases[i].key, "%s", cases[i].name);
+        cr_assert_eq(name_rule_access_key(bytes, FORMAT_CLASSIC) == NULL, cases[i].key, "%s", cases[i].name);
     }
     memset(name, 'a', sizeof(name));
     cr_assert_null(name_rule_topic(bytes_make(name, 128), FORMAT_LAST));
@@ -45,8 +45,22 @@ Test(name_rule, what_may_be_created)
     cr_assert_not_null(name_rule_group(bytes_make(name, 121), FORMAT_LAST));
     cr_assert_null(name_rule_instance(bytes_make(name, 64)));
     cr_assert_not_null(name_rule_instance(bytes_make(name, 65)));
-    cr_assert_null(name_rule_access_key(bytes_make(name, 255)));
-    cr_assert_not_null(name_rule_access_key(bytes_make(name, 256)));
+    cr_assert_null(name_rule_access_key(bytes_make(name, 255), FORMAT_LAST));
+    cr_assert_not_null(name_rule_access_key(bytes_make(name, 256), FORMAT_LAST));
+}
+
+Test(name_rule, access_keys_from_rocketmq_need_format_15)
+{
+    static const char *const kept[] = { "order_app", "order-app", "order.app", "_app" };
+    static const char *const refused[] = { "-app", "..", "@operator", "a/b", "a,b", "a:b", "a b" };
+
+    for (unsigned i = 0; i < ARRAY_COUNT(kept); i++) {
+        cr_assert_null(name_rule_access_key(bytes_from_text(kept[i]), FORMAT_MIRROR), "%s", kept[i]);
+        cr_assert_not_null(name_rule_access_key(bytes_from_text(kept[i]), FORMAT_CLASSIC));
+    }
+    for (unsigned i = 0; i < ARRAY_COUNT(refused); i++)
+        cr_assert_not_null(
+            name_rule_access_key(bytes_from_text(refused[i]), FORMAT_MIRROR), "%s", refused[i]);
 }
 
 Test(name_rule, namespaces_and_the_trace_topic_are_allowed_from_the_classic_format_on)

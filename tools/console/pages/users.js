@@ -29,7 +29,7 @@ const userFields = (user) => [
 ].filter(Boolean);
 
 const create = () => ask({
-  title: t('Create user'), action: t('Create'), fields: [{ name: 'user', label: t('Access key'), required: true, help: t('Use letters and digits.') }, ...userFields()],
+  title: t('Create user'), action: t('Create'), fields: [{ name: 'user', label: t('Access key'), required: true, help: t('Use letters, digits, underscores, hyphens and dots.') }, ...userFields()],
   async run({ admin, ...values }) {
     const user = await change('POST', inInstance`users`, { ...values, admin: admin || undefined });
     if (!user.secretKey) throw new Error(t('The user {name} exists already.', { name: user.accessKey }));

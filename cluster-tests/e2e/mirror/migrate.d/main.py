@@ -18,7 +18,7 @@ from classic.cluster import TIDECTL
 from classic.mirror import MEMORY_BYTES_MAX, Mirror
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/operating/migrating.md"
-KEYS = {"accessKey": "shopapp", "secretKey": "secret-of-the-shop"}
+KEYS = {"accessKey": "shop_app", "secretKey": "secret-of-the-shop"}
 TYPES = {"orders": "NORMAL", "payments": "FIFO", "reminders": "DELAY", "invoices": "TRANSACTION"}
 PRODUCERS = {"checkout": 0.7, "cashier": 0.2, "scheduler": 0.05, "accounting": 0.05}  # Their shares of the backlog.
 CONSUMERS = {"shipping": 0.3, "bookkeeping": 0.08, "reports": 0.02}  # What they consume quickly at the source.
@@ -52,7 +52,7 @@ class Migration:
         # The rate makes the first copy last long enough to be interrupted.
         self.environment = {**self.cluster.environment(), "OLD": self.addresses["old"], "NEW": self.addresses["new"],
                             "RATE": "20MiB" if run.is_full else "400KiB", "PATH": f"{run.folder}:{TIDECTL.parent}:{os.environ['PATH']}"}
-        (run.folder / "shopapp.secret").write_text(KEYS["secretKey"])
+        (run.folder / "shop_app.secret").write_text(KEYS["secretKey"])
         (run.folder / "app").write_text(APP)
         (run.folder / "app").chmod(0o755)
         for pipe in ("app.requests", "app.replies"):
