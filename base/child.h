@@ -14,10 +14,10 @@ struct child {
     struct bytes input[CHILD_INPUT_PARTS]; /* its stdin, one part after the other */
     size_t output_bytes_max;               /* in */
     uint64_t timeout_ms;                   /* in */
-    void (*done)(struct child *child);     /* in: once, never inside a call; the last touch */
+    void (*done)(struct child *child);     /* in: called once, from the loop; it may free this */
 
-    /* out. OK: it has exited by itself. TOO_LARGE, TIMEOUT, CANCELLED: it was killed for that
-     * reason. IO: another signal has ended it. */
+    /* out. OK means that the program exited by itself. With TOO_LARGE, TIMEOUT or CANCELLED the
+     * runner killed it for that reason. IO means that another signal ended it. */
     enum status status;
     int code;            /* out: its exit code, or the signal */
     struct bytes output; /* out: its stdout, valid until done returns */
@@ -27,8 +27,8 @@ struct child {
 };
 
 struct child_runner {
-    /* Not OK: nothing was started, and `done` does not come. NOT_FOUND: the program is missing. */
+    /* Returns NOT_FOUND if the program is missing. After any failure, `done` is not called. */
     enum status (*start)(struct env *env, struct child *child);
-    /* Ends a child that has been started. `done` still comes. */
+    /* Ends a child that has been started. `done` is still called. */
     void (*kill)(struct child *child);
 };

@@ -29,9 +29,9 @@
 #define MS            UINT64_C(1000000)
 #define ASK_MS        5000u
 #define SILENT_MS_MIN 2000u  /* a check waits one check interval for its answer, or this long */
-#define SILENT_ROUNDS 8u     /* a silent producer takes part in one of so many */
+#define SILENT_ROUNDS 8u     /* a silent producer is asked once in this many rounds */
 #define HEARTBEAT_MS  40000u /* within this time, a heartbeat names a new producer group */
-#define GROUPS_MAX    16u    /* that one connection is known for by its sends alone */
+#define GROUPS_MAX    16u    /* producer groups learned from the sends of one connection */
 #define LOG_MS        1000u
 #define ARENA_BYTES   (64u << 20)
 #define CHECK_CODE    39
@@ -94,7 +94,7 @@ struct errand {
     struct remoting_checks *checks;
     struct audience *audience;
     struct ask_all ask;
-    uint64_t connection; /* that the fetch in flight is for */
+    uint64_t connection; /* the receiver of the checks that are being fetched */
     uint8_t request[3 * sizeof(uint64_t) + sizeof(uint32_t)];
     uint32_t index, count;
     struct transaction_group_due dues[TRANSACTION_DUES_MAX];

@@ -50,7 +50,7 @@ static uint64_t share_of(const struct remoting_clients *clients, uint64_t limit)
                                                                             : limit;
 }
 
-/* Counts that a part of the client changes its size. Returns false if it may not grow. */
+/* Accounts for a change of the client's memory use. Returns false if the limit forbids it. */
 static bool resize(const struct remoting_client *client, size_t old_bytes, size_t new_bytes)
 {
     struct remoting_clients *clients = clients_of(client);

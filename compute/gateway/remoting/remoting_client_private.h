@@ -1,14 +1,14 @@
-/* What remoting_client.c keeps of a connection's heartbeats, for the calls in remoting_group.c. */
+/* The state that remoting_client.c builds from heartbeats. The calls in remoting_group.c use it. */
 #pragma once
 
 #include "compute/broker/clients/classic_groups.h"
 #include "compute/gateway/remoting/remoting_heartbeat.h"
 #include "compute/gateway/remoting/remoting_client.h"
 
-/* For the clients of one node. Among several instances, each may use half of it. */
+/* The memory limit for all clients of a node. With several instances, each may use half of it. */
 #define REMOTING_CLIENT_BYTES_MAX (128u << 20)
 
-/* A connection's part in one consumer group. */
+/* A seat is a connection's membership in one consumer group. */
 struct remoting_seat {
     struct classic_seat base;
     struct remoting_client *client;

@@ -96,7 +96,7 @@ MUST_USE enum status remoting_batch_next(struct reader *in, struct remoting_elem
 
 /* ---- to a consumer --------------------------------------------------------------------------- */
 
-/* What the messages of one response share. */
+/* The fields that are the same for all messages of one response. */
 struct remoting_delivery {
     struct bytes topic_name;
     uint32_t number; /* as in remoting_place */

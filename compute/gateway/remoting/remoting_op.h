@@ -81,7 +81,7 @@ static inline struct bytes remoting_op_field(const struct remoting_op *op, const
 void remoting_op_answer(struct remoting_op *op, const struct remoting_out *answer);
 /* Answers with success and this body, which may be empty. */
 void remoting_op_answer_body(struct remoting_op *op, struct bytes body);
-/* The same with JSON. It releases `json`. */
+/* Answers with success and a JSON body. It releases `json`. */
 void remoting_op_answer_json(struct remoting_op *op, struct json_value *json);
 /* Always returns false, so that a check can end with `return remoting_op_refuse(...)`. */
 bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const char *format, ...)
@@ -111,7 +111,7 @@ MUST_USE bool remoting_op_filter(
 
 /* ---- for remoting_peer.c --------------------------------------------------------------------- */
 
-/* Why the body of a frame was not read. */
+/* The reason why the body of a frame was not read. */
 enum remoting_cut { REMOTING_WHOLE, REMOTING_CUT_TOO_LARGE, REMOTING_CUT_NO_MEMORY };
 
 /* Handles one frame, which is copied. Returns false if it is malformed. */

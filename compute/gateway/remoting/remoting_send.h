@@ -1,4 +1,4 @@
-/* What remoting_send.c shares with the other requests that carry a message. */
+/* Functions of remoting_send.c that other requests with a message use too. */
 #pragma once
 
 #include "compute/broker/produce/produce.h"

@@ -1,4 +1,4 @@
-/* What the classic clients of a run have sent and received. Each attempt to send a message has a
+/* A record of the sends and receives of classic clients. Each attempt to send a message has a
  * number of its own, its value, which travels as a property. So every stored message can be traced
  * to one request, although a client's attempts have the same id and body. */
 #pragma once

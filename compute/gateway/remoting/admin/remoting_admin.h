@@ -1,4 +1,4 @@
-/* What the calls of mqadmin, the dashboard and the exporter share. A tool sees the caller's
+/* Common code for the calls of mqadmin, the dashboard and the exporter. A tool sees the caller's
  * instance as one cluster with one broker.
  *
  * Tools send some calls to every broker of a topic's route, and so also to the spare
