@@ -423,7 +423,7 @@ static bool step(struct tidemq *source, struct tool_meta *target, struct mirror_
         questions_add(source, shard, true, asks, &count);
         questions_add(source, shard, false, asks, &count);
     }
-    timers->turn = end % source->shard_count;
+    timers->turn = end == source->shard_count ? 0 : end;
     bool is_fine = tidemq_asks_run(&source->link, "source", asks, count, problem);
     for (uint32_t i = 0; i < count && timers->places != NULL; i++) {
         /* One shard that is down does not hold up the timers of the others. */

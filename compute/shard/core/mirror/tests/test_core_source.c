@@ -129,9 +129,10 @@ Test(core_source, bad_questions_are_refused)
 
     cr_assert_eq(harness_ask(&source, ASK_MIRROR_READ, bytes_make(&half, sizeof(half)), &answer),
         STATUS_INVALID);
-    for (uint16_t verb = ASK_MIRROR_READ; verb <= ASK_MIRROR_TIMERS; verb++)
-        cr_assert_eq(harness_ask(&source, verb, BYTES_LITERAL("short"), &answer), STATUS_INVALID);
+    for (unsigned verb = ASK_MIRROR_READ; verb <= ASK_MIRROR_TIMERS; verb++)
+        cr_assert_eq(
+            harness_ask(&source, (uint16_t)verb, BYTES_LITERAL("short"), &answer), STATUS_INVALID);
     source.core.format = &earlier;
-    for (uint16_t verb = ASK_MIRROR_READ; verb <= ASK_MIRROR_TIMERS_COPY; verb++)
-        cr_assert_eq(harness_ask(&source, verb, BYTES_NONE, &answer), STATUS_VERSION);
+    for (unsigned verb = ASK_MIRROR_READ; verb <= ASK_MIRROR_TIMERS_COPY; verb++)
+        cr_assert_eq(harness_ask(&source, (uint16_t)verb, BYTES_NONE, &answer), STATUS_VERSION);
 }
