@@ -179,13 +179,20 @@ static const struct view_shard *shard_at(
     return cluster_view_shard_by_number(poll->broker->view, poll->instance, *number);
 }
 
-/* Shard `number` has the queues first, first + shard_count, and so on. Returns false if it has
- * none. */
+/* A mirror stores a group's dead letters and retries in any shard, whatever their topic is. So a
+ * shard without a queue of a mirrored topic may still have messages for its consumers. */
+static bool is_in_every_shard(const struct view_topic *topic)
+{
+    return topic->type == META_TOPIC_LITE || topic->mirror != META_MIRROR_NONE;
+}
+
+/* Shard `number` has the queues first, first + shard_count, and so on. Returns false if it cannot
+ * have a message of the topic. */
 static bool find_queues(
     const struct view_topic *topic, uint32_t shard_count, uint32_t number, uint32_t *first)
 {
     *first = (number + shard_count - topic->shard_base % shard_count) % shard_count;
-    return *first < topic->queue_count || topic->type == META_TOPIC_LITE;
+    return *first < topic->queue_count || is_in_every_shard(topic);
 }
 
 static bool may_have_taken(enum status status)
@@ -323,11 +330,12 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
 static bool next_by_priority(struct consume_op *poll, const struct view_topic *topic, uint32_t *k)
 {
     uint32_t count = poll->shard_count, number;
+    uint32_t level_count = u32_max(topic->queue_count, is_in_every_shard(topic) ? count : 0);
 
     if (poll->levels == NULL)
         poll->levels = levels_create(poll->broker->env->mem, count);
     if (poll->asked_count++ == 0)
-        levels_begin(poll->levels, topic->queue_count, topic->shard_base);
+        levels_begin(poll->levels, level_count, topic->shard_base);
     poll->asks_all = true;
     if (poll->throttled.kind != 0 && !BUG(poll->broker->env, throttled_level_passed))
         return false;

@@ -19,8 +19,8 @@ static uint64_t first_offset(const struct mirror_picture *picture,
     return queue->min_offset;
 }
 
-/* A gRPC consumer polls only the shards that have a queue of its topic. So a new lane of dead
- * letters or retries goes to a shard of the group's narrowest topic. */
+/* A dead letter is resent straight into its topic only from a shard that has a queue of that topic.
+ * So a new lane of dead letters or retries goes to a shard of the group's narrowest topic. */
 static void lane_move_to_consumers(const struct mirror_run *run,
     const struct mirror_picture_group *group, uint32_t index, struct mirror_lane *lane)
 {
