@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "base/list.h"
+#include "base/text.h"
 #include "tools/tidectl/mirror/core/mirror_digest.h"
 #include "tools/tidectl/mirror/mirror_copy_private.h"
 #include "tools/tidectl/mirror/mirror_problem.h"
@@ -23,10 +24,6 @@
 #define WAIT_MS_MAX      15000u
 #define WAIT_MS_TIDEMQ   400u
 #define WAIT_MS_PER_FLOW 5u
-
-#define REPLACED_HINT                                                                              \
-    "check that the flags name the right source; to keep the copy as it is, use `tidectl mirror "  \
-    "switch --force`; to copy again from the start, delete it here and run the mirror again"
 
 static void on_read(struct mirror_read *read);
 
@@ -240,23 +237,25 @@ static void on_unstorable(struct mirror_flow *flow, const char *reason)
 /* The source's queue is not the one that was copied so far. */
 static void on_replaced(struct mirror_flow *flow, const struct mirror_read *read)
 {
+    const struct mirror_picture *picture = flow->copy->picture;
     struct mirror_problem problem;
-    char place[MIRROR_PLACE_BYTES];
+    char place[MIRROR_PLACE_BYTES], evidence[MIRROR_TEXT_BYTES];
 
     if (drains_first(flow))
         return;
     mirror_copy_place(flow, place);
     if (read->status != STATUS_CORRUPT && read->status != STATUS_TOO_LARGE &&
         read->max_offset < flow->read_offset)
-        (void)mirror_problem_set(&problem, TOOL_CONFLICT, REPLACED_HINT,
-            "%s ends at offset %" PRIu64 " at the source, but the copy has reached %" PRIu64
-            ": the source has lost messages, or the topic was created again",
-            place, read->max_offset, flow->read_offset);
+        (void)text_format(evidence, sizeof(evidence),
+            "%s ends at offset %" PRIu64 " at the source, but the copy has reached %" PRIu64, place,
+            read->max_offset, flow->read_offset);
     else
-        (void)mirror_problem_set(&problem, TOOL_CONFLICT, REPLACED_HINT,
-            "the message at offset %" PRIu64 " of %s is not the one that was copied: the source "
-            "has lost messages, or the topic was created again",
-            read->offset, place);
+        (void)text_format(evidence, sizeof(evidence),
+            "the message at offset %" PRIu64 " of %s is not the one that was copied", read->offset,
+            place);
+    (void)mirror_picture_explain_replaced(flow->track->kind,
+        picture != NULL ? mirror_picture_row(picture, bytes_from_text(flow->track->name)) : NULL,
+        evidence, &problem);
     mirror_copy_track_stop(flow->copy, flow->track, &problem);
 }
 

@@ -91,6 +91,10 @@ bool mirror_picture_check(const struct mirror_picture *picture,
 bool mirror_picture_check_group(
     const struct mirror_picture_group *group, struct mirror_problem *problem);
 
+/* Describes that a queue of the source is no longer the one that was copied. `evidence` says how
+ * that shows. `row` is the topic here, or NULL. Returns false. */
+bool mirror_picture_explain_replaced(enum mirror_kind kind, const struct meta_topic *row,
+    const char *evidence, struct mirror_problem *problem);
 /* Describes that the cursor's runner copies its topic already. Returns false. */
 bool mirror_picture_explain_lease(
     const struct mirror_cursor *cursor, struct mirror_problem *problem);

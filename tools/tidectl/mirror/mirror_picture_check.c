@@ -8,6 +8,10 @@
     "delete`, or leave it out with --topic"
 #define GROUP_HINT                                                                                 \
     "move its consumers to a group that TideMQ allows, and delete this group at the source"
+/* A switched topic has messages of its own, so no remedy may tell the operator to delete it. */
+#define SWITCHED_HINT                                                                              \
+    "the switched topic stays as it is; move the source's remaining messages with `tidectl "       \
+    "message import` or a consumer, and leave the topic out with --topic"
 
 /* Returns the first broker of the stored map that has no queue in the catalog. */
 static struct bytes missing_broker(const struct mirror_picture_topic *topic)
@@ -22,17 +26,41 @@ static struct bytes missing_broker(const struct mirror_picture_topic *topic)
     return broker;
 }
 
-static bool changed_explain(
+static bool changed_explain(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_problem *problem)
 {
+    /* A topic of TideMQ cannot lose queues again. */
+    const char *hint =
+        picture->source->is_tidemq
+            ? "delete the topic here with `tidectl topic delete`, and run the mirror again to copy "
+              "it from the start"
+            : "give the topic its former queues at the source, or delete it here with `tidectl "
+              "topic delete` and run the mirror again to copy it from the start";
     char map[MIRROR_MAP_BYTES];
 
     (void)mirror_layout_map(topic->source, map);
     return mirror_problem_set(problem, TOOL_CONFLICT,
-        "give the topic its former queues at the source, or delete it here with `tidectl topic "
-        "delete` and run the mirror again to copy it from the start",
+        topic->row->mirror == META_MIRROR_SWITCHED ? SWITCHED_HINT : hint,
         "the source has changed the topic's queues from %.*s to %s",
         MIRROR_TEXT(topic->row->mirror_queues), map);
+}
+
+bool mirror_picture_explain_replaced(enum mirror_kind kind, const struct meta_topic *row,
+    const char *evidence, struct mirror_problem *problem)
+{
+    const char *hint =
+        "check that the flags name the right source; to keep the copy as it is, use `tidectl "
+        "mirror switch --force`; to copy again from the start, delete it here with `tidectl topic "
+        "delete` and run the mirror again";
+
+    if (kind != MIRROR_TOPIC)
+        hint = "unless the group already consumes here, delete it here with `tidectl group delete` "
+               "and run the mirror again, which copies its positions and dead letters anew";
+    else if (row != NULL && row->mirror == META_MIRROR_SWITCHED)
+        hint = SWITCHED_HINT;
+    return mirror_problem_set(problem, TOOL_CONFLICT, hint,
+        "%s: the source has lost messages, or the %s was created again", evidence,
+        kind == MIRROR_TOPIC ? "topic" : "group");
 }
 
 bool mirror_picture_check(const struct mirror_picture *picture,
@@ -78,7 +106,7 @@ bool mirror_picture_check(const struct mirror_picture *picture,
             "the topic here is a mirror of %.*s, but this source is %.*s",
             MIRROR_TEXT(topic->row->mirror_source), MIRROR_TEXT(picture->catalog.identity));
     case MIRROR_QUEUES_CHANGED:
-        return changed_explain(topic, problem);
+        return changed_explain(picture, topic, problem);
     case MIRROR_GONE:
         if (topic->row->mirror == META_MIRROR_SWITCHED)
             break; /* removing it from the source is the last step of a migration */

@@ -202,7 +202,7 @@ static int plan_show(struct tool *tool, const struct tool_args *args, struct mir
     struct mirror_problem problem;
 
     if (!mirror_target_open(target, tool->service, &problem) ||
-        !mirror_picture_take(picture, from->source, target, &selection,
+        !mirror_summary_take(picture, from->source, target, &selection,
             MIRROR_PICTURE_GROUPS | MIRROR_PICTURE_SURVEY, &problem))
         return mirror_problem_print(&problem, "mirror plan");
     mirror_from_words_topics(args, from->words);

@@ -90,13 +90,37 @@ struct mirror_summary mirror_summary_of_group(
     return sum;
 }
 
+/* Returns a lane whose copy is ahead of the source, or NULL. A running mirror may be ahead of the
+ * picture's look at the source, so only lanes without one count. */
+static const struct mirror_picture_lane *lane_ahead(const struct mirror_picture_topic *topic)
+{
+    for (uint32_t i = 0; i < topic->lane_count; i++) {
+        const struct mirror_picture_lane *lane = &topic->lanes[i];
+
+        if (lane->source != NULL && lane->source->is_seen && lane->cursor != NULL &&
+            !mirror_picture_is_leased(lane->cursor) &&
+            lane->source->max_offset < lane->cursor->next)
+            return lane;
+    }
+    return NULL;
+}
+
 bool mirror_summary_check(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_problem *problem)
 {
     uint64_t count = mirror_summary_of_topic(topic).expired_count;
+    const struct mirror_picture_lane *ahead = lane_ahead(topic);
+    char evidence[MIRROR_TEXT_BYTES];
 
     if (!mirror_picture_check(picture, topic, problem))
         return false;
+    if (ahead != NULL) {
+        (void)text_format(evidence, sizeof(evidence),
+            "a queue of %.*s ends at offset %" PRIu64
+            " at the source, but the copy has reached %" PRIu64,
+            MIRROR_TEXT(topic->name), ahead->source->max_offset, ahead->cursor->next);
+        return mirror_picture_explain_replaced(topic->kind, topic->row, evidence, problem);
+    }
     if (count == 0)
         return true;
     (void)mirror_problem_set(problem, TOOL_CONFLICT, NULL,
@@ -210,6 +234,13 @@ bool mirror_summary_take(struct mirror_picture *picture, struct mirror_source *s
     if (tool->end_ns != 0)
         tool->timeout_ms /= 2;
     bool is_taken = mirror_picture_take(picture, source, target, selection, parts, problem);
+    bool is_ahead = false;
+
+    for (uint32_t i = 0; is_taken && i < picture->topic_count; i++)
+        is_ahead = is_ahead || lane_ahead(&picture->topics[i]) != NULL;
+    /* A mirror that has just ended may have copied messages that arrived after the first look. */
+    if (is_ahead && source != NULL && !source->ops->look(source, &picture->catalog, problem))
+        is_taken = picture->has_source = false;
     tool->timeout_ms = timeout_ms;
     return is_taken;
 }

@@ -22,7 +22,8 @@ struct mirror_summary mirror_summary_of_topic(const struct mirror_picture_topic 
 /* Sums up the dead letters or the retries of the group with that name. */
 struct mirror_summary mirror_summary_of_group(
     const struct mirror_picture *picture, struct bytes group, enum mirror_kind kind);
-/* Like mirror_picture_check(), but also returns false if messages expired before their copy. */
+/* Like mirror_picture_check(), but also returns false if messages expired before their copy, or if
+ * the source ends before the copy. Precondition: mirror_summary_take() has taken the picture. */
 bool mirror_summary_check(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_problem *problem);
 
