@@ -133,8 +133,11 @@ void mirror_copy_unbind(struct mirror_copy *copy)
 
 uint64_t mirror_copy_flow_lag_ms(const struct mirror_flow *flow)
 {
-    return mirror_lag_ms(&flow->lag, mirror_copy_now_ms(flow->copy), env_wall_ms(flow->copy->env),
-        flow->last_time_ms);
+    const struct mirror_copy *copy = flow->copy;
+    uint64_t now_ms = mirror_copy_now_ms(copy);
+    uint64_t lag_ms = mirror_lag_ms(&flow->lag, now_ms, env_wall_ms(copy->env), flow->last_time_ms);
+
+    return copy->extras_began_ms == 0 ? lag_ms : u64_max(lag_ms, now_ms - copy->extras_began_ms);
 }
 
 void mirror_copy_step(struct mirror_flow *flow)

@@ -90,6 +90,9 @@ struct mirror_copy {
     struct mirror_flow *flows;   /* by topic id and key */
     uint64_t copied_count, copied_bytes, skipped_count;
     size_t held_bytes;
+    /* When the unfinished copy of users and waiting delayed messages began; 0: it is complete. They
+     * are in no lane, so each lane's lag includes this time. */
+    uint64_t extras_began_ms;
     struct mirror_problem read_problem, append_problem; /* the latest failures that are retried */
 
     /* private */

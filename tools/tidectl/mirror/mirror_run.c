@@ -157,7 +157,7 @@ static void progress_show(struct mirror_run *run, bool was_reached)
         }
     }
     if (!run->is_until_caught_up && !run->is_caught_up && !has_outage && lag_ms < CAUGHT_UP_MS &&
-        was_reached && has_reached(run, false)) {
+        !run->has_extras && was_reached && has_reached(run, false)) {
         run->is_caught_up = true;
         tool_say("caught up after %" PRIu64 " messages; following the source", copied_count);
         tool_progress_start(&run->progress, run->tool, "following", "messages");
@@ -323,6 +323,8 @@ static int extras_copy(struct mirror_run *run)
             mirror_copy_is_running(mirror_copy_track(&run->copy, topic->name, topic->kind)))
             pairs[count++] = (struct mirror_pair){ topic->source, topic->row };
     }
+    if (run->copy.extras_began_ms == 0)
+        run->copy.extras_began_ms = began_ms;
     do {
         run->has_extras = false;
         is_fine = run->source->ops->copy_extras(
@@ -330,6 +332,8 @@ static int extras_copy(struct mirror_run *run)
     } while (
         is_fine && run->has_extras && !run->is_interrupted && now_ms(run) - began_ms < EXTRAS_MS);
     mem_free(run->tool->mem, pairs);
+    if (!run->has_extras && (is_fine || problem.code != TOOL_UNREACHABLE))
+        run->copy.extras_began_ms = 0;
     if (is_fine)
         return MIRROR_GOES_ON;
     run->has_extras = false;

@@ -83,9 +83,11 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
     report->knows_left |= knows_left;
     report->knows_lag |= knows_lag;
     report->lag_ms = u64_max(report->lag_ms, knows_lag ? sum.lag_ms : 0);
-    /* Without the source, only a fresh report of the mirror shows that nothing is left. */
+    /* Without the source, only a fresh report of the mirror shows that nothing is left. Only the
+     * mirror knows about waiting delayed messages, so its lag also counts with the source. */
     bool is_unsure = !knows_left || sum.begun_count < sum.lane_count ||
-                     (sum.seen_count < sum.lane_count && sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
+                     ((sum.seen_count < sum.lane_count || sum.leased_count > 0) &&
+                         sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
     /* A switched topic that nothing copies or lists any more has finished its migration. */
     bool is_over = mark == META_MIRROR_SWITCHED && topic->source == NULL && sum.leased_count == 0;
     report->is_behind |= problem != NULL || sum.left_count > 0 || (is_unsure && !is_over);

@@ -280,6 +280,42 @@ Test(mirror_run, a_follower_outlasts_a_cut_and_says_so_once)
     cr_assert_lt(lag_ms(&orders->queues[0]), 2000);
 }
 
+static bool has_timers_left;
+
+static bool copy_timers(UNUSED struct mirror_source *source, UNUSED struct tool_meta *target,
+    UNUSED const struct mirror_pair *pairs, UNUSED uint32_t pair_count, bool *has_more,
+    UNUSED struct mirror_problem *problem)
+{
+    fake_sleep(100);
+    *has_more = has_timers_left;
+    return true;
+}
+
+static void tick_copies_timers(uint64_t age_ms)
+{
+    has_timers_left = age_ms < 20000;
+    if (age_ms == 19000) {
+        cr_assert(is_copied(orders));
+        cr_assert_gt(lag_ms(&orders->queues[0]), 15000);
+        cr_assert_eq(fake_said_count("caught up"), 0);
+    }
+    interrupt_at(age_ms, 25000);
+}
+
+Test(mirror_run, the_lag_grows_until_the_waiting_delayed_messages_are_copied)
+{
+    struct mirror_source_ops ops = *fake.source.ops;
+
+    ops.copy_extras = copy_timers;
+    fake.source.ops = &ops;
+    has_timers_left = true;
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake.on_tick = tick_copies_timers;
+    assert_exit(FOLLOW, TOOL_DONE);
+    assert_said_once("caught up");
+    cr_assert_lt(lag_ms(&orders->queues[0]), 2000);
+}
+
 static void tick_cuts_a_shard(uint64_t age_ms)
 {
     fake.is_shard_down[0] = age_ms >= 2000 && age_ms < 30000;
