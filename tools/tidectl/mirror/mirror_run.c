@@ -334,6 +334,8 @@ static int extras_copy(struct mirror_run *run)
     mem_free(run->tool->mem, pairs);
     if (!run->has_extras && (is_fine || problem.code != TOOL_UNREACHABLE))
         run->copy.extras_began_ms = 0;
+    if (is_fine && !run->has_extras && !run->source->has_refused_user)
+        mirror_copy_tell(&run->copy, &run->extras_problem, NULL, NULL);
     if (is_fine)
         return MIRROR_GOES_ON;
     run->has_extras = false;

@@ -28,7 +28,9 @@ enum mirror_kind {
 struct mirror_queue {
     struct bytes broker; /* its broker's name; empty at a TideMQ source */
     uint32_t id;         /* at that broker */
-    uint64_t key;        /* for struct mirror_lane; unique among all queues of a group's retries */
+    /* For struct mirror_lane. It is unique among all queues of a group's retries. If the source can
+     * tell, the queues of a topic that was created again have new keys. */
+    uint64_t key;
 
     /* These are set by look(). */
     bool is_seen; /* false: its broker did not answer, and the rest is from an earlier look */
@@ -177,6 +179,7 @@ struct mirror_source_ops {
 struct mirror_source {
     const struct mirror_source_ops *ops;
     bool is_tidemq;
+    bool has_refused_user; /* copy_extras() reports such a user once, but this stays set */
 };
 
 /* How to reach Apache RocketMQ. All but `name_servers` may be NULL. */

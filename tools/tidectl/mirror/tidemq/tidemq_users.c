@@ -117,18 +117,23 @@ static bool change_find(const struct copying *copying, const struct tidemq_buffe
         if (out->is_deletion)
             return change_keep(out, named.user);
     }
+    bool has_refused = false;
     for (size_t at = 0; at < there->used_bytes; at += sizeof(named)) {
         memcpy(&named, there->base + at, sizeof(named));
         const struct meta_user *user = named.user, *copy = users_find(here, &named);
 
         out->is_taken = copy != NULL && copy->mirror_source != copying->mark;
-        if ((copy != NULL && !out->is_taken && version_of(copy) == version_of(user)) ||
-            is_put_off(copying->source, user))
+        if (copy != NULL && !out->is_taken && version_of(copy) == version_of(user))
             continue;
+        if (is_put_off(copying->source, user)) {
+            has_refused = true;
+            continue;
+        }
         out->needs_secret = copy == NULL || copy->created_ms != user->created_ms ||
                             copy->rotated_ms != user->rotated_ms;
         return change_keep(out, user);
     }
+    copying->source->base.has_refused_user = has_refused;
     return false;
 }
 
@@ -172,6 +177,7 @@ static bool refuse(struct copying *copying, const struct change *change, const c
     const struct refusal refusal = { change->version, env_now_ns(source->tool->env) + RETRY_NS };
     struct refusal *known = refusal_of(source, change->version);
 
+    source->base.has_refused_user = true;
     if (known != NULL) {
         *known = refusal;
         return true;
