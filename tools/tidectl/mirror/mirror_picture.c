@@ -127,6 +127,19 @@ static const struct mirror_cursor *cursor_find(
     return found < own.all + own.count && found->lane.key == lane->key ? found : NULL;
 }
 
+/* A queue of a topic has only one lane. Returns its cursor, whatever key that has, or NULL. */
+static const struct mirror_cursor *cursor_of_queue(
+    const struct mirror_picture *picture, const struct mirror_lane *lane)
+{
+    const struct mirror_cursors own = cursors_of(picture, lane->topic);
+
+    for (uint32_t i = 0; i < own.count; i++) {
+        if (own.all[i].lane.queue == lane->queue)
+            return &own.all[i];
+    }
+    return NULL;
+}
+
 static int lane_compare(const void *left, const void *right)
 {
     const struct mirror_lane *a = &((const struct mirror_picture_lane *)left)->lane;
@@ -154,6 +167,11 @@ static void lane_place(const struct mirror_picture *picture, uint32_t shard_coun
     else
         return;
     lane->cursor = cursor_find(picture, &lane->lane);
+    if (lane->cursor == NULL && topic->kind == MIRROR_TOPIC) {
+        lane->cursor = cursor_of_queue(picture, &lane->lane);
+        if (lane->cursor != NULL)
+            topic->verdict = MIRROR_REPLACED;
+    }
     if (lane->cursor != NULL)
         lane->lane = lane->cursor->lane;
 }

@@ -8,6 +8,9 @@
     "delete`, or leave it out with --topic"
 #define GROUP_HINT                                                                                 \
     "move its consumers to a group that TideMQ allows, and delete this group at the source"
+#define COPY_AGAIN_HINT                                                                            \
+    "to keep the copy as it is, use `tidectl mirror switch --force`; to copy again from the "      \
+    "start, delete it here with `tidectl topic delete` and run the mirror again"
 /* A switched topic has messages of its own, so no remedy may tell the operator to delete it. */
 #define SWITCHED_HINT                                                                              \
     "the switched topic stays as it is; move the source's remaining messages with `tidectl "       \
@@ -48,10 +51,7 @@ static bool changed_explain(const struct mirror_picture *picture,
 bool mirror_picture_explain_replaced(enum mirror_kind kind, const struct meta_topic *row,
     const char *evidence, struct mirror_problem *problem)
 {
-    const char *hint =
-        "check that the flags name the right source; to keep the copy as it is, use `tidectl "
-        "mirror switch --force`; to copy again from the start, delete it here with `tidectl topic "
-        "delete` and run the mirror again";
+    const char *hint = "check that the flags name the right source; " COPY_AGAIN_HINT;
 
     if (kind != MIRROR_TOPIC)
         hint = "unless the group already consumes here, delete it here with `tidectl group delete` "
@@ -107,6 +107,11 @@ bool mirror_picture_check(const struct mirror_picture *picture,
             MIRROR_TEXT(topic->row->mirror_source), MIRROR_TEXT(picture->catalog.identity));
     case MIRROR_QUEUES_CHANGED:
         return changed_explain(picture, topic, problem);
+    case MIRROR_REPLACED:
+        return mirror_problem_set(problem, TOOL_CONFLICT,
+            topic->row->mirror == META_MIRROR_SWITCHED ? SWITCHED_HINT : COPY_AGAIN_HINT,
+            "the topic was deleted and created again at the source, and this is the copy of the "
+            "earlier one");
     case MIRROR_GONE:
         if (topic->row->mirror == META_MIRROR_SWITCHED)
             break; /* removing it from the source is the last step of a migration */

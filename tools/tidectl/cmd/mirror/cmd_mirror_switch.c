@@ -286,7 +286,8 @@ static bool positions_copy(struct switching *switching, struct mirror_problem *p
             const struct mirror_picture_topic *topic = &picture->topics[commit->topic];
             const struct mirror_picture_lane *lane = &topic->lanes[commit->queue];
 
-            if (lane->cursor != NULL && topic->kind != MIRROR_DEAD && !topic->is_deferred)
+            if (lane->cursor != NULL && topic->kind != MIRROR_DEAD && !topic->is_deferred &&
+                topic->verdict != MIRROR_REPLACED)
                 all[used++] = (struct mirror_position){
                     .lane = lane->lane, .group = group->row->id, .source_offset = commit->offset
                 };

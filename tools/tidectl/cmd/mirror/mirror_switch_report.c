@@ -74,6 +74,16 @@ struct json_value *mirror_switch_next(
 
     for (uint32_t i = 0; i < picture->topic_count; i++)
         is_running |= mirror_summary_of_topic(&picture->topics[i]).leased_count > 0;
+    for (uint32_t i = 0; i < picture->topic_count; i++) {
+        const struct meta_topic *row = picture->topics[i].row;
+
+        if (row != NULL && row->mirror == META_MIRROR_SWITCHED &&
+            (row->permission & META_PERM_WRITE) == 0)
+            step_add(next,
+                "The permission of topic %.*s still refuses sends. To allow them, run `tidectl "
+                "topic update %.*s --permission read-write --instance %s`.",
+                MIRROR_TEXT(row->name), MIRROR_TEXT(row->name), instance);
+    }
     step_add(next,
         "Move the %s to this cluster. `tidectl instance endpoints %s` shows its addresses.",
         is_gone ? "consumers and the producers"

@@ -263,7 +263,8 @@ static struct json_value *topic_verify(
     /* After a switch, it is normal that the source no longer has the topic. */
     if (topic->verdict == MIRROR_BROKER_MISSING)
         verifying->code = TOOL_UNREACHABLE;
-    else if ((topic->verdict == MIRROR_GONE || topic->verdict == MIRROR_QUEUES_CHANGED) &&
+    else if ((topic->verdict == MIRROR_GONE || topic->verdict == MIRROR_QUEUES_CHANGED ||
+                 topic->verdict == MIRROR_REPLACED) &&
              topic->row->mirror == META_MIRROR_FOLLOWING && total.result == RESULT_INCOMPLETE)
         verifying->code = TOOL_FAILED;
     /* A topic that was never copied has no difference, but it must not look verified. */

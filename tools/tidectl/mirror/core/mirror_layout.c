@@ -140,6 +140,7 @@ const char *mirror_layout_verdict_name(enum mirror_verdict verdict)
         [MIRROR_OTHER_SHAPE] = "other_queue_count",
         [MIRROR_OTHER_SOURCE] = "other_source",
         [MIRROR_QUEUES_CHANGED] = "queues_changed",
+        [MIRROR_REPLACED] = "replaced",
         [MIRROR_GONE] = "gone",
     };
 

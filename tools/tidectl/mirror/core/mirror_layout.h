@@ -23,6 +23,7 @@ enum mirror_verdict {
     MIRROR_OTHER_SHAPE,    /* it exists here and is empty, but has another number of queues */
     MIRROR_OTHER_SOURCE,   /* it is a mirror of another cluster */
     MIRROR_QUEUES_CHANGED, /* the source has other queues than the stored map */
+    MIRROR_REPLACED,       /* its cursors belong to an earlier topic of that name at the source */
     MIRROR_GONE,           /* it is a mirror of this source, which does not list it any more */
 };
 

@@ -98,8 +98,11 @@ static struct mirror_topic *topic_add(
     topic->queue_count = settings->queue_count;
     topic->queues =
         (struct mirror_queue *)tidemq_array(catalog, topic->queue_count, sizeof(*topic->queues));
+    /* The id in the keys gives away a topic that was created again, even before its first message.
+     * Dead letters and retries keep their keys, because a new key would begin a second lane. */
+    uint64_t key = topic_owner_group(settings->id).value == 0 ? settings->id.value * QUEUES_MAX : 0;
     for (uint32_t i = 0; i < topic->queue_count; i++)
-        topic->queues[i] = (struct mirror_queue){ .id = i, .key = (uint64_t)i + 1 };
+        topic->queues[i] = (struct mirror_queue){ .id = i, .key = key + i + 1 };
     return topic;
 }
 
