@@ -124,8 +124,8 @@ static bool has_secrets(const struct meta_row *row)
     return row->table == META_TABLE_USER || row->table == META_TABLE_INSTANCE;
 }
 
-/* An owner gets the segments of its shard when it acquires the shard. From the watch, a compute node
- * needs only those whose replicas have changed (compute/shard/log/log_sets.h). */
+/* An owner gets the segments of its shard when it acquires the shard. From the watch, a compute
+ * node needs only those whose replicas have changed (compute/shard/log/log_sets.h). */
 static bool is_for_compute(const struct meta_row *row)
 {
     return row->table != META_TABLE_SEGMENT || row->deleted || row->segment.set_index != 0;
@@ -163,8 +163,8 @@ void watch_publish(struct watch *watch, uint64_t index, const struct store_chang
     watch->index = index;
     if (changes->row_count == 0)
         return;
-    struct change *change =
-        (struct change *)mem_alloc(watch->env->mem, change_bytes(changes->row_count, changes->used_bytes));
+    struct change *change = (struct change *)mem_alloc(
+        watch->env->mem, change_bytes(changes->row_count, changes->used_bytes));
     change->index = index;
     change->row_count = changes->row_count;
     change->size_bytes = changes->used_bytes;
@@ -392,8 +392,8 @@ static bool watcher_step(struct watcher *watcher, bool *is_idle)
     return true;
 }
 
-/* Returns when the watcher wants its next turn, or UINT64_MAX if it has everything. A returning zone
- * asks for many snapshots at once. `snapshot_items` keeps them from blocking the event loop. */
+/* Returns when the watcher wants its next turn, or UINT64_MAX if it has everything. A returning
+ * zone asks for many snapshots at once. `snapshot_items` keeps them from blocking the loop. */
 static uint64_t watcher_pump(struct watcher *watcher, bool is_time, uint32_t *snapshot_items)
 {
     uint64_t now_ns = env_now_ns(watcher->watch->env);

@@ -1,5 +1,5 @@
-/* Lets a test measure a simulated world: which node runs, and which bytes it sends. An observer only
- * looks, so a run is the same with and without one. Nodes are numbered from 0, in the order of
+/* Lets a test measure a simulated world: which node runs, and which bytes it sends. An observer
+ * only looks, so a run is the same with and without one. Nodes are numbered from 0, in the order of
  * env_sim_node_add(). */
 #pragma once
 

@@ -70,8 +70,10 @@ static void number_unlist(struct cluster_view *view, struct view_row *row)
 static void number_list(struct cluster_view *view, struct view_row *row)
 {
     struct view_row **rows = numbered_rows(view, row->table);
-    const struct view_number_key key = { row->table == META_TABLE_TOPIC ? row->topic.instance.value : row->group.instance.value,
-        row->table == META_TABLE_TOPIC ? row->topic.number : row->group.number };
+    const struct view_number_key key = {
+        row->table == META_TABLE_TOPIC ? row->topic.instance.value : row->group.instance.value,
+        row->table == META_TABLE_TOPIC ? row->topic.number : row->group.number
+    };
 
     number_unlist(view, row);
     if (key.number == 0)

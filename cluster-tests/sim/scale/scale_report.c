@@ -27,7 +27,7 @@ void scale_report_print_phase(const struct scale_report *report, enum scale_phas
                      "%-9s %7s | %7s %8s %9s %6s %6s| %6s %7s| %6s %7s| %7s %8s %7s %7s %8s %7s\n",
             report->size.compute_count, report->size.storage_count, report->size.instance_count, "",
             " leader", " compute node", " storage node", "phase", "seconds", "entries", "events",
-            "rows read", "CPU ms", "max ms", "CPU ms", "max ms", "CPU ms", "max ms", "beats",
+            "rows read", "CPU ms", "max ms", "CPU ms", "max ms", "CPU ms", "max ms", "renew",
             "watches", "probes", "reports", "commands", "data");
     (void)printf("%-9s %7.2f | %7llu %8llu %9llu %6.0f %6.1f| %6.0f %7.1f| %6.0f %7.1f|"
                  " %7.2f %8.2f %7.2f %7.2f %8.2f %7.1f\n",
