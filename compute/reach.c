@@ -223,10 +223,22 @@ static void link_drop(struct reach *reach, struct link *link)
     mem_free(reach->options.env->mem, link);
 }
 
+/* The connection to a silent storage node may look alive, so a read there would wait for seconds.
+ * A lost node whose connection has ended needs no warning, because reads there fail at once. */
+static void warn_readers(struct reach *reach, const struct view_node *row)
+{
+    if (row->state != META_NODE_LOST || rpc_peers_is_up(reach->options.link->peers, row->uuid))
+        storage_link_note_silent(reach->options.link, row->uuid);
+}
+
 void reach_on_node(struct reach *reach, const struct view_node *row)
 {
-    if (!reach->is_stopped && can_probe(reach, row) && is_member(row))
-        (void)link_follow(reach, row);
+    if (reach->is_stopped || !can_probe(reach, row) || !is_member(row))
+        return;
+    (void)link_follow(reach, row);
+    /* The shards of a lost zone follow this row at once, and the probes may not have failed yet. */
+    if (row->role == META_ROLE_STORAGE && row->state == META_NODE_LOST)
+        warn_readers(reach, row);
 }
 
 /* The death of a node is told by the leader. */
@@ -303,9 +315,8 @@ static void look_at_links(struct reach *reach)
         link_tick(link, row);
         reach->cut_count += link_is_cut(link);
         if (row->role == META_ROLE_STORAGE) {
-            /* Its connection may look alive, so a read there would wait for seconds. */
-            if (link_is_cut(link) && row->state != META_NODE_LOST)
-                storage_link_note_silent(reach->options.link, link->node);
+            if (link_is_cut(link))
+                warn_readers(reach, row);
             report.storage_count++;
             report.storage_cut_count = (uint16_t)(report.storage_cut_count + link_is_cut(link));
         } else if (link_is_cut(link)) {

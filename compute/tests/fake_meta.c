@@ -457,6 +457,7 @@ struct storage_link *storage_link_create(struct env *env, struct rpc_peers *stor
 
     ASSERT(storage != NULL);
     link->env = env;
+    link->peers = storage;
     return link;
 }
 
