@@ -321,9 +321,17 @@ void storage_link_note_silent(struct storage_link *link, struct uuid node)
 uint8_t storage_link_first_replica(
     struct storage_link *link, const struct meta_segment *segment, uint8_t preferred)
 {
-    uint64_t now_ns = env_now_ns(link->env), best_ns = UINT64_MAX;
+    uint64_t now_ns = env_now_ns(link->env), best_ns = UINT64_MAX, worst_ns = now_ns;
     uint8_t best = preferred;
 
+    for (uint8_t i = 0; i < segment->replica_count; i++) {
+        uint64_t until_ns = node_get(link, segment->replicas[i])->silent_until_ns;
+
+        if (until_ns > worst_ns) {
+            preferred = (uint8_t)(i + 1);
+            worst_ns = until_ns;
+        }
+    }
     for (uint8_t i = 0; i < segment->replica_count && best_ns > now_ns; i++) {
         uint8_t replica = (uint8_t)((preferred + i) % segment->replica_count);
         uint64_t until_ns = node_get(link, segment->replicas[replica])->silent_until_ns;

@@ -69,7 +69,8 @@ bool storage_link_may_tidy(struct storage_link *link);
 /* A node whose disk hangs keeps its connection, and each read that begins there waits for its
  * deadline. So for a while readers begin with another replica. */
 void storage_link_note_silent(struct storage_link *link, struct uuid node);
-/* Returns the first replica from `preferred` on that is not silent. If all are, it returns the one
- * that was noted longest ago. */
+/* Returns `preferred` if no replica is silent. Otherwise it returns the next one after the silent
+ * replica, so that a reader that tries them in turn comes to the silent one last. If all are
+ * silent, it returns the one that was noted longest ago. */
 uint8_t storage_link_first_replica(
     struct storage_link *link, const struct meta_segment *segment, uint8_t preferred);

@@ -280,6 +280,7 @@ Test(storage_link, every_silent_node_is_remembered)
     for (uint8_t i = 0; i < 20; i++)
         storage_link_note_silent(fixture.link, (struct uuid){ { 0xB0, i } });
     cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 1), 2);
+    cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 0), 2, "the silent one is last");
     run_us(&fixture, 1000);
     storage_link_note_silent(fixture.link, segment.replicas[2]);
     cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 1), 0);
