@@ -7,6 +7,7 @@
 
 #define TICK_MS          100
 #define COMMANDS_AT_ONCE 64
+#define SHARDS_PER_MS    200u /* that plans may read, on average */
 #define PACK_SECONDS     5u
 #define STILL_MS         500 /* without a turn: this process was paused */
 
@@ -41,10 +42,12 @@ static void look_soon(struct reconcile *reconcile)
 }
 
 /* Duties come by the clock; a node that is silent is not left for the next turn. */
-static void look_in_time(struct reconcile *reconcile, bool is_distrusting)
+static void look_in_time(struct reconcile *reconcile, bool is_distrusting, bool plan_waits)
 {
     uint64_t at_ns = reconcile->looked_ns + TICK_MS * 1000000u;
 
+    if (plan_waits)
+        at_ns = u64_min(at_ns, reconcile->next_plan_ns);
     if (!is_distrusting)
         at_ns = u64_min(at_ns, lease_silent_at_ns(&reconcile->lease, reconcile->silence_ns));
     env_timer_start(reconcile->env, &reconcile->timer, at_ns, on_timer);
@@ -454,6 +457,10 @@ static void assign_shards(struct reconcile *reconcile)
         reconcile->is_dirty = false;
         LOG_EVENT(reconcile->env, LOG_WARN, "shard.not_assigned", "status=%s", status_name(status));
     }
+    /* A plan reads every shard, and the reasons for a plan grow with the number of nodes. Without a
+     * pause, this work would grow with the square of the cluster. */
+    reconcile->next_plan_ns =
+        env_now_ns(reconcile->env) + look->plan.shard_count / SHARDS_PER_MS * UINT64_C(1000000);
     mem_free(reconcile->env->mem, look->plan.shards);
     mem_free(reconcile->env->mem, look);
 }
@@ -476,10 +483,12 @@ static void on_timer(struct env_timer *timer)
     rank_compute(reconcile);
     turn_draining(reconcile);
     note_journals(reconcile);
-    if (reconcile->is_dirty && is_free) /* right behind the loss: one wait for the disks */
+    bool wants_plan = reconcile->is_dirty && is_free;
+    bool plan_waits = wants_plan && now_ns < reconcile->next_plan_ns;
+    if (wants_plan && !plan_waits) /* right behind the loss: one wait for the disks */
         assign_shards(reconcile);
     raise_format(reconcile);
     sweep_deleted(reconcile);
     assign_numbers(reconcile);
-    look_in_time(reconcile, is_distrusting);
+    look_in_time(reconcile, is_distrusting, plan_waits);
 }

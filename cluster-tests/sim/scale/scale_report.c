@@ -8,6 +8,8 @@
 #define SLACK_PERCENT 40u
 /* 16 probes in each of two ticks, with their responses and headers, and a tenth in reserve. */
 #define PROBE_BYTES_PER_S_MAX 150000u
+/* meta/reconcile.c reads up to 200 shards in a millisecond. The rest is for the commands. */
+#define FAILOVER_READS_PER_MS_MAX 300u
 
 static const char *const phase_names[] = { "growth", "calm", "failover", "outage", "return",
     "repair", "cut" };
@@ -71,6 +73,7 @@ void scale_report_check(const struct scale_cluster *cluster, const struct scale_
     const struct scale_report *large)
 {
     const struct scale_phase *from = &small->phases[SCALE_CALM], *to = &large->phases[SCALE_CALM];
+    const struct scale_phase *failover = &large->phases[SCALE_FAILOVER];
     uint64_t percent = u64_max(100u * large->size.instance_count / small->size.instance_count,
         u64_max(100u * large->size.compute_count / small->size.compute_count,
             100u * large->size.storage_count / small->size.storage_count));
@@ -81,6 +84,9 @@ void scale_report_check(const struct scale_cluster *cluster, const struct scale_
         scale_cluster_fail(cluster, SCALE_EXIT_WRONG,
             "probes that grow faster than the cluster: %llu bytes a second for each compute node",
             (unsigned long long)probe_bytes_per_s);
+    if (failover->leader.read_count > FAILOVER_READS_PER_MS_MAX * failover->duration_ms)
+        scale_cluster_fail(cluster, SCALE_EXIT_WRONG, "the leader read %llu rows in a failover",
+            (unsigned long long)failover->leader.read_count);
     check_count(cluster, "the heartbeats", percent, from->traffic_bytes[SCALE_HEARTBEATS],
         to->traffic_bytes[SCALE_HEARTBEATS]);
     check_count(cluster, "the reports", percent, from->traffic_bytes[SCALE_REPORTS],
@@ -90,5 +96,5 @@ void scale_report_check(const struct scale_cluster *cluster, const struct scale_
     check_count(cluster, "the rows that the leader reads", percent, from->leader.read_count,
         to->leader.read_count);
     check_count(cluster, "the commands of a failover", percent,
-        small->phases[SCALE_FAILOVER].command_count, large->phases[SCALE_FAILOVER].command_count);
+        small->phases[SCALE_FAILOVER].command_count, failover->command_count);
 }
