@@ -30,7 +30,7 @@ struct reconcile {
     bool is_sweeping;  /* deleted instances have left rows */
     bool is_numbering; /* some topics or groups may have no number yet */
     uint64_t looked_ns;
-    uint64_t next_plan_ns; /* the shards are not planned again before this time */
+    uint64_t next_plan_ns;     /* the shards are not planned again before this time */
     uint32_t loaded_seconds;   /* with loads that matter, since shards were looked at */
     uint64_t standby_until_ns; /* for all standbys that there are; 0: there are none */
     struct raft_proposal barrier;
