@@ -30,6 +30,42 @@ static struct mirror_queue *queue_find(
 
 /* ---- queues ---------------------------------------------------------------------------------- */
 
+static bool on_bound(const struct apache_question *question, const struct remoting_frame *answer);
+
+static void bound_ask(
+    const struct apache_question *before, struct mirror_queue *queue, enum apache_request code)
+{
+    const struct apache_question question = { .broker = before->broker,
+        .request = code,
+        .subject = before->subject,
+        .on_answer = on_bound,
+        .context = queue };
+    struct remoting_out request;
+
+    remoting_out_init(&request, (int32_t)code);
+    remoting_out_put_number(&request, "queueId", queue->id);
+    apache_cluster_ask(before->round, &question, &request);
+}
+
+static bool on_bound(const struct apache_question *question, const struct remoting_frame *answer)
+{
+    struct mirror_queue *queue = (struct mirror_queue *)question->context;
+    int64_t number;
+
+    if (!remoting_parse_i64(remoting_frame_field(answer, "offset"), &number))
+        return false;
+    uint64_t offset = number < 0 ? 0 : (uint64_t)number; /* a queue that was never written has -1 */
+    if (question->request == APACHE_MIN_OFFSET) {
+        queue->min_offset = offset;
+        queue->max_offset = u64_max(queue->max_offset, offset);
+        bound_ask(question, queue, APACHE_MAX_OFFSET);
+    } else {
+        queue->max_offset = u64_max(queue->min_offset, offset);
+        queue->is_seen = true;
+    }
+    return true;
+}
+
 static bool on_bounds(const struct apache_question *question, const struct remoting_frame *answer)
 {
     const struct mirror_topic *topic = (const struct mirror_topic *)question->context;
@@ -46,6 +82,13 @@ static bool on_bounds(const struct apache_question *question, const struct remot
         queue->min_offset = bounds.min_offset;
         queue->max_offset = bounds.max_offset;
         queue->last_time_ms = bounds.last_time_ms;
+    }
+    /* Before version 5.3, the answer lacks the queues that are read but no longer written. */
+    for (uint32_t i = 0; i < topic->queue_count; i++) {
+        struct mirror_queue *queue = &topic->queues[i];
+
+        if (!queue->is_seen && bytes_equal(queue->broker, question->broker->name))
+            bound_ask(question, queue, APACHE_MIN_OFFSET);
     }
     return true;
 }

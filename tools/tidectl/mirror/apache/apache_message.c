@@ -10,6 +10,7 @@
 #include "net/address.h"
 #include "net/body_codec.h"
 #include "net/crc32.h"
+#include "tools/tidectl/mirror/apache/apache_names.h"
 
 #define MAGIC_SHORT_TOPIC 0xDAA320A7u
 #define MAGIC_LONG_TOPIC  0xDAA320ABu
@@ -146,10 +147,24 @@ static MUST_USE enum status properties_convert(
     return refusal.code == CODE_MESSAGE_PROPERTIES_TOO_LARGE ? STATUS_TOO_LARGE : STATUS_CORRUPT;
 }
 
+/* A dead letter names the topic from which it was read last. For a POP consumer that is usually
+ * "%RETRY%GROUP_TOPIC" or "%RETRY%GROUP+TOPIC", and then this returns TOPIC. */
+static struct bytes pop_origin_strip(struct bytes origin, struct bytes dead_topic)
+{
+    struct bytes group = dead_topic, rest = origin;
+
+    if (!apache_names_strip(&group, APACHE_DEAD_PREFIX) ||
+        !apache_names_strip(&rest, APACHE_RETRY_PREFIX) || rest.size_bytes < group.size_bytes + 2 ||
+        !bytes_equal(bytes_make(rest.base, group.size_bytes), group))
+        return origin;
+    rest = bytes_after(rest, group.size_bytes);
+    return apache_names_strip(&rest, "_") || apache_names_strip(&rest, "+") ? rest : origin;
+}
+
 static struct bytes origin_of(const struct apache_message *message, enum mirror_kind kind,
     struct bytes retry_topic, struct bytes fallback)
 {
-    struct bytes origin = retry_topic;
+    struct bytes origin = pop_origin_strip(retry_topic, message->topic);
 
     if (kind == MIRROR_TOPIC)
         return BYTES_NONE;

@@ -61,9 +61,9 @@ bool apache_names_is_system_topic(struct bytes name)
 
 bool apache_names_is_system_group(struct bytes name)
 {
-    static const char *const names[] = { APACHE_READER_GROUP, "DEFAULT_CONSUMER",
-        "SCHEDULE_CONSUMER", "FILTERSRV_CONSUMER", "__MONITOR_CONSUMER", "SELF_TEST_C_GROUP",
-        "CID_ONS-HTTP-PROXY", "CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", "CID_ONSAPI_PULL",
+    static const char *const names[] = { APACHE_READER_GROUP, "SCHEDULE_CONSUMER",
+        "FILTERSRV_CONSUMER", "__MONITOR_CONSUMER", "SELF_TEST_C_GROUP", "CID_ONS-HTTP-PROXY",
+        "CID_ONSAPI_PERMISSION", "CID_ONSAPI_OWNER", "CID_ONSAPI_PULL",
         "CID_DefaultHeartBeatSyncerTopic" };
 
     return is_among(name, names, ARRAY_COUNT(names)) || apache_names_strip(&name, "CID_RMQ_SYS_") ||

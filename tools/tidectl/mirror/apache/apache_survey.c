@@ -14,6 +14,7 @@
 #define VERSION_5_0_0    413
 #define SCHEDULE_TOPIC   "SCHEDULE_TOPIC_XXXX"
 #define HALF_TOPIC       "RMQ_SYS_TRANS_HALF_TOPIC"
+#define REVIVE_PREFIX    "rmq_sys_REVIVE_LOG_"
 #define DEFAULT_LEVELS   "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
 #define DELAY_LEVELS_MAX 64
 
@@ -27,7 +28,7 @@ struct survey {
     struct mirror_catalog *catalog;
     struct apache_round round;
     uint64_t *timer_counts; /* for each topic of the catalog */
-    uint64_t scheduled_count, half_count;
+    uint64_t scheduled_count, half_count, pop_count;
 };
 
 static struct survey *survey_of(const struct apache_question *question)
@@ -171,6 +172,11 @@ static bool on_settings(const struct apache_question *question, const struct rem
         apache_notes_add(catalog, "light_queues", "broker", broker,
             "The broker has light message queues (enableLmq). They and their offsets are not "
             "copied, so let their consumers finish at the source.");
+    if (remoting_parse_bool(apache_tables_setting(answer->body, "popConsumerKVServiceEnable")))
+        apache_notes_add(catalog, "pop_mode", "broker", broker,
+            "The mirror cannot count the waiting retries of POP and gRPC consumers at this broker "
+            "(popConsumerKVServiceEnable). After the last of them has moved, keep the source and "
+            "the mirror running for the longest invisible time or retry interval.");
     return true;
 }
 
@@ -261,12 +267,16 @@ static bool on_timers(const struct apache_question *question, const struct remot
     struct apache_json_cursor at = apache_json_enter(apache_json_get(answer->body, "timingCount"));
 
     while (apache_json_next(&at)) {
-        const struct mirror_topic *topic =
-            apache_catalog_topic(survey->catalog, apache_json_word(at.key));
+        struct bytes name = apache_json_word(at.key);
+        const struct mirror_topic *topic = apache_catalog_topic(survey->catalog, name);
         int64_t count = apache_json_number(at.value, "count", 0);
 
         if (topic != NULL && count > 0)
             survey->timer_counts[topic - survey->catalog->topics] += (uint64_t)count;
+        /* A POP consumer's offset passes a message when it is received. Until its invisible time
+         * ends, only a timer of this topic remembers it. Acknowledgements wait there too. */
+        if (count > 0 && apache_names_strip(&name, REVIVE_PREFIX))
+            survey->pop_count += (uint64_t)count;
     }
     return true;
 }
@@ -296,6 +306,12 @@ static void hidden_note(const struct survey *survey)
             "%llu. Each is copied when it is due, so keep the source and the mirror running until "
             "then.",
             (unsigned long long)survey->scheduled_count);
+    if (survey->pop_count > 0)
+        apache_notes_add(catalog, "waiting_delayed", "POP and gRPC consumers", BYTES_NONE,
+            "Messages that they have received at the source, and that may return as retries, at "
+            "most: %llu. Each is copied when its invisible time ends, so keep the source and the "
+            "mirror running until then.",
+            (unsigned long long)survey->pop_count);
     if (survey->half_count > 0)
         apache_notes_add(catalog, "open_transactions", "source", BYTES_NONE,
             "Transactions that may still be open at the source, in all its topics: at most %llu. "

@@ -32,7 +32,8 @@ static enum status convert(struct fixture_message input, enum mirror_kind kind)
     struct writer out = writer_make(wire, sizeof(wire));
     struct apache_message message;
 
-    input.topic = "t";
+    if (input.topic == NULL)
+        input.topic = "t";
     apache_fixture_encode(&out, &input);
     struct reader in = { writer_slice(&out) };
     cr_assert_eq(apache_message_next(&in, &message), STATUS_OK);
@@ -114,6 +115,21 @@ Test(apache_message, only_retries_and_dead_letters_name_a_first_topic)
     cr_expect(!stored.has_origin_topic && stored.origin_topic.size_bytes == 0);
     cr_assert_eq(convert((struct fixture_message){ .properties = "" }, MIRROR_RETRY), STATUS_OK);
     EXPECT_TEXT(stored.origin_topic, "named");
+}
+
+Test(apache_message, a_dead_letter_of_a_pop_consumer_names_its_first_topic)
+{
+    static const char *const rows[][2] = { { "RETRY_TOPIC\1%RETRY%a_b_c_d", "c_d" },
+        { "RETRY_TOPIC\1%RETRY%a_b+c_d", "c_d" }, { "RETRY_TOPIC\1a_b_c", "a_b_c" },
+        { "RETRY_TOPIC\1%RETRY%a_b", "%RETRY%a_b" }, { "RETRY_TOPIC\1%RETRY%a_b_", "%RETRY%a_b_" },
+        { "RETRY_TOPIC\1%RETRY%a_bc_d", "%RETRY%a_bc_d" } };
+
+    for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
+        const struct fixture_message letter = { .topic = "%DLQ%a_b", .properties = rows[i][0] };
+
+        cr_assert_eq(convert(letter, MIRROR_DEAD), STATUS_OK);
+        cr_expect(bytes_equal_text(stored.origin_topic, rows[i][1]), "row %zu", i);
+    }
 }
 
 Test(apache_message, what_cannot_be_stored_is_refused)

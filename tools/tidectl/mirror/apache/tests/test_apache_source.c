@@ -131,6 +131,39 @@ Test(apache_source, looks_find_bounds_commits_and_members_and_take_no_more_memor
     cr_expect_eq(catalog->arena.used_bytes, used_bytes);
 }
 
+/* Before version 5.3, a topic's statistics have only the queues that are written. */
+Test(apache_source, a_queue_that_is_only_read_has_bounds_too)
+{
+    b->topics = ",\"shrunk\":{\"perm\":6,\"readQueueNums\":4,\"writeQueueNums\":2}";
+    b->min_offset = 3;
+    cr_assert(apache_fixture_catalog(NULL) && CALL(look), "%s", fixture.problem.why);
+    const struct mirror_topic *topic = topic_named("shrunk");
+    cr_assert_eq(topic->queue_count, 4);
+    for (const struct mirror_queue *queue = topic->queues; queue < topic->queues + 4; queue++)
+        cr_expect(queue->is_seen && queue->min_offset == 3 && queue->max_offset == 100);
+}
+
+/* Go clients before version 2.1.2 consume under this name if the application gives none. */
+Test(apache_source, the_default_group_of_go_clients_is_not_hidden)
+{
+    b->refused_request = APACHE_GROUPS;
+    b->broken_body = "{\"subscriptionGroupTable\":{\"DEFAULT_CONSUMER\":{}}}";
+    cr_assert(apache_fixture_catalog(NULL), "%s", fixture.problem.why);
+    cr_expect_not_null(apache_catalog_group(catalog, BYTES_LITERAL("DEFAULT_CONSUMER")));
+}
+
+Test(apache_source, the_survey_tells_of_the_waiting_retries_of_pop_consumers)
+{
+    a->refused_request = APACHE_SETTINGS;
+    a->broken_body = "brokerName=a\npopConsumerKVServiceEnable=true\n";
+    b->refused_request = APACHE_TIMER_COUNTS;
+    b->broken_body = "{\"timingCount\":{\"rmq_sys_REVIVE_LOG_C\":{\"count\":3}}}";
+    cr_assert(
+        apache_fixture_catalog(NULL) && CALL(look) && CALL(survey), "%s", fixture.problem.why);
+    EXPECT_PART(note_text("waiting_delayed", "POP and gRPC consumers"), ": 3.");
+    EXPECT_PART(note_text("pop_mode", "broker a"), "cannot count");
+}
+
 Test(apache_source, the_survey_lists_clients_once_and_says_what_stays_behind)
 {
     b->refused_request = APACHE_POP_MODES;
