@@ -9,10 +9,11 @@
 #define NS_PER_MS       UINT64_C(1000000)
 #define ROUND_MS        1000u
 #define POLL_MS         50u
-#define PICTURE_MS      5000u /* between two pictures, which find new topics and groups */
-#define PICTURE_SHARE   5u    /* pictures take at most a fifth of the time */
-#define EXTRAS_MS       500u  /* of one round */
-#define PATIENCE_MS     3000u /* of one call to the target; the next round tries again */
+#define PICTURE_MS      5000u  /* between two pictures, which find new topics and groups */
+#define PICTURE_SHARE   5u     /* pictures take at most a fifth of the time */
+#define EXTRAS_MS       500u   /* of one round */
+#define HOLD_MS         60000u /* positions wait at most so long for the extras */
+#define PATIENCE_MS     3000u  /* of one call to the target; the next round tries again */
 #define LEASE_POLL_MS   250u
 #define LATE_REPORT_MS  1500u /* the last report of a dead mirror may arrive so much later */
 #define DRAIN_MS        800u
@@ -346,6 +347,14 @@ static int extras_copy(struct mirror_run *run)
     return MIRROR_GOES_ON;
 }
 
+/* A classic consumer's position passes a failed message, which then waits as a timer. A failover
+ * would lose that message if the position arrived first. The wait has a limit, because a group that
+ * has no position here might skip much more. */
+static bool are_positions_held(const struct mirror_run *run)
+{
+    return run->copy.extras_began_ms != 0 && now_ms(run) - run->copy.extras_began_ms < HOLD_MS;
+}
+
 /* `is_seen` says that this round has looked at the source already. */
 static int round_run(struct mirror_run *run, bool is_seen)
 {
@@ -354,18 +363,19 @@ static int round_run(struct mirror_run *run, bool is_seen)
 
     run->has_extras = false;
     if (code == MIRROR_GOES_ON && is_seen && !run->is_interrupted) {
+        mirror_run_flows_feed(run);
+        if (run->source->ops->copy_extras != NULL && !is_hopeless(run))
+            code = extras_copy(run);
+    }
+    if (code == MIRROR_GOES_ON && is_seen && !run->is_interrupted && !are_positions_held(run)) {
         uint64_t began_ms = now_ms(run);
 
-        mirror_run_flows_feed(run);
         if (!mirror_run_positions_copy(run, &problem))
             code = mirror_run_failure(run, &run->target_outage, &problem, began_ms);
         mirror_run_flows_feed(run); /* a group that has moved opens its retries */
     }
     if (code == MIRROR_GOES_ON && is_hopeless(run))
         return mirror_run_exit_code(run);
-    if (code == MIRROR_GOES_ON && is_seen && run->source->ops->copy_extras != NULL &&
-        !run->is_interrupted)
-        code = extras_copy(run);
     return code == MIRROR_GOES_ON ? mirror_run_outages_judge(run) : code;
 }
 
