@@ -99,6 +99,20 @@ class Steps:
         check(switch.returncode == CONFLICT and "producers still send" in said, "an orderly consumer makes its topic an ordered one", said)
         self.mirror("run", "--until-caught-up")
 
+    def order_by_key(self):
+        self.apache.create_topic("steps", 2, "FIFO")
+        self.apache.create_group("packing")
+        self.apache.send("steps", 8)
+        self.apache.commit("packing", "steps", 1)
+        self.mirror("run", "--until-caught-up")
+        reasons = [self.reasons("steps")]
+        self.apache.commit("packing", "steps", 2)
+        reasons.append(self.reasons("steps"))
+        for position in ("earliest", "latest"):
+            self.cluster.run("group", "reset", "packing", "--topic", "steps", "--to", position, "--yes")
+            reasons.append(self.reasons("steps"))
+        check(reasons == [{"ordered_unconsumed"}, set()] * 2, "an ordered topic is switched only when its groups have finished it", reasons)
+
     def final_positions(self):
         self.apache.create_group("archive")
         self.apache.commit("archive", "logs", 77)
@@ -131,7 +145,8 @@ class Steps:
 
 def main(run):
     steps = Steps(run)
-    for step in (steps.copy, steps.consumers, steps.positions, steps.order, steps.final_positions, steps.retention, steps.lost_broker):
+    for step in (steps.copy, steps.consumers, steps.positions, steps.order, steps.order_by_key, steps.final_positions, steps.retention,
+                 steps.lost_broker):
         step()
 
 

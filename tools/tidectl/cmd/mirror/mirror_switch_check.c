@@ -141,6 +141,46 @@ static void group_check(const struct mirror_picture *picture,
             MIRROR_TEXT(name));
 }
 
+/* Returns the number of copied messages that the group has consumed on neither side. */
+static uint64_t unconsumed_count(const struct mirror_picture *picture,
+    const struct mirror_picture_group *group, const struct mirror_picture_topic *topic)
+{
+    uint64_t count = 0;
+
+    for (uint32_t i = 0; i < group->source->commit_count; i++) {
+        const struct mirror_commit *commit = &group->source->commits[i];
+        const struct mirror_position *position = &group->positions[i];
+
+        if (&picture->topics[commit->topic] != topic || topic->lanes[commit->queue].cursor == NULL)
+            continue;
+        const struct mirror_cursor *cursor = topic->lanes[commit->queue].cursor;
+        uint64_t left = cursor->next - u64_min(commit->offset, cursor->next);
+
+        if (position->outcome == MIRROR_POSITION_MOVED && position->offset != MIRROR_NO_OFFSET)
+            left = cursor->max_offset - u64_min(position->offset, cursor->max_offset);
+        count += u64_min(left, cursor->max_offset - cursor->min_offset);
+    }
+    return count;
+}
+
+/* A key of an Apache source can get another queue here: its proxy has another hash than TideMQ, Go
+ * producers do not sort the brokers, and Java producers leave out queues that are only read. A new
+ * message of that key would then overtake the copied ones. */
+static void order_check(const struct mirror_picture *picture,
+    const struct mirror_picture_group *group, const struct mirror_picture_topic *topic,
+    struct json_value *reasons)
+{
+    uint64_t count = unconsumed_count(picture, group, topic);
+
+    if (count > 0)
+        mirror_switch_reason_add(reasons, "ordered_unconsumed",
+            "let the group consume them here; if it does not need them, skip them with `tidectl "
+            "group reset`",
+            "the topic is consumed in order, and group %.*s has %" PRIu64
+            " message%s left, which newer ones could overtake",
+            MIRROR_TEXT(group->source->name), count, mirror_print_plural(count));
+}
+
 /* The catalog lists a group because it consumes one of the topics. If the group has committed
  * nothing yet, each of them may be that topic. */
 static bool may_consume(const struct mirror_picture *picture, const struct mirror_group *group,
@@ -163,7 +203,10 @@ void mirror_switch_check(const struct mirror_picture *picture,
         words, MIRROR_TEXT(topic->name));
     copy_check(picture, topic, watch, run_hint, reasons);
     for (uint32_t i = 0; i < picture->group_count; i++) {
-        if (may_consume(picture, picture->groups[i].source, topic))
-            group_check(picture, &picture->groups[i], topic, run_hint, reasons);
+        if (!may_consume(picture, picture->groups[i].source, topic))
+            continue;
+        group_check(picture, &picture->groups[i], topic, run_hint, reasons);
+        if (watch.is_ordered && !picture->source->is_tidemq)
+            order_check(picture, &picture->groups[i], topic, reasons);
     }
 }
