@@ -5,11 +5,11 @@ import time
 
 from check import check
 from classic import wire
-from classic.apache import parse
+from classic.apache import CREATE_TOPIC, parse
 from classic.case import run_script, wait_until
 from classic.cluster import TIDECTL
 
-ALL_TOPICS, LOCK, ALL_OFFSETS, ALL_GROUPS = 21, 41, 43, 201
+ALL_TOPICS, LOCK, ALL_OFFSETS, ALL_GROUPS, POP = 21, 41, 43, 201, 200050
 UNREACHABLE, CONFLICT = 3, 5
 RETENTION_SECONDS = 60  # An instance cannot have less.
 
@@ -100,7 +100,8 @@ class Steps:
         self.mirror("run", "--until-caught-up")
 
     def order_by_key(self):
-        self.apache.create_topic("steps", 2, "FIFO")
+        self.apache.create_topic("steps", 2)
+        self.cluster.run("group", "create", "packing", "--order", "fifo")
         self.apache.create_group("packing")
         self.apache.send("steps", 8)
         self.apache.commit("packing", "steps", 1)
@@ -112,6 +113,23 @@ class Steps:
             self.cluster.run("group", "reset", "packing", "--topic", "steps", "--to", position, "--yes")
             reasons.append(self.reasons("steps"))
         check(reasons == [{"ordered_unconsumed"}, set()] * 2, "an ordered topic is switched only when its groups have finished it", reasons)
+
+    def fewer_write_queues(self):
+        self.apache.create_topic("shrunk", 2)
+        self.apache.send("shrunk", 8)
+        self.apache.call("broker-a", CREATE_TOPIC, topic="shrunk", defaultTopic="TBW102", readQueueNums=2, writeQueueNums=1, perm=6,
+                         topicFilterType="SINGLE_TAG", topicSysFlag=0, order="false")
+        code, answer = self.mirror("run", "--until-caught-up", "--topic", "shrunk")
+        check((code, answer["copied"]) == (0, 8), "a queue that is only read is copied too", answer)
+
+    def pop_retries(self):
+        if self.apache.version.startswith("4"):  # That version has no POP consumers.
+            return
+        self.apache.create_group("popping")
+        self.apache.call("broker-a", POP, consumerGroup="popping", topic="shrunk", queueId=0, maxMsgNums=1, invisibleTime=600000,
+                         pollTime=0, bornTime=int(time.time() * 1000), initMode=0, order="false")
+        wait_until(lambda: ("waiting_delayed", "POP and gRPC consumers") in
+                   [(note["code"], note["subject"]) for note in self.mirror("plan")[1]["notes"]], "the plan counts a received message")
 
     def final_positions(self):
         self.apache.create_group("archive")
@@ -145,8 +163,8 @@ class Steps:
 
 def main(run):
     steps = Steps(run)
-    for step in (steps.copy, steps.consumers, steps.positions, steps.order, steps.order_by_key, steps.final_positions, steps.retention,
-                 steps.lost_broker):
+    for step in (steps.copy, steps.consumers, steps.positions, steps.order, steps.order_by_key, steps.fewer_write_queues,
+                 steps.pop_retries, steps.final_positions, steps.retention, steps.lost_broker):
         step()
 
 
