@@ -292,7 +292,7 @@ Test(mirror_run, a_position_does_not_overtake_the_retries_that_wait_at_a_tidemq_
 
     fake_topic_add("orders", MIRROR_TOPIC, 2, 1000)->queues[0].commit = 0;
     ops.copy_extras = timers_copy;
-    fake.source = (struct mirror_source){ &ops, true };
+    fake.source = (struct mirror_source){ .ops = &ops, .is_tidemq = true };
     fake.on_tick = tick_sends_back;
     assert_exit(FOLLOW, TOOL_DONE);
     cr_assert_eq(orders->queues[0].position, orders->queues[0].commit);
@@ -311,7 +311,7 @@ Test(mirror_run, a_long_copy_of_timers_does_not_leave_a_group_without_a_position
 
     fake_topic_add("orders", MIRROR_TOPIC, 2, 1000)->queues[0].commit = 7;
     ops.copy_extras = timers_copy;
-    fake.source = (struct mirror_source){ &ops, true };
+    fake.source = (struct mirror_source){ .ops = &ops, .is_tidemq = true };
     are_timers_behind = true;
     fake.on_tick = tick_waits_for_the_position;
     assert_exit(FOLLOW, TOOL_DONE);
