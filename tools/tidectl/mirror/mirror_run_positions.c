@@ -97,8 +97,34 @@ static void waiting_groups_mark(const struct mirror_picture *picture, bool *is_w
     }
 }
 
+/* A classic consumer's position passes a message that it has sent back. Until the group's retries
+ * are copied, a failover would lose that message, so its positions in topics stay where they are.
+ * The wait ends after FORGET_MS at the latest, so stuck retries cannot hold a group back for ever. */
+static void held_groups_mark(struct mirror_run *run, bool *is_held)
+{
+    const struct mirror_picture *picture = run->picture;
+
+    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+        const struct mirror_picture_group *group =
+            topic->kind == MIRROR_RETRY && !topic->is_deferred
+                ? mirror_picture_group(picture, topic->source->group)
+                : NULL;
+
+        for (uint32_t k = 0; group != NULL && k < topic->source->queue_count; k++) {
+            const struct mirror_queue *queue = &topic->source->queues[k];
+            const struct mirror_flow *flow =
+                mirror_copy_flow_find(&run->copy, &topic->lanes[k].lane);
+
+            is_held[group - picture->groups] |=
+                queue->max_offset > queue->min_offset &&
+                (flow == NULL || !flow->is_synced || flow->next < queue->max_offset);
+        }
+    }
+}
+
 static void group_collect(struct mirror_run *run, const struct mirror_picture_group *group,
-    bool is_waiting, struct sending *sending)
+    bool is_waiting, bool is_held, struct sending *sending)
 {
     struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
 
@@ -118,6 +144,9 @@ static void group_collect(struct mirror_run *run, const struct mirror_picture_gr
         const struct mirror_sent *sent = sent_find(run, &position);
 
         position.is_question = sent != NULL && sent->source_offset == position.source_offset;
+        if (is_held && sent != NULL && topic->kind == MIRROR_TOPIC &&
+            position.source_offset > sent->source_offset)
+            continue;
         if ((sent != NULL && sent->has_moved) ||
             (position.is_question && (!is_waiting || subject->has_moved)))
             continue;
@@ -131,6 +160,7 @@ bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *pr
     const struct mirror_picture *picture = run->picture;
     struct mem *mem = run->tool->mem;
     bool *is_waiting = (bool *)mem_alloc(mem, picture->group_count + 1);
+    bool *is_held = (bool *)mem_alloc(mem, picture->group_count + 1);
     size_t count_max = 1;
 
     if (mirror_copy_now_ms(&run->copy) - run->sent_ms >= FORGET_MS)
@@ -142,9 +172,10 @@ bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *pr
         (struct mirror_subject **)mem_realloc(mem, NULL, count_max * sizeof(void *)), 0 };
 
     waiting_groups_mark(picture, is_waiting);
+    held_groups_mark(run, is_held);
     for (uint32_t i = 0; i < picture->group_count; i++) {
         if (picture->groups[i].row != NULL)
-            group_collect(run, &picture->groups[i], is_waiting[i], &sending);
+            group_collect(run, &picture->groups[i], is_waiting[i], is_held[i], &sending);
     }
     bool is_fine = mirror_target_positions(run->target, sending.positions, sending.count, problem);
     for (uint32_t i = 0; i < sending.count; i++) {
@@ -156,6 +187,7 @@ bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *pr
     }
     mem_free(mem, (void *)sending.subjects);
     mem_free(mem, sending.positions);
+    mem_free(mem, is_held);
     mem_free(mem, is_waiting);
     return is_fine;
 }

@@ -377,6 +377,29 @@ Test(mirror_run, the_lag_grows_until_the_waiting_delayed_messages_are_copied)
     cr_assert_lt(lag_ms(&orders->queues[0]), 2000);
 }
 
+static void tick_delays_a_retry(uint64_t age_ms)
+{
+    fake.is_shard_down[0] = age_ms >= 5000 && age_ms < 30000;
+    if (age_ms == 6000) {
+        second->queues[0].max_offset++;
+        orders->queues[1].commit = 8;
+    }
+    if (age_ms == 29000)
+        cr_assert_eq(orders->queues[1].position, 3, "its shard is up, but the retry's is not");
+    interrupt_at(age_ms, 45000);
+}
+
+Test(mirror_run, a_position_does_not_pass_a_message_whose_retry_is_not_copied)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10)->queues[1].commit = 3;
+    fake_topic_add("%RETRY%" FAKE_GROUP, MIRROR_RETRY, 2, 1);
+    fake.source.is_tidemq = true;
+    fake.on_tick = tick_delays_a_retry;
+    assert_exit(FOLLOW, TOOL_DONE);
+    cr_assert(is_copied(second));
+    cr_assert_eq(orders->queues[1].position, 8);
+}
+
 static void tick_cuts_a_shard(uint64_t age_ms)
 {
     fake.is_shard_down[0] = age_ms >= 2000 && age_ms < 30000;
