@@ -44,7 +44,11 @@ enum status fsm_group_create(struct fsm_call *call)
         return status;
     TRY(fsm_call_one_more(call, "groups", row.group.instance, FSM_GROUPS_MAX));
     TRY(store_count(call->store, BYTES_LITERAL("group"), 1, &row.group.id.value));
-    row.group.created_ms = call->command->time_ms;
+    /* A group without a position begins at the messages stored after its creation. A mirror names
+     * the time at its source, or the group would skip what was copied before it was noticed. */
+    if (call->format < FORMAT_MIRROR || row.group.created_ms == 0 ||
+        row.group.created_ms > call->command->time_ms)
+        row.group.created_ms = call->command->time_ms;
     TRY(fsm_number_give(call, &row));
     return fsm_call_put(call, &row);
 }

@@ -133,3 +133,25 @@ Test(fsm_mirror, a_row_is_checked_and_the_longest_fits)
     cr_assert_eq(mirror(wanted), STATUS_OK, "%s", heard.text);
     cr_expect_eq(heard.rows[0].topic.mirror_queues.size_bytes, sizeof(blob));
 }
+
+static uint64_t group_created_ms(const char *name, uint64_t named_ms)
+{
+    const struct meta_command command = { .type = META_GROUP_CREATE,
+        .time_ms = 1800000000000,
+        .row = { .table = META_TABLE_GROUP,
+            .group = { .instance = { 1 },
+                .name = bytes_from_text(name),
+                .max_attempts = 3,
+                .max_renew_ms = 3600000,
+                .created_ms = named_ms } } };
+
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+    return heard.rows[0].group.created_ms;
+}
+
+Test(fsm_mirror, a_copied_group_keeps_its_creation_time_unless_that_is_in_the_future)
+{
+    cr_assert_eq(group_created_ms("copied", 1700000000000), 1700000000000);
+    cr_assert_eq(group_created_ms("ahead", 1900000000000), 1800000000000);
+    cr_assert_eq(group_created_ms("plain", 0), 1800000000000);
+}

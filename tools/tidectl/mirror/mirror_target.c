@@ -365,7 +365,6 @@ static struct meta_command group_command(const struct mirror_target *target,
 
     row->id.value = 0;
     row->number = 0;
-    row->created_ms = 0;
     row->instance = target->instance;
     row->name = source->name;
     return command;
