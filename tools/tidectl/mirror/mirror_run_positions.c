@@ -99,7 +99,7 @@ static void waiting_groups_mark(const struct mirror_picture *picture, bool *is_w
 
 /* A classic consumer's position passes a message that it has sent back. Until the group's retries
  * are copied, a failover would lose that message, so its positions in topics stay where they are.
- * The wait ends after FORGET_MS at the latest, so stuck retries cannot hold a group back for ever. */
+ * The wait ends within FORGET_MS, so stuck retries cannot hold a group back for ever. */
 static void held_groups_mark(struct mirror_run *run, bool *is_held)
 {
     const struct mirror_picture *picture = run->picture;
