@@ -35,7 +35,8 @@ class Story:
         self.last_due = 0.0
 
     def wait(self, condition, what, seconds=90):
-        wait_until(lambda: condition() or not self.mirror.is_running(), lambda: f"{what}; the mirror said: {self.mirror.said()[-1500:]}", seconds)
+        wait_until(lambda: condition() or not self.mirror.is_running(),
+                   lambda: f"{what}; the mirror said: {self.mirror.said()[-1500:]}", seconds)
         assert self.mirror.is_running(), f"the mirror has ended: {self.mirror.said()[-1500:]}"
 
     def users(self):
@@ -54,7 +55,8 @@ class Story:
         return bodies(cluster, self.shop, "reminders", *flags) == sorted(self.reminders)
 
     def receive(self, cluster, count):
-        messages = as_client(cluster, self.shop, "receive", "orders", "--group", "billing", "--count", count, "--ack", "--wait", "60s")["messages"]
+        messages = as_client(cluster, self.shop, "receive", "orders", "--group", "billing", "--count", count,
+                             "--ack", "--wait", "60s")["messages"]
         return {(message["queue"], message["offset"]): message["body"] for message in messages}
 
     # ---- the steps ----
@@ -80,7 +82,8 @@ class Story:
         notes = {(note["code"], note["subject"]) for note in plan["notes"]}
         assert {("topic_left_out", "topic chats"), ("open_transactions", "topic payments")} <= notes, notes
         self.mirror = self.regions.mirror(f"tidectl mirror run {STANDBY}", east, self.west)
-        self.wait(lambda: {"moves", "alarms", "orders"} <= {topic["topic"] for topic in self.west.query("topic", "list")}, "topics are copied")
+        self.wait(lambda: {"moves", "alarms", "orders"} <= {topic["topic"] for topic in self.west.query("topic", "list")},
+                  "topics are copied")
         for topic in ("moves", "alarms"):
             def content(cluster, topic=topic):
                 return [{**message, "stored": None} for message in exported(cluster, topic)]
@@ -100,7 +103,8 @@ class Story:
         self.mirror.start()
         east.run("acl", "grant", "shop", "--topic", "secret*", "--actions", "all", "--deny")
         east.run("user", "update", "shop", "--from", "10.1.0.0/16")
-        self.wait(lambda: set(self.users()) == {"default", "local", "shop"} and self.users()["shop"]["from"] == ["10.1.0.0/16"], "users follow")
+        self.wait(lambda: set(self.users()) == {"default", "local", "shop"} and self.users()["shop"]["from"] == ["10.1.0.0/16"],
+                  "users follow")
         assert west.query("acl", "list", "shop") == east.query("acl", "list", "shop")
         for keys in (old_keys, self.clerk):
             refusal = send(west, keys, "orders", "refused")

@@ -50,7 +50,8 @@ class Regions:
 
     @staticmethod
     def destroy(cluster):
-        pids = [json.loads((cluster.folder / "cluster.json").read_text())["supervisor"], *(node["pid"] for node in cluster.nodes().values())]
+        pids = [json.loads((cluster.folder / "cluster.json").read_text())["supervisor"],
+                *(node["pid"] for node in cluster.nodes().values())]
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):  # The nodes end with their supervisor.
                 os.kill(pid, signal.SIGKILL)
@@ -134,7 +135,7 @@ def pull(cluster, keys, group, topic, queue):
 
 
 class Producer(threading.Thread):
-    """Sends to all queues of a topic until its cluster is gone. `ledger` maps the queue and offset of each acknowledged send to its body."""
+    """Sends to all queues of a topic until its cluster is gone. `ledger` has the body of each acknowledged send by queue and offset."""
 
     def __init__(self, cluster, keys, topic):
         super().__init__(daemon=True)
@@ -151,8 +152,9 @@ class Producer(threading.Thread):
 
 def load(cluster, keys, topic, rate, seconds):
     """Sends messages of 1 KiB at this rate, and returns the output of tidebench."""
-    done = subprocess.run(map(str, [TIDECTL.with_name("tidebench"), "--endpoint", cluster.address(), "--topic", topic, "--access-key", keys[0],
-                                    "--secret-key", keys[1], "--rate", rate, "--warmup", "0ms", "--seconds", f"{seconds}s", "--inflight", 64]),
+    done = subprocess.run(map(str, [TIDECTL.with_name("tidebench"), "--endpoint", cluster.address(), "--topic", topic,
+                                    "--access-key", keys[0], "--secret-key", keys[1], "--rate", rate, "--warmup", "0ms",
+                                    "--seconds", f"{seconds}s", "--inflight", 64]),
                           capture_output=True, text=True, check=False)
     assert done.returncode == 0, f"tidebench: {done.stdout} {done.stderr}"
     return done.stdout
