@@ -271,7 +271,7 @@ static void report_cut_peer(struct meta_links *report, uint32_t id)
 static bool link_is_due(const struct link *link, const struct view_node *row)
 {
     const struct reach *reach = link->reach;
-    uint32_t round_ticks = (HASH_COUNT(reach->links) + TURN_LINKS - 1) / TURN_LINKS;
+    uint32_t round_ticks = u32_max((HASH_COUNT(reach->links) + TURN_LINKS - 1) / TURN_LINKS, 1);
     uint64_t tick = cluster_view_time_ms(reach->options.view) / TICK_MS;
 
     if (reach->alarm_count > 0 || reach->report.is_stalled || !hears_leader(reach) ||
