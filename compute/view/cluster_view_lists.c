@@ -12,6 +12,7 @@
 
 #include "compute/view/cluster_view_private.h"
 
+#include "base/assert.h"
 #include "base/list.h"
 
 enum list_kind {
@@ -64,6 +65,7 @@ static void link_leave(struct cluster_view *view, struct view_link *link)
     link->list = NULL;
     if (list->links != NULL)
         return;
+    ASSERT(view->lists != NULL); /* it has this list */
     HASH_DELETE(hh, view->lists, list);
     mem_free(view->env->mem, list);
 }

@@ -8,19 +8,19 @@ Test(mirror_safety, places_a_group_and_says_whether_it_prevents_a_switch)
 {
     static const struct {
         struct mirror_safety_group group; /* seen, members there and here, moved, behind */
-        const char *place;
         unsigned reasons;
+        const char *place;
     } rows[] = {
-        { { true, 2, 0, 0, 0 }, "at-source", MIRROR_SAFETY_GROUP_AT_SOURCE },
-        { { false, 2, 0, 0, 0 }, "at-source", MIRROR_SAFETY_GROUP_AT_SOURCE },
-        { { true, 2, 0, 4, 0 }, "at-source", MIRROR_SAFETY_GROUP_AT_SOURCE }, /* it went back */
-        { { true, 1, 1, 0, 0 }, "both", MIRROR_SAFETY_GROUP_AT_SOURCE },
-        { { true, 0, 0, 0, 1 }, "waiting", MIRROR_SAFETY_GROUP_BEHIND },
-        { { false, 0, 0, 0, 0 }, "waiting", MIRROR_SAFETY_GROUP_UNSEEN },
-        { { true, 0, 0, 0, 0 }, "ready", 0 },
-        { { true, 0, 3, 0, 0 }, "moved", 0 },
-        { { true, 0, 0, 4, 0 }, "moved", 0 },
-        { { true, 0, 1, 3, 1 }, "moved", MIRROR_SAFETY_GROUP_BEHIND },
+        { { true, 2, 0, 0, 0 }, MIRROR_SAFETY_GROUP_AT_SOURCE, "at-source" },
+        { { false, 2, 0, 0, 0 }, MIRROR_SAFETY_GROUP_AT_SOURCE, "at-source" },
+        { { true, 2, 0, 4, 0 }, MIRROR_SAFETY_GROUP_AT_SOURCE, "at-source" }, /* it went back */
+        { { true, 1, 1, 0, 0 }, MIRROR_SAFETY_GROUP_AT_SOURCE, "both" },
+        { { true, 0, 0, 0, 1 }, MIRROR_SAFETY_GROUP_BEHIND, "waiting" },
+        { { false, 0, 0, 0, 0 }, MIRROR_SAFETY_GROUP_UNSEEN, "waiting" },
+        { { true, 0, 0, 0, 0 }, 0, "ready" },
+        { { true, 0, 3, 0, 0 }, 0, "moved" },
+        { { true, 0, 0, 4, 0 }, 0, "moved" },
+        { { true, 0, 1, 3, 1 }, MIRROR_SAFETY_GROUP_BEHIND, "moved" },
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
