@@ -1,4 +1,4 @@
-/* What the node that takes a mirror's request (net/proto/mirror.h) decides before a shard gets it.
+/* The checks of a mirror's request (net/proto/mirror.h) at the node that receives it from tidectl.
  * Only the view knows which topics are mirrors, and where their queues are. */
 #pragma once
 

@@ -1,4 +1,4 @@
-/* What the files of this folder share: the source, and what the clients have seen of its copy. */
+/* The state of this folder's scenario: the source, and the clients' observations of its copy. */
 #pragma once
 
 #include "cluster-tests/sim/scenarios/mirror/sim_mirror.h"

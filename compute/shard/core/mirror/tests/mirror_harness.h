@@ -1,4 +1,4 @@
-/* What the tests of core/mirror share: one shard, and a runner that copies into its queue 0. */
+/* The fixture of the tests in core/mirror: one shard, and a runner that copies into its queue 0. */
 #pragma once
 
 #include "compute/shard/core/classic/tests/classic_harness.h"
