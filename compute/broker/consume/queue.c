@@ -141,6 +141,8 @@ static void finish_query(struct router_request *route, enum status status)
         return;
     if (status == STATUS_OK)
         op->done(op->request);
+    else if (status == STATUS_NOT_FOUND && op->offset_kind != SHARD_OFFSET_GROUP)
+        request_fail(op->request, STATUS_UNAVAILABLE, ANSWER_RECEIVE); /* it is not "no offset" */
     else if (status == STATUS_NOT_FOUND)
         request_refuse_with(op->request, CODE_OFFSET_NOT_FOUND,
             "the group has no offset in this queue: it has never received a message from it");
@@ -149,7 +151,9 @@ static void finish_query(struct router_request *route, enum status status)
 }
 
 static const struct router_steps query_steps = { .attempt = attempt_query,
-    .give_up = finish_query };
+    .give_up = finish_query,
+    .repeats_uncertain = true,
+    .is_persistent = true };
 
 void queue_query_offset(struct queue_op *op)
 {
@@ -295,12 +299,17 @@ static void finish_pull(struct router_request *route, enum status status)
 }
 
 static const struct router_steps pull_steps = { .attempt = attempt_pull, .give_up = finish_pull };
+/* A lookup is neither billed nor counted, so it can be repeated. */
+static const struct router_steps lookup_steps = { .attempt = attempt_pull,
+    .give_up = finish_pull,
+    .repeats_uncertain = true,
+    .is_persistent = true };
 
 void queue_pull(struct queue_op *op)
 {
     ASSERT(op->message_max >= 1);
     ASSERT(op->message_max <= RECEIVE_MESSAGES_MAX);
-    op->route.steps = &pull_steps;
+    op->route.steps = op->mode == SHARD_PULL_LOOKUP ? &lookup_steps : &pull_steps;
     op->is_pull = true;
     op->first_offset = (uint64_t)op->offset;
     if (check_offset(op))

@@ -87,6 +87,7 @@ static void on_finished(struct env_timer *timer)
     remoting_clients_destroy(remoting->clients);
     remoting_checks_destroy(remoting->checks);
     remoting_forward_destroy(remoting->forward);
+    mem_free(remoting->env->mem, remoting->notes);
     mem_free(remoting->env->mem, remoting);
     done(context);
 }

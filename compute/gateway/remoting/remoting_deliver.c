@@ -2,6 +2,7 @@
 #include "compute/gateway/remoting/remoting_deliver.h"
 
 #include "compute/broker/consume/queue.h"
+#include "compute/gateway/remoting/safety/remoting_errors.h"
 #include "compute/quota/metering.h"
 
 /* ---- answering with messages ----------------------------------------------------------------- */
@@ -68,6 +69,12 @@ static void lookup_read(struct remoting_op *op, struct lookup *lookup);
 
 static void refuse_missing(struct remoting_op *op)
 {
+    struct remoting_place place;
+
+    /* The message of a topic without a number is not found either, but it is still stored. */
+    if (remoting_place_decode(remoting_frame_number(&op->frame, "offset", -1), &place) &&
+        place.number != 0)
+        remoting_errors_on_missing(op);
     remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
         "no message is stored at this physical offset: it has expired, it is still delayed, or "
         "this instance did not issue the offset");

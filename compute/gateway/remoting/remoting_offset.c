@@ -1,8 +1,11 @@
 /* The offsets of classic consumers: where a group starts (14), its commits (15), and the bounds of
  * a queue (29 to 32). A group has one position in a queue, whichever protocol it uses. */
+#include "compute/gateway/remoting/remoting_offset.h"
+
 #include "compute/broker/consume/queue.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"
+#include "compute/gateway/remoting/safety/remoting_errors.h"
 
 #define ANY_USE (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
 
@@ -11,7 +14,7 @@ static void on_cancel(struct remoting_op *op)
     queue_cancel(&op->base);
 }
 
-/* The user needs one of `actions` on the topic. */
+/* The user needs one of `actions` on the topic, unless that is 0. */
 static struct queue_op *begin(struct remoting_op *op, unsigned actions, request_next done)
 {
     struct queue_name name = { .topic = remoting_op_field(op, "topic"), .is_classic = true };
@@ -21,7 +24,8 @@ static struct queue_op *begin(struct remoting_op *op, unsigned actions, request_
         return NULL;
     name.id = (int32_t)id;
     struct queue_op *queue = queue_create(&op->base, &name, done);
-    if (queue == NULL || !request_may(&op->base, actions, ACCESS_TOPIC, name.topic))
+    if (queue == NULL ||
+        (actions != 0 && !request_may(&op->base, actions, ACCESS_TOPIC, name.topic)))
         return NULL;
     op->cancel = on_cancel;
     return queue;
@@ -68,6 +72,11 @@ static void query(
 
     if (queue == NULL)
         return;
+    if (kind != SHARD_OFFSET_MIN && remoting_errors_is_guessing(op)) {
+        remoting_op_refuse(op, REMOTING_SYSTEM_ERROR,
+            "this client's query for its group's offset has failed: repeat that query first");
+        return;
+    }
     queue->offset_kind = kind;
     queue->time_ms = time_ms;
     queue_query_offset(queue);
@@ -138,6 +147,7 @@ static void on_start(struct request *request)
     struct remoting_consumer consumer;
 
     op->cancel = NULL;
+    remoting_errors_on_offset(op);
     /* No rule may skip a group's own retries. */
     if (found->start == SHARD_START_GROUP || (topic_is_retry(found->topic) && !is_strict))
         answer_offset(request);
@@ -168,11 +178,32 @@ static void find_start(struct remoting_op *op)
     queue_query_offset(queue);
 }
 
+/* Returns false if this connection's heartbeats do not name the request's group. */
+static bool find_consumer(const struct remoting_op *op, struct remoting_consumer *out)
+{
+    const struct view_group *group = cluster_view_group(
+        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
+
+    return group != NULL && op->peer != NULL &&
+           remoting_client_consumer(op->peer, group->id, remoting_op_field(op, "topic"), out);
+}
+
+/* A member is told its group's position also in a topic that it may not read. Some clients cannot
+ * be given a refusal, and their timeouts would hold up the consumer's other topics. */
+void remoting_offset_find_start(struct remoting_op *op, request_next done)
+{
+    const unsigned actions = ACCESS_SUB | ACCESS_GET;
+    struct remoting_consumer consumer;
+
+    if (check_group(op, actions) &&
+        begin(op, remoting_errors_are_withheld(op) && find_consumer(op, &consumer) ? 0 : actions,
+            done) != NULL)
+        find_start(op);
+}
+
 void remoting_offset_start(struct remoting_op *op)
 {
-    if (check_group(op, ACCESS_SUB | ACCESS_GET) &&
-        begin(op, ACCESS_SUB | ACCESS_GET, on_start) != NULL)
-        find_start(op);
+    remoting_offset_find_start(op, on_start);
 }
 
 /* ---- 15: a commit ---------------------------------------------------------------------------- */
@@ -186,14 +217,9 @@ static void on_committed(struct request *request)
  * an earlier topic with the same name. */
 static bool is_push_consumer(const struct remoting_op *op)
 {
-    const struct view_group *group = cluster_view_group(
-        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
     struct remoting_consumer consumer;
 
-    return group != NULL && op->peer != NULL &&
-           remoting_client_consumer(
-               op->peer, group->id, remoting_op_field(op, "topic"), &consumer) &&
-           consumer.is_push;
+    return find_consumer(op, &consumer) && consumer.is_push;
 }
 
 void remoting_offset_commit(struct remoting_op *op)

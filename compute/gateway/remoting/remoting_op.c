@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/admin/remoting_unserved.h"
+#include "compute/gateway/remoting/safety/remoting_errors.h"
 #include "net/json.h"
 
 #define NS_PER_MS         UINT64_C(1000000)
@@ -102,17 +103,9 @@ void remoting_op_abandon(struct remoting_op *op)
     op_finish(op);
 }
 
-/* A Go consumer gives up all its queues after an error, but keeps them after a timeout. */
-static bool is_withheld(const struct remoting_op *op, const struct remoting_out *answer)
-{
-    return answer->code != REMOTING_SUCCESS && (op->call->flags & REMOTING_CALL_LIST) != 0 &&
-           op->frame.language == REMOTING_LANGUAGE_GO;
-}
-
 void remoting_op_answer(struct remoting_op *op, const struct remoting_out *answer)
 {
-    if (op->peer != NULL && (op->frame.flags & REMOTING_FLAG_ONEWAY) == 0 &&
-        !is_withheld(op, answer))
+    if (op->peer != NULL && (op->frame.flags & REMOTING_FLAG_ONEWAY) == 0)
         remoting_peer_write(
             op->peer, answer, op->frame.opaque, REMOTING_FLAG_RESPONSE, op->frame.is_binary);
     op_finish(op);
@@ -154,6 +147,10 @@ bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
     va_end(arguments);
     op->base.broker->metrics->remoting_refused_count +=
         code != REMOTING_QUERY_NOT_FOUND && code != REMOTING_PULL_NOT_FOUND;
+    if (remoting_errors_withhold(op, &code, remark)) {
+        op_finish(op);
+        return false;
+    }
     remoting_out_init(&answer, (int32_t)code);
     answer.remark = bytes_from_text(remark);
     remoting_op_answer(op, &answer);

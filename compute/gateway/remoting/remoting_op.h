@@ -25,11 +25,10 @@ struct remoting_op;
 typedef void (*remoting_op_next)(struct remoting_op *op);
 
 /* Flags of a call. */
-#define REMOTING_CALL_SEND  1u  /* its refusals use the codes of a send */
-#define REMOTING_CALL_BASIC 2u  /* it works below format 14 too */
-#define REMOTING_CALL_GROUP 4u  /* it creates a missing group */
-#define REMOTING_CALL_OPEN  8u  /* it also runs without credentials, as `is_stranger` */
-#define REMOTING_CALL_LIST  16u /* Go takes any error for an empty list, so it gets no error */
+#define REMOTING_CALL_SEND  1u /* its refusals use the codes of a send */
+#define REMOTING_CALL_BASIC 2u /* it works below format 14 too */
+#define REMOTING_CALL_GROUP 4u /* it creates a missing group */
+#define REMOTING_CALL_OPEN  8u /* it also runs without credentials, as `is_stranger` */
 
 struct remoting_call {
     remoting_op_next run;
@@ -50,6 +49,7 @@ struct remoting_op {
     remoting_op_next hurry, cancel;
     void *context;
     enum remoting_code refusal_code; /* for the broker's next refusal; SUCCESS: the usual one */
+    bool is_error_safe; /* every client may get the next refusal: see remoting_errors.h */
 
     /* private */
     const struct remoting_call *call;
@@ -83,7 +83,8 @@ void remoting_op_answer(struct remoting_op *op, const struct remoting_out *answe
 void remoting_op_answer_body(struct remoting_op *op, struct bytes body);
 /* Answers with success and a JSON body. It releases `json`. */
 void remoting_op_answer_json(struct remoting_op *op, struct json_value *json);
-/* Always returns false, so that a check can end with `return remoting_op_refuse(...)`. */
+/* Always returns false, so that a check can end with `return remoting_op_refuse(...)`.
+ * A client that would mishandle the error gets no answer (remoting_errors.h). */
 bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Gives up a held op without an answer, and calls its `cancel`.

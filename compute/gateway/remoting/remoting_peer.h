@@ -11,9 +11,10 @@
 #define REMOTING_ADDRESS_BYTES 56 /* "[IPv6]:port" */
 
 struct remoting {
-    struct broker *broker;     /* borrowed */
-    struct env *env;           /* borrowed */
-    const struct reach *reach; /* borrowed */
+    struct broker *broker;       /* borrowed */
+    struct env *env;             /* borrowed */
+    const struct reach *reach;   /* borrowed */
+    struct remoting_note *notes; /* see remoting_notes.h; NULL: there has been none */
     struct remoting_peer *peers;
     struct remoting_host store_host; /* see remoting_store_host() */
 

@@ -108,7 +108,9 @@ static inline bool remoting_frame_bool(const struct remoting_frame *frame, const
     return remoting_parse_bool(remoting_frame_field(frame, key));
 }
 
-#define REMOTING_LANGUAGE_GO 9u
+#define REMOTING_LANGUAGE_JAVA 0u
+#define REMOTING_LANGUAGE_CPP  1u
+#define REMOTING_LANGUAGE_GO   9u
 
 /* Returns the protocol's name, such as "JAVA". */
 const char *remoting_language_name(uint8_t language);
