@@ -2,6 +2,7 @@
 #include "compute/shard/core/classic/core_retries.h"
 
 #include "compute/shard/core/admin/core_search.h"
+#include "compute/shard/core/classic/core_sent_back.h"
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_send.h"
@@ -138,14 +139,22 @@ enum status core_retries_send(struct shard_core *core, struct shard_send *op)
         copy.classic.origin = op->source->topic;
     if (topic_is_retry(copy.classic.origin))
         copy.classic.origin.value = 0;
-    if (topic_is_dead(op->topic)) {
-        letter_write(core, op, &copy);
+    if (core_sent_back_is_duplicate(core, op)) {
+        core->duplicate_count++;
+        op->first_offset = op->offsets[0] = 0; /* the answer to a send-back names no offset */
+        op->head.wait.position = shard_core_barrier(core);
         return STATUS_OK;
     }
-    if (core->restriction == SHARD_NO_GROWTH)
+    if (topic_is_dead(op->topic)) {
+        letter_write(core, op, &copy);
+    } else if (core->restriction == SHARD_NO_GROWTH) {
         return STATUS_OVERLOAD; /* the consumer keeps the message, and tries it again itself */
-    core_retries_begin(core, topic_owner_group(op->topic), op->queue);
-    return core_send_copy(core, op, &copy);
+    } else {
+        core_retries_begin(core, topic_owner_group(op->topic), op->queue);
+        TRY(core_send_copy(core, op, &copy));
+    }
+    core_sent_back_add(core, op);
+    return STATUS_OK;
 }
 
 /* ---- moving copies --------------------------------------------------------------------------- */

@@ -139,9 +139,12 @@ void core_use_on_moved(struct shard_core *core, const struct record_offset *move
         return;
     struct core_use *use = core_use_find(core, moved->group, moved->topic, moved->queue);
     uint32_t marks = (use != NULL ? RECORD_MARK_USED : 0) | (is_reset ? RECORD_MARK_RESET : 0);
+    struct consumption *group =
+        shard_state_consumption(&core->state, moved->group, moved->topic, moved->queue);
 
-    marks_change(core,
-        shard_state_consumption(&core->state, moved->group, moved->topic, moved->queue), marks, 0);
+    marks_change(core, group, marks, 0);
+    if (group != NULL && is_reset)
+        group->moved_mark = shard_core_position(core) + 1;
     if (use == NULL || !is_reset)
         return;
     use->read_offset = use->read_position = use->floor_offset = 0;

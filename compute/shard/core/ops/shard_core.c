@@ -88,6 +88,7 @@ void shard_core_deinit(struct shard_core *core)
     mem_free(core->mem, core->tallies);
     core_renew_deinit(core);
     core_use_deinit(core);
+    sent_ids_deinit(&core->sent_back, core->mem);
     for (uint32_t i = 0; i < core->interest_count; i++)
         mem_free(core->mem, core->interests[i]);
     mem_free(core->mem, core->interests);
@@ -253,6 +254,7 @@ bool shard_core_set_back(struct shard_core *core)
     core->kept_ms = u64_min(core->kept_ms, core->now_ms);
     core->unreadable_until_ms = core->unmovable_until_ms = 0;
     core_use_set_back(core, core->ahead_ms);
+    sent_ids_deinit(&core->sent_back, core->mem);
     for (uint32_t i = 0; i < core->client_count; i++)
         core->clients[i].seen_ms -= u64_min(core->clients[i].seen_ms, core->ahead_ms);
     core->ahead_ms = 0;

@@ -134,6 +134,8 @@ struct shard_core {
     struct hold_scan scan;
     struct shard_due due;
     enum shard_restriction restriction;
+    bool is_reserve_used;      /* the instance may store no more dead letters */
+    struct sent_ids sent_back; /* see core_sent_back.h */
 
     struct record_rules rules; /* the instance's; unit_bytes 0: not told */
     uint64_t metered_block;    /* 1 + position of the last one whose METER names them */

@@ -86,6 +86,7 @@ struct consumption {
      * last one is first. */
     uint64_t gave_turn[CONSUMPTION_KINDS];
     uint64_t buried_count; /* dead letters that metrics do not have yet */
+    uint64_t moved_mark;   /* 1 + the position at which this owner has last reset it; 0: never */
 };
 
 void consumption_init(struct consumption *consumption, struct mem *mem, struct group_id group);
