@@ -422,6 +422,7 @@ static void ownership_open(struct owned_shard *owned)
     standbys_drop(owned->ownership->standbys, shard.id);
     shard_meter_rules(owned->shard, &instance->capacity);
     shard_restrict(owned->shard, owned->restriction);
+    shard_set_reserve_used(owned->shard, instance->is_reserve_used);
 }
 
 void ownership_on_instance(struct ownership *ownership, const struct view_instance *instance)
@@ -438,6 +439,7 @@ void ownership_on_instance(struct ownership *ownership, const struct view_instan
         shard_meter_rules(owned->shard, &instance->capacity);
         if (!BUG(ownership->options.env, retention_not_told))
             shard_retain(owned->shard, instance->retention_ms);
+        shard_set_reserve_used(owned->shard, instance->is_reserve_used);
     }
 }
 

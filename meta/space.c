@@ -47,6 +47,8 @@ struct space {
 /* A full instance has to get clear of its limit, or each trim would let a few sends in. */
 #define CLEAR_PARTS 32u
 
+#define RESERVE_BYTES_MIN MIB(16) /* a few of the largest messages */
+
 uint64_t space_rule_fits(const uint64_t *space_bytes, uint32_t count, uint32_t replicas)
 {
     uint32_t copies = (uint32_t)u64_min(replicas, count);
@@ -75,6 +77,18 @@ bool space_rule_is_full(
 {
     return limit_bytes != 0 &&
            stored_bytes > limit_bytes - (instance->is_full ? limit_bytes / CLEAR_PARTS : 0);
+}
+
+bool space_rule_is_reserve_used(
+    const struct meta_instance *instance, uint64_t stored_bytes, uint64_t limit_bytes)
+{
+    /* The default limit is half of the disks, and deleted topics may take another quarter. */
+    uint64_t reserve_bytes = instance->max_storage_bytes != 0
+                                 ? u64_max(limit_bytes, RESERVE_BYTES_MIN)
+                                 : limit_bytes / 4;
+
+    return instance->full_bytes != 0 &&
+           stored_bytes > rate_add(u64_max(instance->full_bytes, limit_bytes), reserve_bytes);
 }
 
 struct meta_shard_deleted space_rule_deleted(const struct meta_shard_deleted *before,
@@ -262,14 +276,25 @@ static bool instance_visit(void *context, const struct meta_row *row)
     uint64_t stored_bytes = counted_bytes(space, instance);
     uint64_t limit_bytes = limit_of(space, instance);
     bool is_full = space_rule_is_full(instance, stored_bytes, limit_bytes);
+    bool is_reserve_used =
+        is_full && space_rule_is_reserve_used(instance, stored_bytes, limit_bytes);
+    uint64_t full_bytes = 0;
 
-    if (is_full == instance->is_full)
+    if (is_full && store_format(space->propose->store) >= FORMAT_CLIENTS)
+        full_bytes = instance->full_bytes != 0 ? instance->full_bytes : stored_bytes;
+    if (is_full == instance->is_full && is_reserve_used == instance->is_reserve_used &&
+        full_bytes == instance->full_bytes)
         return true;
-    LOG_EVENT(space->env, is_full ? LOG_WARN : LOG_INFO,
-        is_full ? "instance.full" : "instance.has_room",
-        "instance=%.*s stored_bytes=%llu limit_bytes=%llu", (int)instance->name.size_bytes,
-        (const char *)instance->name.base, (unsigned long long)stored_bytes,
-        (unsigned long long)limit_bytes);
+    if (is_reserve_used)
+        LOG_EVENT(space->env, LOG_WARN, "instance.reserve_used", "instance=%.*s stored_bytes=%llu",
+            (int)instance->name.size_bytes, (const char *)instance->name.base,
+            (unsigned long long)stored_bytes);
+    else
+        LOG_EVENT(space->env, is_full ? LOG_WARN : LOG_INFO,
+            is_full ? "instance.full" : "instance.has_room",
+            "instance=%.*s stored_bytes=%llu limit_bytes=%llu", (int)instance->name.size_bytes,
+            (const char *)instance->name.base, (unsigned long long)stored_bytes,
+            (unsigned long long)limit_bytes);
     /* What is refused is decided anew with the next look. */
     struct propose_command *op = (struct propose_command *)propose_create(
         space->propose, sizeof(*op), &space->command_count, NULL, NULL);
@@ -277,7 +302,9 @@ static bool instance_visit(void *context, const struct meta_row *row)
         .row = { .table = META_TABLE_INSTANCE,
             .instance = { .id = instance->id,
                 .max_storage_bytes = instance->max_storage_bytes,
-                .is_full = is_full } } };
+                .is_full = is_full,
+                .is_reserve_used = is_reserve_used,
+                .full_bytes = full_bytes } } };
     propose_submit(space->propose, NULL, op);
     return space->command_count < COMMANDS_MAX;
 }

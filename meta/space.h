@@ -38,6 +38,10 @@ uint64_t space_rule_limit(
     const struct meta_instance *instance, uint64_t fits_bytes, uint64_t others_bytes);
 bool space_rule_is_full(
     const struct meta_instance *instance, uint64_t stored_bytes, uint64_t limit_bytes);
+/* A full instance has a reserve for retries and dead letters, so that its consumers can go on. The
+ * reserve counts from `full_bytes`, because an operator may have set the limit far below that. */
+bool space_rule_is_reserve_used(
+    const struct meta_instance *instance, uint64_t stored_bytes, uint64_t limit_bytes);
 /* A shard's new figures, from its owner's report and its bytes on disk. Bytes that were deleted
  * earlier keep the ratio of that time, so it does not matter how later messages compress. */
 struct meta_shard_deleted space_rule_deleted(const struct meta_shard_deleted *before,

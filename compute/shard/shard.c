@@ -63,6 +63,11 @@ void shard_restrict(struct shard *shard, enum shard_restriction restriction)
     shard_turn_later(shard);
 }
 
+void shard_set_reserve_used(struct shard *shard, bool is_used)
+{
+    shard->core.is_reserve_used = is_used;
+}
+
 uint64_t shard_time_ms(struct shard *shard)
 {
     return shard->options.time(shard->options.time_context);

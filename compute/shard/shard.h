@@ -89,6 +89,8 @@ void shard_cache(struct shard *shard, uint64_t bytes_max);
  * dropped: it can only be kept from growing. */
 uint64_t shard_state_bytes(struct shard *shard);
 void shard_restrict(struct shard *shard, enum shard_restriction restriction);
+/* While the instance has used up its storage reserve, messages wait to become dead letters. */
+void shard_set_reserve_used(struct shard *shard, bool is_used);
 
 /* ---- operations: core/operation.h says what each takes and gives ----------------------------- */
 

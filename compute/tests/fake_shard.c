@@ -110,6 +110,10 @@ void shard_restrict(struct shard *shard, enum shard_restriction restriction)
     (void)restriction;
 }
 
+void shard_set_reserve_used(UNUSED struct shard *shard, UNUSED bool is_used)
+{
+}
+
 void shard_storage_changed(UNUSED struct shard *shard)
 {
 }

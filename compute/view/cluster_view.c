@@ -276,6 +276,7 @@ static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row
             .ack_quorum = row->instance.ack_quorum,
             .route = row->instance.route,
             .is_full = row->instance.is_full,
+            .is_reserve_used = row->instance.is_reserve_used,
             .max_storage_bytes = row->instance.max_storage_bytes,
             .max_delay_ms = row->instance.max_delay_ms != 0 ? row->instance.max_delay_ms
                                                             : INSTANCE_DELAY_MS_DEFAULT,

@@ -31,7 +31,8 @@ struct view_instance {
     char name[NAME_BYTES_MAX + 1];
     uint32_t shard_count;
     uint8_t replicas, ack_quorum, route;
-    bool is_full; /* it stores more than it may */
+    bool is_full;         /* it stores more than it may */
+    bool is_reserve_used; /* it may not even store retries and dead letters */
     uint64_t retention_ms, max_storage_bytes, max_delay_ms, restored_ms;
     uint64_t deleted_topic_max, deleted_group_max; /* as of meta_instance */
     struct meta_receipt_key receipt_keys[2];

@@ -291,7 +291,8 @@ static bool instance_visit(void *context, const struct meta_row *row)
             TEXT(instance->name));
     if (instance->is_full)
         add(judge, SEVERITY_CRITICAL, "instance.full", instance->name,
-            "Sends fail for instance %.*s: it stores more than its limit.", TEXT(instance->name));
+            "Sends fail for instance %.*s: it stores more than its limit.%s", TEXT(instance->name),
+            instance->is_reserve_used ? " Retries and dead letters fail too." : "");
     return true;
 }
 

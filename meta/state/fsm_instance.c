@@ -146,7 +146,8 @@ enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_
             "an instance has 1 to %d replicas and a majority of them as its quorum", REPLICAS_MAX);
     row->instance.capacity = (struct capacity){ 0 };
     row->instance.history = BYTES_NONE;
-    row->instance.is_full = false;
+    row->instance.is_full = row->instance.is_reserve_used = false;
+    row->instance.full_bytes = 0;
     row->instance.is_asleep = row->instance.has_deletion = false;
     row->instance.asleep_at_ms = 0;
     TRY(specify(call, &row->instance, history));
@@ -228,6 +229,8 @@ enum status fsm_instance_full(struct fsm_call *call)
     if (wanted->max_storage_bytes != row.instance.max_storage_bytes)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the limit was changed meanwhile");
     row.instance.is_full = wanted->is_full;
+    row.instance.is_reserve_used = wanted->is_reserve_used;
+    row.instance.full_bytes = wanted->full_bytes;
     return store_put(call->store, &row);
 }
 

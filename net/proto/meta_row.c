@@ -123,6 +123,8 @@ static const struct field instance_fields[] = {
     { "has_deletion", FIELD_BOOL, AT(instance.has_deletion), 0, 13 },
     { "broker_name", FIELD_TEXT, AT(instance.broker_name), 0, 14 },
     { "auto_create_topics", FIELD_BOOL, AT(instance.auto_create_topics), 0, 14 },
+    { "full_bytes", FIELD_U64, AT(instance.full_bytes), 0, 16 },
+    { "is_reserve_used", FIELD_BOOL, AT(instance.is_reserve_used), 0, 16 },
 };
 
 static const struct field shard_fields[] = {

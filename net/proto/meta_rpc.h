@@ -179,6 +179,8 @@ struct meta_instance {
     uint64_t max_storage_bytes; /* 0: half of the space while other instances store something */
     bool has_default_limit;     /* else 0 above is none: it was made before there were limits */
     bool is_full;               /* it stores more than that: its sends are refused */
+    bool is_reserve_used;       /* so are its retries and dead letters: see meta/space.h */
+    uint64_t full_bytes;        /* what it stored when it became full; 0: it is not full */
     bool is_asleep;             /* scaled to zero: so are all its shards */
     uint64_t asleep_at_ms;      /* the cluster's uptime when it fell asleep last; 0: never */
     struct bytes sealed;        /* receipt_keys as stored, see meta/security/seal_row.h */

@@ -134,6 +134,14 @@ static struct router_target find_queue(
                        : router_find(send->broker->router, row->row.id);
 }
 
+/* A consumer needs its retries and dead letters to get past a failed message. */
+static bool may_use_reserve(const struct produce_op *send, const struct view_instance *instance)
+{
+    return topic_owner_group(send->topic).value != 0 && !instance->is_reserve_used &&
+           broker_has_format(send->broker, FORMAT_CLIENTS) &&
+           !BUG(send->broker->env, retry_refused_when_full);
+}
+
 static enum status find_shard(struct router_request *route, struct router_target *out)
 {
     struct produce_op *send = CONTAINER_OF(route, struct produce_op, route);
@@ -144,7 +152,8 @@ static enum status find_shard(struct router_request *route, struct router_target
 
     if (topic == NULL || instance == NULL || topic->queue_count == 0)
         return STATUS_NOT_FOUND;
-    if (instance->is_full && !is_uncertain) { /* only the shard can resolve an uncertain outcome */
+    /* Only the shard can resolve an uncertain outcome. */
+    if (instance->is_full && !is_uncertain && !may_use_reserve(send, instance)) {
         send->is_instance_full = true;
         return STATUS_FULL;
     }

@@ -2,8 +2,8 @@
  * the group's retry topic, behind a delay, or in its dead letters. The copy stays in the shard of
  * the original, where the group finds it if it changes to gRPC.
  *
- * Clients first send 36, which names the message. If that fails, they send the message itself to
- * the retry topic. They commit their offset only after one of the two has succeeded. */
+ * Clients send 36, which names the message. If that fails, Java sends the message itself to the
+ * retry topic. remoting_errors.c makes sure that no client takes a failure for a success. */
 #include "base/text.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
@@ -34,7 +34,11 @@ static bool finish(struct produce_op *produce)
 
     if (!request_resume(request))
         return false;
-    if (produce->status != STATUS_OK)
+    if (produce->status == STATUS_FULL && produce->is_instance_full)
+        request_refuse_with(request, CODE_TOO_MANY_REQUESTS,
+            "storage limit: retries and dead letters have used up the reserve above the instance's "
+            "limit; `tidectl instance update --max-storage` changes the limit");
+    else if (produce->status != STATUS_OK)
         request_fail(request, produce->status, ANSWER_SEND);
     return produce->status == STATUS_OK;
 }

@@ -318,7 +318,11 @@ static void judge_instance(struct health_judge *judge, const struct meta_instanc
     if (!instance->is_full)
         return;
     struct health_finding *finding = health_add(judge, HEALTH_INSTANCE_FULL, instance->name);
-    SAY(finding->problem, "This instance has reached its storage limit, so its sends are refused.");
+    SAY(finding->problem,
+        "This instance has reached its storage limit, so its sends are refused.%s",
+        instance->is_reserve_used ? " Its reserve for retries and dead letters is used up too, so "
+                                    "failed messages hold up its consumers."
+                                  : "");
     SAY(finding->advice,
         "Raise --max-storage, or shorten --retention. A shorter retention deletes older messages.");
     if (instance->max_storage_bytes == 0)

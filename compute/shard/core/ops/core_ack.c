@@ -111,13 +111,18 @@ static enum status dead_write(struct shard_core *core, const struct record_recei
     return STATUS_OK;
 }
 
+static bool has_space_for_letters(const struct shard_core *core)
+{
+    return !core->is_full && !core->is_reserve_used;
+}
+
 enum status core_dead_move(struct shard_core *core, const struct record_receipt *delivery,
     const struct shard_retry *retry, const struct message_cursor *cursor)
 {
     struct record record = { .type = RECORD_MOVE, .move = *delivery };
     struct arena arena;
 
-    if (core->is_full) {
+    if (!has_space_for_letters(core)) {
         (void)core_ack_hide(core, delivery, core->now_ms + CORE_DEAD_LATER_MS);
         return STATUS_FULL;
     }
@@ -152,7 +157,7 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
     enum status status = delivery_check(core, &delivery, STATUS_EXPIRED);
     if (status != STATUS_OK && (status != STATUS_EXPIRED || !is_still_its(core, &delivery)))
         return status;
-    if (core->is_full && is_still_its(core, &delivery))
+    if (!has_space_for_letters(core) && is_still_its(core, &delivery))
         return STATUS_FULL; /* it asks again, and the delivery stays as it is meanwhile */
     const struct consumption *group =
         shard_state_consumption(&core->state, op->group, op->topic, op->queue);

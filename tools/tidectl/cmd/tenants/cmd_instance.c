@@ -48,6 +48,7 @@ static struct json_value *instance_json(const struct tool_view *view, const stru
     put_if(
         object, "maxStorageBytes", instance->max_storage_bytes, instance->max_storage_bytes != 0);
     json_put_bool(object, "storageFull", instance->is_full);
+    json_put_bool(object, "storageReserveUsed", instance->is_reserve_used);
     api_json_put_classic(object, instance);
     return object;
 }
