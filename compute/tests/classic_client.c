@@ -73,11 +73,21 @@ struct bytes classic_encode(struct mem *mem, const struct classic_request *reque
     writer_u64_be(&frame, 0);
     if (request->is_binary) {
         writer_u16_be(&frame, (uint16_t)request->code);
-        writer_bytes(&frame, BYTES_LITERAL("\0\1\xdf"));
+        writer_u8(&frame, request->language);
+        writer_u16_be(&frame, request->version != 0 ? request->version : 479);
         writer_u32_be(&frame, (uint32_t)request->opaque);
         writer_u32_be(&frame, (uint32_t)request->flag);
         writer_u32_be(&frame, 0);
         writer_u32_be(&frame, (uint32_t)fields.used_bytes);
+    } else if (request->version != 0) {
+        static const char *const languages[] = { [0] = "JAVA", [1] = "CPP", [9] = "GO" };
+
+        (void)text_format(text, sizeof(text),
+            "{\"code\":%d,\"opaque\":%d,\"flag\":%d,\"language\":\"%s\",\"version\":%u,"
+            "\"extFields\":{",
+            request->code, request->opaque, request->flag, languages[request->language],
+            request->version);
+        writer_bytes(&frame, bytes_from_text(text));
     } else {
         (void)text_format(text, sizeof(text),
             "{\"code\":%d,\"opaque\":%d,\"flag\":%d,%s\"extFields\":{", request->code,

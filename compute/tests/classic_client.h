@@ -11,6 +11,8 @@ struct classic_request {
     int code, opaque, flag;
     bool is_binary;
     bool is_go;                          /* with a JSON header only */
+    uint8_t language;                    /* 0: Java, 1: C++, 9: Go; only with a version */
+    uint16_t version;                    /* 0: a recent one, or none in a JSON header */
     const char *access_key, *secret_key; /* NULL: it is not signed */
     const char *fields[32];              /* key, value, ..., NULL; sorted, and behind "AccessKey" */
     const char *body;                    /* may be NULL */

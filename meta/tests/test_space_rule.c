@@ -40,6 +40,22 @@ Test(space_rule, half_of_the_space_only_beside_others)
     cr_expect(!space_rule_is_full(&instance, 9000, 9000));
 }
 
+Test(space_rule, a_full_instance_has_a_bounded_reserve)
+{
+    struct meta_instance instance = { .is_full = true };
+
+    cr_expect_not(space_rule_is_reserve_used(&instance, UINT64_MAX, 4000), "before format 16");
+    instance.full_bytes = 4100;
+    cr_expect_not(space_rule_is_reserve_used(&instance, 5100, 4000));
+    cr_expect(space_rule_is_reserve_used(&instance, 5101, 4000));
+    instance = (struct meta_instance){ .max_storage_bytes = MIB(1), .full_bytes = MIB(500) };
+    cr_expect_not(space_rule_is_reserve_used(&instance, MIB(516), MIB(1)), "the limit was lowered");
+    cr_expect(space_rule_is_reserve_used(&instance, MIB(517), MIB(1)));
+    instance.max_storage_bytes = MIB(600);
+    cr_expect_not(space_rule_is_reserve_used(&instance, MIB(1200), MIB(600)));
+    cr_expect(space_rule_is_reserve_used(&instance, MIB(1201), MIB(600)));
+}
+
 static struct meta_shard_deleted deleted_after(struct meta_shard_deleted before, uint64_t raw_bytes,
     uint64_t live_bytes, uint64_t stored_bytes)
 {

@@ -114,7 +114,8 @@ Test(grpc_offset, of_a_group, .init = open_fixture)
     } cases[] = {
         { STATUS_OK, 20000, 20000 }, { STATUS_NOT_FOUND, 40404, 40013 },
         { STATUS_INVALID, 40000, 40019 }, { STATUS_OVERLOAD, 42900, 42900 },
-        { STATUS_TIMEOUT, 50400, 50400 }, { STATUS_NOT_OWNER, 20000, 20000 }, /* asked again */
+        { STATUS_TIMEOUT, 20000, 50400 }, /* only a query is repeated */
+        { STATUS_NOT_OWNER, 20000, 20000 }, /* asked again */
     };
     V2(GetOffsetRequest) get = V2_INIT(GET_OFFSET_REQUEST);
     V2(UpdateOffsetRequest) update = V2_INIT(UPDATE_OFFSET_REQUEST);

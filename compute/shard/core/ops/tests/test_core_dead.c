@@ -153,6 +153,12 @@ Test(core_dead, waits_while_storage_is_full)
     core_receive_deinit(&work);
     cr_expect_eq(harness.core.dead_count, 0);
     harness.core.is_full = false;
+    harness.core.is_reserve_used = true;
+    harness.now_ms += CORE_DEAD_LATER_MS;
+    cr_expect_eq(receive(&harness, ask(TOPIC, GROUP), &attempt, &work), STATUS_NOT_FOUND);
+    core_receive_deinit(&work);
+    cr_expect_eq(harness.core.dead_count, 0, "the instance has used up its reserve");
+    harness.core.is_reserve_used = false;
     cr_expect_eq(receive(&harness, ask(TOPIC, GROUP), &attempt, &work), STATUS_NOT_FOUND);
     core_receive_deinit(&work);
     cr_expect_eq(harness.core.dead_count, 0, "later");
