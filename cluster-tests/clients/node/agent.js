@@ -23,8 +23,9 @@ const options = more => ({
     sessionCredentials : { accessKey, accessSecret },
     ...more
 });
-const consuming = (consumerGroup, topic, more) =>
-    options({ consumerGroup, subscriptions : new Map([ [ topic, '*' ] ]), ...more });
+const subscription = text => text.includes('=') ? text.split('=') : [ text, '*' ];
+const consuming = (consumerGroup, topics, more) =>
+    options({ consumerGroup, subscriptions : new Map(topics.map(subscription)), ...more });
 const word = view => [view.body, view.messageId, view.receiptHandle, view.deliveryAttempt,
     view.messageGroup, Number(view.deliveryTimestamp ?? 0)]
                          .join(',');
@@ -69,10 +70,10 @@ const verbs = {
     },
     commit : body => transactions[body].commit(),
     rollback : body => transactions[body].rollback(),
-    push : (group, topic) => new PushConsumer(consuming(group, topic, {
+    push : (group, ...topics) => new PushConsumer(consuming(group, topics, {
         messageListener : { consume : view => listen(group, view) }
     })).startup(),
-    simple : (group, topic) => (consumers[group] = new SimpleConsumer(consuming(group, topic, {
+    simple : (group, topic) => (consumers[group] = new SimpleConsumer(consuming(group, [ topic ], {
         awaitDuration : 5000
     }))).startup(),
     async receive(group, topic, count, ms) {

@@ -11,6 +11,7 @@ from rocketmq import (ClientConfiguration, ConsumeResult, Credentials, FilterExp
 endpoints, access_key, secret_key, out_path = sys.argv[1:]
 out, out_lock = open(out_path, "w", encoding="utf-8"), threading.Lock()
 consumers, views, transactions, decisions, calls = {}, {}, {}, {}, collections.Counter()
+released = threading.Event()
 RESOLUTIONS = {"commit": TransactionResolution.COMMIT, "rollback": TransactionResolution.ROLLBACK,
                "unknown": TransactionResolution.TRANSACTION_RESOLUTION_UNSPECIFIED}
 
@@ -50,6 +51,8 @@ class Listener(MessageListener):
         calls[self.group, view.body] += 1
         fails = calls[self.group, view.body] <= int(view.body[:1])
         say("pushed", self.group, word(view), "failure" if fails else "success")
+        if view.body.endswith(b"-held"):
+            released.wait()
         return ConsumeResult.FAILURE if fails else ConsumeResult.SUCCESS
 
 
@@ -83,8 +86,11 @@ class Verbs:
     def rollback(self, body):
         transactions[body].rollback()
 
-    def push(self, group, topic):
-        PushConsumer(configuration(), group, Listener(group), {topic: FilterExpression()}).startup()
+    def push(self, group, *topics):
+        PushConsumer(configuration(), group, Listener(group), {topic: FilterExpression() for topic in topics}).startup()
+
+    def release(self) -> None:
+        released.set()
 
     def simple(self, group, topic):
         consumers[group] = SimpleConsumer(configuration(), group, {topic: FilterExpression()}, await_duration=5)

@@ -11,6 +11,9 @@
     N receive GROUP TOPIC COUNT MS          answers MESSAGE...
     N ack GROUP RECEIPT, N hide GROUP RECEIPT MS
 
+For `push`, Python and Node.js take several topics, and Node.js also TOPIC=TAGS. Python's listener keeps a message whose body ends in
+`-held` until `N release`.
+
 It writes `N ok WORD...` or `N error TEXT` to the file OUT, and unasked, before the client hears the result,
 
     pushed GROUP MESSAGE success|failure

@@ -26,7 +26,7 @@ enum sdk_flag {
     /* Settings and heartbeats. */
     /* After refused settings it hangs, or runs without a retry policy. */
     SDK_MISHANDLES_REFUSED_SETTINGS = 1u << 7,
-    /* With several topics, it can miss the first answer to its settings. */
+    /* With several topics, it misses answers to its settings until it has asked for all routes. */
     SDK_MISSES_FIRST_SETTINGS = 1u << 8,
     /* It understands only exponential retry policies, and computes too short a delay from them. */
     SDK_NEEDS_EXPONENTIAL_RETRY = 1u << 9,
@@ -68,6 +68,11 @@ enum sdk_flag {
     SDK_RETRIES_INVALID_DEAD_LETTER = 1u << 25,
     /* A push consumer asks for a retry delay that does not follow its group's policy. */
     SDK_IGNORES_RETRY_POLICY = 1u << 26,
+    /* If the move of a message to the dead letters fails in any way, an ordered push consumer
+     * acknowledges that message. The workaround relies on SDK_NEEDS_SINGLE_ORDERED. */
+    SDK_ACKS_FAILED_DEAD_LETTER = 1u << 27,
+    /* It tells the application that an acknowledgement succeeded, unless the gRPC call fails. */
+    SDK_IGNORES_ACK_CODE = 1u << 28,
 };
 
 struct sdk {

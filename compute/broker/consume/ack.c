@@ -110,6 +110,8 @@ static void settle(struct router_request *route, enum status status)
     bool is_conclusive =
         status == STATUS_OK || (kind == SHARD_OP_ACK && status_class(status) == STATUS_CLASS_FINAL);
 
+    if (entry->batch->is_denied && status == STATUS_OK)
+        status = STATUS_EXPIRED;
     entry->status = entry->is_uncertain && !is_conclusive ? STATUS_TIMEOUT : status;
     if (kind == SHARD_OP_INVISIBLE)
         metrics->invisible_count += status == STATUS_OK;
@@ -161,7 +163,9 @@ static void attempt(struct router_request *route)
     struct ack_entry *entry = CONTAINER_OF(route, struct ack_entry, route);
     const struct ack_batch *batch = entry->batch;
 
-    if (batch->kind == SHARD_OP_DEAD) { /* a dead letter stays in its message's shard */
+    if (batch->is_denied) {
+        entry->invisible = (struct shard_invisible){ DELIVERY(entry->receipt) };
+    } else if (batch->kind == SHARD_OP_DEAD) { /* a dead letter stays in its message's shard */
         const struct view_shard *row =
             cluster_view_shard(batch->request->broker->view, route->shard);
 
@@ -175,7 +179,7 @@ static void attempt(struct router_request *route)
     } else {
         entry->ack = (struct shard_ack){ DELIVERY(entry->receipt) };
     }
-    entry->head.kind = batch->kind;
+    entry->head.kind = batch->is_denied ? SHARD_OP_INVISIBLE : batch->kind;
     entry->head.given = entry->receipt.given;
     entry->head.done = on_outcome;
     entry->head.context = entry;
@@ -213,9 +217,9 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     bool is_known = topic != NULL && group != NULL;
     struct router_target target = { .place = ROUTER_NOWHERE };
 
-    if (batch->kind == SHARD_OP_INVISIBLE)
+    if (batch->kind == SHARD_OP_INVISIBLE && !batch->is_denied)
         membership_gave(broker->membership, batch->invisible_ms);
-    if (topic == NULL && !is_of_deleted_topic(batch, instance)) {
+    if (topic == NULL && !batch->is_denied && !is_of_deleted_topic(batch, instance)) {
         request_refuse_missing(request, CODE_TOPIC_NOT_FOUND, "topic");
         return;
     }
@@ -243,6 +247,16 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     close_one(batch);
 }
 
+/* A push consumer that has lost its right to a topic would retry FORBIDDEN without end. Meanwhile
+ * its messages could be renewed for hours, and each retry can block a thread that its other topics
+ * need. So its deliveries end unacknowledged, and their handles count as expired. */
+static bool may_give_back(struct request *request)
+{
+    const struct session *session = request_find_session(request);
+
+    return session != NULL && session->kind == SESSION_PUSH;
+}
+
 struct ack_batch *ack_create(struct request *request, enum shard_op_kind kind,
     struct bytes group_name, struct bytes topic_name, size_t entry_count)
 {
@@ -253,7 +267,11 @@ struct ack_batch *ack_create(struct request *request, enum shard_op_kind kind,
         request_refuse(request, &refusal);
         return NULL;
     }
-    if (!request_may_consume(request, topic_name, group_name))
+    bool is_denied = !request_is_allowed(request, ACCESS_SUB, ACCESS_TOPIC, topic_name);
+    if (is_denied && !may_give_back(request) &&
+        !request_may(request, ACCESS_SUB, ACCESS_TOPIC, topic_name))
+        return NULL;
+    if (!request_may(request, ACCESS_SUB, ACCESS_GROUP, group_name))
         return NULL;
     if (entry_count == 0 || entry_count > ACK_ENTRIES_MAX) {
         request_refuse_with(request, CODE_BAD_REQUEST,
@@ -266,6 +284,7 @@ struct ack_batch *ack_create(struct request *request, enum shard_op_kind kind,
         return NULL;
     batch->request = request;
     batch->kind = kind;
+    batch->is_denied = is_denied;
     batch->group_name = group_name;
     batch->topic_name = topic_name;
     batch->entry_count = (uint32_t)entry_count;

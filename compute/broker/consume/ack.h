@@ -34,6 +34,7 @@ struct ack_batch {
     struct request *request;
     enum shard_op_kind kind;
     struct bytes group_name, topic_name;
+    bool is_denied; /* the deliveries are given back to their group, whatever `kind` says */
     request_next done;
     uint32_t open_count; /* entries in flight; the request is held once for all of them */
 

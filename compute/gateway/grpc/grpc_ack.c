@@ -2,6 +2,7 @@
  * (compute/broker/consume/ack.h). */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
+#include "base/text.h"
 #include "compute/broker/consume/ack.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
@@ -16,6 +17,33 @@ static void refuse_entry(struct request *base, enum status status)
 }
 
 /* ---- AckMessage ------------------------------------------------------------------------------ */
+
+/* A heartbeat is no proof, because a push consumer may call itself a simple consumer there. */
+static bool is_simple_consumer(const struct request *base)
+{
+    const struct session *session = request_find_session(base);
+
+    return session != NULL && session->kind != SESSION_PUSH &&
+           (session->telemetry != NULL || session->busy_until_ns != 0);
+}
+
+bool grpc_ack_fail_call(struct grpc_op *op, enum client_code code, const char *text)
+{
+    char message[REFUSAL_TEXT_BYTES + 16];
+
+    /* A push consumer does read the code. It needs this one to stop its retries. */
+    if (!sdk_has(&op->base.sdk, SDK_IGNORES_ACK_CODE) ||
+        (code == CODE_INVALID_RECEIPT_HANDLE && !is_simple_consumer(&op->base)))
+        return false;
+    (void)text_format(message, sizeof(message), "%d: %s", (int)code, text);
+    /* After UNAVAILABLE, the client would close the connection of its other calls. */
+    grpc_op_finish(op,
+        code == CODE_TOO_MANY_REQUESTS      ? GRPC_RESOURCE_EXHAUSTED
+        : code < CODE_INTERNAL_SERVER_ERROR ? GRPC_INVALID_ARGUMENT
+                                            : GRPC_INTERNAL,
+        message);
+    return true;
+}
 
 static void ack_answer(struct request *base)
 {
@@ -44,6 +72,8 @@ static void ack_answer(struct request *base)
             if (refusal == NULL)
                 return;
             refusal_from_status(batch->entries[i].status, ANSWER_RECEIPT, refusal);
+            if (count == 1 && grpc_ack_fail_call(op, refusal->code, refusal->text))
+                return;
             codes[i] = grpc_op_status(refusal->code, refusal->text);
         }
         if (codes[i].code != codes[0].code)

@@ -141,36 +141,35 @@ bool grpc_check_client(const PB(Settings) * settings, struct refusal *out)
         (int)settings->client_type);
 }
 
-static bool refuse_subscription(struct refusal *out)
+/* One valid subscription is enough, and the others are refused in their own receives. A running
+ * consumer can add an invalid filter, and Java drops a route if a node refuses its settings. */
+static bool check_subscriptions(
+    const PB(Subscription) * all, struct arena *arena, struct refusal *out)
 {
-    const struct refusal why = *out;
+    struct filter filter;
 
+    if (all->n_subscriptions == 0)
+        return true;
+    for (size_t i = 0; i < all->n_subscriptions; i++) {
+        if (validate_topic(GRPC_NAME(all->subscriptions[i]->topic), out) &&
+            grpc_check_filter(all->subscriptions[i]->expression, arena, &filter, out))
+            return true;
+    }
+    const struct refusal why = *out;
     return why.code == CODE_ILLEGAL_FILTER_EXPRESSION &&
            refusal_set(out, why.code, "%s (expression format is not correct)", why.text);
 }
 
 bool grpc_check_settings(const PB(Settings) * settings, struct arena *arena, struct refusal *out)
 {
-    struct filter filter;
-
     if (settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING)) {
         for (size_t i = 0; i < settings->publishing->n_topics; i++) {
             if (!validate_send_topic(GRPC_NAME(settings->publishing->topics[i]), out))
                 return false;
         }
-    } else {
-        const PB(Subscription) *subscription = settings->subscription;
-
-        if (!validate_group(GRPC_NAME(subscription->group), out))
-            return false;
-        for (size_t i = 0; i < subscription->n_subscriptions; i++) {
-            const PB(SubscriptionEntry) *entry = subscription->subscriptions[i];
-
-            if (!validate_topic(GRPC_NAME(entry->topic), out))
-                return false;
-            if (!grpc_check_filter(entry->expression, arena, &filter, out))
-                return refuse_subscription(out);
-        }
+    } else if (!validate_group(GRPC_NAME(settings->subscription->group), out) ||
+               !check_subscriptions(settings->subscription, arena, out)) {
+        return false;
     }
     return check_client_properties(settings, out);
 }

@@ -297,6 +297,8 @@ void grpc_op_refuse(struct grpc_op *op, const struct refusal *refusal)
         later(op, refusal);
         return;
     }
+    if (op->rpc == &grpc_ack_rpc && grpc_ack_fail_call(op, refusal->code, refusal->text))
+        return;
     answer.status = &status;
     answer.receipt_handle = receipt_asked_about(op);
     (void)op_send(op, &answer.base);

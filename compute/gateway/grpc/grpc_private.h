@@ -157,6 +157,9 @@ void grpc_given_end(struct grpc_given *given, struct grpc_call *call, enum statu
 extern const struct grpc_op_rpc grpc_send_rpc, grpc_receive_rpc, grpc_recall_rpc;
 extern const struct grpc_op_rpc grpc_transaction_end_rpc, grpc_lite_sync_rpc;
 extern const struct grpc_op_rpc grpc_ack_rpc, grpc_ack_invisible_rpc, grpc_ack_dead_rpc;
+/* Ends a failed AckMessage with a gRPC error if its client would overlook the result code.
+ * Returns true if it has ended the call. */
+bool grpc_ack_fail_call(struct grpc_op *op, enum client_code code, const char *text);
 extern const struct grpc_op_rpc grpc_queue_query_rpc, grpc_queue_get_rpc, grpc_queue_update_rpc;
 extern const struct grpc_op_rpc grpc_queue_pull_rpc, grpc_route_rpc, grpc_route_assignment_rpc;
 extern const struct grpc_op_rpc grpc_session_telemetry_rpc, grpc_session_heartbeat_rpc;

@@ -5,8 +5,8 @@
  *   on_open -> authenticate -> ready -> (settings -> group -> answer)* -> half-close, refusal, stop
  *
  * Settings that come while others are being looked at replace what waits: the last word counts. A
- * Node.js client's first answer is sent again 1.5 s later: with two topics it may not have listened
- * yet. Not to others: Rust logs an error for what it did not wait for. A
+ * Node.js client's first answer is repeated, because it listens only after it has asked for all its
+ * routes. Other clients get no repetition: Rust logs an error for what it did not wait for. A
  * client's newer stream does not end its older one, since two names of one node are two endpoints
  * to a client; more than four of them do. */
 #include <apache/rocketmq/v2/service.pb-c.h>
@@ -28,6 +28,7 @@
 
 #define TELEMETRY_BYTES_MAX   (256u << 10) /* of one command: 900 topics with filters */
 #define TELEMETRY_AGAIN_MS    1500
+#define TELEMETRY_AGAIN_COUNT 10    /* outlasts three attempts at a route, with their pauses */
 #define TELEMETRY_PROXIED_MS  25000 /* HTTP/2 proxies end a silent stream, often after a minute */
 #define TELEMETRY_STREAMS_MAX 4 /* of one client */
 
@@ -42,6 +43,7 @@ struct telemetry {
     size_t answer_bytes;
     struct session_profile profile;
     struct env_timer again;
+    uint32_t again_count; /* repetitions of the first answer that are still to come */
     PB(TelemetryCommand) * command;
     uint64_t session_number;
     uint32_t denied_count;                 /* subscribed topics that its user may not read */
@@ -203,10 +205,19 @@ static void telemetry_on_again(struct env_timer *timer)
 
     if (op->call == NULL || op->is_answered)
         return;
-    if (grpc_call_is_proxied(op->call))
+    if (telemetry->again_count > 0 && --telemetry->again_count > 0)
+        env_timer_after_ms(op->gateway->env, timer, TELEMETRY_AGAIN_MS, telemetry_on_again);
+    else if (grpc_call_is_proxied(op->call))
         env_timer_after_ms(op->gateway->env, timer, TELEMETRY_PROXIED_MS, telemetry_on_again);
     if (!telemetry->is_busy && grpc_call_is_writable(op->call))
         grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
+}
+
+static size_t count_topics(const PB(Settings) * settings)
+{
+    return settings->pub_sub_case == PB_ENUM(SETTINGS__PUB_SUB_PUBLISHING)
+               ? settings->publishing->n_topics
+               : settings->subscription->n_subscriptions;
 }
 
 static void telemetry_answer(struct telemetry *telemetry)
@@ -228,9 +239,11 @@ static void telemetry_answer(struct telemetry *telemetry)
         env_timer_after_ms(
             op->gateway->env, &telemetry->again, TELEMETRY_PROXIED_MS, telemetry_on_again);
     grpc_call_send(op->call, bytes_make(telemetry->answer, telemetry->answer_bytes));
-    if (!telemetry->was_answered && sdk_has(&op->base.sdk, SDK_MISSES_FIRST_SETTINGS))
+    if (!telemetry->was_answered && sdk_has(&op->base.sdk, SDK_MISSES_FIRST_SETTINGS)) {
+        telemetry->again_count = count_topics(command->settings) > 1 ? TELEMETRY_AGAIN_COUNT : 1;
         env_timer_after_ms(
             op->gateway->env, &telemetry->again, TELEMETRY_AGAIN_MS, telemetry_on_again);
+    }
     telemetry->was_answered = true;
 }
 
@@ -244,7 +257,7 @@ static void telemetry_introduce(
         session->lite =
             grpc_settings_is_lite(settings->client_type) ? SESSION_LITE : SESSION_NOT_LITE;
     session->group = group == NULL ? (struct group_id){ 0 } : group->id;
-    session->is_told_concurrent |= group != NULL && !group->fifo && session->lite != SESSION_LITE;
+    session->is_told_concurrent |= (group == NULL || !group->fifo) && session->lite != SESSION_LITE;
     if (grpc_duration_ms(settings->request_timeout) > 0)
         session->request_timeout_ms = u64_min(grpc_duration_ms(settings->request_timeout), 600000);
     telemetry_join(telemetry, session);

@@ -101,6 +101,17 @@ static bool settings_consumer_backoff(PB(Settings) * settings, const struct sdk 
     return settings_customized(policy, arena, steps_ms, RETRY_LADDER_STEPS);
 }
 
+/* A consumer that is told that its group is ordered retries a message by itself, and then moves it
+ * to the dead letters. Any other consumer gives each failed message back, and the shard makes the
+ * dead letter. That keeps the order too, if the consumer gets one message at a time. */
+static bool may_retry_locally(const struct sdk *sdk)
+{
+    if (!sdk_has(sdk, SDK_ACKS_FAILED_DEAD_LETTER))
+        return true;
+    ASSERT(sdk_has(sdk, SDK_NEEDS_SINGLE_ORDERED));
+    return false;
+}
+
 static bool settings_merge_subscription(PB(Settings) * settings, const struct sdk *sdk,
     const struct view_group *group, struct arena *arena)
 {
@@ -110,7 +121,7 @@ static bool settings_merge_subscription(PB(Settings) * settings, const struct sd
     if (settings->has_client_type_case != 0 && grpc_settings_is_lite(settings->client_type))
         group = &ordered;
     subscription->has_fifo_case = PB_ENUM(SUBSCRIPTION__HAS_FIFO_FIFO);
-    subscription->fifo = group->fifo;
+    subscription->fifo = group->fifo && may_retry_locally(sdk);
     subscription->has_receive_batch_size_case =
         PB_ENUM(SUBSCRIPTION__HAS_RECEIVE_BATCH_SIZE_RECEIVE_BATCH_SIZE);
     subscription->receive_batch_size = RECEIVE_MESSAGES_MAX;

@@ -121,7 +121,7 @@ func take(consumer rmq.SimpleConsumer, view *rmq.MessageView, started int64) {
 		return
 	}
 	left.Delete(n)
-	// This client's Ack hides the code of the answer: what it returns proves nothing (v5.1.3).
+	// After a restart of its node, this client's Ack can hide an expired handle, so nil proves nothing.
 	answer := "unknown"
 	if err := consumer.Ack(context.Background(), view); err != nil {
 		answer = text(err)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "compute/tests/compute_fixture.h"
+#include "net/grpc/grpc_server.h"
 
 #define HANDLES_MAX 8
 
@@ -180,6 +181,7 @@ Test(grpc_ack, expired_in_a_push_consumer, .init = open_fixture)
 
         session->kind = cases[i].kind;
         session->held_count = 5;
+        session->busy_until_ns = 0; /* the kind is known only from a heartbeat */
         ask_start(&r, &asked, "AckMessage", &make_ack("one", "g", 1)->base, &caller, 3000);
         ask_wait(&asked);
         cr_assert_eq(asked_code(&asked, 0), cases[i].code, "case %u", i);
@@ -502,5 +504,77 @@ Test(grpc_ack, nacks_of_push_consumers, .init = open_fixture)
         cr_assert_eq(fake_shard.last_change_ms, cases[i].expected_ms, "case %u: %u ms", i,
             (unsigned)fake_shard.last_change_ms);
     }
+    compute_fixture_close(&r);
+}
+
+static void ask_as(const char *language, const char *rpc, const void *request)
+{
+    ask_start(&r, &asked, rpc, (const struct ProtobufCMessage *)request,
+        &(struct caller){ .language = language }, 3000);
+    ask_wait(&asked);
+}
+
+/* Go's Ack() returns nil after every result code, so the call itself must fail. */
+Test(grpc_ack, go_gets_errors_as_failed_calls, .init = open_fixture)
+{
+    deliver(2);
+    ask_as("GO", "AckMessage", make_ack("missing", "g", 1));
+    cr_expect_eq(asked.grpc_code, GRPC_INVALID_ARGUMENT);
+    cr_expect_not_null(strstr(asked.text, "40402: "));
+    fake_shard.next_ack = STATUS_CORRUPT;
+    ask_as("GO", "AckMessage", make_ack("one", "g", 1));
+    cr_expect_eq(asked.grpc_code, GRPC_INTERNAL);
+    ask_as("GO", "AckMessage", make_ack("one", "g", 1));
+    cr_expect_eq(asked_code(&asked, 0), 20000);
+
+    memcpy(handles[0], handles[1], sizeof(handles[0]));
+    compute_fixture_run_ms(&r, 10500);
+    ask_as("GO", "AckMessage", make_ack("one", "g", 1));
+    cr_expect_eq(asked.grpc_code, GRPC_INVALID_ARGUMENT);
+    cr_expect_not_null(strstr(asked.text, "40013: "));
+    compute_fixture_close(&r);
+}
+
+/* After the loss of a right, each of the three calls ends the client's retries. None of them
+ * acknowledges its message or makes a dead letter. */
+Test(grpc_ack, a_denied_push_consumer_gives_its_messages_back, .init = open_fixture)
+{
+    const struct access_rule rule = { ACCESS_TOPIC, ACCESS_SUB, true, BYTES_LITERAL("one"),
+        BYTES_NONE };
+    uint8_t rules[ACCESS_RULE_BYTES_MAX];
+    struct meta_row row = { .table = META_TABLE_USER,
+        .user = { .id = { 1 },
+            .instance = { 1 },
+            .access_key = BYTES_LITERAL("AK"),
+            .secret_key = BYTES_LITERAL("SK"),
+            .enabled = true,
+            .rules = bytes_make(rules, access_rule_encode(&rule, rules)) } };
+    V2(ChangeInvisibleDurationRequest) nack = V2_INIT(CHANGE_INVISIBLE_DURATION_REQUEST);
+    V2(ForwardMessageToDeadLetterQueueRequest)
+    dead = V2_INIT(FORWARD_MESSAGE_TO_DEAD_LETTER_QUEUE_REQUEST);
+
+    deliver(3);
+    nack.topic = dead.topic = make_resource(&r, "one");
+    nack.group = dead.group = make_resource(&r, "g");
+    nack.invisible_duration = make_duration(&r, 3600000);
+    nack.receipt_handle = handles[1];
+    dead.receipt_handle = handles[2];
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 50);
+    cr_expect_eq(ack(make_ack("one", "g", 1), NULL), 40300, "a simple consumer learns the cause");
+
+    session_find(r.node->sessions, row.user.instance, BYTES_LITERAL("client-1"))->kind =
+        SESSION_PUSH;
+    cr_expect_eq(ack(make_ack("one", "g", 1), NULL), 40013);
+    ask_as("JAVA", "ChangeInvisibleDuration", &nack);
+    cr_expect_eq(asked_code(&asked, 0), 40013);
+    ask_as("JAVA", "ForwardMessageToDeadLetterQueue", &dead);
+    cr_expect_eq(asked_code(&asked, 0), 20000);
+
+    row.user.rules = BYTES_NONE;
+    fake_meta_put(&row);
+    compute_fixture_run_ms(&r, 50);
+    ask(&r, &asked, "ReceiveMessage", &make_receive(&r, "one", "g", 3)->base);
+    cr_expect_eq(asked.frame_count, 3 + 2);
     compute_fixture_close(&r);
 }

@@ -662,3 +662,37 @@ Test(grpc_session, stop, .init = open_fixture)
     cr_assert_eq(stream.grpc_code, 0);
     compute_fixture_close(&r);
 }
+
+/* One invalid filter does not refuse the settings. Node.js hears them only after its last attempt
+ * at the route of a missing topic, three seconds after its start. */
+Test(grpc_session, one_bad_subscription_does_not_stop_a_start, .init = open_fixture)
+{
+    static struct asked stream;
+    V2(TelemetryCommand) *command = make_sql_settings();
+    V2(Subscription) *subscription = command->settings->subscription;
+    V2(SubscriptionEntry) valid = V2_INIT(SUBSCRIPTION_ENTRY);
+    V2(SubscriptionEntry) * list[] = { subscription->subscriptions[0], &valid };
+
+    valid.topic = make_resource(&r, "orders");
+    subscription->subscriptions = list;
+    subscription->n_subscriptions = 2;
+    cr_assert_eq(start_with(&stream, &(struct caller){ .language = "HTTP" }, command), 20000);
+    compute_fixture_run_ms(&r, 3500);
+    unsigned missed_count = stream.frame_count;
+    compute_fixture_run_ms(&r, 30000);
+    cr_expect_gt(stream.frame_count, missed_count);
+    cr_expect_eq(stream.frame_count, 11, "the repetitions end");
+    compute_fixture_close(&r);
+}
+
+/* A client that starts without its group consumes concurrently, even if the group is ordered. */
+Test(grpc_session, a_start_without_a_group_counts_as_concurrent, .init = open_fixture)
+{
+    static struct asked stream;
+    const struct caller caller = { .language = "PYTHON", .version = "5.1.1", .client_id = "c" };
+
+    cr_assert_eq(start_with(&stream, &caller, make_settings(false, NULL, "no group")), 20000);
+    cr_expect(session_find(r.node->sessions, (struct instance_id){ 1 }, BYTES_LITERAL("c"))
+                  ->is_told_concurrent);
+    compute_fixture_close(&r);
+}

@@ -163,3 +163,15 @@ Test(grpc_settings, no_memory, .init = make, .fini = done)
     cr_assert_gt(refused, 10);
     cr_assert_lt(refused, 250);
 }
+
+/* Go 5.1.3, which calls itself 5.0.1-rc1, would acknowledge after a failed dead letter. */
+Test(grpc_settings, old_go_leaves_ordered_retries_to_the_server, .init = make, .fini = done)
+{
+    group.fifo = true;
+    sdk_identify(&sdk, BYTES_LITERAL("GO"), BYTES_LITERAL("5.0.1-rc1"));
+    cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
+    cr_expect_not(subscription.fifo);
+    sdk_identify(&sdk, BYTES_LITERAL("GO"), BYTES_LITERAL("5.1.4"));
+    cr_assert(grpc_settings_merge(&settings, &sdk, &group, false, &arena));
+    cr_expect(subscription.fifo);
+}
