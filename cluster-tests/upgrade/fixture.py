@@ -10,6 +10,7 @@ import tarfile
 
 import classic_data
 import cluster
+import mirror_data
 import typed
 
 # Journals of the replicas are alike and 16 MiB or more apart: a window that sees two at once.
@@ -197,6 +198,7 @@ def check_all(checks):
     checks.deliveries()
     typed.check(checks)
     classic_data.check(checks, difference)
+    mirror_data.check(checks, difference)
     checks.sends("new")
 
 
