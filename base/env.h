@@ -25,6 +25,7 @@
 #define ENV_TIMER_IMPL_BYTES   48
 #define ENV_PATH_BYTES_MAX     1024
 #define ENV_HOST_BYTES_MAX     256
+#define ENV_IPV4_LIST_MAX      16
 #define ENV_WRITE_SLICES_MAX   64
 #define ENV_DIRECT_ALIGN_BYTES 4096 /* buffer, position and size of a DIRECT transfer */
 
@@ -55,6 +56,11 @@ struct env_timer {
 struct env_address {
     char host[ENV_HOST_BYTES_MAX]; /* IPv4 or IPv6 literal without brackets, or a name */
     uint16_t port;
+};
+
+struct env_ipv4_list {
+    uint32_t addresses[ENV_IPV4_LIST_MAX]; /* 127.0.0.1 is 0x7F000001 */
+    uint32_t count;
 };
 
 /* ---- files ---------------------------------------------------------------------------------- */
@@ -145,6 +151,8 @@ struct env_ops {
     void (*listener_close)(struct env *env, struct env_req *req, struct env_listener *listener);
     void (*connect)(struct env *env, struct env_req *req, const struct env_address *address,
         struct env_stream **out);
+    void (*resolve)(
+        struct env *env, struct env_req *req, const char *host, struct env_ipv4_list *out);
     void (*stream_peer)(struct env_stream *stream, struct env_address *out);
     void (*stream_read_start)(struct env_stream *stream, env_read_cb on_read, void *context);
     void (*stream_read_stop)(struct env_stream *stream);
@@ -368,6 +376,15 @@ static inline void env_connect(struct env *env, struct env_req *req,
 {
     env_req_begin_(req, cb);
     env->ops->connect(env, req, address, out);
+}
+
+/* Finds the IPv4 addresses of a name. OK with *out, which is empty if the name has none;
+ * UNAVAILABLE if the resolver has failed. It has no deadline. */
+static inline void env_resolve(
+    struct env *env, struct env_req *req, const char *host, struct env_ipv4_list *out, env_cb cb)
+{
+    env_req_begin_(req, cb);
+    env->ops->resolve(env, req, host, out);
 }
 
 static inline void env_stream_peer(

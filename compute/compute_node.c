@@ -429,6 +429,8 @@ const char *compute_node_not_ready(void *context)
         return "the metadata service has not answered yet";
     if (!node->self.is_registered)
         return "not registered yet";
+    if (node->port != NULL && port_is_resolving(node->port))
+        return "the advertised name is not resolved yet";
     if (reach_is_isolated(node->reach))
         return "isolated: it cannot reach the nodes that serve the shards";
     if (ownership_count(node->ownership) > 0 && ownership_serving_count(node->ownership) == 0)

@@ -514,6 +514,19 @@ static struct env_sim_node *node_find(struct env_sim_node *self, const char *hos
     return NULL;
 }
 
+/* A node finds itself at 127.0.0.1, and the other nodes in 10.0.0.0/8. */
+static void op_resolve(
+    struct env *env, struct env_req *req, const char *host, struct env_ipv4_list *out)
+{
+    struct env_sim_node *node = sim_node(env), *found = node_find(node, host);
+
+    if (!env_sim_submit(node, req, SIM_DEFER, 1000))
+        return;
+    out->count = 0;
+    if (found != NULL)
+        out->addresses[out->count++] = found == node ? 0x7F000001 : 0x0A000001 + found->index;
+}
+
 static enum status connect_pair(struct env_sim_node *node, struct sim_req *sim)
 {
     const struct env_address *address = &sim->connect.address;
@@ -686,6 +699,7 @@ void env_sim_stream_ops(struct env_ops *ops)
     ops->listener_address = op_listener_address;
     ops->listener_close = op_listener_close;
     ops->connect = op_connect;
+    ops->resolve = op_resolve;
     ops->stream_peer = op_stream_peer;
     ops->stream_read_start = op_stream_read_start;
     ops->stream_read_stop = op_stream_read_stop;

@@ -176,7 +176,46 @@ static void op_connect(struct env *env, struct env_req *req, const struct env_ad
         connect_next(op);
 }
 
+struct resolve_op {
+    struct env_uv_op op;
+    uv_getaddrinfo_t lookup;
+    struct env_ipv4_list *out;
+};
+static_assert(sizeof(struct resolve_op) <= ENV_REQ_IMPL_BYTES, "a lookup lives in impl");
+
+static void resolve_on_done(uv_getaddrinfo_t *lookup, int code, struct addrinfo *found)
+{
+    struct resolve_op *op = CONTAINER_OF(lookup, struct resolve_op, lookup);
+    struct env_ipv4_list *out = op->out;
+
+    out->count = 0;
+    for (const struct addrinfo *at = found; at != NULL && out->count < ENV_IPV4_LIST_MAX;
+        at = at->ai_next) {
+        struct sockaddr_in address;
+
+        memcpy(&address, at->ai_addr, sizeof(address));
+        out->addresses[out->count++] = ntohl(address.sin_addr.s_addr);
+    }
+    uv_freeaddrinfo(found);
+    env_uv_req_of(op)->status =
+        code == 0 || connect_status(code) == STATUS_NOT_FOUND ? STATUS_OK : STATUS_UNAVAILABLE;
+    env_uv_complete(env_uv_req_of(op));
+}
+
+static void op_resolve(
+    struct env *env, struct env_req *req, const char *host, struct env_ipv4_list *out)
+{
+    struct env_uv *uv = env_uv_of(env);
+    struct resolve_op *op = (struct resolve_op *)env_uv_begin(uv, req);
+    const struct addrinfo hints = { .ai_family = AF_INET, .ai_socktype = SOCK_STREAM };
+
+    op->out = out;
+    if (uv_getaddrinfo(&uv->loop, &op->lookup, resolve_on_done, host, NULL, &hints) != 0)
+        env_uv_end_later(uv, req, STATUS_UNAVAILABLE);
+}
+
 void env_uv_connect_ops(struct env_ops *ops)
 {
     ops->connect = op_connect;
+    ops->resolve = op_resolve;
 }

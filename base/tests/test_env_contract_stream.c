@@ -422,6 +422,20 @@ SCENARIO(connecting_to_nobody_is_unavailable)
     mem_free(server.env->mem, server.got);
 }
 
+SCENARIO(a_name_resolves_to_its_ipv4_addresses)
+{
+    struct op *op = fixture_op(fixture), *other = fixture_op(fixture);
+    struct env_ipv4_list found;
+
+    SUBMIT(op, env_resolve(fixture->env, &op->req, "localhost", &found, fixture_on_op));
+    cr_assert_eq(fixture_wait(op), STATUS_OK);
+    cr_assert_gt(found.count, 0);
+    cr_expect_eq(found.addresses[0], 0x7F000001);
+    SUBMIT(other, env_resolve(fixture->env, &other->req, "2001:db8::1", &found, fixture_on_op));
+    cr_assert_eq(fixture_wait(other), STATUS_OK);
+    cr_expect_eq(found.count, 0);
+}
+
 struct acceptor {
     struct side sides[20];
     unsigned count;

@@ -421,6 +421,11 @@ void port_address(struct port *port, struct env_address *out)
     listener_address(port->listener, out);
 }
 
+bool port_is_resolving(const struct port *port)
+{
+    return remoting_is_resolving(port->remoting);
+}
+
 uint32_t port_connection_count(const struct port *port)
 {
     return port->conn_count;

@@ -285,6 +285,7 @@ static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row
             .deleted_topic_max = row->instance.deleted_topic_max,
             .deleted_group_max = row->instance.deleted_group_max,
             .auto_create_topics = row->instance.auto_create_topics,
+            .spare_broker = row->instance.spare_broker,
             .capacity = row->instance.capacity };
         (void)text_copy(to->instance.broker_name, sizeof(to->instance.broker_name),
             meta_instance_broker_name(&row->instance));

@@ -39,6 +39,7 @@ struct view_instance {
     struct capacity capacity;
     char broker_name[NAME_BYTES_MAX + 1]; /* never empty */
     bool auto_create_topics;
+    uint8_t spare_broker; /* enum meta_spare */
 };
 struct view_shard {
     struct meta_shard row;

@@ -116,6 +116,10 @@ void api_json_put_classic(struct json_value *object, const struct meta_instance 
 {
     json_put_bytes(object, "brokerName", meta_instance_broker_name(instance));
     json_put_bool(object, "autoCreateTopics", instance->auto_create_topics);
+    if (instance->spare_broker == META_SPARE_UNSET)
+        json_put_text(object, "spareBroker", NULL);
+    else
+        json_put_bool(object, "spareBroker", instance->spare_broker == META_SPARE_ON);
 }
 
 struct json_value *api_json_change(const struct capacity_change *change)

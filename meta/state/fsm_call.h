@@ -79,6 +79,14 @@ MUST_USE enum status fsm_bill_freed(
 /* After each command: if it deleted a topic or a group, the instance's row says so. */
 MUST_USE enum status fsm_deleted_observe(struct fsm_call *call);
 
+/* Decides whether an instance from before FORMAT_CLIENTS has a spare broker. It has one if its
+ * routes name one now, so that no producer's list of queues changes, and in an elastic cluster.
+ * The caller stores the row. */
+MUST_USE enum status fsm_instance_inherit_spare(
+    struct fsm_call *call, struct meta_instance *instance);
+/* Does the same for all stored instances. */
+MUST_USE enum status fsm_instance_inherit_spares(struct fsm_call *call);
+
 /* The numbers of topics and groups, see fsm_number.c. These functions never refuse, and the caller
  * stores the row. */
 /* Gives a new row the next number, or 0 if none is free. */

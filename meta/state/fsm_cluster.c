@@ -31,8 +31,11 @@ enum status fsm_cluster_raise(struct fsm_call *call)
         return fsm_call_refuse(
             call, STATUS_CONFLICT, "the cluster is at format %u already", row.cluster.format);
     bool brings_numbers = row.cluster.format < FORMAT_CLASSIC && format >= FORMAT_CLASSIC;
+    bool brings_spares = row.cluster.format < FORMAT_CLIENTS && format >= FORMAT_CLIENTS;
     row.cluster.format = format;
     TRY(fsm_call_put(call, &row));
+    if (brings_spares)
+        TRY(fsm_instance_inherit_spares(call));
     if (!brings_numbers)
         return STATUS_OK;
     /* The search begins in a second write, so that an earlier tidectl can read the answer. */

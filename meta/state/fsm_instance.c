@@ -5,6 +5,7 @@
 #include "meta/state/placement.h"
 #include "net/proto/space.h"
 #include "net/proto/sleep.h"
+#include "net/proto/spare_broker.h"
 
 #define INSTANCE_RETENTION_MS_MIN 60000u
 
@@ -32,6 +33,7 @@ static bool has_same_settings(const struct meta_instance *a, const struct meta_i
            a->retention_ms == b->retention_ms && a->max_storage_bytes == b->max_storage_bytes &&
            bytes_equal(a->broker_name, b->broker_name) &&
            a->auto_create_topics == b->auto_create_topics && a->max_delay_ms == b->max_delay_ms &&
+           (b->spare_broker == META_SPARE_UNSET || a->spare_broker == b->spare_broker) &&
            elastic_is_same(&a->capacity, &b->capacity);
 }
 
@@ -179,6 +181,8 @@ enum status fsm_instance_create(struct fsm_call *call)
     TRY(fsm_restore_check_none(call));
     TRY(store_count(call->store, BYTES_LITERAL("instance"), 1, &row.instance.id.value));
     row.instance.created_ms = call->command->time_ms;
+    if (row.instance.spare_broker == META_SPARE_UNSET && call->format >= FORMAT_CLIENTS)
+        row.instance.spare_broker = META_SPARE_ON;
     TRY(fsm_call_put(call, &row));
     return make_shards(call, &row.instance);
 }
@@ -207,7 +211,10 @@ enum status fsm_instance_update(struct fsm_call *call)
     TRY(name_broker(call, &row.instance));
     if ((call->command->position & META_SETS_AUTO_CREATE) != 0)
         row.instance.auto_create_topics = wanted->auto_create_topics;
+    if (wanted->spare_broker != META_SPARE_UNSET)
+        row.instance.spare_broker = wanted->spare_broker;
     if (row.instance.retention_ms == before.retention_ms &&
+        row.instance.spare_broker == before.spare_broker &&
         bytes_equal(row.instance.broker_name, before.broker_name) &&
         row.instance.auto_create_topics == before.auto_create_topics &&
         row.instance.max_storage_bytes == before.max_storage_bytes &&
@@ -255,6 +262,68 @@ enum status fsm_instance_scale(struct fsm_call *call)
     if (capacity_change_decode(&entry, &change) == STATUS_OK)
         row.instance.history = capacity_history_add(row.instance.history, &change, history);
     return store_put(call->store, &row);
+}
+
+/* ---- the spare broker of an instance from before FORMAT_CLIENTS ------------------------------ */
+
+#define ROW_ARENA_BYTES MIB(1)
+
+static bool note_provisioner(void *context, const struct meta_row *row)
+{
+    *(bool *)context = row->cluster.provisioner != POOL_NONE;
+    return true;
+}
+
+static bool note_node(void *context, const struct meta_row *row)
+{
+    spare_broker_add_node((struct spare_broker_census *)context, &row->node);
+    return true;
+}
+
+enum status fsm_instance_inherit_spare(struct fsm_call *call, struct meta_instance *instance)
+{
+    struct spare_broker_census census = { .instance = instance->id };
+    bool is_elastic = false;
+
+    TRY(store_all(call->store, META_TABLE_CLUSTER, note_provisioner, &is_elastic));
+    TRY(store_all(call->store, META_TABLE_NODE, note_node, &census));
+    instance->spare_broker =
+        is_elastic || spare_broker_has_second_node(&census) ? META_SPARE_ON : META_SPARE_OFF;
+    return STATUS_OK;
+}
+
+static MUST_USE enum status inherit_stored(struct fsm_call *call, struct arena *arena, uint64_t id)
+{
+    struct meta_row row;
+
+    TRY(store_get(call->store, arena, META_TABLE_INSTANCE, id, 0, &row));
+    TRY(fsm_instance_inherit_spare(call, &row.instance));
+    return store_put(call->store, &row);
+}
+
+static bool take_first_id(void *context, const struct meta_row *row, UNUSED struct bytes encoded)
+{
+    *(uint64_t *)context = row->instance.id.value;
+    return false;
+}
+
+/* A visitor may not write, and the call's arena could not hold all rows. So each row is read by
+ * itself. */
+enum status fsm_instance_inherit_spares(struct fsm_call *call)
+{
+    for (uint64_t a = 0, b = 0;;) {
+        struct arena arena;
+        uint64_t id = 0;
+        bool is_done;
+
+        TRY(store_each(call->store, META_TABLE_INSTANCE, &a, &b, take_first_id, &id, &is_done));
+        if (id == 0)
+            return STATUS_OK;
+        arena_init(&arena, call->mem, ROW_ARENA_BYTES);
+        enum status status = inherit_stored(call, &arena, id);
+        arena_deinit(&arena);
+        TRY(status);
+    }
 }
 
 /* ---- scale to zero (net/proto/sleep.h): it touches no epoch, so no safety hangs on it -------- */

@@ -532,6 +532,8 @@ enum status fsm_restore_instance(struct fsm_call *call)
     if (status != STATUS_NOT_FOUND)
         return status == STATUS_OK ? refuse_unfit(call) : status;
     TRY(check_shards(call, &row.instance));
+    if (row.instance.spare_broker == META_SPARE_UNSET && call->format >= FORMAT_CLIENTS)
+        TRY(fsm_instance_inherit_spare(call, &row.instance));
     if (call->format >= FORMAT_MESSAGING) /* it must rise, also if a clock was wrong */
         row.instance.restored_ms = u64_max(call->command->time_ms, row.instance.restored_ms + 1000);
     TRY(fsm_call_put(call, &row));

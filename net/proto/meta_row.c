@@ -125,6 +125,7 @@ static const struct field instance_fields[] = {
     { "auto_create_topics", FIELD_BOOL, AT(instance.auto_create_topics), 0, 14 },
     { "full_bytes", FIELD_U64, AT(instance.full_bytes), 0, 16 },
     { "is_reserve_used", FIELD_BOOL, AT(instance.is_reserve_used), 0, 16 },
+    { "spare_broker", FIELD_U8, AT(instance.spare_broker), META_SPARE_OFF, 16 },
 };
 
 static const struct field shard_fields[] = {

@@ -83,6 +83,9 @@ enum meta_mirror {
 };
 enum meta_permission { META_PERM_READ = 1, META_PERM_WRITE = 2, META_PERM_READ_WRITE = 3 };
 enum meta_route { META_ROUTE_DIRECT = 0, META_ROUTE_ACCESS_POINT = 1 };
+/* Whether classic routes name a spare broker. A stored instance is UNSET only before
+ * FORMAT_CLIENTS, and then has a spare while it has two compute nodes. */
+enum meta_spare { META_SPARE_UNSET = 0, META_SPARE_ON = 1, META_SPARE_OFF = 2 };
 enum meta_retry { META_RETRY_LADDER = 0, META_RETRY_EXPONENTIAL = 1, META_RETRY_FIXED = 2 };
 
 struct meta_cluster {
@@ -189,6 +192,7 @@ struct meta_instance {
     bool has_deletion; /* one was deleted during this sleep: the shards have to wake for it */
     struct bytes broker_name; /* as classic clients see it; empty: the instance's name */
     bool auto_create_topics;  /* a classic client's send creates a missing topic */
+    uint8_t spare_broker;     /* enum meta_spare */
 };
 
 /* In `position` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */

@@ -1,5 +1,7 @@
 /* The life cycle of the classic gateway (remoting.h), and of its parts. */
 #include "base/list.h"
+#include "compute/gateway/remoting/admin/remoting_spare.h"
+#include "compute/gateway/remoting/remoting_address.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_transaction.h"
@@ -11,31 +13,24 @@ struct remoting *remoting_create(struct broker *broker, const struct reach *reac
     remoting->broker = broker;
     remoting->env = broker->env;
     remoting->reach = reach;
+    broker->metrics->stable_address = broker->config->remoting_advertise[0] != 0;
+    remoting->address = remoting_address_create(remoting);
+    remoting->spare_pairs = (struct remoting_spare_pair *)mem_alloc(
+        broker->env->mem, REMOTING_SPARE_PAIRS_MAX * sizeof(*remoting->spare_pairs));
     remoting->clients = remoting_clients_create(remoting);
     remoting->checks = remoting_checks_create(remoting);
     remoting->forward = remoting_forward_create(remoting);
     return remoting;
 }
 
-/* A message id has space only for an IPv4 address. If clients know this node by a name, its
- * internal address is the best guess. */
 struct remoting_host remoting_store_host(struct remoting *remoting)
 {
-    const struct broker *broker = remoting->broker;
-    struct remoting_host *host = &remoting->store_host;
-    const char *port_text = strrchr(broker->self->advertise, ':');
-    const uint32_t loopback = 0x7F000001;
-    int64_t port;
+    return remoting->store_host;
+}
 
-    if (host->port != 0 ||
-        remoting_host_parse(bytes_from_text(broker->config->remoting_advertise), host) ||
-        remoting_host_parse(bytes_from_text(broker->self->advertise), host))
-        return *host;
-    if (!remoting_host_parse(bytes_from_text(broker->self->rpc), host))
-        host->address = loopback;
-    if (port_text != NULL && remoting_parse_i64(bytes_from_text(port_text + 1), &port))
-        host->port = (uint16_t)port;
-    return *host;
+bool remoting_is_resolving(const struct remoting *remoting)
+{
+    return remoting_address_is_pending(remoting->address);
 }
 
 bool remoting_drop_idle(struct remoting *remoting, const char *host)
@@ -84,6 +79,8 @@ static void on_finished(struct env_timer *timer)
     ASSERT(remoting->request_bytes == 0);
     ASSERT(remoting->input_bytes == 0);
     ASSERT(remoting->output_bytes == 0);
+    remoting_address_destroy(remoting->address);
+    mem_free(remoting->env->mem, remoting->spare_pairs);
     remoting_clients_destroy(remoting->clients);
     remoting_checks_destroy(remoting->checks);
     remoting_forward_destroy(remoting->forward);
@@ -103,6 +100,7 @@ void remoting_close(struct remoting *remoting, void (*done)(void *context), void
     ASSERT(remoting->done == NULL);
     remoting->done = done;
     remoting->done_context = context;
+    remoting_address_stop(remoting->address);
     remoting_clients_stop(remoting->clients);
     remoting_checks_stop(remoting->checks);
     remoting_forward_stop(remoting->forward);

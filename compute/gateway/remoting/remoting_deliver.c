@@ -3,6 +3,7 @@
 
 #include "compute/broker/consume/queue.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
+#include "compute/gateway/remoting/remoting_route.h"
 #include "compute/quota/metering.h"
 
 /* ---- answering with messages ----------------------------------------------------------------- */
@@ -172,10 +173,11 @@ void remoting_deliver_find(
 static void on_found(
     struct remoting_op *op, const struct view_topic *topic, const struct record_message *message)
 {
-    const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
+    struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
     struct remoting_body body = { 0 };
     struct remoting_out answer;
 
+    delivery.store_host = remoting_route_store_host(op);
     remoting_out_init(&answer, REMOTING_SUCCESS);
     remoting_deliver_add(op->remoting, &body, &delivery, message, 1);
     remoting_deliver(op, &answer, &body);

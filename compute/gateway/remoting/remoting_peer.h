@@ -19,6 +19,8 @@ struct remoting {
     struct remoting_host store_host; /* see remoting_store_host() */
 
     /* The state of the gateway's parts. Each is created and ended in remoting.c. */
+    struct remoting_address *address;
+    struct remoting_spare_pair *spare_pairs;
     struct remoting_clients *clients;
     struct remoting_checks *checks;
     struct remoting_forward *forward;
@@ -96,7 +98,7 @@ struct remoting_peer {
 
 /* ---- remoting.c ------------------------------------------------------------------------------ */
 
-/* Returns the address that tools dial when they look up a message by its id. */
+/* Returns the address for messages and their ids (remoting_address.h). */
 struct remoting_host remoting_store_host(struct remoting *remoting);
 /* A task is work that belongs to no op, and delays the close of the gateway. */
 void remoting_task_begin(struct remoting *remoting);

@@ -67,6 +67,17 @@ static void consider(const struct view_node *node, void *context)
     }
 }
 
+/* Until the upgrade is finalized, the routes must equal those of the earlier version's nodes. */
+static bool has_spare(const struct remoting_op *op, bool has_second_node)
+{
+    const struct view_instance *instance = request_instance(&op->base);
+
+    if (instance == NULL || instance->spare_broker == META_SPARE_UNSET ||
+        BUG(op->remoting->env, spare_follows_nodes))
+        return has_second_node && broker_has_format(op->base.broker, FORMAT_CLASSIC);
+    return instance->spare_broker == META_SPARE_ON;
+}
+
 struct remoting_homes remoting_route_homes(const struct remoting_op *op)
 {
     const struct broker *broker = op->base.broker;
@@ -77,12 +88,22 @@ struct remoting_homes remoting_route_homes(const struct remoting_op *op)
         return homes;
     cluster_view_each_compute(broker->view, consider, &choice);
     homes.home = choice.nodes[0] != NULL ? choice.nodes[0]->advertise : broker->self->advertise;
-    if (choice.nodes[1] != NULL && strcmp(choice.nodes[1]->advertise, homes.home) != 0 &&
-        broker_has_format(broker, FORMAT_CLASSIC)) {
-        homes.spare = choice.nodes[1]->advertise;
-        homes.is_spare = uuid_equal(choice.nodes[1]->uuid, broker->self->uuid);
+    bool has_second =
+        choice.nodes[1] != NULL && strcmp(choice.nodes[1]->advertise, homes.home) != 0;
+    if (has_spare(op, has_second)) {
+        homes.spare = has_second ? choice.nodes[1]->advertise : homes.home;
+        homes.is_spare = has_second && uuid_equal(choice.nodes[1]->uuid, broker->self->uuid);
     }
     return homes;
+}
+
+struct remoting_host remoting_route_store_host(const struct remoting_op *op)
+{
+    struct remoting_host home;
+
+    return remoting_host_parse(bytes_from_text(remoting_route_homes(op).home), &home)
+               ? home
+               : remoting_store_host(op->remoting);
 }
 
 /* Such a client finds its routes, and then times out without a hint. The log gets a line only when
@@ -107,6 +128,18 @@ uint32_t remoting_route_permission(uint8_t permission)
 {
     return ((permission & META_PERM_READ) != 0 ? PERM_READ : 0) |
            ((permission & META_PERM_WRITE) != 0 ? PERM_WRITE : 0);
+}
+
+struct spare_name {
+    char text[NAME_BYTES_MAX + sizeof(SPARE_SUFFIX)];
+};
+
+static struct spare_name spare_name_of(const char *broker_name)
+{
+    struct spare_name name;
+
+    (void)text_format(name.text, sizeof(name.text), "%s" SPARE_SUFFIX, broker_name);
+    return name;
 }
 
 static struct json_value *broker_json(const char *name, const char *address)
@@ -139,15 +172,15 @@ static void answer_at(struct remoting_op *op, const char *name, struct remoting_
 {
     struct json_value *route = json_make_object();
     struct json_value *brokers = json_make_array(), *queues = json_make_array();
-    char spare[NAME_BYTES_MAX + sizeof(SPARE_SUFFIX)];
 
     warn_if_unreachable(op, homes.home);
     json_append(brokers, broker_json(name, homes.home));
     json_append(queues, queues_json(name, permission, queue_count));
     if (homes.spare != NULL && (permission & PERM_WRITE) != 0) {
-        (void)text_format(spare, sizeof(spare), "%s" SPARE_SUFFIX, name);
-        json_append(brokers, broker_json(spare, homes.spare));
-        json_append(queues, queues_json(spare, PERM_WRITE, queue_count));
+        const struct spare_name spare = spare_name_of(name);
+
+        json_append(brokers, broker_json(spare.text, homes.spare));
+        json_append(queues, queues_json(spare.text, PERM_WRITE, queue_count));
     }
     json_put(route, "brokerDatas", brokers);
     json_put(route, "filterServerTable", json_make_object());
@@ -243,7 +276,8 @@ void remoting_route_topic(struct remoting_op *op)
 
 /* ---- 106: the cluster ------------------------------------------------------------------------ */
 
-/* The spare is left out, because tools would count everything twice. */
+/* Tools look up the brokers of a route in the table of addresses, so the spare is in that table.
+ * It is not among the cluster's members, to each of which tools would send every change. */
 void remoting_route_cluster(struct remoting_op *op)
 {
     const struct view_instance *instance = remoting_op_instance(op);
@@ -252,8 +286,11 @@ void remoting_route_cluster(struct remoting_op *op)
         return;
     struct json_value *info = json_make_object(), *brokers = json_make_object();
     struct json_value *clusters = json_make_object(), *names = json_make_array();
-    json_put(brokers, instance->broker_name,
-        broker_json(instance->broker_name, remoting_route_homes(op).home));
+    const struct remoting_homes homes = remoting_route_homes(op);
+    const struct spare_name spare = spare_name_of(instance->broker_name);
+    json_put(brokers, instance->broker_name, broker_json(instance->broker_name, homes.home));
+    if (homes.spare != NULL)
+        json_put(brokers, spare.text, broker_json(spare.text, homes.spare));
     json_append_bytes(names, bytes_from_text(instance->broker_name));
     json_put(clusters, REMOTING_CLUSTER, names);
     json_put(info, "brokerAddrTable", brokers);

@@ -2,8 +2,9 @@
  * topic's queue numbers. Any node serves all queues, so a shard that moves changes no route.
  *
  * The broker's address is the client's home node, chosen by a rendezvous hash of the client's
- * address. Clients retry a failed send at another broker name. So a route also names a write-only
- * spare broker, with the same queues, at the second node of that hash. */
+ * address. Clients retry a failed send at another broker name. So an instance can have a write-only
+ * spare broker, with the same queues, at the second node of that hash. Without a second node the
+ * spare is at the home node, because a producer's list of queues must not change. */
 #pragma once
 
 #include "compute/gateway/remoting/remoting_op.h"
@@ -14,11 +15,14 @@
 struct remoting_homes {
     const char *home;
     const char *spare; /* NULL: there is none */
-    bool is_spare;     /* this node is the spare */
+    bool is_spare;     /* this node is the spare, and another is the home */
 };
 
 /* Precondition: the op is not a stranger's. */
 struct remoting_homes remoting_route_homes(const struct remoting_op *op);
+/* Returns the store host for a message that a tool looks up by its id, at any node. The tool shows
+ * the message as consumed only if that host is the broker's address. */
+struct remoting_host remoting_route_store_host(const struct remoting_op *op);
 /* Returns the protocol's bits for an enum meta_permission. */
 uint32_t remoting_route_permission(uint8_t permission);
 

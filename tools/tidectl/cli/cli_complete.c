@@ -34,6 +34,7 @@ static const struct {
     { "action", "ACTION", "pub|sub|get|create|update|delete" },
     { "actions", "LIST", "pub|sub|get|create|update|delete|all" },
     { "auto-create-topics", "BOOL", "true|false" },
+    { "spare-broker", "BOOL", "true|false" },
     { "from", "WHERE", "earliest|latest" },
     { "lite", "HOW", "shared|exclusive" },
     { "mode", "MODE", "unlimited|cumulative|reserved|dedicated" },

@@ -35,6 +35,7 @@ struct health_node {
     bool has_certificate[HEALTH_CERTIFICATES];
     uint64_t seconds_left[HEALTH_CERTIFICATES];
     bool is_full, is_failed, lacks_key;
+    bool has_stable_address; /* remoting-advertise is set */
     uint64_t bad_segments, unreadable_pages;
     uint64_t lost_blocks; /* of the last scrub: no replica had them */
     uint64_t scrub_overdue_seconds;

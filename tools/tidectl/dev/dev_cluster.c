@@ -241,6 +241,11 @@ static struct json_value *node_json(const struct dev_node *node)
     return object;
 }
 
+bool dev_cluster_has_one_compute(const struct dev_cluster *cluster)
+{
+    return cluster->elastic.max_compute == 0 && dev_role_count(cluster, META_ROLE_COMPUTE) == 1;
+}
+
 enum status dev_cluster_save(struct tool *tool, const struct dev_cluster *cluster)
 {
     struct json_value *object = json_make_object();
@@ -262,6 +267,7 @@ enum status dev_cluster_save(struct tool *tool, const struct dev_cluster *cluste
     json_put_text(object, "advertise", cluster->advertise);
     json_put_bool(object, "allowClear", cluster->allow_clear);
     json_put_bool(object, "insecure", cluster->is_insecure);
+    json_put_bool(object, "single", cluster->is_single);
     json_put_u64(object, "minCompute", cluster->elastic.min_compute);
     json_put_u64(object, "maxCompute", cluster->elastic.max_compute);
     json_put_u64(object, "nodeTps", cluster->elastic.node_tps);
@@ -309,6 +315,7 @@ static MUST_USE enum status cluster_read(
     out->is_insecure = json_get_bool(object, "insecure", false);
     out->elastic = (struct dev_elastic){ json_get_u64(object, "minCompute", 0),
         json_get_u64(object, "maxCompute", 0), json_get_u64(object, "nodeTps", 0) };
+    out->is_single = json_get_bool(object, "single", dev_cluster_has_one_compute(out));
     (void)text_copy(out->advertise, sizeof(out->advertise),
         bytes_from_text(json_get_text(object, "advertise", "")));
     dev_cluster_place(out);

@@ -38,6 +38,7 @@ struct dev_cluster {
     uint64_t port_base; /* 0: the well-known ports */
     char advertise[DEV_ADDRESS_BYTES];
     bool allow_clear, is_insecure;
+    bool is_single; /* `dev up` has started it with one compute node, and without --elastic */
     struct dev_elastic elastic;
     struct dev_node nodes[DEV_NODES_MAX];
     unsigned node_count;
@@ -64,6 +65,8 @@ bool dev_node_is_elastic(const struct dev_cluster *cluster, const struct dev_nod
 /* Addresses of all nodes from port_base and advertise. */
 void dev_cluster_place(struct dev_cluster *cluster);
 
+/* Returns false for an elastic cluster. */
+bool dev_cluster_has_one_compute(const struct dev_cluster *cluster);
 /* Nobody but this machine is told an address or reaches one. */
 bool dev_cluster_is_local(const struct dev_cluster *cluster);
 /* Where a compute node's clients on this machine reach it, whatever it advertises. */

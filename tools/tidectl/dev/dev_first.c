@@ -29,6 +29,20 @@ static void choose_replicas(const struct dev_cluster *cluster, const struct dev_
                  "nodes for default-replicas");
 }
 
+/* The keys of a local cluster's operator lie in the cluster's directory. */
+uint8_t dev_first_spare_broker(const struct tool_meta *meta)
+{
+    const struct meta_row *row = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    char dir[DEV_PATH_BYTES], error[TOOL_ERROR_BYTES];
+    struct dev_cluster cluster;
+
+    if (row == NULL || row->cluster.format < FORMAT_CLIENTS)
+        return META_SPARE_UNSET;
+    (void)text_format(dir, sizeof(dir), "%s/..", meta->context.tls);
+    bool is_local = dev_cluster_load(meta->tool, dir, &cluster, error) == STATUS_OK;
+    return is_local && cluster.is_single ? META_SPARE_OFF : META_SPARE_UNSET;
+}
+
 static int make_instance(struct tool_meta *meta, const struct dev_cluster *cluster,
     const struct dev_settings *settings, uint64_t deadline_ns, struct instance_id *out)
 {
@@ -41,8 +55,14 @@ static int make_instance(struct tool_meta *meta, const struct dev_cluster *clust
     choose_replicas(cluster, settings, instance);
     instance->route = META_ROUTE_DIRECT;
     instance->auto_create_topics = true;
+    instance->spare_broker = cluster->is_single ? META_SPARE_OFF : META_SPARE_UNSET;
     tool_meta_command(meta, &command, deadline_ns, &answer);
-    if (answer.status == STATUS_VERSION) { /* an earlier version began this cluster */
+    /* An earlier version, or an interrupted start with other flags, began this cluster. */
+    if (answer.status == STATUS_VERSION || answer.status == STATUS_CONFLICT) {
+        instance->spare_broker = META_SPARE_UNSET;
+        tool_meta_command(meta, &command, deadline_ns, &answer);
+    }
+    if (answer.status == STATUS_VERSION) {
         instance->auto_create_topics = false;
         tool_meta_command(meta, &command, deadline_ns, &answer);
     }

@@ -16,6 +16,9 @@ struct dev_first {
  * with a new secret, topic `demo`, group `demo-group`; then client.json, which says that all this
  * is done. The default-* settings apply. Safe to repeat. An enum tool_exit. */
 int dev_first_make(struct dev_first *first, const struct dev_settings *settings);
+/* Returns the enum meta_spare with which a new instance is created by default: off in a local
+ * cluster that `is_single`, and otherwise unset. Precondition: `meta` has its view. */
+uint8_t dev_first_spare_broker(const struct tool_meta *meta);
 /* Waits until a client gets a route of that topic, by TLS and with client.json. `is_old`: an
  * operator may have deleted or changed what that file names; a refusal is an answer then, and is
  * said. An enum tool_exit. */

@@ -270,6 +270,7 @@ static int apply_flags(struct up *up)
                 "the file of --config also sets node-tps");
         cluster->elastic.node_tps = 0; /* a value from an earlier start would override the file */
     }
+    cluster->is_single = dev_cluster_has_one_compute(cluster);
     dev_cluster_place(cluster);
     return code;
 }

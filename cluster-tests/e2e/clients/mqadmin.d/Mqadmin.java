@@ -172,7 +172,7 @@ public final class Mqadmin {
         works("topicClusterList -t orders", "\\ADefaultCluster\\n\\z");
         works("allocateMQ -t orders -i 10.0.0.1,10.0.0.2", "10.0.0.1", "10.0.0.2");
         works("updateSubGroup -c DefaultCluster -g idle -r 3", 1, "success");
-        works("getConsumerConfig -g idle", 1, "groupName ?= idle$", "retryMaxTimes ?= 3$");
+        works("getConsumerConfig -g idle", 1, ":shop=", 1, ":shop-spare=", 2, "groupName ?= idle$", 2, "retryMaxTimes ?= 3$");
         refused("updateSubGroup -b " + broker + " -g idle -s false", 29, "cannot be disabled");
         refused("updateTopicPerm -c DefaultCluster -t %DLQ%idle -p 6", 29, "belongs to its group");
         refused("topicStatus -t foreign", 17, "");
@@ -192,7 +192,7 @@ public final class Mqadmin {
             for (int i = 0; i < QUEUE_SIZES[queue]; i++) {
                 String name = queue + "-" + i;
                 Message message = new Message("orders", i % 2 == 0 ? "even" : "odd", "key-" + name + " queue-" + queue, ("body-" + name).getBytes());
-                sent.add(producer.send(message, new MessageQueue("orders", "shop", queue), 20_000));
+                sent.add(producer.send(message, new MessageQueue("orders", queue == 1 ? "shop-spare" : "shop", queue), 20_000));
             }
         }
         consumer = new DefaultMQPushConsumer("live", hook(), new AllocateMessageQueueAveragely());
@@ -280,6 +280,20 @@ public final class Mqadmin {
             }
             return sums;
         }, "\\[20, 160, 20, 160\\]");
+        check("the dashboard reads a topic's settings at each broker of its route before it sends", () -> {
+            var known = admin.examineBrokerClusterInfo().getBrokerAddrTable();
+            List<Integer> counts = new ArrayList<>();
+            for (var data : admin.examineTopicRouteInfo("orders").getBrokerDatas())
+                counts.add(admin.examineTopicConfig(known.get(data.getBrokerName()).selectBrokerAddr(), "orders").getWriteQueueNums());
+            return counts;
+        }, "\\[4, 4\\]");
+        check("sums over the cluster's addresses count once", () -> {
+            TreeSet<String> addresses = new TreeSet<>();
+            long sum = 0;
+            admin.examineBrokerClusterInfo().getBrokerAddrTable().values().forEach(data -> addresses.add(data.selectBrokerAddr()));
+            for (String address : addresses) sum += Long.parseLong(admin.fetchBrokerRuntimeStats(address).getTable().get("msgPutTotalTodayNow"));
+            return sum;
+        }, "^20$");
         check("the broker's sum", () -> admin.viewBrokerStatsData(broker, "BROKER_PUT_NUMS", "DefaultCluster").getStatsDay().getSum(), "^20$");
         check("the topics of the cluster", () -> admin.fetchTopicsByCLuster("DefaultCluster").getTopicList(), "orders", 0, "foreign");
         check("one time span for each queue", () -> admin.queryConsumeTimeSpan("orders", "idle").stream()
@@ -298,7 +312,7 @@ public final class Mqadmin {
     }
 
     static void messages() throws Exception {
-        SendResult third = sent.get(2); // the first of queue 1
+        SendResult third = sent.get(2); // the first of queue 1, whose id names the spare
         String byId = "queryMsgById" + (IS_5 ? " -t orders" : "") + " -i " + third.getOffsetMsgId();
 
         works("queryMsgByKey -t orders -k queue-2", 6, "^[0-9A-F]{32,} 2 \\d");

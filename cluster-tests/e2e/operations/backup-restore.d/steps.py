@@ -145,8 +145,8 @@ def use_shop(user):
     settings = {command: old.ask(*command.split(), "--settings")
                 for command in ("topic list --instance shop", "group list --instance shop")}
     settings["user list --instance shop"] = [{"accessKey": "shopapp", "admin": False}, {"accessKey": "shopdeploy", "admin": True}]
-    old.do("instance", "update", "shop", "--broker-name", "broker-a", "--auto-create-topics", "true")
-    settings["instance show shop"] = {"brokerName": "broker-a", "autoCreateTopics": True}
+    old.do("instance", "update", "shop", "--broker-name", "broker-a", "--auto-create-topics", "true", "--spare-broker", "true")
+    settings["instance show shop"] = {"brokerName": "broker-a", "autoCreateTopics": True, "spareBroker": True}
     shown = old.ask("instance", "capacity", "shop")
     settings["instance capacity shop"] = {name: shown[name] for name in ("mode", "reserved", "lossless", "maximum")}
     return {"users": [user], "settings": settings, "messages": {"shop": messages}, "inDoubt": {},

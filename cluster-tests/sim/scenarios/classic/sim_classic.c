@@ -8,6 +8,7 @@
 #include "cluster-tests/sim/scenarios/classic/sim_classic_consumer.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_producer.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_reset.h"
+#include "cluster-tests/sim/scenarios/classic/sim_classic_route.h"
 
 #define NS_PER_MS    UINT64_C(1000000)
 #define PRODUCERS    3u
@@ -31,6 +32,7 @@ struct sim_classic {
     struct sim_classic_producer producers[PRODUCERS];
     struct sim_classic_consumers groups[SIM_CLASSIC_GROUP_COUNT];
     struct sim_classic_reset reset;
+    struct sim_classic_route route;
     struct auditor auditor;
     uint32_t link_count;
     char text[200];
@@ -74,6 +76,7 @@ struct sim_classic *sim_classic_start(struct sim_operator *op, struct sim_client
         classic->link_count += SIM_CLASSIC_MEMBERS;
     }
     sim_classic_reset_start(&classic->reset, ledger, classic->link_count++);
+    sim_classic_route_start(&classic->route, ledger, classic->link_count++);
     return classic;
 }
 
@@ -175,6 +178,7 @@ static void stop_clients(struct sim_classic *classic)
             sim_classic_link_stop(&classic->groups[i].members[k].link);
     }
     sim_classic_link_stop(&classic->reset.link);
+    sim_classic_link_stop(&classic->route.link);
 }
 
 const char *sim_classic_audit(struct sim_classic *classic)

@@ -5,7 +5,6 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "compute/gateway/remoting/remoting_route.h"
 
 #define PIECE_BYTES_MAX 2048u
 #define TEXT_BYTES_MAX  (REMOTING_FRAME_BYTES_MAX - (64u << 10))
@@ -248,13 +247,13 @@ void remoting_admin_measure(struct remoting_op *op, struct topic_id topic, struc
     traffic_query_submit(op->base.broker->traffic, &measurement->query);
 }
 
-void remoting_admin_measure_once(struct remoting_op *op, struct topic_id topic,
+void remoting_admin_measure_once(struct remoting_op *op, bool is_spare, struct topic_id topic,
     struct group_id group,
     void (*next)(struct remoting_op *op, const struct traffic_figures *figures))
 {
     static const struct traffic_figures nothing = { 0 };
 
-    if (remoting_route_homes(op).is_spare)
+    if (is_spare)
         next(op, &nothing);
     else
         remoting_admin_measure(op, topic, group, next);

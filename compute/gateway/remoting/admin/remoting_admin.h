@@ -2,7 +2,7 @@
  * instance as one cluster with one broker.
  *
  * Tools send some calls to every broker of a topic's route, and so also to the spare
- * (remoting_route.h). Tables that a tool merges by their keys are the same at both nodes. Where a
+ * (remoting_spare.h). Tables that a tool merges by their keys are the same at both nodes. Where a
  * tool adds numbers or joins lists, the spare answers with nothing. Both nodes carry out a change.
  *
  * As in request.h, a function that returns false or NULL has refused the op already. */
@@ -90,7 +90,7 @@ void remoting_admin_ask(struct remoting_op *op, enum ask_verb verb, const struct
  * op. */
 void remoting_admin_measure(struct remoting_op *op, struct topic_id topic, struct group_id group,
     void (*next)(struct remoting_op *op, const struct traffic_figures *figures));
-/* The same for figures that tools add over the brokers of a route: at the spare they are 0. */
-void remoting_admin_measure_once(struct remoting_op *op, struct topic_id topic,
+/* The same for figures that tools add over the brokers: for the spare they are 0. */
+void remoting_admin_measure_once(struct remoting_op *op, bool is_spare, struct topic_id topic,
     struct group_id group,
     void (*next)(struct remoting_op *op, const struct traffic_figures *figures));

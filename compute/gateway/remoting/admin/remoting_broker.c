@@ -1,5 +1,6 @@
 /* The calls that describe the instance as a broker: its settings, its state and its rates. */
 #include "compute/gateway/remoting/admin/remoting_admin.h"
+#include "compute/gateway/remoting/admin/remoting_spare.h"
 #include "compute/gateway/remoting/remoting_route.h"
 #include "net/proto/inspect.h"
 
@@ -135,6 +136,8 @@ static void state_on_answers(struct remoting_op *op, const struct ask_all *ask)
     struct inspect_summary summary = { .oldest_ms = now_ms };
     if (!remoting_admin_check(op, sum_summaries(ask, &summary)))
         return;
+    if (remoting_route_homes(op).is_spare)
+        summary.stored_bytes = summary.timer_count = 0;
     struct remoting_text text = remoting_text_make(op);
     remoting_text_put(&text,
         "{\"table\":{\"brokerActive\":\"true\",\"brokerVersion\":\"%d\","
@@ -158,13 +161,20 @@ static void state_on_measured(struct remoting_op *op, const struct traffic_figur
     remoting_admin_ask(op, ASK_SUMMARY, NULL, state_on_answers);
 }
 
-/* 28, GET_BROKER_RUNTIME_INFO. Tools take the address for it from call 106, which names no spare.
- * So every node gives the whole answer. */
+/* The exporter asks each broker of call 106, so the spare's node reports no traffic. Other tools
+ * ask only the first broker, again and again, so a repetition is not taken for the spare's. */
+static void measure_broker(struct remoting_op *op,
+    void (*next)(struct remoting_op *op, const struct traffic_figures *figures))
+{
+    remoting_admin_measure_once(op, remoting_route_homes(op).is_spare, (struct topic_id){ 0 },
+        (struct group_id){ 0 }, next);
+}
+
+/* 28, GET_BROKER_RUNTIME_INFO. */
 void remoting_broker_state(struct remoting_op *op)
 {
     if (remoting_admin_may_see_all(op))
-        remoting_admin_measure(
-            op, (struct topic_id){ 0 }, (struct group_id){ 0 }, state_on_measured);
+        measure_broker(op, state_on_measured);
 }
 
 /* ---- rates ----------------------------------------------------------------------------------- */
@@ -245,8 +255,7 @@ static void measure_names(struct remoting_op *op, bool has_group)
     const struct view_topic *topic = cluster_view_topic(view, op->base.grant.instance, topic_name);
     const struct view_group *group =
         has_group ? cluster_view_group(view, op->base.grant.instance, group_name) : NULL;
-    /* The exporter looks up each broker that answers in call 106, and fails if it is not there. */
-    if (topic == NULL || (has_group && group == NULL) || remoting_route_homes(op).is_spare)
+    if (topic == NULL || (has_group && group == NULL) || remoting_spare_is_meant(op, topic))
         refuse_statistic(op);
     else
         remoting_admin_measure(
@@ -264,6 +273,5 @@ void remoting_broker_rates(struct remoting_op *op)
     else if (statistic->key != KEY_CLUSTER)
         measure_names(op, statistic->key == KEY_TOPIC_AT_GROUP);
     else if (remoting_admin_may_see_all(op))
-        remoting_admin_measure(
-            op, (struct topic_id){ 0 }, (struct group_id){ 0 }, rates_on_measured);
+        measure_broker(op, rates_on_measured);
 }

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "compute/gateway/remoting/remoting_route.h"
+#include "compute/gateway/remoting/admin/remoting_spare.h"
 
 /* ---- positions ------------------------------------------------------------------------------- */
 
@@ -197,8 +197,8 @@ void remoting_progress_stats(struct remoting_op *op)
         stats->names.size_bytes == 0
             ? NULL
             : cluster_view_topic(op->base.broker->view, group->instance, stats->names);
-    remoting_admin_measure_once(
-        op, topic != NULL ? topic->id : (struct topic_id){ 0 }, group->id, stats_on_measured);
+    remoting_admin_measure_once(op, remoting_spare_is_meant(op, NULL),
+        topic != NULL ? topic->id : (struct topic_id){ 0 }, group->id, stats_on_measured);
 }
 
 static void topics_on_lag(struct remoting_op *op, const struct group_lag *lag)
@@ -262,7 +262,7 @@ void remoting_progress_spans(struct remoting_op *op)
 
     if (group == NULL)
         return;
-    if (remoting_route_homes(op).is_spare) {
+    if (remoting_spare_is_meant(op, topic)) {
         remoting_op_answer_body(op, BYTES_LITERAL("{\"consumeTimeSpanSet\":[]}"));
         return;
     }

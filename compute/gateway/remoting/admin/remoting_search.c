@@ -3,6 +3,7 @@
 #include "compute/admin/message_search.h"
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
+#include "compute/gateway/remoting/admin/remoting_spare.h"
 #include "compute/gateway/remoting/remoting_route.h"
 
 #define MESSAGES_MAX 64         /* as at Apache's broker */
@@ -122,7 +123,7 @@ void remoting_search(struct remoting_op *op)
 
     if (topic == NULL || !request_may_read(&op->base, topic))
         return;
-    if (remoting_route_homes(op).is_spare) {
+    if (remoting_spare_is_meant(op, topic)) {
         remoting_op_refuse(op, REMOTING_QUERY_NOT_FOUND,
             "this node is the spare broker: the other broker of the route has the answer");
         return;

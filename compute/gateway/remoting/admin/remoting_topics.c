@@ -1,6 +1,7 @@
 /* The calls that list and describe topics. */
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/admin/remoting_admin.h"
+#include "compute/gateway/remoting/admin/remoting_spare.h"
 #include "compute/gateway/remoting/remoting_route.h"
 #include "net/proto/inspect.h"
 
@@ -208,5 +209,6 @@ void remoting_topics_stats(struct remoting_op *op)
         return;
     stats->topic = *topic;
     op->context = stats;
-    remoting_admin_measure_once(op, topic->id, (struct group_id){ 0 }, stats_on_measured);
+    remoting_admin_measure_once(op, remoting_spare_is_meant(op, topic), topic->id,
+        (struct group_id){ 0 }, stats_on_measured);
 }

@@ -148,7 +148,8 @@ Test(remoting, routes_that_need_no_topic, .init = classic_begin, .fini = classic
     cr_expect_eq(classic_call(classic_about(105, "AK", "no spaces")), 17);
 }
 
-Test(remoting, a_second_node_is_a_spare_for_writes, .init = classic_begin, .fini = classic_end)
+Test(remoting, before_the_setting_a_second_node_is_a_spare, .init = classic_begin,
+    .fini = classic_end)
 {
     compute_fixture_format(FORMAT_CLASSIC);
     compute_fixture_second(&classic.r);
@@ -159,7 +160,8 @@ Test(remoting, a_second_node_is_a_spare_for_writes, .init = classic_begin, .fini
     cr_assert_eq(classic_call(classic_about(105, "AK", "reads")), 0);
     cr_expect_not(classic_has(&classic.heard, "spare"));
     cr_assert_eq(classic_call(classic_about(106, "AK", "")), 0);
-    cr_expect_not(classic_has(&classic.heard, "spare"), "tools would count twice");
+    CLASSIC_EXPECT_HAS("\"default-spare\":{");
+    CLASSIC_EXPECT_HAS("\"DefaultCluster\":[\"default\"]");
     (void)text_copy(classic.r.config.remoting_advertise,
         sizeof(classic.r.config.remoting_advertise), BYTES_LITERAL("lb:1"));
     cr_assert_eq(classic_call(classic_about(105, "AK", "orders")), 0);

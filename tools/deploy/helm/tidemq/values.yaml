@@ -50,6 +50,7 @@ compute:
   # What routes tell clients; $(POD) is the pod's name. Empty: its name inside Kubernetes.
   advertise: ""
   # The broker's address for classic clients, as host:port. Empty: the Service's name, unless `advertise` is set.
+  # The pods must resolve a name to an IPv4 address that clients can reach, because messages contain that address.
   remotingAdvertise: ""
   # More names for the certificate that clients see.
   publicNames: []

@@ -151,10 +151,12 @@ static void arguments(const struct events_record *record, char *out, size_t out_
         struct bytes pair = bytes_make(at, strcspn(at, " "));
         size_t used = strlen(out);
 
-        if (is_asked(pair))
-            (void)text_format(
-                out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : " ", TEXT(pair));
         at += pair.size_bytes;
+        if (!is_asked(pair))
+            continue;
+        if (bytes_equal_text(pair, "spare_broker=2")) /* META_SPARE_OFF */
+            pair = BYTES_LITERAL("spare_broker=0");
+        (void)text_format(out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : " ", TEXT(pair));
     }
 }
 

@@ -145,6 +145,7 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
                                 probe_gauge(probe, "tidemq_storage_incoming_segments_count", "", 0);
     node->scrub_overdue_seconds = probe_gauge(probe, "tidemq_storage_scrub_overdue_seconds", "", 0);
     node->mirror_lag_ms = probe_gauge(probe, "tidemq_compute_mirror_lag_max_milliseconds", "", 0);
+    node->has_stable_address = probe_gauge(probe, "tidemq_compute_stable_address", "", 0) != 0;
     node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
 }
 

@@ -98,9 +98,10 @@ static void name_step(const struct declare_step *step, char *out, size_t out_byt
     struct bytes name = meta_row_name(&step->row);
 
     (void)text_format(out, out_bytes, "%s %.*s",
-        step->row.table == META_TABLE_TOPIC   ? "topic"
-        : step->row.table == META_TABLE_GROUP ? "group"
-                                              : "user",
+        step->row.table == META_TABLE_TOPIC      ? "topic"
+        : step->row.table == META_TABLE_GROUP    ? "group"
+        : step->row.table == META_TABLE_INSTANCE ? "instance"
+                                                 : "user",
         (int)name.size_bytes, (const char *)name.base);
 }
 

@@ -442,10 +442,25 @@ static const struct yaml_tree *first_of(const struct yaml_tree *section)
     return section->first;
 }
 
+static void read_instance(struct declare_file *file, const struct yaml_tree *node)
+{
+    struct fields fields = { .what = "the instance", .names = { "spareBroker" }, .count = 1 };
+
+    if (!read_fields(file, node, &fields) || fields.values[0] == NULL)
+        return;
+    const char *text = text_of(file, &fields, 0);
+    if (text == NULL)
+        return;
+    if (strcmp(text, "true") != 0 && strcmp(text, "false") != 0)
+        INVALID(file, fields.lines[0], "spareBroker cannot be \"%.64s\": use true or false", text);
+    file->spare_broker = strcmp(text, "true") == 0 ? META_SPARE_ON : META_SPARE_OFF;
+    file->spare_broker_line = fields.lines[0];
+}
+
 void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *out)
 {
     struct fields fields = {
-        .what = "the file", .names = { "topics", "groups", "rules" }, .count = 3
+        .what = "the file", .names = { "topics", "groups", "rules", "instance" }, .count = 4
     };
     const struct yaml_tree *root = NULL;
     struct yaml_tree_error error;
@@ -462,6 +477,7 @@ void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *
         return;
     }
     (void)read_fields(out, root, &fields);
+    read_instance(out, fields.values[3]);
     if ((count = open_section(out, &fields, 0, FSM_TOPICS_MAX, &out->topics)) > 0)
         read_rows(out, META_TABLE_TOPIC, first_of(fields.values[0]), count, &out->topics);
     if ((count = open_section(out, &fields, 1, FSM_GROUPS_MAX, &out->groups)) > 0)

@@ -45,6 +45,8 @@ struct declare_file {
     struct mem *mem;
     struct arena arena;
     struct declare_section topics, groups, rules;
+    uint8_t spare_broker; /* enum meta_spare; unset: the instance keeps its setting */
+    uint32_t spare_broker_line;
     struct declare_error errors[DECLARE_ERRORS_MAX];
     uint32_t error_count;
 };

@@ -340,6 +340,28 @@ static void plan_rules(struct planning *planning, const struct declare_section *
 
 /* ---- the plan -------------------------------------------------------------------------------- */
 
+static void plan_instance(struct planning *planning)
+{
+    const struct meta_instance *found = &planning->meta->instance;
+    const struct meta_row row = { .table = META_TABLE_INSTANCE,
+        .instance = { .name = found->name, .spare_broker = planning->file->spare_broker } };
+    bool is_on = row.instance.spare_broker == META_SPARE_ON;
+
+    if (found->spare_broker == META_SPARE_UNSET) {
+        declare_file_refuse(planning->file, TOOL_CONFLICT, planning->file->spare_broker_line,
+            "spareBroker needs format %u: run `tidectl cluster upgrade finalize`", FORMAT_CLIENTS);
+    } else if (found->spare_broker == row.instance.spare_broker) {
+        planning->plan->unchanged_count++;
+    } else {
+        struct json_value *fields = json_make_array();
+
+        add_field(fields, "spareBroker", is_on ? "false" : "true", is_on ? "true" : "false");
+        (void)add_change(planning->plan, "update", "instance", found->name, fields);
+        add_step(planning->plan, DECLARE_UPDATE, META_INSTANCE_UPDATE, &row)->note =
+            "this changes the list of queues that classic producers see";
+    }
+}
+
 /* A file that was cut off behind a heading must not delete everything. */
 static bool is_planned(
     struct planning *planning, const struct declare_section *section, const char *name)
@@ -356,6 +378,8 @@ void declare_plan_make(const struct tool_meta *meta, struct declare_file *file, 
     struct planning planning = { meta, file, out, is_pruning };
 
     *out = (struct declare_plan){ .mem = file->mem, .changes = json_make_array() };
+    if (file->spare_broker != META_SPARE_UNSET)
+        plan_instance(&planning);
     if (is_planned(&planning, &file->topics, "topics"))
         plan_rows(&planning, META_TABLE_TOPIC, &file->topics, FSM_TOPICS_MAX);
     if (is_planned(&planning, &file->groups, "groups"))

@@ -8,6 +8,7 @@
 #include "tools/tidectl/cmd/tenants/capacity_text.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/tidectl/dev/dev_first.h"
 #include "tools/tidectl/tool_kind.h"
 #include "tools/tidectl/tool_usable.h"
 
@@ -112,6 +113,7 @@ static int wanted_classic(const struct tool_args *args, struct meta_instance *in
 {
     const char *name = tool_args_text(args, "broker-name", NULL);
     const char *creates = tool_args_text(args, "auto-create-topics", "false");
+    const char *spare = tool_args_text(args, "spare-broker", NULL);
 
     if (name != NULL && (name[0] == 0 || strlen(name) > NAME_BYTES_MAX))
         return tool_fail(TOOL_USAGE, "--broker-name",
@@ -120,6 +122,11 @@ static int wanted_classic(const struct tool_args *args, struct meta_instance *in
     if (strcmp(creates, "true") != 0 && strcmp(creates, "false") != 0)
         return tool_fail(TOOL_USAGE, "--auto-create-topics", "use true or false",
             "invalid value \"%s\"", creates);
+    if (spare != NULL && strcmp(spare, "true") != 0 && strcmp(spare, "false") != 0)
+        return tool_fail(
+            TOOL_USAGE, "--spare-broker", "use true or false", "invalid value \"%s\"", spare);
+    if (spare != NULL)
+        instance->spare_broker = strcmp(spare, "true") == 0 ? META_SPARE_ON : META_SPARE_OFF;
     instance->broker_name = name == NULL ? BYTES_NONE : bytes_from_text(name);
     instance->auto_create_topics = strcmp(creates, "true") == 0;
     return TOOL_DONE;
@@ -182,6 +189,8 @@ static int create(struct tool *tool, const struct tool_args *args)
     if (found != NULL) {
         keep_former_defaults(&found->instance, instance);
         keep_classic(args, &found->instance, instance);
+    } else if (instance->spare_broker == META_SPARE_UNSET) {
+        instance->spare_broker = dev_first_spare_broker(&meta);
     }
     code = tool_kind_change(&meta, &instances, &command, args->words[0], "created");
     if (code != TOOL_DONE)
@@ -263,7 +272,8 @@ static int update(struct tool *tool, const struct tool_args *args)
             TOOL_USAGE, "--retention", NULL, "the retention must be at least one minute");
     if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
         command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args) &&
-        !tool_args_has(args, "broker-name") && !tool_args_has(args, "auto-create-topics"))
+        !tool_args_has(args, "broker-name") && !tool_args_has(args, "auto-create-topics") &&
+        !tool_args_has(args, "spare-broker"))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "give at least one setting to change");
     int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
@@ -307,6 +317,12 @@ static void stored_print(const struct meta_instance *instance, struct stored sto
     printf("%s\n", instance->is_full ? "; full: sends are refused until there is space" : "");
 }
 
+static const char *const spare_texts[] = {
+    [META_SPARE_UNSET] = "only with two compute nodes, until the upgrade is finalized",
+    [META_SPARE_ON] = "on, unless the compute nodes have --remoting-advertise",
+    [META_SPARE_OFF] = "off",
+};
+
 static int show(struct tool *tool, const struct tool_args *args)
 {
     const struct meta_row row = { .instance = tool->service->instance };
@@ -324,6 +340,7 @@ static int show(struct tool *tool, const struct tool_args *args)
     printf("classic clients: broker name %.*s; a send %s\n", (int)broker.size_bytes,
         (const char *)broker.base,
         row.instance.auto_create_topics ? "creates a missing topic" : "does not create topics");
+    printf("spare broker: %s\n", spare_texts[row.instance.spare_broker]);
     stored_print(&row.instance, stored);
     return code;
 }
@@ -664,6 +681,9 @@ static const struct tool_flag flags[] = {
         "broker name that classic clients see (default: the instance's name)" },
     { "auto-create-topics", 0, TOOL_FLAG_TEXT, "BOOL",
         "true: a classic client's send creates a missing topic (default: false)" },
+    { "spare-broker", 0, TOOL_FLAG_TEXT, "BOOL",
+        "true: classic producers can retry at a second broker (default: true; false in a local "
+        "cluster that was started with one compute node and without --elastic)" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -679,6 +699,9 @@ static const struct tool_flag update_flags[] = {
         "broker name that classic clients see (default: the instance's name)" },
     { "auto-create-topics", 0, TOOL_FLAG_TEXT, "BOOL",
         "true: a classic client's send creates a missing topic (default: false)" },
+    { "spare-broker", 0, TOOL_FLAG_TEXT, "BOOL",
+        "true: classic producers can retry at a second broker; a change doubles or halves "
+        "their list of queues" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

@@ -84,6 +84,8 @@ static void make_well(void)
 #define CUT(node, peer) (nodes[node].cuts[nodes[node].cut_count++] = nodes[peer].row.uuid)
 #define LACK(voter)     (standings[voter].told.is_lacking = true)
 #define GONE            ((struct uuid){ { 99 } }) /* a node that was removed */
+#define NO_SPARE                                                                                   \
+    (shop.spare_broker = META_SPARE_OFF, nodes[C2].row.advertise = BYTES_LITERAL("b:2"))
 
 /* X(name, fault, ids and subjects of all findings but those of zones, the first one's command) */
 #define FAULTS(X)                                                                                  \
@@ -105,6 +107,12 @@ static void make_well(void)
         (facts.has_leader = false, STOP(0),                                                        \
             nodes[M1].is_refusing = standings[1].told.has_leader = true),                          \
         "meta.leader_unreachable:m1 clock.apart:m1", "a$ journalctl -u tidemq-meta -n 100")        \
+    X(no_spare, NO_SPARE, "instance.no_spare_broker:shop",                                         \
+        "$ tidectl instance update shop --spare-broker true")                                      \
+    X(has_spare, (NO_SPARE, shop.spare_broker = META_SPARE_ON), "", "")                            \
+    X(no_spare_at_one_address, (NO_SPARE, nodes[C1].row.advertise = BYTES_LITERAL("b:2")), "", "") \
+    X(no_spare_at_a_stable_address,                                                                \
+        (NO_SPARE, nodes[C1].has_stable_address = nodes[C2].has_stable_address = true), "", "")    \
     X(voter_hung, nodes[M2].is_hung = true, "meta.disk_hung:m2", "b$ dmesg --ctime | tail -n 50")  \
     X(one_link, CUT(C1, S2), "link.cut:c1", "a$ ping -c 3 -M do -s 1472 b")                        \
     X(link_to_a_dead_node, (LOSE(C2), CUT(C1, C2)), "compute.lost:c2",                             \
