@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/reader.h"
+#include "net/proto/access_rule.h"
 #include "net/proto/ask.h"
 #include "net/proto/lite.h"
 
@@ -22,7 +23,7 @@ static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "fields travel as they 
 static_assert(sizeof(struct shard_op) == 168, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_send) == 312, "a new field has to travel");
 static_assert(
-    FIELDS_BYTES(shard_receive) == 168 + sizeof(struct filter), "a new field has to travel");
+    FIELDS_BYTES(shard_receive) == 184 + sizeof(struct filter), "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ack) == 40, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
@@ -240,7 +241,8 @@ static size_t receive_bytes(const struct shard_op *head)
 {
     const struct shard_receive *op = (const struct shard_receive *)head;
 
-    return filter_bytes(&op->filter) + sizeof(op->order) + sizeof(op->attempt_id);
+    return filter_bytes(&op->filter) + sizeof(op->order) + sizeof(op->attempt_id) +
+           op->denials.size_bytes;
 }
 
 static void receive_encode(struct writer *out, const struct shard_op *head)
@@ -249,11 +251,13 @@ static void receive_encode(struct writer *out, const struct shard_op *head)
 
     retry_encode(out, &op->retry);
     filter_encode(out, &op->filter);
-    if (op->receive != 0 || op->order != 0) /* from format 4 on */
+    bool has_order = op->order != 0 || op->denials.size_bytes > 0;
+    if (op->receive != 0 || has_order) /* from format 4 on */
         writer_u64_le(out, op->receive);
-    if (op->order != 0) { /* from format 10 on */
+    if (has_order) { /* from format 10 on */
         writer_u8(out, op->order);
         writer_u64_le(out, op->attempt_id);
+        writer_bytes(out, op->denials); /* from format 16 on */
     }
 }
 
@@ -268,7 +272,12 @@ static enum status receive_decode(struct reader *in, struct arena *arena, struct
     if (reader_left(in) > 0) {
         TRY(reader_u8(in, &op->order));
         TRY(reader_u64_le(in, &op->attempt_id));
-        if ((op->order & SHARD_ORDERED) == 0 || op->order > SHARD_ORDER_BITS)
+        TRY(reader_bytes(in, reader_left(in), &op->denials));
+        bool is_plain = op->order == 0 && op->attempt_id == 0 && op->denials.size_bytes > 0;
+        if (!is_plain && ((op->order & SHARD_ORDERED) == 0 || op->order > SHARD_ORDER_BITS))
+            return STATUS_INVALID;
+        if (op->denials.size_bytes > META_USER_RULES_BYTES_MAX ||
+            !access_rules_are_valid(op->denials))
             return STATUS_INVALID;
     }
     if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || op->queue_step == 0 ||

@@ -2,7 +2,7 @@
 tide_library(tide_proto SOURCES block.c storage.c member.c meta.c meta_row.c record.c
         ask.c group.c
         bill.c capacity.c copies.c disk.c enrol.c events.c fields.c operator_message.c operators.c pool.c probe.c quota.c shard_report.c space.c voters.c
-        access_rule.c filter*.c lite.c networks.c
+        access_*.c filter*.c lite.c networks.c
         transaction.c witness.c
     USES tide_base)
 

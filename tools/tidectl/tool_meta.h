@@ -35,6 +35,7 @@ struct tool_meta {
     struct arena arena; /* of everything that was answered */
     struct tool_view view;
     struct meta_instance instance; /* of tool_kind_begin(); else its id is 0 */
+    struct bytes denials;          /* of the console's user (net/proto/access_origin.h); borrowed */
 
     /* private */
     struct meta_client_watch_handlers handlers;

@@ -425,8 +425,15 @@ struct json_value *tool_search_message(const struct tool_search *search, uint32_
         json_put_bytes(object, "tag", message->tag);
     if (message->has_message_group)
         json_put_bytes(object, "messageGroup", message->message_group);
-    if (message->has_origin_topic)
+    if (message->has_origin_topic) {
         json_put_bytes(object, "originTopic", message->origin_topic);
+    } else if (topic_owner_group(search_topic_of(message->topic)).value != 0 &&
+               message->classic.origin.value != 0) {
+        char name[TOOL_SEARCH_NAME_BYTES]; /* a resent retry has only the id */
+
+        name_of(meta, META_TABLE_TOPIC, message->classic.origin.value, "", name);
+        json_put_text(object, "originTopic", name);
+    }
     if (message->delivery_time_ms != 0 && message->message_type == META_TOPIC_DELAY)
         api_json_put_time(object, "deliveryTime", message->delivery_time_ms);
     if (message->has_priority)

@@ -313,6 +313,8 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
         poll->attempt.retry.kind = ordered.retry;
         poll->attempt.retry.fixed_ms = ordered.retry_fixed_ms;
     }
+    if (poll->denials != NULL)
+        poll->attempt.denials = poll->denials(poll);
     if (BUG(broker->env, filter_not_forwarded) && target->place == ROUTER_THERE)
         poll->attempt.filter.sql = NULL;
     if (poll->client != 0 && broker_has_format(broker, FORMAT_ARRIVALS))
@@ -446,6 +448,12 @@ static void choose(struct consume_op *poll)
     if (poll->is_seeking && poll->throttled.kind == 0 &&
         (keep_seeking(poll) || ask_next(poll, topic, group)))
         return;
+    if (poll->failure == STATUS_DENIED && !poll->asks_all) {
+        poll->asks_all = true; /* a remote shard may have messages that the user may read */
+        poll->asked_count = 0;
+        if (ask_next(poll, topic, group))
+            return;
+    }
     if (poll->failure != STATUS_OK && !is_absence(poll->failure)) {
         finish(poll, poll->failure);
     } else if (poll->throttled.kind != 0) {

@@ -31,6 +31,8 @@ struct consume_op {
     bool starts_at_oldest;  /* where the group has no position yet */
     void (*done)(struct consume_op *poll); /* runs once, never inside a call of this header */
     void *context;
+    /* Returns those of shard_receive, valid until its next call. It may be NULL. */
+    struct bytes (*denials)(struct consume_op *poll);
 
     /* Outputs. The status is OK with at least one message, NOT_FOUND if none came in time,
      * CANCELLED, or an error of shard_receive. */

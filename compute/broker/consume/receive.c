@@ -4,6 +4,7 @@
 #include "base/list.h"
 #include "compute/broker/consume/group_filters.h"
 #include "compute/broker/consume/renewal.h"
+#include "compute/broker/origin.h"
 #include "compute/broker/tenant.h"
 #include "compute/membership.h"
 #include "compute/quota/metering.h"
@@ -12,6 +13,43 @@
 #define HELD_MAX          2048    /* twice the cache that a C# push consumer aims at */
 #define HELD_HALF_LIFE_MS 600000u /* for messages whose acknowledgement never reaches this node */
 
+/* An owner of an earlier version could not read the denials. */
+static struct bytes denials_of(struct consume_op *poll)
+{
+    struct receive *receive = CONTAINER_OF(poll, struct receive, poll);
+
+    return broker_has_format(receive->request->broker, FORMAT_CLIENTS)
+               ? origin_denials(receive->request, receive->denials)
+               : BYTES_NONE;
+}
+
+/* The shard has to keep a denied message back, because a delivery would use an attempt. */
+static bool watch_origins(struct receive *receive)
+{
+    struct request *request = receive->request;
+
+    receive->denials = (uint8_t *)request_alloc(request, META_USER_RULES_BYTES_MAX);
+    if (receive->denials == NULL)
+        return false;
+    receive->poll.denials = denials_of;
+    return origin_denials(request, receive->denials).size_bytes == 0 ||
+           request_has_format(request, FORMAT_CLIENTS,
+               "receives of dead letters by a user with a deny rule for a topic");
+}
+
+/* A rule may have been added while the shard stored the deliveries. */
+static void check_origins(struct receive *receive)
+{
+    struct broker *broker = receive->request->broker;
+    struct consume_op *poll = &receive->poll;
+
+    if (poll->status != STATUS_OK || origin_count_allowed(receive->request, poll->messages,
+                                         poll->message_count) == poll->message_count)
+        return;
+    poll->status = STATUS_DENIED;
+    arrivals_end(broker->arrivals, broker->env, &poll->taken, true);
+}
+
 bool receive_set_topic(struct receive *receive, const struct view_topic *topic)
 {
     struct request *request = receive->request;
@@ -19,6 +57,8 @@ bool receive_set_topic(struct receive *receive, const struct view_topic *topic)
 
     if (!request_may(request, ACCESS_SUB, ACCESS_TOPIC, bytes_from_text(topic->name)) ||
         !request_may_read(request, topic))
+        return false;
+    if (origin_matters(topic->id) && !watch_origins(receive))
         return false;
     poll->instance = request->grant.instance;
     poll->topic = topic->id;
@@ -156,10 +196,15 @@ bool receive_finish(struct receive *receive)
         arrivals_end(broker->arrivals, broker->env, &poll->taken, true);
     if (!request_resume(request))
         return false;
+    if (poll->denials != NULL)
+        check_origins(receive);
     if (poll->status == STATUS_OK)
         return true;
-    request_fail(request, poll->status == STATUS_CANCELLED ? STATUS_NOT_FOUND : poll->status,
-        ANSWER_RECEIVE);
+    if (poll->status == STATUS_DENIED && poll->denials != NULL)
+        origin_refuse(request, NULL);
+    else
+        request_fail(request, poll->status == STATUS_CANCELLED ? STATUS_NOT_FOUND : poll->status,
+            ANSWER_RECEIVE);
     return false;
 }
 

@@ -12,6 +12,7 @@ struct receive {
     struct consume_op poll;
 
     /* private */
+    uint8_t *denials; /* memory for those of the poll */
     uint64_t session_number;
     struct receive *prev, *next; /* the open receives of one client */
 };

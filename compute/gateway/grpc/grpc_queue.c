@@ -5,6 +5,7 @@
 
 #include "compute/broker/consume/queue.h"
 #include "compute/broker/consume/unpack.h"
+#include "compute/broker/origin.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
 #include "compute/gateway/grpc/grpc_private.h"
@@ -170,12 +171,24 @@ static void pull_answer(struct request *base)
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
 }
 
+/* The answer ends before a denied message, so the client cannot move past it. */
+static void pull_on_read(struct request *base)
+{
+    struct queue_op *queue = (struct queue_op *)base->state;
+    struct shard_pull *pull = &queue->pull;
+
+    if (queue->status == STATUS_OK && !origin_cut_pull(base, pull))
+        origin_refuse(base, &pull->messages[0]);
+    else
+        pull_answer(base);
+}
+
 static void pull_run(struct grpc_op *op)
 {
     const PB(PullMessageRequest) *request = (const PB(PullMessageRequest) *)op->request;
     struct request *base = &op->base;
     struct queue_op *queue =
-        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB, pull_answer);
+        begin_of_group(op, request->group, request->message_queue, ACCESS_SUB, pull_on_read);
     uint64_t wanted_ms =
         u64_min(grpc_duration_ms(request->long_polling_timeout), base->broker->config->poll_max_ms);
     struct refusal refusal;

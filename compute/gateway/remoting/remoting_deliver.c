@@ -4,6 +4,7 @@
 #include "compute/broker/consume/queue.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
 #include "compute/gateway/remoting/remoting_route.h"
+#include "compute/broker/origin.h"
 #include "compute/quota/metering.h"
 
 /* ---- answering with messages ----------------------------------------------------------------- */
@@ -27,14 +28,20 @@ struct bytes remoting_deliver_origin(
     return origin == NULL ? BYTES_NONE : bytes_from_text(origin->name);
 }
 
-/* Clients choose the listener of a retry by the name of its first topic. */
+/* Clients choose the listener of a retry by the name of its first topic. For the retry of another
+ * group's dead letter, they need the name of the dead-letter topic. */
 static bool encode(const struct remoting *remoting, struct writer *out,
     const struct remoting_delivery *delivery, const struct record_message *message)
 {
     if (!topic_is_retry(message->topic))
         return remoting_message_encode(out, delivery, message);
     struct record_message named = *message;
-    named.origin_topic = remoting_deliver_origin(remoting, message);
+    const struct view_topic *dead =
+        topic_is_dead(named.classic.origin)
+            ? cluster_view_topic_by_id(remoting->broker->view, named.classic.origin)
+            : NULL;
+    named.origin_topic =
+        dead != NULL ? bytes_from_text(dead->name) : remoting_deliver_origin(remoting, message);
     return remoting_message_encode(out, delivery, &named);
 }
 
@@ -98,6 +105,10 @@ static void on_read(struct request *request)
     if (topic == NULL || lookup->queue.status != STATUS_OK ||
         pull->messages[0].offset != lookup->place.offset) {
         refuse_missing(op);
+        return;
+    }
+    if (origin_is_denied(request, &pull->messages[0])) {
+        origin_refuse(request, &pull->messages[0]);
         return;
     }
     if (lookup->is_billed)

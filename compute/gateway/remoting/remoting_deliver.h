@@ -32,8 +32,9 @@ void remoting_deliver_to(struct remoting_op *op, struct remoting_out *answer,
     struct remoting_body *body, remoting_sink sink);
 
 /* Reads the message at a physical offset that a client has named, and passes it to `next`, where it
- * is valid until that returns. It refuses the op if there is no such message, or if the user lacks
- * all of `actions` on its topic. A billed read counts as a pull. It uses the request's state. */
+ * is valid until that returns. It refuses the op if there is no such message, if the user lacks
+ * all of `actions` on its topic, or if its origin is denied. A billed read counts as a pull. It
+ * uses the request's state. */
 typedef void (*remoting_found)(
     struct remoting_op *op, const struct view_topic *topic, const struct record_message *message);
 void remoting_deliver_find(struct remoting_op *op, int64_t physical, unsigned actions,

@@ -9,6 +9,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
+#include "compute/gateway/remoting/remoting_origin.h"
 #include "compute/gateway/remoting/remoting_route.h"
 #include "compute/quota/metering.h"
 
@@ -56,6 +57,8 @@ static void answer_init(struct remoting_out *answer, enum remoting_code code,
     remoting_out_put_number(answer, "maxOffset", (int64_t)u64_max(pull->max_offset, next_offset));
 }
 
+static void on_pulled(struct request *request);
+
 static void answer_messages(struct remoting_op *op, const struct shard_pull *pull)
 {
     struct broker *broker = op->base.broker;
@@ -75,6 +78,8 @@ static void answer_messages(struct remoting_op *op, const struct shard_pull *pul
         remoting_op_answer(op, &answer);
         return;
     }
+    if (origin_matters(topic->id) && !remoting_origin_check_pull(op, on_pulled))
+        return;
     const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
     metering_received(
         broker->metering, topic->id, pull->group, pull->messages, pull->message_count);

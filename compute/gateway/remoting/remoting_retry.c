@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
+#include "compute/gateway/remoting/remoting_origin.h"
 #include "compute/gateway/remoting/remoting_send.h"
 
 #define RETRIES_DEFAULT   16
@@ -149,14 +150,15 @@ static void on_found(
         return;
     back->send.messages = copy;
     add_origin_id(back, properties);
-    /* A group that consumes another group's dead letters retries them as those. */
-    if (topic->id.value != topic_retry(back->group).value) {
+    /* A group that consumes another group's dead letters retries them as those. The name stays that
+     * of the first topic, because access rules follow it. */
+    struct bytes first = remoting_deliver_origin(op->remoting, message);
+    if (!topic_is_retry(topic->id)) {
         copy->classic.origin = topic->id;
-        copy->origin_topic = arena_copy(&op->base.arena, bytes_from_text(topic->name));
-    } else {
-        copy->origin_topic =
-            arena_copy(&op->base.arena, remoting_deliver_origin(op->remoting, message));
+        if (!topic_is_dead(topic->id) || first.size_bytes == 0)
+            first = bytes_from_text(topic->name);
     }
+    copy->origin_topic = arena_copy(&op->base.arena, first);
     remoting_send_stamp(op, copy);
     copy->classic.reconsume_count = (uint32_t)u64_min(retry_count + UINT64_C(1), INT32_MAX);
     copy->delivery_time_ms =
@@ -236,6 +238,8 @@ static void on_group_of_sent(struct request *request, const struct view_group *g
 
     if (message->origin_topic.size_bytes > NAME_BYTES_MAX)
         message->origin_topic = BYTES_NONE;
+    if (!remoting_origin_check_send(send->op, group, message))
+        return;
     if (message->origin_topic.size_bytes > 0)
         origin = cluster_view_topic(view, request->grant.instance, message->origin_topic);
     if (origin != NULL)

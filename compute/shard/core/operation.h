@@ -182,6 +182,9 @@ struct shard_receive {
     uint64_t invisible_ms;            /* in */
     struct filter filter;             /* in, borrowed until done */
     struct shard_retry retry;         /* in */
+    /* in, borrowed until done: see net/proto/access_origin.h. A queue is read up to its first
+     * denied message. The status is DENIED if no message was taken for that reason. */
+    struct bytes denials;
     /* in: a push delivery's client, which is renewed for while it lives, renew_ms_max in all;
      * 0: none */
     uint64_t client;

@@ -1,6 +1,8 @@
 /* See api_access.h. */
 #include "tools/tidectl/api/api_access.h"
 
+#include "net/proto/access_origin.h"
+
 #define EXPLANATION_BYTES 1536
 
 static bool policy_allows(const struct api_caller *caller, enum access_resource resource,
@@ -122,6 +124,10 @@ int api_access_check(struct api_call *call)
         (struct access_policy){ user->user.rules, user->user.is_restricted, user->user.is_admin };
     caller->sees_all = !user->user.is_restricted && user->user.rules.size_bytes == 0;
     access_source_parse(call->request.peer, &caller->source);
+    uint8_t *memory = (uint8_t *)arena_space(call->request.arena, user->user.rules.size_bytes + 1);
+    if (memory == NULL)
+        return api_call_fail(call, TOOL_USAGE, "the request is too large");
+    meta->denials = access_origin_denials(user->user.rules, &caller->source, memory);
     code = right_check(call);
     if (code == TOOL_DONE)
         code = parameters_check(call);

@@ -5,6 +5,7 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
+#include "compute/broker/origin.h"
 #include "compute/broker/tenant.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_check.h"
@@ -361,7 +362,8 @@ static void query_answer(struct grpc_op *op, struct query *query)
     const struct record_message *found[MESSAGE_SEARCH_PAGE_MAX];
 
     for (uint32_t i = 0; i < query->search.message_count; i++) {
-        if (!query_wants(request, query, &query->search.messages[i]))
+        if (!query_wants(request, query, &query->search.messages[i]) ||
+            origin_is_denied(&op->base, &query->search.messages[i]))
             continue;
         struct record_message readable = query->search.messages[i];
         unpack_now(op->base.broker, &op->base.arena, &readable);

@@ -1,6 +1,7 @@
 /* Finds messages by key or by id: call 12, QUERY_MESSAGE. Tools also read traces this way. The
  * protocol has one answer, so this call reads pages until it has enough. */
 #include "compute/admin/message_search.h"
+#include "compute/broker/origin.h"
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/remoting_deliver.h"
 #include "compute/gateway/remoting/admin/remoting_spare.h"
@@ -67,9 +68,12 @@ static bool take_page(struct query *query, struct remoting_body *body)
     if (topic == NULL)
         return remoting_op_refuse(op, REMOTING_TOPIC_NOT_EXIST, "the topic was deleted");
     const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
-    for (uint32_t i = 0; i < search->message_count && body->size_bytes < BODY_BYTES; i++)
+    for (uint32_t i = 0; i < search->message_count && body->size_bytes < BODY_BYTES; i++) {
+        if (origin_is_denied(&op->base, &search->messages[i]))
+            continue;
         remoting_deliver_add(op->remoting, body, &delivery, &search->messages[i], 1);
-    search->message_max -= search->message_count;
+        search->message_max--;
+    }
     return remoting_op_reserve(op, body->size_bytes - before_bytes);
 }
 

@@ -16,6 +16,7 @@
 #include "compute/shard/core/ops/core_priority.h"
 #include "compute/shard/core/ops/core_waiting.h"
 #include "compute/shard/core/ops/retry.h"
+#include "net/proto/access_origin.h"
 
 #define BURY_MAX              32u /* dead letters in one call */
 #define FOLLOW_LOOKS_MAX      16u /* for one receive: each may go through all queues */
@@ -233,6 +234,9 @@ enum status core_plan_look(
     enum look look = work->filter_id == 0 && message.store_time_ms >= work->expired_ms
                          ? LOOK_TAKE
                          : core_judge(work, cursor, &message);
+    if (work->op->denials.size_bytes > 0 && look == LOOK_TAKE &&
+        access_origin_covers(work->op->denials, &message))
+        return STATUS_DENIED;
     *out = look == LOOK_TAKE ? look_at_limits(work, &message, body.size_bytes) : look;
     return STATUS_OK;
 }

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "net/proto/access_origin.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/tool_ask.h"
 
@@ -146,7 +147,8 @@ static bool on_letter(struct tool_search *search, uint32_t shard, const struct s
 {
     struct dead_letters *dead = (struct dead_letters *)search->context;
 
-    if (record->type != RECORD_MOVE)
+    if (record->type != RECORD_MOVE ||
+        access_origin_covers(search->meta->denials, &record->message))
         return true;
     if (dead->floors[shard] == 0 || hit->position < dead->floors[shard])
         dead->floors[shard] = 1 + hit->position;
