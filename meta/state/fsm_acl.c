@@ -1,10 +1,12 @@
 /* The networks and access rules of users (net/proto/access_rule.h). The `position` of USER_ACCESS
  * is an enum access_change, and its row carries the rules or the networks. The audit keeps both, so
  * it shows what was asked for. */
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
 #include "meta/state/fsm_user.h"
-#include "net/proto/access_rule.h"
+#include "net/proto/access_revoke.h"
+#include "net/proto/format.h"
 
 /* ---- networks -------------------------------------------------------------------------------- */
 
@@ -83,19 +85,9 @@ static void grant_rule(struct bytes rules, const struct access_rule *asked, stru
         write_rule(out, asked);
 }
 
-static void revoke_rule(struct bytes rules, const struct access_rule *asked, struct writer *out)
-{
-    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
-        if (has_same_pattern(&rule, asked) && (rule.is_deny || !asked->is_deny))
-            rule.actions &= ~asked->actions;
-        if (rule.actions != 0)
-            write_rule(out, &rule);
-    }
-}
-
-/* Replaces the rules of `user` with a copy in the call's arena. */
+/* Replaces the rules of `user` with a copy in the call's arena. A grant names one rule. */
 static MUST_USE enum status change_rule(
-    struct fsm_call *call, const struct access_rule *asked, struct meta_user *user)
+    struct fsm_call *call, struct bytes named, struct meta_user *user)
 {
     uint8_t *memory = (uint8_t *)arena_alloc(call->arena, META_USER_RULES_BYTES_MAX);
 
@@ -103,15 +95,22 @@ static MUST_USE enum status change_rule(
         return STATUS_NO_MEMORY;
     struct writer out = writer_make(memory, META_USER_RULES_BYTES_MAX);
     if (call->command->position == ACCESS_CHANGE_GRANT) {
-        grant_rule(user->rules, asked, &out);
-        user->is_restricted |= !asked->is_deny;
+        struct access_rule asked;
+        bool has_rule = access_rule_next(&named, &asked);
+
+        ASSERT(has_rule);
+        grant_rule(user->rules, &asked, &out);
+        user->is_restricted |= !asked.is_deny;
     } else {
-        revoke_rule(user->rules, asked, &out);
+        const struct access_revoke revoke = { .named = named,
+            .takes_both = call->format < FORMAT_CLIENTS || BUG(call, revoke_takes_deny) };
+        struct access_rule unmatched = access_revoke_apply(&revoke, user->rules, &out).unmatched;
+
         /* A mistyped pattern must not look as if a right had been taken away. */
-        if (bytes_equal(user->rules, writer_slice(&out)))
+        if (unmatched.actions != 0)
             return fsm_call_refuse(call, STATUS_NOT_FOUND,
                 "the user has no such rule for %s %.*s: `tidectl acl list` shows the patterns",
-                access_resource_name(asked->resource), FSM_NAME(asked->pattern));
+                access_resource_name(unmatched.resource), FSM_NAME(unmatched.pattern));
     }
     if (out.failed)
         return fsm_call_refuse(call, STATUS_TOO_LARGE,
@@ -126,19 +125,24 @@ static MUST_USE enum status change_rule(
 static MUST_USE enum status change_rules(struct fsm_call *call, struct meta_user *user)
 {
     struct bytes rest = call->command->row.user.rules;
+    const uint8_t *at = rest.base;
+    /* An allow rule for the topic also keeps the deny rules for the group. */
+    bool is_joint =
+        call->command->position == ACCESS_CHANGE_REVOKE && call->format >= FORMAT_CLIENTS;
     unsigned count = 0;
 
     if (rest.size_bytes == 0 || !access_rules_are_valid(rest))
         return fsm_call_refuse(call, STATUS_INVALID, "the access rules cannot be read");
-    for (struct access_rule asked; access_rule_next(&rest, &asked);) {
+    for (struct access_rule asked; access_rule_next(&rest, &asked); at = rest.base) {
         if (++count > 2)
             return fsm_call_refuse(call, STATUS_INVALID, "a command changes at most two rules");
-        TRY(change_rule(call, &asked, user));
+        if (!is_joint)
+            TRY(change_rule(call, bytes_make(at, (size_t)(rest.base - at)), user));
     }
-    return STATUS_OK;
+    return is_joint ? change_rule(call, call->command->row.user.rules, user) : STATUS_OK;
 }
 
-/* A revocation takes the deny rules of its pattern along, and those for all networks. So grants and
+/* A revocation takes the rules of its pattern for all networks. So grants and
  * revocations cannot reach every set of rules without giving too many rights in between. */
 static MUST_USE enum status replace_rules(struct fsm_call *call, struct meta_user *user)
 {

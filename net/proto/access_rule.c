@@ -359,10 +359,12 @@ void access_policy_explain(const struct access_policy *policy, struct access_que
 
     size_t used = strlen(text);
     bool is_of_admins = (question.actions & (ACCESS_CREATE | ACCESS_UPDATE)) != 0;
+    bool denies_more = (cause.actions & ~question.actions) != 0 && !is_route;
     if (cause.is_deny)
         (void)text_format(text + used, text_bytes - used,
-            " because of a deny rule; to remove it: tidectl acl revoke %s --%s '%.*s' --deny%s",
-            user, resource, (int)cause.pattern.size_bytes, (const char *)cause.pattern.base, flag);
+            " because of a deny rule; to remove it: tidectl acl revoke %s --%s '%.*s' --deny%s%s%s",
+            user, resource, (int)cause.pattern.size_bytes, (const char *)cause.pattern.base,
+            denies_more ? " --actions " : "", denies_more ? action : "", flag);
     else if (is_of_admins && !policy->is_restricted)
         (void)text_format(text + used, text_bytes - used,
             "; only admin users may do this: tidectl user update %s --admin%s, or restrict the "

@@ -33,8 +33,7 @@ enum access_resource { ACCESS_TOPIC, ACCESS_GROUP };
 /* What the command USER_ACCESS does. The numbers are stored. */
 enum access_change {
     ACCESS_CHANGE_GRANT = 1, /* adds the rules in its row */
-    /* Takes each such rule's actions from the rules with the same pattern. A deny rule changes only
-     * deny rules. */
+    /* Takes each such rule's actions from the rules with the same pattern (access_revoke.h). */
     ACCESS_CHANGE_REVOKE,
     ACCESS_CHANGE_NETWORKS, /* replaces the user's networks with those in its row */
     /* Replaces all of the user's rules with those in its row, in one step. The command's `epoch` is

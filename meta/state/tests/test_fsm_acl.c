@@ -149,3 +149,18 @@ Test(fsm_acl, a_replacement_needs_the_rules_that_its_caller_saw, .init = set_up,
     expect_rules("");
     cr_expect(heard.rows[0].user.is_restricted);
 }
+
+/* Below format 16, all voters must get the result that earlier versions get. */
+Test(fsm_acl, a_revocation_keeps_deny_rules_from_format_16_on, .init = set_up, .fini = tear_down)
+{
+    for (uint32_t format = FORMAT_MIRROR; format <= FORMAT_CLIENTS; format++) {
+        fsm_fixture_raise(&fixture, format);
+        (void)change(ACCESS_CHANGE_GRANT, true, "a", ACCESS_PUB);
+        (void)change(ACCESS_CHANGE_GRANT, false, "a", ACCESS_SUB);
+        (void)change(ACCESS_CHANGE_REVOKE, false, "a", ACCESS_ALL);
+        expect_rules(format < FORMAT_CLIENTS ? "" : "deny pub on topic a;");
+    }
+    (void)change(ACCESS_CHANGE_REVOKE, false, "a", ACCESS_ALL);
+    expect_rules("");
+    cr_expect_eq(change(ACCESS_CHANGE_REVOKE, false, "a", ACCESS_ALL), STATUS_NOT_FOUND);
+}

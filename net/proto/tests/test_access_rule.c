@@ -2,7 +2,8 @@
  * rules are rejected. Method: tables over encoded rules. */
 #include <criterion/criterion.h>
 
-#include "net/proto/access_rule.h"
+#include "net/proto/access_origin.h"
+#include "net/proto/access_revoke.h"
 
 static uint8_t memory[4096];
 static struct access_policy policy;
@@ -148,4 +149,57 @@ Test(access_rule, invalid_input_is_rejected)
         cr_expect_not(access_rules_are_valid(policy.rules));
         cr_expect_eq(rights(ACCESS_TOPIC, "t", "10.0.0.1"), 0, "a damaged list allows nothing");
     }
+}
+
+Test(access_rule, only_denials_of_sub_for_this_source_follow_a_message)
+{
+    const struct access_source source = question_of(0, ACCESS_TOPIC, "", "10.1.1.1").source;
+    uint8_t space[sizeof(memory)];
+
+    add(false, ACCESS_TOPIC, "*", ACCESS_ALL, "none");
+    add(true, ACCESS_TOPIC, "*", ACCESS_PUB, "none");
+    add(true, ACCESS_GROUP, "*", ACCESS_SUB, "none");
+    add(true, ACCESS_TOPIC, "*", ACCESS_SUB, "10.2.0.0/16");
+    cr_expect_eq(access_origin_denials(policy.rules, &source, space).size_bytes, 0);
+    add(true, ACCESS_TOPIC, "pay*", ACCESS_SUB, "10.1.0.0/16");
+    struct bytes denials = access_origin_denials(policy.rules, &source, space);
+    cr_expect(access_rules_are_valid(denials));
+    cr_expect(access_origin_is_denied(denials, BYTES_LITERAL("payroll")));
+    cr_expect_not(access_origin_is_denied(denials, BYTES_LITERAL("pa")));
+    cr_expect_not(access_origin_covers(denials, &(struct record_message){ 0 }));
+    cr_expect(access_origin_covers(denials, &(struct record_message){ .classic.origin = { 7 } }));
+}
+
+/* The rules that were added after `before` are those that the revocation names. */
+static void expect_left(struct bytes before, bool compares_networks, const char *expected)
+{
+    const struct access_revoke revoke = { .named = bytes_after(policy.rules, before.size_bytes),
+        .compares_networks = compares_networks };
+    uint8_t space[sizeof(memory)];
+    struct writer out = writer_make(space, sizeof(space));
+    char text[ACCESS_CHANGE_TEXT_BYTES];
+
+    cr_expect_eq(access_revoke_apply(&revoke, before, &out).unmatched.actions, 0);
+    access_change_format(ACCESS_CHANGE_GRANT, writer_slice(&out), text);
+    cr_expect_str_eq(text, expected);
+}
+
+Test(access_rule, an_allow_rule_for_the_topic_keeps_a_deny_rule_for_the_group)
+{
+    add(false, ACCESS_TOPIC, "*", ACCESS_SUB, "none");
+    add(true, ACCESS_GROUP, "*", ACCESS_SUB, "none");
+    const struct bytes before = policy.rules;
+    add(false, ACCESS_TOPIC, "*", ACCESS_ALL, "none");
+    add(false, ACCESS_GROUP, "*", ACCESS_ALL, "none");
+    expect_left(before, false, "deny sub on group *");
+}
+
+Test(access_rule, a_revocation_can_name_networks_in_any_order)
+{
+    add(true, ACCESS_TOPIC, "a", ACCESS_PUB, "10.1.0.0/16,10.2.0.0/16");
+    add(true, ACCESS_TOPIC, "a", ACCESS_PUB, "10.1.0.0/16");
+    const struct bytes before = policy.rules;
+    add(true, ACCESS_TOPIC, "a", ACCESS_ALL, "10.2.0.0/16,10.1.0.0/16");
+    expect_left(before, true, "deny pub on topic a from 10.1.0.0/16");
+    expect_left(before, false, "");
 }

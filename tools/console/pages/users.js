@@ -81,13 +81,13 @@ function grant(users) {
   });
 }
 
-// `acl revoke` knows a rule by its pattern and its actions. Without `deny` it also takes these actions out of the pattern's deny rules.
-const revoke = ({ user, effect, resource, pattern, actions }) => ask({
+// The request names the effect and the networks, so that it removes no other rule of the same pattern.
+const revoke = ({ user, effect, resource, pattern, actions, from }) => ask({
   title: t('Revoke a rule of {name}', { name: user }), action: t('Revoke'), confirm: user,
-  intro: effect === 'deny' ? t('This removes {actions} from the deny rules for {pattern}.', { actions: actions.join(', '), pattern })
-    : t('This removes {actions} from all rules for {pattern}, also from deny rules.', { actions: actions.join(', '), pattern }),
+  intro: effect === 'deny' ? t('This removes {actions} from this deny rule for {pattern}.', { actions: actions.join(', '), pattern })
+    : t('This removes {actions} from this allow rule for {pattern}. Deny rules stay.', { actions: actions.join(', '), pattern }),
   async run() {
-    await change('DELETE', inInstance`users/${user}/rules`, { [resource]: pattern, actions: actions.join(','), deny: effect === 'deny' || undefined });
+    await change('DELETE', inInstance`users/${user}/rules`, { [resource]: pattern, actions: actions.join(','), [effect]: true, from: from.join(',') || 'none' });
     return t('The rule is revoked.');
   },
 });

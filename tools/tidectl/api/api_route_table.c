@@ -154,6 +154,8 @@ static const struct api_parameter rule_revoke[] = {
     { "group", 0 },
     { "actions", 0 },
     { "deny", API_BOOL },
+    { "allow", API_BOOL },
+    { "from", 0 },
     { 0 },
 };
 static const struct api_parameter bill_period[] = {

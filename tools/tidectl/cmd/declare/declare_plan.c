@@ -255,6 +255,15 @@ static bool has_allow_rule(struct bytes rules)
     return false;
 }
 
+static bool loses_denial(struct bytes before, struct bytes after)
+{
+    for (struct access_rule rule; access_rule_next(&before, &rule);) {
+        if (rule.is_deny && (rule.actions & ~actions_of(after, &rule)) != 0)
+            return true;
+    }
+    return false;
+}
+
 /* Writes the rules that the user is to have, and adds their changes. */
 static void merge_rules(struct planning *planning, const struct meta_user *user,
     const struct declare_rule *wanted, uint32_t count, struct writer *out)
@@ -312,6 +321,8 @@ static void plan_user(struct planning *planning, const struct meta_user *user,
                      "its rules give";
     else if (user->is_restricted && !has_allow_rule(row.user.rules))
         step->note = "it stays restricted and has no allow rule, so it has no rights";
+    else if (loses_denial(user->rules, row.user.rules))
+        step->note = "a deny rule is removed or reduced, so it can gain rights";
 }
 
 static void plan_rules(struct planning *planning, const struct declare_section *section)

@@ -4,7 +4,10 @@
 
 #include <stdio.h>
 
+#include "base/checksum.h"
 #include "base/text.h"
+#include "net/proto/access_revoke.h"
+#include "net/proto/format.h"
 #include "tools/tidectl/cmd/cmd.h"
 
 #define ACTION_WORDS      "pub, sub, get, create, update and delete"
@@ -35,6 +38,7 @@ int cmd_acl_read_networks(const struct tool_args *args, struct networks *memory,
 struct named_rules {
     uint8_t encoded[2 * ACCESS_RULE_BYTES_MAX];
     size_t size_bytes;
+    bool keeps_denies; /* of a revocation that matches both kinds of rule */
 };
 
 static int read_rules(const struct tool_args *args, const char *usual_actions,
@@ -114,10 +118,11 @@ static struct json_value *rule_json(const struct meta_user *user, const struct a
 
 /* ---- grant and revoke ------------------------------------------------------------------------ */
 
+/* Unless `result` is NULL, the change is made by replacing all rules with it. */
 static int submit(struct tool *tool, const struct meta_user *user, enum access_change change,
-    const struct named_rules *rules)
+    const struct named_rules *rules, const struct bytes *result)
 {
-    const struct meta_command command = { .type = META_USER_ACCESS,
+    struct meta_command command = { .type = META_USER_ACCESS,
         .position = change,
         .row = { .table = META_TABLE_USER,
             .user = { .instance = user->instance,
@@ -135,6 +140,11 @@ static int submit(struct tool *tool, const struct meta_user *user, enum access_c
     (void)text_format(done, sizeof(done), "updated: %s", text);
     if (tool->is_dry_run)
         return tool_print_dry_run(tool, what, done);
+    if (result != NULL) {
+        command.position = ACCESS_CHANGE_REPLACE;
+        command.epoch = checksum_xxh3(user->rules);
+        command.row.user.rules = *result;
+    }
     tool_meta_command(tool->service, &command, tool_deadline_ns(tool), &answer);
     if (answer.status != STATUS_OK)
         return tool_meta_report(answer.status, what, answer.text);
@@ -145,6 +155,8 @@ static int submit(struct tool *tool, const struct meta_user *user, enum access_c
     struct json_value *object = json_make_object();
     json_put_bytes(object, "user", user->access_key);
     json_put_bool(object, "restricted", answer.row.user.is_restricted);
+    if (change == ACCESS_CHANGE_REVOKE)
+        json_put_bool(object, "keptDenyRules", rules->keeps_denies);
     json_put_text(object, "outcome", answer.text[0] != 0 ? answer.text : outcome);
     return tool_print_json(tool, object);
 }
@@ -162,7 +174,9 @@ static int grant(struct tool *tool, const struct tool_args *args)
     if (code == TOOL_DONE)
         code = tool_kind_find(tool, args, &row);
     if (code == TOOL_DONE)
-        code = submit(tool, &row.user, ACCESS_CHANGE_GRANT, &rules);
+        code = submit(tool, &row.user, ACCESS_CHANGE_GRANT, &rules, NULL);
+    if (code == TOOL_DONE && tool_args_has(args, "from") && networks.size_bytes == 0)
+        tool_say("note: with --from none, the rule holds for clients at every address");
     if (code == TOOL_DONE && !tool_args_has(args, "deny") && !row.user.is_restricted)
         tool_say("note: with its first allow rule, user %s becomes restricted and has only the "
                  "rights that its rules give. It loses %s on all other topics and groups. A "
@@ -172,15 +186,64 @@ static int grant(struct tool *tool, const struct tool_args *args)
     return code;
 }
 
+/* The service's revocation ignores networks, and below format 16 it takes deny rules along. */
+static bool service_agrees(
+    const struct tool *tool, struct bytes named, struct bytes before, struct bytes after)
+{
+    const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);
+    const struct access_revoke revoke = { .named = named,
+        .takes_both = cluster == NULL || cluster->cluster.format < FORMAT_CLIENTS };
+    uint8_t memory[META_USER_RULES_BYTES_MAX];
+    struct writer out = writer_make(memory, sizeof(memory));
+
+    (void)access_revoke_apply(&revoke, before, &out);
+    return bytes_equal(writer_slice(&out), after);
+}
+
+static int revoke_from(struct tool *tool, const struct tool_args *args,
+    const struct meta_user *user, struct named_rules *rules)
+{
+    const struct access_revoke revoke = { .named = bytes_make(rules->encoded, rules->size_bytes),
+        .compares_networks = tool_args_has(args, "from") };
+    uint8_t memory[META_USER_RULES_BYTES_MAX];
+    struct writer out = writer_make(memory, sizeof(memory));
+    const struct access_revoked found = access_revoke_apply(&revoke, user->rules, &out);
+    const struct bytes left = writer_slice(&out);
+    bool is_matched = found.unmatched.actions == 0;
+
+    if ((revoke.compares_networks && !is_matched) ||
+        (tool_args_has(args, "allow") && !found.has_allow))
+        return tool_fail(TOOL_NOT_FOUND, "acl revoke", "`tidectl acl list` shows the rules",
+            "user %s has no such rule", args->words[0]);
+    rules->keeps_denies = found.has_allow && found.has_deny;
+    /* A replacement fails if the rules have changed meanwhile. Of two plain revocations at the same
+     * time, the second would remove the deny rules. */
+    bool replaces = is_matched &&
+                    (rules->keeps_denies || !service_agrees(tool, revoke.named, user->rules, left));
+    int code = submit(tool, user, ACCESS_CHANGE_REVOKE, rules, replaces ? &left : NULL);
+    if (code == TOOL_DONE && rules->keeps_denies)
+        tool_say("note: this removes only the allow rules, and keeps the deny rules that also "
+                 "match; to remove those, add --deny");
+    else if (code == TOOL_DONE && found.has_deny && !tool_args_has(args, "deny"))
+        tool_say("note: only deny rules match, so removing them can give the user more rights");
+    return code;
+}
+
 static int revoke_rules(struct tool *tool, const struct tool_args *args)
 {
     struct named_rules rules = { .size_bytes = 0 };
+    struct networks memory;
+    struct bytes networks = BYTES_NONE;
     struct meta_row row;
-    int code = read_rules(args, "all", BYTES_NONE, &rules);
 
+    if (tool_args_has(args, "allow") && tool_args_has(args, "deny"))
+        return tool_fail(TOOL_USAGE, "acl revoke", NULL, "give either --allow or --deny");
+    int code = cmd_acl_read_networks(args, &memory, &networks);
+    if (code == TOOL_DONE)
+        code = read_rules(args, "all", networks, &rules);
     if (code == TOOL_DONE)
         code = tool_kind_find(tool, args, &row);
-    return code == TOOL_DONE ? submit(tool, &row.user, ACCESS_CHANGE_REVOKE, &rules) : code;
+    return code == TOOL_DONE ? revoke_from(tool, args, &row.user, &rules) : code;
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
@@ -329,6 +392,9 @@ static const struct tool_flag revoke_flags[] = {
     { "group", 0, TOOL_FLAG_TEXT, "PATTERN", "the group pattern, exactly as it was granted" },
     { "actions", 0, TOOL_FLAG_TEXT, "LIST", "remove only these actions (default: all)" },
     { "deny", 0, TOOL_FLAG_BOOL, "", "remove only deny rules, and keep allow rules" },
+    { "allow", 0, TOOL_FLAG_BOOL, "", "never remove deny rules, even if no allow rule matches" },
+    { "from", 0, TOOL_FLAG_TEXT, "CIDR,...",
+        "remove only rules with exactly these networks, or none" },
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
