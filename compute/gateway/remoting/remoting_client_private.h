@@ -28,6 +28,7 @@ struct remoting_client {
     struct bytes id;
     uint64_t heartbeat; /* a number of this node; a new one makes older heartbeats stale */
     struct remoting_seat *seats;
+    uint64_t quiet_until_ms; /* no further refusal of a heartbeat is logged before then */
 
     /* private */
     struct bytes *producers; /* their texts follow the array */

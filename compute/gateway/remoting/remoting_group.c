@@ -3,16 +3,21 @@
  * subscription (46). */
 #include "base/assert.h"
 #include "base/bug.h"
+#include "base/log.h"
 #include "compute/broker/clients/classic_roster.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client_private.h"
 
 #define LOOKUP_ARENA_BYTES (64u << 10)
+#define REFUSAL_LOG_MS     600000u /* between two log lines about one connection */
 
 /* ---- heartbeats ---------------------------------------------------------------------------------
  * Groups that this node knows are joined at once. The others are found or created one after the
  * other. Checks and lookups use a request of their own, so that the refusal of one group does not
- * end the op. When all have ended, the op is answered with the first refusal. */
+ * end the op.
+ *
+ * The answer names the first refusal, but is an error only if no group was joined. Java learns the
+ * server's version only from a success, and makes no pull with an SQL92 filter before that. */
 
 struct heartbeat {
     struct remoting_op *op;
@@ -22,7 +27,7 @@ struct heartbeat {
     bool *is_missing;    /* for each consumer */
     uint32_t next_index; /* of the consumer that is looked up, or is next */
     uint32_t join_count; /* in flight */
-    bool is_looking, is_stepping, has_new_filter, is_refused;
+    bool is_looking, is_stepping, has_new_filter, is_refused, has_joined;
     struct refusal refusal;
 };
 
@@ -88,6 +93,7 @@ static void on_joined(enum status status, void *context)
         explain_join(join->group, status, &refusal);
         note_refusal(heartbeat, &refusal);
     }
+    heartbeat->has_joined |= status == STATUS_OK;
     ASSERT(heartbeat->join_count > 0);
     heartbeat->join_count--;
     step(heartbeat);
@@ -101,6 +107,36 @@ static struct remoting_client *client_of(const struct heartbeat *heartbeat)
         op->base.is_abandoned || op->peer == NULL ? NULL : op->peer->client;
 
     return client != NULL && client->heartbeat == heartbeat->number ? client : NULL;
+}
+
+/* Returns the description for the group's list of members, where denied topics are marked. Clients
+ * give such a member queues that it cannot read, and the operator has to see why. The seat keeps
+ * the real filters, so its pulls work as soon as the user has the right. */
+static struct bytes describe_member(struct request *request, const struct remoting_seat *seat)
+{
+    const struct bytes mark = REMOTING_HEARTBEAT_REFUSED("the user lacks the right sub");
+    struct reader in = { seat->description.subscriptions };
+    struct member_subscription one;
+    size_t more_bytes = 0;
+
+    while (member_subscription_next(&in, &one) == STATUS_OK) {
+        if (!request_is_allowed(request, ACCESS_SUB, ACCESS_TOPIC, one.topic))
+            more_bytes += mark.size_bytes;
+    }
+    size_t size_bytes =
+        u64_min(seat->encoded.size_bytes + more_bytes, MEMBER_DESCRIPTION_BYTES_MAX);
+    void *memory = more_bytes == 0 ? NULL : arena_space(&request->arena, size_bytes);
+    if (memory == NULL)
+        return seat->encoded;
+    struct writer out = writer_make(memory, size_bytes);
+    writer_copy(&out, seat->encoded.base, MEMBER_DESCRIPTION_HEAD_BYTES);
+    in.rest = seat->description.subscriptions;
+    while (member_subscription_next(&in, &one) == STATUS_OK) {
+        if (!request_is_allowed(request, ACCESS_SUB, ACCESS_TOPIC, one.topic))
+            one = (struct member_subscription){ one.topic, true, mark };
+        member_subscription_encode(&out, &one);
+    }
+    return out.failed ? seat->encoded : writer_slice(&out);
 }
 
 static void join_group(struct heartbeat *heartbeat, uint32_t index, struct group_id group)
@@ -124,8 +160,8 @@ static void join_group(struct heartbeat *heartbeat, uint32_t index, struct group
     }
     *join = (struct join){ heartbeat, consumer->group };
     heartbeat->join_count++;
-    classic_groups_join(
-        heartbeat->lookup.broker->classic_groups, &seat->base, seat->encoded, on_joined, join);
+    classic_groups_join(heartbeat->lookup.broker->classic_groups, &seat->base,
+        describe_member(&heartbeat->op->base, seat), on_joined, join);
 }
 
 static void on_group_found(struct request *lookup, const struct view_group *group)
@@ -136,17 +172,44 @@ static void on_group_found(struct request *lookup, const struct view_group *grou
     end_lookup(heartbeat);
 }
 
+/* A client shows its application nothing of a heartbeat's answer. */
+static void log_refusal(const struct heartbeat *heartbeat)
+{
+    struct env *env = heartbeat->op->remoting->env;
+    struct remoting_client *client = client_of(heartbeat);
+
+    if (client == NULL || heartbeat->refusal.code == CODE_INTERNAL_SERVER_ERROR ||
+        env_now_ms(env) < client->quiet_until_ms)
+        return;
+    client->quiet_until_ms = env_now_ms(env) + REFUSAL_LOG_MS;
+    char why[REFUSAL_TEXT_BYTES];
+    memcpy(why, heartbeat->refusal.text, sizeof(why));
+    for (char *at = why; *at != 0; at++) {
+        if (*at == '"' || (uint8_t)*at < ' ')
+            *at = '\'';
+    }
+    LOG_EVENT(env, LOG_WARN, "group.subscription_refused",
+        "instance=%llu client=\"%.*s\" why=\"%s\"", (unsigned long long)client->instance.value,
+        REMOTING_TEXT(client->id), why);
+}
+
 static void finish(struct heartbeat *heartbeat)
 {
     struct remoting_op *op = heartbeat->op;
+    struct remoting_out answer;
 
     arena_deinit(&heartbeat->lookup.arena);
     if (!request_resume(&op->base))
         return;
-    if (heartbeat->is_refused)
+    remoting_out_init(&answer, REMOTING_SUCCESS);
+    if (heartbeat->is_refused) {
+        log_refusal(heartbeat);
+        answer.remark = bytes_from_text(heartbeat->refusal.text);
+    }
+    if (heartbeat->is_refused && !heartbeat->has_joined)
         request_refuse(&op->base, &heartbeat->refusal);
     else
-        remoting_op_answer_body(op, BYTES_NONE);
+        remoting_op_answer(op, &answer);
 }
 
 static void step(struct heartbeat *heartbeat)
@@ -171,6 +234,7 @@ static void step(struct heartbeat *heartbeat)
         finish(heartbeat);
 }
 
+/* A refused subscription is noted, but the consumer joins for the sake of its other topics. */
 static bool may_join(struct request *lookup, const struct remoting_heartbeat_consumer *consumer)
 {
     struct member_subscription subscription;
@@ -185,10 +249,14 @@ static bool may_join(struct request *lookup, const struct remoting_heartbeat_con
             REMOTING_TEXT(consumer->group), consumer->fault);
     if (!request_may(lookup, ACCESS_SUB, ACCESS_GROUP, consumer->group))
         return false;
+    if (consumer->refusal != NULL)
+        request_refuse_with(lookup, CODE_BAD_REQUEST,
+            "a subscription of group \"%.*s\" is not served: %s", REMOTING_TEXT(consumer->group),
+            consumer->refusal);
     struct reader in = { bytes_after(consumer->description, MEMBER_DESCRIPTION_HEAD_BYTES) };
     while (member_subscription_next(&in, &subscription) == STATUS_OK) {
         if (!request_may(lookup, ACCESS_SUB, ACCESS_TOPIC, subscription.topic))
-            return false;
+            break;
     }
     return true;
 }
@@ -359,8 +427,8 @@ static void on_roster(struct request *request, const struct member_roster *roste
         if (!remoting_op_reserve(op, seat->encoded.size_bytes))
             return;
         request_hold(request);
-        classic_groups_join(
-            request->broker->classic_groups, &seat->base, seat->encoded, on_rejoined, op);
+        classic_groups_join(request->broker->classic_groups, &seat->base,
+            describe_member(request, seat), on_rejoined, op);
         return;
     }
     if (roster->count == 0) {

@@ -88,29 +88,58 @@ static int compare_subscriptions(const void *left, const void *right)
     return order != 0 ? order : (a->index > b->index) - (a->index < b->index);
 }
 
-/* Returns NULL or a fault. `size_bytes` grows by an upper bound for the encoded list. */
-static const char *read_subscriptions(
-    const struct json_value *set, uint32_t count, struct subscription *list, size_t *size_bytes)
+static int compare_longest_first(const void *left, const void *right)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        const struct json_value *json = json_at(set, i);
-        struct member_subscription *base = &list[i].base;
-        const char *fault = remoting_heartbeat_filter(json, base);
+    size_t a = ((const struct subscription *)left)->base.expression.size_bytes;
+    size_t b = ((const struct subscription *)right)->base.expression.size_bytes;
 
-        base->topic = text_of(json, "topic");
-        if (fault != NULL)
-            return fault;
-        if (!is_name(base->topic))
-            return "a subscribed topic's name must have 1 to 255 bytes and no control character";
-        list[i].version = version_of(json);
-        list[i].index = i;
-        *size_bytes +=
-            MEMBER_SUBSCRIPTION_EXTRA_BYTES + base->topic.size_bytes + base->expression.size_bytes;
+    return a != b ? (a < b) - (a > b) : compare_subscriptions(left, right);
+}
+
+/* Returns the number of subscriptions in `list`. One without a valid name is left out. */
+static size_t read_subscriptions(
+    const struct json_value *set, struct subscription *list, const char **refusal)
+{
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < json_count(set); i++) {
+        const struct json_value *json = json_at(set, i);
+        struct member_subscription base = { .topic = text_of(json, "topic") };
+        const char *fault = remoting_heartbeat_filter(json, &base);
+
+        if (fault != NULL) {
+            *refusal = fault;
+            base.is_sql = true;
+            base.expression = REMOTING_HEARTBEAT_REFUSED("unknown type");
+        }
+        if (is_name(base.topic))
+            list[count++] = (struct subscription){ base, version_of(json), i };
+        else
+            *refusal =
+                "a subscribed topic's name must have 1 to 255 bytes and no control character";
     }
-    qsort(list, count, sizeof(*list), compare_subscriptions);
-    return *size_bytes <= MEMBER_DESCRIPTION_BYTES_MAX
-               ? NULL
-               : "a consumer's topics and expressions may have 96 KiB together";
+    return count;
+}
+
+/* Refuses the longest expressions until the description fits. Returns a bound of its size. */
+static size_t fit_subscriptions(struct subscription *list, size_t count, const char **refusal)
+{
+    const struct bytes mark = REMOTING_HEARTBEAT_REFUSED("too long");
+    size_t size_bytes = MEMBER_DESCRIPTION_HEAD_BYTES;
+
+    for (size_t i = 0; i < count; i++)
+        size_bytes += MEMBER_SUBSCRIPTION_EXTRA_BYTES + list[i].base.topic.size_bytes +
+                      list[i].base.expression.size_bytes;
+    if (size_bytes <= MEMBER_DESCRIPTION_BYTES_MAX)
+        return size_bytes;
+    *refusal = "a consumer's topics and expressions may have 96 KiB together";
+    qsort(list, count, sizeof(*list), compare_longest_first);
+    for (size_t i = 0; i < count && size_bytes > MEMBER_DESCRIPTION_BYTES_MAX; i++) {
+        size_bytes = size_bytes - list[i].base.expression.size_bytes + mark.size_bytes;
+        list[i].base.is_sql = true;
+        list[i].base.expression = mark;
+    }
+    return size_bytes;
 }
 
 static enum status read_consumer(const struct json_value *json,
@@ -118,7 +147,7 @@ static enum status read_consumer(const struct json_value *json,
     struct remoting_heartbeat_consumer *out)
 {
     const struct json_value *set = json_get(json, "subscriptionDataSet");
-    size_t count = json_count(set), size_bytes = MEMBER_DESCRIPTION_HEAD_BYTES;
+    size_t count = json_count(set);
 
     if (count > REMOTING_HEARTBEAT_SUBSCRIPTIONS_MAX) {
         out->fault = "a consumer may subscribe to 1024 topics";
@@ -129,9 +158,13 @@ static enum status read_consumer(const struct json_value *json,
     int64_t *versions = (int64_t *)arena_alloc(arena, (count + 1) * sizeof(*versions));
     if (list == NULL || versions == NULL)
         return STATUS_OVERLOAD;
-    out->fault = read_subscriptions(set, (uint32_t)count, list, &size_bytes);
-    if (out->fault != NULL)
+    count = read_subscriptions(set, list, &out->refusal);
+    size_t size_bytes = fit_subscriptions(list, count, &out->refusal);
+    if (size_bytes > MEMBER_DESCRIPTION_BYTES_MAX) {
+        out->fault = out->refusal;
         return STATUS_OK;
+    }
+    qsort(list, count, sizeof(*list), compare_subscriptions);
     struct writer writer = writer_make(arena_space(arena, size_bytes), size_bytes);
     if (writer.base == NULL)
         return STATUS_OVERLOAD;

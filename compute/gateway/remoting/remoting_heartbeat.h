@@ -16,9 +16,14 @@
 #define REMOTING_HEARTBEAT_GROUPS_MAX        1024u /* of consumers, and of producers */
 #define REMOTING_HEARTBEAT_SUBSCRIPTIONS_MAX 1024u /* of one consumer */
 
+/* A refused subscription stays in the description, with its reason as an SQL92 expression that
+ * cannot be parsed. So its pulls fail instead of using a wrong filter, and tools show why. */
+#define REMOTING_HEARTBEAT_REFUSED(reason) BYTES_LITERAL("<refused: " reason ">")
+
 struct remoting_heartbeat_consumer {
     struct bytes group;
     const char *fault;        /* why this consumer cannot join, or NULL */
+    const char *refusal;      /* why one of its subscriptions is not served, or NULL */
     struct bytes description; /* encoded as in member.h; empty with a fault */
     uint32_t version_count;
     const int64_t *versions; /* the subVersion of each subscription, in the description's order */

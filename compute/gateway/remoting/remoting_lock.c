@@ -2,7 +2,8 @@
  * that has one of the queues is asked once.
  *
  * A client takes a queue that is missing from the answer for lost, but keeps its locks after an
- * error. So the answer is an error unless every shard has answered. */
+ * error. So the answer is an error unless every shard has answered. One request renews the locks
+ * of all of a consumer's topics, so the queues of a denied topic are only left out. */
 #include "base/assert.h"
 #include "compute/broker/clients/classic_groups.h"
 #include "compute/broker/validate.h"
@@ -20,6 +21,7 @@ struct named_queue {
     int64_t number;
     struct topic_id topic; /* 0: there is no such queue */
     uint32_t shard;
+    bool is_allowed;
     bool is_done; /* granted, or released */
 };
 
@@ -153,6 +155,9 @@ static bool resolve_queues(struct locking *locking, const struct view_instance *
 
     for (uint32_t i = 0; i < locking->queue_count; i++) {
         struct named_queue *queue = &locking->queues[i];
+
+        if (!queue->is_allowed)
+            continue;
         const struct view_topic *topic =
             cluster_view_topic(locking->op->base.broker->view, instance->id, queue->topic_name);
         bool exists = topic != NULL && queue->number >= 0 && queue->number < topic->queue_count;
@@ -225,6 +230,7 @@ static bool copy_text(
 static bool read_queues(struct locking *locking, const struct json_value *set)
 {
     struct remoting_op *op = locking->op;
+    bool has_allowed = false;
 
     if (json_count(set) > MEMBER_LOCK_QUEUES_MAX)
         return remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
@@ -240,11 +246,14 @@ static bool read_queues(struct locking *locking, const struct json_value *set)
 
         queue->number = json_get_i64(json, "queueId", -1);
         if (!copy_text(op, json, "topic", &queue->topic_name) ||
-            !copy_text(op, json, "brokerName", &queue->broker_name) ||
-            !request_may(&op->base, ACCESS_SUB, ACCESS_TOPIC, queue->topic_name))
+            !copy_text(op, json, "brokerName", &queue->broker_name))
             return false;
+        queue->is_allowed =
+            request_is_allowed(&op->base, ACCESS_SUB, ACCESS_TOPIC, queue->topic_name);
+        has_allowed |= queue->is_allowed;
     }
-    return true;
+    return has_allowed || locking->queue_count == 0 ||
+           request_may(&op->base, ACCESS_SUB, ACCESS_TOPIC, locking->queues[0].topic_name);
 }
 
 static bool read_request(struct locking *locking, const struct json_value *json)

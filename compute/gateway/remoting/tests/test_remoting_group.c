@@ -410,7 +410,8 @@ Test(remoting_group, a_go_pull_before_its_heartbeat_has_the_groups_filter, .init
 
 Test(remoting_group, a_refused_group_keeps_no_other_from_joining, .init = begin, .fini = end)
 {
-    cr_assert_neq(call(&a, HEARTBEAT("a", PLAIN("no good") "," PLAIN("new") "," PLAIN("g"))), 0);
+    cr_assert_neq(call(&a, HEARTBEAT("a", PLAIN("no good"))), 0);
+    cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("no good") "," PLAIN("new") "," PLAIN("g"))), 0);
     cr_assert(classic_has(&heard, "consumer group"), "%s", heard.remark);
     const struct view_group *created =
         cluster_view_group(r.node->view, (struct instance_id){ 1 }, BYTES_LITERAL("new"));
@@ -422,7 +423,7 @@ Test(remoting_group, a_refused_group_keeps_no_other_from_joining, .init = begin,
 
     /* A group that the next heartbeat does not name is left. */
     fake_meta.group_status = STATUS_DENIED;
-    cr_assert_neq(call(&a, HEARTBEAT("a", PLAIN("other") "," PLAIN("new"))), 0);
+    cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("other") "," PLAIN("new"))), 0);
     cr_assert(classic_has(&heard, "cannot be created"), "%s", heard.remark);
     (void)text_format(
         expected, sizeof(expected), "join %u a, close 201 a", (unsigned)created->id.value);
@@ -448,7 +449,7 @@ Test(remoting_group, a_node_that_closes_a_connection_removes_no_member, .init = 
     expect_trace("join 201 a");
 }
 
-Test(remoting_group, members_need_the_right_to_subscribe, .init = begin, .fini = end)
+Test(remoting_group, a_denied_topic_stops_no_other_topic, .init = begin, .fini = end)
 {
     uint8_t rule[ACCESS_RULE_BYTES_MAX];
     size_t rule_bytes = access_rule_encode(
@@ -464,11 +465,13 @@ Test(remoting_group, members_need_the_right_to_subscribe, .init = begin, .fini =
             .enabled = true } });
     a.access_key = "LIMITED";
     cr_assert_eq(
-        call(&a, HEARTBEAT("a", PLAIN("g") "," CONSUMER("gfifo", "CLUSTERING", "fifo", "1"))), 16);
+        call(&a, HEARTBEAT("a", PLAIN("g") "," CONSUMER("gfifo", "CLUSTERING", "fifo", "1"))), 0);
     cr_assert(classic_has(&heard, "orders"), "%s", heard.remark);
     cr_assert_eq(call(&a, LOCKS(41, QUEUE("orders", "0"))), 16);
     cr_assert_eq(call(&a, LOCKS(42, QUEUE("orders", "0"))), 16);
-    expect_trace("join 202 a");
+    cr_assert_eq(call(&a, LOCKS(41, QUEUE("orders", "0") "," QUEUE("%RETRY%g", "0"))), 0);
+    expect_body("{'lockOKMQSet':[" QUEUE("%RETRY%g", "0") "]}");
+    expect_trace("join 201 a, join 202 a, lock 0 a");
 }
 
 Test(remoting_group, clients_are_limited, .fini = end)

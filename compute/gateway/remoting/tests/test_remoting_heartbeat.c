@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "compute/gateway/remoting/remoting_heartbeat.h"
+#include "net/proto/filter.h"
 
 static struct mem mem;
 static struct arena arena;
@@ -84,15 +85,16 @@ Test(remoting_heartbeat, missing_parts_have_defaults)
     cr_assert_eq(description.subscriptions.size_bytes, 0);
 }
 
-Test(remoting_heartbeat, a_bad_consumer_has_a_fault_of_its_own)
+Test(remoting_heartbeat, a_bad_subscription_is_no_fault_of_its_consumer)
 {
     cr_assert_eq(decode("{'clientID':'c','consumerDataSet':["
                         "{'subscriptionDataSet':[{'topic':'t','expressionType':'XPATH'}]},"
                         "{'subscriptionDataSet':[{'subString':'*'}]},{'groupName':'g'}]}"),
         STATUS_OK);
-    cr_assert_not_null(strstr(heartbeat.consumers[0].fault, "TAG or SQL92"));
-    cr_assert_not_null(strstr(heartbeat.consumers[1].fault, "topic"));
-    cr_assert_null(heartbeat.consumers[2].fault);
+    cr_assert_not_null(strstr(heartbeat.consumers[0].refusal, "TAG or SQL92"));
+    cr_assert_not_null(strstr(heartbeat.consumers[1].refusal, "topic"));
+    cr_assert_null(heartbeat.consumers[2].refusal);
+    cr_assert(heartbeat.consumers[0].fault == NULL && heartbeat.consumers[1].fault == NULL);
 }
 
 /* Decodes `head`, `count` times `part`, and `tail`. */
@@ -121,8 +123,18 @@ Test(remoting_heartbeat, ids_groups_and_subscriptions_are_limited)
     cr_assert_eq(decode_many(topics, "{'topic':'t'},", 1024, "{'topic':'t'}]}]}"), STATUS_OK);
     cr_assert_not_null(strstr(heartbeat.consumers[0].fault, "1024 topics"));
     cr_assert_eq(decode_many("{'clientID':'c','consumerDataSet':[{'subscriptionDataSet':["
-                             "{'topic':'t','subString':'",
+                             "{'topic':'u','subString':'A'},{'topic':'t','subString':'",
                      "x", MEMBER_DESCRIPTION_BYTES_MAX, "'}]}]}"),
         STATUS_OK);
-    cr_assert_not_null(strstr(heartbeat.consumers[0].fault, "96 KiB"));
+    cr_assert_not_null(strstr(heartbeat.consumers[0].refusal, "96 KiB"));
+    struct member_description all;
+    struct member_subscription one;
+    const struct filter_sql *sql;
+    char why[FILTER_SENTENCE_BYTES];
+    cr_assert_eq(member_description_decode(heartbeat.consumers[0].description, &all), STATUS_OK);
+    cr_assert(member_subscription_find(all.subscriptions, BYTES_LITERAL("u"), &one, NULL));
+    cr_assert(!one.is_sql && bytes_equal_text(one.expression, "A"));
+    cr_assert(member_subscription_find(all.subscriptions, BYTES_LITERAL("t"), &one, NULL));
+    cr_assert(one.is_sql);
+    cr_assert_eq(filter_sql_compile(one.expression, &arena, &sql, why), STATUS_INVALID);
 }
