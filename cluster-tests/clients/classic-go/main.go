@@ -30,6 +30,8 @@ type draft struct {
 }
 
 type command struct {
+	SecondTopic string // A push consumer also subscribes to all of its messages.
+
 	ID                                            int
 	Verb, Name, Kind, Group, Instance, NameServer string
 	AccessKey, SecretKey                          string
@@ -259,6 +261,11 @@ func newClient(c command) (client, error) {
 		push, err := rocketmq.NewPushConsumer(consumerOptions(c)...)
 		if err != nil {
 			return nil, err
+		}
+		if c.SecondTopic != "" {
+			if err := push.Subscribe(c.SecondTopic, consumer.MessageSelector{}, c.listen); err != nil {
+				return nil, err
+			}
 		}
 		return push, push.Subscribe(c.Topic, c.selector(), c.listen)
 	case "lite":

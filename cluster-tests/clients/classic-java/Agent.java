@@ -32,7 +32,8 @@ public class Agent {
     public static class Command {
         public int id, queue;
         public long offset, time;
-        public String verb, name, kind, group, instance, nameServer, accessKey, secretKey, topic, expression, key, replier;
+        public String verb, name, kind, group, instance, nameServer, accessKey, secretKey, topic,
+            secondTopic, expression, key, replier;
         public boolean sql, trace, binary;
         public Map<String, String> settings = Map.of();
         public List<Draft> messages;
@@ -189,6 +190,8 @@ public class Agent {
         configure(consumer, command);
         if (command.sql) consumer.subscribe(command.topic, MessageSelector.bySql(command.expression));
         else consumer.subscribe(command.topic, command.expression);
+        if (command.secondTopic != null)
+            consumer.subscribe(command.secondTopic, "*");
         if (command.kind.equals("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
                 context.setSuspendCurrentQueueTimeMillis(50);

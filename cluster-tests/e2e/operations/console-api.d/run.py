@@ -195,6 +195,10 @@ def check_messages(opened: dict[str, list[str]]) -> None:
     check({m["messageId"] for m in found["messages"]} == set(opened["id"]) and not found["more"], "hidden messages use up no limit")
     check(do(NARROW, "messageBody", id=plain).body == b"openkey", "a restricted user downloads its own message")
     check([m["messageId"] for m in do(NARROW, "listDeadLetters", group="opengroup")["messages"]] == [plain], "and its dead letter")
+    do(OPERATOR, "grantRule", user=NARROW, topic="opentopic", actions="sub", deny=True)
+    refused(404, "a visible topic that it may not read is not resent", NARROW, "resendDeadLetters", group="opengroup", id=plain)
+    refused(404, "revoking an allow rule leaves that deny rule", OPERATOR, "revokeRule", user=NARROW, topic="opentopic", allow=True)
+    do(OPERATOR, "revokeRule", user=NARROW, topic="opentopic", deny=True, **{"from": "none"})
     check(do(NARROW, "resendDeadLetters", group="opengroup", id=plain)["resent"] == 1, "it resends the dead letter")
     events = [event["event"] for event in do(NARROW, "messageStory", id=plain)["events"]]
     check(events == ["sent", "reset", "delivered", "dead-lettered", "resent"], "the story tells all of it", events)

@@ -41,7 +41,8 @@ void sim_classic_link_call(
     uint32_t index = 0;
 
     ASSERT(link->conn != NULL);
-    request.access_key = SIM_CLASSIC_KEY;
+    if (request.access_key == NULL)
+        request.access_key = SIM_CLASSIC_KEY;
     request.secret_key = SIM_SECRET_KEY;
     request.flag = call.done == NULL ? FLAG_ONEWAY : 0;
     call.opaque = request.opaque = ++link->opaque;

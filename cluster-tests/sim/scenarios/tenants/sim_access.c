@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_client.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_origin.h"
 #include "net/grpc/grpc.h"
 #include "net/hmac.h"
 #include "net/proto/access_rule.h"
@@ -16,15 +17,17 @@
 #define POLLER_COUNT 6u
 #define USER         "gated"
 
-/* The user has the right after each step with an even index. */
 static const struct {
     enum access_change change;
     bool is_deny;
+    bool had_right; /* before this step */
 } steps[] = {
-    { ACCESS_CHANGE_GRANT, false },
-    { ACCESS_CHANGE_GRANT, true },
-    { ACCESS_CHANGE_REVOKE, true },
-    { ACCESS_CHANGE_REVOKE, false },
+    { ACCESS_CHANGE_GRANT, false, false },
+    { ACCESS_CHANGE_GRANT, true, true },
+    { ACCESS_CHANGE_REVOKE, false, false }, /* it must keep the deny rule */
+    { ACCESS_CHANGE_GRANT, false, false },
+    { ACCESS_CHANGE_REVOKE, true, false },
+    { ACCESS_CHANGE_REVOKE, false, true },
 };
 
 struct poller {
@@ -43,6 +46,7 @@ struct sim_access {
     struct instance_id instance;
     char authorization[160];
     struct poller pollers[POLLER_COUNT];
+    struct sim_origin *origin;
     bool is_stopped;
 
     struct meta_client_call call;
@@ -113,7 +117,7 @@ static void judge(struct poller *poller, bool is_served)
     struct sim_access *access = poller->access;
     const struct sim_world *world = access->op->world;
     uint64_t effective_ns = access->changed_ns + EFFECT_MS * MS;
-    bool has_right = access->step_count % 2 == 1;
+    bool has_right = steps[access->step_count % ARRAY_COUNT(steps)].had_right;
 
     if (poller->asks_for_secret) {
         if (is_served)
@@ -285,6 +289,25 @@ static enum status create_tenant(struct sim_access *access)
                 .is_restricted = true } });
 }
 
+static enum status create_retry_users(struct sim_access *access)
+{
+    const struct access_rule rule = {
+        .actions = ACCESS_SUB, .is_deny = true, .pattern = BYTES_LITERAL("secret")
+    };
+    struct meta_row row = { .table = META_TABLE_USER,
+        .user = { .instance = access->instance,
+            .access_key = BYTES_LITERAL(SIM_ORIGIN_FREE),
+            .secret_key = BYTES_LITERAL(SIM_SECRET_KEY) } };
+
+    TRY(submit(access, META_GROUP_CREATE,
+        (struct meta_row){ .table = META_TABLE_GROUP,
+            .group = { .instance = access->instance, .name = BYTES_LITERAL("again") } }));
+    TRY(submit(access, META_USER_CREATE, row));
+    row.user.access_key = BYTES_LITERAL(SIM_ORIGIN_DENIED);
+    row.user.rules = bytes_make(access->rule, access_rule_encode(&rule, access->rule));
+    return submit(access, META_USER_CREATE, row);
+}
+
 static void sign(struct sim_access *access, struct mem *mem)
 {
     struct hmac_key *key = hmac_key_create(mem, HMAC_SHA1, BYTES_LITERAL(SIM_SECRET_KEY));
@@ -309,8 +332,9 @@ struct sim_access *sim_access_start(struct sim_operator *op)
     access->op = op;
     prng_init(&access->prng, world->options.seed ^ 0xACCE55);
     sign(access, env->mem);
-    if (create_tenant(access) != STATUS_OK)
+    if (create_tenant(access) != STATUS_OK || create_retry_users(access) != STATUS_OK)
         object(access, op->text);
+    access->origin = sim_origin_start(world);
     for (uint32_t i = 0; i < POLLER_COUNT; i++) {
         access->pollers[i] = (struct poller){
             .access = access, .number = i, .env = world->machine_env[i % SIM_MACHINES]
@@ -336,7 +360,11 @@ const char *sim_access_end(struct sim_access *access)
         return NULL;
     struct sim_operator *op = access->op;
     struct sim_world *world = op->world;
+    char why[META_TEXT_BYTES_MAX];
 
+    sim_origin_end(access->origin, why, sizeof(why));
+    if (why[0] != 0)
+        object(access, why);
     access->is_stopped = true;
     env_timer_stop(world->operator_env, &access->timer);
     while (is_busy(access))
@@ -345,7 +373,7 @@ const char *sim_access_end(struct sim_access *access)
         env_timer_stop(access->pollers[i].env, &access->pollers[i].timer);
     sim_world_say(world, "access rules changed %u times; %u polls were served, %u refused",
         access->step_count, access->served_count, access->refused_count);
-    if (world->options.faults == 0 && access->step_count > ARRAY_COUNT(steps) &&
+    if (world->options.faults == 0 && access->step_count > 4 &&
         (access->served_count == 0 || access->refused_count == 0))
         object(access, "without a fault, all polls had the same outcome");
     enum status status = submit(access, META_INSTANCE_DELETE,
