@@ -29,8 +29,8 @@ static_assert(FIELDS_BYTES(shard_invisible) == 56, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_dead) == 80, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_recall) == 32, "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_query) == 56, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_offset_set) == 32, "a new field has to travel");
-static_assert(FIELDS_BYTES(shard_pull) == 120 + sizeof(struct filter), "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_offset_set) == 56, "a new field has to travel");
+static_assert(FIELDS_BYTES(shard_pull) == 144 + sizeof(struct filter), "a new field has to travel");
 static_assert(FIELDS_BYTES(shard_ask) == 48, "a new field has to travel");
 
 /* A request behind its shard, or an answer. */
@@ -457,12 +457,35 @@ static const struct layout queried_layout = { .fields = { FIELD(shard_query, off
     .decode = queried_decode,
     .is_open = true };
 
+static void reader_encode(struct writer *out, const struct shard_reader *reader)
+{
+    if (reader->key == 0)
+        return;
+    writer_u64_le(out, reader->key);
+    writer_u64_le(out, reader->restored_ms);
+    writer_u8(out, reader->origin);
+}
+
+static enum status reader_decode(struct reader *in, uint32_t queue, struct shard_reader *out)
+{
+    if (reader_left(in) == 0)
+        return STATUS_OK;
+    TRY(reader_u64_le(in, &out->key));
+    TRY(reader_u64_le(in, &out->restored_ms));
+    TRY(reader_u8(in, &out->origin));
+    return out->key != 0 && queue < QUEUES_MAX && out->origin <= SHARD_ORIGIN_STALE
+               ? STATUS_OK
+               : STATUS_INVALID;
+}
+
 static void set_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_offset_set *op = (const struct shard_offset_set *)head;
 
-    if (op->is_commit)
-        writer_u8(out, op->needs_position ? 2 : 1);
+    if (!op->is_commit)
+        return;
+    writer_u8(out, op->needs_position ? 2 : 1);
+    reader_encode(out, &op->reader);
 }
 
 static enum status set_decode(struct reader *in, UNUSED struct arena *arena, struct shard_op *head)
@@ -474,6 +497,7 @@ static enum status set_decode(struct reader *in, UNUSED struct arena *arena, str
     if (op->is_commit)
         TRY(reader_u8(in, &mark));
     op->needs_position = mark == 2;
+    TRY(reader_decode(in, op->queue, &op->reader));
     return op->group.value != 0 && (mark == 1 || mark == 2) ? STATUS_OK : STATUS_INVALID;
 }
 
@@ -491,7 +515,7 @@ static const struct layout set_layout = {
 /* Whether the pull and its answer have the fields that came with format 14. */
 static bool pull_is_extended(const struct shard_pull *op)
 {
-    return op->mode != SHARD_PULL_PLAIN || op->bytes_max != 0;
+    return op->mode != SHARD_PULL_PLAIN || op->bytes_max != 0 || op->reader.key != 0;
 }
 
 static size_t pull_bytes(const struct shard_op *head)
@@ -516,6 +540,7 @@ static void pull_encode(struct writer *out, const struct shard_op *head)
     writer_u32_le(out, op->bytes_max);
     writer_u64_le(out, op->group.value);
     writer_u64_le(out, op->commit_offset);
+    reader_encode(out, &op->reader);
 }
 
 static enum status pull_extension_decode(struct reader *in, struct shard_pull *op)
@@ -527,6 +552,7 @@ static enum status pull_extension_decode(struct reader *in, struct shard_pull *o
     TRY(reader_u32_le(in, &op->bytes_max));
     TRY(reader_u64_le(in, &op->group.value));
     TRY(reader_u64_le(in, &op->commit_offset));
+    TRY(reader_decode(in, op->queue, &op->reader));
     op->has_commit = (flags & PULL_HAS_COMMIT) != 0;
     op->begins_group = (flags & PULL_BEGINS_GROUP) != 0;
     op->reads_young_whole = (flags & PULL_READS_YOUNG) != 0;

@@ -193,6 +193,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .shard_base = row->topic.shard_base,
             .lite_ttl_ms = row->topic.lite_ttl_ms,
             .created_ms = row->topic.created_ms,
+            .reused_ms = row->topic.reused_ms,
             .max_send_tps = row->topic.max_send_tps,
             .number = row->topic.number,
             .ordered_queue_count =
@@ -211,6 +212,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .retry_fixed_ms = group_retry_fixed_ms(&row->group),
             .max_renew_ms = row->group.max_renew_ms,
             .created_ms = row->group.created_ms,
+            .reused_ms = row->group.reused_ms,
             .number = row->group.number,
             .max_receive_tps = row->group.max_receive_tps };
         (void)text_copy(to->group.name, sizeof(to->group.name), row->group.name);
@@ -555,6 +557,7 @@ static const struct view_topic *topic_of_group(
         .type = META_TOPIC_NORMAL,
         .permission = META_PERM_READ,
         .created_ms = group->created_ms,
+        .reused_ms = group->reused_ms,
         .queue_count = instance->shard_count };
     (void)text_format(topic->name, sizeof(topic->name), "%s%.*s",
         is_dead ? DEAD_TOPIC_PREFIX : RETRY_TOPIC_PREFIX, GROUP_NAME_BYTES_MAX, group->name);

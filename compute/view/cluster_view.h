@@ -57,6 +57,7 @@ struct view_topic {
     uint64_t lite_ttl_ms;  /* 0: none */
     uint32_t max_send_tps; /* 0: no cap */
     uint64_t created_ms;
+    uint64_t reused_ms;           /* as of meta_topic */
     uint32_t ordered_queue_count; /* as of meta_topic */
     uint32_t number;              /* 0: none yet. Dead letters and retries have their group's */
 };
@@ -67,7 +68,7 @@ struct view_group {
     bool fifo, is_lite_exclusive;
     uint32_t max_attempts;
     uint8_t retry;
-    uint64_t retry_fixed_ms, max_renew_ms, created_ms;
+    uint64_t retry_fixed_ms, max_renew_ms, created_ms, reused_ms;
     uint32_t max_receive_tps;      /* 0: no cap */
     uint32_t number;               /* 0: none yet */
     struct view_topic *own_topics; /* dead letters and retries; NULL until they are asked for */

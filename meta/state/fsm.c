@@ -105,6 +105,7 @@ enum status fsm_call_forget_counts(struct fsm_call *call, struct instance_id ins
 
     for (unsigned i = 0; i < ARRAY_COUNT(whats); i++)
         TRY(store_count_drop(call->store, counter_name(name, whats[i], instance.value)));
+    TRY(fsm_reuse_forget(call, instance));
     return fsm_number_forget(call, instance);
 }
 

@@ -87,6 +87,14 @@ MUST_USE enum status fsm_instance_inherit_spare(
 /* Does the same for all stored instances. */
 MUST_USE enum status fsm_instance_inherit_spares(struct fsm_call *call);
 
+/* fsm_reuse.c. Each row is a topic or a group. This one remembers the name of a deleted row. */
+MUST_USE enum status fsm_reuse_remember(struct fsm_call *call, const struct meta_row *row);
+/* These two set the row's `reused_ms`. */
+void fsm_reuse_mark(const struct fsm_call *call, struct meta_row *row, bool is_reused);
+MUST_USE enum status fsm_reuse_detect(
+    struct fsm_call *call, const struct meta_instance *instance, struct meta_row *row);
+MUST_USE enum status fsm_reuse_forget(struct fsm_call *call, struct instance_id instance);
+
 /* The numbers of topics and groups, see fsm_number.c. These functions never refuse, and the caller
  * stores the row. */
 /* Gives a new row the next number, or 0 if none is free. */

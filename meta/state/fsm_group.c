@@ -49,6 +49,7 @@ enum status fsm_group_create(struct fsm_call *call)
     if (call->format < FORMAT_MIRROR || row.group.created_ms == 0 ||
         row.group.created_ms > call->command->time_ms)
         row.group.created_ms = call->command->time_ms;
+    TRY(fsm_reuse_detect(call, &instance.instance, &row));
     TRY(fsm_number_give(call, &row));
     return fsm_call_put(call, &row);
 }
@@ -70,6 +71,7 @@ enum status fsm_group_update(struct fsm_call *call)
     wanted.group.id = before.group.id;
     wanted.group.number = before.group.number;
     wanted.group.created_ms = before.group.created_ms;
+    wanted.group.reused_ms = before.group.reused_ms;
     return fsm_call_put(call, &wanted);
 }
 
@@ -80,6 +82,7 @@ enum status fsm_group_delete(struct fsm_call *call)
     TRY(fsm_call_find(call, META_TABLE_GROUP, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "groups", row.group.instance));
+    TRY(fsm_reuse_remember(call, &row));
     TRY(fsm_number_release(call, &row));
     return fsm_call_put(call, &row);
 }

@@ -26,6 +26,7 @@ static enum status mark(struct fsm_call *call, const struct meta_topic *asked, s
             "creates it",
             FSM_NAME(topic->name), topic->queue_count, asked->queue_count);
     topic->mirror = META_MIRROR_FOLLOWING;
+    topic->reused_ms = 0; /* its consumers bring valid offsets from the source */
     topic->mirror_source = asked->mirror_source;
     topic->mirror_queues = asked->mirror_queues;
     /* After the switch, a message group has to stay in the queue that it had at the source. */

@@ -301,6 +301,7 @@ static MUST_USE enum status put_named(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
 
+    fsm_reuse_mark(call, &row, true);
     TRY(fsm_number_keep(call, &row));
     return store_put(call->store, &row);
 }

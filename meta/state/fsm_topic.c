@@ -54,6 +54,7 @@ enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
     row.topic.shard_base =
         (uint32_t)((queues - row.topic.queue_count) % instance.instance.shard_count);
     row.topic.created_ms = call->command->time_ms;
+    TRY(fsm_reuse_detect(call, &instance.instance, &row));
     TRY(fsm_number_give(call, &row));
     return fsm_call_put(call, &row);
 }
@@ -106,6 +107,7 @@ enum status fsm_topic_delete(struct fsm_call *call)
     TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "topics", row.topic.instance));
+    TRY(fsm_reuse_remember(call, &row));
     TRY(fsm_number_release(call, &row));
     return fsm_call_put(call, &row);
 }

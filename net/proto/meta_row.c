@@ -190,6 +190,7 @@ static const struct field topic_fields[] = {
     { "mirror", FIELD_U8, AT(topic.mirror), META_MIRROR_SWITCHED, 15 },
     { "mirror_source", FIELD_BLOB, AT(topic.mirror_source), META_MIRROR_SOURCE_BYTES_MAX, 15 },
     { "mirror_queues", FIELD_BLOB, AT(topic.mirror_queues), META_MIRROR_QUEUES_BYTES_MAX, 15 },
+    { "reused_ms", FIELD_U64, AT(topic.reused_ms), 0, 16 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif
@@ -208,6 +209,7 @@ static const struct field group_fields[] = {
     { "max_receive_tps", FIELD_U32, AT(group.max_receive_tps), 0, 7 },
     { "is_lite_exclusive", FIELD_BOOL, AT(group.is_lite_exclusive), 0, 10 },
     { "number", FIELD_U32, AT(group.number), 0, 14 },
+    { "reused_ms", FIELD_U64, AT(group.reused_ms), 0, 16 },
 };
 
 static const struct field user_fields[] = {

@@ -296,6 +296,9 @@ struct meta_topic {
     uint8_t mirror;             /* enum meta_mirror */
     struct bytes mirror_source; /* the identity of the cluster that it is copied from */
     struct bytes mirror_queues; /* the queues there, in their order here: "broker-a:4,broker-b:4" */
+    /* When it was created with the name of an earlier topic, or restored; 0: never. Consumers may
+     * have offsets from before that. */
+    uint64_t reused_ms;
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
@@ -314,6 +317,7 @@ struct meta_group {
     uint32_t max_receive_tps; /* 0: no cap */
     bool is_lite_exclusive;   /* a lite topic has one subscriber, the newest */
     uint32_t number;          /* unique among the instance's groups; 0: none yet */
+    uint64_t reused_ms;       /* as in meta_topic */
 };
 
 #define META_USER_NETWORKS_BYTES_MAX 512u

@@ -541,6 +541,20 @@ static const struct codec marks_codec = { .fields = { FIELD(time_ms), FIELD(mark
                                               FIELD(marks.marks) },
     .is_valid = marks_is_valid };
 
+static bool reader_is_valid(const struct record *record)
+{
+    const struct record_reader *reader = &record->reader;
+
+    return reader->queue < QUEUES_MAX && reader->entry.key != 0 && reader->entry.is_admitted <= 1;
+}
+
+static const struct codec reader_codec = {
+    .fields = { FIELD(time_ms), FIELD(reader.topic), FIELD(reader.queue), FIELD(reader.entry.key),
+        FIELD(reader.entry.is_admitted), FIELD(reader.entry.stale_pull),
+        FIELD(reader.entry.stale_commit) },
+    .is_valid = reader_is_valid
+};
+
 static enum status start_read(UNUSED struct reader *in, UNUSED uint8_t version, struct record *out)
 {
     out->offset.group.value = 0;

@@ -157,6 +157,8 @@
  *                 4 WAKE    the topic's pages are no longer dormant
  *                 5 CURSOR  the log of source shard `page` is copied below position `number`
  *                 6 CLEAR   the topic's dormant pages and its cursors are gone
+ *   READER      time topic queue key is_admitted stale_pull stale_commit
+ *               All that the queue knows about one reader from now on (core_reader.h).
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -370,6 +372,18 @@ struct record_marks {
     uint32_t marks;
 };
 
+struct record_reader_entry {
+    uint64_t key;                      /* not 0 */
+    uint32_t is_admitted;              /* 0 or 1 */
+    uint64_t stale_pull, stale_commit; /* offsets that the client may still have; 0: none */
+};
+
+struct record_reader {
+    struct topic_id topic;
+    uint32_t queue;
+    struct record_reader_entry entry;
+};
+
 /* The durable part of a struct mirror_cursor (mirror.h), which explains the fields. */
 struct record_cursor {
     struct topic_id topic;
@@ -533,6 +547,7 @@ struct record {
         struct record_offset offset; /* of a START: without a group */
         struct record_cursor cursor;
         struct record_marks marks;
+        struct record_reader reader;
         struct record_checkpoint checkpoint;
         struct record_receipt move; /* of a RESEND: group, queue and offset of the dead letter */
         struct record_owner owner;

@@ -8,6 +8,7 @@
 #include "cluster-tests/sim/scenarios/tenants/sim_access.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic.h"
+#include "cluster-tests/sim/scenarios/classic/sim_recreate.h"
 #include "cluster-tests/sim/harness/sim_client.h"
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_elastic.h"
@@ -666,6 +667,16 @@ static void classic_story(struct run *run)
     sim_classic_destroy(classic);
 }
 
+static void recreate_story(struct run *run)
+{
+    char why[300];
+
+    if (!sim_recreate_run(&run->op, &run->nemesis, run->clients, why, sizeof(why)))
+        fail(run, SIM_WRONG, "%s", why);
+    check_text(run, sim_drain_end(&run->nemesis.drain));
+    run->result->sends_ok = run->clients->sends_ok;
+}
+
 static void mirror_story(struct run *run)
 {
     struct sim_mirror *mirror = sim_mirror_start(&run->op, run->clients);
@@ -734,6 +745,8 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
         sim_watch_begin(&run->watch, &run->op, &run->nemesis);
         if (run->world.options.classic != 0)
             classic_story(run);
+        else if (run->world.options.recreate != 0)
+            recreate_story(run);
         else if (run->world.options.mirror == 2)
             standby_story(run);
         else if (run->world.options.mirror != 0)

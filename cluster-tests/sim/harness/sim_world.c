@@ -229,7 +229,7 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
         world->options.storage = 4;
         world->options.retention_s = world->options.sleep_ms = world->options.stays_full = 0;
     }
-    if (options->classic != 0 || options->mirror != 0)
+    if (options->classic != 0 || options->recreate != 0 || options->mirror != 0)
         world->options.retention_s = world->options.sleep_ms = world->options.secrets = 0;
     world->is_verbose = is_verbose;
     sql_process_init();

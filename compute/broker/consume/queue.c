@@ -89,6 +89,8 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (op->name.is_classic ? !locate_classic(op, topic)
                             : !request_may_read(request, topic) || !locate(op, topic))
         return;
+    if (op->prepare != NULL && !op->prepare(request, topic))
+        return;
     if (op->is_pull)
         env_timer_start(request->broker->env, &op->timer, op->poll_until_ns, on_pull_timer);
     request_hold(request);
@@ -185,6 +187,7 @@ static void attempt_update(struct router_request *route)
         .queue = op->queue,
         .offset = (uint64_t)op->offset,
         .is_commit = op->has_commit,
+        .reader = op->reader,
         .needs_position = op->needs_position
     };
     router_request_submit(route, &op->set.head, route->until_ns);
@@ -231,6 +234,7 @@ static void on_pull_outcome(struct shard_op *head)
     if (head->status == STATUS_NOT_FOUND && op->pull.next_offset > (uint64_t)op->offset &&
         op->pull.is_waiting && !op->is_over && router_request_has_time(&op->route)) {
         op->offset = (int64_t)op->pull.next_offset;
+        op->reader.origin = SHARD_ORIGIN_CURRENT;
         router_request_restart(&op->route, env_now_ns(request->broker->env));
         return;
     }
@@ -268,6 +272,7 @@ static void attempt_pull(struct router_request *route)
         .bytes_max = op->bytes_max,
         .has_commit = op->has_commit,
         .commit_offset = op->commit_offset,
+        .reader = op->reader,
         .begins_group = op->begins_group,
         .reads_young_whole = op->reads_young_whole,
         .next_offset = (uint64_t)op->offset

@@ -30,6 +30,11 @@ struct queue_op {
     bool has_commit, begins_group, reads_young_whole, needs_position;
     uint64_t commit_offset;
 
+    /* Optional. `prepare` runs when the topic is found, and may set `reader`. If it returns false,
+     * it has refused the request, or starts the operation again later. */
+    bool (*prepare)(struct request *request, const struct view_topic *topic);
+    struct shard_reader reader;
+
     /* Outputs. */
     enum status status; /* of a pull: OK, NOT_FOUND (no message) or INVALID (outside the queue) */
     union {
@@ -50,6 +55,15 @@ struct queue_op {
     struct backoff backoff;
     struct env_timer timer;
 };
+
+/* Precondition: the topic has a `reused_ms`. */
+static inline struct shard_reader queue_reader(
+    const struct view_topic *topic, uint64_t key, enum shard_origin origin)
+{
+    return (struct shard_reader){ .key = key,
+        .restored_ms = topic->reused_ms == topic->created_ms ? 0 : topic->reused_ms,
+        .origin = (uint8_t)origin };
+}
 
 /* Creates an operation as the request's state. `done` runs unless the request is refused or
  * abandoned. The caller sets the inputs, and then calls one of the next four functions. */

@@ -183,6 +183,14 @@ static void pull_on_read(struct request *base)
         pull_answer(base);
 }
 
+/* The application chooses its offsets, so only one beyond the queue's end is known to be stale. */
+static bool pull_prepare(struct request *base, const struct view_topic *topic)
+{
+    if (topic->reused_ms != 0)
+        ((struct queue_op *)base->state)->reader = queue_reader(topic, 1, SHARD_ORIGIN_CURRENT);
+    return true;
+}
+
 static void pull_run(struct grpc_op *op)
 {
     const PB(PullMessageRequest) *request = (const PB(PullMessageRequest) *)op->request;
@@ -205,6 +213,7 @@ static void pull_run(struct grpc_op *op)
                                                        RECEIVE_MESSAGES_MAX);
     queue->poll_until_ns = u64_min(
         base->begun_ns + wanted_ms * NS_PER_MS, base->has_deadline ? base->until_ns : UINT64_MAX);
+    queue->prepare = pull_prepare;
     queue_pull(queue);
 }
 

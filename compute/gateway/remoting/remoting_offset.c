@@ -6,6 +6,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
+#include "compute/gateway/remoting/remoting_trail.h"
 
 #define ANY_USE (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
 
@@ -60,6 +61,7 @@ static void answer_offset(struct request *request)
 {
     struct remoting_op *op = remoting_op_of(request);
 
+    remoting_trail_after_query(op, query_of(op));
     answer_number(op, "offset", (int64_t)query_of(op)->offset);
 }
 
@@ -234,6 +236,7 @@ void remoting_offset_commit(struct remoting_op *op)
         return;
     queue->offset = offset;
     queue->has_commit = true;
+    queue->prepare = remoting_trail_before_commit;
     queue->needs_position = is_push_consumer(op);
     queue_update_offset(queue, remoting_op_field(op, "consumerGroup"));
 }

@@ -8,6 +8,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/remoting/remoting_client.h"
+#include "compute/gateway/remoting/remoting_trail.h"
 #include "compute/quota/metering.h"
 #include "net/address.h"
 
@@ -432,6 +433,7 @@ static void on_close(UNUSED struct conn *conn, UNUSED enum status reason, void *
     remoting_op_hurry_all(peer);
     calls_fail(peer);
     remoting_client_on_close(peer, is_by_client);
+    remoting_trail_on_close(peer);
     input_resize(peer, 0);
     while (peer->output != NULL)
         output_free_first(peer);

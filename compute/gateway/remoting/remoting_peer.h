@@ -27,6 +27,7 @@ struct remoting {
 
     /* private */
     uint32_t op_count, task_count;
+    uint32_t trail_count;                      /* of all connections */
     uint64_t request_bytes;                    /* of all ops */
     uint64_t input_bytes;                      /* of incomplete frames */
     uint64_t output_bytes;                     /* of answers that wait for their clients */
@@ -66,6 +67,7 @@ struct remoting_peer {
     bool is_binary;
     uint32_t serial;                /* of the last message that it sent */
     struct remoting_client *client; /* what its heartbeats say; NULL: it has sent none */
+    struct remoting_trail *trails;  /* see remoting_trail.h */
     uint64_t requester;             /* see remoting_forward_note_requester(); 0: none */
     struct remoting_peer *prev, *next;
 

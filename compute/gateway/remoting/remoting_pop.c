@@ -288,6 +288,9 @@ static bool read_receipt(struct remoting_op *op, const struct view_instance *ins
 
     if (group == NULL || !read_checkpoint(remoting_op_field(op, "extraInfo"), parts))
         return false;
+    /* In a topic or group that is newer than the delivery, the offset names another delivery. */
+    if (parts[1] < u64_max(topic->reused_ms, group->reused_ms))
+        return false;
     uint64_t attempt = parts[3], queue = parts[6];
     bool is_resent = queue >= QUEUES_MAX;
     if (attempt == 0 || attempt > UINT32_MAX ||

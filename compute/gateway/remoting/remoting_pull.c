@@ -11,6 +11,7 @@
 #include "compute/gateway/remoting/remoting_deliver.h"
 #include "compute/gateway/remoting/remoting_origin.h"
 #include "compute/gateway/remoting/remoting_route.h"
+#include "compute/gateway/remoting/remoting_trail.h"
 #include "compute/quota/metering.h"
 
 #define NS_PER_MS   UINT64_C(1000000)
@@ -22,6 +23,14 @@
 #define PULL_COMMITS    1u
 #define PULL_MAY_WAIT   2u
 #define PULL_HAS_FILTER 4u
+#define PULL_IS_LITE    16u
+
+#define LITE_PULL 361
+
+/* Versions of the Java client, as in its requests. */
+#define JAVA_4_9_8 409
+#define JAVA_5_0_0 412
+#define JAVA_5_5_0 513
 
 static uint32_t flags_of(const struct remoting_op *op)
 {
@@ -31,6 +40,18 @@ static uint32_t flags_of(const struct remoting_op *op)
 static bool is_tool(const struct remoting_op *op)
 {
     return bytes_equal_text(remoting_op_field(op, "consumerGroup"), TOOLS_GROUP);
+}
+
+/* Go's pull consumer can poll like a lite pull consumer, and its requests do not say so. */
+static enum remoting_puller puller_of(const struct remoting_op *op)
+{
+    uint32_t flags = flags_of(op);
+
+    if ((flags & PULL_HAS_FILTER) == 0)
+        return REMOTING_PULLER_PUSH;
+    bool is_lite = (flags & PULL_IS_LITE) != 0 || op->frame.code == LITE_PULL ||
+                   op->frame.language == REMOTING_LANGUAGE_GO;
+    return is_lite ? REMOTING_PULLER_LITE : REMOTING_PULLER_MANUAL;
 }
 
 static bool may_pull(struct remoting_op *op)
@@ -83,10 +104,25 @@ static void answer_messages(struct remoting_op *op, const struct shard_pull *pul
     const struct remoting_delivery delivery = remoting_deliver_from(op->remoting, topic);
     metering_received(
         broker->metering, topic->id, pull->group, pull->messages, pull->message_count);
+    remoting_trail_after_pull(op, topic, pull->next_offset);
     answer_init(&answer, REMOTING_SUCCESS, pull, pull->next_offset);
     answer.remark = BYTES_LITERAL("FOUND");
     remoting_deliver_add(op->remoting, &body, &delivery, pull->messages, pull->message_count);
     remoting_deliver(op, &answer, &body);
+}
+
+/* After PULL_OFFSET_MOVED, a broadcasting push consumer restarts from its file. Java 4.5 has not
+ * written the new offset there, so it asks for the old one again, or starts at the end. Only the
+ * clients that are known to write it get that code. The others follow any nextBeginOffset. */
+static enum remoting_code code_to_move(const struct remoting_op *op, const struct queue_op *queue)
+{
+    int32_t version = op->frame.version;
+    bool saves_offset = op->frame.language == REMOTING_LANGUAGE_GO || version >= JAVA_5_5_0 ||
+                        (version >= JAVA_4_9_8 && version < JAVA_5_0_0);
+
+    if (queue->reader.key == 0 || queue->mode != SHARD_PULL_BROADCAST || saves_offset)
+        return REMOTING_PULL_OFFSET_MOVED;
+    return REMOTING_PULL_RETRY_IMMEDIATELY;
 }
 
 static void on_pulled(struct request *request)
@@ -102,8 +138,15 @@ static void on_pulled(struct request *request)
         answer_messages(op, pull);
         return;
     }
+    const struct view_topic *topic = cluster_view_topic_by_id(request->broker->view, pull->topic);
+    if (topic == NULL) { /* the bounds of a deleted topic must not move the client */
+        answer_init(&answer, code, pull, pull->offset);
+        remoting_op_answer(op, &answer);
+        return;
+    }
+    remoting_trail_after_pull(op, topic, pull->next_offset);
     if (queue->status == STATUS_INVALID)
-        code = REMOTING_PULL_OFFSET_MOVED;
+        code = code_to_move(op, queue);
     else if (pull->next_offset > pull->offset && pull->next_offset < pull->max_offset)
         code = REMOTING_PULL_RETRY_IMMEDIATELY; /* the filter has passed over messages */
     answer_init(&answer, code, pull, pull->next_offset);
@@ -120,6 +163,43 @@ static void on_hurry(struct remoting_op *op)
 static void on_cancel(struct remoting_op *op)
 {
     queue_cancel(&op->base);
+}
+
+static bool name_reader(struct request *request, const struct view_topic *topic)
+{
+    struct remoting_op *op = remoting_op_of(request);
+
+    remoting_trail_before_pull(op, topic, puller_of(op));
+    return true;
+}
+
+static void on_model(struct remoting_op *op, const struct remoting_consumer *consumer)
+{
+    struct queue_op *queue = (struct queue_op *)op->base.state;
+
+    if (consumer == NULL ? puller_of(op) != REMOTING_PULLER_MANUAL : consumer->is_broadcast) {
+        remoting_op_refuse(op, REMOTING_SUBSCRIPTION_NOT_EXIST,
+            "the topic was recreated or restored, and the consumer's offset cannot be checked "
+            "until its next heartbeat");
+        return;
+    }
+    queue->prepare = name_reader;
+    queue_pull(queue);
+}
+
+/* Each member of a broadcasting group is a reader of its own, and only a heartbeat tells which one
+ * uses this connection. Such a member neither commits nor reads retries. */
+static bool name_reader_without_heartbeat(struct request *request, const struct view_topic *topic)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    const struct queue_op *queue = (const struct queue_op *)request->state;
+
+    (void)name_reader(request, topic);
+    if (queue->reader.key == 0 || queue->reader.origin == SHARD_ORIGIN_CURRENT ||
+        queue->offset == 0 || queue->has_commit || topic_is_retry(topic->id))
+        return true;
+    remoting_client_ask_group(op, queue->group, queue->name.topic, on_model);
+    return false;
 }
 
 /* The expression is copied, because the next heartbeat may replace it. */
@@ -171,6 +251,7 @@ static void on_members(struct remoting_op *op, const struct remoting_consumer *c
 
 static void choose_filter(struct remoting_op *op, struct group_id group)
 {
+    struct queue_op *queue = (struct queue_op *)op->base.state;
     struct bytes topic = remoting_op_field(op, "topic");
     struct remoting_consumer consumer = { 0 };
     bool is_known = group.value != 0 && op->peer != NULL &&
@@ -180,6 +261,8 @@ static void choose_filter(struct remoting_op *op, struct group_id group)
     bool is_sql = says_sql(op) || (is_go && consumer.is_sql);
     bool may_be_sql = is_sql || (is_go && !is_known && remoting_retry_group(topic).size_bytes == 0);
 
+    if (group.value != 0)
+        queue->prepare = is_known ? name_reader : name_reader_without_heartbeat;
     if (is_known)
         set_consumer(op, &consumer);
     if ((flags_of(op) & PULL_HAS_FILTER) != 0)

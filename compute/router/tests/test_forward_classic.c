@@ -97,6 +97,13 @@ Test(forward_classic, a_pull_a_commit_and_a_start)
     cr_expect(pull.min_offset == 5 && pull.max_offset == 6);
     cr_assert_eq(request(&wire, &set.head), STATUS_OK);
     cr_expect(wire.arrived.offset_set.is_commit);
+    set.reader = pull.reader = (struct shard_reader){ 7, 8, SHARD_ORIGIN_STALE };
+    cr_assert_eq(request(&wire, &pull.head), STATUS_OK);
+    cr_expect(got->reader.key == 7 && got->reader.restored_ms == 8);
+    cr_assert_eq(request(&wire, &set.head), STATUS_OK);
+    cr_expect_eq(wire.arrived.offset_set.reader.origin, SHARD_ORIGIN_STALE);
+    set.reader.origin++;
+    cr_expect_eq(request(&wire, &set.head), STATUS_INVALID);
     cr_assert_eq(request(&wire, &query.head), STATUS_OK);
     wire.arrived.query.start = SHARD_START_OLDEST;
     answer(&wire, &query.head);

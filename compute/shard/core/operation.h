@@ -302,6 +302,20 @@ struct shard_query {
     uint64_t walk_offset, walk_position;
 };
 
+/* Where an offset comes from, as far as the gateway knows. */
+enum shard_origin {
+    SHARD_ORIGIN_UNKNOWN,
+    SHARD_ORIGIN_CURRENT, /* from this topic */
+    SHARD_ORIGIN_STALE,   /* from before the topic was recreated or restored */
+};
+
+/* Who pulls or commits, if the offset may be stale (core_reader.h). */
+struct shard_reader {
+    uint64_t key;         /* 0: the offset needs no check */
+    uint64_t restored_ms; /* earlier messages have kept their offsets; 0: the topic is new */
+    uint8_t origin;       /* enum shard_origin */
+};
+
 /* A group goes on at an offset, also back: what it has is not its any more. */
 struct shard_offset_set {
     /* Status: OK, INVALID (behind the newest message), OVERLOAD, ... */
@@ -314,6 +328,7 @@ struct shard_offset_set {
     bool is_commit;
     bool needs_position; /* in, of a commit: it is dropped if the group has no position here */
     uint64_t offset;     /* in; below the oldest message: there */
+    struct shard_reader reader; /* in, of a commit */
 };
 
 enum shard_pull_mode {
@@ -343,7 +358,8 @@ struct shard_pull {
     uint32_t bytes_max;     /* in: of the answer, which has one message at least; 0: 4 MiB */
     struct group_id group;  /* in, SHARED and BROADCAST */
     uint64_t commit_offset;
-    uint64_t next_offset; /* out: pull from there next; unless it is another failure */
+    struct shard_reader reader; /* in */
+    uint64_t next_offset;       /* out: pull from there next; unless it is another failure */
     /* out, like next_offset: the queue's bounds. Another node tells them only if `mode` or
      * `bytes_max` is set. */
     uint64_t min_offset, max_offset;

@@ -115,7 +115,8 @@ enum store_kind {
     STORE_KIND_EVENTS_USERS = 49, /* the fifth ring */
     STORE_KIND_RESTORE = 40,      /* this and the next: meta/state/fsm_restore.c */
     STORE_KIND_RESTORED_SHARD = 41,
-    STORE_KIND_NUMBERS = 52, /* meta/state/fsm_number.c */
+    STORE_KIND_NUMBERS = 52,       /* meta/state/fsm_number.c */
+    STORE_KIND_DELETED_NAMES = 56, /* meta/state/fsm_reuse.c */
 };
 
 /* NOT_FOUND. *out borrows from the arena. */

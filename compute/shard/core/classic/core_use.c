@@ -257,6 +257,15 @@ enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op
     return STATUS_OK;
 }
 
+enum status core_use_begin_group(
+    struct shard_core *core, const struct shard_pull *op, uint64_t offset)
+{
+    const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
+    bool is_written;
+
+    return use == NULL ? STATUS_OVERLOAD : commit(core, use, offset, &is_written);
+}
+
 /* A push consumer reads ahead, so it may pull at the new position while it still works on older
  * messages. Its commit shows that. It sends none while it is at offset 0. */
 static bool has_followed(const struct core_use *use, const struct shard_pull *op, uint64_t position)

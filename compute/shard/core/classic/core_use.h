@@ -62,6 +62,9 @@ void core_use_set_back(struct shard_core *core, uint64_t back_ms);
 /* Decides a shard_offset_set with `is_commit`. OK: wait.position is set, or it is
  * SHARD_NO_POSITION if the answer need not wait. OVERLOAD. */
 MUST_USE enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op);
+/* Gives the group of a SHARED pull its first position in the queue. OVERLOAD. */
+MUST_USE enum status core_use_begin_group(
+    struct shard_core *core, const struct shard_pull *op, uint64_t offset);
 /* Does what comes before each step of a SHARED pull. `is_first`: it is the pull's first step.
  * INVALID: the consumer has not followed a pending reset, which is to *position. OVERLOAD. */
 MUST_USE enum status core_use_pull(

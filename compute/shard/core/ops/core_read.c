@@ -2,6 +2,7 @@
 #include "compute/shard/core/ops/core_read.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/classic/core_reader.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_interest.h"
@@ -9,20 +10,27 @@
 
 /* ---- offsets ------------------------------------------------------------------------- */
 
-/* The first message stored at or after `time_ms`, or where the queue ends. */
+enum status core_read_walk_to_time(struct shard_core *core, const struct shard_queue *queue,
+    uint64_t time_ms, struct message_walk *walk, struct shard_waiter *wait)
+{
+    uint32_t left = SHARD_SCAN_MAX;
+    enum status status = core_find_time(core, queue, time_ms, walk, &left);
+
+    core_find_wait(core, wait, walk->position);
+    if (status == STATUS_AGAIN && shard_core_block(core, walk->position) == NULL)
+        return shard_core_unreadable(core, walk->position);
+    wait->load_position = SHARD_NO_POSITION;
+    return status;
+}
+
 static enum status by_time(struct shard_core *core, const struct shard_queue *queue,
     struct shard_query *op, uint64_t time_ms)
 {
     struct message_walk walk = { op->walk_offset, op->walk_position };
-    uint32_t left = SHARD_SCAN_MAX;
-    enum status status = core_find_time(core, queue, time_ms, &walk, &left);
+    enum status status = core_read_walk_to_time(core, queue, time_ms, &walk, &op->head.wait);
 
     op->offset = op->walk_offset = walk.offset;
     op->walk_position = walk.position;
-    core_find_wait(core, &op->head.wait, walk.position);
-    if (status == STATUS_AGAIN && shard_core_block(core, walk.position) == NULL)
-        return shard_core_unreadable(core, walk.position);
-    op->head.wait.load_position = SHARD_NO_POSITION;
     return status;
 }
 
@@ -129,6 +137,12 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
         return STATUS_INVALID;
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return STATUS_OVERLOAD;
+    if (op->reader.key != 0 && shard_core_format(core) < FORMAT_CLIENTS)
+        return STATUS_UNAVAILABLE;
+    if (op->reader.key != 0 && !core_reader_check_commit(core, op)) {
+        op->head.wait.position = SHARD_NO_POSITION;
+        return STATUS_OK;
+    }
     if (op->is_commit)
         return shard_core_format(core) < FORMAT_CLASSIC ? STATUS_UNAVAILABLE
                                                         : core_use_commit(core, op);
@@ -249,11 +263,19 @@ static enum status take_from(
     return STATUS_OK;
 }
 
-/* What a member of a classic group does before it reads. INVALID: work->at is where to go on. */
-static enum status enter_shared(struct shard_core *core, struct pull_work *work)
+/* What comes before each step of a pull. INVALID: work->at is where to go on. */
+static enum status enter(struct shard_core *core, struct pull_work *work)
 {
     bool is_first = !work->is_begun;
 
+    if (work->op->reader.key != 0 && !work->is_checked) {
+        if (shard_core_format(core) < FORMAT_CLIENTS)
+            return STATUS_UNAVAILABLE;
+        TRY(core_reader_check_pull(core, work));
+        work->is_checked = true;
+    }
+    if (work->op->mode != SHARD_PULL_SHARED)
+        return STATUS_OK;
     work->is_begun = true;
     TRY(core_use_pull(core, work->op, is_first, &work->at));
     return core_retries_to_pulls(core, work->op);
@@ -303,7 +325,7 @@ enum status core_read_pull(struct shard_core *core, struct pull_work *work)
     if (is_shared && shard_core_format(core) < FORMAT_CLASSIC)
         return STATUS_UNAVAILABLE; /* the gateway's view is a moment ahead of this node's */
     op->head.wait.load_position = SHARD_NO_POSITION;
-    enum status status = is_shared ? enter_shared(core, work) : STATUS_OK;
+    enum status status = enter(core, work);
     if (status != STATUS_OK && status != STATUS_INVALID)
         return status;
     const struct shard_queue *queue = shard_state_queue(&core->state, op->topic, op->queue);

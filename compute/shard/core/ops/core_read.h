@@ -9,6 +9,8 @@ struct pull_work {
     struct shard_pull *op; /* borrowed */
     uint64_t at;           /* offset to look at next */
     uint64_t walk_position;
+    struct message_walk start;                      /* core_reader.c's search */
+    bool is_checked;                                /* its reader is admitted */
     bool is_begun;                                  /* it has had a step */
     struct raw_block *blocks[RECEIVE_MESSAGES_MAX]; /* a reference each */
     uint32_t indexes[RECEIVE_MESSAGES_MAX];
@@ -33,6 +35,11 @@ struct pull_work {
 MUST_USE enum status core_read_query(struct shard_core *core, struct shard_query *op);
 /* OK: a record says so; for a commit see core_use_commit(). INVALID. */
 MUST_USE enum status core_read_set(struct shard_core *core, struct shard_offset_set *op);
+
+/* OK: the walk is at the first message stored at or after `time_ms`, or the queue's end. */
+MUST_USE enum status core_read_walk_to_time(struct shard_core *core,
+    const struct shard_queue *queue, uint64_t time_ms, struct message_walk *walk,
+    struct shard_waiter *wait);
 
 void core_read_pull_init(struct pull_work *work, struct shard_pull *op, struct mem *mem);
 void core_read_pull_deinit(struct pull_work *work);

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "compute/shard/core/state/lane_set.h"
+#include "compute/shard/core/classic/reader_set.h"
 #include "compute/shard/core/state/timer_fold.h"
 
 /* A group's kind says the form of its deliveries. */
@@ -15,20 +16,24 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJEC
 #define OBJECT_HALVES 16 /* a queue, and its transactions */
 
 #define OBJECT_MIRRORED 48 /* before a queue, which is followed by its lanes */
+#define OBJECT_READERS  56 /* before a queue and its lanes, which are followed by its readers */
 
 #define MARK_COPIED 4u /* among the marks of OBJECT_MARKS: consumption.is_copied */
 
 #define HEAD_BYTES_MAX 96
 
 static_assert((MARK_COPIED & RECORD_MARKS_ALL) == 0, "no MARKS record has this bit");
-static_assert(CHECKPOINT_QUEUE_BYTES_MAX + LANE_SET_BYTES_MAX < RECORD_PART_BYTES_MAX,
-    "a queue with lanes fits");
+static_assert(
+    CHECKPOINT_QUEUE_BYTES_MAX + LANE_SET_BYTES_MAX + READER_SET_BYTES_MAX < RECORD_PART_BYTES_MAX,
+    "a queue with lanes and readers fits");
 
 size_t checkpoint_object_bytes(
     const struct shard_queue *queue, const struct consumption *consumption)
 {
-    size_t head_bytes = HEAD_BYTES_MAX + (consumption == NULL ? lane_set_bytes(queue->lanes) : 0);
+    size_t head_bytes = HEAD_BYTES_MAX;
 
+    if (consumption == NULL)
+        head_bytes += lane_set_bytes(queue->lanes) + reader_set_bytes(queue->readers);
     if (consumption == NULL && queue->timers != NULL)
         return head_bytes + queue_index_bytes(&queue->index) + timer_page_bytes(queue->timers);
     if (consumption == NULL && queue->halves != NULL)
@@ -59,6 +64,8 @@ void checkpoint_object_encode(
         consumption == NULL ? CONSUMPTION_PLAIN : consumption_form(consumption);
     unsigned queue_kind = queue->timers == NULL ? OBJECT_QUEUE : OBJECT_TIMERS;
 
+    if (consumption == NULL && queue->readers != NULL)
+        writer_u8(out, OBJECT_READERS);
     if (consumption == NULL && queue->lanes != NULL)
         writer_u8(out, OBJECT_MIRRORED);
     if (queue->lite_name != NULL)
@@ -97,6 +104,8 @@ void checkpoint_object_encode(
         half_set_encode(out, queue->halves);
     if (queue->lanes != NULL)
         lane_set_encode(out, queue->lanes);
+    if (queue->readers != NULL)
+        reader_set_encode(out, queue->readers);
 }
 
 /* `need` bytes behind the first `used` ones, which stay. */
@@ -377,7 +386,7 @@ static enum status mirrored_object_decode(
         in, state->mem, queue->topic, queue->queue, queue->next_offset, &queue->lanes);
 }
 
-enum status checkpoint_object_decode(
+static enum status marked_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     uint8_t kind, marks;
@@ -396,6 +405,22 @@ enum status checkpoint_object_decode(
     group->marks = marks & RECORD_MARKS_ALL;
     group->is_copied = (marks & MARK_COPIED) != 0;
     return STATUS_OK;
+}
+
+enum status checkpoint_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint8_t kind;
+
+    if (reader_left(in) == 0 || in->rest.base[0] != OBJECT_READERS)
+        return marked_object_decode(in, state, key);
+    TRY(reader_u8(in, &kind));
+    TRY(marked_object_decode(in, state, key));
+    struct shard_queue *queue =
+        shard_state_queue(state, (struct topic_id){ key->topic }, key->queue);
+    if (queue == NULL || key->group != 0 || key->queue >= QUEUES_MAX)
+        return STATUS_INVALID;
+    return reader_set_decode(in, state->mem, &queue->readers);
 }
 
 /* All objects of [loaded, end), in key order. */

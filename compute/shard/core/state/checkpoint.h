@@ -16,6 +16,7 @@
  * Before a group that was reset stand 24:u8 and its reset_mark. Before that, a group with marks
  * (record.h) has 40:u8 and marks:u8; 4 is added to them if a mirror has copied its position.
  * A queue that a mirror writes to stands between 48:u8 and its lanes (lane_set.h).
+ * Around all that, a queue with readers has 56:u8 and its readers (reader_set.h).
  * Kinds 20 and 21 are in lite_state.h. */
 #pragma once
 

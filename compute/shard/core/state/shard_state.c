@@ -6,6 +6,7 @@
 #include "base/prefetch.h"
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/state/lane_set.h"
+#include "compute/shard/core/classic/reader_set.h"
 #include "compute/shard/core/state/timer_fold.h"
 
 #define CAPACITY_FIRST       4
@@ -45,6 +46,7 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
         consumption_destroy(state, queue->groups[i]);
     mem_free(state->mem, queue->groups);
     mem_free(state->mem, queue->lanes);
+    mem_free(state->mem, queue->readers);
     timer_fold_drop(state, queue);
     half_set_destroy(queue->halves, state->mem);
     lite_state_drop_queue(state, queue);
@@ -320,6 +322,7 @@ uint64_t shard_state_memory(struct shard_state *state)
             state->memory_bytes += half_set_memory(queue->halves);
         if (queue->lanes != NULL)
             state->memory_bytes += queue->lanes->count * sizeof(struct lane);
+        state->memory_bytes += reader_set_bytes(queue->readers);
         if (queue->timers != NULL)
             state->memory_bytes += timer_page_memory(queue->timers);
         for (uint32_t k = 0; k < queue->group_count; k++) {

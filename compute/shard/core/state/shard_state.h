@@ -32,6 +32,7 @@ struct state_key {
 #define QUEUE_OFFSET_MAX (UINT64_MAX - 1) /* never reached: offsets do not wrap */
 
 struct lane_set;
+struct reader_set;
 struct timer_page;
 
 struct shard_queue {
@@ -46,9 +47,10 @@ struct shard_queue {
     struct half_set *halves;     /* owned; of a queue of half messages, else NULL */
     struct consumption **groups; /* owned, by group id */
     uint32_t group_count;
-    struct timer_page *timers; /* owned: what an internal queue of timers has instead; else NULL */
-    char *lite_name;           /* owned; NULL: it is no lite topic */
-    struct lane_set *lanes;    /* owned; NULL: no mirror has written to it */
+    struct timer_page *timers;  /* owned: what an internal queue of timers has instead; else NULL */
+    char *lite_name;            /* owned; NULL: it is no lite topic */
+    struct lane_set *lanes;     /* owned; NULL: no mirror has written to it */
+    struct reader_set *readers; /* owned; NULL: none */
 
     /* private */
     uint32_t group_capacity;

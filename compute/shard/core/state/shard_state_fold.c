@@ -5,6 +5,7 @@
 #include "compute/shard/core/ops/core_footprint.h"
 #include "compute/shard/core/state/index_page.h"
 #include "compute/shard/core/state/lane_set.h"
+#include "compute/shard/core/classic/reader_set.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/state/shard_state.h"
 #include "compute/shard/core/state/timer_fold.h"
@@ -370,6 +371,17 @@ static enum status fold_marks(
     group->marks = (uint8_t)marks->marks;
     group->is_copied = false;
     return STATUS_OK;
+}
+
+static enum status fold_reader(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_reader *reader = &record->reader;
+
+    if (!is_loaded(state, shard_state_key(reader->topic, reader->queue, (struct group_id){ 0 })))
+        return STATUS_OK;
+    struct shard_queue *queue = shard_state_queue_make(state, reader->topic, reader->queue);
+    return reader_set_put(&queue->readers, state->mem, &reader->entry);
 }
 
 static enum status fold_position(

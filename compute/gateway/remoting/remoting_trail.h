@@ -1,0 +1,31 @@
+/* What a connection shows about the origin of its offsets. A shard needs it to tell a stale offset
+ * from a deliberate one, after a topic was recreated or restored
+ * (compute/shard/core/classic/core_reader.h).
+ *
+ *   - An offset is stale if the connection has read an earlier topic with that name for the group.
+ *   - It is current if the connection has got it from this topic, by a pull or by a query. Java's
+ *     seek() asks for both bounds of the queue, so any offset is current after these two queries.
+ *   - Otherwise its origin is unknown, and the shard decides by its log. */
+#pragma once
+
+#include "compute/broker/consume/queue.h"
+#include "compute/gateway/remoting/remoting_op.h"
+
+enum remoting_puller {
+    REMOTING_PULLER_PUSH,
+    REMOTING_PULLER_LITE,   /* the client library pulls, and the application may seek */
+    REMOTING_PULLER_MANUAL, /* the application makes each pull, and sees its errors */
+};
+
+/* These two set the `reader` of the op's queue_op, unless its offset cannot be stale. */
+void remoting_trail_before_pull(
+    struct remoting_op *op, const struct view_topic *topic, enum remoting_puller puller);
+/* Returns true, as a queue_op's `prepare`. */
+bool remoting_trail_before_commit(struct request *request, const struct view_topic *topic);
+
+/* The client is told to pull at this offset next. */
+void remoting_trail_after_pull(
+    struct remoting_op *op, const struct view_topic *topic, uint64_t next_offset);
+/* The client is told the offset that this query has found. */
+void remoting_trail_after_query(struct remoting_op *op, const struct shard_query *query);
+void remoting_trail_on_close(struct remoting_peer *peer);
