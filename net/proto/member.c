@@ -207,6 +207,20 @@ enum status member_renewal_next(struct reader *in, struct member_renewal *out)
     return reader_u32_le(in, &out->count);
 }
 
+/* No name begins with a zero byte, because a client id is never empty. */
+void member_active_encode(struct writer *out)
+{
+    writer_u8(out, 0);
+}
+
+bool member_active_next(struct reader *in)
+{
+    if (reader_left(in) == 0 || in->rest.base[0] != 0)
+        return false;
+    in->rest = bytes_after(in->rest, 1);
+    return true;
+}
+
 void member_name_encode(struct writer *out, struct bytes client, struct bytes address)
 {
     writer_blob(out, client);

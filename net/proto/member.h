@@ -13,7 +13,8 @@
  *   ASK_MEMBER_LEAVE   the same, with an empty description. Answer: news
  *   ASK_MEMBER_RENEW   node uuid, and for each group: group u64, version u64, count u32, and so
  *                      many times a client blob and an address blob. Answer: news of the groups
- *                      that have any. NOT_FOUND: none has
+ *                      that have any. NOT_FOUND: none has. From format 16 on, a zero byte precedes
+ *                      the client of a seat that was active since the last renewal
  *   ASK_MEMBER_LIST    group u64, detail u8, topic blob. Answer, sorted by client: client blob,
  *                      description blob, is_duplicate u8, count u8, and so many times node uuid,
  *                      address blob, age_ms u32
@@ -39,7 +40,7 @@
 #define MEMBER_LOCK_MS   60000u /* a lock that is not renewed ends after this time */
 
 #define MEMBER_GROUP_MAX             10000u /* members of one group */
-#define MEMBER_SEATS_MAX             4u     /* of one member; a further one replaces the oldest */
+#define MEMBER_SEATS_MAX             4u     /* of one member; a further one replaces an idle one */
 #define MEMBER_CLIENT_BYTES_MAX      NAME_BYTES_MAX
 #define MEMBER_ADDRESS_BYTES_MAX     55u
 #define MEMBER_DESCRIPTION_BYTES_MAX (96u << 10)
@@ -120,7 +121,8 @@ MUST_USE enum status member_change_decode(struct bytes in, struct member_change 
 
 #define MEMBER_NEWS_CHANGED   1u /* the members should divide the queues again */
 #define MEMBER_NEWS_DIFFER    2u /* their subscriptions have begun to differ */
-#define MEMBER_NEWS_DUPLICATE 4u /* `client` has begun to be used on two hosts */
+#define MEMBER_NEWS_DUPLICATE 4u /* `client` has begun to be used by several consumers */
+#define MEMBER_NEWS_PROBE     8u /* it may be, so its seats should prompt it to become active */
 #define MEMBER_NEWS_BYTES_MAX (20u + MEMBER_CLIENT_BYTES_MAX)
 
 struct member_news {
@@ -142,12 +144,16 @@ struct member_renewal {
 };
 
 #define MEMBER_RENEWAL_BYTES  20u
-#define MEMBER_NAME_BYTES_MAX (3u + MEMBER_CLIENT_BYTES_MAX + MEMBER_ADDRESS_BYTES_MAX)
+#define MEMBER_NAME_BYTES_MAX (4u + MEMBER_CLIENT_BYTES_MAX + MEMBER_ADDRESS_BYTES_MAX)
 
 /* Its last four bytes are the count. */
 void member_renewal_encode(struct writer *out, const struct member_renewal *renewal);
 /* Returns END behind the last one. */
 MUST_USE enum status member_renewal_next(struct reader *in, struct member_renewal *out);
+/* Marks the next name as active. */
+void member_active_encode(struct writer *out);
+/* Reads that mark, if the next name has it. */
+bool member_active_next(struct reader *in);
 void member_name_encode(struct writer *out, struct bytes client, struct bytes address);
 MUST_USE enum status member_name_next(
     struct reader *in, struct bytes *client, struct bytes *address);
@@ -183,7 +189,7 @@ struct member_line {
     struct bytes client;
     bool has_description;
     struct member_description description;
-    bool is_duplicate;                          /* clients on two hosts use this id */
+    bool is_duplicate;                          /* several consumers use this id */
     uint32_t seat_count;                        /* 0 for a few seconds after the shard has moved */
     struct member_seat seats[MEMBER_SEATS_MAX]; /* the one that was named last comes first */
 };

@@ -175,6 +175,17 @@ static void learn(struct classic_groups *groups, const struct member_news *news,
     group->is_due = true;
 }
 
+static void probe(struct classic_groups *groups, const struct member_news *news)
+{
+    const struct classic_group *group = groups->is_stopped ? NULL : find(groups, news->group);
+
+    for (struct classic_seat *seat = group == NULL ? NULL : group->seats; seat != NULL;
+         seat = seat->next) {
+        if (bytes_equal(seat->client, news->client))
+            groups->hooks.on_probe(seat);
+    }
+}
+
 static enum status learn_all(struct classic_groups *groups, struct bytes list, bool is_for_others)
 {
     struct reader in = { list };
@@ -183,6 +194,8 @@ static enum status learn_all(struct classic_groups *groups, struct bytes list, b
     while (reader_left(&in) > 0) {
         TRY(member_news_next(&in, &news));
         warn(groups, &news);
+        if ((news.flags & MEMBER_NEWS_PROBE) != 0)
+            probe(groups, &news);
         if (news.version != 0 || (news.flags & MEMBER_NEWS_CHANGED) != 0)
             learn(groups, &news, is_for_others);
     }
@@ -346,7 +359,7 @@ static void name_seats(
     size_t count_at = 0;
     uint32_t count = 0;
 
-    for (const struct classic_seat *seat = group->seats; seat != NULL; seat = seat->next) {
+    for (struct classic_seat *seat = group->seats; seat != NULL; seat = seat->next) {
         if (now_ns - seat->heard_ns > CLASSIC_GROUPS_HEARD_MS * NS_PER_MS)
             continue;
         if (out->used_bytes == 0)
@@ -355,6 +368,9 @@ static void name_seats(
             member_renewal_encode(out, &(struct member_renewal){ group->id, group->version, 0 });
             count_at = out->used_bytes - sizeof(count);
         }
+        if (seat->is_active && broker_has_format(groups->broker, FORMAT_CLIENTS))
+            member_active_encode(out);
+        seat->is_active = false;
         member_name_encode(out, seat->client, seat->address);
         writer_patch_u32_le(out, count_at, ++count);
         if (out->used_bytes < RENEW_BYTES)

@@ -20,6 +20,7 @@ struct classic_seat {
     struct group_id group;
     struct bytes client, address;
     uint64_t heard_ns; /* its last heartbeat */
+    bool is_active;    /* the client has consumed through it since the last renewal */
 
     /* private */
     struct classic_group *entry;
@@ -29,6 +30,8 @@ struct classic_seat {
 struct classic_groups_hooks {
     /* The group's queues should be divided again. It must not add or remove a seat. */
     void (*on_change)(struct classic_seat *seat);
+    /* The client should show whether it still consumes here. The same rule holds. */
+    void (*on_probe)(struct classic_seat *seat);
     /* A call to a shard begins or ends. The last end may destroy the groups. */
     void (*task_begin)(void *context);
     void (*task_end)(void *context);

@@ -190,6 +190,12 @@ static void on_change(struct classic_seat *base)
     (void)remoting_peer_tell(seat->client->peer, &request); /* clients also ask every 20 s */
 }
 
+/* A client repeats an ended pull at once, through the connection that it uses now. */
+static void on_probe(struct classic_seat *base)
+{
+    remoting_op_hurry_all(CONTAINER_OF(base, struct remoting_seat, base)->client->peer);
+}
+
 /* ---- clients --------------------------------------------------------------------------------- */
 
 static bool set_producers(struct remoting_client *client, const struct bytes *names, uint32_t count)
@@ -299,6 +305,11 @@ struct remoting_client *remoting_client_hear(
     return NULL;
 }
 
+bool remoting_client_has_consumer(const struct remoting_peer *peer)
+{
+    return peer->client != NULL && peer->client->seats != NULL;
+}
+
 struct bytes remoting_client_id(const struct remoting_peer *peer)
 {
     return peer->client == NULL ? BYTES_NONE : peer->client->id;
@@ -349,11 +360,13 @@ static struct remoting_consumer consumer_of(
 bool remoting_client_consumer(const struct remoting_peer *peer, struct group_id group,
     struct bytes topic_name, struct remoting_consumer *out)
 {
-    const struct remoting_seat *seat = remoting_client_find_seat(peer, group);
+    struct remoting_seat *seat = remoting_client_find_seat(peer, group);
 
-    if (seat != NULL)
-        *out = consumer_of(&seat->description, seat->memory, topic_name);
-    return seat != NULL;
+    if (seat == NULL)
+        return false;
+    seat->base.is_active = true;
+    *out = consumer_of(&seat->description, seat->memory, topic_name);
+    return true;
 }
 
 struct question {
@@ -406,8 +419,9 @@ struct remoting_clients *remoting_clients_create(struct remoting *remoting)
         (struct remoting_clients *)mem_alloc(remoting->env->mem, sizeof(*clients));
 
     clients->remoting = remoting;
-    clients->groups = classic_groups_create(remoting->broker,
-        &(struct classic_groups_hooks){ on_change, on_task_begin, on_task_end, remoting });
+    clients->groups =
+        classic_groups_create(remoting->broker, &(struct classic_groups_hooks){ on_change, on_probe,
+                                                    on_task_begin, on_task_end, remoting });
     return clients;
 }
 

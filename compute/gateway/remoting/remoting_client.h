@@ -31,7 +31,8 @@ struct remoting_consumer {
 };
 
 /* Fills `out` from the last heartbeat on this connection. Returns false if that names no such
- * group. The expression is valid only in this turn. */
+ * group. The expression is valid only in this turn. The call marks the consumer as active here,
+ * so it is only for requests about a queue: clients send the others to any broker. */
 MUST_USE bool remoting_client_consumer(const struct remoting_peer *peer, struct group_id group,
     struct bytes topic_name, struct remoting_consumer *out);
 /* The same from the group's members, for a connection without heartbeats. `next` gets NULL if the
@@ -43,6 +44,8 @@ void remoting_client_ask_group(struct remoting_op *op, struct group_id group,
 
 /* ---- clients of this node -------------------------------------------------------------------- */
 
+/* Returns true if the connection's last heartbeat has named a consumer group. */
+bool remoting_client_has_consumer(const struct remoting_peer *peer);
 /* Returns an empty slice if the connection has had no heartbeat. */
 struct bytes remoting_client_id(const struct remoting_peer *peer);
 /* Returns the connection with the newest heartbeat of that client, or NULL. */

@@ -79,8 +79,10 @@ static void answer_renewal(struct shard_ask *op, struct writer *out)
 
     while (member_renewal_next(&in, &renewal) == STATUS_OK) {
         cr_assert_eq(op->shard_number, renewal.group.value % CR_SHARDS);
-        for (uint32_t i = 0; i < renewal.count; i++, shards.named_count++)
+        for (uint32_t i = 0; i < renewal.count; i++, shards.named_count++) {
+            (void)member_active_next(&in);
             cr_assert_eq(member_name_next(&in, &client, &address), STATUS_OK);
+        }
         if (renewal.version != version_of_g() || shards.renew_flags != 0)
             member_news_encode(out,
                 &(struct member_news){ renewal.group, version_of_g(), shards.renew_flags, client });

@@ -9,6 +9,8 @@
 
 #define STEP_MS_MAX    2000u /* the clock advances by no more in one sweep */
 #define SWEEP_ENDS_MAX 4096u
+#define ACTIVE_MS      45000u /* an idle consumer pulls at least every 25 s */
+#define TWIN_TURNS     2u     /* late renewals can give each seat one turn when a client moves */
 
 /* The members of one group. Any record about a claim makes it stale. */
 struct members {
@@ -115,8 +117,48 @@ static void take_seat(struct member_claim *member, struct uuid node, struct byte
     member->seat_count = kept_count;
 }
 
+static bool is_connected(const struct shard_core *core, const struct member_set_seat *seat)
+{
+    return seat->named_ms + MEMBER_CLOSED_MS > core->state.members.clock_ms;
+}
+
+static bool is_active(const struct shard_core *core, const struct member_set_seat *seat)
+{
+    return seat->active_until_ms > core->state.members.clock_ms && is_connected(core, seat);
+}
+
+/* Active seats stay, or many twins would displace each other before they are recognised. */
+static bool make_space(const struct shard_core *core, struct member_claim *member)
+{
+    for (uint32_t i = member->seat_count; i-- > 0 && member->seat_count == MEMBER_SEATS_MAX;) {
+        struct member_set_seat *seat = &member->seats[i];
+
+        if (!is_active(core, seat))
+            memmove(seat, seat + 1, (--member->seat_count - i) * sizeof(*seat));
+    }
+    return member->seat_count < MEMBER_SEATS_MAX;
+}
+
+/* The member's first seat was active since its last renewal. */
+static void note_active(const struct shard_core *core, struct member_claim *member)
+{
+    struct member_set_seat *seat = &member->seats[0];
+
+    if (!is_active(core, seat))
+        seat->is_overtaken = seat->is_twin = false;
+    seat->turn_count = seat->is_overtaken ? (uint8_t)u64_min(seat->turn_count + 1u, TWIN_TURNS) : 0;
+    seat->is_overtaken = false;
+    seat->active_until_ms = core->state.members.clock_ms + ACTIVE_MS;
+    for (struct member_set_seat *other = seat + 1; other < seat + member->seat_count; other++) {
+        if (seat->turn_count == TWIN_TURNS && other->turn_count == TWIN_TURNS &&
+            !other->is_overtaken)
+            seat->is_twin = other->is_twin = true;
+        other->is_overtaken = true;
+    }
+}
+
 static void name_seat(const struct shard_core *core, struct member_claim *member, struct uuid node,
-    struct bytes address)
+    struct bytes address, bool was_active)
 {
     struct member_set_seat seat = { .node = node,
         .first_ms = core->state.members.clock_ms,
@@ -127,24 +169,48 @@ static void name_seat(const struct shard_core *core, struct member_claim *member
     ASSERT(!out.failed);
     take_seat(member, node, address, &seat);
     seat.named_ms = core->state.members.clock_ms;
-    member->seat_count = (uint32_t)u64_min(member->seat_count + 1, MEMBER_SEATS_MAX);
+    member->is_closing = false;
+    if (!make_space(core, member))
+        return;
+    member->seat_count++;
     memmove(member->seats + 1, member->seats, (member->seat_count - 1) * sizeof(seat));
     member->seats[0] = seat;
-    member->is_closing = false;
+    if (was_active)
+        note_active(core, member);
 }
 
-/* A client that has moved to another host is no duplicate: its old seat is not named again. */
+static uint32_t count_active(
+    const struct shard_core *core, const struct member_claim *member, bool only_twins)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < member->seat_count; i++)
+        count += is_active(core, &member->seats[i]) && (!only_twins || member->seats[i].is_twin);
+    return count;
+}
+
+static bool was_host_active(const struct member_claim *member, struct bytes host)
+{
+    for (uint32_t i = 0; i < member->seat_count; i++) {
+        if (member->seats[i].active_until_ms != 0 && bytes_equal(host_of(&member->seats[i]), host))
+            return true;
+    }
+    return false;
+}
+
+/* Addresses decide only if the older host was never active, as before format 16. Otherwise its
+ * connection may be the half-open one of a client that has restarted on another host. */
 static bool is_duplicate(const struct shard_core *core, const struct member_claim *member)
 {
     for (uint32_t i = 1; i < member->seat_count; i++) {
         const struct member_set_seat *newest = &member->seats[0], *other = &member->seats[i];
 
-        if (other->named_ms > newest->first_ms &&
-            other->named_ms + MEMBER_CLOSED_MS > core->state.members.clock_ms &&
-            !bytes_equal(host_of(newest), host_of(other)))
+        if (other->named_ms > newest->first_ms && is_connected(core, other) &&
+            !bytes_equal(host_of(newest), host_of(other)) &&
+            !was_host_active(member, host_of(other->first_ms <= newest->first_ms ? other : newest)))
             return true;
     }
-    return false;
+    return count_active(core, member, true) > 1;
 }
 
 static bool has_expired(const struct shard_core *core, const struct member_claim *claim)
@@ -210,7 +276,7 @@ static bool note_differing(struct members members)
     return differs && !was_told;
 }
 
-/* Returns an id that has begun to be used on two hosts, or an empty slice. */
+/* Returns an id that has begun to be used by several consumers, or an empty slice. */
 static struct bytes note_duplicate(const struct shard_core *core, struct members members)
 {
     for (uint32_t i = 0; i < members.count; i++) {
@@ -220,6 +286,18 @@ static struct bytes note_duplicate(const struct shard_core *core, struct members
         member->is_duplicate_told = is_duplicate(core, member);
         if (member->is_duplicate_told && !was_told)
             return member->client;
+    }
+    return BYTES_NONE;
+}
+
+/* Returns an id whose active seats may be twins, or an empty slice. Idle twins would need a minute
+ * to take their turns without a probe. */
+static struct bytes find_suspect(const struct shard_core *core, struct members members)
+{
+    for (uint32_t i = 0; i < members.count; i++) {
+        if (count_active(core, members.at[i], false) > 1 &&
+            count_active(core, members.at[i], true) < 2)
+            return members.at[i]->client;
     }
     return BYTES_NONE;
 }
@@ -279,7 +357,7 @@ enum status core_ask_member_join(struct shard_core *core, struct ask_work *work)
     member = find(core, change.group, change.client);
     ASSERT(member != NULL);
     member->is_own |= is_new;
-    name_seat(core, member, change.node, change.address);
+    name_seat(core, member, change.node, change.address, false);
     answer_change(core, work, change.group, has_changed);
     return STATUS_OK;
 }
@@ -296,7 +374,8 @@ enum status core_ask_member_leave(struct shard_core *core, struct ask_work *work
         take_seat(member, change.node, change.address, &seat);
         member->is_closing = true;
     }
-    bool has_left = member != NULL && (change.is_final || has_expired(core, member));
+    bool has_left = member != NULL && ((change.is_final && count_active(core, member, true) == 0) ||
+                                          has_expired(core, member));
     if (has_left)
         core_member_end(core, member);
     answer_change(core, work, change.group, has_left);
@@ -311,18 +390,23 @@ static enum status renew_group(
     TRY(member_renewal_next(in, &renewal));
     for (uint32_t i = 0; i < renewal.count; i++) {
         struct bytes client, address;
+        bool was_active = member_active_next(in);
 
         TRY(member_name_next(in, &client, &address));
         struct member_claim *member = find(core, renewal.group, client);
         if (member != NULL)
-            name_seat(core, member, node, address);
+            name_seat(core, member, node, address, was_active);
     }
     struct members members = members_of(core, renewal.group);
     *out = (struct member_news){ .group = renewal.group,
         .version = version_of(members),
         .client = note_duplicate(core, members) };
-    if (out->client.size_bytes > 0)
-        out->flags |= MEMBER_NEWS_DUPLICATE;
+    if (out->client.size_bytes > 0) {
+        out->flags = MEMBER_NEWS_DUPLICATE;
+    } else {
+        out->client = find_suspect(core, members);
+        out->flags = out->client.size_bytes > 0 ? MEMBER_NEWS_PROBE : 0;
+    }
     if (note_differing(members))
         out->flags |= MEMBER_NEWS_DIFFER;
     if (out->flags == 0 && out->version == renewal.version)

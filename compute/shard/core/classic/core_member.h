@@ -3,14 +3,18 @@
  * The log has each member's client id and description. Its seats, and when each was last named, are
  * only in the owner's memory. A member leaves
  *
- *   - when it unregisters;
+ *   - when it unregisters, unless a twin stays;
  *   - when its client closes a connection, and no other seat is named within MEMBER_CLOSED_MS;
  *   - when no gateway has named it for MEMBER_SILENT_MS.
  *
  * These times, and those of locks, run on a clock that only the sweep advances. It starts at 0 with
  * each owner, and stands still while the owner cannot hear renewals. So neither a failover nor a
  * pause nor a leap of the cluster's time ends a membership or a lock. The claims of a deleted group
- * end because no gateway renews them. */
+ * end because no gateway renews them.
+ *
+ * Twins are consumers with the same client id. Addresses do not reveal them on one host or behind a
+ * load balancer. But a client pulls through only one of its connections at a time,
+ * which makes that seat active. So two seats that keep taking turns at being active are twins. */
 #pragma once
 
 #include "compute/shard/core/ops/shard_core.h"

@@ -12,6 +12,10 @@
 struct member_set_seat {
     struct uuid node;
     uint64_t first_ms, named_ms; /* on the set's clock */
+    uint64_t active_until_ms;    /* it counts as active until then; 0: it has never been active */
+    uint8_t turn_count;          /* how often in a row it was active again after another seat */
+    bool is_overtaken;           /* another seat was active since this one was */
+    bool is_twin;                /* it has taken turns with another seat (core_member.h) */
     uint8_t address_bytes;
     uint8_t address[MEMBER_ADDRESS_BYTES_MAX];
 };
@@ -29,7 +33,7 @@ struct member_claim {
     bool is_own;            /* this owner has made it, so it knows all renewals */
     bool is_closing;        /* the client has closed a seat, and no other was named since */
     bool is_differ_told;    /* a gateway was told that the group's subscriptions differ */
-    bool is_duplicate_told; /* a gateway was told that two hosts use this id */
+    bool is_duplicate_told; /* a gateway was told that several consumers use this id */
     uint64_t renewed_ms;    /* of a lock, on the set's clock */
     uint64_t asked_ms;      /* of a lock: the cluster time of the newest request for it */
     uint64_t stated_in;     /* the set's `checkpoint_count` at its last record */

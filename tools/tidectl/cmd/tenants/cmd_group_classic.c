@@ -184,7 +184,7 @@ static void print_duplicate(const struct json_value *member)
 {
     const struct json_value *addresses = json_get(member, "addresses");
 
-    printf("\nClients on several hosts use the id ");
+    printf("\nWarning: duplicate client id. Consumers on one or several hosts use the id\n");
     print_clean(json_get_text(member, "clientId", "?"));
     for (size_t i = 0; i < json_count(addresses); i++) {
         printf("%s", i == 0 ? " (" : ", ");

@@ -319,6 +319,70 @@ Test(core_member, an_id_on_two_hosts_is_reported_but_a_move_is_not)
     cr_assert_not(roster(MEMBER_DETAIL_ALL, "").members[0].is_duplicate);
 }
 
+/* Renews seats of "a" behind a load balancer, one for each letter. Capitals are active, and a space
+ * lets 5 s pass. Returns the flags of all news. */
+static uint8_t renew_seats(const char *seats, bool has_two_hosts)
+{
+    uint8_t flags = 0;
+
+    for (; *seats != 0; seats++) {
+        struct writer out = writer_make(buffer, sizeof(buffer));
+        uint8_t node = (uint8_t)(*seats % 32);
+
+        if (*seats == ' ') {
+            pass(5);
+            continue;
+        }
+        writer_uuid(&out, (struct uuid){ { node } });
+        member_renewal_encode(&out, &(struct member_renewal){ GROUP, 0, 1 });
+        if (*seats < 'a')
+            member_active_encode(&out);
+        member_name_encode(&out, BYTES_LITERAL("a"),
+            bytes_from_text(has_two_hosts && node > SPARE ? "other:1" : "h:1"));
+        cr_assert_eq(ask(ASK_MEMBER_RENEW, &out), STATUS_OK);
+        flags |= news.flags;
+    }
+    return flags;
+}
+
+Test(core_member, twins_are_told_from_one_client_by_their_activity)
+{
+    static const struct {
+        const char *seats;
+        bool has_two_hosts, is_duplicate;
+    } cases[] = {
+        { "Ab Ab Ab Ab Ab", false, false },             /* a home and a spare */
+        { "Ab AB AB aB aB aB", false, false },          /* the home changes */
+        { "Ab AB AB aB aB AB Ab Ab Ab", false, false }, /* and changes back */
+        { "Ab Ab Abcd abCd abCd abCd", true, false },   /* a restart leaves half-open seats */
+        { "AB AB AB", false, true }, { "AB ab ab AB ab ab AB", false, true }, /* only idle pulls */
+        { "Ab AbCd AbCd AbCd", true, true },
+        { "AbCdEfGhIj AbCdEfGhIj AbCdEfGhIj", false, true }, /* more twins than seats */
+    };
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        cr_assert(join("a", HOME, "*"));
+        uint8_t flags = renew_seats(cases[i].seats, cases[i].has_two_hosts);
+        cr_expect_eq((flags & MEMBER_NEWS_DUPLICATE) != 0, cases[i].is_duplicate, "case %u", i);
+        cr_expect_eq((flags & MEMBER_NEWS_PROBE) != 0, i > 0, "case %u", i);
+        cr_expect_eq(roster(MEMBER_DETAIL_ALL, "").members[0].is_duplicate, cases[i].is_duplicate);
+        pass(41);
+    }
+}
+
+Test(core_member, a_twin_stays_when_the_other_unregisters)
+{
+    cr_assert(join("a", HOME, "*"));
+    (void)renew_seats("AB AB AB", false);
+    cr_expect_eq(renew_seats(" Ab Ab aB", false), 0, "known twins need no probe");
+    cr_assert_not(unregister("a"));
+    cr_assert_not(unregister("a"), "a client unregisters at each broker");
+    cr_expect_eq(renew_seats(" B B B B", false), 0);
+    cr_expect_not(roster(MEMBER_DETAIL_ALL, "").members[0].is_duplicate);
+    cr_assert_eq(change("a", SPARE, "h:1", NULL, true), STATUS_OK);
+    cr_expect_eq(roster(MEMBER_DETAIL_ALL, "").count, 0);
+}
+
 Test(core_member, seats_and_memory_are_limited)
 {
     static char filter[60000];
