@@ -14,6 +14,7 @@
 #define EAGER_MS        10 /* while a cluster that starts has no time yet */
 #define EAGER_TRIES_MAX 50
 #define TELL_LIMIT_MS  1000
+#define FLUSH_MS_MAX    30000u
 #define HANDING_MS_MAX 8000 /* several shards, one release after the other */
 #define LEAVE_TICK_MS  50
 
@@ -35,6 +36,7 @@ struct membership {
     struct sm sm;
     struct meta_client_call call, leave_call;
     struct env_timer timer, leave_timer;
+    uint64_t flush_until_ms;
     struct env_req deferred;
     uint64_t started_ns, left_ns, operations, tps;
     uint64_t renewed_ns; /* when the renewal in flight left */
@@ -331,13 +333,26 @@ static void on_gone(struct env_req *req)
     membership->options.on_left(membership->options.context);
 }
 
+/* No client repeats a one-way send, so the node first stores those that it has buffered. */
+static void flush_tick(struct env_timer *timer)
+{
+    struct membership *membership = CONTAINER_OF(timer, struct membership, leave_timer);
+
+    if (membership->options.self->has_buffered_sends &&
+        env_now_ms(membership->env) < membership->flush_until_ms)
+        env_timer_after_ms(membership->env, timer, LEAVE_TICK_MS, flush_tick);
+    else
+        env_defer(membership->env, &membership->deferred, on_gone);
+}
+
 static void leave_end(struct membership *membership)
 {
     if (membership->sm.now == GONE)
         return;
     sm_move(&membership->sm, GONE);
     env_timer_stop(membership->env, &membership->leave_timer);
-    env_defer(membership->env, &membership->deferred, on_gone);
+    membership->flush_until_ms = env_now_ms(membership->env) + FLUSH_MS_MAX;
+    flush_tick(&membership->leave_timer);
 }
 
 /* A node that shards can go to, and clients. */

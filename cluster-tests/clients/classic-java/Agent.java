@@ -281,7 +281,11 @@ public class Agent {
                 });
                 break;
             case "oneway":
-                producer.sendOneway(message);
+                if (draft.selector == null) {
+                    producer.sendOneway(message);
+                } else {
+                    producer.sendOneway(message, byModulo, draft.selector);
+                }
                 result.complete(object());
                 break;
             case "transaction": result.complete(describe(producer.sendMessageInTransaction(message, null))); break;

@@ -180,7 +180,7 @@ static void probe(struct classic_groups *groups, const struct member_news *news)
     const struct classic_group *group = groups->is_stopped ? NULL : find(groups, news->group);
 
     for (struct classic_seat *seat = group == NULL ? NULL : group->seats; seat != NULL;
-         seat = seat->next) {
+        seat = seat->next) {
         if (bytes_equal(seat->client, news->client))
             groups->hooks.on_probe(seat);
     }

@@ -2,6 +2,7 @@
 #include "base/list.h"
 #include "compute/gateway/remoting/admin/remoting_spare.h"
 #include "compute/gateway/remoting/remoting_address.h"
+#include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_transaction.h"
@@ -18,6 +19,7 @@ struct remoting *remoting_create(struct broker *broker, const struct reach *reac
     remoting->spare_pairs = (struct remoting_spare_pair *)mem_alloc(
         broker->env->mem, REMOTING_SPARE_PAIRS_MAX * sizeof(*remoting->spare_pairs));
     remoting->clients = remoting_clients_create(remoting);
+    remoting->buffers = remoting_buffers_create(remoting);
     remoting->checks = remoting_checks_create(remoting);
     remoting->forward = remoting_forward_create(remoting);
     return remoting;
@@ -82,6 +84,7 @@ static void on_finished(struct env_timer *timer)
     remoting_address_destroy(remoting->address);
     mem_free(remoting->env->mem, remoting->spare_pairs);
     remoting_clients_destroy(remoting->clients);
+    remoting_buffers_destroy(remoting->buffers);
     remoting_checks_destroy(remoting->checks);
     remoting_forward_destroy(remoting->forward);
     mem_free(remoting->env->mem, remoting->notes);

@@ -6,6 +6,7 @@
  *   remoting_op.h        one request: authentication, deadline, errors
  *   remoting_route.h     what an instance looks like to a classic client
  *   remoting_client.h    heartbeats, and the members of groups
+ *   buffer/              one-way sends that wait to be stored
  *   core/                the bytes of frames and messages
  *   safety/              protects clients that handle errors badly from losing messages
  *   admin/               the requests of mqadmin and other tools */

@@ -10,6 +10,7 @@
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/admin/remoting_unserved.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
+#include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "net/json.h"
 
 #define NS_PER_MS         UINT64_C(1000000)
@@ -145,6 +146,7 @@ bool remoting_op_refuse(struct remoting_op *op, enum remoting_code code, const c
     va_start(arguments, format);
     (void)vsnprintf(remark, sizeof(remark), format, arguments);
     va_end(arguments);
+    remoting_buffer_note_refusal(op, code, remark);
     op->base.broker->metrics->remoting_refused_count +=
         code != REMOTING_QUERY_NOT_FOUND && code != REMOTING_PULL_NOT_FOUND;
     if (remoting_errors_withhold(op, &code, remark)) {
@@ -296,7 +298,8 @@ bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes)
 {
     struct remoting *remoting = op->remoting;
 
-    if (remoting->request_bytes - op->counted_bytes >= op->base.broker->config->request_bytes)
+    if (remoting->request_bytes - op->counted_bytes >= op->base.broker->config->request_bytes &&
+        !remoting_buffer_takes(op))
         return remoting_op_refuse(op, busy_code(op),
             "this node's memory for requests is used up (request-bytes): try again");
     op->counted_bytes += size_bytes;
@@ -308,19 +311,25 @@ bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes)
     return true;
 }
 
-bool remoting_op_may_change(struct remoting_op *op)
+bool remoting_op_count_change(struct remoting *remoting, struct instance_id instance)
 {
-    uint64_t *used_ns =
-        &op->remoting->changes_ns[op->base.grant.instance.value % COMPUTE_TENANT_SLOTS];
+    uint64_t *used_ns = &remoting->changes_ns[instance.value % COMPUTE_TENANT_SLOTS];
     const uint64_t each_ns = 1000 * NS_PER_MS / REMOTING_CHANGES_PER_S;
-    uint64_t now_ns = env_now_ns(op->remoting->env);
+    uint64_t now_ns = env_now_ns(remoting->env);
     uint64_t next_ns = u64_max(*used_ns, now_ns) + each_ns;
 
     if (next_ns > now_ns + REMOTING_CHANGES_BURST * each_ns)
+        return false;
+    *used_ns = next_ns;
+    return true;
+}
+
+bool remoting_op_may_change(struct remoting_op *op)
+{
+    if (!remoting_op_count_change(op->remoting, op->base.grant.instance))
         return remoting_op_refuse(op, busy_code(op),
             "an instance may create or change %u topics and groups a second at one node: try again",
             REMOTING_CHANGES_PER_S);
-    *used_ns = next_ns;
     return true;
 }
 
@@ -361,14 +370,17 @@ static void op_run(struct remoting_op *op)
     bool is_new = peer->tenant == NULL;
     char why[TENANT_TEXT_BYTES];
 
-    if (peer->op_count > REMOTING_REQUESTS_MAX || op->remoting->op_count > broker->request_limit) {
+    if ((peer->op_count > REMOTING_REQUESTS_MAX ||
+            op->remoting->op_count > broker->request_limit) &&
+        !remoting_buffer_takes(op)) {
         remoting_op_refuse(op, busy_code(op),
             "too many requests are in flight: %u are allowed for a connection, and %u for a node",
             REMOTING_REQUESTS_MAX, broker->request_limit);
         return;
     }
     enum tenant_verdict verdict = tenant_admit(&op->base, &peer->tenant, 0, false, why);
-    if (verdict != TENANT_ADMITTED) {
+    if (verdict != TENANT_ADMITTED &&
+        !(verdict == TENANT_TOO_MANY_REQUESTS && remoting_buffer_takes(op))) {
         peer->is_ending |= verdict == TENANT_TOO_MANY_CONNECTIONS;
         remoting_op_refuse(op, busy_code(op), "%s", why);
         return;

@@ -106,6 +106,8 @@ void remoting_op_confirm(struct remoting_op *op, remoting_op_next next);
 MUST_USE bool remoting_op_reserve(struct remoting_op *op, size_t size_bytes);
 /* Counts a metadata command against the instance's rate of changes. */
 MUST_USE bool remoting_op_may_change(struct remoting_op *op);
+/* The same without an op, so it refuses nothing. */
+MUST_USE bool remoting_op_count_change(struct remoting *remoting, struct instance_id instance);
 /* Parses a subscription. The filter lives as long as the op, and so must `expression`. */
 MUST_USE bool remoting_op_filter(
     struct remoting_op *op, bool is_sql, struct bytes expression, struct filter *out);

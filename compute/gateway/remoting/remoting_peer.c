@@ -1,12 +1,13 @@
 /* A classic connection (remoting_peer.h).
  *
- * Reading pauses while answers wait for the client, and while the connection's requests hold much
- * memory. A producer that is too fast is therefore slowed down by TCP, and its one-way sends are
- * not refused. Parked pulls do not count, so they never keep a heartbeat from being read.
+ * Reading pauses while answers wait for the client, while the connection's requests hold much
+ * memory, and while its send buffer is full. A producer that is too fast is therefore slowed down
+ * by TCP. Parked pulls do not count, so they never keep a heartbeat from being read.
  *
  * The struct outlives its connection until its last op has ended. */
 #include "base/list.h"
 #include "base/text.h"
+#include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_trail.h"
 #include "compute/quota/metering.h"
@@ -19,6 +20,7 @@
 #define SMALL_HEAD_BYTES  2048u
 #define LINGER_MS         1000u
 #define IDLE_TO_DROP_MS   1000u
+#define SLOWED_MS         20u /* between checks for space, which any connection can make */
 
 /* A frame, or its rest, that waits for space in the connection's buffer. Its bytes follow. */
 struct remoting_output {
@@ -37,7 +39,7 @@ static bool is_stranger(const struct remoting_peer *peer)
 
 static bool may_read(const struct remoting_peer *peer)
 {
-    return !peer->is_ending && !peer->is_closing && peer->output == NULL &&
+    return !peer->is_ending && !peer->is_closing && !peer->is_slowed && peer->output == NULL &&
            peer->busy_bytes < REMOTING_BUSY_BYTES && (!is_stranger(peer) || peer->op_count == 0);
 }
 
@@ -67,6 +69,10 @@ static void on_timer(struct env_timer *timer)
     struct remoting_peer *peer = CONTAINER_OF(timer, struct remoting_peer, timer);
 
     peer->timer_ns = 0;
+    if (peer->is_slowed && !peer->is_ending) {
+        peer->active_ns = env_turn_ns(peer->remoting->env); /* the client is not idle */
+        remoting_buffer_pace(peer);
+    }
     if (env_now_ns(peer->remoting->env) >= deadline_ns(peer))
         peer_close(peer, 0);
     else
@@ -353,6 +359,8 @@ static void peer_settle(struct remoting_peer *peer)
     else if (!is_paused && peer->is_paused)
         conn_read_resume(peer->conn);
     peer->is_paused = is_paused;
+    if (peer->is_slowed)
+        wake_by(peer, env_turn_ns(peer->remoting->env) + SLOWED_MS * NS_PER_MS);
     if (is_paused || (peer->input_bytes == 0 && peer->skip_bytes == 0))
         peer->frame_ns = 0;
     else if (peer->frame_ns == 0)
@@ -410,6 +418,7 @@ void remoting_peer_on_op_end(struct remoting_peer *peer)
         if (!peer->is_reading && (peer->is_ending || (peer->is_paused && may_read(peer))))
             wake_by(peer, 0);
     } else if (peer->op_count == 0) {
+        remoting_buffer_detach(peer);
         tenant_end_connection(remoting->broker, &peer->tenant);
         mem_free(remoting->env->mem, peer);
     }
@@ -460,7 +469,7 @@ bool remoting_peer_drop_idle(
     DL_FOREACH(remoting->peers, peer)
     {
         if (!peer->is_closing && peer->op_count == 0 && peer->client == NULL &&
-            (host == NULL || host_hash == peer->host_hash) &&
+            peer->buffer == NULL && (host == NULL || host_hash == peer->host_hash) &&
             (tenant == NULL || tenant == peer->tenant) &&
             (oldest == NULL || peer->active_ns < oldest->active_ns))
             oldest = peer;

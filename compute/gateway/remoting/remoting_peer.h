@@ -22,6 +22,7 @@ struct remoting {
     struct remoting_address *address;
     struct remoting_spare_pair *spare_pairs;
     struct remoting_clients *clients;
+    struct remoting_buffers *buffers;
     struct remoting_checks *checks;
     struct remoting_forward *forward;
 
@@ -69,6 +70,8 @@ struct remoting_peer {
     struct remoting_client *client; /* what its heartbeats say; NULL: it has sent none */
     struct remoting_trail *trails;  /* see remoting_trail.h */
     uint64_t requester;             /* see remoting_forward_note_requester(); 0: none */
+    struct remoting_buffer *buffer; /* see remoting_buffer.h; NULL: no send waits */
+    bool is_slowed;                 /* that buffer is full, so reading pauses */
     struct remoting_peer *prev, *next;
 
     /* private to remoting_op.c */

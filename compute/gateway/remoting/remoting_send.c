@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "compute/broker/request_topic.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/gateway/remoting/remoting_recall.h"
 #include "compute/gateway/remoting/remoting_route.h"
@@ -214,13 +215,10 @@ void remoting_send_answer(struct remoting_send *send)
 
 /* ---- sending --------------------------------------------------------------------------------- */
 
-static void on_produced(struct produce_op *produce)
+void remoting_send_finish(struct remoting_send *send)
 {
-    struct remoting_send *send = CONTAINER_OF(produce, struct remoting_send, produce);
+    const struct produce_op *produce = &send->produce;
 
-    /* With many sends in flight, the op has left the cache while the shard wrote its message. */
-    prefetch(
-        (const uint8_t *)send->op - PREFETCH_LINE_BYTES, sizeof(*send->op) + PREFETCH_LINE_BYTES);
     /* Clients do not retry this code, which is right: every node would refuse the send. */
     if (produce->status == STATUS_THROTTLED || produce->status == STATUS_IN_USE ||
         (produce->status == STATUS_FULL && produce->is_instance_full))
@@ -229,23 +227,40 @@ static void on_produced(struct produce_op *produce)
         remoting_send_answer(send);
 }
 
+static void on_produced(struct produce_op *produce)
+{
+    struct remoting_send *send = CONTAINER_OF(produce, struct remoting_send, produce);
+
+    /* With many sends in flight, the op has left the cache while the shard wrote its message. */
+    prefetch(
+        (const uint8_t *)send->op - PREFETCH_LINE_BYTES, sizeof(*send->op) + PREFETCH_LINE_BYTES);
+    if (produce->status == STATUS_OK || !remoting_buffer_adopt(send))
+        remoting_send_finish(send);
+}
+
 static void on_cancel(struct remoting_op *op)
 {
     produce_cancel(&((struct remoting_send *)op->context)->produce);
+}
+
+/* A negative id leaves the choice to the node. */
+static bool read_queue(const struct remoting_send *send, int64_t *out)
+{
+    *out = -1;
+    return send->fields[REMOTING_SEND_QUEUE].size_bytes == 0 ||
+           remoting_parse_i64(send->fields[REMOTING_SEND_QUEUE], out) ||
+           remoting_op_refuse(send->op, REMOTING_INVALID_PARAMETER,
+               "the queue id is not a number; nothing was stored");
 }
 
 static void on_topic(struct request *request, const struct view_topic *topic)
 {
     struct remoting_op *op = remoting_op_of(request);
     struct remoting_send *send = (struct remoting_send *)op->context;
-    int64_t queue = remoting_send_number(send, REMOTING_SEND_QUEUE, -1);
+    int64_t queue;
 
-    if (send->fields[REMOTING_SEND_QUEUE].size_bytes > 0 &&
-        !remoting_parse_i64(send->fields[REMOTING_SEND_QUEUE], &queue)) {
-        remoting_op_refuse(
-            op, REMOTING_INVALID_PARAMETER, "the queue id is not a number; nothing was stored");
+    if (!read_queue(send, &queue))
         return;
-    }
     if (queue >= topic->queue_count) {
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
             "topic \"%s\" has %u queues, so it has no queue %lld; nothing was stored", topic->name,
@@ -271,8 +286,18 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         queue >= 0 ? (uint32_t)queue : send->messages[0].classic.serial % topic->queue_count;
     send->produce.is_classic = true;
     send->produce.done = on_produced;
+    if (op->origin->buffer != NULL && remoting_buffer_join(send, topic))
+        return;
     op->cancel = on_cancel;
     produce_start(request, &send->produce, topic);
+}
+
+uint32_t remoting_send_new_queue_count(const struct remoting_send *send)
+{
+    int64_t count = remoting_send_number(send, REMOTING_SEND_DEFAULT_QUEUES, 0);
+
+    return count < 1 ? NEW_QUEUES_DEFAULT
+                     : (uint32_t)u64_min((uint64_t)count, REMOTING_NEW_QUEUES_MAX);
 }
 
 static void on_optional_topic(struct request *request, const struct view_topic *topic)
@@ -286,12 +311,8 @@ static void on_optional_topic(struct request *request, const struct view_topic *
     } else if (instance == NULL || !instance->auto_create_topics) {
         request_refuse_missing(request, CODE_TOPIC_NOT_FOUND, "topic");
     } else if (remoting_op_may_change(op)) {
-        int64_t count = remoting_send_number(send, REMOTING_SEND_DEFAULT_QUEUES, 0);
-
         request_create_topic(request, send->fields[REMOTING_SEND_TOPIC],
-            count < 1 ? NEW_QUEUES_DEFAULT
-                      : (uint32_t)u64_min((uint64_t)count, REMOTING_NEW_QUEUES_MAX),
-            on_topic);
+            remoting_send_new_queue_count(send), on_topic);
     }
 }
 
@@ -300,6 +321,7 @@ void remoting_send(struct remoting_op *op)
     struct request *request = &op->base;
     struct remoting_send *send = (struct remoting_send *)request_alloc(request, sizeof(*send));
     struct refusal refusal;
+    int64_t queue;
 
     if (send == NULL)
         return;
@@ -316,6 +338,8 @@ void remoting_send(struct remoting_op *op)
         return;
     if (group.size_bytes > 0)
         remoting_retry_send(send, group);
-    else
+    else if ((op->frame.flags & REMOTING_FLAG_ONEWAY) == 0)
         request_find_optional_topic(request, name, on_optional_topic);
+    else if (read_queue(send, &queue))
+        remoting_buffer_add(send, queue);
 }

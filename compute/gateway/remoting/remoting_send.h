@@ -41,6 +41,10 @@ int64_t remoting_send_number(
 void remoting_send_stamp(struct remoting_op *op, struct record_message *message);
 /* Answers a send whose `produce` has succeeded. */
 void remoting_send_answer(struct remoting_send *send);
+/* Ends the hold of a send, and answers it according to the outcome in `produce`. */
+void remoting_send_finish(struct remoting_send *send);
+/* Returns the number of queues for a topic that this send creates. */
+uint32_t remoting_send_new_queue_count(const struct remoting_send *send);
 
 /* remoting_retry.c: serves a send to a group's retry topic. */
 void remoting_retry_send(struct remoting_send *send, struct bytes group_name);

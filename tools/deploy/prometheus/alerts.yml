@@ -276,6 +276,13 @@ groups:
         annotations:
           summary: "The cluster keeps refusing attempts to join."
           runbook: docs/operating/runbooks/nodes.md#a-node-cannot-join
+      - alert: TideMQOneWayDropped
+        expr: tidemq_compute_one_way_recent_overflow_count + tidemq_compute_one_way_recent_invalid_count + tidemq_compute_one_way_recent_expired_count > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Compute node {{ $labels.instance }} has dropped one-way sends, and their producers cannot notice it."
+          runbook: docs/operating/runbooks/messages.md#one-way-sends-are-late-or-dropped
       - alert: TideMQGroupLags
         expr: max by (cluster, instance_id, consumer_group, topic) (rocketmq_consumer_queueing_latency) > 300000
         for: 15m

@@ -302,6 +302,15 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQJoinsRefused"})', exp_samples: []}
       - {eval_time: 70m, expr: 'count(ALERTS{alertname="TideMQJoinsRefused",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: OneWayDropped
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_one_way_recent_overflow_count{cluster="c",instance="a"}', values: 0x60}
+      - {series: 'tidemq_compute_one_way_recent_invalid_count{cluster="c",instance="a"}', values: 0x60}
+      - {series: 'tidemq_compute_one_way_recent_expired_count{cluster="c",instance="a"}', values: 0x30 7x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQOneWayDropped"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQOneWayDropped",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: GroupLags
     interval: 1m
     input_series:

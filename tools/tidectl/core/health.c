@@ -471,6 +471,7 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
     for (uint32_t i = 0; i < facts->node_count; i++) {
         judge_node(&judge, &facts->nodes[i]);
         judge_silent_owner(&judge, &facts->nodes[i]);
+        health_judge_one_way(&judge, &facts->nodes[i]);
     }
     judge_clocks(&judge);
     for (uint32_t i = 0; i < facts->instance_count; i++)

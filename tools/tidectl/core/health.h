@@ -17,6 +17,11 @@
 
 enum health_certificate { HEALTH_OF_NODE, HEALTH_OF_PUBLIC, HEALTH_OF_CA, HEALTH_CERTIFICATES };
 
+struct health_one_way {
+    uint64_t overflow_count, invalid_count, expired_count; /* of recently dropped sends */
+    uint64_t late_count;                                   /* of queues */
+};
+
 /* A node that was not removed, and what it says of itself. */
 struct health_node {
     struct meta_node row;
@@ -41,6 +46,7 @@ struct health_node {
     uint64_t scrub_overdue_seconds;
     uint64_t mirror_lag_ms;       /* the largest in its shards */
     uint64_t unfinished_segments; /* that it has to fetch, or the end of which */
+    struct health_one_way one_way;
 };
 
 struct health_shard {

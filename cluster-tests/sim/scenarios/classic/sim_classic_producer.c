@@ -14,6 +14,8 @@
 #define HEARTBEAT_MS  5000u
 #define ID_BYTES      40u
 #define CHECK_REQUEST 39
+#define BURST_SENDS   3u
+#define BURST_MS      20000u /* no node may drop a one-way send this soon */
 
 struct message {
     char id[ID_BYTES], properties[128];
@@ -97,6 +99,52 @@ static void decide(struct sim_classic_producer *producer, const struct classic_a
         sim_classic_link_field(link, answer, "queueOffset"));
 }
 
+/* ---- one-way sends --------------------------------------------------------------------------- */
+
+static void prove_bursts(struct sim_classic_producer *producer, uint64_t offset)
+{
+    struct sim_classic_ledger *ledger = producer->link.ledger;
+
+    producer->is_accepted = true;
+    for (uint32_t i = 0; i < SIM_CLASSIC_BURSTS; i++) {
+        struct sim_classic_burst *burst = &producer->bursts[i];
+        struct sim_classic_entry *entries = &ledger->entries[burst->first_value];
+
+        if (burst->is_proven || sim_world_now_ms(ledger->world) >= burst->until_ms ||
+            entries[0].queue != producer->queue)
+            continue;
+        burst->is_proven = true;
+        burst->end_offset = offset;
+        for (uint32_t k = 0; k < BURST_SENDS; k++)
+            entries[k].state = SIM_CLASSIC_STORED;
+    }
+}
+
+/* The consumers fill in the offsets. */
+static void check_order(struct sim_classic_ledger *ledger, const struct sim_classic_burst *burst)
+{
+    uint64_t end_offset = burst->is_proven ? burst->end_offset : UINT64_MAX;
+
+    for (uint32_t i = BURST_SENDS; burst->first_value != 0 && i-- > 0;) {
+        uint64_t value = burst->first_value + i, offset = ledger->entries[value].offset;
+
+        if (offset == HISTORY_NO_OFFSET)
+            continue;
+        if (offset >= end_offset)
+            sim_classic_ledger_fail(ledger, "the one-way value %" PRIu64 " was overtaken", value);
+        end_offset = offset;
+    }
+}
+
+static void on_close(struct sim_classic_link *link)
+{
+    struct sim_classic_producer *producer = producer_of(link);
+
+    producer->is_accepted = false;
+    for (uint32_t i = 0; i < SIM_CLASSIC_BURSTS; i++)
+        producer->bursts[i].until_ms = 0;
+}
+
 /* ---- answers --------------------------------------------------------------------------------- */
 
 static void note_outcome(struct sim_classic_producer *producer, const struct classic_answer *answer)
@@ -116,6 +164,8 @@ static void note_outcome(struct sim_classic_producer *producer, const struct cla
             (uint32_t)sim_classic_link_field(link, answer, "queueId"),
             sim_classic_link_field(link, answer, "queueOffset") + i);
     }
+    if (answer->code == 0)
+        prove_bursts(producer, sim_classic_link_field(link, answer, "queueOffset"));
 }
 
 /* To the history, a committed transaction is a send that may take effect at any later time. */
@@ -205,7 +255,8 @@ static void encode_element(struct writer *out, const struct message *message)
     writer_bytes(out, properties);
 }
 
-static void attempt(struct sim_classic_producer *producer)
+/* Without `done`, the send is one-way. */
+static void attempt(struct sim_classic_producer *producer, sim_classic_done done)
 {
     struct sim_classic_ledger *ledger = producer->link.ledger;
     const struct sim_classic_number queue = sim_classic_link_text(producer->queue);
@@ -228,9 +279,24 @@ static void attempt(struct sim_classic_producer *producer)
             is_batch ? "WAIT\1true\2" : message.properties, "m", is_batch ? "true" : "false" },
         .body = (const char *)body.base,
         .body_bytes = body.size_bytes };
-    producer->is_busy = true;
+    producer->is_busy = done != NULL;
     producer->invoked_us = sim_client_now_us(ledger->clients);
-    sim_classic_link_call(&producer->link, request, (struct sim_classic_call){ .done = on_sent });
+    sim_classic_link_call(&producer->link, request, (struct sim_classic_call){ .done = done });
+}
+
+static void send_burst(struct sim_classic_producer *producer, uint64_t now_ms)
+{
+    struct sim_classic_ledger *ledger = producer->link.ledger;
+
+    producer->bursts[producer->burst_count++ % SIM_CLASSIC_BURSTS] =
+        (struct sim_classic_burst){ .first_value = ledger->value_count + 1,
+            .until_ms = producer->is_accepted ? now_ms + BURST_MS : 0 };
+    for (uint32_t i = 0; i < BURST_SENDS; i++, producer->serial++) {
+        attempt(producer, NULL);
+        ledger->entries[producer->first_value].state = SIM_CLASSIC_UNCERTAIN;
+        write_history(producer, SIM_CLASSIC_NO_ANSWER);
+    }
+    producer->kind = SIM_CLASSIC_ORDERED;
 }
 
 static void draw_send(struct sim_classic_producer *producer, uint64_t now_ms)
@@ -266,19 +332,25 @@ static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
         sim_classic_link_call(link, (struct classic_request){ .code = 34, .body = body },
             (struct sim_classic_call){ .done = on_heartbeat });
     }
+    for (uint32_t i = 0; i < SIM_CLASSIC_BURSTS; i++)
+        check_order(link->ledger, &producer->bursts[i]);
     if (producer->is_busy || link->ledger->is_draining)
         return;
     if (producer->attempts_left == 0)
         draw_send(producer, now_ms);
-    if (now_ms >= producer->send_ms)
-        attempt(producer);
+    if (now_ms < producer->send_ms)
+        return;
+    if (producer->kind == SIM_CLASSIC_BEHIND_BURST)
+        send_burst(producer, now_ms);
+    attempt(producer, on_sent);
 }
 
 void sim_classic_producer_start(
     struct sim_classic_producer *producer, struct sim_classic_ledger *ledger, uint32_t number)
 {
-    static const struct sim_classic_handlers handlers = { .on_tick = on_tick,
-        .on_request = on_request };
+    static const struct sim_classic_handlers handlers = {
+        .on_tick = on_tick, .on_request = on_request, .on_close = on_close
+    };
 
     producer->group = number % 2;
     sim_classic_link_start(&producer->link, ledger, number, &handlers);

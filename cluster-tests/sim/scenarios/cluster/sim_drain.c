@@ -77,7 +77,8 @@ const char *sim_drain_end(struct sim_drain *drain)
     while (drain->is_calling)
         sim_world_run_until(world, env_sim_now_ns(world->sim) + MS);
     for (uint32_t tries = 0; drain->marked != 0; tries++) {
-        if (tries == END_TRIES)
+        /* A node waits up to 30 s longer for the one-way sends of classic clients. */
+        if (tries == (world->options.classic ? 4 * END_TRIES : END_TRIES))
             return "a compute node that was drained has not stopped after the heal";
         for (uint32_t number = 1; number <= world->options.compute; number++) {
             const struct meta_row row =

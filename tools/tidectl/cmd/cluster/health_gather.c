@@ -147,6 +147,12 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
     node->mirror_lag_ms = probe_gauge(probe, "tidemq_compute_mirror_lag_max_milliseconds", "", 0);
     node->has_stable_address = probe_gauge(probe, "tidemq_compute_stable_address", "", 0) != 0;
     node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
+    node->one_way = (struct health_one_way){
+        .overflow_count = probe_gauge(probe, "tidemq_compute_one_way_recent_overflow_count", "", 0),
+        .invalid_count = probe_gauge(probe, "tidemq_compute_one_way_recent_invalid_count", "", 0),
+        .expired_count = probe_gauge(probe, "tidemq_compute_one_way_recent_expired_count", "", 0),
+        .late_count = probe_gauge(probe, "tidemq_compute_one_way_late_queues_count", "", 0),
+    };
 }
 
 /* The reason of a failed handshake is kept for the whole tool, and other connections may be failing

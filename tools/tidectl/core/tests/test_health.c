@@ -177,6 +177,10 @@ static void make_well(void)
         "$ tidectl storage drain s3")                                                              \
     X(blocks_lost, nodes[S3].bad_segments = nodes[S3].lost_blocks = 1, "storage.blocks_lost:s3",   \
         "c$ journalctl -u tidemq-storage -n 100")                                                  \
+    X(one_way_dropped, nodes[C1].one_way.expired_count = 3, "one_way.dropped:c1",                  \
+        "a$ journalctl -u tidemq-compute -n 100")                                                  \
+    X(one_way_late, nodes[C1].one_way.late_count = 1, "one_way.late:c1",                           \
+        "$ tidectl instance list")                                                                 \
     X(scrub_late, nodes[S2].scrub_overdue_seconds = 86399, "", "")                                 \
     X(scrub_overdue, nodes[S2].scrub_overdue_seconds = 86400, "storage.scrub_overdue:s2",          \
         "$ tidectl storage scrub s2")                                                              \
