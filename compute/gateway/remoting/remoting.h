@@ -8,7 +8,7 @@
  *   remoting_client.h    heartbeats, and the members of groups
  *   buffer/              one-way sends that wait to be stored
  *   core/                the bytes of frames and messages
- *   safety/              protects clients that handle errors badly from losing messages
+ *   safety/              protection for clients that handle errors badly
  *   admin/               the requests of mqadmin and other tools */
 #pragma once
 
