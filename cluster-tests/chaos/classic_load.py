@@ -55,7 +55,7 @@ class Classic:
         deadline = time.monotonic() + play.PATIENCE_S
         while True:
             try:
-                self.agent.call("start", name, kind=kind, instance=instance, nameServer=self.servers.endpoints(self.name),
+                self.agent.call("start", name, kind=kind, instance=instance, nameServer=self.servers.cluster.name_servers(),
                                 accessKey=access_key, secretKey=secret_key, **fields)
                 return
             except ClientError as error:  # a start fails if one request takes 3 s, which happens on a busy machine

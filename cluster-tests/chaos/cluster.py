@@ -42,6 +42,7 @@ class Shape:
     file_system: str = "ext4"
     mount_options: str = "defaults"
     has_clocks: bool = False  # each node gets a wall clock that can be set
+    has_front: bool = False  # classic clients use only compute-1, as they would behind a load balancer that has chosen that node
 
 
 @dataclass
@@ -66,6 +67,8 @@ class Node:
         self.flags = [f"--{name}={self.address}:{port}" for name, port in self.ports().items()]
         self.flags += [f"--advertise={self.address}:{self.ports()['listen']}"] + [f"--zone={self.zone}"] * (role != "compute")
         self.flags += [f"--remoting-ports={NAME_SERVER_PORT}"] * (role == "compute")
+        if role == "compute" and cluster.shape.has_front:
+            self.flags.append(f"--remoting-advertise={cluster.address(role, 1)}:{CLIENT_PORT}")
         self.joining: list[str] = []
         self.exits: list[Exit] = []
         self.lock, self.is_held, self.supervisor = threading.Lock(), threading.Event(), threading.Thread()
@@ -159,6 +162,10 @@ class Cluster:
 
     def named(self, name: str) -> Node:
         return next(node for node in self.nodes if node.name == name)
+
+    def name_servers(self) -> str:
+        """Uses the name servers' own port, as docs/using/classic-clients.md advises."""
+        return ";".join(f"{node.address}:{NAME_SERVER_PORT}" for node in self.of("compute")[:1 if self.shape.has_front else None])
 
     def voter_list(self, first: int = 0) -> str:
         voters = collections.deque(self.of("meta"))

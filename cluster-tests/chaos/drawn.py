@@ -1,4 +1,4 @@
-"""Drawn combinations: two or three faults at once, often while an operator changes the cluster.
+"""Drawn combinations: two or three faults at once, often while an operator changes the cluster or an instance is at a limit.
 
 A combination may leave no working set of nodes, so sends must resume only after the heal. Safety must hold throughout. The seed fixes
 the faults and their targets. It cannot fix the timing of real processes.
@@ -10,8 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import faults
 import operations
+from churn_load import Churn
 from cluster import Cluster, Node, Shape
 from faults import Fault
+from loads import CHURN
 from sandbox import cgroup_parent
 from trial import Scenario, Trial
 
@@ -30,6 +32,7 @@ NODE_FAULTS: dict[str, Callable[[Node, random.Random], Fault]] = {
 CONTROLLERS = {"cpu": "cpu", "disk slow": "blkio"}
 NETWORK_FAULTS = ("split", "isolate", "one way", "ring", "large packets", "slow", "loss", "resets")
 OPERATIONS = ("storage", "compute", "voter", "upgrade", "")
+LIMITS = (Churn.storage_limit, Churn.quota, None, None)
 
 
 def network_fault(kind: str, cluster: Cluster, draw: random.Random) -> Fault:
@@ -65,6 +68,9 @@ def operation(kind: str, t: Trial) -> tuple[str, list[Node], Callable[[], object
 
 
 def combine(t: Trial, operation_kind: str) -> None:
+    if t.cluster.programs == t.options.bin:  # the previous version may lose the messages of that load
+        t.start_churn()
+    limit = t.draw.choice(LIMITS)
     title, busy, work = operation(operation_kind, t) if operation_kind else ("", [], lambda: None)
     kinds = [kind for kind in NODE_FAULTS if kind not in CONTROLLERS or cgroup_parent(CONTROLLERS[kind])] + list(NETWORK_FAULTS)
     chosen = []
@@ -77,7 +83,7 @@ def combine(t: Trial, operation_kind: str) -> None:
             chosen.append(NODE_FAULTS[kind](busy[-1], t.draw))
     with ThreadPoolExecutor(1) as operator:
         with t.fault(*chosen, *[faults.steps(title)] * bool(title), serves=False, seconds=t.draw.uniform(4, 12),
-                     repair=lambda: begun.result()):
+                     limit=limit(t.churn) if limit and t.churn else None, repair=lambda: begun.result()):
             begun = operator.submit(work)
     if t.cluster.programs != t.options.bin and all(node.programs == t.options.bin for node in t.cluster.nodes):
         t.cluster.programs = t.options.bin
@@ -94,4 +100,4 @@ def scenario(seed: int, count: int) -> Scenario:
             combine(t, kind)
 
     return Scenario(f"drawn-{seed}", f"{count} combinations of faults and operations, drawn from the seed {seed}.", story,
-                    shape=Shape(has_clocks=True), spare_computes=1, starts_old=True, seed=seed)
+                    shape=Shape(has_clocks=True), clients=(*Scenario.clients, *CHURN), spare_computes=1, starts_old=True, seed=seed)

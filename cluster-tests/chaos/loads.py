@@ -1,6 +1,6 @@
 """The loads: our generator, the official gRPC clients, and an operator's metadata commands. Each records a history.
 
-The classic clients are in classic_load.py.
+The classic clients are in classic_load.py and churn_load.py.
 """
 
 import itertools
@@ -17,7 +17,7 @@ from typing import Any
 import judge
 import play
 from agent import Agent, Answer, Ended
-from cluster import CLIENT_PORT, NAME_SERVER_PORT, Cluster
+from cluster import CLIENT_PORT, Cluster
 from lab import Failure, run
 from verdicts import GENERATOR, Send
 
@@ -25,13 +25,14 @@ ROOT = Path(__file__).resolve().parents[2]
 BUILT = ROOT / "build/clients/chaos"
 NICENESS = 2  # of the clients, so that on a small machine they do not starve the nodes
 CLASSIC = {"classic-java": "5.5.1", "classic-go": "go"}  # with the names that cluster-tests/lib/classic.sh has for them
+CHURN = {"churn-java4": "4.9.8", "churn-java5": "5.5.1", "churn-go": "go"}
 Recorder = Callable[[Send], None]
 
 
 def build(languages: list[str]) -> None:
     clients = {name: f'{name}_client "$clients/{name}"' for name in ("java", "python", "node")}
     clients["go"] = 'go_client "$clients/go/agent" agent'
-    clients |= {name: f"classic_client {agent}" for name, agent in CLASSIC.items()}
+    clients |= {name: f"classic_client {agent}" for name, agent in (CLASSIC | CHURN).items()}
     run("bash", "-ec", """root=$0 go=$0/cluster-tests/chaos/go
         . "$root/cluster-tests/lib/lib.sh"
         . "$root/cluster-tests/lib/classic.sh"
@@ -80,8 +81,7 @@ class Servers:
 
     def endpoints(self, language: str) -> str:
         nodes = self.cluster.of("compute")[:1 if language == "node" else None]  # the Node.js client takes only one
-        port = NAME_SERVER_PORT if language in CLASSIC else CLIENT_PORT  # as docs/using/classic-clients.md advises
-        return ";".join(f"{node.address}:{port}" for node in nodes)
+        return ";".join(f"{node.address}:{CLIENT_PORT}" for node in nodes)
 
     def may_be_repeated(self, answer: Answer) -> bool:
         """A client that retries at another broker may store a second copy of the message."""

@@ -18,7 +18,7 @@ import spoil
 from classic_load import Classic
 from cluster import Node, Shape
 from lab import until
-from loads import CLASSIC, ROOT
+from loads import CHURN, CLASSIC, ROOT
 from trial import Scenario, Trial, Window
 from verdicts import GENERATOR, Says, percentile
 
@@ -670,6 +670,42 @@ def leader_churn(t: Trial) -> None:
         t.check(refusal(t, node) is not None, f"{node} does not vote with an empty directory")
         operations.replace_voter(c, node)
     c.await_answer(("meta", "list"), lambda said: all(row["state"] == "same" for row in said["nodes"]))
+
+
+# ---- classic consumers that join, leave and fail messages ----
+
+
+def await_churn_shards(t: Trial, node: Node) -> None:
+    until(f"{node} owns a shard of the consumers", lambda: any(row["owner"] == node.name for row in t.churn.shards()), 60 * t.gates)
+
+
+@scenario(3, needs=("churn",), short=tuple(CHURN), clients=tuple(CHURN), shape=Shape(1, 1, 2, has_front=True), operator_period_s=0,
+          afterwards=spoil.churn_histories)
+def churn(t: Trial) -> None:
+    """Classic consumers join, leave and fail messages at the storage limit, under a quota, and while an owner is paused.
+
+    Their own node keeps running, so it must answer requests that it cannot fulfil."""
+    t.start_churn()
+    for limit in (t.churn.storage_limit(), t.churn.quota()):
+        with t.fault(limit=limit, seconds=3) as window:
+            behind = t.churn.catch_up(60 * min(t.gates, 4))
+            t.check(not behind, f"{window.title}: every group finishes its backlog, retries and dead letters", behind)
+    await_churn_shards(t, node := t.cluster.of("compute")[1])
+    t.suffer(f.pause(node), seconds=5)
+
+
+@scenario(5, needs=("isolation", "churn"), clients=tuple(CHURN))
+def churn_in_outages(t: Trial) -> None:
+    """Classic consumers join, leave and fail messages while each compute node fails, and while no shard can write or move."""
+    c = t.cluster
+    t.start_churn()
+    for fault in (f.pause, lambda node: f.cut([node], c.but(node)), f.kill):
+        for node in c.of("compute"):
+            await_churn_shards(t, node)
+            t.suffer(fault(node))
+    t.suffer(f.pause(*c.of("storage")[:2]), limit=t.churn.quota(), serves=False)
+    t.suffer(f.pause(*c.of("meta")), f.kill(c.owner()), limit=t.churn.storage_limit(), serves=False)
+    t.suffer(f.kill(*c.nodes), serves=False, seconds=3)
 
 
 # ---- no family ----

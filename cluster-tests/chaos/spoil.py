@@ -10,6 +10,7 @@ from typing import Any
 import judge
 import play
 import report
+from churn_history import ATTEMPTS, History
 from classic_history import QUEUES, Call, Message, Record
 from classic_load import Classic
 from loads import Official
@@ -193,6 +194,43 @@ def classic_histories(t: Trial) -> None:
             spoil(record)
             t.check(is_sound and f"broken {clause} " in check_history(write(t, record.history())).stdout,
                     f"{clause} objects to {what} in {record.topic}")
+
+
+def churn_spoils(history: History) -> list[tuple[str, str, History]]:
+    """Returns what the judge must say, what is wrong, and the spoiled history."""
+    calls, letters = history.calls, history.dead_letters
+    failed = {call.body for call in calls if not call.succeeded}
+    plain = next(call for call in calls if call.body not in failed and history.sent[call.body])
+    retry = next(call for call in calls if call.succeeded and call.place[0].startswith("%RETRY%"))
+    failure = next(call for call in calls if call.body == retry.body and not call.succeeded and not call.place[0].startswith("%RETRY%"))
+    others = [call for call in calls if call.body != retry.body]
+    copies = [retry._replace(place=(retry.place[0], 0, (1 << 40) + k)) for k in range(history.tries + 1)]
+    in_fault = [(failure.at, failure.at)]
+
+    def only(*own: object, dead: int = 0, troubles: list[tuple[float, float]] | None = None) -> History:
+        return History(history.group, history.tries, {retry.body: True}, list(own), [retry.body] * dead, troubles or [], {})
+
+    return [
+        ("never delivered", "a skipped message", replace(history, calls=[call for call in calls if call.body != plain.body])),
+        ("lost after a failure", "a lost retry", replace(history, calls=[*others, failure])),
+        ("lost after a failure", "a lost retry of an unconfirmed send", replace(only(failure), sent={retry.body: False})),
+        ("lost after a failure", "a lost dead letter", replace(history, dead_letters=[body for body in letters if body != letters[0]])),
+        ("never sent", "changed bytes", replace(history, calls=[*calls, plain._replace(body=plain.body + "!")])),
+        ("never sent", "a phantom dead letter", replace(history, dead_letters=[*letters, "phantom"])),
+        ("dead before the last attempt", "an early dead letter", only(*[failure] * (ATTEMPTS - 1), dead=1)),
+        ("multiplied", "a retry without a failure", replace(history, calls=[*calls, copies[0]._replace(body=plain.body)])),
+        ("multiplied", "a retry for each member that failed", only(failure, failure._replace(member="twin"), *copies[:2])),
+        ("multiplied", "more retries than requests in a fault", only(failure, *copies, troubles=in_fault)),
+        ("multiplied", "a dead letter twice", only(*(failure._replace(member=str(k)) for k in range(ATTEMPTS)), dead=2)),
+    ]
+
+
+def churn_histories(t: Trial) -> None:
+    """A history with real violations has already failed the trial, and cannot show that the judge notices a new one."""
+    sound = [history for history in t.churn_histories.values() if not any(history.violations())]
+    for cases in zip(*map(churn_spoils, sound), strict=True):
+        missed = [spoiled.group for said, _, spoiled in cases if [violation.what for violation in spoiled.violations()] != [said]]
+        t.check(not missed, f"the judge of listeners objects to {cases[0][1]}", missed)
 
 
 def metadata(t: Trial) -> None:

@@ -16,16 +16,20 @@ from pathlib import Path
 
 import play
 import report
+from churn_history import History
+from churn_load import Churn
 from classic_load import Classic
 from cluster import Cluster, Shape
 from faults import Fault
 from lab import Failure, until
-from loads import BUILT, CLASSIC, ROOT, Generator, Official, Operators, Servers, background
+from loads import BUILT, CHURN, CLASSIC, ROOT, Generator, Official, Operators, Servers, background
 from verdicts import ANY_NODE_S, GENERATOR, OFFICIAL_S, SHARD_LANE, Health, Says, Send, longest_gap, unreported_stalls
 
 HOLD_S = 8  # long enough for a failover, and for health to call a stall critical
 HEALTH_S = 20  # for health to name a cause
 SETTLE_S = 100  # for health to be ok after a heal; a storage node that was full says so for another minute
+SLOW_SEND_S = 1.5  # a send that takes so long shows a stall, in which other requests may have timed out
+STALE_ROUTE_S = 60  # for so long after a fault, a classic client may use a route or a connection that no longer works
 LANES = {GENERATOR: 14, "official": 9}
 
 
@@ -36,7 +40,7 @@ class Scenario:
     story: Callable[["Trial"], None]
     family: int = 0
     shape: Shape = Shape()
-    needs: tuple[str, ...] = ("isolation",)  # also: old-bin, or a controller of control groups
+    needs: tuple[str, ...] = ("isolation",)  # also: old-bin, churn, or a controller of control groups
     short: tuple[str, ...] | None = None  # the official clients that it uses as a part of --short; None: it is no part of that
     is_long: bool = False  # it runs only by name
     is_calm: bool = False  # it injects no fault
@@ -54,6 +58,7 @@ class Window:
     """One fault. It lasts from `start` to `end`, and the cluster has recovered from it at `settled`."""
 
     start: float
+    is_limit: bool = False  # only a limit is in effect, and every node works
     title: str = ""
     end: float = 0
     settled: float = 0
@@ -88,7 +93,11 @@ class Trial:
         programs = options.old_bin if scenario.starts_old and options.old_bin else options.bin
         self.cluster = Cluster(folder, options.bin, programs, scenario.shape, options.is_isolated, self.gates)
         self.languages = [name for name in scenario.clients if options.clients is None or name in options.clients]
-        if scenario.starts_old and options.old_bin:  # classic clients need format 14, which the previous version lacks
+        self.churn_clients = [name for name in self.languages if name in CHURN]
+        self.languages = [name for name in self.languages if name not in CHURN]
+        self.churn: Churn | None = None
+        self.churn_histories: dict[str, History] = {}
+        if scenario.starts_old and options.old_bin:  # with versions before 0.16, classic consumers can lose messages in a fault
             self.languages = [name for name in self.languages if name not in CLASSIC]
         self.clients = (GENERATOR, *self.languages)
         self.tolerated = r"upgrade\..*" if scenario.starts_old else ""  # findings that may remain after a heal
@@ -182,20 +191,25 @@ class Trial:
 
     @contextlib.contextmanager
     def fault(self, *faults: Fault, serves: bool | tuple[str, ...] = True, seconds: float = HOLD_S, bound_s: float = ANY_NODE_S,
-              health: Says | None = None, changes: tuple[int, int] | None = None,
+              health: Says | None = None, changes: tuple[int, int] | None = None, limit: Fault | None = None,
               repair: Callable[[], object] | None = None) -> Iterator[Window]:
         """Injects the faults together, runs the body, holds them for `seconds` at least, and heals them.
 
         serves: a working set of nodes remains, so sends must resume during the fault; or the clients for which that holds.
             Sends must always resume after the heal.
         changes: how many elections and shard moves the fault may cause. repair: an operator's work after the heal.
+        limit: a limit of the churn load. It is set before the faults and lifted after them, because that takes a working cluster.
         """
+        if self.churn:
+            self.churn.build_backlog()
         before = self.cluster.terms() if changes else (0, 0)
-        window = Window(time.time())
+        window = Window(time.time(), is_limit=not faults)
         self.windows.append(window)
         with contextlib.ExitStack() as self.injected:
-            for fault in faults:
+            for fault in [limit, *faults] if limit else faults:
                 self.add(fault)
+            if self.churn:
+                self.injected.enter_context(self.churn.disturbed())
             held_until = time.time() + seconds
             yield window
             time.sleep(max(0, held_until - time.time()))
@@ -254,6 +268,34 @@ class Trial:
         until("every lane has sent a message", lambda: len(self.successes) == lanes, 60 * self.gates)
         time.sleep(2)
 
+    def start_churn(self) -> None:
+        if self.churn_clients and not self.churn:
+            self.churn = Churn(self.churn_clients, self.cluster)
+
+    def judge_churn(self, churn: Churn) -> None:
+        ended = time.time()
+        churn.finish()
+        troubles = [(window.start, (window.settled or time.time()) + STALE_ROUTE_S) for window in self.windows if not window.is_limit]
+        troubles.append((ended, time.time()))  # no send shows the stalls of this period
+        troubles += [(send.t0, send.t1 + SLOW_SEND_S) for load in (self, *churn.applications) for send in load.sends
+                     if send.t1 - send.t0 > SLOW_SEND_S]
+        self.churn_histories = churn.histories(troubles)
+        for application in churn.applications:
+            failures, complaints = [], collections.defaultdict(list)
+            for history in (self.churn_histories[group.name] for group in application.groups):
+                (self.folder / f"{history.group}.json").write_text(json.dumps(vars(history)))
+                self.counts["operations"] += len(history.calls)
+                failures += [call.at for call in history.calls if not call.succeeded]
+                for clause, body, what in history.violations():
+                    self.broken[clause] += 1
+                    complaints[f"{what} in {history.group}"].append(body)
+            self.counts.update(operations=len(application.sent), acknowledged=sum(application.sent.values()))
+            during = [sum(any(window.start < at < window.end for window in self.windows) for at in times)
+                      for times in (application.joins, application.leaves.values(), failures)]
+            self.check(all(during), "{}: {} joins, {} leaves and {} failures happened during faults".format(application.name, *during))
+            self.check(not complaints, f"{application.name}: each message is handled or a dead letter, and no retry multiplies",
+                       "; ".join(f"{len(bodies)} {what}, such as {bodies[0]}" for what, bodies in complaints.items()))
+
     def judge_load(self, name: str) -> None:
         paths = self.loads[name].finish()
         count = sum(path.read_bytes().count(b"\n") for path in paths)  # first, because the other loads are counted in parallel
@@ -284,7 +326,9 @@ class Trial:
         stalls = unreported_stalls([sample for sample in self.samples if sample.t1 < ended], shards, self.gates)
         self.check(not stalls, "health is critical whenever a shard takes no writes",
                    stalls and f"{stalls[0][0]} stalled at {stalls[0][1].t0 - self.began:.0f} s, and health said {stalls[0][1]}")
-        play.together(*(lambda name=name: self.guarded(lambda: self.judge_load(name)) for name in self.loads))
+        judges = [lambda name=name: self.judge_load(name) for name in self.loads]
+        judges += [lambda: self.judge_churn(self.churn)] * bool(self.churn)
+        play.together(*(lambda judge=judge: self.guarded(judge) for judge in judges))
         crashes = [f"{node} by {signal.Signals(-ending.code).name}" for node in self.cluster.nodes + self.cluster.retired
                    for ending in node.exits if ending.code < 0 and -ending.code not in (signal.SIGKILL, signal.SIGTERM)]
         self.check(not crashes, "no node crashed", dict(collections.Counter(crashes)))

@@ -49,6 +49,7 @@ type client interface {
 var (
 	clients    sync.Map // by name
 	selectors  sync.Map // the selector of each ordered message that is being sent
+	holds      sync.Map // for each consumer whose listener is held, the channel that releases it
 	outputLock sync.Mutex
 	background = context.Background()
 )
@@ -201,15 +202,21 @@ func reply(c command, request *primitive.MessageExt) {
 }
 
 func (c command) listen(ctx context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
-	message := messages[0]
+	if hold, isHeld := holds.Load(c.Name); isHeld {
+		<-hold.(chan struct{})
+	}
+	message, source := messages[0], ""
+	if call, exists := primitive.GetConsumerCtx(ctx); exists {
+		source = call.MQ.Topic
+	}
 	if failures, _ := strconv.Atoi(message.GetProperty("failures")); int(message.ReconsumeTimes) >= failures {
-		report(object{"event": "consumed", "name": c.Name, "message": describe(message)})
+		report(object{"event": "consumed", "name": c.Name, "source": source, "message": describe(message)})
 		if c.Replier != "" {
 			reply(c, message)
 		}
 		return consumer.ConsumeSuccess, nil
 	}
-	report(object{"event": "failed", "name": c.Name, "message": describe(message)})
+	report(object{"event": "failed", "name": c.Name, "source": source, "message": describe(message)})
 	if c.Kind == "orderly" {
 		return consumer.SuspendCurrentQueueAMoment, nil
 	}
@@ -347,6 +354,14 @@ func obey(c command) (any, error) {
 		return nil, started.Start()
 	case "stop":
 		return nil, find[client](c.Name).Shutdown()
+	case "hold":
+		holds.LoadOrStore(c.Name, make(chan struct{}))
+		return nil, nil
+	case "release":
+		if hold, isHeld := holds.LoadAndDelete(c.Name); isHeld {
+			close(hold.(chan struct{}))
+		}
+		return nil, nil
 	case "send":
 		return send(c), nil
 	}

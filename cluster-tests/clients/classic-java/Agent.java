@@ -42,6 +42,8 @@ public class Agent {
     static final PrintStream OUT = new PrintStream(new FileOutputStream(FileDescriptor.out), true, StandardCharsets.UTF_8);
     static final Map<String, Object> CLIENTS = new ConcurrentHashMap<>();
     static final Map<String, Runnable> STOPPERS = new ConcurrentHashMap<>();
+    static final Map<String, CompletableFuture<Void>> HOLDS = new ConcurrentHashMap<>();
+    static final Map<String, Object> INSTANCE_LOCKS = new ConcurrentHashMap<>();
     static final ExecutorService THREADS = Executors.newCachedThreadPool();
 
     static Map<String, Object> object(Object... pairs) {
@@ -176,10 +178,11 @@ public class Agent {
     }
 
     // Reports the message, and returns whether the listener succeeds.
-    static boolean consume(Command command, MessageExt message) {
+    static boolean consume(Command command, MessageExt message, String source) {
+        Optional.ofNullable(HOLDS.get(command.name)).ifPresent(CompletableFuture::join);
         String failures = message.getProperty("failures");
         boolean succeeds = failures == null || message.getReconsumeTimes() >= Integer.parseInt(failures);
-        print("event", succeeds ? "consumed" : "failed", "name", command.name, "message", describe(message));
+        print("event", succeeds ? "consumed" : "failed", "name", command.name, "source", source, "message", describe(message));
         if (command.replier != null) Requests.reply(command, message);
         return succeeds;
     }
@@ -195,13 +198,15 @@ public class Agent {
         if (command.kind.equals("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
                 context.setSuspendCurrentQueueTimeMillis(50);
-                return consume(command, messages.get(0)) ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT;
+                return consume(command, messages.get(0), context.getMessageQueue().getTopic())
+                    ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT;
             });
         } else {
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
                 String level = messages.get(0).getProperty("retryLevel");
                 if (level != null) context.setDelayLevelWhenNextConsume(Integer.parseInt(level));
-                return consume(command, messages.get(0)) ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
+                return consume(command, messages.get(0), context.getMessageQueue().getTopic())
+                    ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
             });
         }
         STOPPERS.put(command.name, consumer::shutdown);
@@ -223,7 +228,7 @@ public class Agent {
             consumer.start();
             CountDownLatch stop = new CountDownLatch(1);
             CompletableFuture<Void> polling = CompletableFuture.runAsync(() -> {
-                while (stop.getCount() > 0) consumer.poll(200).forEach(message -> consume(command, message));
+                while (stop.getCount() > 0) consumer.poll(200).forEach(message -> consume(command, message, message.getTopic()));
                 consumer.commitSync();
                 consumer.shutdown();
             }, THREADS);
@@ -234,8 +239,12 @@ public class Agent {
         }
     }
 
-    // One client starts at a time: a client skips its first heartbeat while another one of the same instance is sending one.
-    static synchronized void start(Command command) throws Exception {
+    // The clients of one instance start and stop one at a time: a client skips its first heartbeat while another one is sending one.
+    static Object lockOf(String instance) {
+        return INSTANCE_LOCKS.computeIfAbsent(String.valueOf(instance), unused -> new Object());
+    }
+
+    static void start(Command command) throws Exception {
         switch (command.kind) {
             case "producer": case "transactional": startProducer(command); break;
             case "push": case "orderly": startPushConsumer(command); break;
@@ -245,8 +254,10 @@ public class Agent {
         }
     }
 
-    static synchronized void stop(Command command) {
-        STOPPERS.remove(command.name).run();
+    static void stop(Command command) {
+        synchronized (lockOf(((ClientConfig) CLIENTS.remove(command.name)).getInstanceName())) {
+            STOPPERS.remove(command.name).run();
+        }
     }
 
     // ---- Sending
@@ -332,8 +343,10 @@ public class Agent {
     static Object obey(Command command) throws Exception {
         Object client = CLIENTS.get(command.name);
         switch (command.verb) {
-            case "start": start(command); return null;
+            case "start": synchronized (lockOf(command.instance)) { start(command); } return null;
             case "stop": stop(command); return null;
+            case "hold": HOLDS.putIfAbsent(command.name, new CompletableFuture<>()); return null;
+            case "release": Optional.ofNullable(HOLDS.remove(command.name)).ifPresent(hold -> hold.complete(null)); return null;
             case "send": return send((DefaultMQProducer) client, command);
             case "recall": return ((DefaultMQProducer) client).recallMessage(command.topic, command.key);
             case "view": return describe(((DefaultMQProducer) client).viewMessage(command.topic, command.key));

@@ -5,10 +5,12 @@ The reply has the same `id`, and a `result` or an `error`.
 
     start     kind: producer, transactional, push, orderly, lite or pull. `settings` are the names of the Java client's setters.
     stop
+    hold, release      Between the two, each call of a push consumer's listener blocks before it handles its message.
     send      kind: sync, async, oneway, batch, transaction or request. The result has one entry for each message, or for the batch.
     recall, view, query, pull, commit, offsets      Java only. `key` is the recall handle, offset id, message key or broker name.
 
-The process also prints events: consumed, failed, checked, assigned and error. A message's properties tell it how to react:
+The process also prints events: consumed, failed, checked, assigned and error. In a push consumer's events, `source` is the topic
+that the message was pulled from, which may be the retry topic. A message's properties tell it how to react:
 
     failures, retryLevel    how often the listener fails, and the delay level that it asks for
     local, check            what the local transaction and the checker decide: commit, rollback or unknown
