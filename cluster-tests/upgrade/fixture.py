@@ -9,6 +9,7 @@ import subprocess
 import tarfile
 
 import classic_data
+import clients_data
 import cluster
 import mirror_data
 import typed
@@ -199,6 +200,7 @@ def check_all(checks):
     typed.check(checks)
     classic_data.check(checks, difference)
     mirror_data.check(checks, difference)
+    clients_data.check(checks, difference)
     checks.sends("new")
 
 
