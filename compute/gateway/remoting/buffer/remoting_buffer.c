@@ -133,7 +133,8 @@ static uint64_t fill_percent(const struct remoting *remoting, struct instance_id
 }
 
 /* Many short pauses would keep a consumer's requests behind the sends in the socket. So such a
- * connection has one pause, and the next only after the buffer has drained. */
+ * connection has one pause, and the next only after the buffer has drained. Go is never paused,
+ * because a timeout of an asynchronous send crashes its process. */
 void remoting_buffer_pace(struct remoting_peer *peer)
 {
     struct remoting_buffer *buffer = peer->buffer;
@@ -148,7 +149,7 @@ void remoting_buffer_pace(struct remoting_peer *peer)
         buffer->full_ns = 0;
     else if (percent >= FULL_PERCENT && buffer->full_ns == 0)
         buffer->full_ns = now_ns;
-    if (buffer->full_ns != 0)
+    if (buffer->full_ns != 0 && peer->language != REMOTING_LANGUAGE_GO)
         peer->is_slowed = remoting_client_has_consumer(peer)
                               ? now_ns < buffer->full_ns + REMOTING_BUFFER_PAUSE_MS * NS_PER_MS
                               : percent >= FULL_PERCENT;
@@ -159,7 +160,8 @@ static bool has_space(const struct remoting_op *op)
 {
     const struct remoting_peer *peer = op->origin;
     bool is_unchecked =
-        peer->buffer != NULL && peer->buffer->full_ns != 0 && remoting_client_has_consumer(peer);
+        peer->buffer != NULL && peer->buffer->full_ns != 0 &&
+        (remoting_client_has_consumer(peer) || peer->language == REMOTING_LANGUAGE_GO);
 
     return fill_percent(op->remoting, op->base.grant.instance) <
            (is_unchecked ? (FULL_PERCENT + OVERFLOW_PERCENT) / 2 : OVERFLOW_PERCENT);
@@ -240,13 +242,36 @@ static bool is_go(const struct remoting_op *op)
 
 static void on_caller_timer(struct env_timer *timer);
 
+/* More held ops would pause the connection. */
+static bool is_crowded(const struct remoting_op *op)
+{
+    return op->origin->busy_bytes >= REMOTING_BUSY_BYTES / 2;
+}
+
+static bool is_being_refused(const struct buffered_queue *queue)
+{
+    return status_class(queue->topic->failure.status) == STATUS_CLASS_RETRY;
+}
+
 static void wait_for_answer(struct buffered_caller *caller)
 {
     const struct remoting_op *op = caller->send->op;
     struct env *env = op->remoting->env;
+    uint64_t wait_ms = is_crowded(op) && is_being_refused(caller->queue) ? 1 : CALLER_MS;
 
     env_timer_start(env, &caller->timer,
-        u64_min(op->base.until_ns, env_turn_ns(env) + CALLER_MS * NS_PER_MS), on_caller_timer);
+        u64_min(op->base.until_ns, env_turn_ns(env) + wait_ms * NS_PER_MS), on_caller_timer);
+}
+
+/* Go repeats a send after the usual code for an unknown outcome, and each copy would be stored. */
+static void answer_still_waiting(struct buffered_caller *caller)
+{
+    struct remoting_op *op = release_caller(caller)->op;
+
+    if (request_resume(&op->base))
+        remoting_op_refuse(op, REMOTING_SYSTEM_BUSY,
+            "not confirmed in time: the message waits in this node's buffer, and may still be "
+            "stored");
 }
 
 /* A send that stays in the buffer is answered as uncertain, and any other with a refusal. */
@@ -258,15 +283,20 @@ static void on_caller_timer(struct env_timer *timer)
     const struct remoting_buffer *buffer = queue->topic->buffer;
     const struct remoting_op *op = caller->send->op;
     struct buffered_failure failure = queue->topic->failure;
-    bool is_refused = status_class(failure.status) == STATUS_CLASS_RETRY;
+    bool is_refused = is_being_refused(queue);
     bool stays = buffer->is_unattended || send->is_in_batch || send->uncertain_ns != 0;
-    /* Held ops would pause the connection. A single send shows that its caller waits for it. */
-    bool is_early = buffer->is_unattended
-                        ? op->origin->busy_bytes >= REMOTING_BUSY_BYTES / 2
-                        : is_go(op) && is_refused && !stays && buffer->send_count == 1;
+    /* A single send shows that its caller waits for it. */
+    bool is_early =
+        buffer->is_unattended
+            ? is_crowded(op)
+            : is_refused && !stays && (is_crowded(op) || (is_go(op) && buffer->send_count == 1));
 
     if (!is_early && env_now_ns(op->remoting->env) < op->base.until_ns) {
         wait_for_answer(caller);
+        return;
+    }
+    if (stays && is_go(op)) {
+        answer_still_waiting(caller);
         return;
     }
     if (stays || !is_refused)

@@ -198,10 +198,38 @@ Test(remoting_buffer, go_is_refused_only_if_it_waits_for_answers)
         set_owner(round == 1 ? CR_NODE : 0);
         for (unsigned i = 0; i < 150; i++)
             classic_write(&classic.first, request);
-        for (unsigned i = 0; i < 150; i++)
-            cr_assert_leq(classic_hear(&classic.first), 1, "%s", classic.heard.remark);
+        for (unsigned i = 0; i < 150; i++) {
+            int code = classic_hear(&classic.first);
+
+            cr_assert(
+                code == 0 || code == 2, "Go would repeat code %d: %s", code, classic.heard.remark);
+        }
         set_owner(CR_NODE);
         run_ms(15000);
         expect_stored(1 + round * 150);
     }
+}
+
+/* A timeout of SendAsync crashes a Go application. */
+Test(remoting_buffer, go_gets_each_answer_in_time_also_when_the_buffer_is_full)
+{
+    static char body[1000];
+    struct classic_request request = send_to("capped", "0");
+
+    request.is_go = true;
+    request.body = body;
+    request.body_bytes = sizeof(body);
+    put_capped(1);
+    for (unsigned round = 0; round < 6; round++) {
+        uint64_t began_ms = compute_fixture_now_ms(&classic.r);
+
+        for (unsigned i = 0; i < 150; i++)
+            classic_write(&classic.first, request);
+        for (unsigned i = 0; i < 150; i++)
+            cr_assert_geq(classic_hear(&classic.first), 0);
+        cr_assert_lt(compute_fixture_now_ms(&classic.r) - began_ms, 3000);
+    }
+    cr_expect_gt(METRICS.one_way_overflow_count, 0);
+    put_capped(0);
+    run_ms(5000);
 }
