@@ -21,7 +21,7 @@
 #include "tools/tidectl/tool_limit.h"
 #include "tools/tidectl/tool_print.h"
 
-#define DOWN_TIMEOUT_MS 60000u /* three roles, 10 s each, and some */
+#define DOWN_TIMEOUT_MS 90000u /* longer than the supervisor waits for all three roles */
 #define KILL_TIMEOUT_MS 15000u
 #define FOLLOW_NS       (100u * 1000 * 1000)
 

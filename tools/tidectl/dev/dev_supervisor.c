@@ -24,6 +24,7 @@
 #define RESTART_MS_MAX  5000u
 #define STEADY_MS       10000u /* who lived so long begins with RESTART_MS_MIN again */
 #define KILL_AFTER_MS   10000u
+#define FLUSH_MS        30000u /* a compute node first stores its buffered one-way sends */
 #define ANSWER_AFTER_MS 12000u /* a killed process that does not go: said so */
 #define DOWN_WAITERS    8
 #define CLOCK_MS        2000u  /* how often the wall clock is compared with the other one */
@@ -279,7 +280,7 @@ static void down_begin(struct supervisor *supervisor)
         return;
     supervisor->is_going_down = true;
     supervisor->going = META_ROLE_COMPUTE;
-    supervisor->kill_at_ms = now_ms(supervisor) + KILL_AFTER_MS;
+    supervisor->kill_at_ms = now_ms(supervisor) + FLUSH_MS + KILL_AFTER_MS;
     role_signal(supervisor, supervisor->going, SIGTERM);
 }
 

@@ -24,7 +24,7 @@
 #include "tools/tidectl/dev/dev_supervisor.h"
 
 #define UP_TIMEOUT_MS   30000u
-#define STOP_TIMEOUT_MS 60000u
+#define STOP_TIMEOUT_MS 90000u
 #define POLL_NS         (4u * 1000 * 1000)
 #define JOIN_POLL_MS    20u
 #define HINT            "run `tidectl dev down` first, or omit the flag"
