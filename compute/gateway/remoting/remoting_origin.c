@@ -8,7 +8,7 @@
 
 /* Each postponement stores the message again, so the delay grows with the message's age. */
 #define DELAY_MS_MIN      10000u
-#define DELAY_MS_MAX      600000u
+#define DELAY_MS_MAX      3600000u
 #define DELAY_AGE_DIVISOR 8u
 
 /* ---- pulls ----------------------------------------------------------------------------------- */
@@ -84,7 +84,11 @@ static bool copy_retry(
     struct remoting_op *op, struct record_message retry, struct record_message *out)
 {
     uint64_t now_ms = cluster_view_time_ms(op->base.broker->view);
-    uint64_t age_ms = now_ms - u64_min(now_ms, retry.born_time_ms);
+    const struct view_group *group = cluster_view_group(
+        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
+    /* A retry is not older than its group, whatever the producer's clock has said. */
+    uint64_t since_ms = u64_max(retry.born_time_ms, group == NULL ? 0 : group->created_ms);
+    uint64_t age_ms = now_ms - u64_min(now_ms, since_ms);
 
     retry.delivery_time_ms =
         now_ms + u64_min(u64_max(age_ms / DELAY_AGE_DIVISOR, DELAY_MS_MIN), DELAY_MS_MAX);
