@@ -8,7 +8,8 @@
 #include "compute/gateway/remoting/safety/remoting_errors.h"
 #include "compute/gateway/remoting/remoting_trail.h"
 
-#define ANY_USE (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
+#define ANY_USE  (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
+#define ANY_READ (ACCESS_SUB | ACCESS_GET)
 
 static void on_cancel(struct remoting_op *op)
 {
@@ -180,32 +181,31 @@ static void find_start(struct remoting_op *op)
     queue_query_offset(queue);
 }
 
-/* Returns false if this connection's heartbeats do not name the request's group. */
-static bool find_consumer(const struct remoting_op *op, struct remoting_consumer *out)
-{
-    const struct view_group *group = cluster_view_group(
-        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
-
-    return group != NULL && op->peer != NULL &&
-           remoting_client_consumer(op->peer, group->id, remoting_op_field(op, "topic"), out);
-}
-
-/* A member is told its group's position also in a topic that it may not read. Some clients cannot
- * be given a refusal, and their timeouts would hold up the consumer's other topics. */
 void remoting_offset_find_start(struct remoting_op *op, request_next done)
 {
-    const unsigned actions = ACCESS_SUB | ACCESS_GET;
-    struct remoting_consumer consumer;
-
-    if (check_group(op, actions) &&
-        begin(op, remoting_errors_are_withheld(op) && find_consumer(op, &consumer) ? 0 : actions,
-            done) != NULL)
+    if (check_group(op, ANY_READ) && begin(op, ANY_READ, done) != NULL)
         find_start(op);
 }
 
+static void start_if_consumed(struct remoting_op *op, const struct remoting_consumer *consumer)
+{
+    if (begin(op, consumer != NULL ? 0 : ANY_READ, on_start) != NULL)
+        find_start(op);
+}
+
+/* Some clients cannot be given a refusal, and their timeouts would hold up a consumer's other
+ * topics. So they are told the position of a running group also in a topic that is denied. */
 void remoting_offset_start(struct remoting_op *op)
 {
-    remoting_offset_find_start(op, on_start);
+    struct bytes topic = remoting_op_field(op, "topic");
+    const struct view_group *group = cluster_view_group(
+        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
+
+    if (group == NULL || !remoting_errors_are_withheld(op) ||
+        request_is_allowed(&op->base, ANY_READ, ACCESS_TOPIC, topic))
+        remoting_offset_find_start(op, on_start);
+    else if (check_group(op, ACCESS_SUB))
+        remoting_client_ask_group(op, group->id, topic, start_if_consumed);
 }
 
 /* ---- 15: a commit ---------------------------------------------------------------------------- */
@@ -219,9 +219,14 @@ static void on_committed(struct request *request)
  * an earlier topic with the same name. */
 static bool is_push_consumer(const struct remoting_op *op)
 {
+    const struct view_group *group = cluster_view_group(
+        op->base.broker->view, op->base.grant.instance, remoting_op_field(op, "consumerGroup"));
     struct remoting_consumer consumer;
 
-    return find_consumer(op, &consumer) && consumer.is_push;
+    return group != NULL && op->peer != NULL &&
+           remoting_client_consumer(
+               op->peer, group->id, remoting_op_field(op, "topic"), &consumer) &&
+           consumer.is_push;
 }
 
 void remoting_offset_commit(struct remoting_op *op)

@@ -5,6 +5,8 @@
  * messages for good. So if this node is unsure about a tag filter, it sends all messages: clients
  * check the tags again themselves. They cannot do that for SQL92, so such a pull is refused until
  * the filter is known. */
+#include "compute/gateway/remoting/remoting_pull.h"
+
 #include "compute/broker/consume/queue.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_client.h"
@@ -47,7 +49,7 @@ static enum remoting_puller puller_of(const struct remoting_op *op)
 {
     uint32_t flags = flags_of(op);
 
-    if ((flags & PULL_HAS_FILTER) == 0)
+    if ((flags & PULL_HAS_FILTER) == 0 || remoting_pull_is_cpp_push(op))
         return REMOTING_PULLER_PUSH;
     bool is_lite = (flags & PULL_IS_LITE) != 0 || op->frame.code == LITE_PULL ||
                    op->frame.language == REMOTING_LANGUAGE_GO;

@@ -245,8 +245,15 @@ static enum shard_origin origin_of_commit(
     if (progress->pull_generation != 0 && progress->commit_generation != generation &&
         offset == progress->commit_offset)
         return SHARD_ORIGIN_STALE;
-    if (progress->pull_generation == generation)
-        return progress->is_fresh ? SHARD_ORIGIN_CURRENT : SHARD_ORIGIN_UNKNOWN;
+    if (progress->pull_generation == generation) {
+        /* C++ returns to its highest offset of the earlier topic whenever its cache is empty. */
+        bool is_relapse = op->frame.language == REMOTING_LANGUAGE_CPP &&
+                          offset > progress->next_offset && !was_asked_for(op, topic, false, true);
+
+        if (progress->is_fresh)
+            return SHARD_ORIGIN_CURRENT;
+        return is_relapse ? SHARD_ORIGIN_STALE : SHARD_ORIGIN_UNKNOWN;
+    }
     if (progress->pull_generation != 0)
         return offset != progress->next_offset && was_asked_for(op, topic, false, true)
                    ? SHARD_ORIGIN_CURRENT

@@ -28,7 +28,7 @@ static const struct {
     { { 14 }, { SILENT, ERROR, ERROR, GUARD } },
     /* Send-back. Go takes every answer for a success, and commits past the message. After a
      * failure, Java sends the message to the retry topic itself. If that fails too, all clients
-     * keep the message and call their listener again. */
+     * keep the message, and try again later. */
     { { 36 }, { ERROR, ERROR, SILENT, ERROR } },
     /* Members. Go takes an error for an empty list, and gives up all its queues. */
     { { 38 }, { ERROR, ERROR, SILENT, ERROR } },

@@ -1,8 +1,8 @@
 /* Corrects the first pull of a push consumer whose offset query has failed. That query may have
  * gone to another node, so only the pull itself can show the failure:
  *
- * - Orderly consumers in Java and Go query again after they have locked a queue. If that fails,
- *   they pull at offset -1, and never query again.
+ * - Orderly consumers query again after they have locked a queue. If that fails, Java 4 pulls at
+ *   offset -1 and never queries again. Go does the same if its query for the queue's end fails.
  * - C++ guesses an offset, by default the queue's end. Its pull then carries no commit, and comes
  *   over a new connection. A consumer that has not finished its first message sends no commit
  *   either, so each queue is checked only once for each connection.
@@ -11,10 +11,10 @@
 #include "compute/broker/consume/queue.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/gateway/remoting/remoting_offset.h"
+#include "compute/gateway/remoting/remoting_pull.h"
 #include "compute/gateway/remoting/safety/remoting_notes.h"
 
-#define PULL_COMMITS     1     /* a bit of sysFlag */
-#define CPP_PUSH_WAIT_MS 15000 /* its pull consumers, which choose their offsets, wait 20 s */
+#define PULL_COMMITS 1 /* a bit of sysFlag */
 
 static int64_t offset_of(const struct remoting_op *op)
 {
@@ -29,10 +29,8 @@ static uint64_t checked_key(const struct remoting_op *op)
 
 static bool may_be_guess(struct remoting_op *op)
 {
-    return op->frame.language == REMOTING_LANGUAGE_CPP &&
-           !BUG(op->remoting->env, end_told_after_failed_query) &&
+    return remoting_pull_is_cpp_push(op) && !BUG(op->remoting->env, end_told_after_failed_query) &&
            (remoting_frame_number(&op->frame, "sysFlag", 0) & PULL_COMMITS) == 0 &&
-           remoting_frame_number(&op->frame, "suspendTimeoutMillis", 0) == CPP_PUSH_WAIT_MS &&
            remoting_notes_age_ms(op->remoting, checked_key(op)) == REMOTING_NO_NOTE;
 }
 

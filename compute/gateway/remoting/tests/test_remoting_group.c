@@ -454,9 +454,10 @@ Test(remoting_group, a_node_that_closes_a_connection_removes_no_member, .init = 
 Test(remoting_group, a_denied_topic_stops_no_other_topic, .init = begin, .fini = end)
 {
     uint8_t rule[ACCESS_RULE_BYTES_MAX];
-    size_t rule_bytes = access_rule_encode(
-        &(struct access_rule){ ACCESS_TOPIC, ACCESS_SUB, true, BYTES_LITERAL("orders"), { 0 } },
-        rule);
+    size_t rule_bytes =
+        access_rule_encode(&(struct access_rule){ ACCESS_TOPIC, ACCESS_SUB | ACCESS_GET, true,
+                               BYTES_LITERAL("orders"), { 0 } },
+            rule);
 
     fake_meta_put(&(struct meta_row){ .table = META_TABLE_USER,
         .user = { .id = { 9 },
@@ -474,6 +475,16 @@ Test(remoting_group, a_denied_topic_stops_no_other_topic, .init = begin, .fini =
     cr_assert_eq(call(&a, LOCKS(41, QUEUE("orders", "0") "," QUEUE("%RETRY%g", "0"))), 0);
     expect_body("{'lockOKMQSet':[" QUEUE("%RETRY%g", "0") "]}");
     expect_trace("join 201 a, join 202 a, lock 0 a");
+
+    /* Java 4 would time out and close its connection, also one that has had no heartbeat yet. */
+    struct classic_request query = { .code = 14,
+        .version = 409,
+        .fields = { "consumerGroup", "g", "queueId", "0", "topic", "orders" } };
+    connect_to(&b, false);
+    b.access_key = "LIMITED";
+    cr_expect_eq(call(&b, query), 0);
+    query.version = 479;
+    cr_expect_eq(call(&b, query), 16);
 }
 
 Test(remoting_group, clients_are_limited, .fini = end)
