@@ -66,11 +66,14 @@ static void on_position(struct request *request)
 {
     struct remoting_op *op = remoting_op_of(request);
     const struct shard_query *found = &((const struct queue_op *)request->state)->query;
+    /* Without a position, the query would have told a member to read a young queue from 0. */
+    bool has_start = found->start == SHARD_START_GROUP ||
+                     (found->start == SHARD_START_YOUNG && found->group.value != 0);
 
     op->cancel = NULL;
     if (offset_of(op) < 0) /* a group without a position starts at the oldest message */
         send_to_position(op);
-    else if (found->start != SHARD_START_GROUP || found->offset == (uint64_t)offset_of(op))
+    else if (!has_start || found->offset == (uint64_t)offset_of(op))
         accept_offset(op);
     else
         remoting_client_ask_group(op, found->group, remoting_op_field(op, "topic"), on_consumer);

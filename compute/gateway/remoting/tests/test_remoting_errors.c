@@ -112,6 +112,13 @@ Test(remoting_errors, a_guessed_offset_of_cpp_is_corrected)
     CLASSIC_EXPECT_FIELD("nextBeginOffset", "1");
     cr_expect_eq(call_as(CPP, pull_at("1", "4", "15000")), 0);
     cr_expect_eq(call_as(CPP, pull_at("3", "4", "15000")), 0, "it may read ahead");
+
+    classic_disconnect(&classic.first);
+    classic_connect(&classic.first, 9876, NULL);
+    fake_reads.start = SHARD_START_YOUNG;
+    fake_reads.offset = 0;
+    cr_assert_eq(call_as(CPP, pull_at("4", "4", "15000")), 20, "a new group reads a young queue");
+    CLASSIC_EXPECT_FIELD("nextBeginOffset", "0");
 }
 
 Test(remoting_errors, an_orderly_consumer_without_an_offset_does_not_stall)
