@@ -649,7 +649,7 @@ static void deletion_story(struct run *run)
 
 static void classic_story(struct run *run)
 {
-    struct sim_classic *classic = sim_classic_start(&run->op, run->clients);
+    struct sim_classic *classic = sim_classic_start(&run->op, &run->nemesis, run->clients);
 
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     sim_nemesis_heal(&run->nemesis);

@@ -6,16 +6,19 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_consumer.h"
+#include "cluster-tests/sim/scenarios/classic/sim_classic_limit.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_producer.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_reset.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_route.h"
 
 #define NS_PER_MS    UINT64_C(1000000)
 #define PRODUCERS    3u
+#define LIMIT_LINK   255u /* it starts first, but the history numbers the producers from 0 */
+#define FILL_MS_MAX  60000u
 #define LOOK_MS      100u
 #define SERVE_MS_MAX 10000u
 #define DRAIN_MS_MAX 180000u /* members that are gone, and their locks, expire within this time */
-#define AUDIT_MS_MAX 60000u
+#define AUDIT_MS_MAX 60000u  /* for each queue */
 #define QUIET_MS     1000u
 
 /* It reads the queues of the topic, then those of the retries, then those of the dead letters. */
@@ -33,6 +36,7 @@ struct sim_classic {
     struct sim_classic_consumers groups[SIM_CLASSIC_GROUP_COUNT];
     struct sim_classic_reset reset;
     struct sim_classic_route route;
+    struct sim_classic_limit limit;
     struct auditor auditor;
     uint32_t link_count;
     char text[200];
@@ -47,7 +51,8 @@ static void wait_a_moment(struct sim_classic *classic)
     sim_operator_replace(classic->op);
 }
 
-struct sim_classic *sim_classic_start(struct sim_operator *op, struct sim_clients *clients)
+struct sim_classic *sim_classic_start(
+    struct sim_operator *op, const struct sim_nemesis *nemesis, struct sim_clients *clients)
 {
     struct sim_world *world = op->world;
     struct sim_classic *classic =
@@ -62,12 +67,14 @@ struct sim_classic *sim_classic_start(struct sim_operator *op, struct sim_client
     ASSERT(u64_max(world->options.queues, world->options.shards) <= SIM_CLASSIC_QUEUES_MAX);
     classic->op = op;
     ledger->world = world;
+    ledger->op = op;
     ledger->clients = clients;
     ledger->queue_count = (uint32_t)world->options.queues;
     ledger->shard_count = (uint32_t)world->options.shards;
     (void)sim_operator_topic(0, ledger->topic);
     if (sim_operator_command(op, &user, META_USER_CREATE) != STATUS_OK)
         sim_classic_ledger_fail(ledger, "the user could not be created: %.200s", op->text);
+    sim_classic_limit_start(&classic->limit, op, ledger, LIMIT_LINK);
     for (uint32_t i = 0; i < PRODUCERS; i++)
         sim_classic_producer_start(&classic->producers[i], ledger, classic->link_count++);
     for (uint32_t i = 0; i < SIM_CLASSIC_GROUP_COUNT; i++) {
@@ -77,20 +84,17 @@ struct sim_classic *sim_classic_start(struct sim_operator *op, struct sim_client
     }
     sim_classic_reset_start(&classic->reset, ledger, classic->link_count++);
     sim_classic_route_start(&classic->route, ledger, classic->link_count++);
+    ledger->nemesis = nemesis;
+    ledger->begun_ms = sim_world_now_ms(world);
     return classic;
 }
 
-const char *sim_classic_drain(struct sim_classic *classic)
+static const char *consume_all(struct sim_classic *classic)
 {
     struct sim_classic_ledger *ledger = &classic->ledger;
-    const uint64_t *sends = &ledger->deeds[SIM_CLASSIC_SENDS];
-    uint64_t sends_before = *sends, quiet_ms = 0;
+    uint64_t quiet_ms = 0;
 
-    for (uint64_t ms = 0; ms < SERVE_MS_MAX && *sends == sends_before; ms += LOOK_MS)
-        wait_a_moment(classic);
     ledger->is_draining = true;
-    if (*sends == sends_before)
-        return "no classic send was answered after the heal";
     for (uint64_t ms = 0; ms < DRAIN_MS_MAX && quiet_ms < QUIET_MS; ms += LOOK_MS) {
         if (ledger->why[0] != 0)
             return NULL;
@@ -102,10 +106,51 @@ const char *sim_classic_drain(struct sim_classic *classic)
         return NULL;
     const struct sim_classic_entry *entry = &ledger->entries[value];
     (void)text_format(classic->text, sizeof(classic->text),
-        "the %s group has not consumed value %" PRIu64 " of queue %u after %u s",
+        "the %s group has not consumed value %" PRIu64 " of queue %u after %u s%s",
         entry->is_done[SIM_CLASSIC_CONCURRENT] ? "orderly" : "concurrent", value, entry->queue,
-        DRAIN_MS_MAX / 1000);
+        DRAIN_MS_MAX / 1000, classic->limit.is_full ? " at the storage limit" : "");
     return classic->text;
+}
+
+static const char *consume_all_at_limit(struct sim_classic *classic)
+{
+    for (uint64_t ms = 0; ms < FILL_MS_MAX && !classic->limit.is_full; ms += LOOK_MS)
+        wait_a_moment(classic);
+    if (!classic->limit.is_full)
+        return "the instance has not reached its storage limit";
+    return consume_all(classic);
+}
+
+static const char *drain(struct sim_classic *classic)
+{
+    struct sim_classic_ledger *ledger = &classic->ledger;
+    const uint64_t *sends = &ledger->deeds[SIM_CLASSIC_SENDS];
+
+    if (classic->limit.fills) {
+        const char *why = consume_all_at_limit(classic);
+
+        if (why != NULL)
+            return why;
+        sim_classic_limit_lift(&classic->limit);
+        ledger->is_draining = false;
+    }
+    uint64_t sends_before = *sends;
+    for (uint64_t ms = 0; ms < SERVE_MS_MAX && *sends == sends_before; ms += LOOK_MS)
+        wait_a_moment(classic);
+    if (*sends == sends_before)
+        return "no classic send was answered after the heal";
+    return consume_all(classic);
+}
+
+const char *sim_classic_drain(struct sim_classic *classic)
+{
+    const char *why = drain(classic);
+
+    classic->ledger.is_draining = true;
+    /* The auditor could not tell a throttled pull from the end of a queue. */
+    sim_classic_limit_lift(&classic->limit);
+    classic->ledger.last_epochs = sim_classic_ledger_epochs(&classic->ledger);
+    return why;
 }
 
 /* ---- the audit ------------------------------------------------------------------------------- */
@@ -142,6 +187,13 @@ static void on_audited(struct sim_classic_link *link, UNUSED const struct sim_cl
         if (auditor->index >= ledger->queue_count + ledger->shard_count) {
             message.entry->is_audited_dead = true;
             ledger->deeds[SIM_CLASSIC_DEAD_LETTERS]++;
+            message.entry->round_counts[SIM_CLASSIC_RETRIES_MAX]++;
+        } else if (message.reconsume_count >= 1 &&
+                   message.reconsume_count <= SIM_CLASSIC_RETRIES_MAX) {
+            message.entry->round_counts[message.reconsume_count - 1]++;
+        } else {
+            sim_classic_ledger_fail(ledger, "value %" PRIu64 " is stored as retry %u",
+                message.value, message.reconsume_count);
         }
     }
 }
@@ -174,11 +226,12 @@ static void stop_clients(struct sim_classic *classic)
     for (uint32_t i = 0; i < PRODUCERS; i++)
         sim_classic_link_stop(&classic->producers[i].link);
     for (uint32_t i = 0; i < SIM_CLASSIC_GROUP_COUNT; i++) {
-        for (uint32_t k = 0; k < SIM_CLASSIC_MEMBERS; k++)
+        for (uint32_t k = 0; k < classic->groups[i].member_count; k++)
             sim_classic_link_stop(&classic->groups[i].members[k].link);
     }
     sim_classic_link_stop(&classic->reset.link);
     sim_classic_link_stop(&classic->route.link);
+    sim_classic_limit_stop(&classic->limit);
 }
 
 const char *sim_classic_audit(struct sim_classic *classic)
@@ -188,8 +241,12 @@ const char *sim_classic_audit(struct sim_classic *classic)
 
     stop_clients(classic);
     sim_classic_link_start(&auditor->link, &classic->ledger, classic->link_count++, &handlers);
-    for (uint64_t ms = 0; ms < AUDIT_MS_MAX && !is_audit_over(auditor); ms += LOOK_MS)
+    for (uint64_t ms = 0; ms < AUDIT_MS_MAX && !is_audit_over(auditor);) {
+        uint32_t index = auditor->index;
+
         wait_a_moment(classic);
+        ms = auditor->index == index ? ms + LOOK_MS : 0;
+    }
     sim_classic_link_stop(&auditor->link);
     if (!is_audit_over(auditor))
         return "the queues could not be read to their ends after a power cut";

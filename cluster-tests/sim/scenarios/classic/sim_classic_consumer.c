@@ -10,16 +10,16 @@
 #define HEARTBEAT_MS   1500u
 #define REBALANCE_MS   1000u
 #define COMMIT_MS      2000u
-#define PARK_MS        4000u
-#define PULL_AGAIN_MS  300u
+#define ROUTE_MS       5000u
 #define STAY_MS_MAX    20000u
+#define VISIT_MS_MAX   2000u /* most stays are short, so that queues often move during a fault */
+#define LISTEN_MS_MAX  1500u
 #define LEAVE_MS_MAX   3000u /* a member that cannot release its locks leaves anyway */
 #define AWAY_MS_MAX    1500u
 #define MEMBER_MS      30000u /* Java's period of heartbeats: one must last for so long */
 #define LOCK_MS        30000u /* Java trusts a lock for so long */
 #define LOCK_CALL_MS   1000u
 #define LOCK_AGAIN_MS  20000u /* Java's period of rebalancing */
-#define RETRIES_MAX    2u
 #define CHANGE_REQUEST 40
 
 static struct sim_classic_member *member_of(struct sim_classic_link *link)
@@ -42,21 +42,6 @@ static bool is_leaving(const struct sim_classic_member *member)
     return member->leave_ms != 0 && now_of(member) >= member->leave_ms;
 }
 
-static bool is_retry(const struct sim_classic_member *member, uint32_t index)
-{
-    return index >= member->link.ledger->queue_count;
-}
-
-static const char *topic_of(const struct sim_classic_member *member, uint32_t index)
-{
-    return is_retry(member, index) ? SIM_CLASSIC_RETRY : member->link.ledger->topic;
-}
-
-static uint32_t queue_id_of(const struct sim_classic_member *member, uint32_t index)
-{
-    return is_retry(member, index) ? index - member->link.ledger->queue_count : index;
-}
-
 /* Returns NULL, and fails the run, if the body is no JSON. */
 static struct json_value *parse(struct sim_classic_link *link, const struct classic_answer *answer)
 {
@@ -69,180 +54,21 @@ static struct json_value *parse(struct sim_classic_link *link, const struct clas
     return NULL;
 }
 
-/* ---- offsets --------------------------------------------------------------------------------- */
-
-static void commit(struct sim_classic_member *member, uint32_t index)
-{
-    const struct sim_classic_number offset = sim_classic_link_text(member->queues[index].offset);
-    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(member, index));
-    const struct classic_request request = { .code = 15,
-        .is_binary = true,
-        .fields = { "commitOffset", offset.text, "consumerGroup", member->group->name, "queueId",
-            id.text, "topic", topic_of(member, index) } };
-
-    if (member->queues[index].has_offset)
-        sim_classic_link_call(&member->link, request, (struct sim_classic_call){ 0 });
-}
-
 static void assign(struct sim_classic_member *member, uint32_t index, bool is_assigned)
 {
     struct sim_classic_queue *queue = &member->queues[index];
 
     if (!is_assigned) {
-        commit(member, index);
-        queue->has_offset = false;
+        sim_classic_queue_commit(member, index);
+        sim_classic_queue_drop(queue);
     }
     queue->is_assigned = is_assigned;
 }
 
-static bool may_consume(const struct sim_classic_member *member, uint32_t index)
+static void give_up_queues(struct sim_classic_member *member)
 {
-    const struct sim_classic_queue *queue = &member->queues[index];
-
-    return queue->is_assigned && (!is_orderly(member) || queue->held_until_ms > now_of(member));
-}
-
-/* Without an offset, a consumer with CONSUME_FROM_FIRST_OFFSET starts at 0. */
-static void on_offset(struct sim_classic_link *link, const struct sim_classic_call *call,
-    const struct classic_answer *answer)
-{
-    struct sim_classic_queue *queue = &member_of(link)->queues[call->argument];
-
-    queue->is_busy = false;
-    queue->has_offset = queue->is_assigned && (answer->code == 0 || answer->code == 22);
-    queue->offset = answer->code == 0 ? sim_classic_link_field(link, answer, "offset") : 0;
-    if (!queue->has_offset)
-        queue->pull_ms = call->asked_ms + PULL_AGAIN_MS;
-}
-
-static void ask_offset(struct sim_classic_member *member, uint32_t index)
-{
-    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(member, index));
-    const struct classic_request request = { .code = 14,
-        .fields = { "consumerGroup", member->group->name, "queueId", id.text, "topic",
-            topic_of(member, index) } };
-
-    member->queues[index].is_busy = true;
-    sim_classic_link_call(
-        &member->link, request, (struct sim_classic_call){ .done = on_offset, .argument = index });
-}
-
-/* ---- consuming ------------------------------------------------------------------------------- */
-
-static void advance(struct sim_classic_member *member, uint32_t index, uint64_t handled_offset)
-{
-    member->queues[index].offset = handled_offset + 1;
-    member->group->ends[index] = u64_max(member->group->ends[index], handled_offset + 1);
-}
-
-/* After a failure the member pulls the message again, and sends it back again. */
-static void on_sent_back(struct sim_classic_link *link, const struct sim_classic_call *call,
-    const struct classic_answer *answer)
-{
-    struct sim_classic_member *member = member_of(link);
-    struct sim_classic_queue *queue = &member->queues[call->argument];
-
-    queue->is_busy = false;
-    if (answer->code != 0)
-        return;
-    if (queue->failed.reconsume_count >= RETRIES_MAX)
-        queue->failed.entry->is_dead = queue->failed.entry->is_done[member->group->kind] = true;
-    advance(member, call->argument, queue->failed.offset);
-}
-
-static void send_back(
-    struct sim_classic_member *member, uint32_t index, const struct sim_classic_message *message)
-{
-    const struct sim_classic_number physical = sim_classic_link_text(message->physical);
-    const struct sim_classic_number max = sim_classic_link_text(RETRIES_MAX);
-    const struct classic_request request = { .code = 36,
-        .is_binary = true,
-        .fields = { "delayLevel", "1", "group", member->group->name, "maxReconsumeTimes", max.text,
-            "offset", physical.text } };
-
-    message->entry->back_count++;
-    member->queues[index].failed = *message;
-    member->queues[index].is_busy = true;
-    sim_classic_link_call(&member->link, request,
-        (struct sim_classic_call){ .done = on_sent_back, .argument = index });
-}
-
-/* One message in six fails once, and a third of those fail every time. */
-static bool fails(const struct sim_classic_message *message)
-{
-    return message->value % (message->reconsume_count == 0 ? 6 : 18) == 0;
-}
-
-static void consume(struct sim_classic_member *member, uint32_t index, struct bytes body)
-{
-    struct sim_classic_ledger *ledger = member->link.ledger;
-    struct sim_classic_consumers *group = member->group;
-    struct sim_classic_message message;
-    struct reader in = { body };
-
-    while (sim_classic_ledger_read(ledger, &in, &message)) {
-        if (message.offset != member->queues[index].offset || message.offset > group->ends[index])
-            sim_classic_ledger_fail(ledger,
-                "%s gets offset %" PRIu64 " of %s/%u out of order: it pulls at %" PRIu64
-                ", and its group has reached %" PRIu64,
-                member->id, message.offset, topic_of(member, index), queue_id_of(member, index),
-                member->queues[index].offset, group->ends[index]);
-        if (is_retry(member, index) != (message.reconsume_count > 0) ||
-            message.reconsume_count > u64_min(message.entry->back_count, RETRIES_MAX))
-            sim_classic_ledger_fail(ledger, "value %" PRIu64 " comes from %s as retry %u",
-                message.value, topic_of(member, index), message.reconsume_count);
-        if (is_retry(member, index))
-            ledger->deeds[SIM_CLASSIC_RETRIES]++;
-        else
-            sim_classic_ledger_see(ledger, &message);
-        if (!is_orderly(member) && fails(&message)) {
-            send_back(member, index, &message);
-            return;
-        }
-        message.entry->is_done[group->kind] = true;
-        advance(member, index, message.offset);
-    }
-}
-
-static void on_pulled(struct sim_classic_link *link, const struct sim_classic_call *call,
-    const struct classic_answer *answer)
-{
-    struct sim_classic_member *member = member_of(link);
-    struct sim_classic_queue *queue = &member->queues[call->argument];
-
-    queue->is_busy = false;
-    if (!queue->has_offset || !may_consume(member, call->argument))
-        return;
-    if (answer->code != 0 && (answer->code < 19 || answer->code > 21)) {
-        queue->pull_ms = now_of(member) + PULL_AGAIN_MS;
-        return;
-    }
-    if (answer->code == 0)
-        consume(member, call->argument, answer->body);
-    /* The group has no filter, is never reset, and no message expires. */
-    uint64_t next = sim_classic_link_field(link, answer, "nextBeginOffset");
-    if (!queue->is_busy && next != queue->offset)
-        sim_classic_ledger_fail(link->ledger,
-            "code %d moves %s from offset %" PRIu64 " to %" PRIu64 " in %s/%u", answer->code,
-            member->id, queue->offset, next, topic_of(member, call->argument),
-            queue_id_of(member, call->argument));
-}
-
-static void pull(struct sim_classic_member *member, uint32_t index)
-{
-    const struct sim_classic_number offset = sim_classic_link_text(member->queues[index].offset);
-    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(member, index));
-    const struct sim_classic_number park = sim_classic_link_text(PARK_MS);
-    const struct classic_request request = { .code = 11,
-        .fields = { "commitOffset", offset.text, "consumerGroup", member->group->name, "maxMsgNums",
-            "8", "queueId", id.text, "queueOffset", offset.text, "subVersion", "1",
-            "suspendTimeoutMillis", park.text, "sysFlag",
-            member->queues[index].offset > 0 ? "3" : "2", "topic", topic_of(member, index) } };
-
-    member->queues[index].is_busy = true;
-    sim_classic_link_call(&member->link, request,
-        (struct sim_classic_call){
-            .done = on_pulled, .argument = index, .timeout_ms = PARK_MS + SIM_CLASSIC_CALL_MS });
+    for (uint32_t i = 0; i < member->group->queue_count; i++)
+        assign(member, i, false);
 }
 
 /* ---- locks --------------------------------------------------------------------------------------
@@ -250,7 +76,7 @@ static void pull(struct sim_classic_member *member, uint32_t index)
 
 static void hold(struct sim_classic_member *member, uint32_t index, uint64_t asked_ms)
 {
-    for (uint32_t i = 0; i < SIM_CLASSIC_MEMBERS; i++) {
+    for (uint32_t i = 0; i < member->group->member_count; i++) {
         const struct sim_classic_member *other = &member->group->members[i];
 
         if (other != member && other->queues[index].held_until_ms > now_of(member))
@@ -269,6 +95,10 @@ static void on_locked(struct sim_classic_link *link, const struct sim_classic_ca
     uint32_t granted = 0;
 
     member->is_locking = false;
+    if (sim_classic_kind_reacts(link->kind->lock, answer->code, SIM_CLASSIC_ASSUMES_NONE)) {
+        for (uint32_t i = 0; i < member->group->queue_count; i++)
+            member->queues[i].held_until_ms = 0;
+    }
     if (json == NULL)
         return;
     const struct json_value *set = json_get(json, "lockOKMQSet");
@@ -284,7 +114,8 @@ static void on_locked(struct sim_classic_link *link, const struct sim_classic_ca
             if (queue->held_until_ms > now_of(member))
                 sim_classic_ledger_fail(
                     link->ledger, "%s has lost the lock of queue %u too early", member->id, i);
-            queue->may_hold = queue->has_offset = false;
+            queue->may_hold = false;
+            sim_classic_queue_drop(queue);
         }
     }
 }
@@ -323,7 +154,7 @@ static void call_locks(struct sim_classic_member *member, bool is_release, uint3
             member->queues[i].held_until_ms = 0;
         (void)text_format(body + used_bytes, sizeof(body) - used_bytes,
             "{\"brokerName\":\"default\",\"queueId\":%u,\"topic\":\"%s\"}%s", i,
-            topic_of(member, i), queues >> i == 1 ? "]}" : ",");
+            member->link.ledger->topic, queues >> i == 1 ? "]}" : ",");
     }
     member->is_locking = true;
     sim_classic_link_call(&member->link,
@@ -365,6 +196,34 @@ static void step_locks(struct sim_classic_member *member, uint64_t now_ms)
 
 /* ---- membership ------------------------------------------------------------------------------ */
 
+/* A client keeps its last route after a failure, and takes no queue before it has a route. */
+static void on_route(struct sim_classic_link *link, const struct sim_classic_call *call,
+    const struct classic_answer *answer)
+{
+    struct sim_classic_member *member = member_of(link);
+    char count[32];
+
+    if (answer->code != 0)
+        return;
+    (void)text_format(count, sizeof(count), "\"readQueueNums\":%u",
+        call->argument != 0 ? link->ledger->shard_count : link->ledger->queue_count);
+    if (!classic_has(answer, count))
+        sim_classic_ledger_fail(link->ledger, "%s gets a route without %s", member->id, count);
+    member->has_route[call->argument] = true;
+}
+
+static void ask_routes(struct sim_classic_member *member, uint64_t now_ms)
+{
+    const char *topics[] = { member->link.ledger->topic, SIM_CLASSIC_RETRY };
+
+    member->route_ms = now_ms + (member->has_route[0] ? ROUTE_MS : REBALANCE_MS);
+    for (uint32_t i = 0; i < (is_orderly(member) ? 1 : ARRAY_COUNT(topics)); i++)
+        sim_classic_link_call(&member->link,
+            (struct classic_request){
+                .code = 105, .is_binary = true, .fields = { "topic", topics[i] } },
+            (struct sim_classic_call){ .done = on_route, .argument = i });
+}
+
 /* A member may have lost its connection without knowing it yet. So its absence from a list is a
  * failure only when a later request on the same connection is answered. */
 static void on_heartbeat(struct sim_classic_link *link, const struct sim_classic_call *call,
@@ -388,15 +247,19 @@ static void on_heartbeat(struct sim_classic_link *link, const struct sim_classic
 
 static void send_heartbeat(struct sim_classic_member *member, uint64_t now_ms)
 {
+    static const char *const starts[] = { [SIM_CLASSIC_FROM_LAST] = "LAST_OFFSET",
+        [SIM_CLASSIC_FROM_FIRST] = "FIRST_OFFSET",
+        [SIM_CLASSIC_FROM_TIME] = "TIMESTAMP" };
     char body[512];
 
     (void)text_format(body, sizeof(body),
         "{\"clientID\":\"%s\",\"consumerDataSet\":[{\"groupName\":\"%s\","
         "\"consumeType\":\"CONSUME_PASSIVELY\",\"messageModel\":\"CLUSTERING\","
-        "\"consumeFromWhere\":\"CONSUME_FROM_FIRST_OFFSET\",\"subscriptionDataSet\":["
+        "\"consumeFromWhere\":\"CONSUME_FROM_%s\",\"subscriptionDataSet\":["
         "{\"topic\":\"%s\",\"subString\":\"*\",\"subVersion\":1},"
         "{\"topic\":\"%%RETRY%%%s\",\"subString\":\"*\",\"subVersion\":1}]}]}",
-        member->id, member->group->name, member->link.ledger->topic, member->group->name);
+        member->id, member->group->name, starts[member->group->start], member->link.ledger->topic,
+        member->group->name);
     member->is_joining = true;
     member->heartbeat_ms = now_ms + HEARTBEAT_MS;
     sim_classic_link_call(&member->link,
@@ -432,11 +295,13 @@ static void on_members(struct sim_classic_link *link, const struct sim_classic_c
     struct sim_classic_ledger *ledger = link->ledger;
 
     member->is_listing = false;
+    if (sim_classic_kind_reacts(link->kind->members, answer->code, SIM_CLASSIC_ASSUMES_NONE))
+        give_up_queues(member);
     if (json == NULL)
         return;
     const struct json_value *ids = json_get(json, "consumerIdList");
     ledger->deeds[SIM_CLASSIC_LISTS]++;
-    for (uint32_t i = 0; i < SIM_CLASSIC_MEMBERS; i++) {
+    for (uint32_t i = 0; i < member->group->member_count; i++) {
         struct sim_classic_member *other = &member->group->members[i];
 
         if (other->joined_ms != 0 && other->joined_ms < call->asked_ms && other->missed_ms == 0 &&
@@ -444,10 +309,15 @@ static void on_members(struct sim_classic_link *link, const struct sim_classic_c
             find_id(ids, other->id) == json_count(ids))
             other->missed_ms = now_of(member);
     }
-    for (uint32_t i = 0; i < member->group->queue_count && !is_leaving(member); i++)
+    for (uint32_t i = 0; i < member->group->queue_count && !is_leaving(member); i++) {
+        bool is_retry = i >= ledger->queue_count;
+
         assign(member, i,
-            is_share(find_id(ids, member->id), json_count(ids), queue_id_of(member, i),
-                is_retry(member, i) ? ledger->shard_count : ledger->queue_count));
+            member->has_route[is_retry] &&
+                is_share(find_id(ids, member->id), json_count(ids),
+                    is_retry ? i - ledger->queue_count : i,
+                    is_retry ? ledger->shard_count : ledger->queue_count));
+    }
     member->wants_locks = !is_leaving(member);
     json_release(json);
 }
@@ -460,21 +330,43 @@ static void rebalance(struct sim_classic_member *member, uint64_t now_ms)
 
     member->is_listing = true;
     member->rebalance_ms = now_ms + REBALANCE_MS;
-    sim_classic_link_call(&member->link, request, (struct sim_classic_call){ .done = on_members });
+    sim_classic_link_call(&member->link, request,
+        (struct sim_classic_call){
+            .done = on_members, .timeout_ms = member->link.kind->members_ms });
+}
+
+static const struct sim_classic_kind *draw_kind(struct sim_classic_member *member)
+{
+    uint64_t wanted = member->link.ledger->world->options.classic_kind;
+    const struct sim_classic_kind *kind;
+
+    ASSERT(wanted <= SIM_CLASSIC_KIND_COUNT);
+    if (wanted != 0)
+        return &sim_classic_kinds[wanted - 1];
+    do
+        kind = &sim_classic_kinds[prng_below(&member->link.prng, SIM_CLASSIC_KIND_COUNT)];
+    while (kind->lacks_timestamp_start && member->group->start == SIM_CLASSIC_FROM_TIME);
+    return kind;
 }
 
 static void begin_life(struct sim_classic_member *member)
 {
     struct prng *prng = &member->link.prng;
     bool stays = member != member->group->members || member->link.ledger->is_draining;
+    bool is_twin = member == &member->group->members[SIM_CLASSIC_MEMBERS - 1];
+    uint64_t stay_ms_max = prng_chance(prng, 850) ? VISIT_MS_MAX : STAY_MS_MAX;
 
-    (void)text_format(
-        member->id, sizeof(member->id), "member%u@%u", member->link.number, ++member->life_count);
+    (void)text_format(member->id, sizeof(member->id), "member%u@%u", member->link.number - is_twin,
+        ++member->life_count);
+    member->link.kind = draw_kind(member);
+    sim_world_say(member->link.ledger->world, "classic client %u is %s of group %s: %s",
+        member->link.number, member->id, member->group->name, member->link.kind->name);
+    memset(member->has_route, 0, sizeof(member->has_route));
     memset(member->queues, 0, sizeof(member->queues));
     member->is_unregistering = member->wants_locks = false;
-    member->joined_ms = member->missed_ms = 0;
+    member->joined_ms = member->missed_ms = member->route_ms = 0;
     member->heartbeat_ms = now_of(member) + prng_below(prng, AWAY_MS_MAX);
-    member->leave_ms = stays ? 0 : member->heartbeat_ms + prng_between(prng, 1, STAY_MS_MAX);
+    member->leave_ms = stays ? 0 : member->heartbeat_ms + prng_between(prng, 1, stay_ms_max);
 }
 
 static void on_unregistered(struct sim_classic_link *link,
@@ -488,8 +380,7 @@ static void leave(struct sim_classic_member *member, uint64_t now_ms)
     const struct classic_request request = { .code = 35,
         .fields = { "clientID", member->id, "consumerGroup", member->group->name } };
 
-    for (uint32_t i = 0; i < member->group->queue_count; i++)
-        assign(member, i, false);
+    give_up_queues(member);
     if (member->is_locking)
         return;
     if (queues_to_release(member) != 0 && now_ms < member->leave_ms + LEAVE_MS_MAX) {
@@ -516,25 +407,21 @@ static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
         leave(member, now_ms);
         return;
     }
+    if (now_ms >= member->route_ms)
+        ask_routes(member, now_ms);
     if (!member->is_joining && now_ms >= member->heartbeat_ms)
         send_heartbeat(member, now_ms);
-    if (!member->is_listing && now_ms >= member->rebalance_ms)
+    if (!member->is_listing && now_ms >= member->rebalance_ms &&
+        !sim_classic_queue_is_starting(member))
         rebalance(member, now_ms);
     if (is_orderly(member) && !member->is_locking)
         step_locks(member, now_ms);
     if (commits)
         member->commit_ms = now_ms + COMMIT_MS;
     for (uint32_t i = 0; i < member->group->queue_count; i++) {
-        const struct sim_classic_queue *queue = &member->queues[i];
-
         if (commits)
-            commit(member, i);
-        if (queue->is_busy || now_ms < queue->pull_ms || !may_consume(member, i))
-            continue;
-        if (queue->has_offset)
-            pull(member, i);
-        else
-            ask_offset(member, i);
+            sim_classic_queue_commit(member, i);
+        sim_classic_queue_step(member, i);
     }
 }
 
@@ -560,11 +447,19 @@ void sim_classic_consumer_start(struct sim_classic_consumers *group,
         .on_tick = on_tick, .on_request = on_request, .on_close = on_close
     };
     bool has_retries = kind == SIM_CLASSIC_CONCURRENT;
+    const struct sim_options *options = &ledger->world->options;
+    struct prng prng;
 
+    prng_init(&prng, (options->seed << 8 | kind) ^ 0x57A27u);
+    group->start = SIM_CLASSIC_FROM_LAST;
+    if (options->classic_kind == 0 && prng_chance(&prng, 400))
+        group->start = prng_chance(&prng, 500) ? SIM_CLASSIC_FROM_FIRST : SIM_CLASSIC_FROM_TIME;
+    group->listen_ms_max = prng_chance(&prng, 300) ? 1 : prng_between(&prng, 1, LISTEN_MS_MAX);
+    group->member_count = SIM_CLASSIC_MEMBERS - (has_retries && options->twins != 0 ? 0 : 1);
     group->kind = kind;
     group->name = has_retries ? "concurrent" : "orderly";
     group->queue_count = ledger->queue_count + (has_retries ? ledger->shard_count : 0);
-    for (uint32_t i = 0; i < SIM_CLASSIC_MEMBERS; i++) {
+    for (uint32_t i = 0; i < group->member_count; i++) {
         group->members[i].group = group;
         sim_classic_link_start(&group->members[i].link, ledger, first_number + i, &handlers);
         begin_life(&group->members[i]);

@@ -48,7 +48,7 @@ void sim_classic_ledger_place(
 
 /* ---- messages in answers --------------------------------------------------------------------- */
 
-static struct bytes find_property(struct bytes properties, const char *key)
+struct bytes sim_classic_ledger_property(struct bytes properties, const char *key)
 {
     size_t key_bytes = strlen(key);
 
@@ -62,8 +62,7 @@ static struct bytes find_property(struct bytes properties, const char *key)
     return BYTES_NONE;
 }
 
-static MUST_USE enum status decode(struct reader *in, struct sim_classic_message *out,
-    struct bytes *body, struct bytes *properties)
+static MUST_USE enum status decode(struct reader *in, struct sim_classic_message *out)
 {
     struct bytes skipped;
     uint32_t sys_flag, body_bytes;
@@ -81,28 +80,26 @@ static MUST_USE enum status decode(struct reader *in, struct sim_classic_message
     TRY(reader_u32_be(in, &out->reconsume_count));
     TRY(reader_bytes(in, 8, &skipped)); /* the offset of its half message */
     TRY(reader_u32_be(in, &body_bytes));
-    TRY(reader_bytes(in, body_bytes, body));
+    TRY(reader_bytes(in, body_bytes, &out->body));
     TRY(reader_u8(in, &topic_bytes));
     TRY(reader_bytes(in, topic_bytes, &skipped));
     TRY(reader_u16_be(in, &properties_bytes));
-    return reader_bytes(in, properties_bytes, properties);
+    return reader_bytes(in, properties_bytes, &out->properties);
 }
 
 bool sim_classic_ledger_read(
     struct sim_classic_ledger *ledger, struct reader *in, struct sim_classic_message *out)
 {
-    struct bytes body, properties;
-
     if (reader_left(in) == 0)
         return false;
-    if (decode(in, out, &body, &properties) != STATUS_OK) {
+    if (decode(in, out) != STATUS_OK) {
         sim_classic_ledger_fail(ledger, "an answer has a malformed message");
         return false;
     }
-    struct bytes id = find_property(properties, "UNIQ_KEY");
-    out->value = sim_client_value_of(id, find_property(properties, SIM_VALUE));
+    struct bytes id = sim_classic_ledger_property(out->properties, "UNIQ_KEY");
+    out->value = sim_client_value_of(id, sim_classic_ledger_property(out->properties, SIM_VALUE));
     if (out->value == 0 || out->value > ledger->value_count ||
-        ledger->entries[out->value].hash != sim_client_hash(id, body)) {
+        ledger->entries[out->value].hash != sim_client_hash(id, out->body)) {
         sim_classic_ledger_fail(ledger,
             "the message at offset %" PRIu64 " of queue %u was never sent", out->offset,
             out->queue);
@@ -120,6 +117,41 @@ void sim_classic_ledger_see(
             ledger, "value %" PRIu64 " was delivered without a commit", message->value);
     message->entry->is_seen = true;
     sim_classic_ledger_place(ledger, message->value, message->queue, message->offset);
+}
+
+/* ---- retries --------------------------------------------------------------------------------- */
+
+uint64_t sim_classic_ledger_epochs(const struct sim_classic_ledger *ledger)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < ledger->op->shard_count; i++)
+        sum += ledger->op->shards[i].epoch;
+    return sum;
+}
+
+void sim_classic_ledger_send_back(
+    struct sim_classic_ledger *ledger, struct sim_classic_entry *entry, bool may_duplicate)
+{
+    if (entry->back_count++ == 0)
+        entry->first_epochs = sim_classic_ledger_epochs(ledger);
+    entry->extra_count += may_duplicate || ledger->last_epochs != 0;
+}
+
+/* However many consumers fail a message, each owner of its shard stores at most one copy. */
+static bool has_multiplied(
+    const struct sim_classic_ledger *ledger, const struct sim_classic_entry *entry)
+{
+    uint64_t owner_count =
+        1 + ledger->last_epochs - u64_min(entry->first_epochs, ledger->last_epochs);
+
+    for (uint32_t i = 0; i < ARRAY_COUNT(entry->round_counts); i++) {
+        uint64_t failed_count = i == 0 ? 1 : entry->round_counts[i - 1];
+
+        if (entry->round_counts[i] > failed_count * owner_count + entry->extra_count)
+            return true;
+    }
+    return false;
 }
 
 /* ---- the end --------------------------------------------------------------------------------- */
@@ -142,7 +174,8 @@ uint64_t sim_classic_ledger_owed(const struct sim_classic_ledger *ledger)
     return 0;
 }
 
-static const char *fault_of(const struct sim_classic_entry *entry)
+static const char *fault_of(
+    const struct sim_classic_ledger *ledger, const struct sim_classic_entry *entry)
 {
     if (entry->state == SIM_CLASSIC_REFUSED && entry->is_seen)
         return "was refused, and was delivered";
@@ -152,13 +185,15 @@ static const char *fault_of(const struct sim_classic_entry *entry)
         return "was sent back for the last time, and is no dead letter";
     if (entry->copy_count > entry->back_count)
         return "has more retries and dead letters than it was sent back";
+    if (has_multiplied(ledger, entry))
+        return "has multiplied: one failure has led to several retries or dead letters";
     return NULL;
 }
 
 void sim_classic_ledger_judge(struct sim_classic_ledger *ledger)
 {
     for (uint64_t value = 1; value <= ledger->value_count; value++) {
-        const char *fault = fault_of(&ledger->entries[value]);
+        const char *fault = fault_of(ledger, &ledger->entries[value]);
 
         if (fault != NULL)
             sim_classic_ledger_fail(ledger, "value %" PRIu64 " %s", value, fault);

@@ -9,6 +9,7 @@
 
 #define NS_PER_MS   UINT64_C(1000000)
 #define TICK_MS     25u
+#define SILENT_MS   15000u /* every client gives up a silent connection; Go after 120 s */
 #define FLAG_ANSWER 1
 #define FLAG_ONEWAY 2
 
@@ -44,6 +45,10 @@ void sim_classic_link_call(
     if (request.access_key == NULL)
         request.access_key = SIM_CLASSIC_KEY;
     request.secret_key = SIM_SECRET_KEY;
+    if (link->kind != NULL) {
+        request.language = link->kind->language;
+        request.version = link->kind->version;
+    }
     request.flag = call.done == NULL ? FLAG_ONEWAY : 0;
     call.opaque = request.opaque = ++link->opaque;
     call.code = request.code;
@@ -89,7 +94,10 @@ static void take_frame(struct sim_classic_link *link, const struct classic_answe
             return;
         }
     }
-    sim_classic_ledger_fail(link->ledger, "an answer with code %d has no request", frame->code);
+    if (link->expired_count > 0)
+        link->expired_count--;
+    else
+        sim_classic_ledger_fail(link->ledger, "an answer with code %d has no request", frame->code);
 }
 
 /* ---- the connection -------------------------------------------------------------------------- */
@@ -99,6 +107,7 @@ static void on_data(UNUSED struct conn *conn, struct bytes data, void *context)
     struct sim_classic_link *link = (struct sim_classic_link *)context;
     struct classic_answer frame;
 
+    link->heard_ms = sim_world_now_ms(link->ledger->world);
     link->got =
         (uint8_t *)mem_realloc(link->env->mem, link->got, link->got_bytes + data.size_bytes + 1);
     memcpy(link->got + link->got_bytes, data.base, data.size_bytes);
@@ -121,6 +130,7 @@ static void on_close(UNUSED struct conn *conn, UNUSED enum status reason, void *
 
     link->conn = NULL;
     link->got_bytes = 0;
+    link->expired_count = 0;
     for (uint32_t i = 0; i < SIM_CLASSIC_CALLS_MAX; i++) {
         if (link->calls[i].done != NULL)
             end_call(link, &link->calls[i], &none);
@@ -143,6 +153,7 @@ static void on_connect(struct env_req *connect)
         .context = link };
 
     link->is_connecting = false;
+    link->heard_ms = sim_world_now_ms(link->ledger->world);
     if (connect->status == STATUS_OK)
         link->conn = conn_create(&options);
 }
@@ -162,13 +173,29 @@ void sim_classic_link_reconnect(struct sim_classic_link *link)
         conn_close(link->conn, 0);
 }
 
-static bool has_late_call(const struct sim_classic_link *link, uint64_t now_ms)
+static bool closes_after(const struct sim_classic_link *link, int code, uint64_t now_ms)
 {
-    for (uint32_t i = 0; i < SIM_CLASSIC_CALLS_MAX; i++) {
-        const struct sim_classic_call *call = &link->calls[i];
+    if (link->kind == NULL || now_ms > link->heard_ms + SILENT_MS)
+        return true;
+    if (code == 11) /* The timeout of an asynchronous pull closes nothing. */
+        return false;
+    return code == 38 ? link->kind->closes_after_members_timeout : link->kind->closes_after_timeout;
+}
 
-        if (call->done != NULL && now_ms > call->asked_ms + call->timeout_ms)
+/* Ends the calls that have timed out. Returns true if the client closes its connection instead. */
+static bool expire_calls(struct sim_classic_link *link, uint64_t now_ms)
+{
+    const struct classic_answer none = { .code = SIM_CLASSIC_NO_ANSWER };
+
+    for (uint32_t i = 0; i < SIM_CLASSIC_CALLS_MAX; i++) {
+        struct sim_classic_call *call = &link->calls[i];
+
+        if (call->done == NULL || now_ms <= call->asked_ms + call->timeout_ms)
+            continue;
+        if (closes_after(link, call->code, now_ms))
             return true;
+        link->expired_count++;
+        end_call(link, call, &none);
     }
     return false;
 }
@@ -180,7 +207,7 @@ static void on_timer(struct env_timer *timer)
 
     env_timer_after_ms(
         link->env, &link->timer, prng_between(&link->prng, 1, 2 * TICK_MS), on_timer);
-    if (link->is_stopped || has_late_call(link, now_ms))
+    if (link->is_stopped || expire_calls(link, now_ms))
         sim_classic_link_reconnect(link);
     else if (link->conn == NULL && !link->is_connecting)
         begin_connect(link);

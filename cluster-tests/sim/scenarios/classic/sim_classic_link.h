@@ -1,13 +1,13 @@
-/* The one connection of a classic client. As Java does, it closes the connection when a request
- * times out. It then connects to a random compute node. */
+/* The one connection of a classic client. It closes the connection when a request times out,
+ * unless its kind of client does not. It then connects to a random compute node. */
 #pragma once
 
+#include "cluster-tests/sim/scenarios/classic/sim_classic_kind.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_ledger.h"
 #include "compute/tests/classic_client.h"
 
 #define SIM_CLASSIC_CALLS_MAX 96u
 #define SIM_CLASSIC_CALL_MS   3000u
-#define SIM_CLASSIC_NO_ANSWER (-1) /* the code after a timeout, or when the connection has closed */
 
 struct sim_classic_link;
 struct sim_classic_call;
@@ -33,6 +33,7 @@ struct sim_classic_handlers {
 struct sim_classic_link {
     struct sim_classic_ledger *ledger;
     const struct sim_classic_handlers *handlers;
+    const struct sim_classic_kind *kind; /* NULL: a recent Java client */
     uint32_t number;
     struct prng prng;
 
@@ -45,6 +46,8 @@ struct sim_classic_link {
     struct conn *conn;
     bool is_connecting, is_stopped;
     int opaque;
+    uint32_t expired_count; /* calls on this connection that have timed out and may be answered */
+    uint64_t heard_ms;
     struct sim_classic_call calls[SIM_CLASSIC_CALLS_MAX];
     uint8_t *got;
     size_t got_bytes;

@@ -45,7 +45,10 @@ static void on_answer(struct sim_classic_link *link, const struct sim_classic_ca
     uint64_t expected = step->is_at_end && step->action == QUERY ? reset->end : reset->target;
 
     reset->call_count--;
-    if (code != 0 && (code < 19 || code > 22)) {
+    /* A node has no share of a quota at first, and a throttled pull finds nothing. */
+    bool is_throttled = code == 19 && step->action == PULL && step->code == 0 &&
+                        link->ledger->world->options.classic_quota != 0;
+    if (is_throttled || (code != 0 && (code < 19 || code > 22))) {
         reset->has_failed = true;
         return;
     }
