@@ -242,6 +242,8 @@ static void on_pull_outcome(struct shard_op *head)
         on_outcome(head);
         return;
     }
+    /* A refusal from another node has no bounds, but it shows that the queue does not end here. */
+    op->pull.max_offset = u64_max(op->pull.max_offset, (uint64_t)op->offset + 1);
     uint64_t retry_ns = 0;
     if (!request->is_abandoned)
         retry_ns = backoff_begin(&op->backoff, &request->broker->backoffs, request->grant.instance,

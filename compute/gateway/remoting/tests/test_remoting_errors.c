@@ -152,3 +152,15 @@ Test(remoting_errors, a_message_that_is_gone_does_not_block_go)
         compute_fixture_run_ms(&classic.r, 3010);
     cr_expect_eq(retry_count, 16);
 }
+
+Test(remoting_errors, a_throttled_pull_does_not_look_like_the_end_of_the_queue)
+{
+    classic_write(&classic.first, pull_at("0", "4", "0"));
+    for (unsigned ms = 0; ms < 5000 && !classic_has_frame(&classic.first); ms++) {
+        fake_reads.next_pull = STATUS_THROTTLED;
+        compute_fixture_run_ms(&classic.r, 1);
+    }
+    cr_assert_eq(classic_hear(&classic.first), 19);
+    CLASSIC_EXPECT_FIELD("nextBeginOffset", "0");
+    CLASSIC_EXPECT_FIELD("maxOffset", "1");
+}
