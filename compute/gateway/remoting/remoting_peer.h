@@ -71,6 +71,7 @@ struct remoting_peer {
     struct remoting_trail *trails;  /* see remoting_trail.h */
     uint64_t requester;             /* see remoting_forward_note_requester(); 0: none */
     struct remoting_buffer *buffer; /* see remoting_buffer.h; NULL: no send waits */
+    uint64_t attended_until_ns;     /* see remoting_buffer_go.c */
     bool is_slowed;                 /* that buffer is full, so reading pauses */
     struct remoting_peer *prev, *next;
 

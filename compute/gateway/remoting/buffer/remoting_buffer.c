@@ -270,7 +270,8 @@ static void answer_still_waiting(struct buffered_caller *caller)
 
     if (request_resume(&op->base))
         remoting_op_refuse(op, REMOTING_SYSTEM_BUSY,
-            "not confirmed in time: the message waits in this node's buffer, and may still be "
+            "throttled, or at the storage limit: the message waits in this node's buffer, and may "
+            "still be "
             "stored");
 }
 
@@ -280,7 +281,7 @@ static void on_caller_timer(struct env_timer *timer)
     struct buffered_caller *caller = CONTAINER_OF(timer, struct buffered_caller, timer);
     struct buffered_queue *queue = caller->queue;
     struct buffered_send *send = caller->buffered;
-    const struct remoting_buffer *buffer = queue->topic->buffer;
+    struct remoting_buffer *buffer = queue->topic->buffer;
     const struct remoting_op *op = caller->send->op;
     struct buffered_failure failure = queue->topic->failure;
     bool is_refused = is_being_refused(queue);
@@ -290,12 +291,15 @@ static void on_caller_timer(struct env_timer *timer)
         buffer->is_unattended
             ? is_crowded(op)
             : is_refused && !stays && (is_crowded(op) || (is_go(op) && buffer->send_count == 1));
+    bool is_due = is_early || env_now_ns(op->remoting->env) >= op->base.until_ns;
+    bool is_probe = !send->is_in_batch && remoting_buffer_probe(buffer, caller->send, is_due);
 
-    if (!is_early && env_now_ns(op->remoting->env) < op->base.until_ns) {
+    if (!is_due && !is_probe) {
         wait_for_answer(caller);
         return;
     }
-    if (stays && is_go(op)) {
+    send->is_answered = true;
+    if (stays && is_refused && is_go(op) && !is_probe) {
         answer_still_waiting(caller);
         return;
     }
@@ -418,16 +422,24 @@ void remoting_buffer_add(struct remoting_send *send, int64_t queue)
     remoting_op_answer_body(op, BYTES_NONE);
 }
 
-/* The memory of the connection's ops tells their number closely enough. Large sends pause the
- * connection before it has that many. */
-static bool seems_unattended(const struct remoting_op *op)
+/* Their callers have turned out to read answers, so they repeat these sends themselves. */
+static void remove_answered(struct remoting_buffer *buffer)
 {
-    const struct remoting_buffer *buffer = find_buffer(op);
+    struct buffered_topic *topic, *next_topic;
+    struct buffered_queue *queue, *next_queue;
+    struct buffered_send *send, *next;
 
-    return is_go(op) &&
-           ((buffer != NULL && buffer->is_unattended) ||
-               op->origin->busy_bytes >=
-                   u64_min(REMOTING_BUFFER_UNATTENDED * op->busy_bytes, REMOTING_BUSY_BYTES));
+    HASH_ITER(hh, buffer->topics, topic, next_topic)
+    {
+        HASH_ITER(hh, topic->queues, queue, next_queue)
+        {
+            DL_FOREACH_SAFE(queue->sends, send, next)
+            {
+                if (send->is_answered && !send->is_in_batch)
+                    remove_send(queue, send);
+            }
+        }
+    }
 }
 
 /* Returns NULL if the buffer does not take the send. A half message is never one-way, and gets its
@@ -448,7 +460,7 @@ static struct buffered_caller *add_caller(struct remoting_send *send)
     caller->queue = insert(send, send->produce.queue, copy);
     copy->caller = caller;
     op->cancel = NULL;
-    op->origin->buffer->is_unattended |= seems_unattended(op);
+    op->origin->buffer->is_unattended |= remoting_buffer_seems_unattended(op);
     wait_for_answer(caller);
     return caller;
 }
@@ -456,11 +468,13 @@ static struct buffered_caller *add_caller(struct remoting_send *send)
 bool remoting_buffer_join(struct remoting_send *send, const struct view_topic *topic)
 {
     struct remoting_op *op = send->op;
-    const struct remoting_buffer *buffer = find_buffer(op);
+    struct remoting_buffer *buffer = find_buffer(op);
     const struct buffered_topic *waiting =
         buffer == NULL ? NULL
                        : remoting_buffer_find_topic(buffer, send->fields[REMOTING_SEND_TOPIC]);
 
+    if (buffer != NULL && buffer->is_unattended && remoting_buffer_check_probes(buffer, send))
+        remove_answered(buffer);
     if (waiting == NULL || BUG(op->remoting->env, one_way_overtaken) ||
         (!is_go(op) && remoting_buffer_find_queue(waiting, send->produce.queue) == NULL) ||
         add_caller(send) == NULL)
@@ -479,11 +493,12 @@ bool remoting_buffer_adopt(struct remoting_send *send)
 
     if (!is_go(op) || op->base.is_abandoned || op->remoting->done != NULL ||
         (outcome != STATUS_CLASS_RETRY && outcome != STATUS_CLASS_UNCERTAIN) ||
-        (env_now_ns(op->remoting->env) >= op->base.until_ns && !seems_unattended(op)))
+        (env_now_ns(op->remoting->env) >= op->base.until_ns &&
+            !remoting_buffer_seems_unattended(op)))
         return false;
     struct buffered_caller *caller = add_caller(send);
     if (caller == NULL) {
-        if (seems_unattended(op) && !has_space(op))
+        if (remoting_buffer_seems_unattended(op) && !has_space(op))
             count_drop(op->remoting, op->base.grant.instance, op->origin->address, topic_of(op),
                 DROP_OVERFLOW, "the buffer for one-way sends is full (request-bytes)");
         return false;
@@ -530,8 +545,13 @@ struct remoting_buffers *remoting_buffers_create(struct remoting *remoting)
 void remoting_buffers_destroy(struct remoting_buffers *buffers)
 {
     struct env *env = buffers->remoting->env;
+    const struct compute_metrics *metrics = buffers->remoting->broker->metrics;
 
-    ASSERT(buffers->remoting->broker->metrics->one_way_bytes == 0);
+    ASSERT(metrics->one_way_bytes == 0);
+    /* The metrics end with the process, and the last drops fall into the pause of the log. */
+    if (metrics->one_way_recent_expired > 0)
+        LOG_EVENT(env, LOG_WARN, "one_way.dropped", "cause=expired total=%llu reason=\"%s\"",
+            (unsigned long long)metrics->one_way_expired_count, "this node has shut down");
     env_timer_stop(env, &buffers->recent_timer);
     mem_free(env->mem, buffers);
 }

@@ -4,9 +4,8 @@
  * Two kinds of sends that get an answer wait here too:
  *
  *   - A send to a queue that has buffered sends, so that it does not overtake them.
- *   - A Go client's send after a transient failure. Go does not mark its one-way sends. A caller
- *     that waits for answers has few sends in flight, and gets the refusal a little later. With
- *     REMOTING_BUFFER_UNATTENDED sends in flight, the node keeps them as if they were one-way.
+ *   - A Go client's send after a transient failure. Go does not mark its one-way sends, so
+ *     remoting_buffer_go.c guesses whether to keep the send or to refuse it a little later.
  *
  * The buffer is large, because a paused connection is the last resort: Java closes a connection
  * whose heartbeat times out, and discards the sends that it has not written yet. */
@@ -16,8 +15,8 @@
 
 /* A send is dropped when its queue has accepted nothing for this long. */
 #define REMOTING_BUFFER_WAIT_MS    30000u
-#define REMOTING_BUFFER_PAUSE_MS   900u /* the longest pause of a connection with a consumer */
-#define REMOTING_BUFFER_UNATTENDED 100u
+#define REMOTING_BUFFER_PAUSE_MS   900u    /* the longest pause of a connection with a consumer */
+#define REMOTING_BUFFER_UNATTENDED 16u     /* sends of Go in flight that may be one-way */
 #define REMOTING_BUFFER_RECENT_MS  300000u /* `cluster health` reports a drop for this long */
 
 struct remoting_buffers *remoting_buffers_create(struct remoting *remoting);

@@ -25,6 +25,7 @@ struct buffered_send {
     uint32_t serial, message_count, units, size_bytes;
     bool is_alone;     /* it cannot share a batch with other sends */
     bool is_in_batch;  /* such sends are the first of their queue */
+    bool is_answered;  /* its caller was told that the outcome is unknown */
     uint8_t records[]; /* one MESSAGE record for each message */
 };
 
@@ -52,7 +53,7 @@ struct buffered_queue {
 struct buffered_topic {
     struct remoting_buffer *buffer;
     struct bytes name;
-    uint32_t new_queue_count; /* if a send creates the topic */
+    uint32_t new_queue_count; /* if a send creates the topic; 0: the topic has existed */
     struct buffered_queue *queues;
     struct buffered_queue *ready; /* those without an attempt, in the order of their turns */
     uint32_t attempt_count;
@@ -64,6 +65,13 @@ struct buffered_topic {
     uint8_t text[];
 };
 
+/* See remoting_buffer_go.c. The ids are hashes. */
+struct buffered_probes {
+    uint64_t ids[16], last_id;
+    uint32_t count;
+    bool are_ids_reused; /* the application sends one message object again and again */
+};
+
 struct remoting_buffer {
     struct remoting *remoting;
     struct remoting_peer *peer; /* NULL: it is gone */
@@ -73,6 +81,7 @@ struct remoting_buffer {
     uint64_t size_bytes, send_count;
     uint64_t full_ns;   /* when it became full; 0: a quarter has been free since */
     bool is_unattended; /* its Go client does not seem to wait for answers */
+    struct buffered_probes probes;
 };
 
 /* ---- remoting_buffer.c ----------------------------------------------------------------------- */
@@ -85,6 +94,16 @@ void remoting_buffer_drop(
     struct buffered_queue *queue, enum drop_cause cause, const struct refusal *refusal);
 /* Precondition: it has no topic. */
 void remoting_buffer_destroy(struct remoting_buffer *buffer);
+
+/* ---- remoting_buffer_go.c -------------------------------------------------------------------- */
+
+bool remoting_buffer_seems_unattended(const struct remoting_op *op);
+/* Returns true if the send has to be answered with code 1 now. `is_due`: it is answered anyway. */
+MUST_USE bool remoting_buffer_probe(
+    struct remoting_buffer *buffer, const struct remoting_send *send, bool is_due);
+/* Returns true if this new send repeats a probe. The buffer is then no longer unattended. */
+MUST_USE bool remoting_buffer_check_probes(
+    struct remoting_buffer *buffer, const struct remoting_send *send);
 
 /* ---- remoting_buffer_store.c ----------------------------------------------------------------- */
 

@@ -223,7 +223,8 @@ static void on_topic(struct request *request, const struct view_topic *row)
 {
     struct buffered_queue *queue = queue_of(request);
 
-    if (queue->sends == NULL) { /* its callers were refused during the lookup */
+    queue->topic->new_queue_count = 0; /* old sends must not undo a deletion */
+    if (queue->sends == NULL) {        /* its callers were refused during the lookup */
         end_attempt(queue, 0);
         return;
     }
@@ -250,7 +251,7 @@ static void on_optional_topic(struct request *request, const struct view_topic *
 
     if (row != NULL)
         on_topic(request, row);
-    else if (instance == NULL || !instance->auto_create_topics)
+    else if (instance == NULL || !instance->auto_create_topics || topic->new_queue_count == 0)
         request_refuse_missing(request, CODE_TOPIC_NOT_FOUND, "topic");
     else if (remoting_op_count_change(topic->buffer->remoting, instance->id))
         request_create_topic(request, topic->name, topic->new_queue_count, on_topic);

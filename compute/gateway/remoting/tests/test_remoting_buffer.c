@@ -198,12 +198,8 @@ Test(remoting_buffer, go_is_refused_only_if_it_waits_for_answers)
         set_owner(round == 1 ? CR_NODE : 0);
         for (unsigned i = 0; i < 150; i++)
             classic_write(&classic.first, request);
-        for (unsigned i = 0; i < 150; i++) {
-            int code = classic_hear(&classic.first);
-
-            cr_assert(
-                code == 0 || code == 2, "Go would repeat code %d: %s", code, classic.heard.remark);
-        }
+        for (unsigned i = 0; i < 150; i++)
+            cr_assert_leq(classic_hear(&classic.first), 2, "%s", classic.heard.remark);
         set_owner(CR_NODE);
         run_ms(15000);
         expect_stored(1 + round * 150);
@@ -232,4 +228,49 @@ Test(remoting_buffer, go_gets_each_answer_in_time_also_when_the_buffer_is_full)
     cr_expect_gt(METRICS.one_way_overflow_count, 0);
     put_capped(0);
     run_ms(5000);
+}
+
+static void go_send(int number)
+{
+    struct classic_request request = send_to("capped", "0");
+    char properties[32];
+
+    (void)text_format(properties, sizeof(properties), "UNIQ_KEY\1id%d", number);
+    request.is_go = true;
+    request.opaque = number;
+    request.fields[4] = "i";
+    request.fields[5] = properties;
+    classic_write(&classic.first, request);
+}
+
+Test(remoting_buffer, many_synchronous_sends_of_go_are_stored_once_or_refused)
+{
+    unsigned stored_count = 0, refused_count = 0;
+
+    put_capped(20);
+    for (int number = 0; number < 150; number++)
+        go_send(number);
+    while (stored_count + refused_count < 150) {
+        int code = classic_hear(&classic.first);
+
+        cr_assert(code == 0 || code == 1 || code == 215, "%d: %s", code, classic.heard.remark);
+        if (code == 1)
+            go_send(classic.heard.opaque);
+        stored_count += code == 0;
+        refused_count += code == 215;
+    }
+    run_ms(15000);
+    cr_expect_gt(refused_count, 0);
+    expect_stored(stored_count);
+}
+
+Test(remoting_buffer, one_message_object_of_go_is_not_taken_for_a_repetition)
+{
+    put_capped(20);
+    for (unsigned i = 0; i < 300; i++) {
+        go_send(7);
+        run_ms(10);
+    }
+    run_ms(25000);
+    expect_stored(300);
 }
