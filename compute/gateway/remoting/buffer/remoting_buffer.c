@@ -286,11 +286,11 @@ static void on_caller_timer(struct env_timer *timer)
     struct buffered_failure failure = queue->topic->failure;
     bool is_refused = is_being_refused(queue);
     bool stays = buffer->is_unattended || send->is_in_batch || send->uncertain_ns != 0;
-    /* A single send shows that its caller waits for it. */
-    bool is_early =
-        buffer->is_unattended
-            ? is_crowded(op)
-            : is_refused && !stays && (is_crowded(op) || (is_go(op) && buffer->send_count == 1));
+    /* A single send shows that its caller waits for it, and so does a repeated probe. */
+    bool is_awaited = is_go(op) && (buffer->send_count == 1 || env_turn_ns(op->remoting->env) <
+                                                                   op->origin->attended_until_ns);
+    bool is_early = buffer->is_unattended ? is_crowded(op)
+                                          : is_refused && !stays && (is_awaited || is_crowded(op));
     bool is_due = is_early || env_now_ns(op->remoting->env) >= op->base.until_ns;
     bool is_probe = !send->is_in_batch && remoting_buffer_probe(buffer, caller->send, is_due);
 
