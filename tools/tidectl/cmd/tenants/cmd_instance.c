@@ -700,8 +700,8 @@ static const struct tool_flag update_flags[] = {
     { "auto-create-topics", 0, TOOL_FLAG_TEXT, "BOOL",
         "true: a classic client's send creates a missing topic (default: false)" },
     { "spare-broker", 0, TOOL_FLAG_TEXT, "BOOL",
-        "true: classic producers can retry at a second broker; a change doubles or halves "
-        "their list of queues" },
+        "true: classic producers can retry at a second broker; false: they have only one; a change "
+        "doubles or halves their list of queues" },
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
