@@ -35,13 +35,15 @@ static bool finish(struct produce_op *produce)
 
     if (!request_resume(request))
         return false;
+    if (produce->status == STATUS_OK)
+        return true;
     if (produce->status == STATUS_FULL && produce->is_instance_full)
         request_refuse_with(request, CODE_TOO_MANY_REQUESTS,
             "storage limit: retries and dead letters have used up the reserve above the instance's "
             "limit; `tidectl instance update --max-storage` changes the limit");
-    else if (produce->status != STATUS_OK)
+    else
         request_fail(request, produce->status, ANSWER_SEND);
-    return produce->status == STATUS_OK;
+    return false;
 }
 
 /* Stores the send's message in the shard that has this queue of `topic`. */
