@@ -79,6 +79,7 @@ static void on_finished(struct env_timer *timer)
     if (!is_finished(remoting)) /* a task has begun meanwhile */
         return;
     ASSERT(remoting->request_bytes == 0);
+    ASSERT(remoting->trail_count == 0);
     ASSERT(remoting->input_bytes == 0);
     ASSERT(remoting->output_bytes == 0);
     remoting_address_destroy(remoting->address);

@@ -82,6 +82,7 @@ void remoting_trail_on_close(struct remoting_peer *peer)
 {
     struct remoting_trail *trail = peer->trails, *next;
 
+    ASSERT(peer->remoting->trail_count >= HASH_COUNT(peer->trails));
     peer->remoting->trail_count -= HASH_COUNT(peer->trails);
     HASH_CLEAR(hh, peer->trails);
     for (; trail != NULL; trail = next) {

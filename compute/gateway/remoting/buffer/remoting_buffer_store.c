@@ -179,8 +179,10 @@ static void on_produced(struct produce_op *produce)
 
 static void choose_batch(struct buffered_queue *queue)
 {
-    uint64_t units_max =
-        units_in_flight(queue->topic) / u64_min(HASH_COUNT(queue->topic->queues), ATTEMPTS_MAX);
+    uint64_t attempt_count = u64_min(HASH_COUNT(queue->topic->queues), ATTEMPTS_MAX);
+
+    ASSERT(attempt_count > 0);
+    uint64_t units_max = units_in_flight(queue->topic) / attempt_count;
     uint64_t units = 0, size_bytes = 0, message_count = 0;
 
     for (struct buffered_send *send = queue->sends; send != NULL; send = send->next) {
