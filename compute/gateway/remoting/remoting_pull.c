@@ -21,12 +21,6 @@
 #define BYTES_USUAL (256u << 10)
 #define TOOLS_GROUP "TOOLS_CONSUMER" /* mqadmin reads with this group, which needs no row */
 
-/* Bits of a pull's sysFlag. */
-#define PULL_COMMITS    1u
-#define PULL_MAY_WAIT   2u
-#define PULL_HAS_FILTER 4u
-#define PULL_IS_LITE    16u
-
 #define LITE_PULL 361
 
 /* Versions of the Java client, as in its requests. */

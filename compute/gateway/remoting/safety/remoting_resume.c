@@ -14,7 +14,10 @@
 #include "compute/gateway/remoting/remoting_pull.h"
 #include "compute/gateway/remoting/safety/remoting_notes.h"
 
-#define PULL_COMMITS 1 /* a bit of sysFlag */
+static bool has_flag(const struct remoting_op *op, uint32_t flag)
+{
+    return ((uint32_t)remoting_frame_number(&op->frame, "sysFlag", 0) & flag) != 0;
+}
 
 static int64_t offset_of(const struct remoting_op *op)
 {
@@ -30,7 +33,7 @@ static uint64_t checked_key(const struct remoting_op *op)
 static bool may_be_guess(struct remoting_op *op)
 {
     return remoting_pull_is_cpp_push(op) && !BUG(op->remoting->env, end_told_after_failed_query) &&
-           (remoting_frame_number(&op->frame, "sysFlag", 0) & PULL_COMMITS) == 0 &&
+           !has_flag(op, PULL_COMMITS) &&
            remoting_notes_age_ms(op->remoting, checked_key(op)) == REMOTING_NO_NOTE;
 }
 
@@ -81,7 +84,8 @@ static void on_position(struct request *request)
 
 void remoting_resume_pull(struct remoting_op *op)
 {
-    if (offset_of(op) == -1 || may_be_guess(op))
+    /* A push consumer always waits. For other pulls, a negative offset is an error. */
+    if ((offset_of(op) == -1 && has_flag(op, PULL_MAY_WAIT)) || may_be_guess(op))
         remoting_offset_find_start(op, on_position);
     else
         remoting_pull(op);
