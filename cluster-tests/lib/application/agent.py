@@ -39,7 +39,9 @@ def now_us():
 def command(language):
     if language == "java":
         classes = f"{BUILT}/java/classes:{(BUILT / 'java/classpath.txt').read_text()}"
-        return ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes, "-Drocketmq.log.root=.", "Agent"]
+        # The SDK can deadlock unless it has more processors than the cluster has compute nodes: docs/using/client-languages.md.
+        return ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:ActiveProcessorCount=6",
+                "-cp", classes, "-Drocketmq.log.root=.", "Agent"]
     return {"python": [BUILT / "python/venv/bin/python", BUILT / "python/agent.py"],
             "node": ["node", BUILT / "node/agent.js"]}.get(language, [BUILT / language / "agent"])
 
