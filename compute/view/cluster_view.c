@@ -196,6 +196,8 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .reused_ms = row->topic.reused_ms,
             .max_send_tps = row->topic.max_send_tps,
             .number = row->topic.number,
+            .write_queue_count =
+                (uint32_t)u64_min(row->topic.write_queue_count, row->topic.queue_count),
             .ordered_queue_count =
                 (uint32_t)u64_min(row->topic.ordered_queue_count, row->topic.queue_count) };
         (void)text_copy(to->topic.name, sizeof(to->topic.name), row->topic.name);
@@ -206,6 +208,7 @@ static void fill_named(struct view_row *to, const struct meta_row *row)
             .own_topics = to->group.own_topics,
             .instance = row->group.instance,
             .fifo = row->group.fifo,
+            .is_paused = row->group.is_paused,
             .is_lite_exclusive = row->group.is_lite_exclusive,
             .max_attempts = row->group.max_attempts,
             .retry = group_retry(&row->group),
@@ -253,6 +256,35 @@ static void fill_shard(struct mem *mem, struct view_shard *to, const struct meta
     to->row.gauges = bytes_make(to->gauges, row->gauges.size_bytes);
 }
 
+static void fill_instance(struct view_instance *to, const struct meta_instance *row)
+{
+    char why[DELAY_LEVELS_WHY_BYTES];
+
+    *to = (struct view_instance){ .id = row->id,
+        .shard_count = row->shard_count,
+        .replicas = row->replicas,
+        .ack_quorum = row->ack_quorum,
+        .route = row->route,
+        .is_full = row->is_full,
+        .is_reserve_used = row->is_reserve_used,
+        .max_storage_bytes = row->max_storage_bytes,
+        .max_delay_ms = row->max_delay_ms != 0 ? row->max_delay_ms : INSTANCE_DELAY_MS_DEFAULT,
+        .retention_ms = row->retention_ms,
+        .restored_ms = row->restored_ms,
+        .deleted_topic_max = row->deleted_topic_max,
+        .deleted_group_max = row->deleted_group_max,
+        .auto_create_topics = row->auto_create_topics,
+        .spare_broker = row->spare_broker,
+        .has_open_routes = row->open_routes == META_SWITCH_ON,
+        .max_pull_messages = (uint32_t)u64_min(meta_instance_pull_messages(row), PULL_MESSAGES_MAX),
+        .capacity = row->capacity };
+    if (!delay_levels_parse(row->delay_levels, &to->delay_levels, why))
+        to->delay_levels.count = 0; /* The row has no table, so the default applies. */
+    (void)text_copy(to->broker_name, sizeof(to->broker_name), meta_instance_broker_name(row));
+    memcpy(to->receipt_keys, row->receipt_keys, sizeof(to->receipt_keys));
+    (void)text_copy(to->name, sizeof(to->name), row->name);
+}
+
 static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row *row)
 {
     switch (row->table) {
@@ -272,28 +304,7 @@ static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row
         (void)text_copy(to->node.zone, sizeof(to->node.zone), row->node.zone);
         return;
     case META_TABLE_INSTANCE:
-        to->instance = (struct view_instance){ .id = row->instance.id,
-            .shard_count = row->instance.shard_count,
-            .replicas = row->instance.replicas,
-            .ack_quorum = row->instance.ack_quorum,
-            .route = row->instance.route,
-            .is_full = row->instance.is_full,
-            .is_reserve_used = row->instance.is_reserve_used,
-            .max_storage_bytes = row->instance.max_storage_bytes,
-            .max_delay_ms = row->instance.max_delay_ms != 0 ? row->instance.max_delay_ms
-                                                            : INSTANCE_DELAY_MS_DEFAULT,
-            .retention_ms = row->instance.retention_ms,
-            .restored_ms = row->instance.restored_ms,
-            .deleted_topic_max = row->instance.deleted_topic_max,
-            .deleted_group_max = row->instance.deleted_group_max,
-            .auto_create_topics = row->instance.auto_create_topics,
-            .spare_broker = row->instance.spare_broker,
-            .capacity = row->instance.capacity };
-        (void)text_copy(to->instance.broker_name, sizeof(to->instance.broker_name),
-            meta_instance_broker_name(&row->instance));
-        memcpy(to->instance.receipt_keys, row->instance.receipt_keys,
-            sizeof(to->instance.receipt_keys));
-        (void)text_copy(to->instance.name, sizeof(to->instance.name), row->instance.name);
+        fill_instance(&to->instance, &row->instance);
         return;
     case META_TABLE_SHARD:
         fill_shard(mem, &to->shard, &row->shard);

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/env.h"
+#include "net/proto/delay_levels.h"
 #include "net/proto/meta_rpc.h"
 
 #define DEAD_TOPIC_PREFIX  "%DLQ%"
@@ -40,6 +41,9 @@ struct view_instance {
     char broker_name[NAME_BYTES_MAX + 1]; /* never empty */
     bool auto_create_topics;
     uint8_t spare_broker; /* enum meta_spare */
+    bool has_open_routes;
+    uint32_t max_pull_messages;
+    struct delay_levels delay_levels;
 };
 struct view_shard {
     struct meta_shard row;
@@ -60,12 +64,13 @@ struct view_topic {
     uint64_t reused_ms;           /* as of meta_topic */
     uint32_t ordered_queue_count; /* as of meta_topic */
     uint32_t number;              /* 0: none yet. Dead letters and retries have their group's */
+    uint32_t write_queue_count;   /* as of meta_topic: read it with view_topic_write_queues() */
 };
 struct view_group {
     struct group_id id;
     struct instance_id instance;
     char name[NAME_BYTES_MAX + 1];
-    bool fifo, is_lite_exclusive;
+    bool fifo, is_lite_exclusive, is_paused;
     uint32_t max_attempts;
     uint8_t retry;
     uint64_t retry_fixed_ms, max_renew_ms, created_ms, reused_ms;
@@ -82,6 +87,12 @@ struct view_user {
     struct bytes networks, rules; /* as in meta_user; they point into `access` */
     uint8_t *access;              /* owned */
 };
+
+/* Returns the number of queues that producers are offered. They are the topic's first queues. */
+static inline uint32_t view_topic_write_queues(const struct view_topic *topic)
+{
+    return topic->write_queue_count != 0 ? topic->write_queue_count : topic->queue_count;
+}
 
 struct cluster_view_handlers {
     void (*on_ready)(void *context); /* first snapshot is complete */

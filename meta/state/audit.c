@@ -110,7 +110,7 @@ struct bytes audit_user(const struct meta_command *command)
         return command->actor;
     if (command->type != META_TOPIC_ENSURE && command->type != META_GROUP_ENSURE &&
         command->type != META_TOPIC_AUTO_CREATE && command->type != META_TOPIC_DROP &&
-        command->type != META_GROUP_DROP)
+        command->type != META_GROUP_DROP && command->type != META_INSTANCE_TUNE)
         return BYTES_NONE;
     if (command->type == META_TOPIC_AUTO_CREATE && command->position == 0)
         return BYTES_LITERAL("(anonymous)"); /* no access key has parentheses */

@@ -16,10 +16,12 @@ static MUST_USE enum status find_user(
 
     if (status != STATUS_OK && status != STATUS_NOT_FOUND)
         return status;
+    uint64_t instance = table == META_TABLE_INSTANCE ? command->row.instance.id.value
+                                                     : meta_row_instance(&command->row).value;
     if (command->row.table != table)
         return fsm_call_refuse(call, STATUS_INVALID, "the settings are missing");
     if (status == STATUS_NOT_FOUND || user.user.id.value != command->position ||
-        !user.user.enabled || user.user.instance.value != meta_row_instance(&command->row).value)
+        !user.user.enabled || user.user.instance.value != instance)
         return fsm_call_refuse(
             call, STATUS_UNAUTHENTICATED, "no user of this instance has this access key");
     *out = user;
@@ -65,6 +67,7 @@ enum status fsm_topic_ensure(struct fsm_call *call)
         .type = asked->type,
         .permission = asked->permission,
         .queue_count = asked->queue_count,
+        .write_queue_count = asked->write_queue_count,
         .lite_ttl_ms = asked->lite_ttl_ms };
     enum status status = store_find(
         call->store, call->arena, META_TABLE_TOPIC, asked->instance.value, asked->name, &before);
@@ -78,6 +81,8 @@ enum status fsm_topic_ensure(struct fsm_call *call)
     if ((asked->type == 0 || asked->type == before.topic.type) &&
         (asked->lite_ttl_ms == 0 || ttl_ms == before.topic.lite_ttl_ms) &&
         asked->permission == before.topic.permission &&
+        (asked->write_queue_count == 0 ||
+            asked->write_queue_count == meta_topic_write_queues(&before.topic)) &&
         wanted.topic.queue_count == before.topic.queue_count)
         return fsm_call_unchanged(call, &before);
     return run_with(call, fsm_topic_update, &wanted);
@@ -100,12 +105,30 @@ enum status fsm_group_ensure(struct fsm_call *call)
     if ((call->command->epoch & GROUP_NAMES_LITE_MODEL) == 0)
         wanted.group.is_lite_exclusive = before.group.is_lite_exclusive;
     if (wanted.group.fifo == before.group.fifo &&
+        wanted.group.is_paused == before.group.is_paused &&
         wanted.group.is_lite_exclusive == before.group.is_lite_exclusive &&
         wanted.group.max_attempts == before.group.max_attempts &&
         wanted.group.retry == before.group.retry &&
         wanted.group.retry_fixed_ms == before.group.retry_fixed_ms)
         return fsm_call_unchanged(call, &before);
     return run_with(call, fsm_group_update, &wanted);
+}
+
+/* Only these two settings are a tenant's to change. The others are limits that an operator sets. */
+enum status fsm_instance_tune(struct fsm_call *call)
+{
+    const struct meta_instance *asked = &call->command->row.instance;
+    struct meta_row row;
+
+    TRY(check_user(call, META_TABLE_INSTANCE));
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, asked->id.value, &row));
+    const struct meta_instance before = row.instance;
+    TRY(fsm_instance_set_classic(call, &row.instance));
+    if (!bytes_equal(row.instance.delay_levels, before.delay_levels) ||
+        row.instance.max_pull_messages != before.max_pull_messages)
+        return fsm_call_put(call, &row);
+    meta_row_hide_secrets(&row);
+    return fsm_call_unchanged(call, &row);
 }
 
 /* Many clients may ask for the same topic at once, so one that exists is accepted as it is. */

@@ -110,6 +110,9 @@ MUST_USE enum status fsm_number_start_search(struct fsm_call *call);
  * CAPACITY_HISTORY_BYTES. */
 MUST_USE enum status fsm_instance_new(
     struct fsm_call *call, struct meta_row *row, uint8_t *history);
+/* Applies the command's delay levels and pull limit to `instance`, or refuses them. */
+MUST_USE enum status fsm_instance_set_classic(
+    struct fsm_call *call, struct meta_instance *instance);
 /* Creates the topic as TOPIC_CREATE does, with the row's mirror fields. */
 MUST_USE enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted);
 /* Refuses while a restore is under way. */

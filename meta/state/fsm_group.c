@@ -4,13 +4,14 @@
 #include "net/proto/group_defaults.h"
 
 /* Who repeats a create that names no attempts says today's default: a group that got the one before
- * is as it was wished. */
+ * is as it was wished. A repeated create also succeeds while an operator has paused the group. */
 static bool has_same_settings(const struct meta_group *stored, const struct meta_group *wanted)
 {
     bool is_old_default = stored->max_attempts == GROUP_ATTEMPTS_BEFORE &&
                           wanted->max_attempts == GROUP_ATTEMPTS_DEFAULT;
 
     return stored->fifo == wanted->fifo && stored->is_lite_exclusive == wanted->is_lite_exclusive &&
+           (stored->is_paused || !wanted->is_paused) &&
            stored->max_receive_tps == wanted->max_receive_tps &&
            (stored->max_attempts == wanted->max_attempts || is_old_default) &&
            stored->retry == wanted->retry && stored->retry_fixed_ms == wanted->retry_fixed_ms &&

@@ -5,6 +5,7 @@
 #include "meta/state/placement.h"
 #include "net/proto/space.h"
 #include "net/proto/sleep.h"
+#include "net/proto/delay_levels.h"
 #include "net/proto/spare_broker.h"
 
 #define INSTANCE_RETENTION_MS_MIN 60000u
@@ -26,6 +27,12 @@ static bool node_visit(void *context, const struct meta_row *row)
     return owners->count < PLACEMENT_NODES_MAX;
 }
 
+static bool has_same_tuning(const struct meta_instance *a, const struct meta_instance *b)
+{
+    return bytes_equal(a->delay_levels, b->delay_levels) &&
+           a->max_pull_messages == b->max_pull_messages && a->open_routes == b->open_routes;
+}
+
 static bool has_same_settings(const struct meta_instance *a, const struct meta_instance *b)
 {
     return a->shard_count == b->shard_count && a->replicas == b->replicas &&
@@ -34,7 +41,7 @@ static bool has_same_settings(const struct meta_instance *a, const struct meta_i
            bytes_equal(a->broker_name, b->broker_name) &&
            a->auto_create_topics == b->auto_create_topics && a->max_delay_ms == b->max_delay_ms &&
            (b->spare_broker == META_SPARE_UNSET || a->spare_broker == b->spare_broker) &&
-           elastic_is_same(&a->capacity, &b->capacity);
+           has_same_tuning(a, b) && elastic_is_same(&a->capacity, &b->capacity);
 }
 
 static void add_without_secrets(struct fsm_call *call, struct meta_row row)
@@ -129,6 +136,65 @@ static MUST_USE enum status name_broker(struct fsm_call *call, struct meta_insta
     return STATUS_OK;
 }
 
+/* Applies the settings that Apache's broker has too. A default is stored as 0 or as empty. */
+static MUST_USE enum status tune(struct fsm_call *call, struct meta_instance *instance)
+{
+    const struct meta_instance *wanted = &call->command->row.instance;
+    char text[DELAY_LEVELS_TEXT_BYTES], why[DELAY_LEVELS_WHY_BYTES];
+    struct delay_levels levels;
+
+    if (wanted->max_pull_messages > PULL_MESSAGES_MAX)
+        return fsm_call_refuse(
+            call, STATUS_INVALID, "the limit of a pull is 1 to %u messages", PULL_MESSAGES_MAX);
+    if (wanted->max_pull_messages != 0)
+        instance->max_pull_messages =
+            wanted->max_pull_messages == PULL_MESSAGES_DEFAULT ? 0 : wanted->max_pull_messages;
+    if (wanted->delay_levels.size_bytes == 0)
+        return STATUS_OK;
+    if (!delay_levels_parse(wanted->delay_levels, &levels, why))
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    delay_levels_format(&levels, ',', text);
+    instance->delay_levels = BYTES_NONE;
+    if (strcmp(text, DELAY_LEVELS_DEFAULT) == 0)
+        return STATUS_OK;
+    instance->delay_levels = arena_copy(call->arena, bytes_from_text(text));
+    ASSERT(instance->delay_levels.base != NULL);
+    return STATUS_OK;
+}
+
+/* Otherwise a send with that level would be refused, long after the setting was accepted. */
+static MUST_USE enum status check_levels(
+    struct fsm_call *call, const struct meta_instance *instance)
+{
+    uint64_t max_ms =
+        instance->max_delay_ms != 0 ? instance->max_delay_ms : INSTANCE_DELAY_MS_DEFAULT;
+    char why[DELAY_LEVELS_WHY_BYTES];
+    struct delay_levels levels;
+
+    if (!delay_levels_parse(instance->delay_levels, &levels, why) ||
+        delay_levels_longest_ms(&levels) <= max_ms)
+        return STATUS_OK;
+    return fsm_call_refuse(call, STATUS_INVALID,
+        "a delay level of %llu s is longer than the instance's longest delay of %llu s "
+        "(--max-delay)",
+        (unsigned long long)(delay_levels_longest_ms(&levels) / 1000),
+        (unsigned long long)(max_ms / 1000));
+}
+
+enum status fsm_instance_set_classic(struct fsm_call *call, struct meta_instance *instance)
+{
+    TRY(tune(call, instance));
+    return check_levels(call, instance);
+}
+
+static void set_open_routes(const struct fsm_call *call, struct meta_instance *instance)
+{
+    uint8_t wanted = call->command->row.instance.open_routes;
+
+    if (wanted != META_SWITCH_UNSET)
+        instance->open_routes = wanted == META_SWITCH_ON ? META_SWITCH_ON : META_SWITCH_UNSET;
+}
+
 enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_t *history)
 {
     const char *why;
@@ -155,6 +221,8 @@ enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_
     TRY(specify(call, &row->instance, history));
     TRY(limit_delay(call, &row->instance));
     TRY(name_broker(call, &row->instance));
+    TRY(fsm_instance_set_classic(call, &row->instance));
+    set_open_routes(call, &row->instance);
     return limit_storage(call, &row->instance);
 }
 
@@ -209,12 +277,15 @@ enum status fsm_instance_update(struct fsm_call *call)
     TRY(limit_storage(call, &row.instance));
     TRY(limit_delay(call, &row.instance));
     TRY(name_broker(call, &row.instance));
+    TRY(fsm_instance_set_classic(call, &row.instance));
+    set_open_routes(call, &row.instance);
     if ((call->command->position & META_SETS_AUTO_CREATE) != 0)
         row.instance.auto_create_topics = wanted->auto_create_topics;
     if (wanted->spare_broker != META_SPARE_UNSET)
         row.instance.spare_broker = wanted->spare_broker;
     if (row.instance.retention_ms == before.retention_ms &&
         row.instance.spare_broker == before.spare_broker &&
+        has_same_tuning(&row.instance, &before) &&
         bytes_equal(row.instance.broker_name, before.broker_name) &&
         row.instance.auto_create_topics == before.auto_create_topics &&
         row.instance.max_storage_bytes == before.max_storage_bytes &&

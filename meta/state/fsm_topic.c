@@ -5,6 +5,13 @@
 #include "meta/state/fsm_call.h"
 #include "meta/state/rules/name_rule.h"
 
+/* A topic that offers all its queues stores 0, so that it also offers the queues that it gets. */
+static void settle_write_queues(struct meta_topic *topic)
+{
+    if (topic->write_queue_count == topic->queue_count)
+        topic->write_queue_count = 0;
+}
+
 enum status fsm_topic_create(struct fsm_call *call)
 {
     struct meta_row row = call->command->row;
@@ -27,6 +34,7 @@ enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
         why = row_rule_topic(&row.topic);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    settle_write_queues(&row.topic);
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.topic.instance.value, &instance));
     enum status status = store_find(call->store, call->arena, META_TABLE_TOPIC,
         row.topic.instance.value, row.topic.name, &before);
@@ -44,6 +52,11 @@ enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
         if (before.topic.lite_ttl_ms != row.topic.lite_ttl_ms)
             return fsm_call_refuse(call, STATUS_CONFLICT,
                 "topic %.*s is there with another TTL for lite topics", FSM_NAME(row.topic.name));
+        /* A script that repeats its create must not fail because an operator drains the topic. */
+        if (wanted->topic.write_queue_count != 0 &&
+            before.topic.write_queue_count != row.topic.write_queue_count)
+            return fsm_call_refuse(call, STATUS_CONFLICT, "topic %.*s exists with %u write queues",
+                FSM_NAME(row.topic.name), meta_topic_write_queues(&before.topic));
         return fsm_call_unchanged(call, NULL);
     }
     if (status != STATUS_NOT_FOUND)
@@ -97,6 +110,11 @@ enum status fsm_topic_update(struct fsm_call *call)
         row.topic.ordered_queue_count = row.topic.queue_count;
     if (asked.queue_count != 0)
         row.topic.queue_count = asked.queue_count;
+    if (asked.write_queue_count != 0)
+        row.topic.write_queue_count = asked.write_queue_count;
+    if (row_rule_write_queues(&row.topic) != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", row_rule_write_queues(&row.topic));
+    settle_write_queues(&row.topic);
     return fsm_call_put(call, &row);
 }
 

@@ -30,6 +30,8 @@
 /* Of classic clients. */
 #define CLASSIC_PROPERTIES_BYTES_MAX 32767u /* user properties, tag and keys together */
 #define SEND_BATCH_MESSAGES_MAX      32768  /* in one batch */
+#define PULL_MESSAGES_DEFAULT        32u /* in one pull, unless the instance sets its own limit */
+#define PULL_MESSAGES_MAX            1024u
 
 static_assert(BODY_BYTES_MAX + (64u << 10) <= BLOCK_RAW_BYTES_MAX, "a message fits a block");
 static_assert(BODY_BYTES_MAX + (64u << 10) <= GRPC_FRAME_OUT_BYTES_MAX, "and a frame out");

@@ -126,6 +126,9 @@ static const struct field instance_fields[] = {
     { "full_bytes", FIELD_U64, AT(instance.full_bytes), 0, 16 },
     { "is_reserve_used", FIELD_BOOL, AT(instance.is_reserve_used), 0, 16 },
     { "spare_broker", FIELD_U8, AT(instance.spare_broker), META_SPARE_OFF, 16 },
+    { "delay_levels", FIELD_TEXT, AT(instance.delay_levels), 0, 17 },
+    { "max_pull_messages", FIELD_U32, AT(instance.max_pull_messages), 0, 17 },
+    { "open_routes", FIELD_U8, AT(instance.open_routes), META_SWITCH_OFF, 17 },
 };
 
 static const struct field shard_fields[] = {
@@ -191,6 +194,7 @@ static const struct field topic_fields[] = {
     { "mirror_source", FIELD_BLOB, AT(topic.mirror_source), META_MIRROR_SOURCE_BYTES_MAX, 15 },
     { "mirror_queues", FIELD_BLOB, AT(topic.mirror_queues), META_MIRROR_QUEUES_BYTES_MAX, 15 },
     { "reused_ms", FIELD_U64, AT(topic.reused_ms), 0, 16 },
+    { "write_queue_count", FIELD_U32, AT(topic.write_queue_count), 0, 17 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif
@@ -210,6 +214,7 @@ static const struct field group_fields[] = {
     { "is_lite_exclusive", FIELD_BOOL, AT(group.is_lite_exclusive), 0, 10 },
     { "number", FIELD_U32, AT(group.number), 0, 14 },
     { "reused_ms", FIELD_U64, AT(group.reused_ms), 0, 16 },
+    { "is_paused", FIELD_BOOL, AT(group.is_paused), 0, 17 },
 };
 
 static const struct field user_fields[] = {

@@ -86,6 +86,8 @@ enum meta_route { META_ROUTE_DIRECT = 0, META_ROUTE_ACCESS_POINT = 1 };
 /* Whether classic routes name a spare broker. A stored instance is UNSET only before
  * FORMAT_CLIENTS, and then has a spare while it has two compute nodes. */
 enum meta_spare { META_SPARE_UNSET = 0, META_SPARE_ON = 1, META_SPARE_OFF = 2 };
+/* A setting that is on or off. In a command, UNSET keeps the setting; in a stored row it is off. */
+enum meta_switch { META_SWITCH_UNSET = 0, META_SWITCH_ON = 1, META_SWITCH_OFF = 2 };
 enum meta_retry { META_RETRY_LADDER = 0, META_RETRY_EXPONENTIAL = 1, META_RETRY_FIXED = 2 };
 
 struct meta_cluster {
@@ -190,9 +192,12 @@ struct meta_instance {
     /* A topic or group up to this id that has no row was deleted, and is not just new. */
     uint64_t deleted_topic_max, deleted_group_max;
     bool has_deletion; /* one was deleted during this sleep: the shards have to wake for it */
-    struct bytes broker_name; /* as classic clients see it; empty: the instance's name */
-    bool auto_create_topics;  /* a classic client's send creates a missing topic */
-    uint8_t spare_broker;     /* enum meta_spare */
+    struct bytes broker_name;   /* as classic clients see it; empty: the instance's name */
+    bool auto_create_topics;    /* a classic client's send creates a missing topic */
+    uint8_t spare_broker;       /* enum meta_spare */
+    struct bytes delay_levels;  /* as delay_levels_format() writes them; empty: the default */
+    uint32_t max_pull_messages; /* in one classic pull; 0: PULL_MESSAGES_DEFAULT */
+    uint8_t open_routes;        /* enum meta_switch: classic route queries need no credentials */
 };
 
 /* In `position` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */
@@ -201,6 +206,11 @@ struct meta_instance {
 static inline struct bytes meta_instance_broker_name(const struct meta_instance *instance)
 {
     return instance->broker_name.size_bytes > 0 ? instance->broker_name : instance->name;
+}
+
+static inline uint32_t meta_instance_pull_messages(const struct meta_instance *instance)
+{
+    return instance->max_pull_messages != 0 ? instance->max_pull_messages : PULL_MESSAGES_DEFAULT;
 }
 
 /* What the last owner of a sleeping shard said of its log, see sleep.h. */
@@ -299,10 +309,18 @@ struct meta_topic {
     /* When it was created with the name of an earlier topic, or restored; 0: never. Consumers may
      * have offsets from before that. */
     uint64_t reused_ms;
+    /* Producers are offered only the first so many queues, so that the others drain. A stored row
+     * has 0 if they get all queues. In an update, 0 keeps the count. */
+    uint32_t write_queue_count;
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
 };
+
+static inline uint32_t meta_topic_write_queues(const struct meta_topic *topic)
+{
+    return topic->write_queue_count != 0 ? topic->write_queue_count : topic->queue_count;
+}
 
 struct meta_group {
     struct group_id id;
@@ -318,6 +336,7 @@ struct meta_group {
     bool is_lite_exclusive;   /* a lite topic has one subscriber, the newest */
     uint32_t number;          /* unique among the instance's groups; 0: none yet */
     uint64_t reused_ms;       /* as in meta_topic */
+    bool is_paused;           /* its consumers get no messages */
 };
 
 #define META_USER_NETWORKS_BYTES_MAX 512u

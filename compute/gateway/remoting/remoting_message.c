@@ -163,16 +163,6 @@ struct bytes remoting_property_find(struct bytes properties, const char *key)
     return value;
 }
 
-uint64_t remoting_delay_level_ms(int64_t level)
-{
-    static const uint32_t seconds[REMOTING_DELAY_LEVELS] = { 1, 5, 10, 30, 60, 120, 180, 240, 300,
-        360, 420, 480, 540, 600, 1200, 1800, 3600, 7200 };
-
-    if (level < 1)
-        return 0;
-    return UINT64_C(1000) * seconds[u64_min((uint64_t)level, REMOTING_DELAY_LEVELS) - 1];
-}
-
 /* The properties that are not stored as properties. The delays are in the order in which they
  * win. */
 enum system_key {
@@ -243,8 +233,8 @@ static bool read_keys(
 }
 
 /* Sets `due_ms` to 0 if the message has no delay, or if its time has come. */
-static bool read_delay(
-    const struct bytes *values, uint64_t now_ms, uint64_t *due_ms, struct refusal *why)
+static bool read_delay(const struct bytes *values, uint64_t now_ms,
+    const struct delay_levels *levels, uint64_t *due_ms, struct refusal *why)
 {
     const uint64_t amount_max = UINT64_C(1) << 50; /* far beyond any limit, and no overflow */
 
@@ -261,7 +251,7 @@ static bool read_delay(
         if (amount == 0)
             continue;
         if (key == SYSTEM_DELAY_LEVEL)
-            *due_ms = now_ms + remoting_delay_level_ms(number);
+            *due_ms = now_ms + delay_levels_ms(levels, number);
         else if (key == SYSTEM_DELAY_S)
             *due_ms = now_ms + 1000 * amount;
         else
@@ -320,8 +310,9 @@ static bool split_properties(struct bytes text, struct arena *arena, struct byte
                RECORD_PROPERTIES_MAX - 1);
 }
 
-bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms, struct arena *arena,
-    struct record_message *message, struct refusal *why)
+bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
+    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
+    struct refusal *why)
 {
     struct bytes values[SYSTEM_DROPPED] = { { 0 } };
 
@@ -348,7 +339,7 @@ bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms, 
     message->origin_topic = values[SYSTEM_ORIGIN_TOPIC];
     if (remoting_parse_bool(values[SYSTEM_IS_HALF]))
         return read_half(properties, message, why);
-    if (!read_delay(values, now_ms, &message->delivery_time_ms, why))
+    if (!read_delay(values, now_ms, levels, &message->delivery_time_ms, why))
         return false;
     message->message_type = message->delivery_time_ms != 0 ? META_TOPIC_DELAY
                             : message->has_message_group   ? META_TOPIC_FIFO

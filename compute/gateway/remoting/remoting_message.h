@@ -7,12 +7,12 @@
 #include "base/checksum.h"
 #include "compute/broker/refusal.h"
 #include "compute/gateway/remoting/core/remoting_frame.h"
+#include "net/proto/delay_levels.h"
 #include "net/proto/record.h"
 
 #define REMOTING_CLUSTER              "DefaultCluster"
 #define REMOTING_REGION               "DefaultRegion"
 #define REMOTING_PROPERTIES_BYTES_MAX 32767u
-#define REMOTING_DELAY_LEVELS         18
 #define REMOTING_ID_BYTES             33 /* 32 hex digits and a NUL */
 
 /* Bits of a message's sysFlag. */
@@ -69,8 +69,6 @@ void remoting_message_id(struct remoting_host host, int64_t physical, char out[R
 MUST_USE bool remoting_property_next(struct bytes *rest, struct record_property *out);
 /* Returns an empty slice if the property is missing. */
 struct bytes remoting_property_find(struct bytes properties, const char *key);
-/* Returns the delay of a level. A level above the last one counts as the last one. */
-uint64_t remoting_delay_level_ms(int64_t level);
 
 /* Returns what a half message stores in place of its producer group's name. It is never 0. */
 static inline uint64_t remoting_producer_group(struct bytes name)
@@ -81,7 +79,8 @@ static inline uint64_t remoting_producer_group(struct bytes name)
 /* Fills in what a message's properties say, and its type. A delay counts from `now_ms`. The message
  * points into `properties` and the arena. Returns false and fills `why` if they are not valid. */
 MUST_USE bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
-    struct arena *arena, struct record_message *message, struct refusal *why);
+    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
+    struct refusal *why);
 /* Returns false if the sysFlag names a compression that does not exist. */
 MUST_USE bool remoting_message_read_codec(uint32_t sys_flag, struct record_message *message);
 

@@ -75,6 +75,14 @@ static inline struct bytes remoting_op_field(const struct remoting_op *op, const
     return remoting_frame_field(&op->frame, key);
 }
 
+/* Returns the delay levels of the op's instance, or NULL, which stands for the default levels. */
+static inline const struct delay_levels *remoting_op_delay_levels(struct remoting_op *op)
+{
+    const struct view_instance *instance = request_instance(&op->base);
+
+    return instance != NULL ? &instance->delay_levels : NULL;
+}
+
 /* ---- answering ------------------------------------------------------------------------------- */
 
 /* The answer is copied. */

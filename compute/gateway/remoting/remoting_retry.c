@@ -163,9 +163,9 @@ static void on_found(
     copy->origin_topic = arena_copy(&op->base.arena, first);
     remoting_send_stamp(op, copy);
     copy->classic.reconsume_count = (uint32_t)u64_min(retry_count + UINT64_C(1), INT32_MAX);
-    copy->delivery_time_ms =
-        cluster_view_time_ms(op->base.broker->view) +
-        remoting_delay_level_ms(level != 0 ? level : FIRST_RETRY_LEVEL + (int64_t)retry_count);
+    copy->delivery_time_ms = cluster_view_time_ms(op->base.broker->view) +
+                             delay_levels_ms(remoting_op_delay_levels(op),
+                                 level != 0 ? level : FIRST_RETRY_LEVEL + (int64_t)retry_count);
     back->source = (struct record_receipt){ back->group, topic->id, message->queue, message->offset,
         copy->classic.reconsume_count };
     back->send.produce.source = &back->source;
@@ -249,7 +249,7 @@ static void on_group_of_sent(struct request *request, const struct view_group *g
     if (message->message_type == META_TOPIC_TRANSACTION)
         message->delivery_time_ms = 0;
     message->delivery_time_ms = u64_min(message->delivery_time_ms,
-        cluster_view_time_ms(view) + remoting_delay_level_ms(REMOTING_DELAY_LEVELS));
+        cluster_view_time_ms(view) + delay_levels_longest_ms(remoting_op_delay_levels(send->op)));
     send->produce.done = on_sent_directly;
     store(send, target, origin,
         message->classic.serial % (origin != NULL ? u32_max(origin->queue_count, 1) : QUEUES_MAX));

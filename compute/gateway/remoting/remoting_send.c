@@ -76,8 +76,8 @@ static bool decode_message(struct remoting_op *op, const struct remoting_element
 {
     struct refusal refusal;
 
-    if (!remoting_message_read_properties(
-            element->properties, now_ms, &op->base.arena, message, &refusal)) {
+    if (!remoting_message_read_properties(element->properties, now_ms, remoting_op_delay_levels(op),
+            &op->base.arena, message, &refusal)) {
         request_refuse(&op->base, &refusal);
         return false;
     }

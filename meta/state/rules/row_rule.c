@@ -19,6 +19,24 @@ const char *row_rule_lite_ttl(const struct meta_topic *topic)
                : NULL;
 }
 
+const char *row_rule_write_queues(const struct meta_topic *topic)
+{
+    if (topic->write_queue_count > topic->queue_count)
+        return "a topic cannot have more write queues than queues";
+    if (meta_topic_write_queues(topic) == topic->queue_count)
+        return NULL;
+    if (topic->type == META_TOPIC_FIFO)
+        return "a FIFO topic cannot have fewer write queues, because each message group must stay "
+               "in its queue";
+    if (topic->type == META_TOPIC_LITE)
+        return "a LITE topic cannot have fewer write queues, because each lite topic must stay in "
+               "its place";
+    if (topic->type == META_TOPIC_PRIORITY)
+        return "a PRIORITY topic cannot have fewer write queues, because each queue is a priority "
+               "level";
+    return NULL;
+}
+
 const char *row_rule_topic(const struct meta_topic *topic)
 {
     if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_MIXED)
@@ -29,6 +47,8 @@ const char *row_rule_topic(const struct meta_topic *topic)
         return "a topic has 1 to 4096 queues";
     if (topic->ordered_queue_count > topic->queue_count)
         return "a topic's message groups lie in no more queues than it has";
+    if (row_rule_write_queues(topic) != NULL)
+        return row_rule_write_queues(topic);
     if ((topic->mirror == META_MIRROR_NONE) != (topic->mirror_source.size_bytes == 0) ||
         (topic->mirror == META_MIRROR_NONE && topic->mirror_queues.size_bytes > 0))
         return "a mirrored topic names its source, and no other topic does";

@@ -12,5 +12,6 @@
 #define ROW_RULE_TOPIC_CAP "a topic's cap is 1 to 100000000 TPS"
 
 const char *row_rule_topic(const struct meta_topic *topic);
-const char *row_rule_lite_ttl(const struct meta_topic *topic); /* a part of the one before */
+const char *row_rule_lite_ttl(const struct meta_topic *topic);     /* a part of the one before */
+const char *row_rule_write_queues(const struct meta_topic *topic); /* another part of it */
 const char *row_rule_group(const struct meta_group *group);

@@ -35,7 +35,7 @@ static bool read_properties(const char *text)
     for (uint8_t *at = (uint8_t *)(uintptr_t)copy.base; *at != 0; at++)
         *at = *at == '=' ? 1 : *at == ';' ? 2 : *at;
     message = (struct record_message){ 0 };
-    return remoting_message_read_properties(copy, NOW_MS, &arena, &message, &why);
+    return remoting_message_read_properties(copy, NOW_MS, NULL, &arena, &message, &why);
 }
 
 static struct bytes encode(const struct remoting_delivery *delivery)

@@ -156,6 +156,8 @@ static void arguments(const struct events_record *record, char *out, size_t out_
             continue;
         if (bytes_equal_text(pair, "spare_broker=2")) /* META_SPARE_OFF */
             pair = BYTES_LITERAL("spare_broker=0");
+        if (bytes_equal_text(pair, "open_routes=2")) /* META_SWITCH_OFF */
+            pair = BYTES_LITERAL("open_routes=0");
         (void)text_format(out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : " ", TEXT(pair));
     }
 }

@@ -13,10 +13,9 @@
 #include "tools/tidectl/mirror/apache/apache_problem.h"
 #include "tools/tidectl/mirror/apache/apache_source.h"
 
-#define PULL_MESSAGES_MAX 32u
-#define PIECES_MAX        32u
-#define HOLD_CHECK_MS     5000u       /* brokers end the pulls that they hold only this often */
-#define FIELDS_BYTES_MAX  (16u << 20) /* of the converted messages, without their bodies */
+#define PIECES_MAX       32u
+#define HOLD_CHECK_MS    5000u       /* brokers end the pulls that they hold only this often */
+#define FIELDS_BYTES_MAX (16u << 20) /* of the converted messages, without their bodies */
 
 /* Bits of a pull's sysFlag. The bit that commits an offset is never set. */
 #define PULL_MAY_WAIT         2
@@ -347,7 +346,7 @@ static void pieces_start(struct work *work)
     const struct mirror_read *read = work->read;
     const struct apache_queue *queue = work->queue;
     uint64_t fitting = queue->message_bytes == 0
-                           ? PULL_MESSAGES_MAX
+                           ? PULL_MESSAGES_DEFAULT
                            : u64_max(read->bytes_max / queue->message_bytes, 1);
     uint64_t limit = u64_min(fitting, u32_max(read->message_max, 1));
     uint64_t known = u64_min(limit, queue->max_offset - read->offset);
@@ -357,7 +356,7 @@ static void pieces_start(struct work *work)
     work->pieces = (struct piece *)mem_alloc(work->mem, work->piece_count * sizeof(*work->pieces));
     for (uint32_t i = 0; i < work->piece_count; i++) {
         uint64_t first = (uint64_t)i * step;
-        uint64_t count = i + 1 < work->piece_count ? step : PULL_MESSAGES_MAX;
+        uint64_t count = i + 1 < work->piece_count ? step : PULL_MESSAGES_DEFAULT;
 
         work->pieces[i] = (struct piece){ .work = work,
             .next = read->offset + first,
@@ -481,7 +480,7 @@ static struct apache_queue *queue_ensure(struct apache_cluster *cluster, uint64_
         return queue;
     queue = (struct apache_queue *)mem_alloc(cluster->client.tool->mem, sizeof(*queue));
     queue->key = key;
-    queue->pull_count = PULL_MESSAGES_MAX;
+    queue->pull_count = PULL_MESSAGES_DEFAULT;
     HASH_ADD(hh, cluster->queues, key, sizeof(queue->key), queue);
     return queue;
 }

@@ -5,18 +5,18 @@
  * operator knows what was not checked. */
 #include <stdlib.h>
 
+#include "net/proto/delay_levels.h"
 #include "tools/tidectl/mirror/apache/apache_message.h"
 #include "tools/tidectl/mirror/apache/apache_names.h"
 #include "tools/tidectl/mirror/apache/apache_source.h"
 
-#define SAMPLE_MESSAGES  16u
-#define CLIENTS_MAX      65536u
-#define VERSION_5_0_0    413
-#define SCHEDULE_TOPIC   "SCHEDULE_TOPIC_XXXX"
-#define HALF_TOPIC       "RMQ_SYS_TRANS_HALF_TOPIC"
-#define REVIVE_PREFIX    "rmq_sys_REVIVE_LOG_"
-#define DEFAULT_LEVELS   "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
-#define DELAY_LEVELS_MAX 64
+#define SAMPLE_MESSAGES 16u
+#define CLIENTS_MAX     65536u
+#define VERSION_5_0_0   413
+#define SCHEDULE_TOPIC  "SCHEDULE_TOPIC_XXXX"
+#define HALF_TOPIC      "RMQ_SYS_TRANS_HALF_TOPIC"
+#define REVIVE_PREFIX   "rmq_sys_REVIVE_LOG_"
+#define DEFAULT_LEVELS  "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
 
 /* A broker's offsets, which its next answer is compared with. */
 struct progress {

@@ -77,10 +77,10 @@ static bool intervals_take(struct bytes list, struct meta_group *group)
             return false;
         if (++count == 1)
             first_ms = ms;
-        is_ladder = is_ladder && (uint64_t)ms == remoting_delay_level_ms(count);
+        is_ladder = is_ladder && (uint64_t)ms == delay_levels_ms(NULL, count);
         is_fixed = is_fixed && ms == first_ms;
     }
-    if (count == 0 || (is_ladder && count == REMOTING_DELAY_LEVELS))
+    if (count == 0 || (is_ladder && count == delay_levels_count(NULL)))
         return true;
     if (is_fixed) {
         group->retry = META_RETRY_FIXED;
