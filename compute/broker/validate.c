@@ -68,7 +68,7 @@ bool validate_topic(struct bytes name, struct refusal *out)
 
 bool validate_send_topic(struct bytes name, struct refusal *out)
 {
-    static const char *const reserved[] = { "TBW102", "SCHEDULE_TOPIC_XXXX", "BenchmarkTest",
+    static const char *const reserved[] = { "TBW102", "SCHEDULE_TOPIC_XXXX",
         "RMQ_SYS_TRANS_HALF_TOPIC", "RMQ_SYS_TRANS_OP_HALF_TOPIC", "TRANS_CHECK_MAX_TIME_TOPIC",
         "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT", "CHECKPOINT_TOPIC" };
 

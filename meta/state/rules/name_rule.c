@@ -94,6 +94,8 @@ const char *name_rule_topic(struct bytes name, uint32_t format)
         return "a topic's name has letters, digits, '_' and '-' only" AND_CLASSIC;
     if (format >= FORMAT_CLASSIC && bytes_equal_text(name, "RMQ_SYS_TRACE_TOPIC"))
         return NULL;
+    if (format >= FORMAT_SETTINGS && bytes_equal_text(name, "BenchmarkTest"))
+        return NULL;
     if (is_one_of(name, topic_reserved, ARRAY_COUNT(topic_reserved)) ||
         begins_with_one_of(name, topic_reserved_prefixes, ARRAY_COUNT(topic_reserved_prefixes)) ||
         ends_with(name, bytes_make(topic_reserved_suffix, sizeof(topic_reserved_suffix) - 1)))

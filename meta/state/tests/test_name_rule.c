@@ -89,3 +89,9 @@ Test(name_rule, namespaces_and_the_trace_topic_are_allowed_from_the_classic_form
         cr_assert_not_null(name_rule_topic(name, FORMAT_MESSAGING), "%s", text);
     }
 }
+
+Test(name_rule, the_topic_of_the_benchmark_programs_is_allowed_from_the_settings_format_on)
+{
+    cr_assert_not_null(name_rule_topic(BYTES_LITERAL("BenchmarkTest"), FORMAT_SETTINGS - 1));
+    cr_assert_null(name_rule_topic(BYTES_LITERAL("BenchmarkTest"), FORMAT_SETTINGS));
+}
