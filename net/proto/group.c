@@ -71,15 +71,30 @@ static bool is_sound(const struct group_queue *queue)
            queue->next <= queue->max_offset;
 }
 
+enum status group_queues_collect(const struct ask_answer *answers, uint32_t answer_count,
+    struct arena *arena, struct group_lag *out)
+{
+    struct group_lag all = { 0 };
+    void *rows;
+
+    TRY(rows_collect(answers, answer_count, sizeof(struct group_queue), arena, &rows, &all.count));
+    all.queues = (struct group_queue *)rows;
+    for (uint32_t i = 0; i < all.count; i++) {
+        if (!is_sound(&all.queues[i]))
+            return STATUS_CORRUPT;
+    }
+    *out = all;
+    return STATUS_OK;
+}
+
 enum status group_lag_collect(struct group_id group, const struct ask_answer *answers,
     uint32_t answer_count, struct arena *arena, struct group_lag *out)
 {
-    struct group_lag lag = { 0 };
-    uint32_t count;
-    void *rows;
+    struct group_lag lag;
 
-    TRY(rows_collect(answers, answer_count, sizeof(struct group_queue), arena, &rows, &count));
-    lag.queues = (struct group_queue *)rows;
+    TRY(group_queues_collect(answers, answer_count, arena, &lag));
+    const uint32_t count = lag.count;
+    lag.count = 0;
     for (uint32_t first = 0, end; first < count; first = end) {
         struct topic_id topic = lag.queues[first].topic;
         bool is_read = false;
@@ -87,8 +102,6 @@ enum status group_lag_collect(struct group_id group, const struct ask_answer *an
         for (end = first; end < count && lag.queues[end].topic.value == topic.value; end++) {
             const struct group_queue *queue = &lag.queues[end];
 
-            if (!is_sound(queue))
-                return STATUS_CORRUPT;
             is_read |= queue->has_position != 0;
             if (topic.value == topic_dead(group).value)
                 lag.dead_count += queue->max_offset - queue->min_offset;

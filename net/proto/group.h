@@ -60,6 +60,9 @@ struct group_lag {
  * for the arena. */
 MUST_USE enum status group_lag_collect(struct group_id group, const struct ask_answer *answers,
     uint32_t answer_count, struct arena *arena, struct group_lag *out);
+/* The same, but it keeps the topics where the group has no position, and counts no dead letters. */
+MUST_USE enum status group_queues_collect(const struct ask_answer *answers, uint32_t answer_count,
+    struct arena *arena, struct group_lag *out);
 
 /* ---- reset ----------------------------------------------------------------------------------- */
 

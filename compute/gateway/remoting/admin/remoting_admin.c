@@ -152,6 +152,19 @@ const struct view_group *remoting_admin_group_of(
     return group;
 }
 
+bool remoting_admin_group_id_of(
+    struct remoting_op *op, const char *key, remoting_op_next again, struct group_id *out)
+{
+    const struct view_instance *instance = check_name(op, key, ACCESS_GET, ACCESS_GROUP);
+
+    if (instance == NULL)
+        return false;
+    const struct view_group *group =
+        cluster_view_group(op->base.broker->view, instance->id, remoting_op_field(op, key));
+    *out = group != NULL ? group->id : (struct group_id){ 0 };
+    return group != NULL || remoting_admin_is_current(op, again);
+}
+
 const struct view_user *remoting_admin_user(struct remoting_op *op)
 {
     const struct view_user *user = request_user(&op->base);

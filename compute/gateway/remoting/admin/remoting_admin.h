@@ -58,6 +58,10 @@ MUST_USE const struct view_topic *remoting_admin_topic_of(
     struct remoting_op *op, const char *key, unsigned actions, remoting_op_next again);
 MUST_USE const struct view_group *remoting_admin_group_of(
     struct remoting_op *op, const char *key, unsigned actions, remoting_op_next again);
+/* For questions about what a group has done. A group that does not exist has done nothing, as with
+ * Apache, and gets the id 0. Returns false where remoting_admin_group_of() returns NULL otherwise. */
+MUST_USE bool remoting_admin_group_id_of(
+    struct remoting_op *op, const char *key, remoting_op_next again, struct group_id *out);
 /* Returns true if the view has caught up during this request. If not, `again` runs when it has. */
 MUST_USE bool remoting_admin_is_current(struct remoting_op *op, remoting_op_next again);
 /* Returns the user in whose name a change goes into the audit. */

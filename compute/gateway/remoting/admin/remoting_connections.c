@@ -212,7 +212,7 @@ static void on_roster(struct request *request, const struct member_roster *roste
     group_admin_members_submit(request->broker->group_admin, &consumers->grpc);
 }
 
-static void fetch_consumers(struct remoting_op *op, const struct view_group *group,
+static void fetch_consumers(struct remoting_op *op, struct group_id group,
     void (*answer)(const struct consumers *consumers))
 {
     struct consumers *consumers = (struct consumers *)request_alloc(&op->base, sizeof(*consumers));
@@ -222,29 +222,30 @@ static void fetch_consumers(struct remoting_op *op, const struct view_group *gro
     consumers->op = op;
     consumers->answer = answer;
     consumers->grpc = (struct group_admin_members){
-        .instance = group->instance, .group = group->id, .done = on_grpc_members
+        .instance = op->base.grant.instance, .group = group, .done = on_grpc_members
     };
     op->context = consumers;
-    classic_roster_fetch(&op->base, group->id, on_roster);
+    if (group.value == 0)
+        answer(consumers);
+    else
+        classic_roster_fetch(&op->base, group, on_roster);
 }
 
 /* 203, GET_CONSUMER_CONNECTION_LIST */
 void remoting_connections_of_group(struct remoting_op *op)
 {
-    const struct view_group *group =
-        remoting_admin_group_of(op, "consumerGroup", ACCESS_GET, remoting_connections_of_group);
+    struct group_id group;
 
-    if (group != NULL)
+    if (remoting_admin_group_id_of(op, "consumerGroup", remoting_connections_of_group, &group))
         fetch_consumers(op, group, answer_connections);
 }
 
 /* 345, QUERY_SUBSCRIPTION_BY_CONSUMER */
 void remoting_connections_subscription(struct remoting_op *op)
 {
-    const struct view_group *group =
-        remoting_admin_group_of(op, "group", ACCESS_GET, remoting_connections_subscription);
+    struct group_id group;
 
-    if (group != NULL &&
+    if (remoting_admin_group_id_of(op, "group", remoting_connections_subscription, &group) &&
         remoting_admin_topic_of(op, "topic", ACCESS_USE, remoting_connections_subscription) != NULL)
         fetch_consumers(op, group, answer_subscription);
 }

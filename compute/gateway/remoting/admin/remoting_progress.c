@@ -9,6 +9,7 @@
 
 struct question {
     struct remoting_op *op;
+    bool wants_unread; /* also the topics in which the group has no position */
     struct group_admin_lag lag;
     void (*next)(struct remoting_op *op, const struct group_lag *lag);
 };
@@ -18,7 +19,12 @@ static void on_lag(struct group_admin_lag *lag)
     struct question *question = CONTAINER_OF(lag, struct question, lag);
     struct remoting_op *op = question->op;
 
-    if (request_resume(&op->base) && remoting_admin_check(op, lag->status))
+    if (!request_resume(&op->base))
+        return;
+    if (lag->status == STATUS_OK && question->wants_unread)
+        lag->status = group_queues_collect(
+            lag->ask.answers, lag->ask.answer_count, &op->base.arena, &lag->lag);
+    if (remoting_admin_check(op, lag->status))
         question->next(op, &lag->lag);
 }
 
@@ -33,7 +39,7 @@ static void submit_lag(struct remoting_op *op, struct group_admin_lag *lag, stru
     group_admin_lag_submit(op->base.broker->group_admin, lag);
 }
 
-void remoting_progress_ask(struct remoting_op *op, struct group_id group,
+static void ask(struct remoting_op *op, struct group_id group, bool wants_unread,
     void (*next)(struct remoting_op *op, const struct group_lag *lag))
 {
     struct question *question = (struct question *)request_alloc(&op->base, sizeof(*question));
@@ -41,8 +47,15 @@ void remoting_progress_ask(struct remoting_op *op, struct group_id group,
     if (question == NULL)
         return;
     question->op = op;
+    question->wants_unread = wants_unread;
     question->next = next;
     submit_lag(op, &question->lag, group, on_lag);
+}
+
+void remoting_progress_ask(struct remoting_op *op, struct group_id group,
+    void (*next)(struct remoting_op *op, const struct group_lag *lag))
+{
+    ask(op, group, false, next);
 }
 
 static int compare_queues(const void *left, const void *right)
@@ -120,22 +133,34 @@ static void put_topic(struct table *table, const char *broker_name, const struct
     }
 }
 
-/* `names` is a list with semicolons. An empty list means all topics. */
-static bool is_wanted(struct bytes names, const char *name)
+/* Takes the first name off a list with semicolons. */
+static struct bytes next_name(struct bytes *names)
 {
-    if (names.size_bytes == 0)
-        return true;
-    while (names.size_bytes > 0) {
-        const uint8_t *end = (const uint8_t *)memchr(names.base, ';', names.size_bytes);
-        size_t size_bytes = end == NULL ? names.size_bytes : (size_t)(end - names.base);
+    const uint8_t *end = (const uint8_t *)memchr(names->base, ';', names->size_bytes);
+    const struct bytes name =
+        bytes_make(names->base, end == NULL ? names->size_bytes : (size_t)(end - names->base));
 
-        if (bytes_equal_text(bytes_make(names.base, size_bytes), name))
-            return true;
-        names = bytes_after(names, size_bytes + (end != NULL));
-    }
-    return false;
+    *names = bytes_after(*names, name.size_bytes + (end != NULL));
+    return name;
 }
 
+/* A topic that the request names has rows even if the group has never read it. */
+static void put_named_topics(
+    struct table *table, const char *broker_name, const struct group_lag *lag, struct bytes names)
+{
+    const struct request *request = &table->op->base;
+
+    while (names.size_bytes > 0 && !table->text.is_too_large) {
+        const struct bytes name = next_name(&names);
+        const struct view_topic *topic =
+            cluster_view_topic(request->broker->view, request->grant.instance, name);
+
+        if (topic != NULL && request_is_allowed(request, ACCESS_USE, ACCESS_TOPIC, name))
+            put_topic(table, broker_name, lag, topic);
+    }
+}
+
+/* Without `names`, the table has the topics in which the group has a position. */
 static void put_stats(struct table *table, const char *broker_name, const struct group_lag *lag,
     struct bytes names, uint64_t received_per_1000_s)
 {
@@ -143,10 +168,10 @@ static void put_stats(struct table *table, const char *broker_name, const struct
 
     remoting_text_put(&table->text, "{\"consumeTps\":" REMOTING_RATE_FORMAT ",\"offsetTable\":{",
         REMOTING_RATE(received_per_1000_s));
-    for (uint32_t index = 0; (topic = next_topic(table->op, lag, &index)) != NULL;) {
-        if (is_wanted(names, topic->name))
-            put_topic(table, broker_name, lag, topic);
-    }
+    put_named_topics(table, broker_name, lag, names);
+    for (uint32_t index = 0;
+        names.size_bytes == 0 && (topic = next_topic(table->op, lag, &index)) != NULL;)
+        put_topic(table, broker_name, lag, topic);
     remoting_text_put(&table->text, "}}");
 }
 
@@ -175,30 +200,36 @@ static void stats_on_measured(struct remoting_op *op, const struct traffic_figur
     struct stats *stats = (struct stats *)op->context;
 
     stats->received_per_1000_s = figures->received.messages[TRAFFIC_MINUTE].per_1000_s;
-    remoting_progress_ask(op, stats->group, stats_on_lag);
+    ask(op, stats->group, stats->names.size_bytes > 0, stats_on_lag);
 }
 
 /* 208, GET_CONSUME_STATS. The rate is that of the topic if one is named, else of all topics. */
 void remoting_progress_stats(struct remoting_op *op)
 {
-    const struct view_group *group =
-        remoting_admin_group_of(op, "consumerGroup", ACCESS_GET, remoting_progress_stats);
-    struct stats *stats =
-        group == NULL ? NULL : (struct stats *)request_alloc(&op->base, sizeof(*stats));
+    struct bytes names = remoting_op_field(op, "topicList");
+    struct group_id group;
 
+    if (!remoting_admin_group_id_of(op, "consumerGroup", remoting_progress_stats, &group))
+        return;
+    if (names.size_bytes == 0)
+        names = remoting_op_field(op, "topic");
+    const struct view_topic *topic =
+        names.size_bytes == 0
+            ? NULL
+            : cluster_view_topic(op->base.broker->view, op->base.grant.instance, names);
+    if (names.size_bytes > 0 && topic == NULL &&
+        !remoting_admin_is_current(op, remoting_progress_stats))
+        return;
+    struct stats *stats = (struct stats *)request_alloc(&op->base, sizeof(*stats));
     if (stats == NULL)
         return;
+    *stats = (struct stats){ .group = group, .names = names };
     op->context = stats;
-    stats->group = group->id;
-    stats->names = remoting_op_field(op, "topicList");
-    if (stats->names.size_bytes == 0)
-        stats->names = remoting_op_field(op, "topic");
-    const struct view_topic *topic =
-        stats->names.size_bytes == 0
-            ? NULL
-            : cluster_view_topic(op->base.broker->view, group->instance, stats->names);
-    remoting_admin_measure_once(op, remoting_spare_is_meant(op, NULL),
-        topic != NULL ? topic->id : (struct topic_id){ 0 }, group->id, stats_on_measured);
+    if (group.value == 0)
+        ask(op, group, names.size_bytes > 0, stats_on_lag);
+    else
+        remoting_admin_measure_once(op, remoting_spare_is_meant(op, NULL),
+            topic != NULL ? topic->id : (struct topic_id){ 0 }, group, stats_on_measured);
 }
 
 static void topics_on_lag(struct remoting_op *op, const struct group_lag *lag)
@@ -218,11 +249,10 @@ static void topics_on_lag(struct remoting_op *op, const struct group_lag *lag)
 /* 343, QUERY_TOPICS_BY_CONSUMER */
 void remoting_progress_topics(struct remoting_op *op)
 {
-    const struct view_group *group =
-        remoting_admin_group_of(op, "group", ACCESS_GET, remoting_progress_topics);
+    struct group_id group;
 
-    if (group != NULL)
-        remoting_progress_ask(op, group->id, topics_on_lag);
+    if (remoting_admin_group_id_of(op, "group", remoting_progress_topics, &group))
+        ask(op, group, false, topics_on_lag);
 }
 
 static void spans_on_lag(struct remoting_op *op, const struct group_lag *lag)
@@ -256,11 +286,9 @@ void remoting_progress_spans(struct remoting_op *op)
 {
     const struct view_topic *topic =
         remoting_admin_topic_of(op, "topic", ACCESS_GET, remoting_progress_spans);
-    const struct view_group *group =
-        topic == NULL ? NULL
-                      : remoting_admin_group_of(op, "group", ACCESS_GET, remoting_progress_spans);
+    struct group_id group;
 
-    if (group == NULL)
+    if (topic == NULL || !remoting_admin_group_id_of(op, "group", remoting_progress_spans, &group))
         return;
     if (remoting_spare_is_meant(op, topic)) {
         remoting_op_answer_body(op, BYTES_LITERAL("{\"consumeTimeSpanSet\":[]}"));
@@ -271,7 +299,7 @@ void remoting_progress_spans(struct remoting_op *op)
         return;
     *copy = *topic;
     op->context = copy;
-    remoting_progress_ask(op, group->id, spans_on_lag);
+    ask(op, group, true, spans_on_lag);
 }
 
 /* ---- all groups ------------------------------------------------------------------------------ */

@@ -134,6 +134,47 @@ Test(remoting_tools, a_reset_moves_what_was_asked_for, .init = begin, .fini = cl
     CLASSIC_EXPECT_HAS("some queues may have been reset");
 }
 
+static enum status on_unread_lag(UNUSED struct shard_id shard, struct shard_ask *op)
+{
+    static const struct group_queue row = { .topic = { ORDERS },
+        .queue = 1,
+        .max_offset = 7,
+        .ready = 7,
+        .first_time_ms = 11,
+        .last_time_ms = 12 };
+
+    op->answer = op->shard_number == 0 ? bytes_make(&row, sizeof(row)) : BYTES_NONE;
+    return STATUS_OK;
+}
+
+static int ask_about_group(int code, const char *group, const char *topic)
+{
+    return classic_call((struct classic_request){ .code = code,
+        .access_key = "AK",
+        .fields = { "consumerGroup", group, "group", group, "topic", topic } });
+}
+
+Test(remoting_tools, a_group_that_has_read_nothing, .init = begin, .fini = classic_end)
+{
+    static const char *const groups[] = { "g", "absent" };
+
+    fake_reads.on_ask = on_unread_lag;
+    for (unsigned i = 0; i < ARRAY_COUNT(groups); i++) {
+        cr_assert_eq(ask_about_group(208, groups[i], "orders"), 0, "%s", classic.heard.remark);
+        CLASSIC_EXPECT_HAS("\"queueId\":0,\"topic\":\"orders\"}:{\"brokerOffset\":0,");
+        CLASSIC_EXPECT_HAS("{\"brokerOffset\":7,\"consumerOffset\":0,");
+        cr_assert_eq(ask_about_group(208, groups[i], ""), 0);
+        CLASSIC_EXPECT_HAS("\"offsetTable\":{}");
+        cr_assert_eq(ask_about_group(303, groups[i], "orders"), 0);
+        CLASSIC_EXPECT_HAS("\"maxTimeStamp\":12,\"minTimeStamp\":11");
+        cr_assert_eq(ask_about_group(343, groups[i], ""), 0);
+        CLASSIC_EXPECT_HAS("\"topicList\":[]");
+    }
+    cr_expect_eq(ask_about_group(203, "absent", ""), 206);
+    cr_expect_eq(ask_about_group(345, "absent", "orders"), 0);
+    cr_expect_eq(fake_meta.ensure_count, 0);
+}
+
 static enum status on_wide_lag(UNUSED struct shard_id shard, struct shard_ask *op)
 {
     static struct group_queue rows[WIDE_TOPIC_COUNT];
