@@ -220,7 +220,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         .message_count = 1,
         .is_classic = !is_fixed && (call->asked.flags & OPERATOR_SEND_CLASSIC) != 0,
         .has_queue = !is_fixed && (call->asked.flags & OPERATOR_SEND_HAS_QUEUE) != 0,
-        .queue = call->asked.queue % topic->queue_count,
+        .queue = call->asked.queue % view_topic_write_queues(topic),
         .done = on_sent,
         .context = call };
     if (is_fixed && first->message_type == META_TOPIC_FIFO) {

@@ -6,6 +6,7 @@
 #define NS_PER_MS      UINT64_C(1000000)
 #define BACKOFF_MS_MIN 4u
 #define BACKOFF_MS_MAX 50u
+#define PAUSED_MS      500u
 #define SHARE_WAIT_MS  500u /* even the shortest poll waits this long for the node's share */
 
 uint64_t backoff_begin(struct backoff *backoff, struct backoff_table *table,
@@ -24,6 +25,9 @@ uint64_t backoff_begin(struct backoff *backoff, struct backoff_table *table,
     }
     if (table->self->is_stopping || now_ns >= until_ns)
         return 0;
+    /* These reads may wait for hours. They stay out of the count, which would slow the others. */
+    if (refusal->retry_ms == BACKOFF_PAUSED)
+        return u64_min(now_ns + PAUSED_MS * NS_PER_MS, until_ns);
     backoff->count = count;
     ++*count;
     backoff_ms += env_random(table->env) % (jitter_ms + 1);

@@ -8,6 +8,9 @@
 #include "compute/compute_tenants.h"
 #include "compute/shard/core/operation.h"
 
+/* As the `retry_ms` of a refusal: the group is paused, so the read has no hurry. */
+#define BACKOFF_PAUSED UINT32_MAX
+
 /* One for each node. */
 struct backoff_table {
     struct env *env;

@@ -1,5 +1,6 @@
 /* Charges each message that a shard gives to a receive, a pull or a search. The group's cap and the
  * instance's quota must both admit the message. */
+#include "compute/broker/backoff.h"
 #include "compute/quota/admission_private.h"
 
 static void receive_count_throttled(
@@ -78,6 +79,14 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
     const struct quota_key cap = { QUOTA_GROUP_RECEIVE, allowance->group.value };
     struct admission_quota *quotas[2];
 
+    /* A paused group is refused like one at its cap, so its commits, resets and renewals continue.
+     * It does not count as throttled, because more capacity would not help it. */
+    if (cluster_view_is_paused(admission->options.view, allowance->group) &&
+        !BUG(admission->options.env, paused_group_served)) {
+        op->refusal =
+            (struct quota_refusal){ .kind = QUOTA_GROUP_RECEIVE, .retry_ms = BACKOFF_PAUSED };
+        return false;
+    }
     if (tenant == NULL)
         return true;
     uint32_t units = units_of(&tenant->capacity, type, body_bytes);

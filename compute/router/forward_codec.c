@@ -88,6 +88,13 @@ static size_t messages_bytes(const struct record_message *messages, uint32_t cou
     return size_bytes;
 }
 
+static void count_encode(struct writer *out, uint32_t count)
+{
+    writer_u8(out, count > SEND_MESSAGES_MAX ? COUNT_LONG : (uint8_t)count);
+    if (count > SEND_MESSAGES_MAX)
+        writer_u32_le(out, count);
+}
+
 /* A count of at most `count_max`, then MESSAGE records, each behind what its delivery adds. */
 static enum status messages_decode(struct reader *in, struct arena *arena, uint32_t count_max,
     bool is_delivery, const struct record_message **out, uint32_t *out_count)
@@ -154,9 +161,7 @@ static void send_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_send *op = (const struct shard_send *)head;
 
-    writer_u8(out, op->message_count > SEND_MESSAGES_MAX ? COUNT_LONG : (uint8_t)op->message_count);
-    if (op->message_count > SEND_MESSAGES_MAX)
-        writer_u32_le(out, op->message_count);
+    count_encode(out, op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++) {
         struct record_message message = op->messages[i];
 
@@ -569,7 +574,7 @@ static enum status pull_decode(struct reader *in, struct arena *arena, struct sh
     uint8_t is_waiting;
 
     TRY(reader_u8(in, &is_waiting));
-    if (op->message_max == 0 || op->message_max > RECEIVE_MESSAGES_MAX || is_waiting > 1)
+    if (op->message_max == 0 || op->message_max > PULL_MESSAGES_MAX || is_waiting > 1)
         return STATUS_INVALID;
     op->is_waiting = is_waiting == 1;
     TRY(filter_decode(in, arena, &op->filter));
@@ -594,7 +599,7 @@ static void pulled_encode(struct writer *out, const struct shard_op *head)
 {
     const struct shard_pull *op = (const struct shard_pull *)head;
 
-    writer_u8(out, (uint8_t)op->message_count);
+    count_encode(out, op->message_count);
     for (uint32_t i = 0; i < op->message_count; i++)
         record_message_encode(out, &op->messages[i]);
     if (pull_is_extended(op)) {

@@ -37,7 +37,8 @@
  *             reads_young_whole), bytes_max u32, group, commit_offset u64;
  *             its answer then ends with min_offset, max_offset u64
  * From format 16 on, a commit and such a PULL may end with a reader: key, restored_ms u64,
- * origin u8.
+ * origin u8. From format 17 on, a PULL may ask for more than 32 messages, and its answer then has a
+ * count like that of SEND.
  * The call's status is the operation's. NOT_OWNER: nothing happened, the shard is not there.
  * THROTTLED comes with a refusal (net/proto/quota.h). */
 #pragma once

@@ -59,7 +59,7 @@ static uint32_t taken_count(struct shard_waiter *waiter)
 static struct raw_block *taken_block(struct shard_waiter *waiter, uint32_t i)
 {
     return waiter->kind == SHARD_OP_RECEIVE ? receive_of(waiter)->work->taken[i].block
-                                            : pull_of(waiter)->work->blocks[i];
+                                            : core_read_pull_taken(pull_of(waiter)->work, i)->block;
 }
 
 /* What it took had left the cache, and was loaded from storage. */

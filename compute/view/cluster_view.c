@@ -403,6 +403,7 @@ static void view_on_row(const struct meta_row *from, void *context)
         row->shard.woken_ns = env_now_ns(view->env);
     fill_row(view->env->mem, row, from);
     view_lists_join(view, row);
+    view->has_seen_pause |= row->table == META_TABLE_GROUP && row->group.is_paused;
     if (row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP)
         number_list(view, row);
     if (!was_storage && is_storage(row))
@@ -658,6 +659,14 @@ const struct view_shard *cluster_view_shard_by_number(
 
     HASH_FIND(hh_number, view->by_number, &key, sizeof(key), row);
     return row == NULL ? NULL : &row->shard;
+}
+
+bool cluster_view_is_paused(struct cluster_view *view, struct group_id group)
+{
+    if (!view->has_seen_pause)
+        return false;
+    const struct view_group *row = cluster_view_group_by_id(view, group);
+    return row != NULL && row->is_paused;
 }
 
 const struct view_topic *cluster_view_topic_by_number(

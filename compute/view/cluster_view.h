@@ -147,6 +147,8 @@ const struct view_topic *cluster_view_topic_by_id(struct cluster_view *view, str
 const struct view_group *cluster_view_group(
     struct cluster_view *view, struct instance_id instance, struct bytes name);
 const struct view_group *cluster_view_group_by_id(struct cluster_view *view, struct group_id id);
+/* Cheap enough to ask for each message, as long as no group was ever paused. */
+bool cluster_view_is_paused(struct cluster_view *view, struct group_id group);
 /* Return NULL if no row of the instance has that number. Dead letters and retries have no row. */
 const struct view_topic *cluster_view_topic_by_number(
     struct cluster_view *view, struct instance_id instance, uint32_t number);
@@ -155,6 +157,9 @@ const struct view_group *cluster_view_group_by_number(
 /* Visits the instance's topics, without dead letters and retries. */
 void cluster_view_each_topic(struct cluster_view *view, struct instance_id instance,
     void (*visit)(const struct view_topic *topic, void *context), void *context);
+/* Visits the instances that answer route queries without credentials. */
+void cluster_view_each_open_instance(struct cluster_view *view,
+    void (*visit)(const struct view_instance *instance, void *context), void *context);
 /* Visits the users of all instances. It walks all rows. */
 void cluster_view_each_user(struct cluster_view *view,
     void (*visit)(const struct view_user *user, void *context), void *context);

@@ -2,6 +2,7 @@
  * them, each node's periodic work would grow with the whole cluster instead of its own part.
  *
  *   node    by role
+ *   instance  if its routes are open
  *   shard   by the node at which it is desired, and by its owner
  *   topic   by instance, and by type
  *   group   by instance
@@ -23,6 +24,7 @@ enum list_kind {
     TOPICS_OF_INSTANCE,
     TOPICS_OF_TYPE,
     GROUPS_OF_INSTANCE,
+    OPEN_INSTANCES,
 };
 
 struct list_key {
@@ -100,6 +102,8 @@ void view_lists_join(struct cluster_view *view, struct view_row *row)
         keys[1] = by_number(TOPICS_OF_TYPE, row->topic.type);
     } else if (row->table == META_TABLE_GROUP) {
         keys[0] = by_number(GROUPS_OF_INSTANCE, row->group.instance.value);
+    } else if (row->table == META_TABLE_INSTANCE && row->instance.has_open_routes) {
+        keys[0] = by_number(OPEN_INSTANCES, 0);
     }
     for (uint32_t i = 0; i < VIEW_LINKS; i++) {
         row->links[i].row = row;
@@ -139,6 +143,14 @@ void cluster_view_each_topic_of_type(struct cluster_view *view, enum meta_topic_
     void (*visit)(const struct view_topic *topic, void *context), void *context)
 {
     each_topic(view, by_number(TOPICS_OF_TYPE, type), visit, context);
+}
+
+void cluster_view_each_open_instance(struct cluster_view *view,
+    void (*visit)(const struct view_instance *instance, void *context), void *context)
+{
+    for (const struct view_link *at = first(view, by_number(OPEN_INSTANCES, 0)); at != NULL;
+        at = at->next)
+        visit(&at->row->instance, context);
 }
 
 void cluster_view_each_group(struct cluster_view *view, struct instance_id instance,

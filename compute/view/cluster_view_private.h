@@ -68,6 +68,7 @@ struct cluster_view {
     uint64_t timer_drift_ms; /* with ROUNDING_MS */
     uint32_t format;
     bool is_elastic;
+    bool has_seen_pause; /* of any group */
     uint32_t instance_count;
 
     struct cluster_view_confirm *waiting;  /* for the barrier's answer */

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "net/proto/delay_levels.h"
 #include "base/text.h"
 
 #define REASON_BYTES 256
@@ -120,6 +121,11 @@ void api_json_put_classic(struct json_value *object, const struct meta_instance 
         json_put_text(object, "spareBroker", NULL);
     else
         json_put_bool(object, "spareBroker", instance->spare_broker == META_SPARE_ON);
+    json_put_bytes(object, "delayLevels",
+        instance->delay_levels.size_bytes > 0 ? instance->delay_levels
+                                              : BYTES_LITERAL(DELAY_LEVELS_DEFAULT));
+    json_put_u64(object, "maxPullMessages", meta_instance_pull_messages(instance));
+    json_put_bool(object, "openRoutes", instance->open_routes == META_SWITCH_ON);
 }
 
 struct json_value *api_json_change(const struct capacity_change *change)

@@ -315,7 +315,7 @@ static const struct router_steps lookup_steps = { .attempt = attempt_pull,
 void queue_pull(struct queue_op *op)
 {
     ASSERT(op->message_max >= 1);
-    ASSERT(op->message_max <= RECEIVE_MESSAGES_MAX);
+    ASSERT(op->message_max <= PULL_MESSAGES_MAX);
     op->route.steps = op->mode == SHARD_PULL_LOOKUP ? &lookup_steps : &pull_steps;
     op->is_pull = true;
     op->first_offset = (uint64_t)op->offset;

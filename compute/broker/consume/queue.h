@@ -78,7 +78,7 @@ void queue_query_offset(struct queue_op *op);
 void queue_get_offset(struct queue_op *op, struct bytes group_name);
 void queue_update_offset(struct queue_op *op, struct bytes group_name);
 /* The results are in `status` and `pull`. `pull.next_offset` is set with each status.
- * Precondition: `message_max` is 1 to RECEIVE_MESSAGES_MAX. */
+ * Precondition: `message_max` is 1 to PULL_MESSAGES_MAX. */
 void queue_pull(struct queue_op *op);
 
 /* Ends the wait of a pull, so that it is answered now. */

@@ -100,10 +100,12 @@ static struct router_target choose_queue(
     struct router_target best = { .place = ROUTER_NOWHERE };
     uint32_t start = first->message_id.size_bytes > 0 ? (uint32_t)checksum_xxh3(first->message_id)
                                                       : (uint32_t)env_random(broker->env);
+    uint32_t count = BUG(broker->env, drained_queue_written) ? topic->queue_count
+                                                             : view_topic_write_queues(topic);
 
-    for (uint32_t i = 0; i < topic->queue_count; i++) {
-        uint32_t queue = is_fixed ? produce_fixed_queue(broker, first, topic, shard_count)
-                                  : (start + i) % topic->queue_count;
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t queue =
+            is_fixed ? produce_fixed_queue(broker, first, topic, shard_count) : (start + i) % count;
         const struct view_shard *row = cluster_view_shard_by_number(
             broker->view, send->instance, cluster_view_shard_number(topic, shard_count, queue));
         struct router_target target = { .place = ROUTER_NOWHERE };

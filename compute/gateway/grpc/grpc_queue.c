@@ -171,12 +171,27 @@ static void pull_answer(struct request *base)
         grpc_op_finish(op, GRPC_RESOURCE_EXHAUSTED, "no memory for the answer");
 }
 
+/* This pull names its group to no shard, so the gateway has to enforce a pause. */
+static bool check_not_paused(struct request *base)
+{
+    const PB(PullMessageRequest) *request =
+        (const PB(PullMessageRequest) *)grpc_op_of(base)->request;
+    const struct view_group *group =
+        cluster_view_group(base->broker->view, base->grant.instance, GRPC_NAME(request->group));
+
+    return group == NULL || !group->is_paused ||
+           request_refuse_with(base, CODE_FORBIDDEN,
+               "group \"%s\" is paused until `tidectl group resume`", group->name);
+}
+
 /* The answer ends before a denied message, so the client cannot move past it. */
 static void pull_on_read(struct request *base)
 {
     struct queue_op *queue = (struct queue_op *)base->state;
     struct shard_pull *pull = &queue->pull;
 
+    if (!check_not_paused(base))
+        return;
     if (queue->status == STATUS_OK && !origin_cut_pull(base, pull))
         origin_refuse(base, &pull->messages[0]);
     else
@@ -201,7 +216,7 @@ static void pull_run(struct grpc_op *op)
         u64_min(grpc_duration_ms(request->long_polling_timeout), base->broker->config->poll_max_ms);
     struct refusal refusal;
 
-    if (queue == NULL)
+    if (queue == NULL || !check_not_paused(base))
         return;
     if (!grpc_check_served_filter(base, request->filter_expression, &queue->filter, &refusal)) {
         grpc_op_refuse(op, &refusal);

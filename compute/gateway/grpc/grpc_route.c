@@ -428,7 +428,9 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
         *queue = (PB(MessageQueue))PB_INIT(MESSAGE_QUEUE);
         queue->topic = request->topic;
         queue->id = (int32_t)(i / route.shard_count);
-        queue->permission = route_permission(topic->permission);
+        queue->permission = route_permission(i < view_topic_write_queues(topic)
+                                                 ? topic->permission
+                                                 : topic->permission & META_PERM_READ);
         queue->broker = &broker->broker;
         queue->accept_message_types = topic->type == META_TOPIC_MIXED ? mixed : &single;
         queue->n_accept_message_types = topic->type == META_TOPIC_MIXED ? ARRAY_COUNT(mixed) : 1;

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/admin/remoting_unserved.h"
+#include "compute/gateway/remoting/remoting_route.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
 #include "compute/gateway/remoting/buffer/remoting_buffer.h"
 #include "net/json.h"
@@ -444,10 +445,13 @@ static void op_authenticate(struct remoting_op *op)
         remoting_op_confirm(op, op_authenticate);
         return;
     }
-    /* Guessing a secret costs the connection. */
-    peer->is_ending |= ++peer->stranger_count >= REMOTING_STRANGER_MAX;
     op->base.grant = (struct access_grant){ 0 };
     op->is_stranger = true;
+    if (op->call->run == remoting_route_topic &&
+        remoting_op_field(op, "AccessKey").size_bytes == 0 && remoting_route_answer_open(op))
+        return;
+    /* Guessing a secret costs the connection. */
+    peer->is_ending |= ++peer->stranger_count >= REMOTING_STRANGER_MAX;
     op->context = (void *)arena_copy(&op->base.arena, bytes_from_text(text)).base;
     if ((op->call->flags & REMOTING_CALL_OPEN) != 0 && op->context != NULL)
         op->call->run(op);

@@ -140,6 +140,15 @@ static void on_pulled(struct request *request)
         remoting_op_answer(op, &answer);
         return;
     }
+    /* Apache gives this error too. An empty answer would tell a pull consumer that it is done. */
+    if (queue->status == STATUS_NOT_FOUND &&
+        cluster_view_is_paused(request->broker->view, queue->group)) {
+        remoting_op_refuse(op, REMOTING_NO_PERMISSION,
+            "subscription group no permission: group \"%.*s\" is paused until `tidectl group "
+            "resume`",
+            REMOTING_TEXT(remoting_op_field(op, "consumerGroup")));
+        return;
+    }
     remoting_trail_after_pull(op, topic, pull->next_offset);
     if (queue->status == STATUS_INVALID)
         code = code_to_move(op, queue);
@@ -285,6 +294,9 @@ static void on_group(struct request *request, const struct view_group *group)
     queue->mode = SHARD_PULL_SHARED;
     queue->has_commit = (flags_of(op) & PULL_COMMITS) != 0 && commit_offset >= 0;
     queue->commit_offset = queue->has_commit ? (uint64_t)commit_offset : 0;
+    /* The pull still goes to the shard, which stores its commit or its group's first position. */
+    if (group->is_paused)
+        queue->poll_until_ns = op->base.begun_ns;
     choose_filter(op, group->id);
 }
 
@@ -294,6 +306,20 @@ static uint32_t bounded(const struct remoting_op *op, const char *key, uint32_t 
     int64_t number = remoting_frame_number(&op->frame, key, 0);
 
     return number <= 0 ? usual : (uint32_t)u64_min((uint64_t)number, max);
+}
+
+/* Java 4 and Go name no size, so their limit in bytes grows with the number of messages. */
+static void set_size(struct remoting_op *op, struct queue_op *queue)
+{
+    uint32_t count = bounded(op, "maxMsgNums", PULL_MESSAGES_DEFAULT, PULL_MESSAGES_MAX);
+    const struct view_instance *instance = request_instance(&op->base);
+
+    queue->message_max = (uint32_t)u64_min(
+        count, instance != NULL ? instance->max_pull_messages : PULL_MESSAGES_DEFAULT);
+    uint64_t usual_bytes =
+        u64_max(BYTES_USUAL, BYTES_USUAL / PULL_MESSAGES_DEFAULT * (uint64_t)queue->message_max);
+    queue->bytes_max =
+        bounded(op, "maxMsgBytes", (uint32_t)u64_min(usual_bytes, BODY_BYTES_MAX), BODY_BYTES_MAX);
 }
 
 void remoting_pull(struct remoting_op *op)
@@ -315,8 +341,7 @@ void remoting_pull(struct remoting_op *op)
     if (queue == NULL || !may_pull(op))
         return;
     queue->offset = offset;
-    queue->message_max = bounded(op, "maxMsgNums", RECEIVE_MESSAGES_MAX, RECEIVE_MESSAGES_MAX);
-    queue->bytes_max = bounded(op, "maxMsgBytes", BYTES_USUAL, BODY_BYTES_MAX);
+    set_size(op, queue);
     queue->poll_until_ns = op->base.begun_ns;
     if ((flags_of(op) & PULL_MAY_WAIT) != 0)
         queue->poll_until_ns += bounded(op, "suspendTimeoutMillis", 0, WAIT_MS_MAX) * NS_PER_MS;

@@ -25,6 +25,7 @@
 
 struct choice {
     const struct remoting_op *op;
+    struct instance_id instance;
     bool is_dedicated; /* the nodes so far are dedicated to the instance */
     const struct view_node *nodes[2];
     uint64_t weights[2];
@@ -48,13 +49,13 @@ static void consider(const struct view_node *node, void *context)
 {
     struct choice *choice = (struct choice *)context;
     const struct remoting_op *op = choice->op;
-    bool is_dedicated = node->dedicated_to.value == op->base.grant.instance.value;
+    bool is_dedicated = node->dedicated_to.value == choice->instance.value;
 
     if (!takes_clients(op->remoting, node) ||
         (!is_dedicated && (node->dedicated_to.value != 0 || choice->is_dedicated)))
         return;
     if (is_dedicated && !choice->is_dedicated)
-        *choice = (struct choice){ .op = op, .is_dedicated = true };
+        *choice = (struct choice){ .op = op, .instance = choice->instance, .is_dedicated = true };
     uint64_t weight = checksum_xxh3_seeded(bytes_from_text(node->advertise), op->origin->host_hash);
     if (choice->nodes[0] == NULL || weight > choice->weights[0]) {
         choice->nodes[1] = choice->nodes[0];
@@ -68,9 +69,9 @@ static void consider(const struct view_node *node, void *context)
 }
 
 /* Until the upgrade is finalized, the routes must equal those of the earlier version's nodes. */
-static bool has_spare(const struct remoting_op *op, bool has_second_node)
+static bool has_spare(const struct remoting_op *op, struct instance_id id, bool has_second_node)
 {
-    const struct view_instance *instance = request_instance(&op->base);
+    const struct view_instance *instance = cluster_view_instance(op->base.broker->view, id);
 
     if (instance == NULL || instance->spare_broker == META_SPARE_UNSET ||
         BUG(op->remoting->env, spare_follows_nodes))
@@ -78,11 +79,11 @@ static bool has_spare(const struct remoting_op *op, bool has_second_node)
     return instance->spare_broker == META_SPARE_ON;
 }
 
-struct remoting_homes remoting_route_homes(const struct remoting_op *op)
+static struct remoting_homes homes_in(const struct remoting_op *op, struct instance_id instance)
 {
     const struct broker *broker = op->base.broker;
     struct remoting_homes homes = { .home = broker->config->remoting_advertise };
-    struct choice choice = { .op = op };
+    struct choice choice = { .op = op, .instance = instance };
 
     if (homes.home[0] != 0)
         return homes;
@@ -90,11 +91,16 @@ struct remoting_homes remoting_route_homes(const struct remoting_op *op)
     homes.home = choice.nodes[0] != NULL ? choice.nodes[0]->advertise : broker->self->advertise;
     bool has_second =
         choice.nodes[1] != NULL && strcmp(choice.nodes[1]->advertise, homes.home) != 0;
-    if (has_spare(op, has_second)) {
+    if (has_spare(op, instance, has_second)) {
         homes.spare = has_second ? choice.nodes[1]->advertise : homes.home;
         homes.is_spare = has_second && uuid_equal(choice.nodes[1]->uuid, broker->self->uuid);
     }
     return homes;
+}
+
+struct remoting_homes remoting_route_homes(const struct remoting_op *op)
+{
+    return homes_in(op, op->base.grant.instance);
 }
 
 struct remoting_host remoting_route_store_host(const struct remoting_op *op)
@@ -153,34 +159,49 @@ static struct json_value *broker_json(const char *name, const char *address)
     return broker;
 }
 
+struct route_queues {
+    uint32_t permission, read_count, write_count;
+};
+
+static struct route_queues all_queues(uint32_t permission, uint32_t count)
+{
+    return (struct route_queues){ permission, count, count };
+}
+
+static struct route_queues queues_of(const struct view_topic *topic)
+{
+    return (struct route_queues){ remoting_route_permission(topic->permission), topic->queue_count,
+        view_topic_write_queues(topic) };
+}
+
 /* The read count is set even for a write-only broker: Java takes the write count of a new topic
  * from it. */
-static struct json_value *queues_json(const char *name, uint32_t permission, uint32_t count)
+static struct json_value *queues_json(const char *name, uint32_t permission, struct route_queues of)
 {
     struct json_value *queues = json_make_object();
 
     json_put_text(queues, "brokerName", name);
     json_put_u64(queues, "perm", permission);
-    json_put_u64(queues, "readQueueNums", count);
+    json_put_u64(queues, "readQueueNums", of.read_count);
     json_put_u64(queues, "topicSysFlag", 0);
-    json_put_u64(queues, "writeQueueNums", count);
+    json_put_u64(queues, "writeQueueNums", of.write_count);
     return queues;
 }
 
-static void answer_at(struct remoting_op *op, const char *name, struct remoting_homes homes,
-    uint32_t permission, uint32_t queue_count)
+static void answer_at(
+    struct remoting_op *op, const char *name, struct remoting_homes homes, struct route_queues of)
 {
     struct json_value *route = json_make_object();
     struct json_value *brokers = json_make_array(), *queues = json_make_array();
 
     warn_if_unreachable(op, homes.home);
     json_append(brokers, broker_json(name, homes.home));
-    json_append(queues, queues_json(name, permission, queue_count));
-    if (homes.spare != NULL && (permission & PERM_WRITE) != 0) {
+    json_append(queues, queues_json(name, of.permission, of));
+    if (homes.spare != NULL && (of.permission & PERM_WRITE) != 0) {
         const struct spare_name spare = spare_name_of(name);
 
         json_append(brokers, broker_json(spare.text, homes.spare));
-        json_append(queues, queues_json(spare.text, PERM_WRITE, queue_count));
+        json_append(queues, queues_json(spare.text, PERM_WRITE, of));
     }
     json_put(route, "brokerDatas", brokers);
     json_put(route, "filterServerTable", json_make_object());
@@ -188,12 +209,12 @@ static void answer_at(struct remoting_op *op, const char *name, struct remoting_
     remoting_op_answer_json(op, route);
 }
 
-static void answer_route(struct remoting_op *op, uint32_t permission, uint32_t queue_count)
+static void answer_route(struct remoting_op *op, struct route_queues of)
 {
     const struct view_instance *instance = remoting_op_instance(op);
 
     if (instance != NULL)
-        answer_at(op, instance->broker_name, remoting_route_homes(op), permission, queue_count);
+        answer_at(op, instance->broker_name, remoting_route_homes(op), of);
 }
 
 /* A refused route reaches the user only as "No route info of this topic". With the pattern's route
@@ -206,17 +227,65 @@ static void answer_stranger(struct remoting_op *op, struct bytes name)
                                               shared[0] != 0 ? shared : broker->self->advertise };
 
     if (bytes_equal_text(name, PATTERN_TOPIC))
-        answer_at(op, STRANGER_BROKER, homes, PERM_WRITE, 1);
+        answer_at(op, STRANGER_BROKER, homes, all_queues(PERM_WRITE, 1));
     else
         remoting_op_refuse(op, REMOTING_NO_PERMISSION, "%s", (const char *)op->context);
+}
+
+/* ---- routes without credentials -------------------------------------------------------------- */
+
+struct open_search {
+    struct cluster_view *view;
+    struct bytes name;
+    const struct view_instance *last_open, *last_match;
+    uint32_t open_count, match_count;
+};
+
+static void consider_open(const struct view_instance *instance, void *context)
+{
+    struct open_search *search = (struct open_search *)context;
+
+    search->last_open = instance;
+    search->open_count++;
+    if (cluster_view_topic(search->view, instance->id, search->name) == NULL)
+        return;
+    search->last_match = instance;
+    search->match_count++;
+}
+
+/* The request names no user, so only the topic's name can choose the instance. */
+bool remoting_route_answer_open(struct remoting_op *op)
+{
+    struct open_search search = { op->base.broker->view, remoting_op_field(op, "topic"), NULL, NULL,
+        0, 0 };
+    struct refusal refusal;
+
+    if (!validate_topic(search.name, &refusal))
+        return false;
+    cluster_view_each_open_instance(search.view, consider_open, &search);
+    if (search.match_count > 1) {
+        remoting_op_refuse(op, REMOTING_NO_PERMISSION,
+            "the route query is not signed, and several instances with open routes have this "
+            "topic: map the client's network to a user with `tidectl user update --from`");
+    } else if (search.match_count == 1) {
+        answer_at(op, search.last_match->broker_name, homes_in(op, search.last_match->id),
+            remoting_retry_group(search.name).size_bytes > 0
+                ? all_queues(PERM_READ | PERM_WRITE, search.last_match->shard_count)
+                : queues_of(cluster_view_topic(search.view, search.last_match->id, search.name)));
+    } else if (search.open_count == 1 && remoting_retry_group(search.name).size_bytes > 0) {
+        answer_at(op, search.last_open->broker_name, homes_in(op, search.last_open->id),
+            all_queues(PERM_READ | PERM_WRITE, search.last_open->shard_count));
+    } else {
+        return false;
+    }
+    return true;
 }
 
 /* ---- 105: the route of a topic --------------------------------------------------------------- */
 
 static void on_topic(struct request *request, const struct view_topic *topic)
 {
-    answer_route(
-        remoting_op_of(request), remoting_route_permission(topic->permission), topic->queue_count);
+    answer_route(remoting_op_of(request), queues_of(topic));
 }
 
 /* Clients write their traces only to a topic that has a route of its own. */
@@ -257,9 +326,10 @@ void remoting_route_topic(struct remoting_op *op)
     if (instance == NULL)
         return;
     if (bytes_equal_text(name, PATTERN_TOPIC))
-        answer_route(op, PERM_READ | PERM_WRITE | PERM_INHERIT, REMOTING_NEW_QUEUES_MAX);
+        answer_route(
+            op, all_queues(PERM_READ | PERM_WRITE | PERM_INHERIT, REMOTING_NEW_QUEUES_MAX));
     else if (names_broker(request->broker->view, instance, name))
-        answer_route(op, PERM_READ | PERM_WRITE, 1);
+        answer_route(op, all_queues(PERM_READ | PERM_WRITE, 1));
     else if (!validate_topic(name, &refusal))
         remoting_op_refuse(op, REMOTING_TOPIC_NOT_EXIST, "%s", refusal.text);
     else if (!request_may(request, ACCESS_PUB | ACCESS_SUB | ACCESS_GET, ACCESS_TOPIC, name))
@@ -267,7 +337,7 @@ void remoting_route_topic(struct remoting_op *op)
     /* A consumer sends heartbeats only to brokers that it knows from a route, and its first
      * heartbeat creates its group. So the retries have a route before the group exists. */
     else if (remoting_retry_group(name).size_bytes > 0)
-        answer_route(op, PERM_READ | PERM_WRITE, instance->shard_count);
+        answer_route(op, all_queues(PERM_READ | PERM_WRITE, instance->shard_count));
     else if (bytes_equal_text(name, TRACE_TOPIC))
         request_find_optional_topic(request, name, on_trace_topic);
     else

@@ -36,3 +36,6 @@ static inline struct bytes remoting_retry_group(struct bytes topic_name)
         return BYTES_NONE;
     return bytes_after(topic_name, prefix_bytes);
 }
+/* Answers an unsigned route query if an instance has opened its routes for it. Returns false, and
+ * does nothing, if none has. Precondition: the op has no grant. */
+MUST_USE bool remoting_route_answer_open(struct remoting_op *op);

@@ -282,8 +282,9 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (op->origin->client == NULL)
         remoting_forward_note_requester(op->origin, &send->messages[0]);
     send->number = topic->number;
-    send->produce.queue =
-        queue >= 0 ? (uint32_t)queue : send->messages[0].classic.serial % topic->queue_count;
+    send->produce.queue = queue >= 0
+                              ? (uint32_t)queue
+                              : send->messages[0].classic.serial % view_topic_write_queues(topic);
     send->produce.is_classic = true;
     send->produce.done = on_produced;
     if (op->origin->buffer != NULL && remoting_buffer_join(send, topic))

@@ -348,7 +348,7 @@ struct shard_pull {
     struct topic_id topic;  /* in */
     uint32_t queue;         /* in */
     uint64_t offset;        /* in */
-    uint32_t message_max;   /* in: 1..RECEIVE_MESSAGES_MAX */
+    uint32_t message_max;   /* in: 1..PULL_MESSAGES_MAX */
     struct filter filter;   /* in, borrowed until done */
     bool is_waiting;        /* in: for a message at `offset`, or for shard_pull_cancel() */
     uint8_t mode;           /* in: enum shard_pull_mode */

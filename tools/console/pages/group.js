@@ -49,6 +49,15 @@ function edit(group) {
   });
 }
 
+const pause = ({ group, paused }) => ask({
+  title: paused ? t('Resume {name}', { name: group }) : t('Pause {name}', { name: group }), action: paused ? t('Resume') : t('Pause'),
+  intro: paused ? t('Its consumers get the messages that have waited.') : t('Its consumers keep running, but get no more messages. Retention continues to delete old messages.'),
+  async run() {
+    await change('POST', paused ? inInstance`groups/${group}/resume` : inInstance`groups/${group}/pause`, {});
+    return t('The change is saved.');
+  },
+});
+
 const remove = ({ group }) => ask({
   title: t('Delete {name}', { name: group }), action: t('Delete'), confirm: group, intro: t('This deletes the group with its offsets and its dead letters. You cannot undo it.'),
   async run(values) {
@@ -123,8 +132,10 @@ function positionCards({ topics = [], complete }) {
 export const render = (group) => [
   heading(group.group, { parent: ['groups', t('Groups')], badges: badge(group.order), actions: [
     button(t('Reset offsets'), () => reset(group), { refusal: refusalOf('update', group) }),
+    button(group.paused ? t('Resume') : t('Pause'), () => pause(group), { refusal: refusalOf('update', group) }),
     button(t('Change'), () => edit(group), { refusal: refusalOf('update', group) }),
     button(t('Delete'), () => remove(group), { kind: 'bad', refusal: refusalOf('delete', group) })] }),
+  group.paused && h('p.notice.warning', null, t('This group is paused, so its consumers get no messages.')),
   group.complete === false && h('p.notice.warning', null, t('Some shards did not answer, so these figures are incomplete.')),
   group.lag === undefined && h('p.notice.ok', null, t('The instance sleeps. Its figures appear when a client wakes it.')),
   tiles(tile('lag', t('Lag'), count(group.lag), t('{ready} ready, {inflight} in flight', { ready: count(group.ready), inflight: count(group.inflight) })),

@@ -86,7 +86,8 @@ export const render = (topic) => [
       id: 'groups', prefix: 'groups', rows: topic.groups ?? [], key: ({ group }) => group, sort: '-lag', columns: [column.group(), column.lag(), column.age()],
       none: topic.groups ? empty(t('No group reads this topic'), t('A group appears here after its first receive.')) : empty(t('The lag is not known now')),
     })),
-    card('settings', t('Settings'), null, facts([t('Queues'), count(topic.queues)], [t('Clients may'), wordOf(permissions(), topic.permission)],
+    card('settings', t('Settings'), null, facts([t('Queues'), count(topic.queues)], topic.writeQueues < topic.queues && [t('Queues for sends'), count(topic.writeQueues)],
+      [t('Clients may'), wordOf(permissions(), topic.permission)],
       [t('Limit on sends'), topic.maxSendTps > 0 ? `${count(topic.maxSendTps)} TPS` : t('none')],
       topic.liteTtlMs > 0 && [t('Lite topics expire after'), duration(topic.liteTtlMs)], [t('Created'), time(topic.created)]))),
   card('placement', t('Queues'), null, table({

@@ -38,6 +38,7 @@ static const struct {
     { "from", "WHERE", "earliest|latest" },
     { "lite", "HOW", "shared|exclusive" },
     { "mode", "MODE", "unlimited|cumulative|reserved|dedicated" },
+    { "open-routes", "BOOL", "true|false" },
     { "order", "ORDER", "concurrent|fifo" },
     { "output", "FORMAT", "table|wide|json" },
     { "permission", "P", "read|write|read-write" },

@@ -30,7 +30,7 @@ static struct json_value *broker_json(const char *name, const char *address)
     return broker;
 }
 
-static struct json_value *queues_json(uint8_t permission, uint32_t count)
+static struct json_value *queues_json(uint8_t permission, uint32_t count, uint32_t write_count)
 {
     struct json_value *queues = json_make_object();
 
@@ -39,7 +39,7 @@ static struct json_value *queues_json(uint8_t permission, uint32_t count)
             ((permission & META_PERM_WRITE) != 0 ? 2u : 0));
     json_put_u64(queues, "readQueueNums", count);
     json_put_u64(queues, "topicSysFlag", 0);
-    json_put_u64(queues, "writeQueueNums", count);
+    json_put_u64(queues, "writeQueueNums", write_count);
     return queues;
 }
 
@@ -54,7 +54,8 @@ char *grpc_admin_route(
 
     for (uint32_t i = 0; i < topic->queue_count && i < shard_count; i++) {
         uint32_t count = (topic->queue_count - i + shard_count - 1) / shard_count;
-        struct json_value *of_broker = queues_json(topic->permission, count);
+        uint32_t write_count = (view_topic_write_queues(topic) + shard_count - 1 - i) / shard_count;
+        struct json_value *of_broker = queues_json(topic->permission, count, write_count);
 
         (void)text_format(name, sizeof(name), "%s-s%u", instance->name,
             cluster_view_shard_number(topic, shard_count, i));

@@ -11,24 +11,27 @@
 void remoting_broker_config(struct remoting_op *op)
 {
     const struct view_instance *instance = remoting_op_instance(op);
+    char levels[DELAY_LEVELS_TEXT_BYTES];
     struct remoting_out answer;
 
     if (instance == NULL)
         return;
+    delay_levels_format(&instance->delay_levels, ' ', levels);
     struct remoting_text text = remoting_text_make(op);
     remoting_text_put(&text,
         "brokerClusterName=" REMOTING_CLUSTER "\nbrokerName=%s\nbrokerId=0\n"
         "brokerRole=SYNC_MASTER\nflushDiskType=SYNC_FLUSH\nbrokerPermission=6\n"
         "autoCreateTopicEnable=%s\nautoCreateSubscriptionGroup=%s\nfileReservedTime=%llu\n"
         "maxMessageSize=%u\ntimerMaxDelaySec=%llu\nenablePropertyFilter=true\n"
-        "messageDelayLevel=1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h\n"
+        "messageDelayLevel=%s\n"
+        "maxTransferCountOnMessageInMemory=%u\nmaxTransferCountOnMessageInDisk=%u\n"
         "msgTraceTopicName=RMQ_SYS_TRACE_TOPIC\ntraceOn=true\ntraceTopicEnable=true\n"
         "filterServerNums=0\nslaveReadEnable=false\nuseTLS=%s\n",
         instance->broker_name, instance->auto_create_topics ? "true" : "false",
         op->base.broker->config->auto_create_group ? "true" : "false",
         (unsigned long long)(instance->retention_ms / 3600000), BODY_BYTES_MAX,
-        (unsigned long long)(instance->max_delay_ms / 1000),
-        op->peer != NULL && op->peer->is_secure ? "true" : "false");
+        (unsigned long long)(instance->max_delay_ms / 1000), levels, instance->max_pull_messages,
+        instance->max_pull_messages, op->peer != NULL && op->peer->is_secure ? "true" : "false");
     remoting_out_init(&answer, REMOTING_SUCCESS);
     remoting_out_put(&answer, "version", BYTES_LITERAL(REMOTING_ADMIN_DATA_VERSION));
     remoting_text_answer(op, &text, &answer);

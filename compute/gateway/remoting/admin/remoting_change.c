@@ -26,9 +26,11 @@ static enum effect effect_on_topic(const struct view_topic *topic, const struct 
 
     if (topic == NULL)
         return EFFECT_CREATES;
-    bool is_same = (wish->type == 0 || wish->type == topic->type) &&
-                   (wish->lite_ttl_ms == 0 || ttl_ms == topic->lite_ttl_ms) &&
-                   wish->permission == topic->permission && wish->queue_count <= topic->queue_count;
+    bool is_same =
+        (wish->type == 0 || wish->type == topic->type) &&
+        (wish->lite_ttl_ms == 0 || ttl_ms == topic->lite_ttl_ms) &&
+        wish->permission == topic->permission && wish->queue_count <= topic->queue_count &&
+        (wish->write_queue_count == 0 || wish->write_queue_count == view_topic_write_queues(topic));
     return is_same ? EFFECT_NONE : EFFECT_UPDATES;
 }
 
@@ -38,8 +40,9 @@ static enum effect effect_on_group(const struct view_group *group, const struct 
 
     if (group == NULL)
         return EFFECT_CREATES;
-    bool is_same = row->fifo == group->fifo && row->max_attempts == group->max_attempts &&
-                   row->retry == group->retry && row->retry_fixed_ms == group->retry_fixed_ms &&
+    bool is_same = row->fifo == group->fifo && row->is_paused == group->is_paused &&
+                   row->max_attempts == group->max_attempts && row->retry == group->retry &&
+                   row->retry_fixed_ms == group->retry_fixed_ms &&
                    ((wish->named & GROUP_NAMES_LITE_MODEL) == 0 ||
                        row->is_lite_exclusive == group->is_lite_exclusive);
     return is_same ? EFFECT_NONE : EFFECT_UPDATES;
@@ -192,6 +195,24 @@ static bool depends_on_view(const struct changing *changing)
            !request_is_allowed(request, ACCESS_UPDATE, resource, name);
 }
 
+/* Until the upgrade is finalized, a request works as before unless it needs the new format. */
+static bool fit_format(struct remoting_op *op, const struct remoting_wishes *wishes)
+{
+    if (broker_has_format(op->base.broker, FORMAT_SETTINGS))
+        return true;
+    for (uint32_t i = 0; i < wishes->count; i++) {
+        struct meta_row *row = &wishes->at[i].row;
+
+        if (row->table == META_TABLE_TOPIC &&
+            row->topic.write_queue_count == row->topic.queue_count)
+            row->topic.write_queue_count = 0;
+        if (meta_row_format(row) >= FORMAT_SETTINGS)
+            return request_has_format(
+                &op->base, FORMAT_SETTINGS, "consumeEnable=false and a lower writeQueueNums");
+    }
+    return true;
+}
+
 void remoting_change(struct remoting_op *op)
 {
     struct remoting_wishes wishes = { .count = 0 };
@@ -201,6 +222,8 @@ void remoting_change(struct remoting_op *op)
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER, "%s", why);
         return;
     }
+    if (!fit_format(op, &wishes))
+        return;
     struct changing *changing = (struct changing *)request_alloc(&op->base, sizeof(*changing));
     if (changing == NULL)
         return;

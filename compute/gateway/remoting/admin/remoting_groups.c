@@ -10,10 +10,10 @@ static void put_config(struct remoting_text *text, const struct view_group *grou
 {
     remoting_text_put(text,
         "{\"attributes\":{%s},\"brokerId\":0,\"consumeBroadcastEnable\":true,"
-        "\"consumeEnable\":true,\"consumeFromMinEnable\":true,\"consumeMessageOrderly\":%s,"
+        "\"consumeEnable\":%s,\"consumeFromMinEnable\":true,\"consumeMessageOrderly\":%s,"
         "\"consumeTimeoutMinute\":15,\"groupName\":\"%s\",\"groupRetryPolicy\":",
         group->is_lite_exclusive ? "\"lite.sub.model\":\"Exclusive\"" : "",
-        group->fifo ? "true" : "false", group->name);
+        group->is_paused ? "false" : "true", group->fifo ? "true" : "false", group->name);
     if (group->retry == META_RETRY_FIXED)
         remoting_text_put(text,
             "{\"customizedRetryPolicy\":{\"next\":[%llu]},\"type\":\"CUSTOMIZED\"}",

@@ -22,8 +22,6 @@ static const struct advice {
     int32_t first_code, last_code;
     const char *text;
 } advice[] = {
-    { 25, 25,
-        "change an instance with `tidectl instance update`, and a node in its settings file" },
     { 103, 104, "a broker cannot register here; add a node with `tidectl token create`" },
     { 205, 205, "make a topic read-only with `tidectl topic update --permission`" },
     { 318, 319, "there is no separate name server; see `tidectl status`" },

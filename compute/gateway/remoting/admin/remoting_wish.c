@@ -93,9 +93,14 @@ static bool numbers_take(
 
     if (count == 0 || count > QUEUES_MAX)
         return SAY("readQueueNums and writeQueueNums: a topic has 1 to %d queues", QUEUES_MAX);
+    if (write_count == 0)
+        return SAY(
+            "writeQueueNums: a topic has at least 1 write queue; to stop all sends, set perm "
+            "to 4");
     if (perm < 0 || (perm & (PERM_READ | PERM_WRITE)) == 0)
         return SAY("perm: a topic may be read (4), written (2) or both (6)");
     topic->queue_count = (uint32_t)count;
+    topic->write_queue_count = (uint32_t)write_count;
     topic->permission = (uint8_t)(((perm & PERM_READ) != 0 ? META_PERM_READ : 0) |
                                   ((perm & PERM_WRITE) != 0 ? META_PERM_WRITE : 0));
     return true;
@@ -239,10 +244,9 @@ static bool group_take(
     if (group->name.base == NULL || group->name.size_bytes == 0 ||
         group->name.size_bytes > NAME_BYTES_MAX)
         return SAY("groupName: a group's name has 1 to %d characters", GROUP_NAME_BYTES_MAX);
-    if (!json_get_bool(config, "consumeEnable", true))
-        return SAY("consumeEnable: a group cannot be disabled; stop its consumers, or delete it");
     if (retry_count < 0 || retry_count >= UINT32_MAX)
         return SAY("retryMaxTimes: a message is delivered again 0 to 999 times");
+    group->is_paused = !json_get_bool(config, "consumeEnable", true);
     group->fifo = json_get_bool(config, "consumeMessageOrderly", false);
     group->max_attempts = (uint32_t)retry_count + 1;
     return retry_take(json_get(config, "groupRetryPolicy"), group, why);

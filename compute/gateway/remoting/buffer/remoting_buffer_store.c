@@ -230,7 +230,8 @@ static void on_topic(struct request *request, const struct view_topic *row)
         end_attempt(queue, 0);
         return;
     }
-    uint32_t id = queue->id == ANY_QUEUE ? queue->sends->serial % row->queue_count : queue->id;
+    uint32_t id =
+        queue->id == ANY_QUEUE ? queue->sends->serial % view_topic_write_queues(row) : queue->id;
     if (!queue->sends->is_in_batch)
         choose_batch(queue);
     else

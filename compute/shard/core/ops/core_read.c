@@ -162,6 +162,9 @@ enum status core_read_set(struct shard_core *core, struct shard_offset_set *op)
 /* ---- pulls --------------------------------------------------------------------------- */
 
 #define PULL_LOADS_MAX 8u
+#define ENCODING_GZIP  2u /* of record_message.body_encoding */
+/* Decoded properties and keys take up to eight times their stored size. */
+#define MORE_LIST_BYTES_MAX (SHARD_ANSWER_BYTES_MAX / 16)
 
 void core_read_pull_init(struct pull_work *work, struct shard_pull *op, struct mem *mem)
 {
@@ -172,7 +175,7 @@ void core_read_pull_init(struct pull_work *work, struct shard_pull *op, struct m
 void core_read_pull_deinit(struct pull_work *work)
 {
     while (work->taken_count > 0)
-        raw_block_unref(work->blocks[--work->taken_count]);
+        raw_block_unref(core_read_pull_taken(work, --work->taken_count)->block);
     arena_deinit(&work->arena);
 }
 
@@ -186,6 +189,24 @@ static bool is_full(const struct pull_work *work, uint64_t seen_bytes, uint64_t 
     return work->taken_count == op->message_max || (work->taken_count > 0 && is_large);
 }
 
+/* Makes room for a message beyond the default number. Returns false if the answer would become too
+ * large to decode, or if the gateway would need too long to decompress it. Such a pull would fail
+ * each time that the client repeats it. */
+static bool make_room(
+    struct pull_work *work, const struct record_message *message, size_t stored_bytes)
+{
+    ASSERT(work->taken_count >= PULL_MESSAGES_DEFAULT);
+    ASSERT(work->taken_count < work->op->message_max);
+    work->list_bytes += (uint32_t)(stored_bytes - message->body.size_bytes);
+    work->gzip_count += message->body_encoding == ENCODING_GZIP;
+    if (work->list_bytes > MORE_LIST_BYTES_MAX || work->gzip_count > PULL_MESSAGES_DEFAULT)
+        return false;
+    if (work->more == NULL)
+        work->more = (struct pull_taken *)arena_space(
+            &work->arena, (work->op->message_max - PULL_MESSAGES_DEFAULT) * sizeof(*work->more));
+    return work->more != NULL;
+}
+
 static enum filter_verdict judge(const struct shard_core *core, struct pull_work *work,
     const struct record_message *message, int64_t *budget)
 {
@@ -195,7 +216,7 @@ static enum filter_verdict judge(const struct shard_core *core, struct pull_work
         return FILTER_MATCH;
     if (work->memo == NULL)
         work->memo = (struct filter_memo *)arena_space(&work->arena, sizeof(*work->memo));
-    ASSERT(work->memo != NULL); /* it is the first thing in the arena */
+    ASSERT(work->memo != NULL); /* the arena is nearly empty until the answer */
     if (work->memo_end != message->offset + 1)
         filter_memo_clear(work->memo, &work->op->filter);
     work->memo_end = message->offset + 1;
@@ -248,6 +269,9 @@ static enum status take_from(
         if (verdict == FILTER_PAUSED)
             return rest(work);
         bool is_wanted = verdict == FILTER_MATCH;
+        if (is_wanted && work->taken_count >= PULL_MESSAGES_DEFAULT &&
+            !make_room(work, &message, body.size_bytes))
+            return STATUS_OK;
         if (is_wanted && !is_free &&
             !shard_op_may_take(&work->op->head, message.message_type, message.body.size_bytes))
             return STATUS_THROTTLED;
@@ -257,8 +281,8 @@ static enum status take_from(
         taken_bytes += body.size_bytes;
         if (!is_free)
             record_units_add(&work->units, core->rules, &message);
-        work->blocks[work->taken_count] = raw_block_ref(cursor.block);
-        work->indexes[work->taken_count++] = cursor.message;
+        *core_read_pull_taken(work, work->taken_count++) =
+            (struct pull_taken){ raw_block_ref(cursor.block), cursor.message };
     }
     return STATUS_OK;
 }
@@ -319,7 +343,7 @@ enum status core_read_pull(struct shard_core *core, struct pull_work *work)
     bool is_shared = op->mode == SHARD_PULL_SHARED;
 
     ASSERT(op->message_max >= 1);
-    ASSERT(op->message_max <= RECEIVE_MESSAGES_MAX);
+    ASSERT(op->message_max <= PULL_MESSAGES_MAX);
     if (shard_core_is_overloaded(core, RECORD_SMALL_BYTES_MAX, false))
         return STATUS_OVERLOAD;
     if (is_shared && shard_core_format(core) < FORMAT_CLASSIC)
@@ -354,9 +378,12 @@ enum status core_read_pull_answer(struct pull_work *work)
 
     if (messages == NULL)
         return STATUS_OVERLOAD;
-    for (uint32_t i = 0; i < work->taken_count; i++)
+    for (uint32_t i = 0; i < work->taken_count; i++) {
+        const struct pull_taken *taken = core_read_pull_taken(work, i);
+
         TRY(record_message_decode(
-            raw_block_body(work->blocks[i], work->indexes[i]), &work->arena, &messages[i]));
+            raw_block_body(taken->block, taken->index), &work->arena, &messages[i]));
+    }
     work->op->messages = messages;
     work->op->message_count = work->taken_count;
     return STATUS_OK;

@@ -5,16 +5,22 @@
 
 #include "compute/shard/core/ops/shard_core.h"
 
+struct pull_taken {
+    struct raw_block *block; /* a reference */
+    uint32_t index;
+};
+
 struct pull_work {
     struct shard_pull *op; /* borrowed */
     uint64_t at;           /* offset to look at next */
     uint64_t walk_position;
-    struct message_walk start;                      /* core_reader.c's search */
-    bool is_checked;                                /* its reader is admitted */
-    bool is_begun;                                  /* it has had a step */
-    struct raw_block *blocks[RECEIVE_MESSAGES_MAX]; /* a reference each */
-    uint32_t indexes[RECEIVE_MESSAGES_MAX];
-    struct record_units units; /* of what was taken */
+    struct message_walk start; /* core_reader.c's search */
+    bool is_checked;           /* its reader is admitted */
+    bool is_begun;             /* it has had a step */
+    struct pull_taken taken[PULL_MESSAGES_DEFAULT];
+    struct pull_taken *more;         /* those beyond `taken`; in the arena */
+    uint32_t list_bytes, gzip_count; /* of the messages in `more`, see make_room() */
+    struct record_units units;       /* of what was taken */
     uint32_t taken_count;
     uint32_t load_count; /* waited for since it passed over its first message */
     uint64_t memo_end;   /* 1 + the offset of the message that the memo is of; 0: none */
@@ -26,6 +32,12 @@ struct pull_work {
     struct parked_queue *parked_in; /* NULL: it is due, or not parked */
     struct pull_work *prev, *next;
 };
+
+static inline struct pull_taken *core_read_pull_taken(struct pull_work *work, uint32_t index)
+{
+    return index < PULL_MESSAGES_DEFAULT ? &work->taken[index]
+                                         : &work->more[index - PULL_MESSAGES_DEFAULT];
+}
 
 /* All: AGAIN: wait.load_position has to be loaded first, if there is one; then the same call again
  * (the walk goes on where it stopped), with wait.is_resting in a later turn of the loop.

@@ -168,8 +168,9 @@ static const char *row_fault(const struct meta_row *row, bool has_queues)
     if (row->table == META_TABLE_GROUP)
         return row_rule_group(&row->group);
     struct meta_topic topic = row->topic;
+    row_settings_count_write_queues(&topic, NULL);
     if (!has_queues && topic.queue_count == 0)
-        topic.queue_count = 1;
+        topic.queue_count = u32_max(topic.write_queue_count, 1);
     return row_rule_topic(&topic);
 }
 
@@ -209,6 +210,7 @@ static bool read_row(struct declare_file *file, enum meta_table table, const str
         const char *text = fields.values[i] == NULL ? NULL : text_of(file, &fields, i);
 
         out->setting_lines[i - 1] = text == NULL ? out->line : fields.lines[i];
+        out->is_given[i - 1] = text != NULL;
         if (text != NULL)
             read_setting(file, &settings[i - 1], text, fields.lines[i], &out->row);
     }
@@ -442,19 +444,46 @@ static const struct yaml_tree *first_of(const struct yaml_tree *section)
     return section->first;
 }
 
+/* Returns a value in lower case, in the file's arena. The entries of a list are joined by commas. */
+static const char *instance_text(
+    struct declare_file *file, const struct fields *fields, unsigned index)
+{
+    const struct yaml_tree *value = fields->values[index];
+    char *out = (char *)arena_alloc(&file->arena, VALUE_BYTES);
+
+    ASSERT(out != NULL);
+    if (value->kind != YAML_TREE_LIST || strcmp(fields->names[index], "delayLevels") != 0) {
+        const char *text = text_of(file, fields, index);
+
+        return text == NULL ? NULL : lower_case(text, out);
+    }
+    for (const struct yaml_tree *entry = value->first; entry != NULL; entry = entry->next)
+        (void)text_format(out + strlen(out), VALUE_BYTES - strlen(out), "%s%s",
+            entry == value->first ? "" : ",",
+            entry->kind == YAML_TREE_TEXT && entry->text[0] != 0 ? entry->text : "?");
+    return lower_case(out, out);
+}
+
 static void read_instance(struct declare_file *file, const struct yaml_tree *node)
 {
-    struct fields fields = { .what = "the instance", .names = { "spareBroker" }, .count = 1 };
+    struct fields fields = { .what = "the instance" };
+    struct declare_row *out = &file->instance;
 
-    if (!read_fields(file, node, &fields) || fields.values[0] == NULL)
+    out->row.table = META_TABLE_INSTANCE;
+    for (; row_settings_instance[fields.count].field != NULL; fields.count++)
+        fields.names[fields.count] = row_settings_instance[fields.count].field;
+    if (!read_fields(file, node, &fields))
         return;
-    const char *text = text_of(file, &fields, 0);
-    if (text == NULL)
-        return;
-    if (strcmp(text, "true") != 0 && strcmp(text, "false") != 0)
-        INVALID(file, fields.lines[0], "spareBroker cannot be \"%.64s\": use true or false", text);
-    file->spare_broker = strcmp(text, "true") == 0 ? META_SPARE_ON : META_SPARE_OFF;
-    file->spare_broker_line = fields.lines[0];
+    for (unsigned i = 0; i < fields.count; i++) {
+        const struct row_setting *setting = &row_settings_instance[i];
+        const char *text = fields.values[i] == NULL ? NULL : instance_text(file, &fields, i);
+
+        out->is_given[i] = text != NULL;
+        out->setting_lines[i] = fields.lines[i];
+        if (text != NULL && !setting->read(text, &out->row))
+            INVALID(file, fields.lines[i], "%s cannot be \"%.64s\": %s", setting->field, text,
+                setting->hint);
+    }
 }
 
 void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *out)

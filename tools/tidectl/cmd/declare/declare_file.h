@@ -19,6 +19,7 @@ struct declare_row {
     const char *name;
     uint32_t line;
     uint32_t setting_lines[ROW_SETTINGS_MAX]; /* `line` for an omitted one */
+    bool is_given[ROW_SETTINGS_MAX];
 };
 
 struct declare_rule {
@@ -45,8 +46,7 @@ struct declare_file {
     struct mem *mem;
     struct arena arena;
     struct declare_section topics, groups, rules;
-    uint8_t spare_broker; /* enum meta_spare; unset: the instance keeps its setting */
-    uint32_t spare_broker_line;
+    struct declare_row instance; /* an omitted setting is 0, and stays as it is */
     struct declare_error errors[DECLARE_ERRORS_MAX];
     uint32_t error_count;
 };

@@ -95,13 +95,48 @@ static struct json_value *differences(
     return fields;
 }
 
-static uint32_t topic_line(const struct declare_row *wanted, const char *field)
+static unsigned index_of(const struct row_setting *settings, const char *field)
 {
     unsigned i = 0;
 
-    while (strcmp(row_settings_topic[i].field, field) != 0)
+    while (strcmp(settings[i].field, field) != 0)
         i++;
-    return wanted->setting_lines[i];
+    return i;
+}
+
+static uint32_t topic_line(const struct declare_row *wanted, const char *field)
+{
+    return wanted->setting_lines[index_of(row_settings_topic, field)];
+}
+
+static void check_format(struct planning *planning, const struct meta_row *row, uint32_t line)
+{
+    const struct meta_row *cluster =
+        tool_view_next(&planning->meta->view, META_TABLE_CLUSTER, NULL);
+
+    if (cluster != NULL && meta_row_format(row) > cluster->cluster.format)
+        declare_file_refuse(planning->file, TOOL_CONFLICT, line,
+            "a setting here needs format %u: run `tidectl cluster upgrade finalize`",
+            meta_row_format(row));
+}
+
+/* `before` is NULL for a new topic. A file that omits the count must not end an operator's drain. */
+static void settle_write_queues(struct planning *planning, const struct declare_row *wanted,
+    const struct meta_topic *before, struct meta_topic *topic)
+{
+    uint32_t line = topic_line(wanted, "writeQueues");
+
+    if (topic->write_queue_count == 0 && before != NULL)
+        topic->write_queue_count = before->write_queue_count;
+    if (topic->write_queue_count == topic->queue_count && topic->queue_count != 0)
+        topic->write_queue_count = ROW_SETTINGS_ALL_QUEUES;
+    row_settings_count_write_queues(topic, before);
+    if (topic->queue_count == 0 && topic->write_queue_count != 0)
+        declare_file_refuse(
+            planning->file, TOOL_USAGE, line, "a new topic with writeQueues also needs queues");
+    else if (row_rule_write_queues(topic) != NULL)
+        declare_file_refuse(planning->file, TOOL_CONFLICT, line, "topic %s: %s", wanted->name,
+            row_rule_write_queues(topic));
 }
 
 static void plan_creation(struct planning *planning, const struct declare_row *wanted)
@@ -117,6 +152,9 @@ static void plan_creation(struct planning *planning, const struct declare_row *w
         declare_file_refuse(planning->file, TOOL_USAGE, wanted->line,
             "name cannot be \"%.140s\": %s", wanted->name, fault);
     *(is_topic ? &row.topic.instance : &row.group.instance) = planning->meta->instance.id;
+    if (is_topic)
+        settle_write_queues(planning, wanted, NULL, &row.topic);
+    check_format(planning, &row, wanted->line);
     (void)add_change(planning->plan, "create", kind_of(&row), meta_row_name(&row),
         differences(&usual, &row, true));
     (void)add_step(
@@ -158,6 +196,11 @@ static void plan_update(
     *(is_topic ? &row.topic.instance : &row.group.instance) = planning->meta->instance.id;
     if (is_topic && row.topic.queue_count == 0)
         row.topic.queue_count = before->topic.queue_count;
+    if (is_topic)
+        settle_write_queues(planning, wanted, &before->topic, &row.topic);
+    else if (!wanted->is_given[index_of(row_settings_group, "paused")])
+        row.group.is_paused = before->group.is_paused; /* A deployment must not end a pause. */
+    check_format(planning, &row, wanted->line);
     struct json_value *fields = differences(before, &row, false);
     if (json_count(fields) == 0) {
         planning->plan->unchanged_count++;
@@ -351,26 +394,54 @@ static void plan_rules(struct planning *planning, const struct declare_section *
 
 /* ---- the plan -------------------------------------------------------------------------------- */
 
+static void check_levels(struct planning *planning, const struct declare_row *wanted)
+{
+    uint64_t max_ms = planning->meta->instance.max_delay_ms;
+    char why[DELAY_LEVELS_WHY_BYTES];
+    struct delay_levels levels;
+
+    if (delay_levels_parse(wanted->row.instance.delay_levels, &levels, why) &&
+        delay_levels_longest_ms(&levels) > (max_ms != 0 ? max_ms : INSTANCE_DELAY_MS_DEFAULT))
+        declare_file_refuse(planning->file, TOOL_CONFLICT,
+            wanted->setting_lines[index_of(row_settings_instance, "delayLevels")],
+            "delayLevels has a delay above the instance's limit; raise that with `tidectl instance "
+            "update --max-delay`");
+}
+
 static void plan_instance(struct planning *planning)
 {
-    const struct meta_instance *found = &planning->meta->instance;
-    const struct meta_row row = { .table = META_TABLE_INSTANCE,
-        .instance = { .name = found->name, .spare_broker = planning->file->spare_broker } };
-    bool is_on = row.instance.spare_broker == META_SPARE_ON;
+    const struct declare_row *wanted = &planning->file->instance;
+    const struct meta_row found = { .table = META_TABLE_INSTANCE,
+        .instance = planning->meta->instance };
+    struct meta_row row = wanted->row;
+    struct json_value *fields = json_make_array();
+    uint32_t line = 0;
 
-    if (found->spare_broker == META_SPARE_UNSET) {
-        declare_file_refuse(planning->file, TOOL_CONFLICT, planning->file->spare_broker_line,
-            "spareBroker needs format %u: run `tidectl cluster upgrade finalize`", FORMAT_CLIENTS);
-    } else if (found->spare_broker == row.instance.spare_broker) {
-        planning->plan->unchanged_count++;
-    } else {
-        struct json_value *fields = json_make_array();
+    for (unsigned i = 0; row_settings_instance[i].field != NULL; i++) {
+        char from[ROW_SETTINGS_TEXT_BYTES], to[ROW_SETTINGS_TEXT_BYTES];
 
-        add_field(fields, "spareBroker", is_on ? "false" : "true", is_on ? "true" : "false");
-        (void)add_change(planning->plan, "update", "instance", found->name, fields);
-        add_step(planning->plan, DECLARE_UPDATE, META_INSTANCE_UPDATE, &row)->note =
-            "this changes the list of queues that classic producers see";
+        if (!wanted->is_given[i])
+            continue;
+        line = wanted->setting_lines[i];
+        row_settings_instance[i].write(&found, from);
+        row_settings_instance[i].write(&row, to);
+        if (strcmp(from, to) != 0)
+            add_field(fields, row_settings_instance[i].field, from, to);
     }
+    check_format(planning, &row, line);
+    if (json_count(fields) == 0) {
+        planning->plan->unchanged_count += line != 0;
+        json_release(fields);
+        return;
+    }
+    check_levels(planning, wanted);
+    row.instance.name = found.instance.name;
+    (void)add_change(planning->plan, "update", "instance", row.instance.name, fields);
+    struct declare_step *step =
+        add_step(planning->plan, DECLARE_UPDATE, META_INSTANCE_UPDATE, &row);
+    if (row.instance.spare_broker != META_SPARE_UNSET &&
+        row.instance.spare_broker != found.instance.spare_broker)
+        step->note = "this changes the list of queues that classic producers see";
 }
 
 /* A file that was cut off behind a heading must not delete everything. */
@@ -389,8 +460,7 @@ void declare_plan_make(const struct tool_meta *meta, struct declare_file *file, 
     struct planning planning = { meta, file, out, is_pruning };
 
     *out = (struct declare_plan){ .mem = file->mem, .changes = json_make_array() };
-    if (file->spare_broker != META_SPARE_UNSET)
-        plan_instance(&planning);
+    plan_instance(&planning);
     if (is_planned(&planning, &file->topics, "topics"))
         plan_rows(&planning, META_TABLE_TOPIC, &file->topics, FSM_TOPICS_MAX);
     if (is_planned(&planning, &file->groups, "groups"))

@@ -7,6 +7,25 @@
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
+static void put_settings(
+    struct json_value *object, const struct meta_row *row, const struct row_setting *settings)
+{
+    for (const struct row_setting *setting = settings; setting->field != NULL; setting++) {
+        char text[ROW_SETTINGS_TEXT_BYTES];
+        uint64_t number;
+
+        setting->write(row, text);
+        if (setting->none != NULL && strcmp(text, setting->none) == 0)
+            continue;
+        if (text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
+            json_put_u64(object, setting->field, number);
+        else if (strcmp(text, "true") == 0)
+            json_put_bool(object, setting->field, true);
+        else
+            json_put_text(object, setting->field, text);
+    }
+}
+
 static struct json_value *rows_json(
     const struct tool_meta *meta, enum meta_table table, const struct row_setting *settings)
 {
@@ -17,22 +36,24 @@ static struct json_value *rows_json(
         struct json_value *object = json_make_object();
 
         json_put_bytes(object, "name", meta_row_name(rows[i]));
-        for (const struct row_setting *setting = settings; setting->field != NULL; setting++) {
-            char text[ROW_SETTINGS_TEXT_BYTES];
-            uint64_t number;
-
-            setting->write(rows[i], text);
-            if (setting->none != NULL && strcmp(text, setting->none) == 0)
-                continue;
-            if (text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
-                json_put_u64(object, setting->field, number);
-            else
-                json_put_text(object, setting->field, text);
-        }
+        put_settings(object, rows[i], settings);
         json_append(array, object);
     }
     mem_free(meta->tool->mem, (void *)rows);
     return array;
+}
+
+/* The first setting, the spare broker, is left out, because it depends on the cluster. */
+static void put_instance(struct json_value *document, const struct meta_instance *instance)
+{
+    const struct meta_row row = { .table = META_TABLE_INSTANCE, .instance = *instance };
+
+    if (instance->delay_levels.size_bytes == 0 && instance->max_pull_messages == 0 &&
+        instance->open_routes != META_SWITCH_ON)
+        return;
+    struct json_value *object = json_make_object();
+    put_settings(object, &row, &row_settings_instance[1]);
+    json_put(document, "instance", object);
 }
 
 static struct json_value *rule_json(const struct meta_user *user, const struct access_rule *rule)
@@ -80,6 +101,7 @@ struct json_value *declare_write_json(const struct tool_meta *meta)
     const struct meta_row **users = tool_kind_sorted(meta, META_TABLE_USER, NULL);
     struct json_value *document = json_make_object(), *rules = json_make_array();
 
+    put_instance(document, &meta->instance);
     json_put(document, "topics", rows_json(meta, META_TABLE_TOPIC, row_settings_topic));
     json_put(document, "groups", rows_json(meta, META_TABLE_GROUP, row_settings_group));
     for (size_t i = 0; users[i] != NULL; i++)
@@ -123,10 +145,20 @@ static void write_list(
     (void)fprintf(out, "]\n");
 }
 
+static void write_instance_field(const char *key, const char *text, void *out)
+{
+    (void)fprintf((FILE *)out, "  %s: %s\n", key, text);
+}
+
 void declare_write_yaml(const struct json_value *document, FILE *out)
 {
     static const char *const sections[] = { "topics", "groups", "rules" };
 
+    if (json_get(document, "instance") != NULL) {
+        (void)fprintf(out, "instance:\n");
+        json_each_scalar(json_get(document, "instance"), write_instance_field, out);
+        (void)fprintf(out, "\n");
+    }
     for (size_t i = 0; i < ARRAY_COUNT(sections); i++) {
         const struct json_value *list = json_get(document, sections[i]);
 

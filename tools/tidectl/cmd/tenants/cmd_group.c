@@ -1,4 +1,6 @@
-/* tidectl group: create, list, show, update, reset, delete. */
+/* tidectl group: create, list, show, update, pause, resume, reset, delete. */
+#include <stdio.h>
+
 #include "net/proto/group_defaults.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 #include "tools/tidectl/cmd/tenants/list_figures.h"
@@ -22,6 +24,7 @@ static struct json_value *group_json(const struct tool_view *view, const struct 
     api_json_put_time(object, "created", row->group.created_ms);
     json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
     json_put_text(object, "lite", row->group.is_lite_exclusive ? "exclusive" : "shared");
+    json_put_bool(object, "paused", row->group.is_paused);
     return object;
 }
 
@@ -138,9 +141,48 @@ static int change(struct tool *tool, const struct tool_args *args)
     return code;
 }
 
+static int pause_or_resume(struct tool *tool, const struct tool_args *args)
+{
+    bool is_pause = strcmp(tool->command->verb, "pause") == 0;
+    struct meta_command command = { .type = META_GROUP_UPDATE };
+    int code = tool_kind_find(tool, args, &command.row);
+
+    if (code != TOOL_DONE)
+        return code;
+    const char *done = command.row.group.is_paused == is_pause ? "unchanged"
+                       : is_pause                              ? "paused"
+                                                               : "resumed";
+    command.row.group.is_paused = is_pause;
+    code = tool_kind_change(tool->service, &groups, &command, args->words[0], done);
+    if (code == TOOL_DONE && is_pause && !tool->is_dry_run)
+        tool_say("note: its consumers finish the messages that they already have. Retention "
+                 "continues to delete old messages, also unread ones");
+    return code;
+}
+
+/* Scripts read the table's columns, so a pause is told beside it. */
+static void say_if_paused(const struct tool *tool, const struct meta_group *group)
+{
+    if (!group->is_paused || tool->output == TOOL_JSON)
+        return;
+    (void)fflush(stdout);
+    tool_say("note: group %.*s is paused, so its consumers get no messages until `tidectl group "
+             "resume`",
+        (int)group->name.size_bytes, (const char *)group->name.base);
+}
+
 static int list(struct tool *tool, const struct tool_args *args)
 {
-    return list_figures_print(tool, args, &groups, list_columns);
+    int code = list_figures_print(tool, args, &groups, list_columns);
+
+    if (code != TOOL_DONE)
+        return code;
+    const struct meta_row **rows = tool_kind_sorted(
+        tool->service, META_TABLE_GROUP, args->word_count > 0 ? args->words[0] : NULL);
+    for (size_t i = 0; rows[i] != NULL; i++)
+        say_if_paused(tool, &rows[i]->group);
+    mem_free(tool->mem, (void *)rows);
+    return TOOL_DONE;
 }
 
 static int show(struct tool *tool, const struct tool_args *args)
@@ -148,9 +190,10 @@ static int show(struct tool *tool, const struct tool_args *args)
     struct meta_row row;
     int code = tool_kind_find(tool, args, &row);
 
-    return code != TOOL_DONE ? code
-                             : cmd_group_show(tool, args, &row.group, columns,
-                                   group_json(&tool->service->view, &row));
+    if (code != TOOL_DONE)
+        return code;
+    say_if_paused(tool, &row.group);
+    return cmd_group_show(tool, args, &row.group, columns, group_json(&tool->service->view, &row));
 }
 
 static const struct tool_flag create_flags[] = {
@@ -203,6 +246,10 @@ const struct tool_command tool_cmd_group[] = {
     { "group", "update", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Change a group's settings", "tidectl group update billing --max-attempts 5", create_flags,
         1, 1, &groups, change },
+    { "group", "pause", "NAME", "Stop delivering messages to a group; its consumers keep running",
+        "tidectl group pause billing", tool_kind_flags, 1, 1, &groups, pause_or_resume },
+    { "group", "resume", "NAME", "Deliver messages to a paused group again",
+        "tidectl group resume billing", tool_kind_flags, 1, 1, &groups, pause_or_resume },
     { "group", "delete", "NAME", "Delete a group and its offsets", "tidectl group delete billing",
         tool_kind_flags, 1, 1, &groups, change },
     { 0 },

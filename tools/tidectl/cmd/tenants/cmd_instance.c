@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "net/proto/space.h"
 #include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/tidectl/cmd/tenants/row_settings.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/dev/dev_first.h"
@@ -109,11 +110,11 @@ static void keep_former_defaults(const struct meta_instance *found, struct meta_
         wanted->retention_ms = FORMER_RETENTION_MS;
 }
 
-static int wanted_classic(const struct tool_args *args, struct meta_instance *instance)
+static int wanted_classic(const struct tool_args *args, struct meta_row *row)
 {
+    struct meta_instance *instance = &row->instance;
     const char *name = tool_args_text(args, "broker-name", NULL);
     const char *creates = tool_args_text(args, "auto-create-topics", "false");
-    const char *spare = tool_args_text(args, "spare-broker", NULL);
 
     if (name != NULL && (name[0] == 0 || strlen(name) > NAME_BYTES_MAX))
         return tool_fail(TOOL_USAGE, "--broker-name",
@@ -122,14 +123,9 @@ static int wanted_classic(const struct tool_args *args, struct meta_instance *in
     if (strcmp(creates, "true") != 0 && strcmp(creates, "false") != 0)
         return tool_fail(TOOL_USAGE, "--auto-create-topics", "use true or false",
             "invalid value \"%s\"", creates);
-    if (spare != NULL && strcmp(spare, "true") != 0 && strcmp(spare, "false") != 0)
-        return tool_fail(
-            TOOL_USAGE, "--spare-broker", "use true or false", "invalid value \"%s\"", spare);
-    if (spare != NULL)
-        instance->spare_broker = strcmp(spare, "true") == 0 ? META_SPARE_ON : META_SPARE_OFF;
     instance->broker_name = name == NULL ? BYTES_NONE : bytes_from_text(name);
     instance->auto_create_topics = strcmp(creates, "true") == 0;
-    return TOOL_DONE;
+    return row_settings_read_flags(row_settings_instance, args, row);
 }
 
 /* A script that predates these flags repeats its create without them, which is no conflict. */
@@ -140,6 +136,21 @@ static void keep_classic(
         wanted->broker_name = found->broker_name;
     if (!tool_args_has(args, "auto-create-topics"))
         wanted->auto_create_topics = found->auto_create_topics;
+    if (!tool_args_has(args, "delay-levels"))
+        wanted->delay_levels = found->delay_levels;
+    if (!tool_args_has(args, "max-pull-messages"))
+        wanted->max_pull_messages = found->max_pull_messages;
+    if (!tool_args_has(args, "open-routes"))
+        wanted->open_routes = found->open_routes;
+}
+
+static bool has_classic(const struct tool_args *args)
+{
+    for (const struct row_setting *at = row_settings_instance; at->flag != NULL; at++) {
+        if (tool_args_has(args, at->flag))
+            return true;
+    }
+    return tool_args_has(args, "broker-name") || tool_args_has(args, "auto-create-topics");
 }
 
 /* This is not an error, because the values are stored for a later change of the mode. */
@@ -171,7 +182,7 @@ static int create(struct tool *tool, const struct tool_args *args)
             TOOL_USAGE, "--replicas", "use 1, 2 or 3", "invalid value %" PRIu64, replicas);
     int code = capacity_text_wanted(args, 0, &instance->capacity);
     if (code == TOOL_DONE)
-        code = wanted_classic(args, instance);
+        code = wanted_classic(args, &command.row);
     if (code == TOOL_DONE)
         code = tool_meta_begin(tool, &meta);
     if (code != TOOL_DONE)
@@ -272,15 +283,14 @@ static int update(struct tool *tool, const struct tool_args *args)
             TOOL_USAGE, "--retention", NULL, "the retention must be at least one minute");
     if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
         command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args) &&
-        !tool_args_has(args, "broker-name") && !tool_args_has(args, "auto-create-topics") &&
-        !tool_args_has(args, "spare-broker"))
+        !has_classic(args))
         return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "give at least one setting to change");
     int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
     command.row.instance.name = bytes_from_text(args->words[0]);
     command.position = tool_args_has(args, "auto-create-topics") ? META_SETS_AUTO_CREATE : 0;
     if (code == TOOL_DONE)
-        code = wanted_classic(args, &command.row.instance);
+        code = wanted_classic(args, &command.row);
     if (code == TOOL_DONE)
         code = tool_meta_open(tool, &meta);
     if (code == TOOL_DONE)
@@ -341,6 +351,13 @@ static int show(struct tool *tool, const struct tool_args *args)
         (const char *)broker.base,
         row.instance.auto_create_topics ? "creates a missing topic" : "does not create topics");
     printf("spare broker: %s\n", spare_texts[row.instance.spare_broker]);
+    struct bytes levels = row.instance.delay_levels.size_bytes > 0
+                              ? row.instance.delay_levels
+                              : BYTES_LITERAL(DELAY_LEVELS_DEFAULT);
+    printf("delay levels: %.*s\n", (int)levels.size_bytes, (const char *)levels.base);
+    printf("a pull returns at most %u messages; route queries %s credentials\n",
+        meta_instance_pull_messages(&row.instance),
+        row.instance.open_routes == META_SWITCH_ON ? "need no" : "need");
     stored_print(&row.instance, stored);
     return code;
 }
@@ -661,6 +678,18 @@ static const struct tool_flag usage_flags[] = {
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
 
+#define BROKER_FLAGS                                                                               \
+    { "delay-levels", 0, TOOL_FLAG_TEXT, "LIST",                                                   \
+        "delays of the levels that classic messages and retries use, such as 1s,30s,5m,1d; "       \
+        "default means Apache's 18 levels" },                                                      \
+        { "max-pull-messages", 0, TOOL_FLAG_TEXT, "N",                                             \
+            "most messages that a classic pull returns, 1 to 1024 (default: 32)" },                \
+    {                                                                                              \
+        "open-routes", 0, TOOL_FLAG_TEXT, "BOOL",                                                  \
+            "true: classic route queries need no credentials, as Go's pull consumer requires "     \
+            "(default: false)"                                                                     \
+    }
+
 static const struct tool_flag flags[] = {
     { "shards", 0, TOOL_FLAG_NUMBER, "N",
         "number of shards; cannot be changed later (default: 4, from the setting default-shards; "
@@ -684,6 +713,7 @@ static const struct tool_flag flags[] = {
     { "spare-broker", 0, TOOL_FLAG_TEXT, "BOOL",
         "true: classic producers can retry at a second broker (default: true; false in a local "
         "cluster that was started with one compute node and without --elastic)" },
+    BROKER_FLAGS,
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };
@@ -702,6 +732,7 @@ static const struct tool_flag update_flags[] = {
     { "spare-broker", 0, TOOL_FLAG_TEXT, "BOOL",
         "true: classic producers can retry at a second broker; false: they have only one; a change "
         "doubles or halves their list of queues" },
+    BROKER_FLAGS,
     CAPACITY_TEXT_FLAGS,
     { NULL, 0, TOOL_FLAG_END, NULL, NULL },
 };

@@ -21,6 +21,7 @@ static struct json_value *topic_json(const struct tool_view *view, const struct 
     api_json_put_id(object, "id", row->topic.id.value);
     json_put_text(object, "type", row_settings_type_name(&row->topic));
     json_put_u64(object, "queues", row->topic.queue_count);
+    json_put_u64(object, "writeQueues", meta_topic_write_queues(&row->topic));
     json_put_text(object, "permission", row_settings_permission_name(&row->topic));
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
@@ -92,6 +93,18 @@ static int check_sendable(const struct tool_meta *meta, const char *name)
         "the topic name %s is reserved for the system", name);
 }
 
+static void say_if_draining(const struct meta_topic *topic)
+{
+    if (topic->write_queue_count == 0)
+        return;
+    tool_say("note: producers use %u of the %u queues after their next route update; "
+             "`--write-queues all` ends that",
+        topic->write_queue_count, topic->queue_count);
+    if (topic->type == META_TOPIC_MIXED)
+        tool_say(
+            "note: gRPC messages with a message group stay in their queues, to keep their order");
+}
+
 static int change(
     struct tool *tool, const struct tool_args *args, struct meta_command *command, const char *done)
 {
@@ -105,12 +118,17 @@ static int change(
     command->row.topic.instance = tool->service->instance.id;
     if (command->type == META_TOPIC_CREATE && command->row.topic.queue_count == 0)
         keep_former_default(tool->service, args->words[0], &command->row.topic);
+    const struct meta_row *found = tool_view_find(
+        &tool->service->view, META_TABLE_TOPIC, tool->service->instance.id, args->words[0]);
+    row_settings_count_write_queues(&command->row.topic, found == NULL ? NULL : &found->topic);
     uint32_t level_count = levels_before_growth(tool->service, args->words[0], command);
     code = tool_kind_change(tool->service, &topics, command, args->words[0], done);
     if (code == TOOL_DONE && level_count > 0)
         tool_say("note: stored messages with a priority above %u stay at level %u, so new messages "
                  "of the added levels are delivered before them",
             level_count - 1, level_count - 1);
+    if (code == TOOL_DONE && command->type != META_TOPIC_DELETE && !tool->is_dry_run)
+        say_if_draining(&command->row.topic);
     return code;
 }
 
@@ -132,9 +150,10 @@ static int update(struct tool *tool, const struct tool_args *args)
     struct meta_command command = { .type = META_TOPIC_UPDATE }; /* zero: as it is */
 
     if (!tool_args_has(args, "queues") && !tool_args_has(args, "permission") &&
-        !tool_args_has(args, "max-send-tps") && !tool_args_has(args, "lite-ttl"))
+        !tool_args_has(args, "max-send-tps") && !tool_args_has(args, "lite-ttl") &&
+        !tool_args_has(args, "write-queues"))
         return tool_fail(TOOL_USAGE, "topic update",
-            "use --queues, --permission, --max-send-tps or --lite-ttl",
+            "use --queues, --write-queues, --permission, --max-send-tps or --lite-ttl",
             "give at least one setting to change");
     int code = row_settings_read_flags(row_settings_topic, args, &command.row);
     if (tool_args_has(args, "max-send-tps") && command.row.topic.max_send_tps == 0)
@@ -237,6 +256,8 @@ static void print_settings(const struct meta_topic *topic, const struct json_val
     printf("topic %s: %s, %u queues, %s", json_get_text(object, "topic", ""),
         json_get_text(object, "type", ""), topic->queue_count,
         json_get_text(object, "permission", ""));
+    if (topic->write_queue_count != 0)
+        printf(", producers use the first %u queues", topic->write_queue_count);
     if (topic->max_send_tps != 0)
         printf(", sends capped at %u TPS", topic->max_send_tps);
     if (topic->lite_ttl_ms != 0)
@@ -295,6 +316,8 @@ static const struct tool_flag create_flags[] = {
         "accepts the first four" },
     { "queues", 0, TOOL_FLAG_NUMBER, "N",
         "number of queues (default: 8, from the setting default-queues)" },
+    { "write-queues", 0, TOOL_FLAG_TEXT, "N",
+        "producers use only the first N queues (default: all)" },
     { "permission", 0, TOOL_FLAG_TEXT, "P",
         "what clients may do: read, write or read-write (default)" },
     { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N",
@@ -307,6 +330,8 @@ static const struct tool_flag create_flags[] = {
 static const struct tool_flag update_flags[] = {
     { "queues", 0, TOOL_FLAG_NUMBER, "N",
         "new number of queues, which can only grow; message groups stay in their queues" },
+    { "write-queues", 0, TOOL_FLAG_TEXT, "N",
+        "producers use only the first N queues, so that the others drain; all ends that" },
     { "permission", 0, TOOL_FLAG_TEXT, "P", "what clients may do: read, write or read-write" },
     { "max-send-tps", 0, TOOL_FLAG_NUMBER, "N",
         "limit on sends, in units per second; 0 means no limit" },

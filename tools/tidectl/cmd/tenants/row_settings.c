@@ -8,7 +8,8 @@
 #include "tools/tidectl/cmd/tenants/capacity_text.h"
 #include "tools/tidectl/tool_print.h"
 
-#define CAP_HINT "use a whole number of units per second, or 0 for no limit"
+#define BOOL_HINT "use true or false"
+#define CAP_HINT  "use a whole number of units per second, or 0 for no limit"
 
 static_assert(CONFIG_NUMBER_BYTES <= ROW_SETTINGS_TEXT_BYTES, "a duration fits");
 
@@ -30,6 +31,17 @@ static void write_number(uint32_t number, char *out)
 static void write_word(const char *word, char *out)
 {
     (void)text_copy(out, ROW_SETTINGS_TEXT_BYTES, bytes_from_text(word));
+}
+
+static bool read_bool(const char *text, bool *out)
+{
+    *out = strcmp(text, "true") == 0;
+    return *out || strcmp(text, "false") == 0;
+}
+
+static void write_bool(bool value, char *out)
+{
+    write_word(value ? "true" : "false", out);
 }
 
 /* ---- topics ---------------------------------------------------------------------------------- */
@@ -92,6 +104,32 @@ static void write_queues(const struct meta_row *row, char *out)
     write_number(row->topic.queue_count, out);
 }
 
+static bool read_write_queues(const char *text, struct meta_row *row)
+{
+    uint32_t *count = &row->topic.write_queue_count;
+
+    *count = ROW_SETTINGS_ALL_QUEUES;
+    return strcmp(text, "all") == 0 ||
+           (read_number(text, count) && *count >= 1 && *count <= QUEUES_MAX);
+}
+
+static void write_write_queues(const struct meta_row *row, char *out)
+{
+    if (meta_topic_write_queues(&row->topic) >= row->topic.queue_count)
+        write_word("all", out);
+    else
+        write_number(row->topic.write_queue_count, out);
+}
+
+void row_settings_count_write_queues(struct meta_topic *topic, const struct meta_topic *before)
+{
+    if (topic->write_queue_count != ROW_SETTINGS_ALL_QUEUES)
+        return;
+    topic->write_queue_count = before == NULL || before->write_queue_count == 0
+                                   ? 0
+                                   : u32_max(topic->queue_count, before->queue_count);
+}
+
 static bool read_permission(const char *text, struct meta_row *row)
 {
     row->topic.permission = value_of(permission_names, ARRAY_COUNT(permission_names), text);
@@ -130,6 +168,8 @@ const struct row_setting row_settings_topic[] = {
     { "type", "type", "use normal, fifo, delay, transaction, priority, lite or mixed", read_type,
         write_type, NULL, false },
     { "queues", "queues", "use a whole number", read_queues, write_queues, NULL, false },
+    { "write-queues", "writeQueues", "use a number from 1 to the number of queues, or all",
+        read_write_queues, write_write_queues, "all", false },
     { "permission", "permission", "use read, write or read-write", read_permission,
         write_permission, NULL, false },
     { "max-send-tps", "maxSendTps", CAP_HINT, read_send_cap, write_send_cap, "0", true },
@@ -241,6 +281,16 @@ static void write_receive_cap(const struct meta_row *row, char *out)
     write_number(row->group.max_receive_tps, out);
 }
 
+static bool read_paused(const char *text, struct meta_row *row)
+{
+    return read_bool(text, &row->group.is_paused);
+}
+
+static void write_paused(const struct meta_row *row, char *out)
+{
+    write_bool(row->group.is_paused, out);
+}
+
 const struct row_setting row_settings_group[] = {
     { "order", "order", "use concurrent or fifo", read_order, write_order, NULL, false },
     { "max-attempts", "maxAttempts", "use a whole number", read_attempts, write_attempts, NULL,
@@ -252,14 +302,98 @@ const struct row_setting row_settings_group[] = {
     { "lite", "lite", "use shared or exclusive", read_lite, write_lite, NULL, false },
     { "max-receive-tps", "maxReceiveTps", CAP_HINT, read_receive_cap, write_receive_cap, "0",
         true },
+    { "paused", "paused", BOOL_HINT, read_paused, write_paused, "false", false },
+    { 0 },
+};
+
+/* ---- instances ------------------------------------------------------------------------------- */
+
+static_assert((int)META_SPARE_ON == (int)META_SWITCH_ON, "one function reads both");
+static_assert((int)META_SPARE_OFF == (int)META_SWITCH_OFF, "one function reads both");
+
+static bool read_switch(const char *text, uint8_t *out)
+{
+    bool is_on;
+    bool is_valid = read_bool(text, &is_on);
+
+    *out = is_on ? META_SWITCH_ON : META_SWITCH_OFF;
+    return is_valid;
+}
+
+static bool read_spare(const char *text, struct meta_row *row)
+{
+    return read_switch(text, &row->instance.spare_broker);
+}
+
+static void write_spare(const struct meta_row *row, char *out)
+{
+    write_bool(row->instance.spare_broker == META_SPARE_ON, out);
+}
+
+static bool read_open_routes(const char *text, struct meta_row *row)
+{
+    return read_switch(text, &row->instance.open_routes);
+}
+
+static void write_open_routes(const struct meta_row *row, char *out)
+{
+    write_bool(row->instance.open_routes == META_SWITCH_ON, out);
+}
+
+static bool read_levels(const char *text, struct meta_row *row)
+{
+    char why[DELAY_LEVELS_WHY_BYTES];
+    struct delay_levels levels;
+
+    row->instance.delay_levels =
+        bytes_from_text(strcmp(text, "default") == 0 ? DELAY_LEVELS_DEFAULT : text);
+    return row->instance.delay_levels.size_bytes <= NAME_BYTES_MAX &&
+           delay_levels_parse(row->instance.delay_levels, &levels, why);
+}
+
+static void write_levels(const struct meta_row *row, char *out)
+{
+    char why[DELAY_LEVELS_WHY_BYTES];
+    struct delay_levels levels;
+
+    delay_levels_format(
+        delay_levels_parse(row->instance.delay_levels, &levels, why) ? &levels : NULL, ',', out);
+}
+
+static bool read_pull(const char *text, struct meta_row *row)
+{
+    uint32_t *count = &row->instance.max_pull_messages;
+
+    return read_number(text, count) && *count >= 1 && *count <= PULL_MESSAGES_MAX;
+}
+
+static void write_pull(const struct meta_row *row, char *out)
+{
+    write_number(meta_instance_pull_messages(&row->instance), out);
+}
+
+static_assert(DELAY_LEVELS_MAX == 64, "as in the table");
+static_assert(PULL_MESSAGES_MAX == 1024, "as in the table");
+static_assert(PULL_MESSAGES_DEFAULT == 32, "as in the table");
+
+const struct row_setting row_settings_instance[] = {
+    { "spare-broker", "spareBroker", BOOL_HINT, read_spare, write_spare, NULL, false },
+    { "delay-levels", "delayLevels",
+        "use default, or up to 64 delays in s, m, h or d, such as 1s,30s,5m,2h,1d; the list has at "
+        "most 255 characters",
+        read_levels, write_levels, DELAY_LEVELS_DEFAULT, false },
+    { "max-pull-messages", "maxPullMessages", "use a number from 1 to 1024", read_pull, write_pull,
+        "32", false },
+    { "open-routes", "openRoutes", BOOL_HINT, read_open_routes, write_open_routes, "false", false },
     { 0 },
 };
 
 static_assert(ARRAY_COUNT(row_settings_topic) <= ROW_SETTINGS_MAX + 1 &&
-                  ARRAY_COUNT(row_settings_group) <= ROW_SETTINGS_MAX + 1,
+                  ARRAY_COUNT(row_settings_group) <= ROW_SETTINGS_MAX + 1 &&
+                  ARRAY_COUNT(row_settings_instance) <= ROW_SETTINGS_MAX + 1,
     "readers have space for all");
 
-/* ---- both ------------------------------------------------------------------------------------ */
+/* ---- all ------------------------------------------------------------------------------------- */
 
 struct meta_row row_settings_defaults(enum meta_table table)
 {

@@ -1,16 +1,20 @@
-/* The settings of topics and groups as text. The flags of `create` and `update`, and the fields in
+/* The settings of topics, groups and instances as text. The flags of `create` and `update`, and the fields in
  * the files of `apply` and `export`, are read and written by the same table. */
 #pragma once
 
+#include "net/proto/delay_levels.h"
 #include "net/proto/group_defaults.h"
 #include "tools/tidectl/tool_args.h"
 
-#define ROW_SETTINGS_TEXT_BYTES 48
-#define ROW_SETTINGS_MAX        6 /* of one kind of row */
+#define ROW_SETTINGS_TEXT_BYTES DELAY_LEVELS_TEXT_BYTES
+#define ROW_SETTINGS_MAX        7 /* of one kind of row */
 
 /* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
  * So a group that asks for 15 minutes stores one millisecond more. */
 #define ROW_SETTINGS_RENEW_MS_15_MINUTES (GROUP_RENEW_MS_BEFORE + 1)
+
+/* The write count of a topic that was given as "all". See row_settings_count_write_queues(). */
+#define ROW_SETTINGS_ALL_QUEUES UINT32_MAX
 
 struct row_setting {
     const char *flag;  /* "max-attempts"; NULL ends a table */
@@ -25,6 +29,9 @@ struct row_setting {
 };
 
 extern const struct row_setting row_settings_topic[], row_settings_group[];
+/* Only an instance's settings for classic clients. The row borrows the text of its delay levels,
+ * and has 0 for a setting that was not read. */
+extern const struct row_setting row_settings_instance[];
 
 /* A topic or a group as `create` makes it without flags. A topic has 0 queues, which the metadata
  * service replaces with its setting default-queues. */
@@ -32,6 +39,10 @@ struct meta_row row_settings_defaults(enum meta_table table);
 /* Reads the flags that were given. Returns an enum tool_exit, and has said what is wrong. */
 int row_settings_read_flags(
     const struct row_setting *settings, const struct tool_args *args, struct meta_row *row);
+
+/* Replaces "all" with the number of queues that the topic will have. `before` is NULL for a new
+ * topic. */
+void row_settings_count_write_queues(struct meta_topic *topic, const struct meta_topic *before);
 
 const char *row_settings_type_name(const struct meta_topic *topic);
 const char *row_settings_permission_name(const struct meta_topic *topic);
