@@ -59,4 +59,6 @@ def prepare_apache(folder: Path, port_base: int) -> ApacheWithProxy:
 def start_tidemq(cluster: Cluster, node_count: int) -> Server:
     cluster.start(TIDEMQ_SETTINGS, "--insecure", "--compute", node_count)
     cluster.run("user", "create", "anonymous", "--admin")
+    for kind in ("--topic", "--group"):  # An admin user may not delete without these.
+        cluster.run("acl", "grant", "anonymous", kind, "*", "--actions", "all")
     return Server(f"tidemq-{node_count}", cluster.address(), cluster.address())
