@@ -29,7 +29,6 @@ static const struct advice {
         "there are no consume queues; use `tidectl topic show` and `tidectl message tail`" },
     { 327, 327, "make a topic writable with `tidectl topic update --permission`" },
     { 354, 355, "there is no RocksDB; check the stored data with `tidectl storage scrub`" },
-    { 513, 513, "every topic keeps its queues when the cluster grows; use `tidectl topic create`" },
     { 901, 908, "storage nodes replicate the log; see `tidectl shard list`" },
     { 1001, 1013, "there is no controller; see `tidectl meta list`" },
     { 2001, 2004, "limit a group's rate with `tidectl group update --max-receive-tps`" },
