@@ -129,7 +129,7 @@ static const char *apache_text(struct bytes text)
                           : "cannot contain control character";
 }
 
-static bool is_reserved_key(struct bytes key)
+bool validate_is_system_property(struct bytes key)
 {
     static const char *const reserved[] = { "TRACE_ON", "MSG_REGION", "KEYS", "TAGS", "WAIT",
         "DELAY", "RETRY_TOPIC", "REAL_TOPIC", "REAL_QID", "TRAN_MSG", "PGROUP", "MIN_OFFSET",
@@ -173,7 +173,7 @@ static bool check_properties(
     for (uint32_t i = 0; i < message->property_count; i++) {
         struct bytes key = message->properties[i].key, value = message->properties[i].value;
 
-        if (is_reserved_key(key))
+        if (validate_is_system_property(key))
             return refusal_set(out, CODE_ILLEGAL_MESSAGE_PROPERTY_KEY,
                 "the property name %.*s is reserved: use another name (property is used by system: "
                 "%.*s)",
@@ -292,8 +292,8 @@ static struct bytes next_tag(struct bytes *rest)
 
 /* Spaces around a tag are not part of it. A producer can send a tag with such spaces, though, so an
  * expression with a single tag also matches exactly as it is written. */
-static bool split_tags(
-    struct bytes expression, struct arena *arena, struct filter *filter, struct refusal *out)
+static bool split_tags(struct bytes expression, bool is_classic, struct arena *arena,
+    struct filter *filter, struct refusal *out)
 {
     struct bytes rest = trim(expression);
     bool is_padded = rest.size_bytes < expression.size_bytes && !contains(rest, '|');
@@ -308,9 +308,11 @@ static bool split_tags(
 
         if (tag.size_bytes == 0)
             continue;
-        if (contains(tag, '|'))
+        if (!is_classic && contains(tag, '|'))
             return refusal_set(out, CODE_ILLEGAL_FILTER_EXPRESSION,
                 "separate the tags of a filter with ||; a tag cannot contain a single |");
+        if (count == FILTER_TAGS_MAX && is_classic)
+            return true;
         if (count == FILTER_TAGS_MAX)
             return refusal_set(out, CODE_ILLEGAL_FILTER_EXPRESSION,
                 "a filter may name at most %u tags", FILTER_TAGS_MAX);
@@ -342,7 +344,18 @@ bool validate_tag_filter(
     }
     if (text.size_bytes == 0 || bytes_equal_text(text, "*"))
         return true;
-    return split_tags(expression, arena, filter, out);
+    return split_tags(expression, false, arena, filter, out);
+}
+
+bool validate_classic_tag_filter(
+    struct bytes expression, struct arena *arena, struct filter *filter, struct refusal *out)
+{
+    struct bytes text = trim(expression);
+
+    *filter = (struct filter){ 0 };
+    return text.size_bytes == 0 || bytes_equal_text(text, "*") ||
+           expression.size_bytes > VALIDATE_FILTER_BYTES_MAX ||
+           split_tags(expression, true, arena, filter, out);
 }
 
 bool validate_sql_filter(

@@ -27,7 +27,13 @@ MUST_USE bool validate_tag_filter(
     struct bytes expression, struct arena *arena, struct filter *filter, struct refusal *out);
 MUST_USE bool validate_sql_filter(
     struct bytes expression, struct arena *arena, struct filter *filter, struct refusal *out);
+/* A classic producer's tag can have any character. An expression beyond the limits gets the filter
+ * that takes all messages, because classic clients compare the tags again. */
+MUST_USE bool validate_classic_tag_filter(
+    struct bytes expression, struct arena *arena, struct filter *filter, struct refusal *out);
 MUST_USE bool validate_invisible(int64_t invisible_ms, uint64_t min_ms, struct refusal *out);
 
+/* Returns true for the names that a gRPC producer may not give to a user property. */
+bool validate_is_system_property(struct bytes key);
 /* Returns RocketMQ's name for a type of message or topic. */
 const char *validate_type_name(int type);

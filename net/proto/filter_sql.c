@@ -77,6 +77,16 @@ static void skip_count(struct reader *in)
         in->rest = BYTES_NONE;
 }
 
+/* Classic clients see these fields as properties. */
+static struct value field_of(const struct record_message *message, struct bytes name)
+{
+    if (bytes_equal(name, BYTES_LITERAL("UNIQ_KEY")))
+        return string(message->message_id);
+    if (message->has_message_group && bytes_equal(name, BYTES_LITERAL("__SHARDINGKEY")))
+        return string(message->message_group);
+    return UNKNOWN;
+}
+
 static struct value property_of(const struct record_message *message, struct bytes name)
 {
     struct reader in = { message->lists };
@@ -86,7 +96,7 @@ static struct value property_of(const struct record_message *message, struct byt
             if (bytes_equal(message->properties[i].key, name))
                 return string(message->properties[i].value);
         }
-        return UNKNOWN;
+        return field_of(message, name);
     }
     skip_count(&in);
     for (uint32_t i = 0; i < message->key_count; i++)
@@ -99,7 +109,7 @@ static struct value property_of(const struct record_message *message, struct byt
         if (bytes_equal(key, name))
             return string(text);
     }
-    return UNKNOWN;
+    return field_of(message, name);
 }
 
 /* One string, with a blank between two keys. */

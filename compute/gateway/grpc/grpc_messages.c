@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "compute/broker/validate.h"
 #include "compute/gateway/grpc/grpc_private.h"
 #include "net/md5_many.h"
 
@@ -77,16 +78,20 @@ static void frame_fill_lists(struct frame *frame, const struct record_message *f
     }
     for (uint32_t i = 0; i < from->key_count; i++)
         keys[i] = frame_text(frame, from->keys[i]);
+    uint32_t count = 0;
     for (uint32_t i = 0; i < from->property_count; i++) {
+        /* Apache hides these too. A consumer could not send them on as user properties. */
+        if (frame->is_classic && validate_is_system_property(from->properties[i].key))
+            continue;
         entries[i] = (PB(Message__UserPropertiesEntry))PB_INIT(MESSAGE__USER_PROPERTIES_ENTRY);
         entries[i].key = frame_text(frame, from->properties[i].key);
         entries[i].value = frame_text(frame, from->properties[i].value);
-        list[i] = &entries[i];
+        list[count++] = &entries[i];
     }
     frame->system.keys = keys;
     frame->system.n_keys = from->key_count;
     frame->message.user_properties = list;
-    frame->message.n_user_properties = from->property_count;
+    frame->message.n_user_properties = count;
 }
 
 /* Digest over the bytes as they are on the wire; MD5 in upper case is what every client checks. */

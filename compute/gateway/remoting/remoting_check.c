@@ -253,11 +253,13 @@ static bool check_send(struct remoting_peer *peer, const struct view_topic *topi
         check->id.number };
     int64_t physical = remoting_place_encode(&place);
     struct remoting_body body = { 0 };
-    char times[48], id[REMOTING_ID_BYTES];
+    char marks[NAME_BYTES_MAX + 96], id[REMOTING_ID_BYTES];
     struct remoting_out out;
 
-    (void)text_format(times, sizeof(times), "TRANSACTION_CHECK_TIMES\001%u\002", check->attempt);
-    delivery.more_properties = bytes_from_text(times);
+    (void)text_format(marks, sizeof(marks),
+        "TRANSACTION_CHECK_TIMES\001%u\002REAL_TOPIC\001%s\002REAL_QID\001%u\002", check->attempt,
+        topic->name, check->id.queue);
+    delivery.more_properties = bytes_from_text(marks);
     remoting_deliver_add(remoting, &body, &delivery, message, 1);
     remoting_message_id(delivery.store_host, physical, id);
     remoting_out_init(&out, CHECK_CODE);

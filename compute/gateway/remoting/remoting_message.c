@@ -4,7 +4,6 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/crc32.h"
-#include "net/proto/meta_rpc.h"
 
 #define NUMBER_BITS 14
 #define QUEUE_BITS  12
@@ -24,6 +23,11 @@
 #define ENCODING_GZIP     2u
 
 #define CHECK_DELAY_S_MAX 3600
+
+/* Amendments must leave space for the properties that each delivery adds, and in a large batch they
+ * must leave the request's memory to the messages. */
+#define AMENDED_BYTES_MAX     (REMOTING_PROPERTIES_BYTES_MAX - 768u)
+#define AMEND_ARENA_BYTES_MAX (4u << 20)
 
 static_assert(QUEUES_MAX <= 1u << QUEUE_BITS, "a physical offset can name every queue");
 
@@ -163,8 +167,89 @@ struct bytes remoting_property_find(struct bytes properties, const char *key)
     return value;
 }
 
-/* The properties that are not stored as properties. The delays are in the order in which they
- * win. */
+static bool is_among(struct bytes key, const struct record_property *list, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (bytes_equal(key, list[i].key))
+            return true;
+    }
+    return false;
+}
+
+static size_t pairs_bytes(const struct record_property *list, uint32_t count)
+{
+    size_t size_bytes = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        size_bytes += list[i].key.size_bytes + list[i].value.size_bytes + 2;
+    return size_bytes;
+}
+
+void remoting_message_amend(struct record_message *message, struct arena *arena,
+    const struct record_property *changes, uint32_t change_count)
+{
+    size_t size_bytes = message->message_id.size_bytes + message->tag.size_bytes +
+                        message->message_group.size_bytes;
+    uint32_t count = 0;
+
+    if (arena_held_bytes(arena) > AMEND_ARENA_BYTES_MAX + message->body.size_bytes)
+        return;
+    struct record_property *list = (struct record_property *)arena_space(
+        arena, (message->property_count + change_count) * sizeof(*list));
+    if (list == NULL)
+        return;
+    for (uint32_t i = 0; i < message->property_count; i++) {
+        if (!is_among(message->properties[i].key, changes, change_count))
+            list[count++] = message->properties[i];
+    }
+    for (uint32_t i = 0; i < change_count; i++) {
+        if (changes[i].value.size_bytes == 0)
+            continue;
+        list[count] =
+            (struct record_property){ changes[i].key, arena_copy(arena, changes[i].value) };
+        if (list[count++].value.base == NULL)
+            return;
+    }
+    for (uint32_t i = 0; i < message->key_count; i++)
+        size_bytes += message->keys[i].size_bytes + 1;
+    if (count < RECORD_PROPERTIES_MAX &&
+        size_bytes + pairs_bytes(list, count) <= AMENDED_BYTES_MAX) {
+        message->properties = list;
+        message->property_count = count;
+    }
+}
+
+struct bytes remoting_message_number(int64_t number, char out[REMOTING_NUMBER_BYTES + 1])
+{
+    (void)text_format(out, REMOTING_NUMBER_BYTES + 1, "%lld", (long long)number);
+    return bytes_from_text(out);
+}
+
+void remoting_message_mark_delayed(
+    struct record_message *message, struct arena *arena, struct bytes topic, uint32_t queue)
+{
+    char text[REMOTING_NUMBER_BYTES + 1];
+    const struct record_property marks[] = { { BYTES_LITERAL("REAL_TOPIC"), topic },
+        { BYTES_LITERAL("REAL_QID"), remoting_message_number(queue, text) } };
+
+    remoting_message_amend(message, arena, marks, ARRAY_COUNT(marks));
+}
+
+struct bytes remoting_message_stored_id(struct bytes id, char out[REMOTING_ID_BYTES])
+{
+    uint8_t raw[REMOTING_ID_BYTES / 2];
+    struct writer hashes = writer_make(raw, sizeof(raw));
+
+    if (id.size_bytes <= NAME_BYTES_MAX)
+        return id;
+    writer_u64_be(&hashes, checksum_xxh3_seeded(id, 1));
+    writer_u64_be(&hashes, checksum_xxh3_seeded(id, 2));
+    text_hex(raw, sizeof(raw), true, out);
+    return bytes_from_text(out);
+}
+
+/* The properties that become fields, or that the gateway acts on. The delays are in the order in
+ * which they win. */
 enum system_key {
     SYSTEM_ID,
     SYSTEM_WAIT,
@@ -232,33 +317,75 @@ static bool read_keys(
                "the message has %u keys, the limit is %u", message->key_count, RECORD_KEYS_MAX);
 }
 
-/* Sets `due_ms` to 0 if the message has no delay, or if its time has come. */
-static bool read_delay(const struct bytes *values, uint64_t now_ms,
-    const struct delay_levels *levels, uint64_t *due_ms, struct refusal *why)
+/* Returns true if a received message is sent again, and has already waited for this relative delay.
+ * Apache ignores every timer of such a message, but a different delay can only be a new wish. */
+static bool has_waited(struct bytes properties, uint64_t delay_ms)
+{
+    int64_t due_ms, begin_ms;
+
+    return remoting_parse_i64(remoting_property_find(properties, "TIMER_OUT_MS"), &due_ms) &&
+           remoting_parse_i64(remoting_property_find(properties, "TIMER_ENQUEUE_MS"), &begin_ms) &&
+           (uint64_t)due_ms - (uint64_t)begin_ms == delay_ms;
+}
+
+/* Consumers read the delay that was asked for. As at Apache, a level removes the timers. */
+static void keep_delay(const struct bytes *values, enum system_key winner, uint64_t now_ms,
+    struct arena *arena, struct record_message *message)
+{
+    struct record_property kept[SYSTEM_ONS_DELIVER_MS - SYSTEM_DELAY_LEVEL + 3];
+    char due[REMOTING_NUMBER_BYTES + 1], begin[REMOTING_NUMBER_BYTES + 1];
+    uint32_t count = 0;
+
+    for (unsigned key = SYSTEM_DELAY_LEVEL; key <= SYSTEM_ONS_DELIVER_MS; key++) {
+        if (winner != SYSTEM_DELAY_LEVEL || key == winner || key == SYSTEM_ONS_DELIVER_MS)
+            kept[count++] = (struct record_property){ system_keys[key], values[key] };
+    }
+    if (winner != SYSTEM_DELAY_LEVEL && message->delivery_time_ms != 0) {
+        kept[count++] = (struct record_property){ BYTES_LITERAL("TIMER_OUT_MS"),
+            remoting_message_number((int64_t)message->delivery_time_ms, due) };
+        kept[count++] = (struct record_property){ BYTES_LITERAL("TIMER_ENQUEUE_MS"),
+            remoting_message_number((int64_t)now_ms, begin) };
+    }
+    remoting_message_amend(message, arena, kept, count);
+}
+
+bool remoting_message_read_delay(struct bytes properties, uint64_t now_ms,
+    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
+    struct refusal *why)
 {
     const uint64_t amount_max = UINT64_C(1) << 50; /* far beyond any limit, and no overflow */
+    struct bytes values[SYSTEM_DROPPED];
+    enum system_key winner = SYSTEM_DROPPED;
+    uint64_t due_ms = 0;
+    bool has_amount = false;
 
-    *due_ms = 0;
-    for (unsigned key = SYSTEM_DELAY_LEVEL; key <= SYSTEM_ONS_DELIVER_MS && *due_ms == 0; key++) {
+    for (unsigned key = SYSTEM_DELAY_LEVEL; key <= SYSTEM_ONS_DELIVER_MS; key++) {
         int64_t number;
 
-        if (values[key].size_bytes == 0)
+        values[key] = remoting_property_find(properties, (const char *)system_keys[key].base);
+        if (values[key].size_bytes == 0 || due_ms != 0)
             continue;
-        if (!remoting_parse_i64(values[key], &number))
+        bool is_number = remoting_parse_i64(values[key], &number);
+        if (!is_number && !has_amount)
             return refusal_set(why, CODE_ILLEGAL_DELIVERY_TIME,
                 "the property %s must be a whole number", (const char *)system_keys[key].base);
-        uint64_t amount = number < 0 ? 0 : u64_min((uint64_t)number, amount_max);
+        uint64_t amount = !is_number || number < 0 ? 0 : u64_min((uint64_t)number, amount_max);
+        uint64_t amount_ms = key == SYSTEM_DELAY_S ? 1000 * amount : amount;
         if (amount == 0)
             continue;
+        has_amount = true;
         if (key == SYSTEM_DELAY_LEVEL)
-            *due_ms = now_ms + delay_levels_ms(levels, number);
-        else if (key == SYSTEM_DELAY_S)
-            *due_ms = now_ms + 1000 * amount;
-        else
-            *due_ms = key == SYSTEM_DELAY_MS ? now_ms + amount : amount;
+            due_ms = now_ms + delay_levels_ms(levels, number);
+        else if (key >= SYSTEM_DELIVER_MS)
+            due_ms = amount_ms > now_ms ? amount_ms : 0;
+        else if (!has_waited(properties, amount_ms))
+            due_ms = now_ms + amount_ms;
+        if (due_ms != 0)
+            winner = (enum system_key)key;
     }
-    if (*due_ms <= now_ms)
-        *due_ms = 0;
+    message->delivery_time_ms = due_ms > now_ms ? due_ms : 0;
+    remoting_message_set_type(message);
+    keep_delay(values, winner, now_ms, arena, message);
     return true;
 }
 
@@ -310,12 +437,22 @@ static bool split_properties(struct bytes text, struct arena *arena, struct byte
                RECORD_PROPERTIES_MAX - 1);
 }
 
-bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
-    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
-    struct refusal *why)
+/* The id of a stored message has a limit. Classic consumers still get the producer's. */
+static bool shorten_id(struct arena *arena, struct record_message *message, struct refusal *why)
 {
-    struct bytes values[SYSTEM_DROPPED] = { { 0 } };
+    const struct record_property original = { system_keys[SYSTEM_ID], message->message_id };
+    char *id = (char *)arena_space(arena, REMOTING_ID_BYTES);
 
+    if (id == NULL)
+        return refuse_memory(why);
+    message->message_id = remoting_message_stored_id(original.value, id);
+    remoting_message_amend(message, arena, &original, 1);
+    return true;
+}
+
+static bool read_fields(struct bytes properties, struct arena *arena, struct bytes *values,
+    struct record_message *message, struct refusal *why)
+{
     if (properties.size_bytes > REMOTING_PROPERTIES_BYTES_MAX)
         return refusal_set(why, CODE_MESSAGE_PROPERTIES_TOO_LARGE,
             "the message's properties have %zu bytes, the limit is %u", properties.size_bytes,
@@ -328,23 +465,57 @@ bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
         (values[SYSTEM_KEYS].size_bytes > 0 &&
             !read_keys(values[SYSTEM_KEYS], arena, message, why)))
         return false;
-    if (values[SYSTEM_ID].size_bytes > NAME_BYTES_MAX)
-        return refusal_set(why, CODE_ILLEGAL_MESSAGE_ID,
-            "the message id (UNIQ_KEY) is longer than %u bytes", NAME_BYTES_MAX);
     message->message_id = values[SYSTEM_ID];
     message->tag = values[SYSTEM_TAG];
     message->has_tag = message->tag.size_bytes > 0;
     message->message_group = values[SYSTEM_SHARDING_KEY];
     message->has_message_group = message->message_group.size_bytes > 0;
     message->origin_topic = values[SYSTEM_ORIGIN_TOPIC];
+    message->delivery_time_ms = 0;
+    remoting_message_set_type(message);
+    return message->message_id.size_bytes <= NAME_BYTES_MAX || shorten_id(arena, message, why);
+}
+
+bool remoting_message_read_fields(struct bytes properties, struct arena *arena,
+    struct record_message *message, struct refusal *why)
+{
+    struct bytes values[SYSTEM_DROPPED] = { { 0 } };
+
+    return read_fields(properties, arena, values, message, why);
+}
+
+/* Keeps the text of a property if a delivery could not rebuild it from the fields. */
+static void keep_unusual(
+    const struct bytes *values, struct arena *arena, struct record_message *message)
+{
+    size_t joined_bytes = 0;
+
+    for (uint32_t i = 0; i < message->key_count; i++)
+        joined_bytes += (i > 0) + message->keys[i].size_bytes;
+    if (joined_bytes != values[SYSTEM_KEYS].size_bytes)
+        remoting_message_amend(message, arena,
+            &(struct record_property){ system_keys[SYSTEM_KEYS], values[SYSTEM_KEYS] }, 1);
+    if (bytes_equal(values[SYSTEM_WAIT], BYTES_LITERAL("false")))
+        remoting_message_amend(message, arena,
+            &(struct record_property){ system_keys[SYSTEM_WAIT], values[SYSTEM_WAIT] }, 1);
+}
+
+bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
+    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
+    struct refusal *why)
+{
+    struct bytes values[SYSTEM_DROPPED] = { { 0 } };
+    size_t delay_bytes = 0;
+
+    if (!read_fields(properties, arena, values, message, why))
+        return false;
+    keep_unusual(values, arena, message);
     if (remoting_parse_bool(values[SYSTEM_IS_HALF]))
         return read_half(properties, message, why);
-    if (!read_delay(values, now_ms, levels, &message->delivery_time_ms, why))
-        return false;
-    message->message_type = message->delivery_time_ms != 0 ? META_TOPIC_DELAY
-                            : message->has_message_group   ? META_TOPIC_FIFO
-                                                           : META_TOPIC_NORMAL;
-    return true;
+    for (unsigned key = SYSTEM_DELAY_LEVEL; key <= SYSTEM_ONS_DELIVER_MS; key++)
+        delay_bytes += values[key].size_bytes;
+    return delay_bytes == 0 ||
+           remoting_message_read_delay(properties, now_ms, levels, arena, message, why);
 }
 
 bool remoting_message_read_codec(uint32_t sys_flag, struct record_message *message)
@@ -403,28 +574,63 @@ static void property_put(struct writer *out, struct bytes key, struct bytes valu
     writer_u8(out, VALUE_END);
 }
 
+/* Returns a bit for each of the system keys up to SYSTEM_KEYS that is stored as a property. */
+static unsigned stored_keys(const struct record_message *message)
+{
+    unsigned found = 0;
+
+    for (uint32_t i = 0; i < message->property_count; i++) {
+        struct bytes key = message->properties[i].key;
+
+        if (key.size_bytes != strlen("KEYS") && key.size_bytes != strlen("UNIQ_KEY"))
+            continue;
+        for (unsigned system = SYSTEM_ID; system <= SYSTEM_KEYS; system++)
+            found |= (unsigned)bytes_equal(key, system_keys[system]) << system;
+    }
+    return found;
+}
+
+/* A gRPC producer's delivery time is a field. A classic producer's delay is among its properties. */
+static void delivery_time_put(struct writer *out, const struct record_message *message)
+{
+    char text[REMOTING_NUMBER_BYTES + 1];
+
+    if (message->message_type == META_TOPIC_DELAY && message->classic.serial == 0)
+        property_put(out, system_keys[SYSTEM_DELIVER_MS],
+            remoting_message_number((int64_t)message->delivery_time_ms, text));
+}
+
 /* The producer's properties come first: they were within the limit, so they always fit. */
 static void properties_encode(struct writer *out, const struct remoting_delivery *delivery,
     const struct record_message *message)
 {
-    for (uint32_t i = 0; i < message->key_count; i++) {
-        writer_bytes(out, i == 0 ? BYTES_LITERAL("KEYS\1") : BYTES_LITERAL(" "));
-        writer_bytes(out, message->keys[i]);
-    }
-    if (message->key_count > 0)
+    const struct bytes constants = BYTES_LITERAL("CLUSTER\1" REMOTING_CLUSTER "\2TRACE_ON\1true\2");
+    unsigned stored = stored_keys(message);
+
+    if (message->key_count > 0 && (stored & 1u << SYSTEM_KEYS) == 0) {
+        for (uint32_t i = 0; i < message->key_count; i++) {
+            writer_bytes(out, i == 0 ? BYTES_LITERAL("KEYS\1") : BYTES_LITERAL(" "));
+            writer_bytes(out, message->keys[i]);
+        }
         writer_u8(out, VALUE_END);
+    }
     property_put(out, system_keys[SYSTEM_TAG], message->tag);
     for (uint32_t i = 0; i < message->property_count; i++)
         property_put(out, message->properties[i].key, message->properties[i].value);
-    property_put(out, system_keys[SYSTEM_ID], message->message_id);
+    if ((stored & 1u << SYSTEM_ID) == 0)
+        property_put(out, system_keys[SYSTEM_ID], message->message_id);
     if (delivery->more_properties.size_bytes <= out->size_bytes - out->used_bytes)
         writer_bytes(out, delivery->more_properties);
     property_put(out, system_keys[SYSTEM_SHARDING_KEY], message->message_group);
     property_put(out, system_keys[SYSTEM_ORIGIN_TOPIC], message->origin_topic);
-    property_put(out, BYTES_LITERAL("CLUSTER"), BYTES_LITERAL(REMOTING_CLUSTER));
+    if (constants.size_bytes <= out->size_bytes - out->used_bytes)
+        writer_bytes(out, constants);
     property_put(out, BYTES_LITERAL("MSG_REGION"), delivery->region);
-    property_put(out, BYTES_LITERAL("TRACE_ON"), BYTES_LITERAL("true"));
     property_put(out, BYTES_LITERAL("TRACE_CONTEXT"), message->trace_context);
+    if (message->classic.serial != 0 && (stored & 1u << SYSTEM_WAIT) == 0)
+        property_put(out, system_keys[SYSTEM_WAIT], BYTES_LITERAL("true"));
+    if (message->delivery_time_ms != 0)
+        delivery_time_put(out, message);
 }
 
 static uint32_t sys_flag_of(const struct record_message *message)

@@ -1,13 +1,16 @@
 /* Converts between the messages of the classic protocol and TideMQ's one stored form.
  *
  * A classic message carries its id, tag, keys, sharding key and delay as properties. These become
- * fields of the stored message, so that gRPC consumers, filters and searches see them as usual. */
+ * fields of the stored message, so that gRPC consumers, filters and searches see them as usual.
+ * Classic consumers also read the delay's properties, and some that Apache's broker adds. Those are
+ * stored as properties, which gRPC consumers do not get. */
 #pragma once
 
 #include "base/checksum.h"
 #include "compute/broker/refusal.h"
 #include "compute/gateway/remoting/core/remoting_frame.h"
 #include "net/proto/delay_levels.h"
+#include "net/proto/meta_rpc.h"
 #include "net/proto/record.h"
 
 #define REMOTING_CLUSTER              "DefaultCluster"
@@ -81,6 +84,36 @@ static inline uint64_t remoting_producer_group(struct bytes name)
 MUST_USE bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
     const struct delay_levels *levels, struct arena *arena, struct record_message *message,
     struct refusal *why);
+/* Like remoting_message_read_properties(), but ignores delays and transactions. */
+MUST_USE bool remoting_message_read_fields(struct bytes properties, struct arena *arena,
+    struct record_message *message, struct refusal *why);
+/* Sets the delivery time and the type of a message whose fields are read, as if it were not part of
+ * a transaction. */
+MUST_USE bool remoting_message_read_delay(struct bytes properties, uint64_t now_ms,
+    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
+    struct refusal *why);
+
+/* Derives the type of a message that is not part of a transaction. */
+static inline void remoting_message_set_type(struct record_message *message)
+{
+    message->message_type = message->delivery_time_ms != 0 ? META_TOPIC_DELAY
+                            : message->has_message_group   ? META_TOPIC_FIFO
+                                                           : META_TOPIC_NORMAL;
+}
+
+/* Returns the id under which a message with this UNIQ_KEY is stored: the key itself, or a hash in
+ * `out` if the key is too long. */
+struct bytes remoting_message_stored_id(struct bytes id, char out[REMOTING_ID_BYTES]);
+/* Sets properties, or removes those whose new value is empty. The values are copied, but the keys
+ * are borrowed. A message that would come close to a limit stays as it is, so that it is not
+ * refused because of what the gateway adds. */
+void remoting_message_amend(struct record_message *message, struct arena *arena,
+    const struct record_property *changes, uint32_t change_count);
+/* Adds REAL_TOPIC and REAL_QID, which say where a delayed message goes. */
+void remoting_message_mark_delayed(
+    struct record_message *message, struct arena *arena, struct bytes topic, uint32_t queue);
+/* Returns the number as a property's value, which points into `out`. */
+struct bytes remoting_message_number(int64_t number, char out[REMOTING_NUMBER_BYTES + 1]);
 /* Returns false if the sysFlag names a compression that does not exist. */
 MUST_USE bool remoting_message_read_codec(uint32_t sys_flag, struct record_message *message);
 

@@ -344,7 +344,7 @@ bool remoting_op_filter(
         return true;
     size_t before_bytes = arena_held_bytes(&op->base.arena);
     if (is_sql ? validate_sql_filter(expression, &op->base.arena, out, &refusal)
-               : validate_tag_filter(expression, &op->base.arena, out, &refusal))
+               : validate_classic_tag_filter(expression, &op->base.arena, out, &refusal))
         return remoting_op_reserve(
             op, expression.size_bytes + arena_held_bytes(&op->base.arena) - before_bytes);
     request_refuse(&op->base, &refusal);

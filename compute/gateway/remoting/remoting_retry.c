@@ -46,6 +46,23 @@ static bool finish(struct produce_op *produce)
     return false;
 }
 
+/* Consumers read the level for which a retry has waited, and a dead letter has the level 0 or -1.
+ * The timers become those in `timers`, which are encoded properties. */
+static void set_delay(struct remoting_send *send, int64_t level, struct bytes timers)
+{
+    static const char *const keys[] = { "TIMER_DELAY_SEC", "TIMER_DELAY_MS", "TIMER_DELIVER_MS" };
+    char text[REMOTING_NUMBER_BYTES + 1];
+    struct record_property changes[1 + ARRAY_COUNT(keys)] = {
+        { BYTES_LITERAL("DELAY"), remoting_message_number(level, text) },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++)
+        changes[1 + i] = (struct record_property){ bytes_from_text(keys[i]),
+            remoting_property_find(timers, keys[i]) };
+    remoting_message_amend(
+        send->messages, &send->op->base.arena, changes, level == 0 ? 1 : ARRAY_COUNT(changes));
+}
+
 /* Stores the send's message in the shard that has this queue of `topic`. */
 static void store(struct remoting_send *send, struct topic_id target_id,
     const struct view_topic *topic, uint32_t queue)
@@ -77,6 +94,9 @@ static void store(struct remoting_send *send, struct topic_id target_id,
     send->produce.instance = instance->id;
     send->produce.topic = target_id;
     send->produce.queue = (shard + count - target->shard_base % count) % count;
+    if (copy->delivery_time_ms != 0)
+        remoting_message_mark_delayed(
+            copy, &op->base.arena, bytes_from_text(target->name), send->produce.queue);
     send->produce.deadline_ns = op->base.until_ns;
     op->cancel = on_cancel;
     request_hold(&op->base);
@@ -163,14 +183,18 @@ static void on_found(
     copy->origin_topic = arena_copy(&op->base.arena, first);
     remoting_send_stamp(op, copy);
     copy->classic.reconsume_count = (uint32_t)u64_min(retry_count + UINT64_C(1), INT32_MAX);
-    copy->delivery_time_ms = cluster_view_time_ms(op->base.broker->view) +
-                             delay_levels_ms(remoting_op_delay_levels(op),
-                                 level != 0 ? level : FIRST_RETRY_LEVEL + (int64_t)retry_count);
+    bool is_dead = level < 0 || retry_count >= (retries_max < 0 ? RETRIES_DEFAULT : retries_max);
+    const struct delay_levels *levels = remoting_op_delay_levels(op);
+    if (level == 0)
+        level = FIRST_RETRY_LEVEL + (int64_t)retry_count;
+    copy->delivery_time_ms =
+        cluster_view_time_ms(op->base.broker->view) + delay_levels_ms(levels, level);
+    level = (int64_t)u64_min((uint64_t)level, delay_levels_count(levels));
+    set_delay(&back->send, is_dead ? 0 : level, BYTES_NONE);
     back->source = (struct record_receipt){ back->group, topic->id, message->queue, message->offset,
         copy->classic.reconsume_count };
     back->send.produce.source = &back->source;
     back->send.produce.done = on_sent_back;
-    bool is_dead = level < 0 || retry_count >= (retries_max < 0 ? RETRIES_DEFAULT : retries_max);
     store(&back->send, is_dead ? topic_dead(back->group) : topic_retry(back->group), topic,
         message->queue);
 }
@@ -250,6 +274,8 @@ static void on_group_of_sent(struct request *request, const struct view_group *g
         message->delivery_time_ms = 0;
     message->delivery_time_ms = u64_min(message->delivery_time_ms,
         cluster_view_time_ms(view) + delay_levels_longest_ms(remoting_op_delay_levels(send->op)));
+    if (topic_is_dead(target))
+        set_delay(send, -1, send->fields[REMOTING_SEND_PROPERTIES]);
     send->produce.done = on_sent_directly;
     store(send, target, origin,
         message->classic.serial % (origin != NULL ? u32_max(origin->queue_count, 1) : QUEUES_MAX));

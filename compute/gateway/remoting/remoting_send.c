@@ -70,14 +70,39 @@ static bool give_id(struct remoting_op *op, struct record_message *message)
     return true;
 }
 
+/* A committed message keeps TRAN_MSG, so an application may send that on with it. Only a
+ * transactional send sets PGROUP to the sender's own group. */
+static bool is_copy_of_committed(
+    const struct remoting_send *send, struct bytes properties, const struct record_message *message)
+{
+    return message->classic.producer_group !=
+               remoting_producer_group(send->fields[REMOTING_SEND_PRODUCER_GROUP]) &&
+           remoting_property_find(properties, "__transactionId__").size_bytes > 0;
+}
+
+static bool read_properties(const struct remoting_send *send, struct bytes properties,
+    uint64_t now_ms, struct record_message *message, struct refusal *why)
+{
+    const struct delay_levels *levels = remoting_op_delay_levels(send->op);
+    struct arena *arena = &send->op->base.arena;
+
+    if (!remoting_message_read_properties(properties, now_ms, levels, arena, message, why))
+        return false;
+    if (message->message_type != META_TOPIC_TRANSACTION ||
+        !is_copy_of_committed(send, properties, message))
+        return true;
+    message->classic.producer_group = 0;
+    return remoting_message_read_delay(properties, now_ms, levels, arena, message, why);
+}
+
 /* `message` has what all messages of the send share. */
-static bool decode_message(struct remoting_op *op, const struct remoting_element *element,
+static bool decode_message(const struct remoting_send *send, const struct remoting_element *element,
     uint64_t now_ms, struct record_message *message)
 {
+    struct remoting_op *op = send->op;
     struct refusal refusal;
 
-    if (!remoting_message_read_properties(element->properties, now_ms, remoting_op_delay_levels(op),
-            &op->base.arena, message, &refusal)) {
+    if (!read_properties(send, element->properties, now_ms, message, &refusal)) {
         request_refuse(&op->base, &refusal);
         return false;
     }
@@ -115,8 +140,14 @@ static bool decode_batch(
         struct record_message *message = &send->messages[i];
 
         *message = *shared;
-        if (!decode_message(op, &element, now_ms, message))
+        if (!decode_message(send, &element, now_ms, message))
             return false;
+        /* A received message still has the level for which it has waited. */
+        if (message->message_type == META_TOPIC_DELAY &&
+            remoting_property_find(element.properties, "REAL_TOPIC").size_bytes > 0) {
+            message->delivery_time_ms = 0;
+            remoting_message_set_type(message);
+        }
         if (message->message_type == META_TOPIC_DELAY ||
             message->message_type == META_TOPIC_TRANSACTION)
             return remoting_op_refuse(op, REMOTING_MESSAGE_ILLEGAL,
@@ -159,10 +190,18 @@ static bool decode(struct remoting_send *send)
         .flag = (uint32_t)remoting_send_number(send, REMOTING_SEND_FLAG, 0),
         .properties = send->fields[REMOTING_SEND_PROPERTIES] };
     send->messages[0] = shared;
-    return decode_message(op, &element, now_ms, &send->messages[0]);
+    return decode_message(send, &element, now_ms, &send->messages[0]);
 }
 
 /* ---- answering ------------------------------------------------------------------------------- */
+
+/* The stored id is another one if the producer's is too long. */
+static struct bytes transaction_id(const struct remoting_send *send)
+{
+    struct bytes id = remoting_property_find(send->fields[REMOTING_SEND_PROPERTIES], "UNIQ_KEY");
+
+    return id.size_bytes > 0 ? id : send->messages[0].message_id;
+}
 
 /* Writes the ids of all messages, separated by commas. A delayed message has no place yet, so its
  * id finds nothing. */
@@ -201,7 +240,7 @@ void remoting_send_answer(struct remoting_send *send)
     remoting_out_put_number(
         &answer, "queueOffset", (int64_t)(produce->first_offset & ~SHARD_TIMER_BIT));
     if (send->messages[0].message_type == META_TOPIC_TRANSACTION)
-        remoting_out_put(&answer, "transactionId", send->messages[0].message_id);
+        remoting_out_put(&answer, "transactionId", transaction_id(send));
     if (send->messages[0].message_type == META_TOPIC_DELAY) {
         remoting_recall_handle(produce, handle);
         remoting_out_put(&answer, "recallHandle", bytes_from_text(handle));
@@ -253,6 +292,16 @@ static bool read_queue(const struct remoting_send *send, int64_t *out)
                "the queue id is not a number; nothing was stored");
 }
 
+/* Java consumers get a message's transaction id only if it has TRAN_MSG. */
+static void begin_transaction(struct remoting_send *send)
+{
+    const struct record_property marks[] = { { BYTES_LITERAL("TRAN_MSG"), BYTES_LITERAL("true") },
+        { BYTES_LITERAL("__transactionId__"), transaction_id(send) } };
+
+    remoting_message_amend(&send->messages[0], &send->op->base.arena, marks, ARRAY_COUNT(marks));
+    remoting_checks_note_sender(send->op->origin, send->messages[0].classic.producer_group);
+}
+
 static void on_topic(struct request *request, const struct view_topic *topic)
 {
     struct remoting_op *op = remoting_op_of(request);
@@ -278,13 +327,16 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     for (uint32_t i = 0; i < send->produce.message_count; i++)
         send->messages[i].origin_topic = BYTES_NONE;
     if (send->messages[0].message_type == META_TOPIC_TRANSACTION)
-        remoting_checks_note_sender(op->origin, send->messages[0].classic.producer_group);
+        begin_transaction(send);
     if (op->origin->client == NULL)
         remoting_forward_note_requester(op->origin, &send->messages[0]);
     send->number = topic->number;
     send->produce.queue = queue >= 0
                               ? (uint32_t)queue
                               : send->messages[0].classic.serial % view_topic_write_queues(topic);
+    if (send->messages[0].message_type == META_TOPIC_DELAY)
+        remoting_message_mark_delayed(&send->messages[0], &request->arena,
+            send->fields[REMOTING_SEND_TOPIC], send->produce.queue);
     send->produce.is_classic = true;
     send->produce.done = on_produced;
     if (op->origin->buffer != NULL && remoting_buffer_join(send, topic))
@@ -317,12 +369,23 @@ static void on_optional_topic(struct request *request, const struct view_topic *
     }
 }
 
+static void add_one_way(struct remoting_send *send)
+{
+    int64_t queue;
+
+    if (!read_queue(send, &queue))
+        return;
+    if (send->messages[0].message_type == META_TOPIC_DELAY && queue >= 0)
+        remoting_message_mark_delayed(&send->messages[0], &send->op->base.arena,
+            send->fields[REMOTING_SEND_TOPIC], (uint32_t)queue);
+    remoting_buffer_add(send, queue);
+}
+
 void remoting_send(struct remoting_op *op)
 {
     struct request *request = &op->base;
     struct remoting_send *send = (struct remoting_send *)request_alloc(request, sizeof(*send));
     struct refusal refusal;
-    int64_t queue;
 
     if (send == NULL)
         return;
@@ -341,6 +404,6 @@ void remoting_send(struct remoting_op *op)
         remoting_retry_send(send, group);
     else if ((op->frame.flags & REMOTING_FLAG_ONEWAY) == 0)
         request_find_optional_topic(request, name, on_optional_topic);
-    else if (read_queue(send, &queue))
-        remoting_buffer_add(send, queue);
+    else
+        add_one_way(send);
 }

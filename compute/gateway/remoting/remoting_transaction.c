@@ -160,6 +160,7 @@ static void on_view(struct remoting_op *op)
 static bool read_fields(struct remoting_op *op, struct ending *ending)
 {
     int64_t physical, table_offset, decision;
+    char id[REMOTING_ID_BYTES];
 
     if (!remoting_op_number(op, "commitLogOffset", 0, INT64_MAX, &physical) ||
         !remoting_op_number(op, "tranStateTableOffset", 0, INT64_MAX, &table_offset) ||
@@ -181,7 +182,8 @@ static bool read_fields(struct remoting_op *op, struct ending *ending)
     ending->end = (struct transaction_end){
         .id = { .queue = ending->place.queue,
             .number = (uint64_t)table_offset & NUMBER_MASK,
-            .tag = transaction_tag(remoting_op_field(op, "msgId")) },
+            .tag =
+                transaction_tag(remoting_message_stored_id(remoting_op_field(op, "msgId"), id)) },
         .is_commit = decision == DECISION_COMMIT,
         .by = TRANSACTION_BY_PRODUCER,
     };

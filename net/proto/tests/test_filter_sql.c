@@ -175,6 +175,17 @@ Test(filter_sql, rows)
         matches("TAGS IS NULL AND KEYS IS NULL AND s IS NULL", &(struct record_message){ 0 }));
 }
 
+Test(filter_sql, the_id_and_the_message_group_have_their_classic_names)
+{
+    struct record_message sent = message;
+
+    sent.message_id = BYTES_LITERAL("id");
+    cr_expect(matches("UNIQ_KEY = 'id' AND __SHARDINGKEY IS NULL", &sent));
+    sent.message_group = BYTES_LITERAL("g");
+    sent.has_message_group = true;
+    cr_expect(matches("__SHARDINGKEY = 'g'", &sent));
+}
+
 static void refused(struct bytes text, const char *words)
 {
     const struct filter_sql *sql = NULL;

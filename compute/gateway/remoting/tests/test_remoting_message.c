@@ -51,7 +51,7 @@ static struct bytes encode(const struct remoting_delivery *delivery)
 Test(remoting_message, system_properties_become_fields)
 {
     cr_assert(
-        read_properties("KEYS=a  b;UNIQ_KEY=id;empty=;lone;WAIT=true;TAGS=t;x=1;POP_CK=f;y=2"));
+        read_properties("KEYS=a b;UNIQ_KEY=id;empty=;lone;WAIT=true;TAGS=t;x=1;POP_CK=f;y=2"));
     cr_expect(bytes_equal_text(message.message_id, "id") && bytes_equal_text(message.tag, "t"));
     cr_assert_eq(message.key_count, 2);
     cr_expect(bytes_equal_text(message.keys[1], "b"));
@@ -77,6 +77,11 @@ Test(remoting_message, types_and_delays)
         { "__STARTDELIVERTIME=1000001", META_TOPIC_DELAY, NOW_MS + 1 },
         { "TIMER_DELIVER_MS=5", META_TOPIC_NORMAL, 0 },
         { "TIMER_DELAY_SEC=soon", 0, 0 },
+        { "TIMER_DELIVER_MS=5;__STARTDELIVERTIME=soon", META_TOPIC_NORMAL, 0 },
+        /* A received message is sent again: as it is, and with a new delay. */
+        { "TIMER_DELAY_SEC=3;TIMER_ENQUEUE_MS=5;TIMER_OUT_MS=3005", META_TOPIC_NORMAL, 0 },
+        { "TIMER_DELAY_SEC=4;TIMER_ENQUEUE_MS=5;TIMER_OUT_MS=3005", META_TOPIC_DELAY,
+            NOW_MS + 4000 },
         { "TRAN_MSG=true;PGROUP=p;DELAY=3", META_TOPIC_TRANSACTION, 0 },
         { "TRAN_MSG=true;PGROUP=p;CHECK_IMMUNITY_TIME_IN_SECONDS=2", META_TOPIC_TRANSACTION, 2000 },
         { "TRAN_MSG=true", 0, 0 },
@@ -88,6 +93,74 @@ Test(remoting_message, types_and_delays)
                                             message.delivery_time_ms == cases[i].time_ms),
             "case %u", i);
     }
+}
+
+/* Returns the properties that a consumer gets with the message. */
+static struct bytes delivered(void)
+{
+    message.classic.serial = 1;
+    return bytes_after(encode(&(struct remoting_delivery){ .topic_name = BYTES_LITERAL("t") }), 92);
+}
+
+Test(remoting_message, a_consumer_reads_each_property_once_and_as_it_was_sent)
+{
+    static const struct {
+        const char *properties, *key, *value;
+    } cases[] = {
+        { "DELAY=2", "DELAY", "2" },
+        { "DELAY=0", "DELAY", "0" },
+        { "DELAY=2;TIMER_DELAY_SEC=3", "TIMER_DELAY_SEC", "" },
+        { "TIMER_DELAY_SEC=3", "TIMER_DELAY_SEC", "3" },
+        { "TIMER_DELAY_MS=7;TIMER_OUT_MS=1", "TIMER_OUT_MS", "1000007" },
+        { "TIMER_DELIVER_MS=5", "TIMER_DELIVER_MS", "5" },
+        { "__STARTDELIVERTIME=1000001", "__STARTDELIVERTIME", "1000001" },
+        { "KEYS= a  b ", "KEYS", " a  b " },
+        { "KEYS= ", "KEYS", " " },
+        { "WAIT=false", "WAIT", "false" },
+        { "WAIT=true", "WAIT", "true" },
+    };
+    struct record_property property;
+
+    for (unsigned i = 0; i < ARRAY_COUNT(cases); i++) {
+        unsigned count = 0;
+
+        cr_assert(read_properties(cases[i].properties));
+        for (struct bytes rest = delivered(); remoting_property_next(&rest, &property);) {
+            if (!bytes_equal_text(property.key, cases[i].key))
+                continue;
+            cr_expect(bytes_equal_text(property.value, cases[i].value), "case %u", i);
+            count++;
+        }
+        cr_expect_eq(count, cases[i].value[0] != 0, "case %u", i);
+    }
+}
+
+Test(remoting_message, a_long_id_is_stored_as_a_hash)
+{
+    char text[400] = "UNIQ_KEY=", hash[REMOTING_ID_BYTES];
+    struct bytes id = bytes_make(memset(text + strlen(text), 'k', 256), 256);
+
+    cr_assert(read_properties(text));
+    cr_expect(bytes_equal(message.message_id, remoting_message_stored_id(id, hash)));
+    cr_expect_eq(message.message_id.size_bytes, 32);
+    cr_expect(bytes_equal(remoting_property_find(delivered(), "UNIQ_KEY"), id));
+    cr_expect_eq(remoting_message_stored_id(bytes_after(id, 1), hash).size_bytes, 255);
+}
+
+Test(remoting_message, a_delay_takes_no_message_beyond_the_limits)
+{
+    char *text = (char *)arena_alloc(&arena, REMOTING_PROPERTIES_BYTES_MAX + 1);
+    struct writer out = writer_make(text, REMOTING_PROPERTIES_BYTES_MAX);
+
+    writer_bytes(&out, BYTES_LITERAL("TIMER_DELAY_MS=7;"));
+    for (unsigned i = 1; i < RECORD_PROPERTIES_MAX; i++)
+        writer_bytes(&out, BYTES_LITERAL("k=v;"));
+    cr_assert(read_properties(text));
+    cr_expect(message.property_count < RECORD_PROPERTIES_MAX && message.delivery_time_ms != 0);
+    memset(text, 'v', REMOTING_PROPERTIES_BYTES_MAX);
+    memcpy(text, "TIMER_DELAY_MS=7;UNIQ_KEY=id;k=", sizeof("TIMER_DELAY_MS=7;UNIQ_KEY=id;k=") - 1);
+    cr_assert(read_properties(text));
+    cr_expect(bytes_equal_text(remoting_property_find(delivered(), "UNIQ_KEY"), "id"));
 }
 
 Test(remoting_message, the_bytes_that_a_consumer_reads)

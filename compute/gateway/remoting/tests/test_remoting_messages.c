@@ -233,6 +233,35 @@ Test(remoting_messages, a_message_that_is_sent_back)
     cr_assert_eq(pull_copy("%DLQ%g"), 0, "%s", classic.heard.remark);
     CLASSIC_EXPECT_HAS("RETRY_TOPIC\1orders");
     CLASSIC_EXPECT_HAS("ORIGIN_MESSAGE_ID");
+    CLASSIC_EXPECT_HAS("DELAY\0010\2");
+}
+
+/* Only the answer to a half message has a transaction id. */
+Test(remoting_messages, a_committed_message_that_is_sent_on_begins_no_transaction)
+{
+    cr_assert_eq(classic_call(send_to("orders", "5",
+                     "UNIQ_KEY\1id\2TRAN_MSG\1true\2PGROUP\1payers\2__transactionId__\1id")),
+        0);
+    cr_expect_not(classic_has(&classic.heard, "transactionId"));
+    cr_assert_eq(classic_call(send_to("orders", "5",
+                     "UNIQ_KEY\1id\2TRAN_MSG\1true\2PGROUP\1producers\2__transactionId__\1id")),
+        0);
+    CLASSIC_EXPECT_FIELD("transactionId", "id");
+}
+
+Test(remoting_messages, a_pull_takes_any_tag_and_any_number_of_tags)
+{
+    struct classic_request request = pull_at("0", "4");
+    char many[3 * (FILTER_TAGS_MAX + 1) + 1] = { 0 };
+
+    request.fields[11] = "a|b || c\td";
+    cr_expect_eq(classic_call(request), 19, "%s", classic.heard.remark);
+    cr_expect_eq(fake_reads.last_pull.filter.tag_count, 2);
+    for (size_t i = 0; i + 1 < sizeof(many); i++)
+        many[i] = i % 3 == 0 ? 't' : '|';
+    request.fields[11] = many;
+    cr_expect_eq(classic_call(request), 19, "%s", classic.heard.remark);
+    cr_expect_eq(fake_reads.last_pull.filter.tag_count, 0, "the client filters");
 }
 
 /* Java 4 counts the last attempt of an orderly consumer differently from a concurrent one's. */

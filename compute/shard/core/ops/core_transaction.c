@@ -270,8 +270,8 @@ static enum status write_at_end(struct shard_core *core, struct record *record)
     return STATUS_OK;
 }
 
-/* Removes what a classic client has added for the checks. A consumer that sends the message on
- * must not begin a transaction by that. */
+/* Removes what a classic client has added for the checks. A consumer may send the message on, and
+ * a gateway from before FORMAT_SETTINGS would begin a transaction by that. */
 static void drop_half_properties(struct record_message *message)
 {
     /* The decoder has put the array into our arena. */
@@ -287,7 +287,6 @@ static void drop_half_properties(struct record_message *message)
             kept[count++] = kept[i];
     }
     message->property_count = count;
-    message->classic.producer_group = 0;
 }
 
 /* Writes the message under the cursor again, in `record`. */
@@ -304,8 +303,11 @@ static enum status write_again(
     arena_init(&arena, core->mem, ARENA_BYTES_MAX);
     enum status status = record_message_decode(core_find_body(cursor), &arena, &record->message);
     if (status == STATUS_OK && record->type == RECORD_COMMIT &&
-        record->message.classic.producer_group != 0)
-        drop_half_properties(&record->message);
+        record->message.classic.producer_group != 0) {
+        record->message.classic.producer_group = 0;
+        if (shard_core_format(core) < FORMAT_SETTINGS)
+            drop_half_properties(&record->message);
+    }
     if (status == STATUS_OK)
         status = write_at_end(core, record);
     arena_deinit(&arena);

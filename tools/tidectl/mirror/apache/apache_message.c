@@ -139,7 +139,7 @@ static MUST_USE enum status properties_convert(
         (void)text_format(why, MIRROR_TEXT_BYTES, "the message's properties are not UTF-8");
         return STATUS_CORRUPT;
     }
-    if (remoting_message_read_properties(writer_slice(&kept), 0, NULL, arena, out, &refusal))
+    if (remoting_message_read_fields(writer_slice(&kept), arena, out, &refusal))
         return STATUS_OK;
     if (refusal.code == CODE_PAYLOAD_TOO_LARGE) /* this is how it reports a full arena */
         return STATUS_OVERLOAD;

@@ -646,7 +646,24 @@ Test(core_transaction, the_planted_bug_asks_another_group)
 }
 #endif
 
-Test(core_transaction, a_commit_drops_the_properties_of_a_classic_half)
+Test(core_transaction, a_commit_keeps_the_properties_of_a_classic_half)
+{
+    struct transaction_id a = classic_half("a", OUR_GROUP);
+    struct shard_receive op = {
+        .group = { 1 }, .topic = { TOPIC }, .message_max = 8, .invisible_ms = 86400000
+    };
+    struct receive_work work;
+
+    format = FORMAT_SETTINGS;
+    cr_assert_eq(end(a, true), STATUS_OK);
+    cr_assert_eq(harness_receive(&h, &work, &op), STATUS_OK);
+    cr_assert_eq(op.message_count, 1);
+    cr_assert_eq(op.messages[0].property_count, 3);
+    cr_assert_eq(op.messages[0].classic.producer_group, 0);
+    core_receive_deinit(&work);
+}
+
+Test(core_transaction, a_commit_drops_the_properties_of_a_classic_half_in_older_formats)
 {
     struct transaction_id a = classic_half("a", OUR_GROUP), b = classic_half("b", OUR_GROUP);
     struct shard_receive op = {

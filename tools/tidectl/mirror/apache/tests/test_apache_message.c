@@ -91,6 +91,19 @@ Test(apache_message, ipv6_hosts_long_topics_and_missing_ids)
     EXPECT_TEXT(stored.message_id, "20010DB800000000000000000A000007000012670000000000001234");
 }
 
+Test(apache_message, a_long_id_stays_a_property)
+{
+    char properties[400] = "UNIQ_KEY\1";
+
+    memset(properties + strlen(properties), 'k', 300);
+    cr_assert_eq(convert((struct fixture_message){ .properties = properties }, MIRROR_TOPIC),
+        STATUS_OK, "%s", why);
+    cr_expect_eq(stored.message_id.size_bytes, 32);
+    cr_assert_eq(stored.property_count, 1);
+    EXPECT_TEXT(stored.properties[0].key, "UNIQ_KEY");
+    cr_expect_eq(stored.properties[0].value.size_bytes, 300);
+}
+
 Test(apache_message, the_fields_of_a_grpc_producer_come_back)
 {
     const struct fixture_message input = { .properties = "__BORNHOST\1web-1\2TRACE_CONTEXT\1ctx\2",
