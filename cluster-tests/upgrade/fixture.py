@@ -12,6 +12,7 @@ import classic_data
 import clients_data
 import cluster
 import mirror_data
+import settings_data
 import typed
 
 # Journals of the replicas are alike and 16 MiB or more apart: a window that sees two at once.
@@ -201,6 +202,7 @@ def check_all(checks):
     classic_data.check(checks, difference)
     mirror_data.check(checks, difference)
     clients_data.check(checks, difference)
+    settings_data.check(checks, difference)
     checks.sends("new")
 
 

@@ -9,6 +9,7 @@
 #include "cluster-tests/sim/scenarios/cluster/sim_audit.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic.h"
 #include "cluster-tests/sim/scenarios/classic/sim_recreate.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_settings.h"
 #include "cluster-tests/sim/harness/sim_client.h"
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_elastic.h"
@@ -64,6 +65,7 @@ struct run {
     struct sim_restore *restore;
     struct sim_fifo_reorder *reorder;
     struct sim_secrets secrets;
+    struct sim_settings settings;
     uint64_t healed_ms;
     uint64_t drained_us; /* all that was there then is done in all groups */
 };
@@ -535,6 +537,7 @@ static void must_outlast_grey(struct run *run)
 
 static void endure_faults(struct run *run)
 {
+    check_text(run, sim_settings_begin(&run->settings, &run->op, run->clients, NULL));
     sim_priority_begin(&run->priority, &run->op, run->clients, &run->nemesis);
     sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
     sim_priority_end(&run->priority);
@@ -578,6 +581,7 @@ static void story(struct run *run)
     check_text(run, sim_restore_end(run->restore));
     check_text(run, sim_admin_end(run->admin));
     check_text(run, sim_access_end(run->access));
+    check_text(run, sim_settings_resume(&run->settings, run->clients));
     run->healed_ms = sim_world_now_ms(&run->world);
     must_serve(run);
     must_outlast_grey(run);
@@ -625,6 +629,7 @@ static void story(struct run *run)
         forget_expired(run);
     else
         sim_operator_dump(&run->op, &run->clients->history, bill);
+    check_text(run, sim_settings_judge(&run->settings, run->clients));
     const char *misbilled = run->result->exit != SIM_PASSED ? NULL
                             : run->restore != NULL          ? sim_restore_bill(run->restore)
                                                    : sim_bill_check(bill, &run->clients->history);

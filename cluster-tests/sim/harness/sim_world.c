@@ -231,6 +231,8 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
     }
     if (options->classic != 0 || options->recreate != 0 || options->mirror != 0)
         world->options.retention_s = world->options.sleep_ms = world->options.secrets = 0;
+    if (options->settings != 0)
+        world->options.secrets = 0;
     world->is_verbose = is_verbose;
     sql_process_init();
     env_sim_options_default(&sim, options->seed);

@@ -80,7 +80,9 @@ static inline const struct delay_levels *remoting_op_delay_levels(struct remotin
 {
     const struct view_instance *instance = request_instance(&op->base);
 
-    return instance != NULL ? &instance->delay_levels : NULL;
+    return instance != NULL && !BUG(op->base.broker->env, own_levels_ignored)
+               ? &instance->delay_levels
+               : NULL;
 }
 
 /* ---- answering ------------------------------------------------------------------------------- */

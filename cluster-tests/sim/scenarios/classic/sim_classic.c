@@ -10,6 +10,7 @@
 #include "cluster-tests/sim/scenarios/classic/sim_classic_producer.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_reset.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_route.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_settings.h"
 
 #define NS_PER_MS    UINT64_C(1000000)
 #define PRODUCERS    3u
@@ -37,6 +38,8 @@ struct sim_classic {
     struct sim_classic_reset reset;
     struct sim_classic_route route;
     struct sim_classic_limit limit;
+    struct sim_settings settings;
+    uint64_t paused_value; /* the last one that was sent before the concurrent group was paused */
     struct auditor auditor;
     uint32_t link_count;
     char text[200];
@@ -83,8 +86,16 @@ struct sim_classic *sim_classic_start(
         classic->link_count += SIM_CLASSIC_MEMBERS;
     }
     sim_classic_reset_start(&classic->reset, ledger, classic->link_count++);
-    sim_classic_route_start(&classic->route, ledger, classic->link_count++);
     ledger->nemesis = nemesis;
+    ledger->begun_ms = sim_world_now_ms(world);
+    const char *why = sim_settings_begin(
+        &classic->settings, op, clients, classic->groups[SIM_CLASSIC_CONCURRENT].name);
+    if (why != NULL)
+        sim_classic_ledger_fail(ledger, "%s", why);
+    /* The route must stay the same from here on, but the write count has changed it. */
+    sim_classic_route_start(&classic->route, ledger, classic->link_count++);
+    classic->paused_value = ledger->value_count;
+    ledger->has_own_levels = world->options.settings != 0;
     ledger->begun_ms = sim_world_now_ms(world);
     return classic;
 }
@@ -142,8 +153,25 @@ static const char *drain(struct sim_classic *classic)
     return consume_all(classic);
 }
 
+static void resume(struct sim_classic *classic)
+{
+    struct sim_classic_ledger *ledger = &classic->ledger;
+
+    if (ledger->world->options.settings == 0)
+        return;
+    for (uint64_t value = classic->paused_value + 1; value <= ledger->value_count; value++) {
+        if (ledger->entries[value].is_done[SIM_CLASSIC_CONCURRENT] ||
+            ledger->entries[value].back_count > 0)
+            sim_classic_ledger_fail(ledger, "the paused group has received value %" PRIu64, value);
+    }
+    const char *why = sim_settings_resume(&classic->settings, ledger->clients);
+    if (why != NULL)
+        sim_classic_ledger_fail(ledger, "%s", why);
+}
+
 const char *sim_classic_drain(struct sim_classic *classic)
 {
+    resume(classic);
     const char *why = drain(classic);
 
     classic->ledger.is_draining = true;

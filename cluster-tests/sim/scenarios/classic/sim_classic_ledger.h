@@ -42,7 +42,8 @@ struct sim_classic_entry {
     uint32_t back_count, copy_count; /* requests to send it back, and copies that the audit found */
     uint32_t extra_count;            /* those requests that may store a duplicate */
     uint32_t round_counts[SIM_CLASSIC_RETRIES_MAX + 1]; /* copies by retry, then dead letters */
-    uint64_t first_epochs; /* the sum of the shards' epochs at its first send-back */
+    uint64_t first_epochs;   /* the sum of the shards' epochs at its first send-back */
+    uint64_t retry_floor_ms; /* its first retry must not come before this time */
     bool is_half, is_seen, is_dead, is_audited, is_audited_dead;
     bool is_done[SIM_CLASSIC_GROUP_COUNT];
 };
@@ -55,6 +56,7 @@ struct sim_classic_ledger {
     struct sim_clients *clients;
     char topic[16];
     uint32_t queue_count, shard_count;
+    bool has_own_levels;  /* see sim_settings.h */
     bool is_draining;     /* producers begin no send, and members stay in their groups */
     uint64_t last_epochs; /* the sum of the shards' epochs after the drain; before that 0 */
     uint64_t deeds[SIM_CLASSIC_DEED_COUNT];

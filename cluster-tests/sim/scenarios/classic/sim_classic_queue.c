@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_consumer.h"
+#include "cluster-tests/sim/scenarios/tenants/sim_settings.h"
 
 #define PULL_MS       30000u
 #define AGAIN_MS      300u
@@ -323,6 +324,8 @@ static void send_back(struct sim_classic_member *member, uint32_t index)
             "offset", physical.text } };
 
     queue->copy_attempt_count = 0;
+    if (member->link.ledger->has_own_levels && queue->current.entry->back_count == 0)
+        queue->current.entry->retry_floor_ms = now_of(member) + SIM_SETTINGS_RETRY_FLOOR_MS;
     /* An application may read a message again on purpose, and may then retry it again. */
     sim_classic_ledger_send_back(
         member->link.ledger, queue->current.entry, queue->current.offset < queue->back_end);
@@ -379,6 +382,9 @@ static void consume(struct sim_classic_member *member, uint32_t index, struct by
             message.reconsume_count > u64_min(message.entry->back_count, SIM_CLASSIC_RETRIES_MAX))
             sim_classic_ledger_fail(ledger, "value %" PRIu64 " comes from %s as retry %u",
                 message.value, topic_of(member, index), message.reconsume_count);
+        if (is_retry(member, index) && now_of(member) < message.entry->retry_floor_ms)
+            sim_classic_ledger_fail(
+                ledger, "value %" PRIu64 " is retried before its delay level", message.value);
         if (is_retry(member, index))
             ledger->deeds[SIM_CLASSIC_RETRIES]++;
         else
@@ -441,9 +447,9 @@ static void pull(struct sim_classic_member *member, uint32_t index)
     const struct sim_classic_number park = sim_classic_link_text(member->link.kind->park_ms);
     const struct classic_request request = { .code = 11,
         .fields = { "commitOffset", offset.text, "consumerGroup", member->group->name, "maxMsgNums",
-            "8", "queueId", id.text, "queueOffset",
-            member->queues[index].pulls_negative ? "-1" : offset.text, "subVersion", "1",
-            "suspendTimeoutMillis", park.text, "sysFlag",
+            member->link.ledger->has_own_levels ? SIM_SETTINGS_PULL_TEXT : "8", "queueId", id.text,
+            "queueOffset", member->queues[index].pulls_negative ? "-1" : offset.text, "subVersion",
+            "1", "suspendTimeoutMillis", park.text, "sysFlag",
             pull_commits(&member->queues[index]) ? "3" : "2", "topic", topic_of(member, index) } };
 
     ask(member, index, request, on_pulled, PULL_MS);

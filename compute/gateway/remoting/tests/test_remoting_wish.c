@@ -77,7 +77,7 @@ Test(remoting_wish, wishes_for_groups)
 {
     static const struct {
         const char *members;
-        const char *said; /* "fifo attempts retry ms", or a part of the refusal */
+        const char *said; /* "fifo attempts retry ms paused", or a part of the refusal */
     } cases[] = {
         { "\"groupRetryPolicy\":{\"type\":\"CUSTOMIZED\"}", "0 17 0 0" },
         { "\"consumeMessageOrderly\":true,\"retryMaxTimes\":0", "1 1 0 0" },
@@ -85,7 +85,7 @@ Test(remoting_wish, wishes_for_groups)
         { "\"groupRetryPolicy\":{\"customizedRetryPolicy\":{\"next\":[70,70]}}", "0 17 2 70" },
         { "\"groupRetryPolicy\":{\"customizedRetryPolicy\":{\"next\":[70,80]}}", "one interval" },
         { "\"retryMaxTimes\":-1", "0 to 999" },
-        { "\"consumeEnable\":false", "cannot be disabled" },
+        { "\"consumeEnable\":false", "0 17 0 0 1" },
         { "\"a\":", "no SubscriptionGroupConfig" },
     };
     struct meta_group group;
@@ -95,8 +95,8 @@ Test(remoting_wish, wishes_for_groups)
         (void)text_format(body, sizeof(body), "{\"groupName\":\"g\",%s}", cases[i].members);
         cr_assert_eq(decode("{}", body), STATUS_OK);
         if (remoting_wish_group(&request, &arena, &group, &(uint64_t){ 0 }, why))
-            (void)text_format(why, sizeof(why), "%d %u %u %llu", group.fifo, group.max_attempts,
-                group.retry, (unsigned long long)group.retry_fixed_ms);
+            (void)text_format(why, sizeof(why), "%d %u %u %llu %d", group.fifo, group.max_attempts,
+                group.retry, (unsigned long long)group.retry_fixed_ms, group.is_paused);
         cr_expect_not_null(strstr(why, cases[i].said), "case %u: %s", i, why);
     }
 }
