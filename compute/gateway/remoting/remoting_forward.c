@@ -9,6 +9,7 @@
 
 #include "base/checksum.h"
 #include "base/sm.h"
+#include "compute/gateway/remoting/admin/remoting_broadcast.h"
 #include "compute/gateway/remoting/remoting_client.h"
 #include "compute/router/forward.h"
 #include "net/rpc/rpc_server.h"
@@ -282,6 +283,14 @@ static void trip_call_peer(struct trip *trip, struct remoting_peer *peer)
     sm_move(&trip->sm, CALLING);
     if (remoting_peer_is_congested(peer)) {
         trip_end(trip, STATUS_OVERLOAD, NULL);
+        return;
+    }
+    if (trip->request.code == REMOTING_RESET_CLIENT_CODE) { /* no client responds to it */
+        struct remoting_out told;
+
+        remoting_out_init(&told, REMOTING_SUCCESS);
+        trip_end(
+            trip, remoting_peer_tell(peer, &trip->request) ? STATUS_OK : STATUS_TIMEOUT, &told);
         return;
     }
     trip->at_peer.until_ns = trip->until_ns;

@@ -24,10 +24,6 @@
 #define LITE_PULL 361
 
 /* Versions of the Java client, as in its requests. */
-#define JAVA_4_9_8 409
-#define JAVA_5_0_0 412
-#define JAVA_5_5_0 513
-
 static uint32_t flags_of(const struct remoting_op *op)
 {
     return (uint32_t)remoting_frame_number(&op->frame, "sysFlag", 0);
@@ -112,9 +108,8 @@ static void answer_messages(struct remoting_op *op, const struct shard_pull *pul
  * clients that are known to write it get that code. The others follow any nextBeginOffset. */
 static enum remoting_code code_to_move(const struct remoting_op *op, const struct queue_op *queue)
 {
-    int32_t version = op->frame.version;
-    bool saves_offset = op->frame.language == REMOTING_LANGUAGE_GO || version >= JAVA_5_5_0 ||
-                        (version >= JAVA_4_9_8 && version < JAVA_5_0_0);
+    bool saves_offset = op->frame.language == REMOTING_LANGUAGE_GO ||
+                        remoting_pull_java_saves_offset(op->frame.version);
 
     if (queue->reader.key == 0 || queue->mode != SHARD_PULL_BROADCAST || saves_offset)
         return REMOTING_PULL_OFFSET_MOVED;

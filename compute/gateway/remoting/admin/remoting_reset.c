@@ -5,7 +5,9 @@
  * shards for a plan, and then sends the offsets of the queues that are to move. */
 #include "base/text.h"
 #include "compute/broker/validate.h"
+#include "compute/gateway/remoting/admin/remoting_broadcast.h"
 #include "compute/gateway/remoting/admin/remoting_progress.h"
+#include "compute/gateway/remoting/admin/remoting_spare.h"
 #include "net/proto/inspect.h"
 
 struct resetting {
@@ -15,9 +17,10 @@ struct resetting {
     char user[NAME_BYTES_MAX + 1];
     char broker_name[NAME_BYTES_MAX + 1];
     uint32_t shard_count;
-    int64_t queue;     /* -1: all */
-    int64_t offset;    /* -1: by time */
-    uint64_t *offsets; /* of each queue afterwards, for the answer; NULL: it has no body */
+    int64_t queue;      /* -1: all */
+    int64_t offset;     /* -1: by time */
+    uint64_t *offsets;  /* of each queue afterwards, for the answer; NULL: it has no body */
+    bool tells_members; /* see remoting_broadcast.h */
     struct group_admin_reset reset;
 
     struct writer seeks;
@@ -51,6 +54,19 @@ static struct resetting *resetting_create(
     return resetting;
 }
 
+/* Frees the text. */
+static void answer_after_members(const struct resetting *resetting, struct remoting_text *text)
+{
+    void *table = request_alloc(&resetting->op->base, text->used_bytes);
+
+    if (table != NULL) {
+        memcpy(table, text->base, text->used_bytes);
+        remoting_broadcast_reset(
+            resetting->op, resetting->group.id, bytes_make(table, text->used_bytes));
+    }
+    mem_free(text->mem, text->base);
+}
+
 static void answer(const struct resetting *resetting)
 {
     struct remoting_text text = remoting_text_make(resetting->op);
@@ -68,7 +84,10 @@ static void answer(const struct resetting *resetting)
         remoting_text_put(&text, ":%llu", (unsigned long long)resetting->offsets[i]);
     }
     remoting_text_put(&text, "}}");
-    remoting_text_answer(resetting->op, &text, NULL);
+    if (resetting->tells_members)
+        answer_after_members(resetting, &text);
+    else
+        remoting_text_answer(resetting->op, &text, NULL);
 }
 
 static bool check_order(struct remoting_op *op, enum status status)
@@ -204,6 +223,9 @@ void remoting_reset(struct remoting_op *op)
     if (offsets == NULL)
         return;
     resetting->offsets = offsets;
+    /* Tools send the reset of a whole topic to the spare too, but a consumer should follow it once. */
+    resetting->tells_members = broker_has_format(op->base.broker, FORMAT_CLASSIC) &&
+                               (queue >= 0 || !remoting_spare_is_meant(op, topic));
     resetting->queue = queue;
     resetting->offset = queue >= 0 ? offset : -1;
     resetting->reset = (struct group_admin_reset){ .group = group,
