@@ -23,7 +23,29 @@ static void put_connection(struct remoting_text *text, struct bytes client_id, s
 
 /* ---- subscriptions --------------------------------------------------------------------------- */
 
-static void put_tags(struct remoting_text *text, struct bytes rest)
+/* Puts Java's hash code of the tag, which is computed over UTF-16. */
+static void put_tag_code(struct remoting_text *text, struct bytes tag)
+{
+    uint32_t hash = 0;
+
+    while (tag.size_bytes > 0) {
+        size_t size_bytes = u64_max(text_utf8_size(tag), 1);
+        uint32_t point = tag.base[0] & (size_bytes == 1 ? 0xffu : 0x7fu >> size_bytes);
+
+        for (size_t i = 1; i < size_bytes; i++)
+            point = point << 6 | (tag.base[i] & 0x3fu);
+        if (point > 0xffff) {
+            hash = hash * 31 + 0xd800 + ((point - 0x10000) >> 10);
+            point = 0xdc00 + (point & 0x3ff);
+        }
+        hash = hash * 31 + point;
+        tag = bytes_after(tag, size_bytes);
+    }
+    remoting_text_put(text, "%d", (int32_t)hash);
+}
+
+static void put_tags(struct remoting_text *text, struct bytes rest,
+    void (*put)(struct remoting_text *text, struct bytes tag))
 {
     while (rest.size_bytes > 0) {
         const uint8_t *bars = (const uint8_t *)memmem(rest.base, rest.size_bytes, "||", 2);
@@ -32,7 +54,7 @@ static void put_tags(struct remoting_text *text, struct bytes rest)
 
         if (tag.size_bytes > 0 && !bytes_equal_text(tag, "*")) {
             remoting_text_next(text);
-            remoting_text_string(text, tag);
+            put(text, tag);
         }
         rest = bytes_after(rest, size_bytes + (bars != NULL ? 2 : 0));
     }
@@ -41,12 +63,15 @@ static void put_tags(struct remoting_text *text, struct bytes rest)
 static void put_subscription(
     struct remoting_text *text, const struct member_subscription *subscription)
 {
+    const struct bytes tags = subscription->is_sql ? BYTES_NONE : subscription->expression;
+
     remoting_text_put(text, "{\"classFilterMode\":false,\"expressionType\":\"%s\",\"subString\":",
         subscription->is_sql ? "SQL92" : "TAG");
     remoting_text_string(text, subscription->expression);
     remoting_text_put(text, ",\"subVersion\":0,\"tagsSet\":[");
-    if (!subscription->is_sql)
-        put_tags(text, subscription->expression);
+    put_tags(text, tags, remoting_text_string);
+    remoting_text_put(text, "],\"codeSet\":[");
+    put_tags(text, tags, put_tag_code);
     remoting_text_put(text, "],\"topic\":");
     remoting_text_string(text, subscription->topic);
     remoting_text_put(text, "}");
@@ -116,6 +141,21 @@ static const char *language_of_grpc(struct bytes language)
             return names[i][1];
     }
     return "OTHER";
+}
+
+/* The polls of a classic POP consumer have sessions too, in which no language is named. The roster
+ * lists that consumer, and knows when it leaves. */
+static void drop_pop_sessions(struct group_members *sessions)
+{
+    uint32_t kept_count = 0;
+
+    for (uint32_t i = 0; i < sessions->count; i++) {
+        const struct group_member *member = &sessions->members[i];
+
+        if (member->kind != GROUP_MEMBER_UNKNOWN || member->language.size_bytes > 0)
+            sessions->members[kept_count++] = *member;
+    }
+    sessions->count = kept_count;
 }
 
 static void put_consumers(struct remoting_text *text, const struct consumers *consumers)
@@ -199,8 +239,10 @@ static void on_grpc_members(struct group_admin_members *members)
 {
     struct consumers *consumers = CONTAINER_OF(members, struct consumers, grpc);
 
-    if (request_resume(&consumers->op->base))
-        consumers->answer(consumers);
+    if (!request_resume(&consumers->op->base))
+        return;
+    drop_pop_sessions(&members->members);
+    consumers->answer(consumers);
 }
 
 static void on_roster(struct request *request, const struct member_roster *roster)

@@ -255,6 +255,12 @@ void remoting_progress_topics(struct remoting_op *op)
         ask(op, group, false, topics_on_lag);
 }
 
+/* An empty queue has the time -1. */
+static long long span_time_ms(const struct group_queue *row, uint64_t time_ms)
+{
+    return row->first_time_ms == 0 ? -1 : (long long)time_ms;
+}
+
 static void spans_on_lag(struct remoting_op *op, const struct group_lag *lag)
 {
     const struct view_topic *topic = (const struct view_topic *)op->context;
@@ -269,11 +275,11 @@ static void spans_on_lag(struct remoting_op *op, const struct group_lag *lag)
 
         remoting_text_next(&text);
         remoting_text_put(&text,
-            "{\"consumeTimeStamp\":%llu,\"delayTime\":%llu,\"maxTimeStamp\":%llu,"
-            "\"minTimeStamp\":%llu,\"messageQueue\":",
-            (unsigned long long)u64_max(consumed_time_ms(op, &row), row.first_time_ms),
-            (unsigned long long)row.lag_ms, (unsigned long long)row.last_time_ms,
-            (unsigned long long)row.first_time_ms);
+            "{\"consumeTimeStamp\":%lld,\"delayTime\":%llu,\"maxTimeStamp\":%lld,"
+            "\"minTimeStamp\":%lld,\"messageQueue\":",
+            span_time_ms(&row, u64_max(consumed_time_ms(op, &row), row.first_time_ms)),
+            (unsigned long long)row.lag_ms, span_time_ms(&row, row.last_time_ms),
+            span_time_ms(&row, row.first_time_ms));
         remoting_text_queue(&text, instance->broker_name, topic->name, i);
         remoting_text_put(&text, "}");
     }

@@ -5,11 +5,19 @@
 
 #include "compute/gateway/remoting/remoting_op.h"
 
-/* For the name server's key-value store, for cleaning that shards do by themselves, and for the
- * removal of a route, which goes with its topic. */
+#define PUT_KEY_CODE 100
+
+/* For the removal of a key or a route, and for cleaning that shards do by themselves. No key is
+ * stored, so a put is refused. The exception is a topic's order, which `updateTopic -o true` sends.
+ * It asks for a list of queues that failures do not change, and every topic has that. */
 void remoting_unserved_ignore(struct remoting_op *op)
 {
-    remoting_op_answer_body(op, BYTES_NONE);
+    if (op->frame.code == PUT_KEY_CODE &&
+        !bytes_equal_text(remoting_op_field(op, "namespace"), "ORDER_TOPIC_CONFIG"))
+        remoting_op_refuse(op, REMOTING_NOT_SUPPORTED,
+            "updateKvConfig: TideMQ's name server keeps no keys and values; store them elsewhere");
+    else
+        remoting_op_answer_body(op, BYTES_NONE);
 }
 
 void remoting_unserved_not_found(struct remoting_op *op)

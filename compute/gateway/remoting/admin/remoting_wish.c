@@ -246,6 +246,9 @@ static bool group_take(
         return SAY("groupName: a group's name has 1 to %d characters", GROUP_NAME_BYTES_MAX);
     if (retry_count < 0 || retry_count >= UINT32_MAX)
         return SAY("retryMaxTimes: a message is delivered again 0 to 999 times");
+    if (json_get_i64(config, "retryQueueNums", 1) < 1)
+        return SAY("retryQueueNums: TideMQ does not drop failed messages; give 1, and limit the "
+                   "retries with retryMaxTimes or the consumer's maxReconsumeTimes");
     group->is_paused = !json_get_bool(config, "consumeEnable", true);
     group->fifo = json_get_bool(config, "consumeMessageOrderly", false);
     group->max_attempts = (uint32_t)retry_count + 1;

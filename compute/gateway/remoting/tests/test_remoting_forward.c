@@ -174,6 +174,72 @@ Test(remoting_forward, the_offsets_of_a_group_come_from_its_members)
     CLASSIC_EXPECT_HAS("{\"consumerTable\":{\"asker\":{{\"topic\":\"a\\\"}\"}:5}},");
 }
 
+static struct member_description member; /* of the group's only member */
+
+static enum status on_ask_member(UNUSED struct shard_id shard, struct shard_ask *op)
+{
+    const struct member_subscription orders = { BYTES_LITERAL("orders"), false,
+        BYTES_LITERAL("a || \xc3\xa9\xf0\x9f\x98\x80") };
+    static uint8_t subscriptions[64], answer[256];
+    struct writer list = writer_make(subscriptions, sizeof(subscriptions));
+    struct writer out = writer_make(answer, sizeof(answer));
+
+    member_subscription_encode(&list, &orders);
+    member.subscriptions = writer_slice(&list);
+    if (op->verb == ASK_MEMBER_LIST && member.version != 0)
+        member_line_encode(&out,
+            &(struct member_line){
+                .client = BYTES_LITERAL("asker"), .has_description = true, .description = member });
+    op->answer = writer_slice(&out);
+    return STATUS_OK;
+}
+
+static int reset_group(void)
+{
+    return classic_call((struct classic_request){ .code = 222,
+        .access_key = "BOSS",
+        .fields = { "group", "g", "queueId", "0", "timestamp", "0", "topic", "orders" } });
+}
+
+Test(remoting_forward, a_reset_reaches_broadcasting_consumers)
+{
+    fake_reads.on_ask = on_ask_member;
+    call_ok(&far, hello);
+    member = (struct member_description){ .version = 515, .type = MEMBER_PUSHED };
+    cr_expect_eq(reset_group(), 0, "%s", classic.heard.remark);
+    cr_expect_not(classic_has_frame(&far), "a clustering member learns of it by its next pull");
+    member.is_broadcast = true;
+    cr_expect_eq(reset_group(), 0, "%s", classic.heard.remark);
+    cr_assert_eq(classic_hear(&far), 220);
+    CLASSIC_EXPECT_FIELD("group", "g");
+    CLASSIC_EXPECT_HAS("\"queueId\":0,\"topic\":\"orders\"}:0}");
+    member.version = 315;
+    cr_expect_eq(reset_group(), 3);
+    CLASSIC_EXPECT_HAS("\"asker\" keeps its own offsets");
+    member = (struct member_description){ .version = 515, .is_broadcast = true };
+    cr_expect_eq(reset_group(), 3, "a pull consumer");
+    compute_fixture_run_ms(&classic.r, 100);
+    cr_expect_not(classic_has_frame(&far));
+}
+
+Test(remoting_forward, a_pop_consumer_is_listed_only_as_a_member)
+{
+    const struct classic_request connections = {
+        .code = 203, .access_key = "AK", .fields = { "consumerGroup", "g" }
+    };
+
+    fake_reads.on_ask = on_ask_member;
+    (void)classic_call((struct classic_request){ .code = 200050,
+        .access_key = "AK",
+        .fields = { "consumerGroup", "g", "exp", "*", "invisibleTime", "5000", "pollTime", "0",
+            "topic", "orders" } });
+    cr_expect_eq(classic_call(connections), 206);
+    member = (struct member_description){ .version = 515, .type = MEMBER_PUSHED };
+    cr_expect_eq(classic_call(connections), 0, "%s", classic.heard.remark);
+    cr_expect_not(classic_has(&classic.heard, "OTHER"));
+    CLASSIC_EXPECT_HAS("\"codeSet\":[97,1996812]");
+}
+
 Test(remoting_forward_codec, malformed_input_is_refused)
 {
     struct remoting_out frame, again;

@@ -83,6 +83,20 @@ Test(
     cr_expect_eq(classic_call(classic_about(215, "BOSS", "a")), 16, "admin users cannot delete");
 }
 
+Test(remoting_tools, what_would_have_no_effect_is_refused, .init = begin, .fini = classic_end)
+{
+    struct classic_request put = {
+        .code = 100, .access_key = "BOSS", .fields = { "key", "orders", "namespace", "mine" }
+    };
+
+    cr_expect_eq(call_with_body(200, "{\"groupName\":\"new\",\"retryQueueNums\":0}"), 29);
+    CLASSIC_EXPECT_HAS("retryQueueNums");
+    cr_expect_eq(fake_meta.ensure_count, 0);
+    cr_expect_eq(classic_call(put), 3);
+    put.fields[3] = "ORDER_TOPIC_CONFIG";
+    cr_expect_eq(classic_call(put), 0);
+}
+
 /* The first shard answers for all: queues 0 and 1 would go back, and queue 2 forward. */
 static enum status on_reset(UNUSED struct shard_id shard, struct shard_ask *op)
 {
@@ -90,7 +104,7 @@ static enum status on_reset(UNUSED struct shard_id shard, struct shard_ask *op)
         { { ORDERS }, 1, 1, 9, 0, 4, 9 }, { { ORDERS }, 2, 1, 2, 0, 5, 9 } };
 
     op->answer = BYTES_NONE;
-    if (op->shard_number != 0)
+    if (op->shard_number != 0 || op->verb == ASK_MEMBER_LIST)
         return STATUS_OK;
     if (op->verb != ASK_GROUP_SEEK) {
         reset_count += op->verb == ASK_GROUP_RESET;
@@ -167,6 +181,7 @@ Test(remoting_tools, a_group_that_has_read_nothing, .init = begin, .fini = class
         CLASSIC_EXPECT_HAS("\"offsetTable\":{}");
         cr_assert_eq(ask_about_group(303, groups[i], "orders"), 0);
         CLASSIC_EXPECT_HAS("\"maxTimeStamp\":12,\"minTimeStamp\":11");
+        CLASSIC_EXPECT_HAS("\"maxTimeStamp\":-1,\"minTimeStamp\":-1");
         cr_assert_eq(ask_about_group(343, groups[i], ""), 0);
         CLASSIC_EXPECT_HAS("\"topicList\":[]");
     }
