@@ -19,6 +19,7 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.regex.Pattern;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
+import org.apache.rocketmq.client.consumer.DefaultMQPullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -70,11 +71,11 @@ public final class Mqadmin {
         return watcher;
     }
 
-    // Returns what a command prints, with one space between its columns.
+    // Returns what a command prints, with one space between its columns. A tilde is a space inside an argument.
     static String run(String command) {
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         PrintStream errors = System.err, capture = new PrintStream(bytes, true);
-        String[] words = (command + " -n " + nameServer).split(" ");
+        String[] words = Arrays.stream((command + " -n " + nameServer).split(" ")).map(word -> word.replace('~', ' ')).toArray(String[]::new);
         Thread watcher = shortenShutdown();
 
         commandsRun.add(words[0]);
@@ -173,7 +174,7 @@ public final class Mqadmin {
         works("allocateMQ -t orders -i 10.0.0.1,10.0.0.2", "10.0.0.1", "10.0.0.2");
         works("updateSubGroup -c DefaultCluster -g idle -r 3", 1, "success");
         works("getConsumerConfig -g idle", 1, ":shop=", 1, ":shop-spare=", 2, "groupName ?= idle$", 2, "retryMaxTimes ?= 3$");
-        refused("updateSubGroup -b " + broker + " -g idle -s false", 29, "cannot be disabled");
+        refused("updateSubGroup -b " + broker + " -g idle -q 0", 29, "retryQueueNums");
         refused("updateTopicPerm -c DefaultCluster -t %DLQ%idle -p 6", 29, "belongs to its group");
         refused("topicStatus -t foreign", 17, "");
         if (!IS_5) return;
@@ -361,6 +362,42 @@ public final class Mqadmin {
         }, "^20$");
     }
 
+    @SuppressWarnings("deprecation")
+    static void settings(DefaultMQProducer producer) throws Exception {
+        String update = "updateBrokerConfig -b " + broker + " -k ";
+        MessageQueue full = new MessageQueue("tuned", "shop", 0), delayed = new MessageQueue("tuned", "shop", 1);
+        DefaultMQPullConsumer puller = new DefaultMQPullConsumer("tuned", hook());
+        Callable<Object> pull = () -> {
+            var found = puller.pull(full, "*", 0, 100).getMsgFoundList();
+            return found == null ? 0 : found.size();
+        };
+
+        works("updateTopic -c DefaultCluster -t tuned -r 4 -w 2", "success");
+        works("topicRoute -t tuned -l", "^DefaultCluster shop .* 4 2 6$");
+        check("producers see only the write queues", () -> producer.fetchPublishMessageQueues("tuned").stream().map(MessageQueue::getQueueId).distinct().sorted().toList(),
+            "^\\[0, 1\\]$");
+        refused("updateTopic -b " + broker + " -t tuned -r 4 -w 0", 29, "writeQueueNums");
+        for (int i = 0; i < 40; i++) producer.send(new Message("tuned", new byte[1]), full, 20_000);
+        puller.setInstanceName("puller");
+        puller.start();
+        eventually("a pull has 32 messages", pull, "^32$");
+        works(update + "maxTransferCountOnMessageInMemory -v 64", "success");
+        eventually("a pull has all messages", pull, "^40$");
+        works("updateSubGroup -c DefaultCluster -g tuned -s false", "success");
+        works("getConsumerConfig -g tuned", 2, "consumeEnable ?= false$");
+        eventually("a paused group gets no message", pull, "^0$|CODE: 16");
+        works("updateSubGroup -c DefaultCluster -g tuned -s true", "success");
+        eventually("the group resumes", pull, "^40$");
+        works(update + "messageDelayLevel -v 1s~2s", "success");
+        refused(update + "messageDelayLevel -v 1s~soon", 29, "messageDelayLevel");
+        refused(update + "traceOn -v false", 3, "traceOn");
+        eventually("getBrokerConfig shows the changes", () -> admin.getBrokerConfig(broker), "messageDelayLevel=1s 2s[,}]", "maxTransferCountOnMessageInMemory=64");
+        Message late = new Message("tuned", new byte[1]);
+        late.setDelayTimeLevel(18); // Two hours before the change, and now the last level.
+        producer.send(late, delayed, 20_000);
+        eventually("a delayed message follows the new levels", () -> admin.maxOffset(delayed), "^1$");
+    }
+
     static void rights() {
         user = "viewer";
         works("topicList", "^orders$", "^%RETRY%idle$", "^%DLQ%idle$", 3, "^.+$");
@@ -383,13 +420,12 @@ public final class Mqadmin {
         check("they are gone", () -> admin.getAllTopicConfig(broker, 20_000).getTopicConfigTable().keySet() + " "
             + admin.getAllSubscriptionGroup(broker, 20_000).getSubscriptionGroupTable().keySet(), "orders", "idle", 0, "shop|copy");
         refused("deleteTopic -c DefaultCluster -t %DLQ%idle", 29, "deleted with the group");
-        works("updateKvConfig -s space -k key -v value", "success");
+        refused("updateKvConfig -s space -k key -v value", 3, "keeps no keys");
         works("deleteKvConfig -s space -k key", "success");
         works("updateOrderConf -t orders -m put -v shop:4", "success");
         works("cleanExpiredCQ -b " + broker, "success");
         works("cleanUnusedTopic -b " + broker, "success");
         works("deleteExpiredCommitLog -b " + broker, "success");
-        refused("updateBrokerConfig -b " + broker + " -k traceOn -v false", 3, "tidectl instance update");
         refused("wipeWritePerm -b shop", 3, "tidectl topic update");
         refused("getNamesrvConfig", 3, "tidectl status");
         if (!IS_5) return;
@@ -434,6 +470,7 @@ public final class Mqadmin {
             dashboardAndExporter();
             messages();
             resets();
+            settings(producer);
             rights();
             deletionsAndTheRest();
             if (IS_5) manual(Files.readString(Path.of(args[3])));
