@@ -2,6 +2,7 @@
  * a node would refuse is refused before anything starts. */
 #include "tools/tidectl/dev/dev_settings.h"
 
+#include <stdio.h>
 #include <strings.h>
 #include <unistd.h>
 
@@ -328,6 +329,27 @@ static struct bytes line_of(const char *text, const char *name)
         text += line_bytes + (text[line_bytes] == '\n');
     }
     return BYTES_NONE;
+}
+
+bool dev_settings_choose_ports(const struct dev_cluster *cluster)
+{
+    char path[DEV_PATH_BYTES], text[LINE_BYTES];
+    bool is_chosen = false;
+    FILE *file = dev_settings_path(cluster, META_ROLE_COMPUTE, path, sizeof(path))
+                     ? fopen(path, "re")
+                     : NULL;
+
+    if (file == NULL)
+        return false;
+    while (fgets(text, sizeof(text), file) != NULL) {
+        struct bytes name, value;
+
+        if (config_split_line(line_of(text, "remoting-ports"), &name, &value) == STATUS_OK &&
+            name.size_bytes > 0)
+            is_chosen = !bytes_equal_text(value, "auto");
+    }
+    (void)fclose(file);
+    return is_chosen;
 }
 
 uint64_t dev_settings_number(

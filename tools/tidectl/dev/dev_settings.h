@@ -23,3 +23,5 @@ uint64_t dev_settings_number(
 /* The file of a role, if it has settings. */
 bool dev_settings_path(
     const struct dev_cluster *cluster, enum meta_role role, char *out, size_t out_bytes);
+/* Returns true if the compute nodes' file gives remoting-ports another value than "auto". */
+bool dev_settings_choose_ports(const struct dev_cluster *cluster);

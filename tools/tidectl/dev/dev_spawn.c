@@ -117,7 +117,8 @@ static void line_make(struct command_line *line, const struct tool *tool,
         pair(line, "--listen", node->listen);
         pair(line, "--rpc", node->rpc);
         pair(line, "--advertise", node->grpc);
-        if (node->number > 1) /* what the settings name is the first one's */
+        /* Listed ports are the first node's. With "auto", each node opens its own VIP port. */
+        if (node->number > 1 && dev_settings_choose_ports(cluster))
             pair(line, "--remoting-ports", "none");
         if (cluster->allow_clear)
             word(line, "--allow-clear");

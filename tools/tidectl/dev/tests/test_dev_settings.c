@@ -106,6 +106,30 @@ Test(dev_settings, each_role_gets_its_lines)
         dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)), "ended with its start");
 }
 
+/* If they do not, each compute node opens its VIP port, which Apache's dashboard connects to. */
+Test(dev_settings, only_a_list_or_none_chooses_the_further_ports)
+{
+    static const struct {
+        const char *text;
+        bool is_chosen;
+    } rows[] = {
+        { "meta.log-level = warn\n", false },
+        { "log-level = warn\n", false },
+        { "remoting-ports = auto\n", false },
+        { "remoting-ports = none\n", true },
+        { "log-level = warn\ncompute.remoting-ports = 19876,18080\nrenew = 50ms\n", true },
+    };
+    struct dev_settings settings;
+    char said[512];
+
+    for (unsigned i = 0; i < ARRAY_COUNT(rows); i++) {
+        cr_assert_eq(settings_of(rows[i].text, &settings, said), TOOL_DONE, "%s", said);
+        cr_assert_eq(dev_settings_write(&settings, &cluster), TOOL_DONE);
+        cr_expect_eq(dev_settings_choose_ports(&cluster), rows[i].is_chosen, "%s", rows[i].text);
+        settings_free(&settings);
+    }
+}
+
 Test(dev_settings, refusals)
 {
     static const char *const rows[][2] = {
