@@ -18,13 +18,13 @@ jobs:
     runs-on: [self-hosted, linux]
     timeout-minutes: 900
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The upgrade tests build the previous release.
           persist-credentials: false
       - run: ./tools/test nightly
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: nightly-reports
           path: |
