@@ -163,7 +163,8 @@ enum status tool_http_call(
         (void)text_format(error, TOOL_HTTP_ERROR_BYTES, "the response is too large");
         return STATUS_TOO_LARGE;
     }
-    if (transfer.http_status != 0 && code != CURLE_OPERATION_TIMEDOUT) {
+    /* A request that wants no body ends its own transfer, which libcurl reports as an error. */
+    if (transfer.http_status != 0 && (code == CURLE_OK || request->on_body == NULL)) {
         *http_status = (uint64_t)transfer.http_status;
         return STATUS_OK;
     }

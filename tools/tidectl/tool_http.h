@@ -24,12 +24,12 @@ struct tool_http_request {
     void *context;
 };
 
-/* Returns OK if the server responded, with any HTTP status. The body may be incomplete if the
- * connection broke. Otherwise `error` (TOOL_HTTP_ERROR_BYTES) has the reason, and the result is:
+/* Returns OK if the server responded, with any HTTP status. Otherwise `error`
+ * (TOOL_HTTP_ERROR_BYTES) has the reason, and the result is:
  *
  *   UNSUPPORTED  libcurl cannot be loaded or set up
  *   INVALID      `ca_pem` has no certificate
  *   TOO_LARGE    the headers or the body are too large
- *   UNAVAILABLE  there was no valid response in time */
+ *   UNAVAILABLE  there was no valid and complete response in time */
 MUST_USE enum status tool_http_call(
     const struct tool_http_request *request, uint64_t *http_status, char *error);

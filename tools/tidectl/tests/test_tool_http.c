@@ -18,6 +18,7 @@ struct exchange {
     char url[64], received[1024], body[16], error[TOOL_HTTP_ERROR_BYTES];
     struct writer out;
     uint64_t http_status;
+    bool hangs_up; /* the server ends the connection after its response */
 };
 
 static void *serve(void *context)
@@ -31,6 +32,8 @@ static void *serve(void *context)
         (got = read(peer, exchange->received + used, sizeof(exchange->received) - 1 - used)) > 0) {
         if (used == 0)
             (void)send(peer, exchange->response, strlen(exchange->response), MSG_NOSIGNAL);
+        if (exchange->hangs_up)
+            (void)shutdown(peer, SHUT_WR);
         used += (size_t)got;
     }
     if (peer >= 0)
@@ -132,6 +135,15 @@ Test(tool_http, times_out_in_the_body)
 
     request.timeout_ms = 100;
     cr_expect_eq(call(&exchange, "http", request), STATUS_UNAVAILABLE);
+}
+
+Test(tool_http, a_truncated_body_is_a_failure)
+{
+    struct exchange exchange = { .response = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf",
+        .hangs_up = true };
+
+    cr_expect_eq(call(&exchange, "http", get), STATUS_UNAVAILABLE);
+    cr_expect_eq(exchange.http_status, 0);
 }
 
 Test(tool_http, limits_headers)
