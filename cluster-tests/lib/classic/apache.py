@@ -24,7 +24,7 @@ CREATE_TOPIC, UPDATE_BROKER, MIN_OFFSET, CLUSTER_INFO, CREATE_GROUP, SEND_BATCH,
 KEYS = ("administrator", "secret-of-admin")  # Version 4 needs keys of at least seven characters.
 WAIT_SECONDS = 300
 BROKER_SETTINGS = {
-    "brokerClusterName": "DefaultCluster", "brokerId": 0, "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1",
+    "brokerClusterName": "DefaultCluster", "brokerId": 0,
     "autoCreateTopicEnable": "false", "mappedFileSizeCommitLog": 16 << 20, "mappedFileSizeConsumeQueue": 200000,
     "mappedFileSizeTimerLog": 1 << 20, "maxHashSlotNum": 10000, "maxIndexNum": 400000, "diskMaxUsedSpaceRatio": 95,
     # A busy machine must not make the broker refuse requests.
@@ -58,23 +58,24 @@ class Apache:
         self.folder = Path(folder).resolve()
         state = json.loads((self.folder / "apache.json").read_text())
         self.version, self.ports, self.has_tls, self.java_flags = state["version"], state["ports"], state["tls"], state["java_flags"]
-        self.keys = KEYS if state["acl"] else None
+        self.host, self.keys = state["host"], KEYS if state["acl"] else None
         self.brokers = [name for name in self.ports if name != "namesrv"]
         self.secret_file, self.certificate = self.folder / "secret", self.folder / "tls.crt"
 
     @classmethod
-    def create(cls, folder, port_base, version="5.5.1", brokers=2, acl=False, tls=False, settings=None, java_flags=()):
+    def create(cls, folder, port_base, version="5.5.1", brokers=2, acl=False, tls=False, settings=None, java_flags=(),
+               host="127.0.0.1"):
         """Writes the configuration. apache_servers of classic.sh must have fetched `version`, and `port_base` comes from take_ports."""
         (folder / "conf").mkdir(parents=True)
         # A broker also listens two ports below its own, and one above.
         ports = {"namesrv": port_base, **{f"broker-{chr(ord('a') + i)}": port_base + 100 * i + 104 for i in range(brokers)}}
-        state = {"version": version, "ports": ports, "acl": acl, "tls": tls, "java_flags": java_flags}
+        state = {"version": version, "ports": ports, "acl": acl, "tls": tls, "java_flags": java_flags, "host": host}
         (folder / "apache.json").write_text(json.dumps(state))
         self = cls(folder)
         for name, port in ports.items():
-            values = {"listenPort": port, "bindAddress": "127.0.0.1"}
+            values = {"listenPort": port, "bindAddress": host}
             if name != "namesrv":
-                values |= {"brokerName": name, "namesrvAddr": self.address(), **BROKER_SETTINGS,
+                values |= {"brokerName": name, "namesrvAddr": self.address(), "brokerIP1": host, "brokerIP2": host, **BROKER_SETTINGS,
                            **(ACL_SETTINGS[version[0]] if acl else {}), **(settings or {})}
             (folder / f"conf/{name}.conf").write_text("".join(f"{key}={value}\n" for key, value in values.items()))
         for name in ("logback_namesrv", "logback_broker", "logback_tools"):
@@ -93,7 +94,7 @@ class Apache:
     # ---- Processes
 
     def address(self, server="namesrv"):
-        return f"127.0.0.1:{self.ports[server]}"
+        return f"{self.host}:{self.ports[server]}"
 
     def java(self, home):
         """Returns the words that start a JVM, up to the name of its main class."""
@@ -185,12 +186,12 @@ class Apache:
         brokers = parse(response["body"])["queueDatas"] if response["code"] == 0 else []
         return sorted((broker["brokerName"], queue) for broker in brokers for queue in range(broker["readQueueNums"]))
 
-    def create_topic(self, topic, queues=4, message_type=None, brokers=None):
+    def create_topic(self, topic, queues=4, message_type=None, brokers=None, write_queues=None):
         """Creates or changes a topic, with this many queues on each broker. Only version 5 knows a `message_type`."""
         attributes = {"attributes": f"+message.type={message_type}"} if message_type and self.version[0] != "4" else {}
         for broker in brokers or self.brokers:
-            self.call(broker, CREATE_TOPIC, topic=topic, defaultTopic="TBW102", readQueueNums=queues, writeQueueNums=queues, perm=6,
-                      topicFilterType="SINGLE_TAG", topicSysFlag=0, order="false", **attributes)
+            self.call(broker, CREATE_TOPIC, topic=topic, defaultTopic="TBW102", readQueueNums=queues, perm=6, order="false",
+                      writeQueueNums=write_queues or queues, topicFilterType="SINGLE_TAG", topicSysFlag=0, **attributes)
         deadline = time.monotonic() + WAIT_SECONDS
         while any([name for name, _ in self.queues(topic)].count(broker) != queues for broker in brokers or self.brokers):
             assert time.monotonic() < deadline, f"the name server has no route for {topic}"

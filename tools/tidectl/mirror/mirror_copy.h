@@ -31,7 +31,8 @@ struct mirror_track {
     bool is_stopped; /* until the mirror is started again */
     bool is_shut;    /* of deferred retries: the group may still consume them at the source */
     bool is_listed;  /* for the owner: the newest picture has it */
-    struct mirror_problem *problem;       /* why it is held or stopped, or NULL */
+    uint32_t write_queue_count; /* for the owner: the source's count when it was last followed */
+    struct mirror_problem *problem;       /* why it is not copied completely, or NULL */
     uint64_t copied_count, skipped_count; /* by this process */
     struct mirror_flow *flows;
 

@@ -194,8 +194,10 @@ static void lanes_make(struct mirror_picture *picture, uint32_t shard_count,
     for (uint32_t i = 0; i < own.count; i++) {
         if (!is_used[i])
             topic->lanes[topic->lane_count++] =
-                (struct mirror_picture_lane){ NULL, own.all[i].lane, &own.all[i] };
+                (struct mirror_picture_lane){ .lane = own.all[i].lane, .cursor = &own.all[i] };
     }
+    for (uint32_t i = 0; i < topic->lane_count; i++)
+        topic->lanes[i].is_asked = picture->source != NULL;
     qsort(topic->lanes + queue_count, topic->lane_count - queue_count, sizeof(*topic->lanes),
         lane_compare);
 }
@@ -216,9 +218,11 @@ uint64_t mirror_picture_left(const struct mirror_picture_lane *lane)
 
 /* ---- verdicts -------------------------------------------------------------------------------- */
 
-static const char *topic_refusal(const struct mirror_topic *topic)
+static const char *topic_refusal(
+    const struct mirror_topic *topic, const struct mirror_target *target)
 {
-    const char *refusal = name_rule_topic(topic->name, FORMAT_MIRROR);
+    uint32_t format = mirror_target_has_settings(target) ? FORMAT_SETTINGS : FORMAT_MIRROR;
+    const char *refusal = name_rule_topic(topic->name, format);
     struct meta_topic settings = topic->settings;
     char map[MIRROR_MAP_BYTES];
 
@@ -277,7 +281,7 @@ static bool topic_relate(struct mirror_picture *picture, struct mirror_target *t
 
     topic->row = row;
     if (topic->source != NULL && !is_marked)
-        topic->refusal = topic_refusal(topic->source);
+        topic->refusal = topic_refusal(topic->source, target);
     facts.is_allowed = topic->refusal == NULL;
     if (row != NULL && !is_marked &&
         !mirror_target_has_messages(target, row, &facts.has_messages, problem))
@@ -308,7 +312,7 @@ static void group_topic_add(struct mirror_picture *picture, uint32_t shard_count
     lanes_make(picture, shard_count, topic, id);
 }
 
-static bool is_only_here(const struct mirror_picture *picture, const struct meta_topic *row)
+static bool is_mirror_of_source(const struct mirror_picture *picture, const struct meta_topic *row)
 {
     const struct mirror_selection *selection = &picture->selection;
 
@@ -341,7 +345,7 @@ static bool topics_relate(
             is_listed[topic->row - picture->topic_rows] = true;
     }
     for (uint32_t i = 0; i < picture->topic_row_count; i++) {
-        if (is_listed[i] || !is_only_here(picture, &picture->topic_rows[i]))
+        if (is_listed[i] || !is_mirror_of_source(picture, &picture->topic_rows[i]))
             continue;
         struct mirror_picture_topic *topic = &picture->topics[picture->topic_count++];
 
@@ -377,7 +381,7 @@ static struct mirror_position position_question(const struct mirror_picture *pic
     return position;
 }
 
-static bool positions_ask(
+bool mirror_picture_ask_positions(
     struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem)
 {
     size_t count = 0;
@@ -409,13 +413,66 @@ static bool positions_ask(
 
 /* ---- the whole ------------------------------------------------------------------------------- */
 
-static bool has_mirrors(const struct mirror_picture *picture)
+bool mirror_picture_has_mirrors(const struct mirror_picture *picture)
 {
     for (uint32_t i = 0; i < picture->topic_row_count; i++) {
         if (picture->topic_rows[i].mirror != META_MIRROR_NONE)
             return true;
     }
     return false;
+}
+
+bool mirror_picture_has_switched(const struct mirror_picture *picture)
+{
+    for (uint32_t i = 0; i < picture->topic_row_count; i++) {
+        if (picture->topic_rows[i].mirror == META_MIRROR_SWITCHED)
+            return true;
+    }
+    return false;
+}
+
+bool mirror_picture_has_settings(const struct mirror_picture *picture)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+
+    for (uint32_t i = 0; i < catalog->topic_count; i++) {
+        if (catalog->topics[i].settings.write_queue_count != 0)
+            return true;
+    }
+    for (uint32_t i = 0; i < catalog->group_count; i++) {
+        if (catalog->groups[i].settings.is_paused)
+            return true;
+    }
+    return (catalog->delay_levels[0] != 0 &&
+               strcmp(catalog->delay_levels, DELAY_LEVELS_DEFAULT) != 0) ||
+           (catalog->max_pull_messages != 0 && catalog->max_pull_messages != PULL_MESSAGES_DEFAULT);
+}
+
+static bool is_registered(const struct mirror_catalog *catalog, struct bytes broker)
+{
+    for (uint32_t i = 0; i < catalog->broker_count; i++) {
+        if (bytes_equal(catalog->brokers[i], broker))
+            return true;
+    }
+    return false;
+}
+
+static void absent_brokers_find(struct mirror_picture *picture)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+
+    (void)text_copy(
+        picture->absent_brokers, sizeof(picture->absent_brokers), catalog->silent_brokers);
+    for (uint32_t i = 0; catalog->broker_count > 0 && i < picture->topic_row_count; i++) {
+        struct bytes map = picture->topic_rows[i].mirror_queues, broker;
+
+        if (!is_mirror_of_source(picture, &picture->topic_rows[i]))
+            continue;
+        while (mirror_layout_next_broker(&map, &broker)) {
+            if (!is_registered(catalog, broker))
+                mirror_problem_list(picture->absent_brokers, broker);
+        }
+    }
 }
 
 bool mirror_picture_retake_target(
@@ -430,8 +487,9 @@ bool mirror_picture_retake_target(
     if (!mirror_target_look(target, problem))
         return false;
     rows_copy(picture, target);
+    absent_brokers_find(picture);
     /* An instance without mirrors and groups has no cursors, and a question would wake it. */
-    if (!has_mirrors(picture) && picture->group_row_count == 0)
+    if (!mirror_picture_has_mirrors(picture) && picture->group_row_count == 0)
         picture->cursors.all =
             (struct mirror_cursor *)mem_alloc(mem, sizeof(*picture->cursors.all));
     else if (!mirror_target_cursors(target, NULL, 0, &picture->cursors, problem))
@@ -468,7 +526,8 @@ bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *s
         return false;
     picture->has_source = source != NULL;
     return mirror_picture_retake_target(picture, target, problem) &&
-           ((parts & MIRROR_PICTURE_POSITIONS) == 0 || positions_ask(picture, target, problem));
+           ((parts & MIRROR_PICTURE_POSITIONS) == 0 ||
+               mirror_picture_ask_positions(picture, target, problem));
 }
 
 void mirror_picture_free(struct mirror_picture *picture, struct mem *mem)

@@ -17,6 +17,7 @@ struct mirror_picture_lane {
     const struct mirror_queue *source;  /* NULL: no source was asked, or it lacks the queue now */
     struct mirror_lane lane;            /* its topic id is 0 while the queue has no place here */
     const struct mirror_cursor *cursor; /* NULL: the lane has not begun */
+    bool is_asked;                      /* the picture has a source */
 };
 
 /* A topic, or the dead letters or retries of a group. */
@@ -57,6 +58,9 @@ struct mirror_picture {
     struct mirror_picture_group *groups; /* entry i belongs to group i of the catalog */
     uint32_t group_count;
     struct mirror_cursors cursors; /* of the whole instance */
+    /* The brokers that may hold messages but were not seen, as "a, b": the silent ones, and those
+     * that only the selected topics' queue maps name. A name server forgets a stopped broker. */
+    char absent_brokers[MIRROR_TEXT_BYTES];
 
     /* private */
     struct arena arena;
@@ -75,6 +79,9 @@ bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *s
  * all other pointers into the picture end. After a failure the picture can only be freed. */
 bool mirror_picture_retake_target(
     struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem);
+/* Adds MIRROR_PICTURE_POSITIONS to a picture that has MIRROR_PICTURE_GROUPS. */
+bool mirror_picture_ask_positions(
+    struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem);
 void mirror_picture_free(struct mirror_picture *picture, struct mem *mem);
 
 /* Returns the target's topic of that name, mirrored or not, or NULL. */
@@ -83,6 +90,15 @@ const struct meta_topic *mirror_picture_row(
 /* Returns the source's group of that name, or NULL. */
 const struct mirror_picture_group *mirror_picture_group(
     const struct mirror_picture *picture, struct bytes name);
+/* Return true if any topic of the instance, selected or not, is a mirror, or is switched. */
+bool mirror_picture_has_mirrors(const struct mirror_picture *picture);
+bool mirror_picture_has_switched(const struct mirror_picture *picture);
+/* Returns true if the source has a setting that needs FORMAT_SETTINGS here. */
+bool mirror_picture_has_settings(const struct mirror_picture *picture);
+#define MIRROR_PICTURE_FORMAT_TEXT                                                                 \
+    "The source's paused groups, write queues, delay levels and pull limit are not copied until "  \
+    "the target has format 17. Upgrade its nodes, and run `tidectl cluster upgrade finalize` "     \
+    "before the switch."
 /* Returns true if nothing is wrong with the topic. Otherwise it describes the verdict and its
  * remedy. The code is TOOL_UNREACHABLE for the verdicts that only need the mirror to wait. */
 bool mirror_picture_check(const struct mirror_picture *picture,

@@ -16,29 +16,52 @@
     "the switched topic stays as it is; move the source's remaining messages with `tidectl "       \
     "message import` or a consumer, and leave the topic out with --topic"
 
+static bool has_queue_at(const struct mirror_topic *topic, struct bytes broker)
+{
+    for (uint32_t i = 0; topic != NULL && i < topic->queue_count; i++) {
+        if (bytes_equal(topic->queues[i].broker, broker))
+            return true;
+    }
+    return false;
+}
+
 /* Returns the first broker of the stored map that has no queue in the catalog. */
 static struct bytes missing_broker(const struct mirror_picture_topic *topic)
 {
     struct bytes map = topic->row->mirror_queues, broker = BYTES_NONE;
-    uint32_t queue_count = topic->source == NULL ? 0 : topic->source->queue_count, id;
 
-    for (uint32_t place = 0; mirror_layout_origin(map, place, &broker, &id); place++) {
-        if (place >= queue_count || !bytes_equal(topic->source->queues[place].broker, broker))
-            break;
-    }
+    while (mirror_layout_next_broker(&map, &broker) && has_queue_at(topic->source, broker))
+        ;
     return broker;
 }
 
-static bool changed_explain(const struct mirror_picture *picture,
+static bool added_explain(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_problem *problem)
 {
-    /* A topic of TideMQ cannot lose queues again. */
     const char *hint =
         picture->source->is_tidemq
             ? "delete the topic here with `tidectl topic delete`, and run the mirror again to copy "
-              "it from the start"
-            : "give the topic its former queues at the source, or delete it here with `tidectl "
-              "topic delete` and run the mirror again to copy it from the start";
+              "all its queues"
+            : "if the added queues are empty, give the topic its former queues at the source; "
+              "otherwise delete it here with `tidectl topic delete`, and run the mirror again to "
+              "copy all its queues";
+    char map[MIRROR_MAP_BYTES];
+
+    if (topic->row->mirror == META_MIRROR_SWITCHED)
+        hint = "consume the added queues at the source, or move their messages with `tidectl "
+               "message import`";
+    (void)mirror_layout_map(topic->source, map);
+    return mirror_problem_set(problem, TOOL_CONFLICT, hint,
+        "the added queues are not copied: the source has changed the topic's queues from %.*s to "
+        "%s",
+        MIRROR_TEXT(topic->row->mirror_queues), map);
+}
+
+static bool changed_explain(
+    const struct mirror_picture_topic *topic, struct mirror_problem *problem)
+{
+    const char *hint = "give the topic its former queues at the source, or delete it here with "
+                       "`tidectl topic delete` and run the mirror again to copy it from the start";
     char map[MIRROR_MAP_BYTES];
 
     (void)mirror_layout_map(topic->source, map);
@@ -73,6 +96,8 @@ bool mirror_picture_check(const struct mirror_picture *picture,
     case MIRROR_EMPTY:
     case MIRROR_RESUMABLE:
         break;
+    case MIRROR_QUEUES_ADDED:
+        return added_explain(picture, topic, problem);
     case MIRROR_BROKER_MISSING:
         broker = missing_broker(topic);
         return mirror_problem_set(problem, TOOL_UNREACHABLE,
@@ -106,7 +131,7 @@ bool mirror_picture_check(const struct mirror_picture *picture,
             "the topic here is a mirror of %.*s, but this source is %.*s",
             MIRROR_TEXT(topic->row->mirror_source), MIRROR_TEXT(picture->catalog.identity));
     case MIRROR_QUEUES_CHANGED:
-        return changed_explain(picture, topic, problem);
+        return changed_explain(topic, problem);
     case MIRROR_REPLACED:
         return mirror_problem_set(problem, TOOL_CONFLICT,
             topic->row->mirror == META_MIRROR_SWITCHED ? SWITCHED_HINT : COPY_AGAIN_HINT,

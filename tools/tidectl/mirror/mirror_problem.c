@@ -35,3 +35,20 @@ int mirror_problem_print(const struct mirror_problem *problem, const char *what)
     return tool_fail(
         problem->code, what, problem->hint[0] == 0 ? NULL : problem->hint, "%s", problem->why);
 }
+
+void mirror_problem_list(char list[MIRROR_TEXT_BYTES], struct bytes name)
+{
+    size_t used_bytes = strlen(list);
+
+    for (const char *at = list; *at != '\0'; at += strspn(at, ", ")) {
+        struct bytes listed = bytes_make(at, strcspn(at, ","));
+
+        if (bytes_equal(listed, name) || bytes_equal(listed, BYTES_LITERAL("...")))
+            return;
+        at += listed.size_bytes;
+    }
+    if (used_bytes + 2 + name.size_bytes + sizeof(", ...") > MIRROR_TEXT_BYTES)
+        name = BYTES_LITERAL("...");
+    (void)text_format(list + used_bytes, MIRROR_TEXT_BYTES - used_bytes, "%s%.*s",
+        used_bytes > 0 ? ", " : "", MIRROR_TEXT(name));
+}

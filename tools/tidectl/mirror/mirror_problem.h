@@ -13,3 +13,5 @@ bool mirror_problem_set(struct mirror_problem *problem, enum tool_exit code, con
 bool mirror_problem_hint(struct mirror_problem *problem, const char *hint, ...) PRINTF_LIKE(2, 3);
 /* Prints the problem about `what` ("topic orders") as tool_fail() does. Returns its exit code. */
 int mirror_problem_print(const struct mirror_problem *problem, const char *what);
+/* Adds a name to a list such as "a, b", unless it is there. A long list ends with "...". */
+void mirror_problem_list(char list[MIRROR_TEXT_BYTES], struct bytes name);

@@ -115,14 +115,15 @@ int mirror_run_exit_code(const struct mirror_run *run)
     return run->extras_problem != NULL ? (int)run->extras_problem->code : TOOL_DONE;
 }
 
-/* Returns true if there are topics, and each of them has a problem that needs an operator. */
+/* Returns true if there are topics, and each of them waits for an operator. */
 static bool is_hopeless(const struct mirror_run *run)
 {
     bool has_problem = false;
 
     for (const struct mirror_track *track = run->copy.tracks; track != NULL;
         track = (const struct mirror_track *)track->hh.next) {
-        if (track->kind == MIRROR_TOPIC && track->problem == NULL)
+        if (track->kind == MIRROR_TOPIC &&
+            (track->problem == NULL || mirror_copy_is_running(track)))
             return false;
         has_problem = has_problem || track->kind == MIRROR_TOPIC;
     }

@@ -19,6 +19,7 @@ struct mirror_subject {
     /* private */
     struct group_id group; /* the id that the group had here last; 0: none yet */
     bool has_moved;        /* the group consumes here */
+    bool was_paused;       /* at the source, when its settings were last followed */
     bool is_listed;
     UT_hash_handle hh;
 };
@@ -61,7 +62,12 @@ struct mirror_run {
     uint64_t pass_began_ms,
         pass_ms;      /* the present pass towards the goals, and the last one's time */
     bool has_started; /* a follower outlasts outages from then on */
-    bool has_extras;  /* copy_extras() has more to do */
+    /* The source's settings when they were last followed; see mirror_run_settings.c. */
+    char delay_levels[DELAY_LEVELS_TEXT_BYTES];
+    uint32_t max_pull_messages;
+    bool is_resuming; /* an earlier run began the copy, and this one has not followed them yet */
+    bool has_told_format, has_told_levels;
+    bool has_extras; /* copy_extras() has more to do */
     struct tool_progress progress;
     uint64_t shown_count; /* the messages that were copied by the last round */
 };

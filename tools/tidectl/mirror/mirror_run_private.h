@@ -1,6 +1,7 @@
 /* What the files of a run share. mirror_run.c has the rounds, mirror_run_rows.c follows the topics
- * and groups of the source, mirror_run_flows.c begins lanes, mirror_run_positions.c copies the
- * groups' positions, and mirror_run_outage.c decides how long to wait for a cluster. */
+ * and groups of the source, mirror_run_settings.c follows their settings, mirror_run_flows.c begins
+ * lanes, mirror_run_positions.c copies the groups' positions, and mirror_run_outage.c decides how
+ * long to wait for a cluster. */
 #pragma once
 
 #include "tools/tidectl/mirror/mirror_run.h"
@@ -26,6 +27,13 @@ void mirror_run_subject_remove(struct mirror_run *run, struct mirror_subject *su
 /* Creates the picture's missing topics and groups, and takes its target's side again if it has
  * changed any. Precondition: the picture is not run->picture, which the flows use meanwhile. */
 bool mirror_run_rows_create(
+    struct mirror_run *run, struct mirror_picture *picture, struct mirror_problem *problem);
+/* Returns false for a group whose positions are all in topics that are not copied. */
+bool mirror_run_wants_group(const struct mirror_picture *picture, const struct mirror_group *group);
+/* Precondition: this is the run's first picture, and its rows are not created yet. */
+void mirror_run_settings_begin(struct mirror_run *run, const struct mirror_picture *picture);
+/* Takes over the settings that have changed at the source. Returns false only for an outage. */
+bool mirror_run_settings_follow(
     struct mirror_run *run, struct mirror_picture *picture, struct mirror_problem *problem);
 /* Holds, stops and removes tracks by the verdicts of a new run->picture. */
 void mirror_run_rows_judge(struct mirror_run *run);

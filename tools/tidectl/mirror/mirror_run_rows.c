@@ -56,8 +56,7 @@ static bool topic_create(struct mirror_run *run, const struct mirror_picture *pi
     return true;
 }
 
-/* Returns false for a group whose positions are all in topics that are not copied. */
-static bool is_group_wanted(const struct mirror_picture *picture, const struct mirror_group *group)
+bool mirror_run_wants_group(const struct mirror_picture *picture, const struct mirror_group *group)
 {
     bool has_topic = false;
 
@@ -79,35 +78,6 @@ static bool group_create(struct mirror_run *run, const struct mirror_picture_gro
     if (problem->code == TOOL_UNREACHABLE)
         return false;
     mirror_copy_tell(&run->copy, &subject->problem, problem, subject->name);
-    return true;
-}
-
-/* A standby takes over later changes of the settings, until the first topic is switched. It does
- * not take over a topic's permission, because a planned failover closes the source's topics. */
-static bool settings_follow(
-    struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem)
-{
-    for (uint32_t i = 0; i < picture->topic_count; i++) {
-        if (picture->topics[i].row != NULL &&
-            picture->topics[i].row->mirror == META_MIRROR_SWITCHED)
-            return true;
-    }
-    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
-        const struct mirror_picture_topic *topic = &picture->topics[i];
-
-        if (topic->row != NULL && topic->verdict == MIRROR_RESUMABLE &&
-            !mirror_target_topic_update(run->target, topic->row, topic->source, problem) &&
-            problem->code == TOOL_UNREACHABLE)
-            return false;
-    }
-    for (uint32_t i = 0; i < picture->group_count; i++) {
-        const struct mirror_picture_group *group = &picture->groups[i];
-
-        if (group->row != NULL && is_group_wanted(picture, group->source) &&
-            !mirror_target_group_update(run->target, group->row, group->source, problem) &&
-            problem->code == TOOL_UNREACHABLE)
-            return false;
-    }
     return true;
 }
 
@@ -135,6 +105,8 @@ bool mirror_run_rows_create(
 
     if (is_all_refused(picture))
         return true;
+    if (run->picture == NULL)
+        mirror_run_settings_begin(run, picture);
     for (uint32_t i = 0; i < picture->catalog.topic_count && !run->is_interrupted; i++) {
         const struct mirror_picture_topic *topic = &picture->topics[i];
 
@@ -153,7 +125,7 @@ bool mirror_run_rows_create(
         const struct mirror_picture_group *group = &picture->groups[i];
 
         if (group->row != NULL || group->refusal != NULL ||
-            !is_group_wanted(picture, group->source))
+            !mirror_run_wants_group(picture, group->source))
             continue;
         struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
 
@@ -163,9 +135,9 @@ bool mirror_run_rows_create(
             return false;
         is_changed = true;
     }
-    if (run->source->is_tidemq && !settings_follow(run, picture, problem))
+    if (is_changed && !mirror_picture_retake_target(picture, run->target, problem))
         return false;
-    return !is_changed || mirror_picture_retake_target(picture, run->target, problem);
+    return run->is_interrupted || mirror_run_settings_follow(run, picture, problem);
 }
 
 /* ---- verdicts -------------------------------------------------------------------------------- */
@@ -186,10 +158,12 @@ static void topic_judge(
     bool is_refused =
         !mirror_picture_check(run->picture, topic, &problem) && problem.code != TOOL_UNREACHABLE;
 
+    bool was_held = track->is_held;
+
     track->is_held = !mirror_layout_is_copied(topic->verdict);
     if (track->is_held)
         mirror_copy_track_clear(&run->copy, track);
-    else if (track->problem != NULL)
+    else if (track->problem != NULL && (was_held || !is_refused))
         tool_say("topic %s: copying goes on", track->name);
     (void)text_format(what, sizeof(what), "topic %s", track->name);
     mirror_copy_tell(&run->copy, &track->problem, is_refused ? &problem : NULL, what);

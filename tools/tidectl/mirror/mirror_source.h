@@ -5,6 +5,7 @@
  * reads continue meanwhile. No function prints anything: a failure is described in a problem. */
 #pragma once
 
+#include "net/proto/delay_levels.h"
 #include "net/proto/mirror.h"
 #include "tools/tidectl/tool_meta.h"
 
@@ -42,7 +43,7 @@ struct mirror_topic {
     struct bytes name; /* at the source */
     enum mirror_kind kind;
     struct bytes group;         /* of DEAD and RETRY */
-    struct meta_topic settings; /* of TOPIC: its type, permission and caps, for its row here */
+    struct meta_topic settings; /* of TOPIC: its type, permission, caps and write queues */
     /* Sorted by broker and id. Queue i of a TOPIC becomes queue i here. */
     struct mirror_queue *queues;
     uint32_t queue_count;
@@ -91,6 +92,12 @@ struct mirror_catalog {
     struct bytes version; /* for people, such as "Apache RocketMQ 5.5.1" */
     /* Brokers that are registered but did not answer, as "a, b". The catalog may lack their part. */
     struct bytes silent_brokers;
+    struct bytes *brokers; /* the names of all that are registered; a TideMQ source has none */
+    uint32_t broker_count;
+    /* The settings that become those of the instance. Empty or 0: the source's is not known, or
+     * cannot be carried over. */
+    char delay_levels[DELAY_LEVELS_TEXT_BYTES]; /* as delay_levels_format() writes them, with ',' */
+    uint32_t max_pull_messages;
     struct mirror_topic *topics; /* by name */
     struct mirror_group *groups; /* by name */
     uint32_t topic_count, group_count;

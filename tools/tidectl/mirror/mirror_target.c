@@ -338,6 +338,7 @@ bool mirror_target_follow(struct mirror_target *target, const struct mirror_topi
         .type = settings->type,
         .permission = settings->permission,
         .queue_count = source->queue_count,
+        .write_queue_count = mirror_target_has_settings(target) ? settings->write_queue_count : 0,
         .max_send_tps = settings->max_send_tps,
         .ordered_queue_count = settings->ordered_queue_count,
         .mirror = META_MIRROR_FOLLOWING,
@@ -367,6 +368,7 @@ static struct meta_command group_command(const struct mirror_target *target,
     row->number = 0;
     row->instance = target->instance;
     row->name = source->name;
+    row->is_paused = row->is_paused && mirror_target_has_settings(target);
     return command;
 }
 
@@ -394,14 +396,71 @@ bool mirror_target_topic_update(struct mirror_target *target, const struct meta_
 bool mirror_target_group_update(struct mirror_target *target, const struct meta_group *row,
     const struct mirror_group *source, struct mirror_problem *problem)
 {
-    const struct meta_command command = group_command(target, META_GROUP_UPDATE, source);
+    struct meta_command command = group_command(target, META_GROUP_UPDATE, source);
     const struct meta_group *wanted = &source->settings;
 
+    command.row.group.is_paused = row->is_paused;
     if (row->fifo == wanted->fifo && row->max_attempts == wanted->max_attempts &&
         row->retry == wanted->retry && row->retry_fixed_ms == wanted->retry_fixed_ms &&
         row->max_renew_ms == wanted->max_renew_ms &&
         row->max_receive_tps == wanted->max_receive_tps &&
         row->is_lite_exclusive == wanted->is_lite_exclusive)
         return true;
+    return command_run(target, &command, problem);
+}
+
+bool mirror_target_group_put(
+    struct mirror_target *target, const struct meta_group *row, struct mirror_problem *problem)
+{
+    const struct mirror_group group = { .name = row->name, .settings = *row };
+    const struct meta_command command = group_command(target, META_GROUP_UPDATE, &group);
+
+    return command_run(target, &command, problem);
+}
+
+bool mirror_target_set_write_queues(struct mirror_target *target, const struct meta_topic *row,
+    uint32_t count, struct mirror_problem *problem)
+{
+    const struct meta_command command = { .type = META_TOPIC_UPDATE,
+        .row = { .table = META_TABLE_TOPIC,
+            .topic = {
+                .instance = target->instance, .name = row->name, .write_queue_count = count } } };
+
+    return command_run(target, &command, problem);
+}
+
+/* ---- the instance ---------------------------------------------------------------------------- */
+
+bool mirror_target_has_settings(const struct mirror_target *target)
+{
+    const struct meta_row *row = tool_view_next(&target->meta->view, META_TABLE_CLUSTER, NULL);
+
+    return row != NULL && row->cluster.format >= FORMAT_SETTINGS;
+}
+
+const struct meta_instance *mirror_target_instance(const struct mirror_target *target)
+{
+    return tool_view_instance(&target->meta->view, target->instance);
+}
+
+bool mirror_target_allows_levels(const struct mirror_target *target, const char *table)
+{
+    uint64_t max_ms = mirror_target_instance(target)->max_delay_ms;
+    char why[DELAY_LEVELS_WHY_BYTES];
+    struct delay_levels levels;
+
+    return delay_levels_parse(bytes_from_text(table), &levels, why) &&
+           delay_levels_longest_ms(&levels) <= (max_ms != 0 ? max_ms : INSTANCE_DELAY_MS_DEFAULT);
+}
+
+bool mirror_target_tune(struct mirror_target *target, const char *table, uint32_t max_pull_messages,
+    struct mirror_problem *problem)
+{
+    const struct meta_command command = { .type = META_INSTANCE_UPDATE,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .name = bytes_from_text(target->name),
+                .delay_levels = bytes_from_text(table),
+                .max_pull_messages = max_pull_messages } } };
+
     return command_run(target, &command, problem);
 }

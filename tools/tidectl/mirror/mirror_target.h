@@ -53,11 +53,28 @@ bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *r
 bool mirror_target_group_create(struct mirror_target *target, const struct mirror_group *source,
     struct mirror_problem *problem);
 
-/* These two take over the source's settings if they differ: a topic's cap, and all of a group. */
+/* These two take over the source's settings if they differ: a topic's cap, and all of a group but
+ * its pause. */
 bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
     const struct mirror_topic *source, struct mirror_problem *problem);
 bool mirror_target_group_update(struct mirror_target *target, const struct meta_group *row,
     const struct mirror_group *source, struct mirror_problem *problem);
+
+/* Returns true if the target can store pauses, write queues, delay levels and pull limits. Until
+ * then, topics and groups are created without them. */
+bool mirror_target_has_settings(const struct mirror_target *target);
+/* Returns the instance's row in the view. Precondition: the last look has succeeded. */
+const struct meta_instance *mirror_target_instance(const struct mirror_target *target);
+/* Returns true if no level of the table is longer than the instance's longest delay. */
+bool mirror_target_allows_levels(const struct mirror_target *target, const char *table);
+/* Sets the instance's delay levels and pull limit. An empty table or 0 keeps that setting. */
+bool mirror_target_tune(struct mirror_target *target, const char *table, uint32_t max_pull_messages,
+    struct mirror_problem *problem);
+bool mirror_target_set_write_queues(struct mirror_target *target, const struct meta_topic *row,
+    uint32_t count, struct mirror_problem *problem);
+/* Replaces all settings of the group with those of `row`, which must not point into the view. */
+bool mirror_target_group_put(
+    struct mirror_target *target, const struct meta_group *row, struct mirror_problem *problem);
 
 /* Describes why a shard did not carry out a call. Returns false. */
 bool mirror_target_explain(const struct mirror_call *call, struct mirror_problem *problem);

@@ -13,7 +13,7 @@ from classic.case import run_script, wait_until
 from classic.cluster import TIDECTL
 from classic.mirror import Mirror
 
-USAGE, UNREACHABLE, CONFLICT, DENIED, PROBLEM = 2, 3, 5, 6, 9
+FAILED, USAGE, UNREACHABLE, CONFLICT, DENIED, PROBLEM = 1, 2, 3, 5, 6, 9
 VERBS = (["plan"], ["run", "--until-caught-up"], ["status"])
 DELETE_TOPIC = 215
 
@@ -172,20 +172,47 @@ def two_mirrors(case):
 
 
 def changed_queues(case):
-    """a topic whose queues change stops, cannot be switched, and continues when they are restored"""
+    """queues that the source adds are reported and the others still copied, and a topic that loses queues stops until they are back"""
     follower = case.follow()
     wait_until(case.is_copied, follower.said)
     case.apache.create_topic(case.name, 3, brokers=["broker-a"])
+    case.apache.send(case.name, 5, queues=[("broker-a", 2)])
     wait_until(lambda: "changed the topic's queues" in follower.said(), follower.said)
+    case.send(queues=list(case.sent[case.name]))
+    wait_until(case.is_copied, follower.said)
     assert follower.stop() == CONFLICT, follower.said()
     says = ("broker-a:2,broker-b:2 to broker-a:3,broker-b:2", "former queues")
-    case.copy(code=CONFLICT, says=says)
+    case.mirror("plan", code=PROBLEM, says=("partial", *says))
+    case.mirror("status", "--verify", code=FAILED, says=("5 messages are left", "queue was added", *says))
     case.mirror("switch", case.name, code=CONFLICT, says=says)
-    case.assert_copied()
+    case.apache.create_topic(case.name, 1, brokers=["broker-a"])
+    case.copy(code=CONFLICT, says=("to broker-a:1,broker-b:2",))
     case.apache.create_topic(case.name, 2)
+    case.mirror("plan", says=("above the topic's present number of queues, such as at broker broker-a: 5",))
     case.send()
     case.copy()
     case.assert_copied()
+
+
+def settings(case):
+    """a paused group arrives paused with its positions, a topic with its write queues, and the switch ends their copy"""
+    def here():
+        return (case.cluster.query("group", "show", case.name, "--instance", case.name)["paused"],
+                case.cluster.query("topic", "show", case.name, "--instance", case.name)["writeQueues"])
+
+    case.apache.create_group(case.name)
+    case.apache.commit(case.name, case.name, 7)
+    case.apache.create_group(case.name, consumeEnable=False)
+    case.apache.create_topic(case.name, 2, brokers=["broker-b"], write_queues=1)
+    case.copy()
+    case.assert_copied()
+    assert here() == (True, 3), here()
+    case.mirror("status", says=(f"{case.name} ready",))
+    case.mirror("switch", case.name)
+    case.cluster.run("group", "resume", case.name, "--instance", case.name)
+    case.cluster.run("topic", "update", case.name, "--write-queues", 4, "--instance", case.name)
+    case.copy()
+    assert here() == (False, 4), here()
 
 
 def replaced_topic(case):
@@ -235,6 +262,10 @@ def lost_broker(case):
     case.send(queues=[("broker-a", 0), ("broker-a", 1)])
     wait_until(lambda: case.is_copied() and "broker-b" in follower.said(), follower.said)
     case.mirror("switch", case.name, code=CONFLICT, says=("broker-b",))
+    wait_until(lambda: len(case.apache.queues(case.name)) == 2, "the name server forgets the broker")
+    status, plan = (json.loads(case.mirror(verb, "-o", "json", code=code)) for verb, code in (("status", 0), ("plan", PROBLEM)))
+    assert (status["left"], status["topics"][0]["left"], status["caughtUp"]) == (None, None, False), status
+    assert [note for note in plan["notes"] if note["code"] == "silent_brokers" and "broker-b" in note["text"]], plan["notes"]
     case.apache.start("broker-b")
     wait_until(lambda: len(case.apache.queues(case.name)) == 4, "the name server knows both brokers")
     case.send()
@@ -284,7 +315,7 @@ def main(run):
             check(True, f"{name} ({time.monotonic() - started:.0f} s)")
 
     together = (unreachable, credentials, tls, itself, has_messages, names, two_mirrors, changed_queues, replaced_topic,
-                too_large, early_switch)
+                too_large, early_switch, settings)
     threads = [threading.Thread(target=run_case, args=(function,), daemon=True) for function in together]
     for thread in threads:
         thread.start()

@@ -8,15 +8,17 @@ from classic import wire
 from classic.apache import CREATE_TOPIC, parse
 from classic.case import run_script, wait_until
 from classic.cluster import TIDECTL
+from classic.mirror import Mirror
 
 ALL_TOPICS, LOCK, ALL_OFFSETS, ALL_GROUPS, POP = 21, 41, 43, 201, 200050
 UNREACHABLE, CONFLICT = 3, 5
+LEVELS = "1s,2m,1d"
 RETENTION_SECONDS = 60  # An instance cannot have less.
 
 
 class Steps:
     def __init__(self, run):
-        self.apache, self.cluster = run.new_apache(), run.new_cluster()
+        self.run, self.apache, self.cluster = run, run.new_apache(), run.new_cluster()
         self.apache.start()
         self.cluster.start({})
         for topic in ("orders", "logs"):
@@ -122,6 +124,30 @@ class Steps:
         code, answer = self.mirror("run", "--until-caught-up", "--topic", "shrunk")
         check((code, answer["copied"]) == (0, 8), "a queue that is only read is copied too", answer)
 
+    def settings(self):
+        def here():
+            instance = self.cluster.query("instance", "show", "default")
+            return instance["delayLevels"], instance["maxPullMessages"], self.cluster.query("group", "show", "billing")["paused"]
+
+        def notes():
+            return {note["code"] for note in self.mirror("plan")[1]["notes"]}
+
+        self.cluster.run("instance", "update", "default", "--delay-levels", "2s,3s", "--max-pull-messages", 50)
+        own = here()
+        self.mirror("run", "--until-caught-up")
+        check(here() == own and "setting_kept" in notes(), "the source's defaults leave the instance's own settings alone", here())
+        tuning = {"messageDelayLevel": "1s 120s 1d", "maxTransferCountOnMessageInMemory": 5000}
+        self.apache.configure("broker-a", **tuning, autoCreateTopicEnable="true", traceTopicEnable="true")
+        check(notes() >= {"delay_levels", "pull_limit", "auto_create_topics", "trace_topic"}, "the plan names what it cannot copy", notes())
+        follower = Mirror(self.run, [TIDECTL, "mirror", "run", "--from", self.apache.address()], self.cluster.environment())
+        wait_until(lambda: here() == (own[0], 1024, False), here)
+        self.apache.configure("broker-b", **tuning)
+        self.apache.create_group("billing", consumeEnable=False)
+        wait_until(lambda: here() == (LEVELS, 1024, True), here)
+        self.apache.create_group("billing")
+        wait_until(lambda: here() == (LEVELS, 1024, False), here)
+        check(follower.stop() == 0, "a running mirror follows the source's settings", follower.said())
+
     def pop_retries(self):
         if self.apache.version.startswith("4"):  # That version has no POP consumers.
             return
@@ -137,6 +163,17 @@ class Steps:
         code, _ = self.mirror("switch", "logs")
         queues = self.cluster.query("group", "show", "archive")["topics"][0]["queues"]
         check(code == 0 and [queue["consumed"] for queue in queues] == [77] * 4, "the switch copies the last positions itself", queues)
+
+    def paused_retries(self):
+        self.apache.create_group("resting")
+        self.apache.commit("resting", "logs", 5)
+        self.apache.create_topic("%RETRY%resting", 1)
+        self.apache.send("%RETRY%resting", 4)
+        self.apache.create_group("resting", consumeEnable=False)
+        self.mirror("run", "--until-caught-up")
+        group, here = self.mirror("status")[1]["group"]["resting"], self.cluster.query("group", "show", "resting")
+        check((here["paused"], group["state"], group["retries"]["copied"]) == (True, "ready", 4),
+              "the positions and retries of a paused group are copied", (group, here))
 
     def retention(self):
         self.cluster.run("instance", "create", "brief", "--replicas", 1, "--retention", f"{RETENTION_SECONDS}s")
@@ -164,7 +201,8 @@ class Steps:
 def main(run):
     steps = Steps(run)
     for step in (steps.copy, steps.consumers, steps.positions, steps.order, steps.order_by_key, steps.fewer_write_queues,
-                 steps.pop_retries, steps.final_positions, steps.retention, steps.lost_broker):
+                 steps.settings, steps.pop_retries, steps.final_positions, steps.paused_retries, steps.retention,
+                 steps.lost_broker):
         step()
 
 

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import judge
+import network
 from check import check
 from classic.apache import parse
 from classic.case import run_script, wait_until
@@ -36,18 +37,25 @@ def blocks():
     return [text for _, text in found]
 
 
+def compute_flag():
+    """Returns the flag with which the page lets applications on other hosts send their credentials."""
+    return re.search(r"Start the compute nodes with `(--[a-z-]+)`", PAGE.read_text())[1]
+
+
 class Migration:
     def __init__(self, run):
         self.run, self.ledger, self.mirror, self.kills = run, judge.Ledger(), None, 0
         self.total, self.patience = (1_000_000, 1200) if run.is_full else (4000, 300)
         self.offsets_at_move, self.switched_at = {}, None
+        network.isolate()
+        self.shop = network.start_apart(lambda: run.new_agent(run.clients[1], "rocketmq.client.rebalance.waitInterval=2000",
+                                                              java_flags=["-Xmx1g", "-XX:TieredStopAtLevel=4"] if run.is_full else []))
         self.apache = run.new_apache(settings={"transactionCheckInterval": 1000, "transactionTimeOut": 3000, "transactionCheckMax": 1000},
-                                     java_flags=["-Xmx1g", "-XX:TieredStopAtLevel=4"] if run.is_full else [])
+                                     java_flags=["-Xmx1g", "-XX:TieredStopAtLevel=4"] if run.is_full else [], host=network.SERVERS)
         self.apache.launch()
         self.cluster = run.new_cluster()
-        self.cluster.start({}, "--compute", 2, "--storage", 3)
-        self.shop = run.new_agent(run.clients[1], "rocketmq.client.rebalance.waitInterval=2000",
-                                  java_flags=["-Xmx1g", "-XX:TieredStopAtLevel=4"] if run.is_full else [])
+        address = f"{network.SERVERS}:{self.cluster.port_base}"
+        self.cluster.start({"remoting-advertise": address}, "--compute", 2, "--storage", 3, "--advertise", address, compute_flag())
         self.addresses = {"old": self.apache.address(), "new": self.cluster.address()}
         # The rate makes the first copy last long enough to be interrupted.
         self.environment = {**self.cluster.environment(), "OLD": self.addresses["old"], "NEW": self.addresses["new"],
@@ -163,6 +171,8 @@ class Migration:
                                              env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
                 assert status == 0, f"{name} ends with {status}: {output.read_text()[-2000:]}"
             check(True, f"{name} succeeds, in {time.monotonic() - started:.0f} s")
+        plan = (self.run.folder / "block-2.log").read_text()
+        check(compute_flag() in plan and network.APPLICATIONS in plan, "the plan lists clients on another host, and names their flag", plan)
         check(self.mirror.stop() == 0 and self.kills == 5, "after five kills the mirror ends cleanly with Ctrl-C", self.mirror.said())
         check(0 < self.mirror.peak_bytes <= MEMORY_BYTES_MAX, f"the mirror needs at most 200 MB: {self.mirror.peak_bytes / 1e6:.0f} MB")
 

@@ -12,7 +12,7 @@ const struct tool_command tool_cmd_mirror[] = {
         "Copy topics, groups, messages and positions from another cluster, and follow it",
         "tidectl mirror run --from namesrv-1:9876 --rate 50MiB", cmd_mirror_run_flags, 0, 0, NULL,
         cmd_mirror_run },
-    { "mirror", "status", "[--from NAMESRV] [--verify]",
+    { "mirror", "status", "[--from NAMESRV] [--verify | --drained]",
         "Show what is left to copy for each topic, and where each group runs",
         "tidectl mirror status --from namesrv-1:9876 --watch", cmd_mirror_status_flags, 0, 0, NULL,
         cmd_mirror_status },

@@ -24,7 +24,7 @@ struct plan_total {
 static const char *topic_action(const struct mirror_picture_topic *topic, bool is_fine)
 {
     if (!is_fine)
-        return "refused";
+        return topic->verdict == MIRROR_QUEUES_ADDED ? "partial" : "refused";
     if (topic->verdict == MIRROR_NEW)
         return "create";
     if (topic->verdict == MIRROR_EMPTY)

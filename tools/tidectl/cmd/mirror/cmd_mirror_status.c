@@ -1,6 +1,7 @@
 /* tidectl mirror status: what is left for each topic and group. Without the source it needs only
  * one question to each shard, so that the console can ask for it often. */
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
+#include "tools/tidectl/cmd/mirror/mirror_drained.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_status_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
@@ -11,6 +12,10 @@ const struct tool_flag cmd_mirror_status_flags[] = {
     MIRROR_TOPIC_FLAG,
     { "verify", 0, TOOL_FLAG_BOOL, "",
         "read all messages on both sides, and compare their counts and checksums" },
+    { "drained", 0, TOOL_FLAG_BOOL, "",
+        "exit with 0 only if the Apache RocketMQ source can be switched off without a loss" },
+    { "ignore", 0, TOOL_FLAG_LIST, "PATTERN",
+        "with --drained: accept the reasons that match, such as 'not_copied topic old-*'" },
     MIRROR_FROM_FLAGS,
     { 0 },
 };
@@ -20,6 +25,7 @@ struct status_report {
     uint64_t left_count, lag_ms;
     bool knows_left, knows_lag;
     bool is_behind; /* something is left, or may be */
+    bool has_gap;   /* the source was asked, and did not say for some queue what is left */
 };
 
 /* ---- topics ---------------------------------------------------------------------------------- */
@@ -90,6 +96,7 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
                          sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
     /* A switched topic that nothing copies or lists any more has finished its migration. */
     bool is_over = mark == META_MIRROR_SWITCHED && topic->source == NULL && sum.leased_count == 0;
+    report->has_gap |= !knows_left && !is_over && sum.lane_count > 0 && topic->lanes[0].is_asked;
     report->is_behind |= problem != NULL || sum.left_count > 0 || (is_unsure && !is_over);
 }
 
@@ -186,6 +193,7 @@ static int picture_add(
     struct mirror_problem problem;
     int code = TOOL_DONE;
 
+    report->has_gap = picture->absent_brokers[0] != 0;
     for (uint32_t i = 0; i < picture->topic_count; i++) {
         const struct mirror_picture_topic *topic = &picture->topics[i];
 
@@ -232,8 +240,10 @@ static bool rows_suffice(struct status_report *report, const struct tool_meta *m
 
 static void report_put(struct json_value *status, const struct status_report *report)
 {
-    json_put_bool(status, "caughtUp", report->knows_left && !report->is_behind);
-    mirror_print_put_count(status, "left", report->left_count, report->knows_left);
+    bool knows_left = report->knows_left && !report->has_gap;
+
+    json_put_bool(status, "caughtUp", knows_left && !report->is_behind);
+    mirror_print_put_count(status, "left", report->left_count, knows_left);
     mirror_print_put_count(status, "lagMs", report->lag_ms, report->knows_lag);
     json_put(status, "runners", report->runners);
     json_put(status, "topics", report->topics);
@@ -243,14 +253,13 @@ static void report_put(struct json_value *status, const struct status_report *re
 /* Takes the picture with the source, or without it if it does not answer; `unreachable` then says
  * why. Returns an enum tool_exit. */
 static int picture_take(struct mirror_picture *picture, struct mirror_source *source,
-    struct mirror_target *target, const struct mirror_selection *selection,
+    struct mirror_target *target, const struct mirror_selection *selection, unsigned parts,
     struct mirror_problem *unreachable)
 {
     struct mirror_problem problem;
 
     if (source != NULL) {
-        if (mirror_summary_take(
-                picture, source, target, selection, MIRROR_PICTURE_POSITIONS, &problem))
+        if (mirror_summary_take(picture, source, target, selection, parts, &problem))
             return TOOL_DONE;
         if (problem.code != TOOL_UNREACHABLE)
             return mirror_problem_print(&problem, "mirror status");
@@ -271,13 +280,15 @@ static int status_show(struct tool *tool, const struct tool_args *args, struct m
     struct mirror_problem problem, unreachable = { .code = TOOL_DONE };
     struct json_value *status = json_make_object();
     struct mirror_target *target = (struct mirror_target *)mem_alloc(tool->mem, sizeof(*target));
+    bool is_drained_asked = tool_args_has(args, "drained");
+    unsigned parts = MIRROR_PICTURE_POSITIONS | (is_drained_asked ? MIRROR_PICTURE_SURVEY : 0);
     int code = TOOL_DONE;
 
     json_put_bytes(status, "instance", tool->service->instance.name);
     json_put_text(status, "source", NULL);
     if (from->source != NULL || !rows_suffice(&report, tool->service, &selection)) {
         code = mirror_target_open(target, tool->service, &problem)
-                   ? picture_take(picture, from->source, target, &selection, &unreachable)
+                   ? picture_take(picture, from->source, target, &selection, parts, &unreachable)
                    : mirror_problem_print(&problem, "mirror status");
         if (code == TOOL_DONE)
             code = picture_add(&report, tool->service, picture);
@@ -295,10 +306,15 @@ static int status_show(struct tool *tool, const struct tool_args *args, struct m
         mirror_print_put_problem(source, &unreachable);
         json_put(status, "source", source);
     }
+    if (is_drained_asked && unreachable.code == TOOL_DONE)
+        code = mirror_drained_run(picture, target, args, status);
     if (tool_args_has(args, "verify") && unreachable.code == TOOL_DONE)
         code = mirror_verify_run(picture, target, status);
     if (tool->output == TOOL_JSON) {
         (void)tool_print_json(tool, status);
+    } else if (is_drained_asked) {
+        mirror_drained_print(json_get(status, "drained"));
+        json_release(status);
     } else {
         mirror_from_words_topics(args, from->words);
         mirror_status_print(tool, status, from->words);
@@ -311,6 +327,16 @@ int cmd_mirror_status(struct tool *tool, const struct tool_args *args)
 {
     struct mirror_picture picture = { 0 };
     struct mirror_from from;
+
+    if (tool_args_has(args, "ignore") && !tool_args_has(args, "drained"))
+        return tool_fail(TOOL_USAGE, "--ignore", NULL, "it is valid only together with --drained");
+    if (tool_args_has(args, "drained") && !tool_args_has(args, "from"))
+        return tool_fail(TOOL_USAGE, "--drained", "name the source with --from",
+            "it checks only a source that is Apache RocketMQ");
+    if (tool_args_has(args, "drained") &&
+        (tool_args_has(args, "topic") || tool_args_has(args, "verify")))
+        return tool_fail(TOOL_USAGE, "--drained", "leave topics out with --ignore",
+            "it checks the whole source, and cannot be combined with --topic or --verify");
     int code = mirror_from_open(tool, args, tool_args_has(args, "verify"), &from);
 
     if (code == TOOL_DONE)

@@ -82,6 +82,71 @@ static void groups_note(struct json_value *notes, const struct mirror_picture *p
     }
 }
 
+/* ---- settings -------------------------------------------------------------------------------- */
+
+/* Tells what `run` does with a setting of the instance. An empty `there` is not carried over. */
+static void tuning_note(struct json_value *notes, const char *subject, const char *flag,
+    struct bytes here, const char *there, const char *standard)
+{
+    if (there[0] == 0 || bytes_equal_text(here, there))
+        return;
+    if (strcmp(there, standard) == 0)
+        note_add(notes, "setting_kept", subject, BYTES_LITERAL(""),
+            "The instance keeps its own value, %.*s. The source has the default, %s. To take that "
+            "over, use `tidectl instance update %s`.",
+            MIRROR_TEXT(here), there, flag);
+    else
+        note_add(notes, "setting_copied", subject, BYTES_LITERAL(""),
+            "The mirror changes the instance's value from %.*s to the source's, %s.",
+            MIRROR_TEXT(here), there);
+}
+
+static void instance_note(struct json_value *notes, const struct mirror_catalog *catalog,
+    const struct mirror_target *target)
+{
+    const struct meta_instance *instance = mirror_target_instance(target);
+    struct bytes levels = instance->delay_levels;
+    char here[CONFIG_NUMBER_BYTES], there[CONFIG_NUMBER_BYTES] = "", standard[CONFIG_NUMBER_BYTES];
+
+    if (catalog->delay_levels[0] != 0 && strcmp(catalog->delay_levels, DELAY_LEVELS_DEFAULT) != 0 &&
+        !mirror_target_allows_levels(target, catalog->delay_levels))
+        note_add(notes, "delay_levels", "instance", instance->name,
+            "The source's delay levels %s are not copied, because one is longer than the "
+            "instance's longest delay. Raise that with `tidectl instance update --max-delay`.",
+            catalog->delay_levels);
+    else
+        tuning_note(notes, "delay levels", "--delay-levels",
+            levels.size_bytes > 0 ? levels : BYTES_LITERAL(DELAY_LEVELS_DEFAULT),
+            catalog->delay_levels, DELAY_LEVELS_DEFAULT);
+    (void)text_format(here, sizeof(here), "%u", meta_instance_pull_messages(instance));
+    (void)text_format(standard, sizeof(standard), "%u", PULL_MESSAGES_DEFAULT);
+    if (catalog->max_pull_messages != 0)
+        (void)text_format(there, sizeof(there), "%u", catalog->max_pull_messages);
+    tuning_note(notes, "pull limit", "--max-pull-messages", bytes_from_text(here), there, standard);
+}
+
+static void settings_note(struct json_value *notes, const struct mirror_picture *picture,
+    const struct mirror_target *target)
+{
+    if (!mirror_target_has_settings(target)) {
+        if (mirror_picture_has_settings(picture))
+            note_add(notes, "target_format", "instance", bytes_from_text(target->name), "%s",
+                MIRROR_PICTURE_FORMAT_TEXT);
+        return;
+    }
+    if (!mirror_picture_has_switched(picture))
+        instance_note(notes, &picture->catalog, target);
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        const struct mirror_picture_group *group = &picture->groups[i];
+
+        if (group->source->settings.is_paused && (group->row == NULL || group->row->is_paused))
+            note_add(notes, "group_paused", "group", group->source->name,
+                "It is paused at the source, so it is paused here too. Its consumers get no "
+                "messages until you run `tidectl group resume %.*s`.",
+                MIRROR_TEXT(group->source->name));
+    }
+}
+
 /* ---- the target's limits --------------------------------------------------------------------- */
 
 /* Returns the age of the oldest message in a sample of the topics, or 0. A source keeps all its
@@ -184,14 +249,21 @@ struct json_value *mirror_plan_notes(const struct mirror_picture *picture,
     if (unmatched != NULL)
         note_add(notes, "no_match", "--topic", bytes_from_text(unmatched),
             "No topic of the source matches this pattern.");
-    if (catalog->silent_brokers.size_bytes > 0)
+    if (picture->absent_brokers[0] != 0)
         note_add(notes, "silent_brokers", "source", BYTES_LITERAL(""),
-            "These brokers do not answer, so this plan lacks their part: %.*s. Start them, and "
+            "These brokers do not answer, so this plan lacks their part: %s. Start them, and "
             "make the plan again.",
-            MIRROR_TEXT(catalog->silent_brokers));
+            picture->absent_brokers);
     for (uint32_t i = 0; i < catalog->note_count; i++)
         note_add(notes, catalog->notes[i].code, "", catalog->notes[i].subject, "%.*s",
             MIRROR_TEXT(catalog->notes[i].text));
+    if (!picture->source->is_tidemq)
+        note_add(notes, "clear_text", "applications", BYTES_LITERAL(""),
+            "TideMQ refuses credentials that another host sends without TLS, and classic clients "
+            "use no TLS by default. Before applications with credentials move, switch on their "
+            "TLS, or start the compute nodes with --allow-clear. The classic Go client has no "
+            "TLS.");
+    settings_note(notes, picture, target);
     topics_note(notes, picture);
     groups_note(notes, picture);
     retention_note(notes, picture, target->meta);

@@ -18,7 +18,8 @@ static void lane_add(struct mirror_summary *sum, const struct mirror_picture_lan
 
     sum->lane_count++;
     sum->seen_count += is_seen;
-    sum->unknown_count += !is_seen && !is_leased;
+    /* A running mirror reports the last end that it saw, also while that broker is away. */
+    sum->unknown_count += !is_seen && (!is_leased || lane->is_asked);
     sum->left_count += left_count;
     if (queue != NULL) {
         sum->stored_count += queue->max_offset - u64_min(queue->min_offset, queue->max_offset);
@@ -46,6 +47,9 @@ struct mirror_summary mirror_summary_of_topic(const struct mirror_picture_topic 
 
     for (uint32_t i = 0; i < topic->lane_count; i++)
         lane_add(&sum, &topic->lanes[i]);
+    /* A missing broker's queues have no lane if their copy has not begun. */
+    if (topic->verdict == MIRROR_BROKER_MISSING)
+        sum.unknown_count = u32_max(sum.unknown_count, 1);
     return sum;
 }
 
@@ -85,6 +89,8 @@ struct mirror_summary mirror_summary_of_group(
         for (uint32_t k = 0; k < topic->lane_count; k++)
             lane_add(&sum, &topic->lanes[k]);
     }
+    /* Any broker may have dead letters and retries of the group. */
+    sum.unknown_count += picture->absent_brokers[0] != 0;
     if (kind == MIRROR_RETRY)
         sum.left_count -= u64_min(consumed_retries(picture, group), sum.left_count);
     return sum;
@@ -188,6 +194,9 @@ struct mirror_safety_group mirror_summary_positions(const struct mirror_picture 
         if (own->kind != MIRROR_TOPIC || (topic != NULL && own != topic) ||
             position->outcome == MIRROR_POSITION_COPIED)
             continue;
+        if (cursor == NULL && own->verdict == MIRROR_QUEUES_ADDED &&
+            own->lanes[commit->queue].lane.topic.value == 0)
+            continue; /* no wait brings the position in a queue that is not copied */
         if (position->outcome == MIRROR_POSITION_MOVED)
             facts.moved_count++;
         else if (cursor == NULL || group->refusal != NULL)

@@ -7,8 +7,8 @@
 /* The sum of some lanes. It starts as zeroes. */
 struct mirror_summary {
     uint32_t lane_count;
-    /* Of these: the source answered; the copy has begun; a mirror runs; neither the source nor a
-     * running mirror says what is left. */
+    /* Of these: the source answered; the copy has begun; a mirror runs; it is not known what is
+     * left. */
     uint32_t seen_count, begun_count, leased_count, unknown_count;
     uint64_t stored_count; /* messages that the source has */
     uint64_t end_sum;      /* of the source's queues; it grows with each new message */

@@ -191,8 +191,9 @@ static void lane_begin(struct verifying *verifying, const struct mirror_picture_
     mirror_compare_give_up(compare);
 }
 
-static struct json_value *lane_verify(
-    struct verifying *verifying, const struct mirror_picture_lane *lane, struct total *sum)
+static struct json_value *lane_verify(struct verifying *verifying,
+    const struct mirror_picture_topic *topic, const struct mirror_picture_lane *lane,
+    struct total *sum)
 {
     struct json_value *object = json_make_object();
     struct mirror_problem problem = { .code = TOOL_DONE };
@@ -200,6 +201,12 @@ static struct json_value *lane_verify(
 
     lane_begin(verifying, lane, &compare, &problem);
     queue_compare(verifying, &compare, &problem);
+    if (topic->verdict == MIRROR_QUEUES_ADDED && lane->lane.topic.value == 0 &&
+        mirror_picture_left(lane) > 0) {
+        verifying->code = TOOL_FAILED;
+        (void)mirror_problem_set(&problem, TOOL_FAILED, NULL,
+            "the queue was added at the source, and the mirror does not copy it");
+    }
     struct total total = { .compared_count = compare.compared_count,
         .different_count = compare.different_count,
         .source_checksum = compare.source_checksum,
@@ -258,14 +265,14 @@ static struct json_value *topic_verify(
     verifying->here.topic = copy_find(&verifying->copy, topic);
     for (uint32_t i = 0; i < topic->lane_count; i++) {
         verifying->there.queue = i;
-        json_append(queues, lane_verify(verifying, &topic->lanes[i], &total));
+        json_append(queues, lane_verify(verifying, topic, &topic->lanes[i], &total));
     }
     /* After a switch, it is normal that the source no longer has the topic. */
     if (topic->verdict == MIRROR_BROKER_MISSING)
         verifying->code = TOOL_UNREACHABLE;
-    else if ((topic->verdict == MIRROR_GONE || topic->verdict == MIRROR_QUEUES_CHANGED ||
-                 topic->verdict == MIRROR_REPLACED) &&
-             topic->row->mirror == META_MIRROR_FOLLOWING && total.result == RESULT_INCOMPLETE)
+    else if ((topic->verdict == MIRROR_QUEUES_CHANGED || topic->verdict == MIRROR_REPLACED ||
+                 (topic->verdict == MIRROR_GONE && topic->row->mirror == META_MIRROR_FOLLOWING)) &&
+             total.result == RESULT_INCOMPLETE)
         verifying->code = TOOL_FAILED;
     /* A topic that was never copied has no difference, but it must not look verified. */
     if (total.result == RESULT_EQUAL && total.compared_count == 0 &&
@@ -304,6 +311,8 @@ static int topics_verify(
     json_put_u64(object, "uncompared", total.uncompared_count);
     json_put(object, "topics", topics);
     json_put(status, "verify", object);
+    if (picture->absent_brokers[0] != 0)
+        verifying->code = TOOL_UNREACHABLE;
     return total.result == RESULT_DIFFERENT ? TOOL_CHECK_FAILED : verifying->code;
 }
 

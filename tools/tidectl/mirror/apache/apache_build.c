@@ -99,7 +99,8 @@ static void group_merge(struct apache_group_row *into, const struct apache_group
         own->max_attempts = other->max_attempts;
     own->retry = (uint8_t)u32_max(own->retry, other->retry);
     own->retry_fixed_ms = u64_max(own->retry_fixed_ms, other->retry_fixed_ms);
-    into->is_disabled = into->is_disabled || row->is_disabled;
+    own->is_paused = own->is_paused || other->is_paused;
+    into->is_enabled = into->is_enabled || row->is_enabled;
     into->has_other_retries = into->has_other_retries || row->has_other_retries;
 }
 
@@ -160,7 +161,7 @@ static bool on_runtime(const struct apache_question *question, const struct remo
     return true;
 }
 
-/* The mirror needs nothing else from these answers, so it does not insist on a right to them. */
+/* The mirror can copy without these answers, so it does not insist on a right to them. */
 static void on_check_refused(
     UNUSED const struct apache_question *question, UNUSED const struct mirror_problem *problem)
 {
@@ -172,7 +173,9 @@ static bool on_settings(const struct apache_question *question, const struct rem
 {
     struct apache_question next = *question;
 
+    apache_settings_read((struct apache_answers *)question->context, answer->body);
     question->broker->is_apache =
+        question->broker->is_apache ||
         apache_tables_setting(answer->body, "storePathRootDir").size_bytes > 0;
     next.request = APACHE_RUNTIME;
     next.on_answer = on_runtime;
@@ -194,8 +197,7 @@ static void tables_ask(struct apache_answers *answers)
     question.request = APACHE_SETTINGS;
     question.on_answer = on_settings;
     question.on_refusal = on_check_refused;
-    if (!answers->broker->is_apache)
-        apache_cluster_ask(&answers->build->round, &question, NULL);
+    apache_cluster_ask(&answers->build->round, &question, NULL);
 }
 
 /* A broker that has not answered in full keeps the topics of its last answer. */

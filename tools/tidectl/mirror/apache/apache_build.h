@@ -1,5 +1,5 @@
-/* The state of one catalog() call. apache_build.c fetches the brokers' tables, and
- * apache_catalog.c makes the catalog from them. */
+/* The state of one catalog() call. apache_build.c fetches the brokers' tables,
+ * apache_catalog.c makes the catalog from them, and apache_settings.c adds their settings. */
 #pragma once
 
 #include "tools/tidectl/mirror/apache/apache_source.h"
@@ -27,6 +27,9 @@ struct apache_answers {
     struct apache_topic_row *topics;
     uint32_t topic_count;
     bool has_reader;
+    bool has_settings;                          /* it has shown the following ones */
+    char delay_levels[DELAY_LEVELS_TEXT_BYTES]; /* empty: TideMQ cannot have its table */
+    uint32_t max_pull_messages;
 };
 
 struct apache_build {
@@ -54,3 +57,10 @@ static inline bool apache_build_has_space(struct apache_build *build, const void
 bool apache_build_fetch(struct apache_build *build, struct mirror_problem *problem);
 /* Returns NULL if no broker has this group. */
 struct apache_group_entry *apache_build_group(const struct apache_build *build, struct bytes name);
+
+/* Takes the lines of one broker's configuration. */
+void apache_settings_read(struct apache_answers *answers, struct bytes lines);
+/* Sets the catalog's settings from those of all brokers. */
+void apache_settings_merge(struct apache_build *build);
+/* Sets the number of write queues of a topic whose type and queues are set. */
+void apache_settings_write_queues(struct apache_build *build, struct mirror_topic *topic);

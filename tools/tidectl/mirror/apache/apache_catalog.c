@@ -7,6 +7,7 @@
 #include "tools/tidectl/mirror/apache/apache_build.h"
 #include "tools/tidectl/mirror/apache/apache_names.h"
 #include "tools/tidectl/mirror/apache/apache_problem.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
 
 #define HINT_SELECTION "mirror fewer topics in one process, with --topic"
 
@@ -124,6 +125,11 @@ static void topic_add(
     }
     if (settings->permission == 0)
         settings->permission = META_PERM_READ;
+    if (topic.queue_count == 0)
+        apache_notes_add(catalog, "topic_left_out", "topic", name,
+            "The topic is not copied, because it has no queues.");
+    if (kind == MIRROR_TOPIC)
+        apache_settings_write_queues(build, &topic);
     settings->name = topic.name;
     settings->queue_count = topic.queue_count;
     void *topics =
@@ -161,11 +167,11 @@ static void group_topic_consider(struct apache_build *build, struct bytes name)
         is_dead ? apache_build_group(build, rest) : retry_group_find(build, rest);
     if (group != NULL && group->is_wanted)
         topic_add(build, name, is_dead ? MIRROR_DEAD : MIRROR_RETRY, group->name);
-    else if (group == NULL && is_dead && has_all_topics(build) &&
-             !apache_names_is_system_group(rest))
+    else if (group == NULL && has_all_topics(build) && !apache_names_is_system_group(rest))
         apache_notes_add(build->catalog, "topic_left_out", "topic", name,
-            "These dead letters are not copied, because their group no longer exists at the "
-            "source. If you need them, create the group there again with mqadmin updateSubGroup.");
+            "These %s are not copied, because their group no longer exists at the "
+            "source. If you need them, create the group there again with mqadmin updateSubGroup.",
+            is_dead ? "dead letters" : "retries");
 }
 
 /* Visits each topic of the cluster once. */
@@ -236,10 +242,11 @@ static void group_add(struct apache_build *build, const struct apache_group_entr
     group.settings.name = group.name;
     catalog->groups = (struct mirror_group *)groups;
     catalog->groups[catalog->group_count++] = group;
-    if (entry->row.is_disabled)
+    if (entry->row.settings.is_paused && entry->row.is_enabled)
         apache_notes_add(catalog, "group_disabled", "group", group.name,
-            "The group is disabled at the source, and it can consume here. Keep its consumers "
-            "stopped, or deny them with an access rule.");
+            "Only some brokers have consumeEnable=false for the group. A group cannot be paused in "
+            "a part of its queues here, so it is paused in all of them. Resume it with `tidectl "
+            "group resume`.");
     if (entry->row.has_other_retries)
         apache_notes_add(catalog, "retry_policy", "group", group.name,
             "The group's number of retries or their intervals do not exist here, so it gets the "
@@ -255,16 +262,22 @@ static void cluster_describe(struct apache_build *build)
     char text[2 * MIRROR_TEXT_BYTES], version[APACHE_VERSION_BYTES];
     struct bytes cluster = build->answers[0].broker->cluster;
 
+    catalog->brokers =
+        (struct bytes *)arena_alloc(&catalog->arena, build->broker_count * sizeof(struct bytes));
+    if (!apache_build_has_space(build, catalog->brokers))
+        return;
     for (uint32_t i = 0; i < build->broker_count; i++) {
         const struct apache_broker *broker = build->answers[i].broker;
 
+        catalog->brokers[catalog->broker_count++] = arena_copy(&catalog->arena, broker->name);
+        (void)apache_build_has_space(build, catalog->brokers[i].base);
         if (apache_names_compare(broker->cluster, cluster) < 0)
             cluster = broker->cluster;
         if (broker->is_silent)
-            apache_notes_list(silent, broker->name);
+            mirror_problem_list(silent, broker->name);
         apache_tables_version(broker->version, version);
         if (broker->version != 0)
-            apache_notes_list(versions, bytes_from_text(version));
+            mirror_problem_list(versions, bytes_from_text(version));
     }
     (void)text_format(text, sizeof(text), "rocketmq %.*s", APACHE_TEXT(cluster));
     catalog->identity = arena_copy(&catalog->arena, bytes_from_text(text));
@@ -294,6 +307,7 @@ static bool build_run(struct apache_build *build, struct mirror_problem *problem
         qsort(catalog->topics, catalog->topic_count, sizeof(catalog->topics[0]),
             apache_names_compare_rows);
     cluster_describe(build);
+    apache_settings_merge(build);
     return !build->is_full ||
            apache_problem_set(problem, TOOL_REFUSED, HINT_SELECTION,
                "the source's topics, queues and groups take more than %u MiB of memory",

@@ -273,7 +273,8 @@ static bool answer_take(const struct apache_question *question, const struct rem
     struct body_buffer unpacked = { 0 };
 
     if (question->request == APACHE_PULL || question->request == APACHE_SETTINGS ||
-        question->request == APACHE_MIN_OFFSET || question->request == APACHE_MAX_OFFSET)
+        question->request == APACHE_MIN_OFFSET || question->request == APACHE_MAX_OFFSET ||
+        question->request == APACHE_TIMER_PROGRESS)
         return question->on_answer(question, answer);
     if (body_codec_of(answer->body) != BODY_CODEC_NONE &&
         body_codec_unpack(mem, answer->body, UNPACKED_BYTES_MAX, &unpacked) == STATUS_OK)

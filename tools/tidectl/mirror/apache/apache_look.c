@@ -5,6 +5,7 @@
 #include "tools/tidectl/mirror/apache/apache_names.h"
 #include "tools/tidectl/mirror/apache/apache_problem.h"
 #include "tools/tidectl/mirror/apache/apache_source.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
 
 /* Members are asked for each group at each broker. Above this many questions, the groups that were
  * seen before take turns, so that a mirror of many groups does not load the brokers. */
@@ -146,7 +147,7 @@ static void other_topic_note(struct look *look, struct findings *found, struct b
     if (found->other_topics == NULL)
         found->other_topics = (char *)arena_alloc(&look->scratch, MIRROR_TEXT_BYTES);
     if (found->other_topics != NULL)
-        apache_notes_list(found->other_topics, name);
+        mirror_problem_list(found->other_topics, name);
     else
         look->is_full = true;
 }

@@ -1,4 +1,4 @@
-/* Texts for the operator in a catalog: its notes, and lists of names. See apache_source.h. */
+/* Texts for the operator in a catalog: its notes and their commands. See apache_source.h. */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -8,7 +8,6 @@
 
 #define CAPACITY_MIN 8u
 #define NOTE_BYTES   1024
-#define LIST_END     ", ..."
 
 void *apache_notes_grow(struct arena *arena, void *array, uint32_t count, size_t element_bytes)
 {
@@ -48,21 +47,21 @@ void apache_notes_add(struct mirror_catalog *catalog, const char *code, const ch
     notes[catalog->note_count++] = note;
 }
 
-void apache_notes_list(char list[MIRROR_TEXT_BYTES], struct bytes name)
+void apache_notes_refusal(struct mirror_catalog *catalog, const struct apache_broker *broker,
+    const struct mirror_problem *problem)
 {
-    size_t used_bytes = strlen(list);
+    apache_notes_add(catalog, "not_checked", "broker", broker->name,
+        "The list of clients and these notes may be incomplete, because %s. Hint: %s.",
+        problem->why, problem->hint);
+}
 
-    for (const char *at = list; *at != '\0'; at += strspn(at, ", ")) {
-        struct bytes listed = bytes_make(at, strcspn(at, ","));
-
-        if (bytes_equal(listed, name) || bytes_equal(listed, BYTES_LITERAL("...")))
-            return;
-        at += listed.size_bytes;
+void apache_notes_silence(struct mirror_catalog *catalog, const struct apache_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->broker_count; i++) {
+        if (cluster->brokers[i]->is_silent)
+            apache_notes_add(catalog, "not_checked", "broker", cluster->brokers[i]->name,
+                "The broker did not answer, so its clients and waiting messages are not listed.");
     }
-    if (used_bytes + 2 + name.size_bytes + sizeof(LIST_END) > MIRROR_TEXT_BYTES)
-        name = BYTES_LITERAL("...");
-    (void)text_format(list + used_bytes, MIRROR_TEXT_BYTES - used_bytes, "%s%.*s",
-        used_bytes > 0 ? ", " : "", APACHE_TEXT(name));
 }
 
 void apache_notes_open_command(const struct apache_broker *broker,

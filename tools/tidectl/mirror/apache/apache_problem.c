@@ -70,6 +70,7 @@ static const char *action_of(enum apache_request request)
     case APACHE_PRODUCERS:
         return "list its producers";
     case APACHE_DELAY_OFFSETS:
+    case APACHE_TIMER_PROGRESS:
     case APACHE_TIMER_COUNTS:
         return "count its delayed messages";
     case APACHE_SETTINGS:

@@ -21,8 +21,11 @@ void *apache_notes_grow(struct arena *arena, void *array, uint32_t count, size_t
 /* Adds a note about "KIND NAME", unless the catalog has one with this code and subject. */
 void apache_notes_add(struct mirror_catalog *catalog, const char *code, const char *kind,
     struct bytes name, const char *format, ...) PRINTF_LIKE(5, 6);
-/* Adds a name to a list such as "a, b", unless it is there. A long list ends with "...". */
-void apache_notes_list(char list[MIRROR_TEXT_BYTES], struct bytes name);
+/* These two add the note "not_checked": for a broker that has refused a question, and for each
+ * broker that was silent in the last round. */
+void apache_notes_refusal(struct mirror_catalog *catalog, const struct apache_broker *broker,
+    const struct mirror_problem *problem);
+void apache_notes_silence(struct mirror_catalog *catalog, const struct apache_cluster *cluster);
 /* Writes the mqadmin command that lets consumers read all queues of a topic at this broker. */
 void apache_notes_open_command(const struct apache_broker *broker,
     const struct apache_topic_row *row, char out[MIRROR_TEXT_BYTES]);
@@ -38,6 +41,12 @@ bool apache_look_groups(
 
 bool apache_survey_take(
     struct mirror_source *source, struct mirror_catalog *catalog, struct mirror_problem *problem);
+
+/* ---- apache_hidden.c ------------------------------------------------------------------------- */
+
+/* Adds notes about the messages that are in no queue of the catalog. */
+bool apache_hidden_count(
+    struct apache_cluster *cluster, struct mirror_catalog *catalog, struct mirror_problem *problem);
 
 /* ---- apache_read.c --------------------------------------------------------------------------- */
 

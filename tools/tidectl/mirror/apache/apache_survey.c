@@ -5,30 +5,17 @@
  * operator knows what was not checked. */
 #include <stdlib.h>
 
-#include "net/proto/delay_levels.h"
 #include "tools/tidectl/mirror/apache/apache_message.h"
 #include "tools/tidectl/mirror/apache/apache_names.h"
 #include "tools/tidectl/mirror/apache/apache_source.h"
 
 #define SAMPLE_MESSAGES 16u
 #define CLIENTS_MAX     65536u
-#define VERSION_5_0_0   413
-#define SCHEDULE_TOPIC  "SCHEDULE_TOPIC_XXXX"
-#define HALF_TOPIC      "RMQ_SYS_TRANS_HALF_TOPIC"
-#define REVIVE_PREFIX   "rmq_sys_REVIVE_LOG_"
-#define DEFAULT_LEVELS  "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h"
-
-/* A broker's offsets, which its next answer is compared with. */
-struct progress {
-    uint64_t delivered[DELAY_LEVELS_MAX]; /* of each queue of the schedule topic */
-    uint64_t checked;                     /* of the half topic */
-};
+#define VERSION_4_9_4   401 /* the first that lists its producers */
 
 struct survey {
     struct mirror_catalog *catalog;
     struct apache_round round;
-    uint64_t *timer_counts; /* for each topic of the catalog */
-    uint64_t scheduled_count, half_count, pop_count;
 };
 
 static struct survey *survey_of(const struct apache_question *question)
@@ -38,9 +25,7 @@ static struct survey *survey_of(const struct apache_question *question)
 
 static void on_refusal(const struct apache_question *question, const struct mirror_problem *problem)
 {
-    apache_notes_add(survey_of(question)->catalog, "not_checked", "broker", question->broker->name,
-        "The list of clients and these notes may be incomplete, because %s. Hint: %s.",
-        problem->why, problem->hint);
+    apache_notes_refusal(survey_of(question)->catalog, question->broker, problem);
 }
 
 static void ask(struct survey *survey, struct apache_question question)
@@ -150,7 +135,6 @@ static void note_users(struct mirror_catalog *catalog)
 static bool on_settings(const struct apache_question *question, const struct remoting_frame *answer)
 {
     struct mirror_catalog *catalog = survey_of(question)->catalog;
-    struct bytes levels = apache_tables_setting(answer->body, "messageDelayLevel");
     struct bytes broker = question->broker->name;
     int64_t size_bytes;
 
@@ -160,11 +144,16 @@ static bool on_settings(const struct apache_question *question, const struct rem
             "The broker accepts messages of up to %lld bytes, and the limit here is %u. A larger "
             "message stops the copy of its topic until you accept its loss.",
             (long long)size_bytes, BODY_BYTES_MAX);
-    if (levels.size_bytes > 0 && !bytes_equal_text(levels, DEFAULT_LEVELS))
-        apache_notes_add(catalog, "delay_levels", "broker", broker,
-            "The broker has its own delay levels (%.*s). Here the levels are always %s, so change "
-            "the producers that rely on them.",
-            APACHE_TEXT(levels), DEFAULT_LEVELS);
+    if (remoting_parse_bool(apache_tables_setting(answer->body, "autoCreateTopicEnable")))
+        apache_notes_add(catalog, "auto_create_topics", "source", BYTES_NONE,
+            "A broker creates topics when producers send to them (autoCreateTopicEnable). That can "
+            "add queues to a mirrored topic, which are not copied, so turn it off during the move. "
+            "If producers rely on it, use `tidectl instance update --auto-create-topics true`.");
+    if (remoting_parse_bool(apache_tables_setting(answer->body, "traceTopicEnable")))
+        apache_notes_add(catalog, "trace_topic", "source", BYTES_NONE,
+            "A broker stores message traces (traceTopicEnable), and they are not copied. Clients "
+            "that write traces need the topic RMQ_SYS_TRACE_TOPIC here: create it, or use `tidectl "
+            "instance update --auto-create-topics true`.");
     if (remoting_parse_bool(apache_tables_setting(answer->body, "aclEnable")) ||
         remoting_parse_bool(apache_tables_setting(answer->body, "authenticationEnabled")))
         note_users(catalog);
@@ -201,123 +190,6 @@ static bool on_pop_modes(
         }
     }
     return true;
-}
-
-/* ---- messages that are not visible yet ------------------------------------------------------- */
-
-static bool on_hidden_bounds(
-    const struct apache_question *question, const struct remoting_frame *answer)
-{
-    const struct progress *progress = (const struct progress *)question->context;
-    struct apache_json_cursor at = apache_json_enter(apache_json_get(answer->body, "offsetTable"));
-    bool is_half = bytes_equal_text(question->subject, HALF_TOPIC);
-    struct survey *survey = survey_of(question);
-    struct apache_bounds bounds;
-
-    while (apache_json_next(&at)) {
-        if (!apache_tables_bounds(&at, &bounds) || bounds.queue >= DELAY_LEVELS_MAX)
-            return false;
-        uint64_t done = is_half ? progress->checked : progress->delivered[bounds.queue];
-        done = u64_min(u64_max(done, bounds.min_offset), bounds.max_offset);
-        *(is_half ? &survey->half_count : &survey->scheduled_count) += bounds.max_offset - done;
-    }
-    return true;
-}
-
-static void hidden_bounds_ask(const struct apache_question *before, const char *topic)
-{
-    ask(survey_of(before), (struct apache_question){ .broker = before->broker,
-                               .request = APACHE_TOPIC_BOUNDS,
-                               .subject = bytes_from_text(topic),
-                               .on_answer = on_hidden_bounds,
-                               .context = before->context });
-}
-
-static bool on_delay_offsets(
-    const struct apache_question *question, const struct remoting_frame *answer)
-{
-    struct progress *progress = (struct progress *)question->context;
-    struct apache_json_cursor at = apache_json_enter(apache_json_get(answer->body, "offsetTable"));
-    int64_t level, offset;
-
-    while (apache_json_next(&at)) {
-        if (apache_json_parse_number(at.key, &level) && level >= 1 && level <= DELAY_LEVELS_MAX &&
-            apache_json_parse_number(at.value, &offset) && offset >= 0)
-            progress->delivered[level - 1] = (uint64_t)offset;
-    }
-    hidden_bounds_ask(question, SCHEDULE_TOPIC);
-    return true;
-}
-
-/* The broker's own group has passed all half messages whose transactions it knows to have ended. */
-static bool on_commits(const struct apache_question *question, const struct remoting_frame *answer)
-{
-    struct bytes offsets = apache_json_get(
-        apache_json_get(answer->body, "offsetTable"), HALF_TOPIC "@CID_RMQ_SYS_TRANS");
-    int64_t offset = apache_json_number(offsets, "0", 0);
-
-    ((struct progress *)question->context)->checked = offset < 0 ? 0 : (uint64_t)offset;
-    hidden_bounds_ask(question, HALF_TOPIC);
-    return true;
-}
-
-static bool on_timers(const struct apache_question *question, const struct remoting_frame *answer)
-{
-    struct survey *survey = survey_of(question);
-    struct apache_json_cursor at = apache_json_enter(apache_json_get(answer->body, "timingCount"));
-
-    while (apache_json_next(&at)) {
-        struct bytes name = apache_json_word(at.key);
-        const struct mirror_topic *topic = apache_catalog_topic(survey->catalog, name);
-        int64_t count = apache_json_number(at.value, "count", 0);
-
-        if (topic != NULL && count > 0)
-            survey->timer_counts[topic - survey->catalog->topics] += (uint64_t)count;
-        /* A POP consumer's offset passes a message when it is received. Until its invisible time
-         * ends, only a timer of this topic remembers it. Acknowledgements wait there too. */
-        if (count > 0 && apache_names_strip(&name, REVIVE_PREFIX))
-            survey->pop_count += (uint64_t)count;
-    }
-    return true;
-}
-
-/* A broker whose timer wheel is off has no timers, and says so with a system error. */
-static void on_timers_refused(
-    const struct apache_question *question, const struct mirror_problem *problem)
-{
-    if (problem->code != TOOL_UNREACHABLE)
-        on_refusal(question, problem);
-}
-
-static void hidden_note(const struct survey *survey)
-{
-    struct mirror_catalog *catalog = survey->catalog;
-
-    for (uint32_t i = 0; i < catalog->topic_count; i++) {
-        if (survey->timer_counts[i] > 0)
-            apache_notes_add(catalog, "waiting_delayed", "topic", catalog->topics[i].name,
-                "Timed messages that wait at the source: %llu. Each is copied when it is due, so "
-                "keep the source and the mirror running until then.",
-                (unsigned long long)survey->timer_counts[i]);
-    }
-    if (survey->scheduled_count > 0)
-        apache_notes_add(catalog, "waiting_delayed", "source", BYTES_NONE,
-            "Messages with a delay level and retries that wait at the source, in all its topics: "
-            "%llu. Each is copied when it is due, so keep the source and the mirror running until "
-            "then.",
-            (unsigned long long)survey->scheduled_count);
-    if (survey->pop_count > 0)
-        apache_notes_add(catalog, "waiting_delayed", "POP and gRPC consumers", BYTES_NONE,
-            "Messages that they have received at the source, and that may return as retries, at "
-            "most: %llu. Each is copied when its invisible time ends, so keep the source and the "
-            "mirror running until then.",
-            (unsigned long long)survey->pop_count);
-    if (survey->half_count > 0)
-        apache_notes_add(catalog, "open_transactions", "source", BYTES_NONE,
-            "Transactions that may still be open at the source, in all its topics: at most %llu. "
-            "A message is copied when it is committed, so keep one producer of each group at the "
-            "source until this note is gone.",
-            (unsigned long long)survey->half_count);
 }
 
 /* ---- topics ---------------------------------------------------------------------------------- */
@@ -386,35 +258,26 @@ static void topic_survey(struct survey *survey, struct mirror_topic *topic)
 
 /* ---- the whole survey ------------------------------------------------------------------------ */
 
-static void broker_survey(struct survey *survey, struct apache_broker *broker, struct progress *own)
+static void broker_survey(struct survey *survey, struct apache_broker *broker)
 {
-    static const struct apache_question questions[] = {
-        { .request = APACHE_SETTINGS, .on_answer = on_settings },
-        { .request = APACHE_PRODUCERS, .on_answer = on_producers },
-        { .request = APACHE_DELAY_OFFSETS, .on_answer = on_delay_offsets },
-        { .request = APACHE_COMMITS, .on_answer = on_commits },
-    };
     struct mirror_catalog *catalog = survey->catalog;
 
-    for (size_t i = 0; i < ARRAY_COUNT(questions); i++) {
-        struct apache_question question = questions[i];
-
-        question.broker = broker;
-        question.context = own;
-        ask(survey, question);
-    }
+    ask(survey, (struct apache_question){
+                    .broker = broker, .request = APACHE_SETTINGS, .on_answer = on_settings });
+    if (broker->version == 0 || broker->version >= VERSION_4_9_4)
+        ask(survey, (struct apache_question){
+                        .broker = broker, .request = APACHE_PRODUCERS, .on_answer = on_producers });
+    else
+        apache_notes_add(catalog, "producers_unlisted", "broker", broker->name,
+            "A broker before version 4.9.4 cannot list its producers, so they are missing from "
+            "the list of clients. Check yourself that they have moved.");
     for (uint32_t i = 0; i < catalog->group_count; i++)
         ask(survey, (struct apache_question){ .broker = broker,
                         .request = APACHE_CONSUMERS,
                         .subject = catalog->groups[i].name,
                         .on_answer = on_consumers });
-    if (broker->version < VERSION_5_0_0)
+    if (broker->version < APACHE_VERSION_5_0_0)
         return;
-    const struct apache_question timers = { .broker = broker,
-        .request = APACHE_TIMER_COUNTS,
-        .on_answer = on_timers,
-        .on_refusal = on_timers_refused };
-    apache_cluster_ask(&survey->round, &timers, NULL);
     ask(survey, (struct apache_question){
                     .broker = broker, .request = APACHE_POP_MODES, .on_answer = on_pop_modes });
     /* Proxies that run apart from the brokers create this topic. */
@@ -429,29 +292,18 @@ bool apache_survey_take(
     struct mirror_source *source, struct mirror_catalog *catalog, struct mirror_problem *problem)
 {
     struct apache_cluster *cluster = apache_cluster_of(source);
-    struct mem *mem = cluster->client.tool->mem;
     struct survey survey = { .catalog = catalog };
-    uint32_t broker_count = cluster->broker_count;
-    struct progress *progress = (struct progress *)mem_alloc(mem, broker_count * sizeof(*progress));
 
-    survey.timer_counts = (uint64_t *)mem_alloc(mem, (catalog->topic_count + 1) * sizeof(uint64_t));
     catalog->client_count = 0;
     apache_cluster_begin(cluster, &survey.round);
-    for (uint32_t i = 0; i < broker_count; i++)
-        broker_survey(&survey, cluster->brokers[i], &progress[i]);
+    for (uint32_t i = 0; i < cluster->broker_count; i++)
+        broker_survey(&survey, cluster->brokers[i]);
     for (uint32_t i = 0; i < catalog->topic_count; i++)
         topic_survey(&survey, &catalog->topics[i]);
     bool is_answered = apache_cluster_wait(&survey.round, problem);
-    for (uint32_t i = 0; i < broker_count; i++) {
-        if (cluster->brokers[i]->is_silent)
-            apache_notes_add(catalog, "not_checked", "broker", cluster->brokers[i]->name,
-                "The broker did not answer, so its clients and waiting messages are not listed.");
-    }
+    apache_notes_silence(catalog, cluster);
     if (cluster->client.access_key != NULL)
         note_users(catalog);
-    hidden_note(&survey);
     clients_compact(catalog);
-    mem_free(mem, survey.timer_counts);
-    mem_free(mem, progress);
-    return is_answered;
+    return is_answered && apache_hidden_count(cluster, catalog, problem);
 }

@@ -111,10 +111,11 @@ struct apache_group_row apache_tables_group(struct bytes config)
         .settings = { .fifo = apache_json_is(config, "consumeMessageOrderly", "true"),
             .max_attempts = (uint32_t)kept_count + 1,
             .retry = META_RETRY_LADDER,
-            .max_renew_ms = GROUP_RENEW_MS_DEFAULT },
-        .is_disabled = apache_json_is(config, "consumeEnable", "false"),
+            .max_renew_ms = GROUP_RENEW_MS_DEFAULT,
+            .is_paused = apache_json_is(config, "consumeEnable", "false") },
     };
 
+    row.is_enabled = !row.settings.is_paused;
     row.has_other_retries =
         !policy_take(apache_json_get(config, "groupRetryPolicy"), &row.settings) ||
         retry_count > RETRY_COUNT_MAX;

@@ -17,8 +17,8 @@ struct apache_topic_row {
 /* A consumer group at one broker. */
 struct apache_group_row {
     struct meta_group settings; /* without its name */
-    bool is_disabled;
-    bool has_other_retries; /* its number of retries or their intervals do not exist here */
+    bool is_enabled;            /* after a merge: at some broker, even if another pauses it */
+    bool has_other_retries;     /* its number of retries or their intervals do not exist here */
 };
 
 /* Reads a TopicConfig, and leaves the name empty. Returns false if it is malformed. */
@@ -38,6 +38,7 @@ MUST_USE bool apache_tables_commit_key(struct bytes key, struct bytes *topic, st
 /* Returns the value in a broker's configuration, which has lines of "key=value"; or nothing. */
 struct bytes apache_tables_setting(struct bytes lines, const char *key);
 
+#define APACHE_VERSION_5_0_0 413
 #define APACHE_VERSION_BYTES 24
 /* Writes a version number of the protocol as a release, such as "4.9.8". */
 void apache_tables_version(int64_t number, char out[APACHE_VERSION_BYTES]);

@@ -80,27 +80,42 @@ bool mirror_layout_origin(struct bytes map, uint32_t place, struct bytes *broker
     return false;
 }
 
+bool mirror_layout_next_broker(struct bytes *map, struct bytes *broker)
+{
+    struct stretch stretch;
+
+    if (!stretch_next(map, &stretch))
+        return false;
+    *broker = stretch.broker;
+    return true;
+}
+
 /* A broker that is down disappears from the name server with all its queues. That is an outage,
  * while any other difference from the stored map is a change. */
 static enum mirror_verdict map_compare(const struct mirror_topic *topic, struct bytes map)
 {
-    enum mirror_verdict verdict = MIRROR_RESUMABLE;
+    bool is_any_missing = false;
     struct stretch stretch;
-    uint32_t at = 0;
+    uint32_t known_count = 0;
 
+    if (map.size_bytes == 0)
+        return MIRROR_QUEUES_CHANGED;
     while (stretch_next(&map, &stretch)) {
         uint32_t count = 0;
 
-        while (at + count < topic->queue_count && topic->queues[at + count].id == count &&
-               bytes_equal(topic->queues[at + count].broker, stretch.broker))
-            count++;
-        if (count == 0)
-            verdict = MIRROR_BROKER_MISSING;
-        else if (count != stretch.count)
+        for (uint32_t i = 0; i < topic->queue_count; i++)
+            count += topic->queues[i].id < stretch.count &&
+                     bytes_equal(topic->queues[i].broker, stretch.broker);
+        if (count != 0 && count != stretch.count)
             return MIRROR_QUEUES_CHANGED;
-        at += count;
+        is_any_missing = is_any_missing || count == 0;
+        known_count += count;
     }
-    return at == topic->queue_count ? verdict : MIRROR_QUEUES_CHANGED;
+    if (map.size_bytes > 0)
+        return MIRROR_QUEUES_CHANGED;
+    if (is_any_missing)
+        return MIRROR_BROKER_MISSING;
+    return known_count == topic->queue_count ? MIRROR_RESUMABLE : MIRROR_QUEUES_ADDED;
 }
 
 enum mirror_verdict mirror_layout_verdict(const struct mirror_facts *facts)
@@ -133,6 +148,7 @@ const char *mirror_layout_verdict_name(enum mirror_verdict verdict)
         [MIRROR_NEW] = "new",
         [MIRROR_EMPTY] = "empty",
         [MIRROR_RESUMABLE] = "resumable",
+        [MIRROR_QUEUES_ADDED] = "queues_added",
         [MIRROR_BROKER_MISSING] = "broker_missing",
         [MIRROR_MAP_UNKNOWN] = "map_unknown",
         [MIRROR_NOT_ALLOWED] = "not_allowed",

@@ -14,6 +14,7 @@ enum mirror_verdict {
     MIRROR_NEW,       /* it has no row here yet; for dead letters and retries, the group has none */
     MIRROR_EMPTY,     /* it exists here, is empty, and only needs the mark */
     MIRROR_RESUMABLE, /* it is a mirror of this source already, following or switched */
+    MIRROR_QUEUES_ADDED, /* it is resumable, but the source has further queues, which stay behind */
     /* The mirror has to wait. */
     MIRROR_BROKER_MISSING, /* it is resumable, but only the queues of some brokers can be read */
     MIRROR_MAP_UNKNOWN,    /* it is not marked yet, and a silent broker may have more queues */
@@ -22,7 +23,7 @@ enum mirror_verdict {
     MIRROR_HAS_MESSAGES,   /* it exists here, is no mirror, and has or had messages */
     MIRROR_OTHER_SHAPE,    /* it exists here and is empty, but has another number of queues */
     MIRROR_OTHER_SOURCE,   /* it is a mirror of another cluster */
-    MIRROR_QUEUES_CHANGED, /* the source has other queues than the stored map */
+    MIRROR_QUEUES_CHANGED, /* a broker has fewer queues than the stored map says */
     MIRROR_REPLACED,       /* its cursors belong to an earlier topic of that name at the source */
     MIRROR_GONE,           /* it is a mirror of this source, which does not list it any more */
 };
@@ -55,6 +56,9 @@ bool mirror_layout_map(const struct mirror_topic *topic, char *out);
 bool mirror_layout_place(struct bytes map, const struct mirror_queue *queue, uint32_t *out);
 /* The reverse: finds the broker and the id of the queue that has the number `place` here. */
 bool mirror_layout_origin(struct bytes map, uint32_t place, struct bytes *broker, uint32_t *id);
+
+/* Takes the first broker off a map. Returns false at the map's end. */
+bool mirror_layout_next_broker(struct bytes *map, struct bytes *broker);
 
 /* Returns the lane into the queue `place` of a topic. */
 struct mirror_lane mirror_layout_topic_lane(

@@ -75,7 +75,9 @@ static void topic_list(struct mirror_catalog *out, uint64_t index)
     *topic = (struct mirror_topic){ .name = bytes_from_text(from->name),
         .kind = from->kind,
         .group = from->kind == MIRROR_TOPIC ? BYTES_NONE : BYTES_LITERAL(FAKE_GROUP),
-        .settings = { .type = META_TOPIC_MIXED, .permission = META_PERM_READ_WRITE },
+        .settings = { .type = META_TOPIC_MIXED,
+            .permission = META_PERM_READ_WRITE,
+            .write_queue_count = from->write_queue_count },
         .queues = (struct mirror_queue *)arena_alloc(
             &out->arena, from->queue_count * sizeof(*topic->queues)),
         .queue_count = fake.broker_b == FAKE_UNREGISTERED ? half : from->queue_count };
@@ -94,6 +96,15 @@ static bool on_catalog(UNUSED struct mirror_source *source,
 
     if (!answers(problem))
         return false;
+    static struct bytes brokers[2];
+
+    brokers[0] = BYTES_LITERAL("broker-a");
+    brokers[1] = BYTES_LITERAL("broker-b");
+    out->brokers = brokers;
+    out->broker_count = fake.broker_b == FAKE_UNREGISTERED ? 1 : 2;
+    (void)text_copy(
+        out->delay_levels, sizeof(out->delay_levels), bytes_from_text(fake.delay_levels));
+    out->max_pull_messages = fake.max_pull_messages;
     out->identity = bytes_from_text(fake.identity);
     out->silent_brokers = bytes_from_text(fake.broker_b == FAKE_SILENT ? "broker-b" : "");
     out->topics =
@@ -108,7 +119,7 @@ static bool on_catalog(UNUSED struct mirror_source *source,
     out->groups = (struct mirror_group *)arena_alloc(&out->arena, sizeof(*out->groups));
     out->group_count = 1;
     *out->groups = (struct mirror_group){ .name = BYTES_LITERAL(FAKE_GROUP),
-        .settings = { .max_attempts = GROUP_ATTEMPTS_DEFAULT },
+        .settings = { .max_attempts = GROUP_ATTEMPTS_DEFAULT, .is_paused = fake.is_paused },
         .commits = (struct mirror_commit *)arena_alloc(
             &out->arena, queue_count * sizeof(struct mirror_commit)) };
     return true;

@@ -62,7 +62,7 @@ void fake_target_init(void)
         .id = INSTANCE, .name = BYTES_LITERAL("default"), .shard_count = FAKE_SHARDS
     };
     (void)fake_row_add(
-        (struct meta_row){ .table = META_TABLE_CLUSTER, .cluster.format = FORMAT_MIRROR });
+        (struct meta_row){ .table = META_TABLE_CLUSTER, .cluster.format = FORMAT_SETTINGS });
     (void)fake_row_add(
         (struct meta_row){ .table = META_TABLE_INSTANCE, .instance = fake.meta.instance });
 }
@@ -77,7 +77,7 @@ void fake_tool_meta_refresh(UNUSED struct tool_meta *meta)
 {
 }
 
-/* Names and identities are literals of the tests, so only the queue map needs a copy. */
+/* Names and identities are literals of the tests, so only maps and levels need a copy. */
 void fake_tool_meta_command(UNUSED struct tool_meta *meta, const struct meta_command *command,
     UNUSED uint64_t deadline_ns, struct tool_answer *out)
 {
@@ -89,6 +89,19 @@ void fake_tool_meta_command(UNUSED struct tool_meta *meta, const struct meta_com
     (void)text_copy(name, sizeof(name), meta_row_name(&command->row));
     struct meta_row *row = fake_row(name) != NULL ? fake_row(name) : fake_row_add(command->row);
 
+    if (command->type == META_GROUP_UPDATE)
+        row->group.is_paused = command->row.group.is_paused;
+    if (command->type == META_TOPIC_UPDATE)
+        row->topic.write_queue_count =
+            command->row.topic.write_queue_count % row->topic.queue_count;
+    if (command->type == META_INSTANCE_UPDATE && command->row.instance.max_pull_messages != 0) {
+        row->instance.max_pull_messages = command->row.instance.max_pull_messages;
+    } else if (command->type == META_INSTANCE_UPDATE) {
+        static char levels[DELAY_LEVELS_TEXT_BYTES];
+
+        (void)text_copy(levels, sizeof(levels), command->row.instance.delay_levels);
+        row->instance.delay_levels = bytes_from_text(levels);
+    }
     if (command->type == META_TOPIC_MIRROR) {
         char *map = maps[row->topic.id.value];
 

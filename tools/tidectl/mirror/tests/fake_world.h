@@ -35,7 +35,7 @@ struct fake_topic {
     const char *name;
     enum mirror_kind kind;
     bool is_deleted;
-    uint32_t queue_count, body_bytes;
+    uint32_t queue_count, body_bytes, write_queue_count;
     struct fake_queue queues[FAKE_QUEUES_MAX];
 };
 
@@ -55,7 +55,9 @@ struct fake_world {
     struct mirror_source source;
     struct fake_topic topics[FAKE_TOPICS_MAX];
     uint32_t topic_count, member_count;
-    const char *identity;
+    const char *identity, *delay_levels;
+    uint32_t max_pull_messages;
+    bool is_paused;
     enum fake_broker broker_b;
     bool is_source_down;
     uint64_t round_trip_ms, look_ms;

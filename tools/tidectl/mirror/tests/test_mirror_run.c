@@ -524,12 +524,32 @@ Test(mirror_run, a_source_that_is_no_longer_the_same_is_refused)
     assert_exit(ONCE, TOOL_CONFLICT);
     assert_said_once("offset 99 of queue broker-a/0 is not the one that was copied");
     cr_assert(orders->queues[0].cursor.next == 100 && orders->queues[0].position_count == 0);
-    orders->queue_count = 4;
-    assert_exit(FOLLOW, TOOL_CONFLICT);
-    assert_said_once("from broker-a:1,broker-b:1 to broker-a:2,broker-b:2");
     fake.identity = "rocketmq two";
     assert_exit(FOLLOW, TOOL_CONFLICT);
     assert_said_once("a mirror of rocketmq one, but this source is rocketmq two");
+}
+
+static void tick_adds_queues(uint64_t age_ms)
+{
+    if (age_ms == 2000) { /* the second queue of broker-a takes the place of broker-b's first */
+        orders->queues[2] = orders->queues[1];
+        orders->queues[1] = orders->queues[3];
+        orders->queue_count = 4;
+    }
+    if (age_ms == 12000)
+        produce(orders, 10);
+    interrupt_at(age_ms, 30000);
+}
+
+Test(mirror_run, the_known_queues_are_still_copied_when_the_source_adds_some)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 0);
+    fake.on_tick = tick_adds_queues;
+    assert_exit(FOLLOW, TOOL_CONFLICT);
+    assert_said_once("from broker-a:1,broker-b:1 to broker-a:2,broker-b:2");
+    cr_assert_eq(fake_said_count("goes on"), 0);
+    cr_assert(orders->queues[0].cursor.next == 10 && orders->queues[2].cursor.next == 10);
+    cr_assert(!orders->queues[1].has_lane && !orders->queues[3].has_lane);
 }
 
 static void tick_restarts_a_broker_with_less(uint64_t age_ms)
@@ -612,4 +632,104 @@ Test(mirror_run, a_follower_does_not_grow)
     fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
     fake.on_tick = tick_watches_the_memory;
     assert_exit(FOLLOW, TOOL_DONE);
+}
+
+/* ---- settings -------------------------------------------------------------------------------- */
+
+static void source_set(
+    bool is_paused, uint32_t write_count, const char *levels, uint32_t pull_count)
+{
+    fake.is_paused = is_paused;
+    orders->write_queue_count = write_count;
+    fake.delay_levels = levels;
+    fake.max_pull_messages = pull_count;
+}
+
+static void target_set(
+    bool is_paused, uint32_t write_count, const char *levels, uint32_t pull_count)
+{
+    fake_row(FAKE_GROUP)->group.is_paused = is_paused;
+    fake_row("orders")->topic.write_queue_count = write_count;
+    fake_row("default")->instance.delay_levels = bytes_from_text(levels);
+    fake_row("default")->instance.max_pull_messages = pull_count;
+}
+
+#define assert_target(paused, write_count, levels, pull_count)                                     \
+    cr_assert(fake_row(FAKE_GROUP)->group.is_paused == (paused) &&                                 \
+                  fake_row("orders")->topic.write_queue_count == (write_count) &&                  \
+                  bytes_equal_text(fake_row("default")->instance.delay_levels, levels) &&          \
+                  fake_row("default")->instance.max_pull_messages == (pull_count),                 \
+        "it said: %s", fake.said)
+
+static void tick_changes_settings(uint64_t age_ms)
+{
+    if (age_ms == 2000) {
+        assert_target(true, 3, "1s,1d", 100);
+        target_set(false, 2, "2s", 50);
+    } else if (age_ms == 14000) {
+        assert_target(false, 2, "2s", 50); /* the operator's values stay until the source changes */
+        source_set(false, 0, DELAY_LEVELS_DEFAULT, 32);
+    } else if (age_ms == 26000) {
+        assert_target(false, 0, DELAY_LEVELS_DEFAULT, 32);
+        source_set(true, 1, "3s", 64);
+    } else if (age_ms == 38000) {
+        assert_target(true, 1, "3s", 64);
+        fake_row("orders")->topic.mirror = META_MIRROR_SWITCHED;
+        source_set(false, 2, "4s", 65);
+    }
+    interrupt_at(age_ms, 50000);
+}
+
+Test(mirror_run, settings_follow_their_changes_at_the_source_until_the_switch)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 4, 10)->queues[0].commit = 5;
+    source_set(true, 3, "1s,1d", 100);
+    fake.on_tick = tick_changes_settings;
+    assert_exit(FOLLOW, TOOL_DONE);
+    assert_target(true, 1, "3s", 64);
+    cr_assert_eq(orders->queues[0].position, 5);
+    fake.on_tick = NULL;
+    assert_exit(ONCE, TOOL_DONE);
+    assert_target(true, 1, "3s", 64);
+}
+
+Test(mirror_run, defaults_at_the_source_overwrite_only_the_rows_of_a_resumed_copy)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 4, 10)->queues[0].commit = 5;
+    (void)fake_row_add((struct meta_row){ .table = META_TABLE_TOPIC,
+        .topic = { .name = BYTES_LITERAL("orders"), .queue_count = 4 } });
+    (void)fake_row_add((struct meta_row){ .table = META_TABLE_GROUP,
+        .group = { .instance = fake.meta.instance.id, .name = BYTES_LITERAL(FAKE_GROUP) } });
+    source_set(false, 0, DELAY_LEVELS_DEFAULT, 32);
+    target_set(true, 2, "2s", 50);
+    assert_exit(ONCE, TOOL_DONE);
+    assert_target(true, 2, "2s", 50);
+    assert_exit(ONCE, TOOL_DONE);
+    assert_target(false, 0, "2s", 50);
+    assert_said_once("group billing: resumed, as at the source");
+}
+
+Test(mirror_run, a_group_that_has_moved_is_not_paused)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 4, 10)->queues[0].commit = 5;
+    assert_exit(ONCE, TOOL_DONE);
+    orders->queues[0].has_moved = true;
+    fake.is_paused = true;
+    assert_exit(ONCE, TOOL_DONE);
+    cr_assert_not(fake_row(FAKE_GROUP)->group.is_paused);
+}
+
+Test(mirror_run, settings_that_the_target_cannot_have_do_not_stop_the_copy)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 4, 10);
+    source_set(true, 3, "1s,100d", 100);
+    fake.rows[0].cluster.format = FORMAT_MIRROR;
+    assert_exit(ONCE, TOOL_DONE);
+    cr_assert(is_copied(orders));
+    assert_target(false, 0, "", 0);
+    assert_said_once("format 17");
+    fake.rows[0].cluster.format = FORMAT_SETTINGS;
+    assert_exit(ONCE, TOOL_DONE);
+    assert_target(true, 3, "", 100);
+    assert_said_once("--max-delay");
 }

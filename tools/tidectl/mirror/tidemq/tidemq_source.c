@@ -221,6 +221,15 @@ static struct bytes version_of(const struct tidemq *source, struct mirror_catalo
     return arena_copy(&catalog->arena, bytes_from_text(text));
 }
 
+static void settings_take(const struct meta_instance *instance, struct mirror_catalog *catalog)
+{
+    struct bytes levels = instance->delay_levels;
+
+    (void)text_copy(catalog->delay_levels, sizeof(catalog->delay_levels),
+        levels.size_bytes > 0 ? levels : BYTES_LITERAL(DELAY_LEVELS_DEFAULT));
+    catalog->max_pull_messages = meta_instance_pull_messages(instance);
+}
+
 static bool catalog_make(struct mirror_source *base, const struct mirror_selection *selection,
     struct mirror_catalog *out, struct mirror_problem *problem)
 {
@@ -238,6 +247,7 @@ static bool catalog_make(struct mirror_source *base, const struct mirror_selecti
     uint32_t group_count = row_count(source, META_TABLE_GROUP);
     out->identity = arena_copy(&out->arena, bytes_from_text(source->identity));
     out->version = version_of(source, out);
+    settings_take(tool_view_instance(&source->meta->view, source->instance), out);
     out->topics = (struct mirror_topic *)tidemq_array(
         out, topic_count + 2 * (size_t)group_count, sizeof(*out->topics));
     out->groups = (struct mirror_group *)tidemq_array(out, group_count, sizeof(*out->groups));

@@ -119,7 +119,8 @@ static void instance_note(struct survey *survey)
     if (instance == NULL)
         return;
     (void)text_format(text, sizeof(text),
-        "The instance's settings and quotas are not copied. Give the target's instance at least "
+        "Of the instance's settings and quotas, only the delay levels and the pull limit are "
+        "copied. Give the target's instance at least "
         "%u shards, a retention of at least %llu s, and the broker name %.*s.",
         instance->shard_count, (unsigned long long)(instance->retention_ms / 1000),
         MIRROR_TEXT(meta_instance_broker_name(instance)));

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "net/body_codec.h"
 #include "net/crc32.h"
+#include "tools/tidectl/mirror/apache/apache_names.h"
 
 #define LARGE_BYTES (200u << 10)
 #define TOPIC(name, read, write, perm)                                                             \
@@ -85,7 +86,8 @@ static void answer_pull(
     for (; offset < server->max_offset && count > 0; offset++) {
         bool is_large = server->large_offset != 0 && offset >= server->large_offset;
         const struct fixture_message message = { .topic = text,
-            .properties = "UNIQ_KEY\1id\2",
+            .properties = offset != 0 && offset == server->checkpoint_offset ? "TAGS\1ck\2"
+                                                                             : "UNIQ_KEY\1id\2",
             .body =
                 is_large ? bytes_make(large, sizeof(large)) : bytes_make(&offset, sizeof(offset)),
             .offset = offset,
@@ -150,6 +152,22 @@ static void put_bounds(const struct fixture_server *server)
         max, min, max, min);
 }
 
+static uint64_t bound_of(const struct fixture_server *server, const struct remoting_frame *in)
+{
+    struct bytes topic = remoting_frame_field(in, "topic");
+    int64_t queue = remoting_frame_number(in, "queueId", 0);
+    int64_t count = bytes_equal_text(topic, "shrunk") ? 4 : 1 + bytes_equal_text(topic, "orders");
+    bool is_min = in->code == APACHE_MIN_OFFSET;
+
+    for (const struct fixture_hidden *at = server->hidden; at != NULL && at->topic != NULL; at++) {
+        if (bytes_equal_text(topic, at->topic) && at->queue == queue)
+            return is_min ? at->min_offset : at->max_offset;
+    }
+    if (queue >= count || apache_names_is_system_topic(topic))
+        return 0;
+    return is_min ? server->min_offset : server->max_offset;
+}
+
 static const char *fixed_body(int32_t code)
 {
     switch (code) {
@@ -160,6 +178,7 @@ static const char *fixed_body(int32_t code)
         return "{\"groupList\":[\"billing\"]}";
     case APACHE_COMMITS:
         return "{\"offsetTable\":{\"orders@billing\":{1:7,0:5,9:1},\"audit@billing\":{0:1},"
+               "\"rmq_sys_REVIVE_LOG_C@CID_RMQ_SYS_REVIVE_GROUP\":{0:9},"
                "\"RMQ_SYS_TRANS_HALF_TOPIC@CID_RMQ_SYS_TRANS\":{0:90}}}";
     case APACHE_CONSUMERS:
         return "{\"connectionSet\":[{\"clientAddr\":\"10.0.0.9:1\",\"clientId\":\"a\\u0040\\\"b\","
@@ -169,8 +188,9 @@ static const char *fixed_body(int32_t code)
                "\"shop\":[{\"clientId\":\"p\",\"remoteIP\":\"/10.0.0.8:2\"}]}}";
     case APACHE_TIMER_COUNTS:
         return "{\"timingCount\":{\"orders\":{\"count\":21}}}";
-    case APACHE_RUNTIME:
     case APACHE_DELAY_OFFSETS:
+        return "{\"offsetTable\":{1:5,19:2}}";
+    case APACHE_RUNTIME:
     case APACHE_POP_MODES:
         return "{}";
     default:
@@ -196,9 +216,14 @@ static void answer_make(
         answer_pull(server, in, out);
         return;
     }
+    if (in->code == APACHE_TIMER_PROGRESS) {
+        static const uint8_t checkpoint[56] = { [31] = 7 }; /* its offset in the timer topic */
+
+        out->body = bytes_make(checkpoint, sizeof(checkpoint));
+        return;
+    }
     if (in->code == APACHE_MIN_OFFSET || in->code == APACHE_MAX_OFFSET)
-        remoting_out_put_number(out, "offset",
-            (int64_t)(in->code == APACHE_MIN_OFFSET ? server->min_offset : server->max_offset));
+        remoting_out_put_number(out, "offset", (int64_t)bound_of(server, in));
     else if (in->code == APACHE_BROKERS)
         put_brokers();
     else if (in->code == APACHE_TOPICS)
@@ -206,8 +231,8 @@ static void answer_make(
     else if (in->code == APACHE_TOPIC_BOUNDS)
         put_bounds(server);
     else if (in->code == APACHE_SETTINGS)
-        (void)text_format(
-            text, sizeof(text), "maxMessageSize=8388608\nbrokerName=%s\n", server->name);
+        (void)text_format(text, sizeof(text), "maxMessageSize=8388608\nbrokerName=%s\n%s",
+            server->name, server->settings != NULL ? server->settings : "");
     else
         (void)text_format(text, sizeof(text), "%s", fixed_body(in->code));
     out->body = bytes_from_text(text);

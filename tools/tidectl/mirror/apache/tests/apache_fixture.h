@@ -19,6 +19,13 @@ struct fixture_message {
     bool has_long_topic, has_wrong_crc;
 };
 
+/* A queue that the broker's table of topics does not show. */
+struct fixture_hidden {
+    const char *topic;
+    uint32_t queue;
+    uint64_t min_offset, max_offset;
+};
+
 struct fixture_peer {
     struct fixture_server *server;
     struct conn *conn;
@@ -39,7 +46,11 @@ struct fixture_server {
     const char *refusal, *broken_body; /* either replaces the answer to `refused_request` */
     const char *topics;                /* more members of the table of topics */
 
-    /* All its queues are alike. */
+    const char *settings;                /* more lines of its configuration */
+    const struct fixture_hidden *hidden; /* ends with an entry without a topic */
+    uint64_t checkpoint_offset; /* of a POP checkpoint among the pulled messages; 0: none */
+
+    /* All its other queues are alike. */
     uint64_t min_offset, max_offset;
     uint64_t missing_offset, damaged_offset, large_offset; /* 0: none; large from there on */
     uint32_t pull_limit;

@@ -104,6 +104,7 @@ Test(apache_source, the_catalog_has_the_queues_of_all_brokers_and_nothing_of_the
     cr_expect_eq(topic_named("%DLQ%billing")->kind, MIRROR_DEAD);
     cr_expect(catalog->groups[0].settings.fifo && catalog->groups[0].settings.max_attempts == 4);
     EXPECT_PART(note_text("topic_left_out", "topic kv"), "compacted");
+    EXPECT_PART(note_text("write_queues", "topic steps"), "FIFO");
 }
 
 static bool is_orders(UNUSED const void *context, struct bytes topic)
@@ -162,6 +163,99 @@ Test(apache_source, the_survey_tells_of_the_waiting_retries_of_pop_consumers)
         apache_fixture_catalog(NULL) && CALL(look) && CALL(survey), "%s", fixture.problem.why);
     EXPECT_PART(note_text("waiting_delayed", "POP and gRPC consumers"), ": 3.");
     EXPECT_PART(note_text("pop_mode", "broker a"), "cannot count");
+    EXPECT_PART(note_text("not_checked", "POP retries at broker a"), "does not show");
+}
+
+static void survey(void)
+{
+    cr_assert(
+        apache_fixture_catalog(NULL) && CALL(look) && CALL(survey), "%s", fixture.problem.why);
+}
+
+#define EIGHTEEN_LEVELS "1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s 1s"
+#define ROW(name, read, write)                                                                     \
+    ",\"" name "\":{\"perm\":6,\"readQueueNums\":" #read ",\"writeQueueNums\":" #write "}"
+
+Test(apache_source, messages_are_counted_in_queues_that_the_broker_does_not_list)
+{
+    static const struct fixture_hidden hidden[] = { { "SCHEDULE_TOPIC_XXXX", 0, 0, 8 },
+        { "SCHEDULE_TOPIC_XXXX", 18, 0, 12 }, { "SCHEDULE_TOPIC_XXXX", 70, 4, 6 },
+        { "RMQ_SYS_TRANS_HALF_TOPIC", 0, 0, 100 }, { "rmq_sys_wheel_timer", 0, 0, 11 },
+        { "orders", 15, 5, 5 }, { "orders", 30, 0, 6 }, { 0 } };
+
+    a->hidden = hidden;
+    a->settings = "messageDelayLevel=" EIGHTEEN_LEVELS " 1d\n";
+    a->topics = ROW("%RETRY%deleted", 1, 1) ROW("closed", 0, 0);
+    survey();
+    EXPECT_PART(note_text("waiting_delayed", "source"), ": 13.");
+    EXPECT_PART(note_text("waiting_delayed", "broker a"), "no longer has: 2.");
+    EXPECT_PART(note_text("waiting_delayed", "timer wheel"), ": 4.");
+    EXPECT_PART(note_text("open_transactions", "source"), "at most 10.");
+    EXPECT_PART(note_text("removed_queues", "topic orders"), ": 6.");
+    EXPECT_PART(note_text("not_copied", "topic %RETRY%deleted"), "100 messages");
+    EXPECT_PART(note_text("not_copied", "topic closed"), "100 messages");
+    cr_expect_str_empty(note_text("not_checked", "broker a"));
+}
+
+Test(apache_source, only_a_checkpoint_behind_the_commit_waits_in_the_revive_log)
+{
+    static const struct fixture_hidden hidden[] = { { "rmq_sys_REVIVE_LOG_C", 0, 0, 100 }, { 0 } };
+
+    a->hidden = hidden;
+    a->topics = ROW("rmq_sys_REVIVE_LOG_C", 8, 8);
+    a->checkpoint_offset = 9;
+    survey();
+    cr_expect_str_empty(note_text("waiting_delayed", "POP and gRPC consumers"));
+    a->checkpoint_offset = 97;
+    survey();
+    EXPECT_PART(note_text("waiting_delayed", "POP and gRPC consumers"), ": 3.");
+}
+
+Test(apache_source, what_a_broker_does_not_show_is_not_checked)
+{
+    static const int32_t requests[] = { APACHE_SETTINGS, APACHE_DELAY_OFFSETS, APACHE_COMMITS,
+        APACHE_MAX_OFFSET, APACHE_TIMER_COUNTS, APACHE_TIMER_PROGRESS, APACHE_PRODUCERS };
+
+    a->refusal_code = REMOTING_SYSTEM_BUSY;
+    for (size_t i = 0; i < ARRAY_COUNT(requests); i++) {
+        a->refused_request = requests[i];
+        survey();
+        EXPECT_PART(note_text("not_checked", "broker a"), "refused");
+        cr_expect_str_empty(note_text("not_checked", "broker b"));
+    }
+    b->refused_request = APACHE_TIMER_COUNTS;
+    b->broken_body = "{\"timingCount\":{\"orders\":{\"count\":-1}}}";
+    survey();
+    EXPECT_PART(note_text("not_checked", "timers of topic orders"), "cannot be right");
+}
+
+Test(apache_source, the_settings_of_all_brokers_become_one)
+{
+    a->settings = b->settings = "messageDelayLevel=1s 120s\nmaxTransferCountOnMessageInMemory=99\n";
+    a->topics = ROW("tail", 2, 2) ROW("middle", 2, 1) ROW("sealed", 2, 0);
+    b->topics = ROW("tail", 4, 1) ROW("middle", 2, 2);
+    b->refused_request = APACHE_GROUPS;
+    b->broken_body = "{\"subscriptionGroupTable\":{\"billing\":{\"consumeEnable\":false}}}";
+    cr_assert(apache_fixture_catalog(NULL));
+    cr_expect_str_eq(catalog->delay_levels, "1s,2m");
+    cr_expect_eq(catalog->max_pull_messages, 99);
+    cr_expect_eq(topic_named("tail")->settings.write_queue_count, 3);
+    cr_expect_eq(topic_named("orders")->settings.write_queue_count, 0);
+    cr_expect_eq(topic_named("middle")->settings.write_queue_count, 0);
+    EXPECT_PART(note_text("write_queues", "topic middle"), "3 of its 4");
+    EXPECT_PART(note_text("write_queues", "topic sealed"), "at least one");
+    cr_expect(catalog->groups[0].settings.is_paused && !catalog->groups[1].settings.is_paused);
+    EXPECT_PART(note_text("group_disabled", "group billing"), "some brokers");
+    b->settings = "maxTransferCountOnMessageInMemory=5000\n";
+    cr_assert(apache_fixture_catalog(NULL));
+    cr_expect(catalog->delay_levels[0] == 0 && catalog->max_pull_messages == PULL_MESSAGES_MAX);
+    EXPECT_PART(note_text("delay_levels", "delay levels"), "disagree");
+    EXPECT_PART(note_text("pull_limit", "pull limit"), "5000");
+    a->settings = b->settings = "messageDelayLevel=" EIGHTEEN_LEVELS " " EIGHTEEN_LEVELS
+                                " " EIGHTEEN_LEVELS " " EIGHTEEN_LEVELS "\n";
+    cr_assert(apache_fixture_catalog(NULL));
+    cr_expect_str_empty(catalog->delay_levels);
+    EXPECT_PART(note_text("delay_levels", "broker a"), "not copied");
 }
 
 Test(apache_source, the_survey_lists_clients_once_and_says_what_stays_behind)
@@ -178,8 +272,6 @@ Test(apache_source, the_survey_lists_clients_once_and_says_what_stays_behind)
     cr_expect_eq(topic_named("orders")->message_bytes, 20);
     EXPECT_PART(note_text("broadcast_offsets", "group billing"), "their own files");
     EXPECT_PART(note_text("waiting_delayed", "topic orders"), ": 42.");
-    EXPECT_PART(note_text("waiting_delayed", "source"), ": 400.");
-    EXPECT_PART(note_text("open_transactions", "source"), "at most 40.");
     EXPECT_PART(note_text("message_size", "broker a"), "8388608");
     EXPECT_PART(note_text("topic_unreadable", "topic %DLQ%billing"), "-r 1 -w 1 -p 6");
     EXPECT_PART(note_text("not_checked", "broker b"), "refused");

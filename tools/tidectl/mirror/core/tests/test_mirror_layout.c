@@ -59,7 +59,7 @@ Test(mirror_layout, a_source_without_broker_names_has_one_number)
     cr_assert(mirror_layout_map(&topic, map));
     cr_assert_str_eq(map, "3");
     cr_assert_eq(verdict_for("3", topic), MIRROR_RESUMABLE);
-    cr_assert_eq(verdict_for("2", topic), MIRROR_QUEUES_CHANGED);
+    cr_assert_eq(verdict_for("2", topic), MIRROR_QUEUES_ADDED);
 }
 
 Test(mirror_layout, queues_that_a_map_cannot_describe_are_refused)
@@ -78,16 +78,17 @@ Test(mirror_layout, queues_that_a_map_cannot_describe_are_refused)
     cr_assert_not(mirror_layout_map(&topic, map));
 }
 
-Test(mirror_layout, a_missing_broker_is_an_outage_and_anything_else_is_a_change)
+Test(mirror_layout, a_missing_broker_is_an_outage_and_added_queues_differ_from_removed_ones)
 {
     cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 2, 0)), MIRROR_RESUMABLE);
     cr_assert_eq(verdict_for("a:2,b:2", topic_of(0, 2, 0)), MIRROR_BROKER_MISSING);
     cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 0, 0)), MIRROR_BROKER_MISSING);
-    cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 3, 0)), MIRROR_QUEUES_CHANGED);
+    cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 3, 0)), MIRROR_QUEUES_ADDED);
     cr_assert_eq(verdict_for("a:2,b:2", topic_of(1, 2, 0)), MIRROR_QUEUES_CHANGED);
-    cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 2, 2)), MIRROR_QUEUES_CHANGED);
-    cr_assert_eq(verdict_for("a:2,c:2", topic_of(2, 2, 2)), MIRROR_QUEUES_CHANGED);
-    cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 0, 2)), MIRROR_QUEUES_CHANGED);
+    cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 2, 2)), MIRROR_QUEUES_ADDED);
+    cr_assert_eq(verdict_for("a:2,c:2", topic_of(2, 2, 2)), MIRROR_QUEUES_ADDED);
+    cr_assert_eq(verdict_for("a:2,b:2", topic_of(2, 0, 2)), MIRROR_BROKER_MISSING);
+    cr_assert_eq(verdict_for("a:2,b:2", topic_of(3, 1, 0)), MIRROR_QUEUES_CHANGED);
     for (const char *const *map = (const char *const[]){ "", ",", "a:", "a:x", "a:99999", NULL };
         *map != NULL; map++)
         cr_assert_eq(verdict_for(*map, topic_of(2, 0, 0)), MIRROR_QUEUES_CHANGED, "%s", *map);

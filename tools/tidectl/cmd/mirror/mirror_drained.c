@@ -1,0 +1,251 @@
+/* See mirror_drained.h. One picture is not enough: a message can move from a place that is still
+ * to be checked into one that has been checked, and some producers show only by their messages. So
+ * a clean picture is followed by a pause and a second one, in which no queue may have grown. */
+#include "tools/tidectl/cmd/mirror/mirror_drained.h"
+
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/text.h"
+#include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/tidectl/mirror/mirror_problem.h"
+#include "tools/tidectl/tool_limit.h"
+
+#define WATCH_MS      2000u
+#define LONG_WATCH_MS 15000u /* if the brokers cannot list all producers */
+#define NS_PER_MS     UINT64_C(1000000)
+
+struct verdict {
+    const struct tool_args *args;
+    struct json_value *reasons;
+    uint32_t count; /* of the reasons that are not ignored */
+};
+
+static bool is_ignored(const struct tool_args *args, const char *name)
+{
+    const struct tool_flag_value *patterns =
+        tool_args_has(args, "ignore") ? tool_args_value(args, "ignore") : NULL;
+
+    for (unsigned i = 0; patterns != NULL && i < patterns->list_count; i++) {
+        if (fnmatch(patterns->list[i], name, 0) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The subject is `kind`, which is empty or ends with a space, followed by `name`. */
+PRINTF_LIKE(5, 6)
+static void reason_add(struct verdict *verdict, const char *code, const char *kind,
+    struct bytes name, const char *format, ...)
+{
+    struct json_value *reason = json_make_object();
+    char text[MIRROR_PRINT_LINE_BYTES];
+    va_list values;
+
+    (void)text_format(text, sizeof(text), "%s %s%.*s", code, kind, MIRROR_TEXT(name));
+    bool is_counted = !is_ignored(verdict->args, text);
+    json_put_text(reason, "code", code);
+    mirror_print_put_name(reason, "subject", bytes_from_text(text + strlen(code) + 1));
+    va_start(values, format);
+    (void)vsnprintf(text, sizeof(text), format, values);
+    va_end(values);
+    mirror_print_put_name(reason, "text", bytes_from_text(text));
+    json_put_bool(reason, "ignored", !is_counted);
+    json_append(verdict->reasons, reason);
+    verdict->count += is_counted;
+}
+
+/* ---- one picture ----------------------------------------------------------------------------- */
+
+static bool is_note_against(const struct mirror_note *note)
+{
+    static const char *const codes[] = { "waiting_delayed", "open_transactions", "not_checked",
+        "not_copied", "removed_queues" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(codes); i++) {
+        if (strcmp(note->code, codes[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void topic_judge(struct verdict *verdict, const struct mirror_picture *picture,
+    const struct mirror_picture_topic *topic)
+{
+    const struct mirror_summary sum = mirror_summary_of_topic(topic);
+    bool is_empty = sum.unknown_count == 0 && sum.stored_count == 0 && sum.begun_count == 0;
+    struct mirror_problem problem;
+
+    if (is_empty)
+        return;
+    if (!mirror_summary_check(picture, topic, &problem)) {
+        /* Added queues do no harm while they are empty. */
+        if (topic->verdict != MIRROR_QUEUES_ADDED || sum.left_count > 0 || sum.unknown_count > 0)
+            reason_add(verdict, "not_copied", "topic ", topic->name, "%s (hint: %s)", problem.why,
+                problem.hint);
+        return;
+    }
+    if (topic->source == NULL) /* it was switched, and then deleted at the source */
+        return;
+    if (sum.unknown_count > 0)
+        reason_add(verdict, "not_checked", "topic ", topic->name,
+            "A broker did not show the ends of its queues.");
+    else if (topic->kind != MIRROR_RETRY && sum.left_count > 0)
+        reason_add(verdict, "left", "topic ", topic->name,
+            "Messages that are not copied yet: %" PRIu64 ".%s", sum.left_count,
+            sum.leased_count > 0 ? "" : " No mirror is copying them.");
+}
+
+static void group_judge(struct verdict *verdict, const struct mirror_picture *picture,
+    const struct mirror_picture_group *group)
+{
+    struct bytes name = group->source->name;
+    const struct mirror_safety_group facts = mirror_summary_positions(picture, group, NULL, false);
+    uint64_t count = mirror_summary_of_group(picture, name, MIRROR_RETRY).left_count;
+
+    if (count > 0)
+        reason_add(verdict, "left", "group ", name,
+            "Retries that are not copied yet: %" PRIu64 ". A running mirror copies them when the "
+            "group has consumed here, or when one of its topics is switched.",
+            count);
+    if (!facts.is_seen)
+        reason_add(verdict, "not_checked", "group ", name, "A broker did not show its positions.");
+    else if (facts.source_member_count == 0 && facts.moved_count == 0 && facts.behind_count > 0)
+        reason_add(verdict, "positions", "group ", name,
+            "Its positions in %u queues are not copied, so it could skip or repeat messages here.",
+            facts.behind_count);
+}
+
+static void picture_judge(struct verdict *verdict, const struct mirror_picture *picture)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+
+    if (picture->absent_brokers[0] != 0)
+        reason_add(verdict, "silent_brokers", "", bytes_from_text(picture->absent_brokers),
+            "These brokers do not answer, and may hold messages. Start them.");
+    for (uint32_t i = 0; i < catalog->note_count; i++) {
+        const struct mirror_note *note = &catalog->notes[i];
+
+        if (is_note_against(note))
+            reason_add(verdict, note->code, "", note->subject, "%.*s", MIRROR_TEXT(note->text));
+    }
+    for (uint32_t i = 0; i < catalog->client_count; i++) {
+        const struct mirror_client *client = &catalog->clients[i];
+
+        reason_add(verdict, "connected", client->is_producer ? "producer " : "consumer ",
+            client->group, "The client %.*s at %.*s is connected to the source.",
+            MIRROR_TEXT(client->id), MIRROR_TEXT(client->address));
+    }
+    for (uint32_t i = 0; i < picture->topic_count; i++)
+        topic_judge(verdict, picture, &picture->topics[i]);
+    for (uint32_t i = 0; i < picture->group_count; i++)
+        group_judge(verdict, picture, &picture->groups[i]);
+    if (!mirror_picture_has_mirrors(picture))
+        reason_add(verdict, "not_copied", "", BYTES_LITERAL("source"),
+            "The instance mirrors no topic. Check --instance.");
+}
+
+/* ---- the second picture ---------------------------------------------------------------------- */
+
+static bool hides_clients(const struct mirror_catalog *catalog)
+{
+    for (uint32_t i = 0; i < catalog->note_count; i++) {
+        if (strcmp(catalog->notes[i].code, "producers_unlisted") == 0 ||
+            strcmp(catalog->notes[i].code, "proxy_clients") == 0)
+            return true;
+    }
+    return false;
+}
+
+static uint64_t end_sum_of(const struct mirror_picture *picture, struct bytes name)
+{
+    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
+        if (bytes_equal(picture->topics[i].name, name))
+            return mirror_summary_of_topic(&picture->topics[i]).end_sum;
+    }
+    return 0;
+}
+
+/* Replaces the verdict's reasons with those of a second picture. Returns an enum tool_exit. */
+static int watch(struct verdict *verdict, const struct mirror_picture *before,
+    struct mirror_target *target, uint64_t watch_ms)
+{
+    const struct mirror_selection all = { 0 };
+    struct tool *tool = target->meta->tool;
+    uint64_t until_ns = env_now_ns(tool->env) + watch_ms * NS_PER_MS;
+    struct mirror_problem problem;
+    struct mirror_picture after;
+
+    if (until_ns >= tool_limit_end_ns(tool))
+        return tool_fail(TOOL_FAILED, "--drained", "give a longer --timeout",
+            "the check has to watch the source for %" PRIu64 " s", watch_ms / 1000);
+    while (tool_wait(tool, until_ns))
+        ;
+    bool is_taken = mirror_summary_take(&after, before->source, target, &all,
+        MIRROR_PICTURE_POSITIONS | MIRROR_PICTURE_SURVEY, &problem);
+    if (is_taken) {
+        json_release(verdict->reasons);
+        verdict->reasons = json_make_array();
+        picture_judge(verdict, &after);
+    }
+    for (uint32_t i = 0; is_taken && i < after.catalog.topic_count; i++) {
+        const struct mirror_picture_topic *topic = &after.topics[i];
+
+        if (mirror_summary_of_topic(topic).end_sum > end_sum_of(before, topic->name))
+            reason_add(verdict, "still_written", "topic ", topic->name,
+                "The topic got a message at the source during this check.");
+    }
+    mirror_picture_free(&after, tool->mem);
+    return is_taken ? TOOL_DONE : mirror_problem_print(&problem, "--drained");
+}
+
+int mirror_drained_run(const struct mirror_picture *picture, struct mirror_target *target,
+    const struct tool_args *args, struct json_value *status)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+    struct verdict verdict = { .args = args, .reasons = json_make_array() };
+    struct json_value *object = json_make_object(), *brokers = json_make_array();
+    int code = TOOL_DONE;
+
+    picture_judge(&verdict, picture);
+    if (verdict.count == 0)
+        code = watch(&verdict, picture, target, hides_clients(catalog) ? LONG_WATCH_MS : WATCH_MS);
+    if (code == TOOL_DONE && verdict.count > 0)
+        code = TOOL_CHECK_FAILED;
+    for (uint32_t i = 0; i < catalog->broker_count; i++)
+        json_append_bytes(brokers, catalog->brokers[i]);
+    json_put_bool(object, "isDrained", code == TOOL_DONE);
+    json_put_bool(object, "listsAllClients", !hides_clients(catalog));
+    json_put(object, "brokers", brokers);
+    json_put(object, "reasons", verdict.reasons);
+    json_put(status, "drained", object);
+    return code;
+}
+
+void mirror_drained_print(const struct json_value *drained)
+{
+    const struct json_value *reasons = json_get(drained, "reasons");
+    const struct json_value *brokers = json_get(drained, "brokers");
+
+    for (size_t i = 0; i < json_count(reasons); i++) {
+        const struct json_value *reason = json_at(reasons, i);
+
+        mirror_print_line("- %s %s: %s%s", json_get_text(reason, "code", ""),
+            json_get_text(reason, "subject", ""), json_get_text(reason, "text", ""),
+            json_get_bool(reason, "ignored", false) ? " (ignored)" : "");
+    }
+    if (!json_get_bool(drained, "isDrained", false)) {
+        printf("The source is not drained. Do not switch it off.\n");
+        return;
+    }
+    printf("The source is drained. These brokers were checked, and can be switched off:\n");
+    for (size_t i = 0; i < json_count(brokers); i++)
+        mirror_print_line("  %s", json_at_text(brokers, i, "?"));
+    if (!json_get_bool(drained, "listsAllClients", false))
+        printf("They cannot list all clients. No message arrived for %u s, but check yourself that "
+               "no idle producer is left.\n",
+            LONG_WATCH_MS / 1000);
+}
