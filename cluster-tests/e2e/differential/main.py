@@ -21,7 +21,7 @@ from differences import HERE, PAGE, Allowed, Observations, compare, fresh_page, 
 from servers import ApacheWithProxy, Server, prepare_apache, start_tidemq
 
 PROGRAM_SECONDS = 600  # This only ends a program that hangs.
-JVMS_MAX = 4
+JVMS_MAX = 6
 RUNNING_APACHE = "TIDE_DIFFERENTIAL_APACHE"
 
 
@@ -90,7 +90,8 @@ def check_comparison(run: str, apache: Observations, tidemq: Observations, allow
 
 
 def judge(runs: list[str], servers: list[Server], seen: dict[tuple[str, str], Observations], has_both_sizes: bool) -> None:
-    allowed, used = read_allowed(), set()
+    allowed = read_allowed()
+    used: dict[str, set[Allowed]] = {run: set() for run in runs}
     for run in runs:
         apache = parse(recording(run).read_text())
         if (run, "apache") in seen:
@@ -100,14 +101,14 @@ def judge(runs: list[str], servers: list[Server], seen: dict[tuple[str, str], Ob
         names = [server.name for server in servers if server.name != "apache" and (run, server.name) in seen]
         for name in names:
             unlisted, needed = compare(run, apache, seen[run, name], allowed)
-            used |= needed
+            used[run] |= needed
             check(not unlisted, f"{run} observes the same at apache <> {name}, in {len(apache)} observations", listing(unlisted))
         if names:
             check_comparison(run, apache, seen[run, names[0]], allowed)
-    if has_both_sizes:
-        # An entry is stale only if every run that could need it has taken place.
-        left_out = {path.stem for path in (HERE / "recorded").glob("*.txt")} - set(runs)
-        stale = [entry.key for entry in allowed if entry not in used and not any(map(entry.is_about, left_out))]
+    if has_both_sizes and len(seen) == len(runs) * len(servers):
+        recorded = [path.stem for path in (HERE / "recorded").glob("*.txt")]
+        stale = [f"{entry.key} in {run}" for run in runs for entry in allowed if entry.is_about(run) and entry not in used[run]]
+        stale += [entry.key for entry in allowed if not any(map(entry.is_about, recorded))]
         check(not stale, "each listed difference still occurs", listing(stale))
     check(PAGE.read_text() == fresh_page(allowed), "docs/compatibility.md shows the list", "run cluster-tests/e2e/differential/run page")
 

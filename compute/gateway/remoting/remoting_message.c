@@ -590,12 +590,14 @@ static unsigned stored_keys(const struct record_message *message)
     return found;
 }
 
-/* A gRPC producer's delivery time is a field. A classic producer's delay is among its properties. */
-static void delivery_time_put(struct writer *out, const struct record_message *message)
+/* These fields of a gRPC message are properties at Apache. Its born host is a name, which the fixed
+ * part of a classic message cannot hold. */
+static void grpc_fields_put(struct writer *out, const struct record_message *message)
 {
     char text[REMOTING_NUMBER_BYTES + 1];
 
-    if (message->message_type == META_TOPIC_DELAY && message->classic.serial == 0)
+    property_put(out, BYTES_LITERAL("__BORNHOST"), message->born_host);
+    if (message->message_type == META_TOPIC_DELAY && message->delivery_time_ms != 0)
         property_put(out, system_keys[SYSTEM_DELIVER_MS],
             remoting_message_number((int64_t)message->delivery_time_ms, text));
 }
@@ -627,10 +629,10 @@ static void properties_encode(struct writer *out, const struct remoting_delivery
         writer_bytes(out, constants);
     property_put(out, BYTES_LITERAL("MSG_REGION"), delivery->region);
     property_put(out, BYTES_LITERAL("TRACE_CONTEXT"), message->trace_context);
-    if (message->classic.serial != 0 && (stored & 1u << SYSTEM_WAIT) == 0)
+    if (message->classic.serial == 0)
+        grpc_fields_put(out, message);
+    else if ((stored & 1u << SYSTEM_WAIT) == 0)
         property_put(out, system_keys[SYSTEM_WAIT], BYTES_LITERAL("true"));
-    if (message->delivery_time_ms != 0)
-        delivery_time_put(out, message);
 }
 
 static uint32_t sys_flag_of(const struct record_message *message)

@@ -116,6 +116,8 @@ public class Probe {
         if (admin == null) {
             admin = configure(new DefaultMQAdminExt(CALL_MS), "probe-admin");
             admin.start();
+            // On a busy machine a new JVM can take so long for its first request that the server closes the silent connection.
+            await("the name server", () -> call(admin, "examineBrokerClusterInfo") != null);
         }
         return admin;
     }

@@ -191,7 +191,8 @@ Test(remoting_message, the_bytes_that_a_consumer_reads)
     cr_expect_eq(bytes.base[3], bytes.size_bytes);
     cr_expect(bytes_equal_text(bytes_after(bytes, 4 + sizeof(hex) / 2 + 2),
         "KEYS\1K1 "
-        "K2\2TAGS\1TagA\2x\0011\2UNIQ_KEY\1id\2CLUSTER\1DefaultCluster\2TRACE_ON\1true\2"));
+        "K2\2TAGS\1TagA\2x\0011\2UNIQ_KEY\1id\2CLUSTER\1DefaultCluster\2TRACE_ON\1true\2"
+        "__BORNHOST\00110.0.0.1:5555\2"));
     cr_expect_not(remoting_message_read_codec(0x701, &message));
 }
 
