@@ -398,6 +398,32 @@ public final class Mqadmin {
         eventually("a delayed message follows the new levels", () -> admin.maxOffset(delayed), "^1$");
     }
 
+    // The consumer follows the reset after a pause, so the returned check runs later.
+    static Callable<Object> resetBroadcaster() throws Exception {
+        DefaultMQPushConsumer broadcaster = new DefaultMQPushConsumer("everyone", hook(), new AllocateMessageQueueAveragely());
+        Queue<Long> offsets = new ConcurrentLinkedQueue<>();
+
+        broadcaster.setInstanceName("broadcaster");
+        broadcaster.setMessageModel(Enum.valueOf(broadcaster.getMessageModel().getDeclaringClass(), "BROADCASTING")); // Its package depends on the version.
+        broadcaster.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        broadcaster.setPersistConsumerOffsetInterval(600_000); // In the client, a write of its file can undo the reset.
+        broadcaster.subscribe("tuned", "*");
+        broadcaster.registerMessageListener((MessageListenerConcurrently)(messages, context) -> {
+            messages.stream().filter(message -> message.getQueueId() == 0).forEach(message -> offsets.add(message.getQueueOffset()));
+            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
+        broadcaster.start();
+        Callable<Object> received = () -> {
+            broadcaster.getDefaultMQPushConsumerImpl().doRebalance();
+            return new TreeSet<>(offsets).size();
+        };
+        eventually("a broadcasting consumer gets all messages", received, "^40$");
+        eventually("it is online", () -> admin.examineConsumerConnectionInfo("everyone").getMessageModel(), "BROADCASTING");
+        offsets.clear();
+        works("resetOffsetByTime -g everyone -t tuned -s 0", 4, "^shop \\d 0$");
+        return received;
+    }
+
     static void rights() {
         user = "viewer";
         works("topicList", "^orders$", "^%RETRY%idle$", "^%DLQ%idle$", 3, "^.+$");
@@ -471,8 +497,10 @@ public final class Mqadmin {
             messages();
             resets();
             settings(producer);
+            Callable<Object> broadcast = resetBroadcaster();
             rights();
             deletionsAndTheRest();
+            eventually("the broadcasting consumer gets all messages again", broadcast, "^40$");
             if (IS_5) manual(Files.readString(Path.of(args[3])));
         } catch (Throwable error) {
             error.printStackTrace();
