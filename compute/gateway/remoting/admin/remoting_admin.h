@@ -59,7 +59,7 @@ MUST_USE const struct view_topic *remoting_admin_topic_of(
 MUST_USE const struct view_group *remoting_admin_group_of(
     struct remoting_op *op, const char *key, unsigned actions, remoting_op_next again);
 /* For questions about what a group has done. A group that does not exist has done nothing, as with
- * Apache, and gets the id 0. Returns false where remoting_admin_group_of() returns NULL otherwise. */
+ * Apache, and gets the id 0. Otherwise it works like remoting_admin_group_of(). */
 MUST_USE bool remoting_admin_group_id_of(
     struct remoting_op *op, const char *key, remoting_op_next again, struct group_id *out);
 /* Returns true if the view has caught up during this request. If not, `again` runs when it has. */

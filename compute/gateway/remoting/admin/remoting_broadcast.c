@@ -22,8 +22,8 @@ static bool is_affected(const struct remoting_op *op, const struct member_line *
                remoting_op_field(op, "topic"), &subscription, NULL);
 }
 
-/* Pull consumers ignore the request. A push consumer drops its queues and restarts from its file, so
- * one that has not written the new offsets there could skip messages. */
+/* Pull consumers ignore the request. A push consumer drops its queues and restarts from its file,
+ * so one that has not written the new offsets there could skip messages. */
 static bool can_follow(const struct member_description *description)
 {
     return description->type == MEMBER_PUSHED && description->language == REMOTING_LANGUAGE_JAVA &&

@@ -1,5 +1,5 @@
-/* Passes a reset on to the broadcasting consumers of a group. They keep their offsets in local files
- * and never ask for the group's, so each one is sent the new offsets with request 220. */
+/* Passes a reset on to the broadcasting consumers of a group. They keep their offsets in local
+ * files and never ask for the group's, so each one is sent the new offsets with request 220. */
 #pragma once
 
 #include "compute/gateway/remoting/remoting_op.h"

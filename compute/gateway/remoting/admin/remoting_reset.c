@@ -223,7 +223,7 @@ void remoting_reset(struct remoting_op *op)
     if (offsets == NULL)
         return;
     resetting->offsets = offsets;
-    /* Tools send the reset of a whole topic to the spare too, but a consumer should follow it once. */
+    /* Tools send a whole topic's reset to the spare too, but consumers should follow it once. */
     resetting->tells_members = broker_has_format(op->base.broker, FORMAT_CLASSIC) &&
                                (queue >= 0 || !remoting_spare_is_meant(op, topic));
     resetting->queue = queue;
