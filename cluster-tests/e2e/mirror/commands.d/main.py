@@ -168,7 +168,9 @@ class Steps:
         self.apache.create_group("resting")
         self.apache.commit("resting", "logs", 5)
         self.apache.create_topic("%RETRY%resting", 1)
-        self.apache.send("%RETRY%resting", 4)
+        for broker in self.apache.brokers * 2:
+            self.apache.call(broker, wire.SEND, b"again", producerGroup="shop", topic="%RETRY%resting", defaultTopic="TBW102", queueId=0,
+                             defaultTopicQueueNums=4, sysFlag=0, bornTimestamp=1, flag=0, properties="RETRY_TOPIC\x01logs\x02")
         self.apache.create_group("resting", consumeEnable=False)
         self.mirror("run", "--until-caught-up")
         group, here = self.mirror("status")[1]["group"]["resting"], self.cluster.query("group", "show", "resting")

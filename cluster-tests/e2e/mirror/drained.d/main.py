@@ -143,7 +143,7 @@ class Steps:
 
 def main(run):
     steps = Steps(run)
-    for step in (steps.producers, *((steps.pop, steps.timers) if steps.is_5 else ()), steps.transactions, steps.queues,
+    for step in (steps.producers, steps.long_key, *((steps.pop, steps.timers) if steps.is_5 else ()), steps.transactions, steps.queues,
                  steps.levels):
         step()
 
