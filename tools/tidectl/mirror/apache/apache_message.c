@@ -125,6 +125,24 @@ static void properties_sift(struct bytes rest, struct writer *kept, struct recor
     }
 }
 
+/* Consumers still read these two. A relative timer is not kept, because a consumer that sends the
+ * message on would start that timer again. */
+static void delay_keep(struct bytes properties, struct arena *arena, struct record_message *out)
+{
+    const struct record_property kept[] = {
+        { BYTES_LITERAL("DELAY"), remoting_property_find(properties, "DELAY") },
+        { BYTES_LITERAL("TIMER_DELIVER_MS"),
+            remoting_property_find(properties, "TIMER_DELIVER_MS") },
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(kept); i++) {
+        int64_t number;
+
+        if (remoting_parse_i64(kept[i].value, &number))
+            remoting_message_amend(out, arena, &kept[i], 1);
+    }
+}
+
 static MUST_USE enum status properties_convert(
     struct bytes properties, struct arena *arena, struct record_message *out, char *why)
 {
@@ -246,6 +264,7 @@ enum status apache_message_convert(const struct apache_message *message, enum mi
         stored.classic.reconsume_count = message->reconsume_count;
     TRY(body_convert(message, &stored, why));
     TRY(properties_convert(message->properties, arena, &stored, why));
+    delay_keep(message->properties, arena, &stored);
     if (stored.born_host.size_bytes == 0)
         stored.born_host = host_format(message->born_host, arena);
     if (stored.message_id.size_bytes == 0)

@@ -4,10 +4,27 @@
 
 #include "base/checksum.h"
 
+/* Older versions did not store these properties, and their copies must keep their digests. */
+static bool is_ignored(struct bytes key)
+{
+    return bytes_equal(key, BYTES_LITERAL("DELAY")) ||
+           bytes_equal(key, BYTES_LITERAL("UNIQ_KEY")) ||
+           bytes_equal(key, BYTES_LITERAL("TIMER_DELIVER_MS"));
+}
+
+static uint32_t property_count(const struct record_message *message)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < message->property_count; i++)
+        count += !is_ignored(message->properties[i].key);
+    return count;
+}
+
 uint64_t mirror_digest(const struct record_message *message)
 {
     bool is_classic = message->classic.serial != 0; /* otherwise that part is not stored */
-    const uint64_t numbers[] = { message->born_time_ms, message->key_count, message->property_count,
+    const uint64_t numbers[] = { message->born_time_ms, message->key_count, property_count(message),
         message->body_encoding, is_classic ? message->classic.flag : 0,
         is_classic ? message->classic.codec : 0 };
     const struct bytes texts[] = { message->message_id,
@@ -21,6 +38,8 @@ uint64_t mirror_digest(const struct record_message *message)
     for (uint32_t i = 0; i < message->key_count; i++)
         digest = checksum_xxh3_seeded(message->keys[i], digest);
     for (uint32_t i = 0; i < message->property_count; i++) {
+        if (is_ignored(message->properties[i].key))
+            continue;
         digest = checksum_xxh3_seeded(message->properties[i].key, digest);
         digest = checksum_xxh3_seeded(message->properties[i].value, digest);
     }

@@ -2,6 +2,7 @@
  * that are built by hand. */
 #include "tools/tidectl/mirror/apache/apache_message.h"
 #include "tools/tidectl/mirror/apache/tests/apache_fixture.h"
+#include "tools/tidectl/mirror/core/mirror_digest.h"
 
 #define TEXT(text) BYTES_LITERAL(text)
 #define EXPECT_TEXT(actual, expected)                                                              \
@@ -73,7 +74,12 @@ Test(apache_message, a_due_or_committed_message_stays_visible)
                                          "TIMER_DELIVER_MS\00199999999999999\2POP_CK\1x\2" };
 
     cr_assert_eq(convert(input, MIRROR_TOPIC), STATUS_OK);
-    cr_expect(stored.delivery_time_ms == 0 && stored.property_count == 0);
+    cr_expect(stored.delivery_time_ms == 0 && stored.property_count == 2);
+    EXPECT_TEXT(stored.properties[0].key, "DELAY");
+    EXPECT_TEXT(stored.properties[0].value, "3");
+    struct record_message older = stored;
+    older.property_count = 0;
+    cr_expect_eq(mirror_digest(&stored), mirror_digest(&older), "an older copy still matches");
     cr_expect_eq(stored.message_type, META_TOPIC_NORMAL);
     input = (struct fixture_message){ .properties = "TRAN_MSG\1true\2PGROUP\1p\2", .sys_flag = 8 };
     cr_assert_eq(convert(input, MIRROR_TOPIC), STATUS_OK);
