@@ -66,7 +66,8 @@ class Test(contextlib.ExitStack):
         self.callback(process.kill)
         status = process.wait(PROGRAM_SECONDS)
         observations = parse((home / "stdout").read_text())
-        is_whole = check(status == 0 and observations, f"{run} runs to its end against {server.name}", (home / "stderr").read_text()[-3000:])
+        errors = (home / "stderr").read_text()[-3000:]
+        is_whole = check(status == 0 and observations, f"{run} runs to its end against {server.name}", errors)
         return observations if is_whole else None
 
     def observe_all(self, runs: list[str], servers: list[Server]) -> dict[tuple[str, str], Observations]:

@@ -51,9 +51,9 @@ public class Texts extends Probe {
     static void awaitEnd(MessageQueue queue, int count) throws Exception { await(count + " messages", () -> puller.maxOffset(queue) >= count); }
 
     static void names() throws Exception {
-        int room = SUFFIX.length();
+        int suffix = SUFFIX.length();
         for (String base : List.of("a_b-C9", "9", "-dash", "ns%orders", "a|b", "|bar", "%percent", "a.b", "a b", HANGZHOU, "rmq_sys_own",
-                 "rocketmq-broker-own", "t".repeat(127 - room), "t".repeat(128 - room))) {
+                 "rocketmq-broker-own", "t".repeat(127 - suffix), "t".repeat(128 - suffix))) {
             String topic = name(base);
             see("topic." + show(topic), attempt(() -> producer.send(new Message(topic, new byte[1])).getSendStatus()));
         }
@@ -63,7 +63,7 @@ public class Texts extends Probe {
         producer.send(new Message(queue.getTopic(), "one".getBytes()));
         awaitEnd(queue, 1);
         for (String base : List.of("a_b-C9", "GID_shop", "ns%billing", "a|b", "|bar", "%percent", "a.b", "CID_RMQ_SYS_own",
-                 "g".repeat(120 - room), "g".repeat(121 - room)))
+                 "g".repeat(120 - suffix), "g".repeat(121 - suffix)))
             see("group." + show(name(base)), attempt(() -> {
                 DefaultMQPullConsumer consumer = configure(new DefaultMQPullConsumer(name(base)), "shared");
                 consumer.setConsumerPullTimeoutMillis(CALL_MS);
