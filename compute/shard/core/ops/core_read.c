@@ -189,10 +189,10 @@ static bool is_full(const struct pull_work *work, uint64_t seen_bytes, uint64_t 
     return work->taken_count == op->message_max || (work->taken_count > 0 && is_large);
 }
 
-/* Makes room for a message beyond the default number. Returns false if the answer would become too
+/* Makes space for a message beyond the default number. Returns false if the answer would become too
  * large to decode, or if the gateway would need too long to decompress it. Such a pull would fail
  * each time that the client repeats it. */
-static bool make_room(
+static bool make_space(
     struct pull_work *work, const struct record_message *message, size_t stored_bytes)
 {
     ASSERT(work->taken_count >= PULL_MESSAGES_DEFAULT);
@@ -270,7 +270,7 @@ static enum status take_from(
             return rest(work);
         bool is_wanted = verdict == FILTER_MATCH;
         if (is_wanted && work->taken_count >= PULL_MESSAGES_DEFAULT &&
-            !make_room(work, &message, body.size_bytes))
+            !make_space(work, &message, body.size_bytes))
             return STATUS_OK;
         if (is_wanted && !is_free &&
             !shard_op_may_take(&work->op->head, message.message_type, message.body.size_bytes))

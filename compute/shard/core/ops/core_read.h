@@ -19,7 +19,7 @@ struct pull_work {
     bool is_begun;             /* it has had a step */
     struct pull_taken taken[PULL_MESSAGES_DEFAULT];
     struct pull_taken *more;         /* those beyond `taken`; in the arena */
-    uint32_t list_bytes, gzip_count; /* of the messages in `more`, see make_room() */
+    uint32_t list_bytes, gzip_count; /* of the messages in `more`, see make_space() */
     struct record_units units;       /* of what was taken */
     uint32_t taken_count;
     uint32_t load_count; /* waited for since it passed over its first message */

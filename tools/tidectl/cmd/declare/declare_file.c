@@ -444,7 +444,7 @@ static const struct yaml_tree *first_of(const struct yaml_tree *section)
     return section->first;
 }
 
-/* Returns a value in lower case, in the file's arena. The entries of a list are joined by commas. */
+/* Returns a value in lower case, in the file's arena. A list's entries are joined by commas. */
 static const char *instance_text(
     struct declare_file *file, const struct fields *fields, unsigned index)
 {

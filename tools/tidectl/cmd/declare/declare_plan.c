@@ -120,7 +120,7 @@ static void check_format(struct planning *planning, const struct meta_row *row, 
             meta_row_format(row));
 }
 
-/* `before` is NULL for a new topic. A file that omits the count must not end an operator's drain. */
+/* `before` is NULL for a new topic. A file that omits the count must not end a drain. */
 static void settle_write_queues(struct planning *planning, const struct declare_row *wanted,
     const struct meta_topic *before, struct meta_topic *topic)
 {

@@ -1,5 +1,5 @@
-/* The settings of topics, groups and instances as text. The flags of `create` and `update`, and the fields in
- * the files of `apply` and `export`, are read and written by the same table. */
+/* The settings of topics, groups and instances as text. The flags of `create` and `update`, and the
+ * fields in the files of `apply` and `export`, are read and written by the same table. */
 #pragma once
 
 #include "net/proto/delay_levels.h"
