@@ -476,7 +476,7 @@ static void rocksdb_note(const struct holder *holder, uint64_t now_ms)
         apache_notes_add(catalog, "not_checked", "transactions at broker", holder->broker->name,
             "The broker does not show which transactions are open (transRocksDBEnable). Its checks "
             "of the newest one end in %llu s.",
-            (unsigned long long)((over_ms - now_ms) / 1000 + 1));
+            (unsigned long long)(over_ms - now_ms) / 1000 + 1);
 }
 
 /* ---- the whole census ------------------------------------------------------------------------ */
