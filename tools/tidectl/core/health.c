@@ -488,4 +488,5 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
     judge_versions(&judge);
     health_judge_zones(&judge);
     health_judge_spares(&judge);
+    health_judge_groups(&judge);
 }

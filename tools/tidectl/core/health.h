@@ -79,6 +79,8 @@ struct health_facts {
     uint32_t node_count;
     const struct meta_instance *instances;
     uint32_t instance_count;
+    const struct meta_group *paused_groups;
+    uint32_t paused_count;
     const struct health_shard *shards; /* by id */
     uint32_t shard_count;
     const struct meta_segment *segments;

@@ -78,6 +78,8 @@ static void copy_rows(struct tool_meta *meta, struct health_node *nodes, struct 
         (struct meta_instance *)array_for(meta, META_TABLE_INSTANCE, sizeof(*instances));
     struct meta_segment *segments =
         (struct meta_segment *)array_for(meta, META_TABLE_SEGMENT, sizeof(*segments));
+    struct meta_group *paused =
+        (struct meta_group *)array_for(meta, META_TABLE_GROUP, sizeof(*paused));
 
     for (const struct meta_row *row = meta->view.rows; row < meta->view.rows + meta->view.count;
         row++) {
@@ -89,7 +91,10 @@ static void copy_rows(struct tool_meta *meta, struct health_node *nodes, struct 
             instances[facts->instance_count++] = row->instance;
         else if (row->table == META_TABLE_SEGMENT && row->segment.state != META_SEGMENT_TRIMMED)
             segments[facts->segment_count++] = row->segment;
+        else if (row->table == META_TABLE_GROUP && row->group.is_paused)
+            paused[facts->paused_count++] = row->group;
     }
+    facts->paused_groups = paused;
     facts->nodes = nodes;
     facts->instances = instances;
     facts->segments = segments;

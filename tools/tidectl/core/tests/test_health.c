@@ -84,6 +84,10 @@ static void make_well(void)
 #define CUT(node, peer) (nodes[node].cuts[nodes[node].cut_count++] = nodes[peer].row.uuid)
 #define LACK(voter)     (standings[voter].told.is_lacking = true)
 #define GONE            ((struct uuid){ { 99 } }) /* a node that was removed */
+#define PAUSE                                                                                      \
+    (paused = (struct meta_group){ .instance = shop.id, .name = BYTES_LITERAL("a|b") },            \
+        facts.paused_groups = &paused, facts.paused_count = 1)
+static struct meta_group paused;
 #define NO_SPARE                                                                                   \
     (shop.spare_broker = META_SPARE_OFF, nodes[C2].row.advertise = BYTES_LITERAL("b:2"))
 
@@ -107,6 +111,7 @@ static void make_well(void)
         (facts.has_leader = false, STOP(0),                                                        \
             nodes[M1].is_refusing = standings[1].told.has_leader = true),                          \
         "meta.leader_unreachable:m1 clock.apart:m1", "a$ journalctl -u tidemq-meta -n 100")        \
+    X(paused_group, PAUSE, "group.paused:shop", "$ tidectl group resume 'a|b' --instance shop")    \
     X(no_spare, NO_SPARE, "instance.no_spare_broker:shop",                                         \
         "$ tidectl instance update shop --spare-broker true")                                      \
     X(has_spare, (NO_SPARE, shop.spare_broker = META_SPARE_ON), "", "")                            \
