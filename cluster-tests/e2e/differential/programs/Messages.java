@@ -284,6 +284,7 @@ public class Messages extends Probe {
         message.getProperties().forEach((key, value) -> view.put(key, switch (key) {
             case "MIN_OFFSET" -> Long.parseLong(value) <= message.getQueueOffset() ? "up to its offset" : "above its offset";
             case "MAX_OFFSET" -> Long.parseLong(value) > message.getQueueOffset() ? "above its offset" : "up to its offset";
+            case "REAL_QID" -> Integer.parseInt(value) >= 0 ? "a queue id" : value; // A retry's queue depends on its shard.
             case "POP_CK" -> value.split(" ").length + " parts";
             case "TRAN_PREPARED_QUEUE_OFFSET", "TRANSACTION_CHECK_TIMES" -> Long.parseLong(value) > 0 ? "a count" : value;
             default -> value.equals(origin.properties.get(key)) ? "as sent" : value.equals(id) ? "the message's id"
