@@ -81,7 +81,8 @@ static bool receive_take(struct shard_op *op, uint8_t type, size_t body_bytes)
 
     /* A paused group is refused like one at its cap, so its commits, resets and renewals continue.
      * It does not count as throttled, because more capacity would not help it. */
-    if (cluster_view_is_paused(admission->options.view, allowance->group) &&
+    if ((allowance->is_paused ||
+            cluster_view_is_paused(admission->options.view, allowance->group)) &&
         !BUG(admission->options.env, paused_group_served)) {
         op->refusal =
             (struct quota_refusal){ .kind = QUOTA_GROUP_RECEIVE, .retry_ms = BACKOFF_PAUSED };
@@ -120,7 +121,8 @@ void admission_receive(struct admission *admission, struct shard_id id, struct s
         .context = admission,
         .instance = group != NULL ? group->instance : admission_instance_of(admission, id),
         .group = group != NULL ? group->id : (struct group_id){ 0 },
-        .group_tps = group != NULL ? group->max_receive_tps : 0 };
+        .group_tps = group != NULL ? group->max_receive_tps : 0,
+        .is_paused = group != NULL && group->is_paused };
 }
 
 bool admission_found(struct admission *admission, struct instance_id instance,

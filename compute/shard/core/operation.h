@@ -84,6 +84,7 @@ struct shard_allowance {
     struct instance_id instance;
     struct group_id group;
     uint32_t group_tps;
+    bool is_paused; /* the group was paused when the op entered; then `take` refuses everything */
 };
 
 /* The first member of every operation below: a pointer to it is cast to the struct of its kind. */

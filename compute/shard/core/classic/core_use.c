@@ -317,6 +317,9 @@ enum status core_use_pull(
         use->is_turned_back = true;
         return STATUS_INVALID;
     }
+    /* A lite pull consumer repeats its old commit until it gets a message, which a pause prevents. */
+    if (op->head.allowance.is_paused)
+        return STATUS_OK;
     use->floor_offset = op->offset;
     marks_change(core, group, 0, RECORD_MARK_RESET);
     return STATUS_OK;

@@ -10,7 +10,7 @@
  *
  * A reset sets the mark RECORD_MARK_RESET, because running consumers do not know of it yet and
  * would commit their old offsets. It stands until the group reads from the new position, with
- * nothing left in a consumer's cache from before. */
+ * nothing left in a consumer's cache from before. A paused group does not read. */
 #pragma once
 
 #include "base/hash.h"

@@ -207,6 +207,26 @@ Test(core_use, an_old_commit_does_not_undo_a_reset_but_a_seek_does)
     classic_end(&test);
 }
 
+Test(core_use, a_reset_stays_pending_while_the_group_is_paused)
+{
+    struct classic test;
+
+    (void)classic_begin(&test);
+    classic_fill(&test, "abcd");
+    cr_expect(classic_commit(&test, TOPIC, 1));
+    reset_to(&test, GROUP_TO_LATEST);
+    struct shard_pull op = classic_pull_op(TOPIC, 4);
+    op.head.allowance.is_paused = true;
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_NOT_FOUND);
+    classic_fail_over(&test);
+    cr_expect_not(classic_commit(&test, TOPIC, 1));
+    op.head.allowance.is_paused = false;
+    cr_expect_eq(classic_pull_by(&test, &op), STATUS_NOT_FOUND);
+    classic_fill(&test, "e");
+    cr_expect(classic_commit(&test, TOPIC, 5));
+    classic_end(&test);
+}
+
 Test(core_use, offsets_of_an_earlier_topic_lead_back_to_the_beginning)
 {
     struct classic test;
