@@ -420,6 +420,7 @@ public final class Mqadmin {
         eventually("a broadcasting consumer gets all messages", received, "^40$");
         eventually("it is online", () -> admin.examineConsumerConnectionInfo("everyone").getMessageModel(), "BROADCASTING");
         offsets.clear();
+        refused("resetOffsetByTime -g everyone -t tuned -s now -f false", 3, "must be forced");
         works("resetOffsetByTime -g everyone -t tuned -s 0", 4, "^shop \\d 0$");
         return received;
     }

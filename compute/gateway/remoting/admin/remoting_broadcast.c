@@ -8,6 +8,7 @@
 struct telling {
     struct remoting_op *op;
     struct bytes table;
+    bool only_back;
     struct member_roster roster;
     uint32_t next_index;
     struct bytes unable; /* the id of a member that cannot follow, or empty */
@@ -55,7 +56,7 @@ static void step(struct telling *telling)
 
         if (!is_affected(telling->op, member))
             continue;
-        if (can_follow(&member->description)) {
+        if (!telling->only_back && can_follow(&member->description)) {
             tell(telling, member->client);
             return;
         }
@@ -63,6 +64,11 @@ static void step(struct telling *telling)
     }
     if (telling->unable.size_bytes == 0)
         remoting_op_answer_body(telling->op, telling->table);
+    else if (telling->only_back)
+        remoting_op_refuse(telling->op, REMOTING_NOT_SUPPORTED,
+            "the broadcasting consumer \"%.*s\" keeps its own offsets and was not reset: a reset "
+            "could move it forward, so it must be forced",
+            REMOTING_TEXT(telling->unable));
     else
         remoting_op_refuse(telling->op, REMOTING_NOT_SUPPORTED,
             "the broadcasting consumer \"%.*s\" keeps its own offsets and was not reset: only push "
@@ -95,13 +101,14 @@ static void on_roster(struct request *request, const struct member_roster *roste
     step(telling);
 }
 
-void remoting_broadcast_reset(struct remoting_op *op, struct group_id group, struct bytes table)
+void remoting_broadcast_reset(
+    struct remoting_op *op, struct group_id group, struct bytes table, bool only_back)
 {
     struct telling *telling = (struct telling *)request_alloc(&op->base, sizeof(*telling));
 
     if (telling == NULL)
         return;
-    *telling = (struct telling){ .op = op, .table = table };
+    *telling = (struct telling){ .op = op, .table = table, .only_back = only_back };
     op->context = telling;
     classic_roster_fetch(&op->base, group, on_roster);
 }

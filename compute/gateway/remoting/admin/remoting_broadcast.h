@@ -7,5 +7,7 @@
 #define REMOTING_RESET_CLIENT_CODE 220 /* one-way */
 
 /* Ends a request 222 whose reset the shards have made. `table` is the body of its answer, and must
- * live as long as the op. The op is refused if a running consumer cannot follow the reset. */
-void remoting_broadcast_reset(struct remoting_op *op, struct group_id group, struct bytes table);
+ * live as long as the op. The op is refused if a running consumer cannot follow the reset. None
+ * can follow one that is `only_back`, because the server does not know the consumers' offsets. */
+void remoting_broadcast_reset(
+    struct remoting_op *op, struct group_id group, struct bytes table, bool only_back);

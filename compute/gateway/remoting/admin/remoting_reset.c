@@ -61,8 +61,8 @@ static void answer_after_members(const struct resetting *resetting, struct remot
 
     if (table != NULL) {
         memcpy(table, text->base, text->used_bytes);
-        remoting_broadcast_reset(
-            resetting->op, resetting->group.id, bytes_make(table, text->used_bytes));
+        remoting_broadcast_reset(resetting->op, resetting->group.id,
+            bytes_make(table, text->used_bytes), resetting->reset.is_plan && resetting->queue < 0);
     }
     mem_free(text->mem, text->base);
 }
@@ -224,7 +224,7 @@ void remoting_reset(struct remoting_op *op)
         return;
     resetting->offsets = offsets;
     /* Tools send a whole topic's reset to the spare too, but consumers should follow it once. */
-    resetting->tells_members = broker_has_format(op->base.broker, FORMAT_CLASSIC) &&
+    resetting->tells_members = broker_has_format(op->base.broker, FORMAT_SETTINGS) &&
                                (queue >= 0 || !remoting_spare_is_meant(op, topic));
     resetting->queue = queue;
     resetting->offset = queue >= 0 ? offset : -1;

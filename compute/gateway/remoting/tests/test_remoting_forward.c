@@ -203,6 +203,7 @@ static int reset_group(void)
 
 Test(remoting_forward, a_reset_reaches_broadcasting_consumers)
 {
+    compute_fixture_format(FORMAT_SETTINGS);
     fake_reads.on_ask = on_ask_member;
     call_ok(&far, hello);
     member = (struct member_description){ .version = 515, .type = MEMBER_PUSHED };
