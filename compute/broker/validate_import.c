@@ -21,8 +21,7 @@ static bool is_property_text(struct bytes text)
 /* The gateway never stores these as properties. A consumer would take them for the server's. */
 static bool is_field_name(struct bytes key)
 {
-    static const char *const names[] = { "UNIQ_KEY", "TAGS", "KEYS", "TRAN_MSG", "RETRY_TOPIC",
-        "POP_CK" };
+    static const char *const names[] = { "TAGS", "RETRY_TOPIC", "POP_CK" };
 
     for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
         if (bytes_equal_text(key, names[i]))

@@ -38,7 +38,8 @@ static void check_message(const struct remoting_element *element, struct arena *
     struct refusal why;
 
     if (!remoting_message_read_codec(element->flag, &message) ||
-        !remoting_message_read_properties(element->properties, 1, NULL, arena, &message, &why))
+        !remoting_message_read_properties(
+            element->properties, &(struct remoting_reading){ .now_ms = 1 }, arena, &message, &why))
         return;
     size_t size_bytes = remoting_message_bytes(&delivery, &message);
     struct writer out = writer_make(arena_space(arena, size_bytes), size_bytes);

@@ -29,6 +29,8 @@
 #define AMENDED_BYTES_MAX     (REMOTING_PROPERTIES_BYTES_MAX - 768u)
 #define AMEND_ARENA_BYTES_MAX (4u << 20)
 
+#define KEY(text) { (const uint8_t *)(text), sizeof(text) - 1 }
+
 static_assert(QUEUES_MAX <= 1u << QUEUE_BITS, "a physical offset can name every queue");
 
 /* The bits of sysFlag for each enum record_codec. */
@@ -235,6 +237,24 @@ void remoting_message_mark_delayed(
     remoting_message_amend(message, arena, marks, ARRAY_COUNT(marks));
 }
 
+/* A half message needs TRAN_MSG in its checks, so that is left to its commit. */
+void remoting_message_unmark(struct record_message *message, struct arena *arena)
+{
+    static const struct record_property marks[] = { { .key = KEY("DELAY") },
+        { .key = KEY("TIMER_DELAY_SEC") }, { .key = KEY("TIMER_DELAY_MS") },
+        { .key = KEY("TIMER_DELIVER_MS") }, { .key = KEY("TIMER_ENQUEUE_MS") },
+        { .key = KEY("TIMER_OUT_MS") }, { .key = KEY("__STARTDELIVERTIME") },
+        { .key = KEY("REAL_TOPIC") }, { .key = KEY("REAL_QID") }, { .key = KEY("WAIT") },
+        { .key = KEY("KEYS") }, { .key = KEY("UNIQ_KEY") } };
+
+    for (uint32_t i = 0; i < message->property_count; i++) {
+        if (is_among(message->properties[i].key, marks, ARRAY_COUNT(marks))) {
+            remoting_message_amend(message, arena, marks, ARRAY_COUNT(marks));
+            return;
+        }
+    }
+}
+
 struct bytes remoting_message_stored_id(struct bytes id, char out[REMOTING_ID_BYTES])
 {
     uint8_t raw[REMOTING_ID_BYTES / 2];
@@ -265,8 +285,6 @@ enum system_key {
     SYSTEM_ONS_DELIVER_MS,
     SYSTEM_DROPPED, /* the first of those that a consumer got with the message, and sends again */
 };
-
-#define KEY(text) { (const uint8_t *)(text), sizeof(text) - 1 }
 
 static const struct bytes system_keys[] = { KEY("UNIQ_KEY"), KEY("WAIT"), KEY("TAGS"), KEY("KEYS"),
     KEY("__SHARDINGKEY"), KEY("TRAN_MSG"), KEY("RETRY_TOPIC"), KEY("DELAY"), KEY("TIMER_DELAY_SEC"),
@@ -317,13 +335,15 @@ static bool read_keys(
                "the message has %u keys, the limit is %u", message->key_count, RECORD_KEYS_MAX);
 }
 
-/* Returns true if a received message is sent again, and has already waited for this relative delay.
- * Apache ignores every timer of such a message, but a different delay can only be a new wish. */
-static bool has_waited(struct bytes properties, uint64_t delay_ms)
+/* Returns true if a received message is forwarded, and has already waited for this relative delay.
+ * Apache ignores every timer of a received message. But an application that sets another delay, or
+ * that sends the message to its own topic again, wants it to wait. */
+static bool has_waited(struct bytes properties, struct bytes topic, uint64_t delay_ms)
 {
     int64_t due_ms, begin_ms;
 
-    return remoting_parse_i64(remoting_property_find(properties, "TIMER_OUT_MS"), &due_ms) &&
+    return !bytes_equal(remoting_property_find(properties, "REAL_TOPIC"), topic) &&
+           remoting_parse_i64(remoting_property_find(properties, "TIMER_OUT_MS"), &due_ms) &&
            remoting_parse_i64(remoting_property_find(properties, "TIMER_ENQUEUE_MS"), &begin_ms) &&
            (uint64_t)due_ms - (uint64_t)begin_ms == delay_ms;
 }
@@ -349,10 +369,10 @@ static void keep_delay(const struct bytes *values, enum system_key winner, uint6
     remoting_message_amend(message, arena, kept, count);
 }
 
-bool remoting_message_read_delay(struct bytes properties, uint64_t now_ms,
-    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
-    struct refusal *why)
+static bool read_delay(struct bytes properties, const struct remoting_reading *reading,
+    struct arena *arena, struct record_message *message, struct refusal *why)
 {
+    const uint64_t now_ms = reading->now_ms;
     const uint64_t amount_max = UINT64_C(1) << 50; /* far beyond any limit, and no overflow */
     struct bytes values[SYSTEM_DROPPED];
     enum system_key winner = SYSTEM_DROPPED;
@@ -375,10 +395,10 @@ bool remoting_message_read_delay(struct bytes properties, uint64_t now_ms,
             continue;
         has_amount = true;
         if (key == SYSTEM_DELAY_LEVEL)
-            due_ms = now_ms + delay_levels_ms(levels, number);
+            due_ms = now_ms + delay_levels_ms(reading->levels, number);
         else if (key >= SYSTEM_DELIVER_MS)
             due_ms = amount_ms > now_ms ? amount_ms : 0;
-        else if (!has_waited(properties, amount_ms))
+        else if (!has_waited(properties, reading->topic, amount_ms))
             due_ms = now_ms + amount_ms;
         if (due_ms != 0)
             winner = (enum system_key)key;
@@ -387,6 +407,16 @@ bool remoting_message_read_delay(struct bytes properties, uint64_t now_ms,
     remoting_message_set_type(message);
     keep_delay(values, winner, now_ms, arena, message);
     return true;
+}
+
+/* A committed message keeps TRAN_MSG, so an application may forward it with that. But it has no
+ * PGROUP, which every transactional send sets to the sender's own group. */
+static bool is_copy_of_committed(struct bytes properties, struct bytes producer_group)
+{
+    struct bytes group = remoting_property_find(properties, "PGROUP");
+
+    return (group.size_bytes == 0 || !bytes_equal(group, producer_group)) &&
+           remoting_property_find(properties, "__transactionId__").size_bytes > 0;
 }
 
 /* A half message has the delay of its first check in place of a delivery time. */
@@ -500,8 +530,8 @@ static void keep_unusual(
             &(struct record_property){ system_keys[SYSTEM_WAIT], values[SYSTEM_WAIT] }, 1);
 }
 
-bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
-    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
+bool remoting_message_read_properties(struct bytes properties,
+    const struct remoting_reading *reading, struct arena *arena, struct record_message *message,
     struct refusal *why)
 {
     struct bytes values[SYSTEM_DROPPED] = { { 0 } };
@@ -510,12 +540,12 @@ bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
     if (!read_fields(properties, arena, values, message, why))
         return false;
     keep_unusual(values, arena, message);
-    if (remoting_parse_bool(values[SYSTEM_IS_HALF]))
+    if (remoting_parse_bool(values[SYSTEM_IS_HALF]) &&
+        !is_copy_of_committed(properties, reading->producer_group))
         return read_half(properties, message, why);
     for (unsigned key = SYSTEM_DELAY_LEVEL; key <= SYSTEM_ONS_DELIVER_MS; key++)
         delay_bytes += values[key].size_bytes;
-    return delay_bytes == 0 ||
-           remoting_message_read_delay(properties, now_ms, levels, arena, message, why);
+    return delay_bytes == 0 || read_delay(properties, reading, arena, message, why);
 }
 
 bool remoting_message_read_codec(uint32_t sys_flag, struct record_message *message)

@@ -79,19 +79,21 @@ static inline uint64_t remoting_producer_group(struct bytes name)
     return u64_max(checksum_xxh3(name), 1);
 }
 
-/* Fills in what a message's properties say, and its type. A delay counts from `now_ms`. The message
- * points into `properties` and the arena. Returns false and fills `why` if they are not valid. */
-MUST_USE bool remoting_message_read_properties(struct bytes properties, uint64_t now_ms,
-    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
+/* The facts of a send that decide what its messages' properties mean. */
+struct remoting_reading {
+    uint64_t now_ms; /* delays count from here */
+    const struct delay_levels *levels;
+    struct bytes topic, producer_group;
+};
+
+/* Fills in what a message's properties say, and its type. The message points into `properties` and
+ * the arena. Returns false and fills `why` if they are not valid. */
+MUST_USE bool remoting_message_read_properties(struct bytes properties,
+    const struct remoting_reading *reading, struct arena *arena, struct record_message *message,
     struct refusal *why);
 /* Like remoting_message_read_properties(), but ignores delays and transactions. */
 MUST_USE bool remoting_message_read_fields(struct bytes properties, struct arena *arena,
     struct record_message *message, struct refusal *why);
-/* Sets the delivery time and the type of a message whose fields are read, as if it were not part of
- * a transaction. */
-MUST_USE bool remoting_message_read_delay(struct bytes properties, uint64_t now_ms,
-    const struct delay_levels *levels, struct arena *arena, struct record_message *message,
-    struct refusal *why);
 
 /* Derives the type of a message that is not part of a transaction. */
 static inline void remoting_message_set_type(struct record_message *message)
@@ -112,6 +114,9 @@ void remoting_message_amend(struct record_message *message, struct arena *arena,
 /* Adds REAL_TOPIC and REAL_QID, which say where a delayed message goes. */
 void remoting_message_mark_delayed(
     struct record_message *message, struct arena *arena, struct bytes topic, uint32_t queue);
+/* Removes the properties that are stored only from FORMAT_SETTINGS on. An older gateway would give
+ * them to gRPC consumers as user properties. */
+void remoting_message_unmark(struct record_message *message, struct arena *arena);
 /* Returns the number as a property's value, which points into `out`. */
 struct bytes remoting_message_number(int64_t number, char out[REMOTING_NUMBER_BYTES + 1]);
 /* Returns false if the sysFlag names a compression that does not exist. */

@@ -97,6 +97,7 @@ static void store(struct remoting_send *send, struct topic_id target_id,
     if (copy->delivery_time_ms != 0)
         remoting_message_mark_delayed(
             copy, &op->base.arena, bytes_from_text(target->name), send->produce.queue);
+    remoting_send_fit_format(send);
     send->produce.deadline_ns = op->base.until_ns;
     op->cancel = on_cancel;
     request_hold(&op->base);

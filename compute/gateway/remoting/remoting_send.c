@@ -70,39 +70,17 @@ static bool give_id(struct remoting_op *op, struct record_message *message)
     return true;
 }
 
-/* A committed message keeps TRAN_MSG, so an application may send that on with it. Only a
- * transactional send sets PGROUP to the sender's own group. */
-static bool is_copy_of_committed(
-    const struct remoting_send *send, struct bytes properties, const struct record_message *message)
-{
-    return message->classic.producer_group !=
-               remoting_producer_group(send->fields[REMOTING_SEND_PRODUCER_GROUP]) &&
-           remoting_property_find(properties, "__transactionId__").size_bytes > 0;
-}
-
-static bool read_properties(const struct remoting_send *send, struct bytes properties,
-    uint64_t now_ms, struct record_message *message, struct refusal *why)
-{
-    const struct delay_levels *levels = remoting_op_delay_levels(send->op);
-    struct arena *arena = &send->op->base.arena;
-
-    if (!remoting_message_read_properties(properties, now_ms, levels, arena, message, why))
-        return false;
-    if (message->message_type != META_TOPIC_TRANSACTION ||
-        !is_copy_of_committed(send, properties, message))
-        return true;
-    message->classic.producer_group = 0;
-    return remoting_message_read_delay(properties, now_ms, levels, arena, message, why);
-}
-
 /* `message` has what all messages of the send share. */
 static bool decode_message(const struct remoting_send *send, const struct remoting_element *element,
     uint64_t now_ms, struct record_message *message)
 {
     struct remoting_op *op = send->op;
+    const struct remoting_reading reading = { now_ms, remoting_op_delay_levels(op),
+        send->fields[REMOTING_SEND_TOPIC], send->fields[REMOTING_SEND_PRODUCER_GROUP] };
     struct refusal refusal;
 
-    if (!read_properties(send, element->properties, now_ms, message, &refusal)) {
+    if (!remoting_message_read_properties(
+            element->properties, &reading, &op->base.arena, message, &refusal)) {
         request_refuse(&op->base, &refusal);
         return false;
     }
@@ -254,6 +232,14 @@ void remoting_send_answer(struct remoting_send *send)
 
 /* ---- sending --------------------------------------------------------------------------------- */
 
+void remoting_send_fit_format(struct remoting_send *send)
+{
+    if (broker_has_format(send->op->base.broker, FORMAT_SETTINGS))
+        return;
+    for (uint32_t i = 0; i < send->produce.message_count; i++)
+        remoting_message_unmark(&send->messages[i], &send->op->base.arena);
+}
+
 void remoting_send_finish(struct remoting_send *send)
 {
     const struct produce_op *produce = &send->produce;
@@ -337,6 +323,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (send->messages[0].message_type == META_TOPIC_DELAY)
         remoting_message_mark_delayed(&send->messages[0], &request->arena,
             send->fields[REMOTING_SEND_TOPIC], send->produce.queue);
+    remoting_send_fit_format(send);
     send->produce.is_classic = true;
     send->produce.done = on_produced;
     if (op->origin->buffer != NULL && remoting_buffer_join(send, topic))
@@ -378,6 +365,7 @@ static void add_one_way(struct remoting_send *send)
     if (send->messages[0].message_type == META_TOPIC_DELAY && queue >= 0)
         remoting_message_mark_delayed(&send->messages[0], &send->op->base.arena,
             send->fields[REMOTING_SEND_TOPIC], (uint32_t)queue);
+    remoting_send_fit_format(send);
     remoting_buffer_add(send, queue);
 }
 

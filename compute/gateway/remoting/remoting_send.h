@@ -41,6 +41,8 @@ int64_t remoting_send_number(
 void remoting_send_stamp(struct remoting_op *op, struct record_message *message);
 /* Answers a send whose `produce` has succeeded. */
 void remoting_send_answer(struct remoting_send *send);
+/* Removes the properties that the cluster's format does not allow yet from the send's messages. */
+void remoting_send_fit_format(struct remoting_send *send);
 /* Ends the hold of a send, and answers it according to the outcome in `produce`. */
 void remoting_send_finish(struct remoting_send *send);
 /* Returns the number of queues for a topic that this send creates. */

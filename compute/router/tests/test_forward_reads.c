@@ -273,14 +273,14 @@ Test(forward_codec_reads, impossible_numbers)
         size_t at;
         uint8_t value;
     } cases[] = {
-        { 1, 20, 7 },                /* kind of offset */
-        { 2, 8, 0 },                 /* no group */
-        { 3, 28, 0 }, { 3, 28, 33 }, /* message_max */
-        { 3, 32, 2 },                /* waiting */
-        { 4, 8, 3 },                 /* more messages than were asked for */
-        { 5, 0, 2 }, { 5, 9, 3 },    /* gone; ids that are not there */
-        { 0, 54, 1 },                /* a queue of a shard that no instance has */
-        { 7, 39, 3 }, { 7, 47, 2 },  /* an instance twice; more clients than there are */
+        { 1, 20, 7 },               /* kind of offset */
+        { 2, 8, 0 },                /* no group */
+        { 3, 28, 0 }, { 3, 29, 5 }, /* message_max */
+        { 3, 32, 2 },               /* waiting */
+        { 4, 8, 3 },                /* more messages than were asked for */
+        { 5, 0, 2 }, { 5, 9, 3 },   /* gone; ids that are not there */
+        { 0, 54, 1 },               /* a queue of a shard that no instance has */
+        { 7, 39, 3 }, { 7, 47, 2 }, /* an instance twice; more clients than there are */
     };
     struct decoded out;
     struct arena arena;

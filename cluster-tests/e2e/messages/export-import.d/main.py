@@ -216,7 +216,8 @@ def round_trips():
 
 def classic_messages():
     drafts = [{"properties": {"ORIGIN_MESSAGE_ID": "0A" * 16, "p": "x" * 32765}}, {"tag": "a|b"}, {"properties": {"p": "a\nb"}},
-              {"messageGroup": "g" * 100}, {"body": ""}, {"properties": {"CORRELATION_ID": "7"}}]
+              {"messageGroup": "g" * 100}, {"body": ""}, {"properties": {"CORRELATION_ID": "7"}},
+              {"properties": {"TRAN_MSG": "true", "KEYS": "a  b ", "UNIQ_KEY": "u" * 300}}]
     drafts = [{"body": "x", **draft} for draft in drafts]
     for draft in drafts:
         refused(f"the gRPC rules refuse {str(draft)[:50]}", 2, "line 1", "message", "import", "orders", "--dry-run",

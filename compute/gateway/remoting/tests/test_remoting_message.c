@@ -35,7 +35,9 @@ static bool read_properties(const char *text)
     for (uint8_t *at = (uint8_t *)(uintptr_t)copy.base; *at != 0; at++)
         *at = *at == '=' ? 1 : *at == ';' ? 2 : *at;
     message = (struct record_message){ 0 };
-    return remoting_message_read_properties(copy, NOW_MS, NULL, &arena, &message, &why);
+    const struct remoting_reading reading = { .now_ms = NOW_MS, .topic = BYTES_LITERAL("orders") };
+
+    return remoting_message_read_properties(copy, &reading, &arena, &message, &why);
 }
 
 static struct bytes encode(const struct remoting_delivery *delivery)
@@ -78,7 +80,9 @@ Test(remoting_message, types_and_delays)
         { "TIMER_DELIVER_MS=5", META_TOPIC_NORMAL, 0 },
         { "TIMER_DELAY_SEC=soon", 0, 0 },
         { "TIMER_DELIVER_MS=5;__STARTDELIVERTIME=soon", META_TOPIC_NORMAL, 0 },
-        /* A received message is sent again: as it is, and with a new delay. */
+        /* A received message is sent again: to its own topic, as it is, and with a new delay. */
+        { "TIMER_DELAY_SEC=3;TIMER_ENQUEUE_MS=5;TIMER_OUT_MS=3005;REAL_TOPIC=orders",
+            META_TOPIC_DELAY, NOW_MS + 3000 },
         { "TIMER_DELAY_SEC=3;TIMER_ENQUEUE_MS=5;TIMER_OUT_MS=3005", META_TOPIC_NORMAL, 0 },
         { "TIMER_DELAY_SEC=4;TIMER_ENQUEUE_MS=5;TIMER_OUT_MS=3005", META_TOPIC_DELAY,
             NOW_MS + 4000 },
@@ -236,4 +240,14 @@ Test(remoting_message, physical_offsets)
     cr_expect_str_eq(id, "0A01020300002A9F00000002DFDC1C35");
     cr_expect_not(remoting_host_parse(BYTES_LITERAL("10.1.2.256"), &host));
     cr_expect_not(remoting_host_parse(BYTES_LITERAL("broker:1"), &host));
+}
+
+Test(remoting_message, an_older_format_stores_no_delay_properties)
+{
+    cr_assert(read_properties("REAL_TOPIC=a;own=1;TIMER_DELAY_SEC=3;WAIT=false;REAL_TOPIC=b"));
+    cr_assert_gt(message.property_count, 4);
+    remoting_message_unmark(&message, &arena);
+    cr_assert_eq(message.property_count, 1);
+    cr_expect(bytes_equal_text(message.properties[0].key, "own"));
+    cr_expect_eq(message.delivery_time_ms, NOW_MS + 3000);
 }

@@ -217,6 +217,7 @@ Test(remoting_messages, a_message_that_is_sent_back)
 {
     char physical[24];
 
+    compute_fixture_format(FORMAT_SETTINGS);
     send_and_locate(physical);
     struct shard_id shard = fake_shard.last_shard;
     struct classic_request request = { .code = 36,
@@ -241,6 +242,10 @@ Test(remoting_messages, a_committed_message_that_is_sent_on_begins_no_transactio
 {
     cr_assert_eq(classic_call(send_to("orders", "5",
                      "UNIQ_KEY\1id\2TRAN_MSG\1true\2PGROUP\1payers\2__transactionId__\1id")),
+        0);
+    cr_expect_not(classic_has(&classic.heard, "transactionId"));
+    cr_assert_eq(
+        classic_call(send_to("orders", "5", "UNIQ_KEY\1id\2TRAN_MSG\1true\2__transactionId__\1id")),
         0);
     cr_expect_not(classic_has(&classic.heard, "transactionId"));
     cr_assert_eq(classic_call(send_to("orders", "5",

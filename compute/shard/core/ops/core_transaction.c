@@ -270,9 +270,10 @@ static enum status write_at_end(struct shard_core *core, struct record *record)
     return STATUS_OK;
 }
 
-/* Removes what a classic client has added for the checks. A consumer may send the message on, and
- * a gateway from before FORMAT_SETTINGS would begin a transaction by that. */
-static void drop_half_properties(struct record_message *message)
+/* Removes what a classic client has added for the checks, so that a consumer that forwards the
+ * message begins no transaction. For the gateways of FORMAT_SETTINGS, the lack of PGROUP is enough.
+ */
+static void drop_half_properties(struct record_message *message, bool only_group)
 {
     /* The decoder has put the array into our arena. */
     struct record_property *kept = (struct record_property *)(uintptr_t)message->properties;
@@ -282,11 +283,13 @@ static void drop_half_properties(struct record_message *message)
         struct bytes key = kept[i].key;
 
         if (!bytes_equal(key, bytes_from_text("PGROUP")) &&
-            !bytes_equal(key, bytes_from_text("TRAN_MSG")) &&
-            !bytes_equal(key, bytes_from_text("CHECK_IMMUNITY_TIME_IN_SECONDS")))
+            (only_group ||
+                (!bytes_equal(key, bytes_from_text("TRAN_MSG")) &&
+                    !bytes_equal(key, bytes_from_text("CHECK_IMMUNITY_TIME_IN_SECONDS")))))
             kept[count++] = kept[i];
     }
     message->property_count = count;
+    message->classic.producer_group = 0;
 }
 
 /* Writes the message under the cursor again, in `record`. */
@@ -303,11 +306,8 @@ static enum status write_again(
     arena_init(&arena, core->mem, ARENA_BYTES_MAX);
     enum status status = record_message_decode(core_find_body(cursor), &arena, &record->message);
     if (status == STATUS_OK && record->type == RECORD_COMMIT &&
-        record->message.classic.producer_group != 0) {
-        record->message.classic.producer_group = 0;
-        if (shard_core_format(core) < FORMAT_SETTINGS)
-            drop_half_properties(&record->message);
-    }
+        record->message.classic.producer_group != 0)
+        drop_half_properties(&record->message, shard_core_format(core) >= FORMAT_SETTINGS);
     if (status == STATUS_OK)
         status = write_at_end(core, record);
     arena_deinit(&arena);

@@ -126,7 +126,7 @@ static void properties_sift(struct bytes rest, struct writer *kept, struct recor
 }
 
 /* Consumers still read these two. A relative timer is not kept, because a consumer that sends the
- * message on would start that timer again. */
+ * message on would start that timer again. REAL_TOPIC shows the gateway that a delay is over. */
 static void delay_keep(struct bytes properties, struct arena *arena, struct record_message *out)
 {
     const struct record_property kept[] = {
@@ -136,10 +136,12 @@ static void delay_keep(struct bytes properties, struct arena *arena, struct reco
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(kept); i++) {
+        const struct record_property changes[] = { kept[i],
+            { BYTES_LITERAL("REAL_TOPIC"), remoting_property_find(properties, "REAL_TOPIC") } };
         int64_t number;
 
         if (remoting_parse_i64(kept[i].value, &number))
-            remoting_message_amend(out, arena, &kept[i], 1);
+            remoting_message_amend(out, arena, changes, ARRAY_COUNT(changes));
     }
 }
 

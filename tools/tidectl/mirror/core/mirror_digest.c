@@ -8,6 +8,7 @@
 static bool is_ignored(struct bytes key)
 {
     return bytes_equal(key, BYTES_LITERAL("DELAY")) ||
+           bytes_equal(key, BYTES_LITERAL("REAL_TOPIC")) ||
            bytes_equal(key, BYTES_LITERAL("UNIQ_KEY")) ||
            bytes_equal(key, BYTES_LITERAL("TIMER_DELIVER_MS"));
 }

@@ -646,7 +646,7 @@ Test(core_transaction, the_planted_bug_asks_another_group)
 }
 #endif
 
-Test(core_transaction, a_commit_keeps_the_properties_of_a_classic_half)
+Test(core_transaction, a_commit_drops_only_the_producer_group_of_a_classic_half)
 {
     struct transaction_id a = classic_half("a", OUR_GROUP);
     struct shard_receive op = {
@@ -658,7 +658,9 @@ Test(core_transaction, a_commit_keeps_the_properties_of_a_classic_half)
     cr_assert_eq(end(a, true), STATUS_OK);
     cr_assert_eq(harness_receive(&h, &work, &op), STATUS_OK);
     cr_assert_eq(op.message_count, 1);
-    cr_assert_eq(op.messages[0].property_count, 3);
+    cr_assert_eq(op.messages[0].property_count, 2);
+    for (unsigned i = 0; i < 2; i++)
+        cr_assert_not(bytes_equal_text(op.messages[0].properties[i].key, "PGROUP"));
     cr_assert_eq(op.messages[0].classic.producer_group, 0);
     core_receive_deinit(&work);
 }

@@ -74,7 +74,8 @@ Test(apache_message, a_due_or_committed_message_stays_visible)
                                          "TIMER_DELIVER_MS\00199999999999999\2POP_CK\1x\2" };
 
     cr_assert_eq(convert(input, MIRROR_TOPIC), STATUS_OK);
-    cr_expect(stored.delivery_time_ms == 0 && stored.property_count == 2);
+    cr_expect(stored.delivery_time_ms == 0 && stored.property_count == 3);
+    EXPECT_TEXT(stored.properties[2].key, "REAL_TOPIC");
     EXPECT_TEXT(stored.properties[0].key, "DELAY");
     EXPECT_TEXT(stored.properties[0].value, "3");
     struct record_message older = stored;
