@@ -15,6 +15,8 @@ static const char *const mqadmin[][2] = {
     { "updateTopicPerm -t T -p 4", "tidectl topic update T --permission read" },
     { "deleteTopic -t T", "tidectl topic delete T" },
     { "updateSubGroup -g G", "tidectl group create G" },
+    { "updateSubGroup -g G -s false", "tidectl group pause G" },
+    { "updateBrokerConfig", "tidectl instance update" },
     { "deleteSubGroup -g G", "tidectl group delete G" },
     { "consumerProgress, consumerConnection", "tidectl group show" },
     { "resetOffsetByTime", "tidectl group reset" },

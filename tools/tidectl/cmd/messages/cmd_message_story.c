@@ -247,6 +247,16 @@ static const char *standing_text(
     return "passed";
 }
 
+static bool is_paused(const struct tool_meta *meta, struct group_id group)
+{
+    for (const struct meta_row *row = tool_view_next(&meta->view, META_TABLE_GROUP, NULL);
+        row != NULL; row = tool_view_next(&meta->view, META_TABLE_GROUP, row)) {
+        if (row->group.id.value == group.value)
+            return row->group.is_paused;
+    }
+    return false;
+}
+
 static struct json_value *standing_json(
     const struct telling *telling, const struct shard_standing *at)
 {
@@ -256,6 +266,9 @@ static struct json_value *standing_json(
     tool_search_put_group(telling->tool->service, object, at->standing.group);
     place_put(telling, object, at->shard, at->standing.place);
     json_put_text(object, "state", standing_text(&telling->story, at, detail));
+    if (at->standing.state != SEARCH_DONE && is_paused(telling->tool->service, at->standing.group))
+        (void)text_format(
+            detail + strlen(detail), sizeof(detail) - strlen(detail), "; the group is paused");
     json_put_text(object, "detail", detail);
     return object;
 }

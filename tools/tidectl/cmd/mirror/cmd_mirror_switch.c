@@ -379,6 +379,7 @@ static int switch_run(struct switching *switching)
         return code;
     uint32_t unsafe_count = topics_check(switching);
     mirror_switch_print_notes(&switching->picture.catalog);
+    mirror_switch_print_settings(&switching->picture);
     mirror_switch_print_reasons(switching->topics, is_forced);
     if (unsafe_count > 0 && !is_forced) {
         report_print(switching, true);

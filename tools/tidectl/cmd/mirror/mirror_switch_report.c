@@ -129,6 +129,37 @@ void mirror_switch_print_notes(const struct mirror_catalog *catalog)
     }
 }
 
+/* The switch does not copy these settings, because an operator may have set either side on purpose,
+ * for example to stop the source's consumers for good. */
+void mirror_switch_print_settings(const struct mirror_picture *picture)
+{
+    if (picture->source == NULL)
+        return;
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        const struct mirror_picture_group *group = &picture->groups[i];
+        bool is_paused_there = group->source->settings.is_paused;
+
+        if (group->row != NULL ? group->row->is_paused : is_paused_there)
+            tool_say("note: group %.*s is paused here%s: it gets no messages until `tidectl group "
+                     "resume`",
+                MIRROR_TEXT(group->source->name), is_paused_there ? "" : ", but not at the source");
+        else if (is_paused_there)
+            tool_say("note: group %.*s is paused at the source, but not here: `tidectl group "
+                     "pause` pauses it",
+                MIRROR_TEXT(group->source->name));
+    }
+    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        if (topic->row != NULL && topic->row->mirror == META_MIRROR_FOLLOWING &&
+            topic->row->write_queue_count != topic->source->settings.write_queue_count)
+            tool_say(
+                "note: topic %.*s has other write queues here than at the source: `tidectl topic "
+                "update --write-queues` changes them",
+                MIRROR_TEXT(topic->name));
+    }
+}
+
 void mirror_switch_print_reasons(const struct json_value *topics, bool is_forced)
 {
     char what[NAME_BYTES_MAX + 8];

@@ -13,5 +13,7 @@ struct json_value *mirror_switch_next(
 void mirror_switch_print(struct tool *tool, const struct json_value *report);
 /* Says what still waits at the source, and what the checks could not see there. */
 void mirror_switch_print_notes(const struct mirror_catalog *catalog);
+/* Names the paused groups, and the pauses and write queues that differ from the source's. */
+void mirror_switch_print_settings(const struct mirror_picture *picture);
 /* Prints only the reasons: as errors, or as notes if --force overrides them. */
 void mirror_switch_print_reasons(const struct json_value *topics, bool is_forced);

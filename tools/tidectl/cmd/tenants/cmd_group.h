@@ -45,5 +45,8 @@ void cmd_group_filters_print(const struct json_value *object);
 /* Appends the classic members to "members", and adds "subscriptionsDiffer" and "locks". */
 int cmd_group_classic_put(struct tool_meta *meta, const struct meta_group *group,
     struct topic_id only, const char *what, struct json_value *object);
+/* Prints a warning if the group has broadcasting members, which tidectl cannot reset. */
+void cmd_group_classic_warn_of_reset(
+    struct tool_meta *meta, const struct meta_group *group, const char *what, struct arena *arena);
 /* Prints what is wrong with the classic members, if anything is. */
 void cmd_group_classic_print(const struct json_value *object);

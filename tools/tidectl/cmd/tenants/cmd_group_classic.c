@@ -156,19 +156,44 @@ static int put_locks(struct tool_meta *meta, const struct meta_group *group, str
     return code;
 }
 
+static bool may_have_members(const struct tool_meta *meta)
+{
+    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+
+    return cluster != NULL && cluster->cluster.format >= FORMAT_CLASSIC &&
+           meta->instance.shard_count > 0;
+}
+
 int cmd_group_classic_put(struct tool_meta *meta, const struct meta_group *group,
     struct topic_id only, const char *what, struct json_value *object)
 {
-    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     struct arena arena;
 
-    if (cluster == NULL || cluster->cluster.format < FORMAT_CLASSIC ||
-        meta->instance.shard_count == 0)
+    if (!may_have_members(meta))
         return TOOL_DONE;
     arena_init(&arena, meta->tool->mem, CMD_GROUP_ARENA_BYTES);
     int code = put_members(meta, group, what, &arena, object);
     arena_deinit(&arena);
     return code != TOOL_DONE ? code : put_locks(meta, group, only, what, object);
+}
+
+void cmd_group_classic_warn_of_reset(
+    struct tool_meta *meta, const struct meta_group *group, const char *what, struct arena *arena)
+{
+    struct json_value *object = json_make_object(), *members = json_make_array();
+    bool has_broadcaster = false;
+
+    json_put(object, "members", members);
+    if (may_have_members(meta) && put_members(meta, group, what, arena, object) == TOOL_DONE) {
+        for (size_t i = 0; i < json_count(members); i++)
+            has_broadcaster |= json_get_bool(json_at(members, i), "broadcasting", false);
+    }
+    if (has_broadcaster)
+        tool_say("warning: %s has broadcasting consumers. They keep their own offsets, so this "
+                 "command does not move them, and the group's lag says nothing about them. "
+                 "`mqadmin resetOffsetByTime` can move them.",
+            what);
+    json_release(object);
 }
 
 /* ---- text ------------------------------------------------------------------------------------ */

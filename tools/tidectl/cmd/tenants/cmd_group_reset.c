@@ -197,6 +197,8 @@ int cmd_group_reset(struct tool *tool, const struct tool_args *args)
         code = topics_find(&run);
     if (code == TOOL_DONE)
         code = order(&run);
+    if (code == TOOL_DONE)
+        cmd_group_classic_warn_of_reset(tool->service, &run.group, run.what, &run.arena);
     arena_deinit(&run.arena);
     return code;
 }
