@@ -129,7 +129,7 @@ static const char *apache_text(struct bytes text)
                           : "cannot contain control character";
 }
 
-static bool is_system_property(struct bytes key)
+bool validate_is_system_property(struct bytes key)
 {
     static const char *const reserved[] = { "TRACE_ON", "MSG_REGION", "KEYS", "TAGS", "WAIT",
         "DELAY", "RETRY_TOPIC", "REAL_TOPIC", "REAL_QID", "TRAN_MSG", "PGROUP", "MIN_OFFSET",
@@ -148,16 +148,6 @@ static bool is_system_property(struct bytes key)
         (key.base[1] >= 'a' && key.base[1] <= 'z'))
         return false;
     return is_listed(key, reserved, ARRAY_COUNT(reserved));
-}
-
-bool validate_is_classic_mark(struct bytes key)
-{
-    static const char *const marks[] = { "DELAY", "TIMER_DELAY_SEC", "TIMER_DELAY_MS",
-        "TIMER_DELIVER_MS", "TIMER_ENQUEUE_MS", "TIMER_OUT_MS", "__STARTDELIVERTIME", "REAL_TOPIC",
-        "REAL_QID", "TRAN_MSG", "WAIT", "KEYS", "UNIQ_KEY" };
-
-    return key.size_bytes > 0 && (key.base[0] < 'a' || key.base[0] > 'z') &&
-           is_listed(key, marks, ARRAY_COUNT(marks));
 }
 
 static bool check_body(struct bytes body, struct refusal *out)
@@ -183,7 +173,7 @@ static bool check_properties(
     for (uint32_t i = 0; i < message->property_count; i++) {
         struct bytes key = message->properties[i].key, value = message->properties[i].value;
 
-        if (is_system_property(key))
+        if (validate_is_system_property(key))
             return refusal_set(out, CODE_ILLEGAL_MESSAGE_PROPERTY_KEY,
                 "the property name %.*s is reserved: use another name (property is used by system: "
                 "%.*s)",

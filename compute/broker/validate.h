@@ -33,8 +33,7 @@ MUST_USE bool validate_classic_tag_filter(
     struct bytes expression, struct arena *arena, struct filter *filter, struct refusal *out);
 MUST_USE bool validate_invisible(int64_t invisible_ms, uint64_t min_ms, struct refusal *out);
 
-/* Returns true for the system properties that the classic gateway stores only for classic
- * consumers, such as DELAY. */
-bool validate_is_classic_mark(struct bytes key);
+/* Returns true for the names that a gRPC producer may not give to a user property. */
+bool validate_is_system_property(struct bytes key);
 /* Returns RocketMQ's name for a type of message or topic. */
 const char *validate_type_name(int type);

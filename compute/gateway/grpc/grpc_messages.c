@@ -81,7 +81,7 @@ static void frame_fill_lists(struct frame *frame, const struct record_message *f
     uint32_t count = 0;
     for (uint32_t i = 0; i < from->property_count; i++) {
         /* Apache hides these too. A consumer could not send them on as user properties. */
-        if (frame->is_classic && validate_is_classic_mark(from->properties[i].key))
+        if (frame->is_classic && validate_is_system_property(from->properties[i].key))
             continue;
         entries[i] = (PB(Message__UserPropertiesEntry))PB_INIT(MESSAGE__USER_PROPERTIES_ENTRY);
         entries[i].key = frame_text(frame, from->properties[i].key);

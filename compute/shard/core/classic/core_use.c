@@ -317,7 +317,7 @@ enum status core_use_pull(
         use->is_turned_back = true;
         return STATUS_INVALID;
     }
-    /* A lite pull consumer repeats its old commit until it gets a message, which a pause prevents. */
+    /* A lite pull consumer repeats its old commit until it gets a message, and now gets none. */
     if (op->head.allowance.is_paused)
         return STATUS_OK;
     use->floor_offset = op->offset;
