@@ -11,7 +11,8 @@
 #include "net/rpc/rpc_server.h"
 
 #define NS_PER_MS    UINT64_C(1000000)
-#define REPORT_MS    30u /* changes within this time are reported as one */
+#define REPORT_MS    30u /* a large group's changes within this time are reported as one */
+#define SMALL_SEATS  8u
 #define JOIN_MS      2000u
 #define LEAVE_MS     10000u /* it outlasts a failover, or the member would stay for much longer */
 #define RENEW_MS     4000u
@@ -151,6 +152,15 @@ static void warn(struct classic_groups *groups, const struct member_news *news)
             (const char *)news->client.base);
 }
 
+static bool is_small(const struct classic_group *group)
+{
+    const struct classic_seat *seat = group->seats;
+
+    for (uint32_t i = 0; i < SMALL_SEATS && seat != NULL; i++)
+        seat = seat->next;
+    return seat == NULL;
+}
+
 /* Stale news can set the version back. That causes one needless report after the next renewal. */
 static void learn(struct classic_groups *groups, const struct member_news *news, bool is_for_others)
 {
@@ -168,8 +178,10 @@ static void learn(struct classic_groups *groups, const struct member_news *news,
         group->is_for_others = true;
         group->flags |= flags;
     }
-    if (groups->due == NULL)
-        env_timer_after_ms(groups->broker->env, &groups->report_timer, REPORT_MS, on_report_time);
+    /* Until the members are told, a new member and an old one consume the same queues. */
+    uint64_t wait_ms = is_small(group) ? 0 : REPORT_MS;
+    if (groups->due == NULL || wait_ms == 0)
+        env_timer_after_ms(groups->broker->env, &groups->report_timer, wait_ms, on_report_time);
     if (!group->is_due)
         LL_PREPEND2(groups->due, group, next_due);
     group->is_due = true;

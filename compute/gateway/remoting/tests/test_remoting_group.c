@@ -295,6 +295,18 @@ Test(remoting_group, producers_touch_no_shard, .init = begin, .fini = end)
     cr_assert_eq(shards.named_count, 0);
 }
 
+/* The time is simulated. Until a member is told, it consumes the queues of the new one too. */
+Test(remoting_group, a_small_group_is_told_of_a_join_without_delay, .init = begin, .fini = end)
+{
+    connect_to(&b, false);
+    cr_assert_eq(call(&a, HEARTBEAT("a", PLAIN("g"))), 0);
+    cr_assert_eq(notifications(&a), 1);
+    cr_assert_eq(call(&b, HEARTBEAT("b", PLAIN("g"))), 0);
+    compute_fixture_run_ms(&r, 5);
+    cr_assert_not(read_frames(&a));
+    cr_assert_eq(a.notification_count, 1);
+}
+
 Test(remoting_group, a_new_version_and_broadcasts_notify_nobody, .init = begin, .fini = end)
 {
     connect_to(&b, false);
