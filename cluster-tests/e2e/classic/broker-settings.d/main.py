@@ -112,7 +112,8 @@ def delay_levels(case):
     keys = own_instance(case, "--delay-levels", "4s,5s,6s")
     consumer, producer = case.consumer(keys=keys), case.producer(keys=keys)
     began = time.time()
-    sent = producer.send(case.drafts(1, {"DELAY": "1"}) + case.drafts(1, {"DELAY": "18"}) + case.drafts(1, {"failures": "1", "retryLevel": "1"}))
+    sent = producer.send(case.drafts(1, {"DELAY": "1"}) + case.drafts(1, {"DELAY": "18"}) +
+                         case.drafts(1, {"failures": "1", "retryLevel": "1"}))
     expect_at_least_once(sent, consumer)  # The default of level 18 is two hours.
     waited = {message["body"]: message["at"] - began for message in consumer.messages()}
     assert all(waited[message["body"]] > least for message, least in zip(sent, (3.5, 5.5, 3.5), strict=True)), waited
@@ -164,7 +165,8 @@ def broker_config(case):
         before = admin.call(BROKER_CONFIG)["body"]
         for name, value, code in (("flushDiskType", "ASYNC_FLUSH", NOT_SUPPORTED), ("messageDelayLevel", "1s 5", INVALID),
                                   ("messageDelayLevel", "", INVALID), ("messageDelayLevel", "1s 99d", INVALID),
-                                  ("maxTransferCountOnMessageInDisk", "1025", INVALID), ("maxTransferCountOnMessageInMemory", "0", INVALID)):
+                                  ("maxTransferCountOnMessageInDisk", "1025", INVALID),
+                                  ("maxTransferCountOnMessageInMemory", "0", INVALID)):
             answer = admin.call(UPDATE_BROKER, f"maxTransferCountOnMessageInMemory=64\n{name}={value}\n".encode())
             assert answer["code"] == code and name in answer["remark"], answer
         assert user.call(UPDATE_BROKER, b"messageDelayLevel=2s\n")["code"] == NO_PERMISSION
