@@ -443,6 +443,7 @@ static bool split_properties(struct bytes text, struct arena *arena, struct byte
 {
     struct record_property property, *kept = NULL;
 
+    message->property_count = 0;
     while (remoting_property_next(&text, &property)) {
         size_t key = system_index(property.key);
 
