@@ -99,15 +99,17 @@ def delay_levels(case):
 
 
 def timers(case):
-    """each of the timer properties delays its message"""
+    """each of the timer properties delays its message, and arrives with it"""
     case.create_topic()
     consumer, producer = case.consumer(), case.producer()
     due = int(time.time() * 1000) + 6000
     timer_properties = {"TIMER_DELAY_SEC": 6, "TIMER_DELAY_MS": 6000, "TIMER_DELIVER_MS": due, "__STARTDELIVERTIME": due}
     sent = producer.send([case.drafts(1, {name: str(value)})[0] for name, value in timer_properties.items()])
+    asked = {message["body"]: {name: str(value)} for message, (name, value) in zip(sent, timer_properties.items(), strict=True)}
     for message in expect(sent, consumer):
         assert message["at"] * 1000 >= due, "a message arrived early"
-        assert not timer_properties.keys() & message["properties"], f"a consumer that forwards this would delay it again: {message}"
+        timer = {name: value for name, value in message["properties"].items() if name in timer_properties}
+        assert timer == asked[message["body"]], f"the timer property is not the one that was sent: {message}"
 
 
 @java_5_only
