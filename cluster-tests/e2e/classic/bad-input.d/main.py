@@ -172,7 +172,7 @@ def unknown_codes(case):
     """unknown request codes get the code 3 with a sentence, and a response that nobody asked for is ignored"""
     with case.cluster.connect() as connection:
         connection.socket.sendall(wire.frame(json.dumps({"code": 0, "opaque": 4711, "flag": wire.IS_RESPONSE}).encode()))
-        for code in (0, 25, 103, 3001, 32767, 987654, -1):
+        for code in (0, 2001, 103, 3001, 32767, 987654, -1):
             assert_refused(connection.call(code), NOT_SUPPORTED)
         assert connection.call(wire.ROUTE, topic="TBW102")["code"] == 0
 
