@@ -232,6 +232,8 @@ public class Shop {
             configure(client, command);
             client.setConsumeThreadMin(2);
             client.setMaxReconsumeTimes(1);
+            // If a stop interrupts a send-back, the client also sends the message to its retry topic, so the source has two retries.
+            if (command.name.equals("shipping")) client.setAwaitTerminationMillisWhenShutdown(1500);
             client.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET); // A lost position then shows as repeated messages.
             for (String topic : CONSUMERS.get(command.name)) client.subscribe(topic, "*");
             if (command.name.equals("bookkeeping")) {
