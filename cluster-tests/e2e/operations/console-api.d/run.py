@@ -108,6 +108,9 @@ def check_topics_and_groups() -> None:
     check(soon(lambda: {"group": "fresh", "lag": 2}.items() <= next(iter(do(BOSS, "showTopic", topic=name)["groups"]), {}).items()),
           "a topic shows the lag of its groups")
     check(soon(lambda: do(BOSS, "overview")["behind"][0]["group"] == "fresh"), "the overview begins with the group that is most behind")
+    for operation, is_paused in ("pauseGroup", True), ("resumeGroup", False):
+        do(BOSS, operation, group="fresh")
+        check(do(BOSS, "showGroup", group="fresh")["paused"] is is_paused, f"{operation} has its effect")
     refused(403, "an admin may not delete", BOSS, "deleteTopic", topic=name, confirm=name)
     do(OPERATOR, "deleteTopic", topic=name, confirm=name)
     do(OPERATOR, "deleteGroup", group="fresh", confirm="fresh")
