@@ -118,7 +118,7 @@ static bool is_switched(const struct mirror_picture *picture, const struct mirro
 
 static bool has_moved(const struct mirror_picture_group *group)
 {
-    for (uint32_t i = 0; i < group->source->commit_count; i++) {
+    for (uint32_t i = 0; group->positions != NULL && i < group->source->commit_count; i++) {
         if (group->positions[i].outcome == MIRROR_POSITION_MOVED)
             return true;
     }

@@ -96,7 +96,8 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
                          sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
     /* A switched topic that nothing copies or lists any more has finished its migration. */
     bool is_over = mark == META_MIRROR_SWITCHED && topic->source == NULL && sum.leased_count == 0;
-    report->has_gap |= !knows_left && !is_over && sum.lane_count > 0 && topic->lanes[0].is_asked;
+    report->has_gap |= !knows_left && !is_over && sum.lane_count > 0 && topic->lanes != NULL &&
+                       topic->lanes[0].is_asked;
     report->is_behind |= problem != NULL || sum.left_count > 0 || (is_unsure && !is_over);
 }
 
