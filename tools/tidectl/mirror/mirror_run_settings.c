@@ -5,7 +5,7 @@
  * A run starts as if it had last seen the defaults, so a default at the source overwrites nothing.
  *
  * A run that resumes a copy cannot know what changed while no mirror ran. It gives the mirrored
- * topics and groups the source's values once, or a standby could stay paused for ever. */
+ * topics and groups the source's values once, or a standby might never be resumed. */
 #include "base/text.h"
 #include "tools/tidectl/mirror/mirror_problem.h"
 #include "tools/tidectl/mirror/mirror_run_private.h"
@@ -125,7 +125,7 @@ static bool has_moved(const struct mirror_picture_group *group)
     return false;
 }
 
-/* A group that consumes here is the operator's, who may well pause it at the source for good. */
+/* A group that consumes here is left alone: the operator may pause it at the source to stop it. */
 static bool pause_follow(struct mirror_run *run, struct mirror_picture *picture,
     const struct mirror_picture_group *group, struct mirror_problem *problem)
 {

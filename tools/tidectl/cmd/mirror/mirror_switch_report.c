@@ -130,7 +130,7 @@ void mirror_switch_print_notes(const struct mirror_catalog *catalog)
 }
 
 /* The switch does not copy these settings, because an operator may have set either side on purpose,
- * for example to stop the source's consumers for good. */
+ * for example to stop the source's consumers permanently. */
 void mirror_switch_print_settings(const struct mirror_picture *picture)
 {
     if (picture->source == NULL)

@@ -33,7 +33,7 @@
 
 enum place { SCHEDULE, TIMER_INPUT, REVIVE, HALF, SURPLUS, LEFT_OUT };
 
-/* What one broker has said so far. */
+/* The responses that one broker has given so far. */
 struct holder {
     struct census *census;
     struct apache_broker *broker;
@@ -106,7 +106,7 @@ static void *allocate(struct census *census, size_t size_bytes)
 
 static void revive_pull(struct probe *probe);
 
-/* The broker commits only checkpoints, so acknowledgements stay behind its commit for ever. */
+/* The broker commits only checkpoints, so its commit never passes the acknowledgements. */
 static bool on_revive_log(
     const struct apache_question *question, const struct remoting_frame *answer)
 {
