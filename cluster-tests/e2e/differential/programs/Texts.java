@@ -177,6 +177,8 @@ public class Texts extends Probe {
             producer.send(message);
         }
         awaitEnd(queue, values.size());
+        // The client refuses SQL filters itself until the answer to one of its periodic heartbeats has told it the broker's version.
+        await("the broker's version", () -> !pullAll(queue, MessageSelector.bySql("TRUE")).isEmpty());
         for (String filter : List.of("v = 1", "v = '1'", "v <> 1", "v <> 'abc'", "v != 1", "v > 1", "v >= 1.0", "v < 2.6", "v = 1.0", "v = -1", "v = 1000",
                  "v > 2147483647", "v = 3000000000", "v = 1L", "v = 0x1", "v = 01", "v > 0.0", "v > .5", "1 = v", "1 < v", "v BETWEEN 1 AND 2",
                  "v NOT BETWEEN 1 AND 2", "v BETWEEN 2 AND 1", "v between 1.0 and 2.5", "v IN ('1', 'abc')", "v NOT IN ('1', 'abc')", "v IN (1, 2)",
