@@ -46,7 +46,7 @@ endforeach()
 
 # These libraries are a third of the code, and no node runs them for each message.
 if(TIDE_QUICK)
-    foreach(library tide_ctl tide_meta tide_console tide_api_json tide_billing)
+    foreach(library tide_admin tide_mirror tide_backup tide_dev tide_api tide_ctl tide_meta tide_console tide_api_json tide_billing)
         target_compile_options(${library} PRIVATE -Og)
     endforeach()
 endif()

@@ -1,4 +1,4 @@
-foreach(tool tidectl tidedump tidebench provisioner)
+foreach(tool admin mirror backup dev api tidectl tidedump tidebench provisioner)
     if(EXISTS "${CMAKE_CURRENT_SOURCE_DIR}/${tool}/CMakeLists.txt")
         add_subdirectory(${tool})
     endif()

@@ -1,7 +1,7 @@
 /* A question or an order for the shards of an instance, each at its owner. ask.def has the verbs.
  * A verb's request and answer are bytes in a layout of its own, which nothing on the way reads.
  *
- *   tidectl (tool_ask.h) --ASK_OPERATOR--> any compute node (compute/admin/ask_service.h)
+ *   tidectl (admin_ask.h) --ASK_OPERATOR--> any compute node (compute/admin/ask_service.h)
  *   that node, or a gateway --compute/router/ask_all.h--> each shard's owner
  *   the owner --compute/shard/core/core_ask.h--> the verb's function
  *

@@ -49,6 +49,18 @@ else()
     target_compile_options(tide_flags INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=3)
 endif()
 
+# These two set `out` to the product's sources, or to the tests, in this folder and all below it.
+function(tide_sources_below out)
+    file(GLOB_RECURSE found CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" *.c)
+    list(FILTER found EXCLUDE REGEX "(^|/)(tests|fuzz)/")
+    set(${out} ${found} PARENT_SCOPE)
+endfunction()
+function(tide_tests_below out)
+    file(GLOB_RECURSE found CONFIGURE_DEPENDS RELATIVE "${CMAKE_CURRENT_SOURCE_DIR}" *.c)
+    list(FILTER found INCLUDE REGEX "(^|/)tests/")
+    set(${out} ${found} PARENT_SCOPE)
+endfunction()
+
 # A source may be a pattern, so that a folder says what is built and a new file needs no line here.
 macro(tide_expand_sources)
     set(expanded "")

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "base/writer.h"
+#include "tools/admin/admin_file.h"
 
 #define UNIX_PREFIX      "unix:"
 #define ANSWER_BYTES_MAX MIB(4)
@@ -41,7 +42,7 @@ static bool authorize(struct api *api, CURL *curl)
         (void)curl_easy_setopt(curl, CURLOPT_SSLCERT, api->certificate_file);
     if (api->token_file[0] == 0)
         return true;
-    enum status status = tool_file_load(api->tool, api->token_file, &text, &text_bytes);
+    enum status status = admin_file_load(api->admin, api->token_file, &text, &text_bytes);
     if (status != STATUS_OK) {
         (void)text_format(
             api->why, sizeof(api->why), "%s: %s", api->token_file, status_text(status));
@@ -51,7 +52,7 @@ static bool authorize(struct api *api, CURL *curl)
     (void)curl_easy_setopt(curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
     (void)curl_easy_setopt(curl, CURLOPT_XOAUTH2_BEARER, text);
     explicit_bzero(text, text_bytes);
-    mem_free(api->tool->mem, text);
+    mem_free(api->admin->mem, text);
     return true;
 }
 
@@ -68,7 +69,7 @@ static void version_note(struct api *api, CURL *curl)
 
 static long perform(struct api *api, CURL *curl, const char *path, struct writer *out)
 {
-    char url[2 * TOOL_PATH_BYTES], error[CURL_ERROR_SIZE] = "";
+    char url[2 * ADMIN_PATH_BYTES], error[CURL_ERROR_SIZE] = "";
     long status = 0;
 
     (void)text_format(
@@ -96,7 +97,7 @@ static long perform(struct api *api, CURL *curl, const char *path, struct writer
 long api_call(struct api *api, const char *method, const char *path, const char *body,
     struct json_value **answer)
 {
-    uint8_t *bytes = (uint8_t *)mem_alloc(api->tool->mem, ANSWER_BYTES_MAX);
+    uint8_t *bytes = (uint8_t *)mem_alloc(api->admin->mem, ANSWER_BYTES_MAX);
     struct writer out = writer_make(bytes, ANSWER_BYTES_MAX);
     struct json_value *json = NULL;
     char error[JSON_ERROR_BYTES];
@@ -121,7 +122,7 @@ long api_call(struct api *api, const char *method, const char *path, const char 
             json_get_text(json, "message", ""));
     curl_easy_cleanup(curl);
     curl_slist_free_all(headers);
-    mem_free(api->tool->mem, bytes);
+    mem_free(api->admin->mem, bytes);
     if (answer != NULL)
         *answer = json;
     else

@@ -3,14 +3,14 @@
 #pragma once
 
 #include "net/json.h"
-#include "tools/tidectl/tool.h"
+#include "tools/admin/admin.h"
 
 #define API_WHY_BYTES     400
 #define API_VERSION_BYTES 16
 
 struct api {
-    struct tool *tool;
-    char url[TOOL_PATH_BYTES];                           /* unix:PATH, or https://HOST:PORT */
+    struct admin *admin;
+    char url[ADMIN_PATH_BYTES];                          /* unix:PATH, or https://HOST:PORT */
     const char *ca_file, *token_file, *certificate_file; /* borrowed; empty: none */
     uint64_t timeout_ms;
     char why[API_WHY_BYTES]; /* out: for a person, of the last call that did not end with 2xx */

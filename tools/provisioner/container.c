@@ -4,8 +4,9 @@
  *
  * Only containers with this cluster's label are ever removed, and never by force. */
 #include "base/text.h"
+#include "tools/admin/admin_file.h"
+#include "tools/admin/admin_token.h"
 #include "tools/provisioner/provisioner.h"
-#include "tools/tidectl/tool_token.h"
 
 #define LABEL              "tidemq.cluster"
 #define NAME_BYTES         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
@@ -18,14 +19,14 @@
 /* The template is read for each container. NULL: api.why says what is wrong with it. */
 static struct json_value *body_make(struct provisioner *self, uint32_t ordinal, const char *token)
 {
-    uint8_t *bytes = (uint8_t *)mem_alloc(self->tool.mem, TEMPLATE_BYTES_MAX);
+    uint8_t *bytes = (uint8_t *)mem_alloc(self->admin.mem, TEMPLATE_BYTES_MAX);
     struct writer out = writer_make(bytes, TEMPLATE_BYTES_MAX);
     char *text = NULL, error[JSON_ERROR_BYTES];
     struct json_value *body = NULL;
     size_t text_bytes = 0;
 
     enum status status =
-        tool_file_load(&self->tool, self->config.template_file, &text, &text_bytes);
+        admin_file_load(&self->admin, self->config.template_file, &text, &text_bytes);
     const char *why = status != STATUS_OK
                           ? status_text(status)
                           : wish_expand(bytes_make(text, text_bytes), ordinal, token, &out);
@@ -41,8 +42,8 @@ static struct json_value *body_make(struct provisioner *self, uint32_t ordinal, 
         json_release(body);
         body = NULL;
     }
-    mem_free(self->tool.mem, text);
-    mem_free(self->tool.mem, bytes);
+    mem_free(self->admin.mem, text);
+    mem_free(self->admin.mem, bytes);
     return body;
 }
 
@@ -94,7 +95,7 @@ static bool start(struct provisioner *self, uint32_t ordinal, const char *cluste
     char token[ENROL_TOKEN_TEXT_BYTES];
     struct enrol_token made;
 
-    if (tool_token_create(&self->meta, &wish, &made) != TOOL_DONE) {
+    if (admin_token_create(&self->meta, &wish, &made) != ADMIN_DONE) {
         (void)text_format(
             self->api.why, sizeof(self->api.why), "cannot get a join token from the cluster");
         return false;
@@ -106,12 +107,12 @@ static bool start(struct provisioner *self, uint32_t ordinal, const char *cluste
     if (json_get(body, "Labels") == NULL)
         json_put(body, "Labels", json_make_object());
     json_put_text(json_get(body, "Labels"), LABEL, cluster);
-    char *text = json_print(self->tool.mem, body, JSON_STYLE_WIRE);
+    char *text = json_print(self->admin.mem, body, JSON_STYLE_WIRE);
     bool is_started = call(self, "POST", "create?name=", ordinal, "", text) &&
                       call(self, "POST", "", ordinal, "/start", "");
     if (is_started)
-        LOG_EVENT(self->tool.env, LOG_INFO, "container.started", "node=compute-%u", ordinal);
-    mem_free(self->tool.mem, text);
+        LOG_EVENT(self->admin.env, LOG_INFO, "container.started", "node=compute-%u", ordinal);
+    mem_free(self->admin.mem, text);
     json_release(body);
     return is_started;
 }
@@ -119,7 +120,7 @@ static bool start(struct provisioner *self, uint32_t ordinal, const char *cluste
 /* Counts an attempt, if it is time for one. */
 static bool is_due(struct provisioner *self, uint32_t ordinal)
 {
-    uint64_t now_ms = env_now_ms(self->tool.env);
+    uint64_t now_ms = env_now_ms(self->admin.env);
     uint64_t *at_ms = &self->starts[ordinal].at_ms, *pause_ms = &self->starts[ordinal].pause_ms;
 
     if (now_ms < *at_ms + *pause_ms)

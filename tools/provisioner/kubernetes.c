@@ -47,7 +47,7 @@ const char *kubernetes_look(struct provisioner *self)
     (void)text_format(patch, sizeof(patch), "{\"spec\":{\"replicas\":%u}}", wanted);
     if (!api_is_done(api_call(&self->api, "PATCH", path, patch, NULL)))
         return self->api.why;
-    LOG_EVENT(self->tool.env, LOG_INFO, "statefulset.scaled", "name=%s from=%llu to=%u", set,
+    LOG_EVENT(self->admin.env, LOG_INFO, "statefulset.scaled", "name=%s from=%llu to=%u", set,
         (unsigned long long)replicas, wanted);
     return NULL;
 }

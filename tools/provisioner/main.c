@@ -11,6 +11,8 @@
 #define CONFIG_DEF  "tools/provisioner/config.def"
 #define CONFIG_IMPLEMENT
 #include "base/config/config_table.h"
+#include "tools/admin/admin_file.h"
+#include "tools/admin/admin_text.h"
 
 #define META_TIMEOUT_MS 10000u
 #define WATCH_PAUSE_MS  5u
@@ -35,7 +37,7 @@ static void on_index(
 
     self->wish.is_whole |= is_snapshot;
     if (self->is_changed && self->is_waiting)
-        tool_wake(&self->tool);
+        admin_wake(&self->admin);
 }
 
 /* It keeps nothing, so it may end anywhere. As process 1 of a container it has to say so. */
@@ -47,24 +49,41 @@ static void on_signal(UNUSED int signal)
 /* A voter that is cut off tells of the past. By that, two provisioners would undo each other. */
 static bool is_current(struct provisioner *self)
 {
-    uint64_t deadline_ns = tool_deadline_ns(&self->tool);
-    struct tool_answer answer;
+    uint64_t deadline_ns = admin_deadline_ns(&self->admin);
+    struct admin_answer answer;
 
     arena_reset(&self->meta.arena);
-    tool_meta_call(&self->meta, META_BARRIER, BYTES_NONE, deadline_ns, &answer);
+    admin_meta_call(&self->meta, META_BARRIER, BYTES_NONE, deadline_ns, &answer);
     while (answer.status == STATUS_OK) {
         if (self->wish.is_whole &&
             meta_client_watch_index(self->meta.client) >= answer.barrier_index)
             return true;
-        if (!tool_pause(&self->tool, WATCH_PAUSE_MS, deadline_ns))
+        if (!admin_pause(&self->admin, WATCH_PAUSE_MS, deadline_ns))
             break;
     }
     return false;
 }
 
+static void on_note(const char *text)
+{
+    char shown[ADMIN_LINE_BYTES];
+
+    admin_text_escape(text, true, shown, sizeof(shown));
+    (void)fprintf(stderr, "%s\n", shown);
+}
+
+static void on_warning(const struct admin_error *error)
+{
+    char line[ADMIN_LINE_BYTES];
+
+    admin_error_format(error, line);
+    (void)fputs("tidectl: ", stderr);
+    on_note(line);
+}
+
 static const char *look(struct provisioner *self, enum pool_provisioner kind)
 {
-    tool_meta_refresh(&self->meta);
+    admin_meta_refresh(&self->meta);
     if (!is_current(self))
         return "the metadata service does not respond";
     if (self->wish.provisioner == POOL_NONE)
@@ -76,19 +95,20 @@ static NO_RETURN void run(struct provisioner *self, enum pool_provisioner kind)
 {
     const struct meta_client_watch_handlers handlers = { on_snapshot_begin, on_row, on_index,
         self };
-    struct env *env = self->tool.env;
+    struct env *env = self->admin.env;
     uint64_t quiet_until_ms = 0;
 
     meta_client_watch(self->meta.client, &handlers, false);
     for (;;) {
         const char *why = look(self, kind);
+        admin_warn(&self->admin);
         if (why != NULL && env_now_ms(env) >= quiet_until_ms) {
             LOG_EVENT(env, LOG_WARN, "provisioner.failed", "reason=\"%s\"", why);
             quiet_until_ms = env_now_ms(env) + REPEAT_MS;
         }
         self->is_waiting = true;
         if (!self->is_changed)
-            (void)tool_wait(&self->tool, env_now_ns(env) + self->config.look_ms * 1000000u);
+            (void)admin_wait(&self->admin, env_now_ns(env) + self->config.look_ms * 1000000u);
         self->is_waiting = self->is_changed = false;
     }
 }
@@ -115,17 +135,20 @@ int main(int argc, char **argv)
         program_die(&program, "--api: %s", api_check(config->api));
     tls_process_init();
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK ||
-        env_uv_create(&options, &self.tool.env) != STATUS_OK)
+        env_uv_create(&options, &self.admin.env) != STATUS_OK)
         program_die(&program, "cannot start: too few file descriptors or too little memory");
     env_uv_process_seal();
     (void)signal(SIGTERM, on_signal);
     (void)signal(SIGINT, on_signal);
-    self.tool.mem = self.tool.env->mem;
-    self.tool.timeout_ms = META_TIMEOUT_MS;
-    self.tool.meta = config->meta[0] != 0 ? config->meta : NULL;
-    self.tool.tls = config->tls[0] != 0 ? config->tls : NULL;
-    tool_place_from_environment(&self.tool);
-    self.api = (struct api){ .tool = &self.tool,
+    self.admin.mem = self.admin.env->mem;
+    self.admin.host = (struct admin_host){
+        .run = env_uv_run, .stop = env_uv_stop, .on_note = on_note, .on_warning = on_warning
+    };
+    self.admin.timeout_ms = META_TIMEOUT_MS;
+    self.admin.place.meta = config->meta[0] != 0 ? config->meta : NULL;
+    self.admin.place.tls = config->tls[0] != 0 ? config->tls : NULL;
+    admin_place_from_environment(&self.admin);
+    self.api = (struct api){ .admin = &self.admin,
         .ca_file = config->api_ca,
         .token_file = config->api_token_file,
         .certificate_file = config->api_certificate,
@@ -135,10 +158,11 @@ int main(int argc, char **argv)
     const char *why = kind == POOL_CONTAINER ? container_open(&self) : kubernetes_open(&self);
     if (why != NULL)
         program_die(&program, "%s", why);
-    while (tool_meta_open(&self.tool, &self.meta) != TOOL_DONE) {
+    while (admin_meta_open(&self.admin, &self.meta) != ADMIN_DONE) {
+        admin_warn(&self.admin);
         if (!config->tls_wait)
             return 1;
-        (void)tool_wait(&self.tool, env_now_ns(self.tool.env) + config->look_ms * 1000000u);
+        (void)admin_wait(&self.admin, env_now_ns(self.admin.env) + config->look_ms * 1000000u);
     }
     run(&self, kind);
 }

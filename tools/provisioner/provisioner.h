@@ -3,9 +3,9 @@
  * any moment. It never stops a node that serves: a surplus node ends by itself. */
 #pragma once
 
+#include "tools/admin/admin_meta.h"
 #include "tools/provisioner/api.h"
 #include "tools/provisioner/core/wish.h"
-#include "tools/tidectl/tool_meta.h"
 
 #define CONFIG_NAME provisioner_config
 #define CONFIG_DEF  "tools/provisioner/config.def"
@@ -13,8 +13,8 @@
 
 struct provisioner {
     struct provisioner_config config;
-    struct tool tool;
-    struct tool_meta meta;
+    struct admin admin;
+    struct admin_meta meta;
     struct api api;
     struct wish wish;
     char api_prefix[API_VERSION_BYTES + 2]; /* container: "/v1.41", or empty */

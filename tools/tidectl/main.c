@@ -4,18 +4,19 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_suggest.h"
 #include "tools/tidectl/cli/cli_complete.h"
 #include "tools/tidectl/cli/cli_help.h"
 #include "tools/tidectl/cli/cli_terminal.h"
+#include "tools/tidectl/tool_args.h"
 #include "tools/tidectl/tool_commands.h"
-#include "tools/tidectl/tool_suggest.h"
 
 #define HINT_BYTES 160
 
 static int version_print(void)
 {
     printf("tidectl %s\ncommit  %s\n%s", TIDE_VERSION, TIDE_COMMIT, TIDE_LIBRARIES);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static bool is_help(const char *word)
@@ -26,16 +27,16 @@ static bool is_help(const char *word)
 static int refuse_noun(const char *noun)
 {
     static const char *const others[] = { "status", "help", "version" };
-    struct tool_suggest suggest = { .typed = noun };
+    struct admin_suggest suggest = { .typed = noun };
     char hint[HINT_BYTES] = "`tidectl help` lists the commands";
 
     for (unsigned i = 0; tool_commands_at(i) != NULL; i++)
-        tool_suggest_offer(&suggest, tool_commands_at(i)->noun);
+        admin_suggest_offer(&suggest, tool_commands_at(i)->declared->noun);
     for (unsigned i = 0; i < ARRAY_COUNT(others); i++)
-        tool_suggest_offer(&suggest, others[i]);
+        admin_suggest_offer(&suggest, others[i]);
     if (suggest.nearest != NULL)
         (void)text_format(hint, sizeof(hint), "did you mean `tidectl %s`?", suggest.nearest);
-    return tool_fail(TOOL_USAGE, noun, hint, "no such command");
+    return tool_fail(ADMIN_USAGE, noun, hint, "no such command");
 }
 
 static int refuse_verb(const struct tool_command *commands, const char *verb)
@@ -45,22 +46,23 @@ static int refuse_verb(const struct tool_command *commands, const char *verb)
         { "describe", "show" }, { "info", "show" }, { "add", "create" }, { "edit", "update" },
         { "alter", "update" }, { "rm", "delete" }, { "remove", "delete" }, { "produce", "send" },
         { "publish", "send" }, { "pub", "send" }, { "consume", "receive" }, { "seek", "reset" } };
-    struct tool_suggest suggest = { .typed = verb };
+    struct admin_suggest suggest = { .typed = verb };
     char hint[HINT_BYTES];
 
     for (unsigned i = 0; i < ARRAY_COUNT(synonyms); i++) {
         if (strcmp(verb, synonyms[i][0]) == 0 &&
-            tool_commands_find(commands->noun, synonyms[i][1]) != NULL)
+            tool_commands_find(commands->declared->noun, synonyms[i][1]) != NULL)
             suggest.typed = synonyms[i][1];
     }
-    for (const struct tool_command *command = commands; command->noun != NULL; command++)
-        tool_suggest_offer(&suggest, command->verb);
+    for (const struct tool_command *command = commands; command->declared != NULL; command++)
+        admin_suggest_offer(&suggest, command->declared->verb);
     if (suggest.nearest != NULL)
-        (void)text_format(
-            hint, sizeof(hint), "did you mean `tidectl %s %s`?", commands->noun, suggest.nearest);
+        (void)text_format(hint, sizeof(hint), "did you mean `tidectl %s %s`?",
+            commands->declared->noun, suggest.nearest);
     else
-        (void)text_format(hint, sizeof(hint), "`tidectl %s -h` lists the verbs", commands->noun);
-    return tool_fail(TOOL_USAGE, commands->noun, hint, "unknown verb %s", verb);
+        (void)text_format(
+            hint, sizeof(hint), "`tidectl %s -h` lists the verbs", commands->declared->noun);
+    return tool_fail(ADMIN_USAGE, commands->declared->noun, hint, "unknown verb %s", verb);
 }
 
 /* Handles `tidectl help [NOUN [VERB]]`. */
@@ -68,20 +70,20 @@ static int help(const char *noun, const char *verb)
 {
     if (noun == NULL) {
         cli_help_all();
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     if (strcmp(noun, "mqadmin") == 0) {
         cli_help_mqadmin();
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     if (tool_commands_of(noun) == NULL)
         return refuse_noun(noun);
     const struct tool_command *command = tool_commands_find(noun, verb != NULL ? verb : "");
     if (command != NULL)
-        cli_help_command(command);
+        cli_help_command(command->declared);
     else
         cli_help_noun(tool_commands_of(noun));
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* Handles a line without a noun. `stopped` is its first flag that is not global, or NULL. */
@@ -92,19 +94,17 @@ static int without_noun(const char *stopped)
     if (strcmp(stopped, "--version") == 0)
         return version_print();
     char hint[HINT_BYTES] = "put a command's flags after it: tidectl NOUN VERB [flags]";
-    char error[TOOL_ERROR_BYTES];
-    struct tool_args globals;
-    const char *nearest =
-        tool_args_parse(&globals, NULL, tool_global_flags, 0, NULL, error) == STATUS_OK
-            ? tool_args_suggest(&globals, stopped)
-            : NULL;
+    struct tool_line globals;
+    const char *nearest = tool_args_parse(&globals, NULL, tool_global_flags, 0, NULL) == STATUS_OK
+                              ? tool_args_suggest(&globals.args, stopped)
+                              : NULL;
     if (nearest != NULL)
         (void)text_format(hint, sizeof(hint), "did you mean --%s?", nearest);
-    return tool_fail(TOOL_USAGE, stopped, hint, "unknown global flag");
+    return tool_fail(ADMIN_USAGE, stopped, hint, "unknown global flag");
 }
 
 /* Runs what the words name. Global flags may stand before and between the noun and the verb. */
-static int dispatch(struct tool *tool, int argc, char **argv)
+static int dispatch(struct admin *admin, int argc, char **argv)
 {
     const char *stopped;
     const char *noun = tool_args_take_word(tool_global_flags, &argc, argv, &stopped);
@@ -113,7 +113,7 @@ static int dispatch(struct tool *tool, int argc, char **argv)
         return without_noun(stopped);
     const struct tool_command *command = tool_commands_find_verbless(noun);
     if (command != NULL)
-        return tool_commands_run(tool, command, argc, argv);
+        return tool_commands_run(admin, command, argc, argv);
     const char *verb = tool_args_take_word(tool_global_flags, &argc, argv, &stopped);
     if (strcmp(noun, "help") == 0)
         return help(verb, tool_args_take_word(tool_global_flags, &argc, argv, &stopped));
@@ -123,26 +123,28 @@ static int dispatch(struct tool *tool, int argc, char **argv)
         return refuse_noun(noun);
     if (verb == NULL) {
         cli_help_noun(tool_commands_of(noun));
-        return is_help(stopped) ? TOOL_DONE : TOOL_USAGE;
+        return is_help(stopped) ? ADMIN_DONE : ADMIN_USAGE;
     }
     command = tool_commands_find(noun, verb);
     if (command == NULL)
         return refuse_verb(tool_commands_of(noun), verb);
-    return tool_commands_run(tool, command, argc, argv);
+    return tool_commands_run(admin, command, argc, argv);
 }
 
 int main(int argc, char **argv)
 {
-    static struct tool tool;
+    static struct admin admin;
     bool wants_color = true;
 
     /* Errors can come before the flags are parsed. */
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++)
         wants_color = wants_color && strcmp(argv[i], "--no-color") != 0;
     cli_terminal_color_choose(wants_color);
+    tool_attach(&admin);
     int code = argc > 1 && strcmp(argv[1], CLI_COMPLETE_WORD) == 0
-                   ? cli_complete_run(&tool, argc - 2, argv + 2)
-                   : dispatch(&tool, argc - 1, argv + 1);
+                   ? cli_complete_run(&admin, argc - 2, argv + 2)
+                   : dispatch(&admin, argc - 1, argv + 1);
+    tool_report(&admin);
     (void)fflush(stdout);
     _exit(code); /* connections close with the process; what was to be kept is synced */
 }

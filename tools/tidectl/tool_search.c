@@ -6,10 +6,10 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "tools/tidectl/cli/cli_text.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
-#include "tools/tidectl/tool_ask.h"
 #include "net/body_codec.h"
+#include "tools/admin/admin_ask.h"
+#include "tools/admin/admin_text.h"
+#include "tools/tidectl/cmd/messages/message_from.h"
 
 #define ARENA_BYTES_MAX (256u << 20)
 #define PROGRESS_MS     5000u
@@ -20,7 +20,7 @@
 #define ENCODING_GZIP   2
 #define PACKED_BYTES    (256u << 10) /* a list decompresses bodies of up to this stored size */
 
-const struct tool_kind tool_search_kind = { "message", META_TABLE_TOPIC, true, NULL, NULL };
+const struct admin_kind tool_search_kind = { "message", META_TABLE_TOPIC, true, NULL };
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
@@ -73,22 +73,23 @@ static int answer_take(struct tool_search *search, const struct ask_request *req
         search->silent_count += search->silent_count == 0 || search->silent_shard != answer->shard;
         search->silent_shard = answer->shard;
         cursors[answer->shard].size_bytes = 0;
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     if (answer->status != STATUS_OK)
-        return tool_ask_report(request, &(struct tool_asked){ answer, 1 }, STATUS_OK, search->what);
+        return admin_ask_report(search->meta->admin, request, &(struct admin_asked){ answer, 1 },
+            STATUS_OK, search->what);
     if (page_take(search, answer, arena, cursors) != STATUS_OK)
-        return tool_fail(TOOL_FAILED, search->what, "use the tidectl of the cluster's version",
+        return tool_fail(ADMIN_FAILED, search->what, "use the tidectl of the cluster's version",
             "the answer of shard %u cannot be read", answer->shard);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int step(
     struct tool_search *search, uint32_t shard, struct bytes cursor, struct kept_cursor *cursors)
 {
-    struct mem *mem = search->meta->tool->mem;
+    struct mem *mem = search->meta->admin->mem;
     struct search_query query = search->query;
-    struct tool_asked asked;
+    struct admin_asked asked;
     struct arena arena;
 
     query.cursor = cursor;
@@ -100,44 +101,44 @@ static int step(
         .shard = shard,
         .verb = ASK_SEARCH,
         .bytes = writer_slice(&out) };
-    int code = tool_ask(search->meta, &request, search->what, &asked);
+    int code = admin_ask(search->meta, &request, search->what, &asked);
     search->shard_count = u32_max(search->shard_count, asked.count);
     arena_init(&arena, mem, ARENA_BYTES_MAX);
-    for (uint32_t i = 0; code == TOOL_DONE && i < asked.count; i++) {
+    for (uint32_t i = 0; code == ADMIN_DONE && i < asked.count; i++) {
         code = answer_take(search, &request, &asked.answers[i], &arena, cursors);
         arena_reset(&arena);
     }
     arena_deinit(&arena);
-    tool_ask_free(search->meta, &asked);
+    admin_ask_free(search->meta, &asked);
     mem_free(mem, out.base);
     return code;
 }
 
 int tool_search_run(struct tool_search *search)
 {
-    struct tool *tool = search->meta->tool;
-    uint64_t told_ns = env_now_ns(tool->env);
+    struct admin *admin = search->meta->admin;
+    uint64_t told_ns = env_now_ns(admin->env);
 
     if (search->query.by <= SEARCH_BY_KEY &&
         (search->query.text.size_bytes == 0 ||
             search->query.text.size_bytes > RECORD_TEXT_BYTES_MAX))
-        return tool_fail(TOOL_USAGE, "message", NULL, "an id or a key must have 1 to %u bytes",
+        return tool_fail(ADMIN_USAGE, "message", NULL, "an id or a key must have 1 to %u bytes",
             RECORD_TEXT_BYTES_MAX);
     struct kept_cursor *cursors =
-        (struct kept_cursor *)mem_alloc(tool->mem, SHARDS_PER_INSTANCE_MAX * sizeof(*cursors));
+        (struct kept_cursor *)mem_alloc(admin->mem, SHARDS_PER_INSTANCE_MAX * sizeof(*cursors));
     int code = step(search, search->shard, BYTES_NONE, cursors);
-    for (uint32_t k = 0, done_count = 0; code == TOOL_DONE && done_count < SHARDS_PER_INSTANCE_MAX;
+    for (uint32_t k = 0, done_count = 0; code == ADMIN_DONE && done_count < SHARDS_PER_INSTANCE_MAX;
         k = (k + 1) % SHARDS_PER_INSTANCE_MAX) {
         done_count = cursors[k].size_bytes == 0 ? done_count + 1 : 0;
         if (done_count == 0)
             code = step(search, k, bytes_make(cursors[k].bytes, cursors[k].size_bytes), cursors);
-        if (search->is_quiet || env_now_ns(tool->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
+        if (search->is_quiet || env_now_ns(admin->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
             continue;
-        told_ns = env_now_ns(tool->env);
+        told_ns = env_now_ns(admin->env);
         tool_say("searching: %" PRIu64 " filters and %" PRIu64 " blocks so far",
             search->effort.filter_count, search->effort.block_count);
     }
-    mem_free(tool->mem, cursors);
+    mem_free(admin->mem, cursors);
     return code;
 }
 
@@ -149,13 +150,13 @@ int tool_search_check(const struct tool_search *search, int code)
     if (search->silent_count > 1)
         (void)text_format(count, sizeof(count), "%u shards such as", search->silent_count);
     if (search->silent_count > 0)
-        code = tool_fail(TOOL_UNREACHABLE, search->what,
+        code = tool_fail(ADMIN_UNREACHABLE, search->what,
             "run `tidectl cluster health` to find the cause",
             "%s %.*s-s%u did not answer in time, so something may be missing", count,
             (int)name.size_bytes, (const char *)name.base, search->silent_shard);
     if (search->effort.unread_count == 0)
         return code;
-    return tool_fail(TOOL_FAILED, search->what,
+    return tool_fail(ADMIN_FAILED, search->what,
         "run `tidectl cluster health` to find the corrupt blocks",
         "%" PRIu64 " blocks could not be read, so something may be missing",
         search->effort.unread_count);
@@ -167,37 +168,37 @@ int tool_search_none(const struct tool_search *search, const char *none, const c
     char time[TEXT_TIME_BYTES], kept[80] = "which hold no message";
 
     if (search->silent_count > 0)
-        return tool_search_check(search, TOOL_UNREACHABLE);
+        return tool_search_check(search, ADMIN_UNREACHABLE);
     text_time(search->effort.oldest_ms, time);
     if (search->effort.oldest_ms != 0)
         (void)text_format(kept, sizeof(kept), "which hold messages from %s on", time);
     return tool_search_check(
-        search, tool_fail(TOOL_NOT_FOUND, search->what, hint,
+        search, tool_fail(ADMIN_NOT_FOUND, search->what, hint,
                     "%s; searched the logs of all %u shards of instance %.*s, %s", none,
                     search->shard_count, (int)name.size_bytes, (const char *)name.base, kept));
 }
 
 /* ---- arguments ------------------------------------------------------------------------------- */
 
-int tool_search_topic(const struct tool_meta *meta, const char *name, struct topic_id *out)
+int tool_search_topic(const struct admin_meta *meta, const char *name, struct topic_id *out)
 {
     *out = (struct topic_id){ 0 };
     if (name == NULL)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     bool is_dead = strncmp(name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
     bool is_retry = strncmp(name, RETRY_PREFIX, strlen(RETRY_PREFIX)) == 0;
     bool is_group = is_dead || is_retry;
     if (is_group)
         name += strlen(is_dead ? DEAD_PREFIX : RETRY_PREFIX);
-    const struct meta_row *row = tool_view_find(
+    const struct meta_row *row = admin_view_find(
         &meta->view, is_group ? META_TABLE_GROUP : META_TABLE_TOPIC, meta->instance.id, name);
     if (row == NULL)
-        return tool_meta_unknown(is_group ? "group" : "topic", name);
+        return admin_meta_unknown(meta->admin, is_group ? "group" : "topic", name);
     if (is_group)
         *out = is_dead ? topic_dead(row->group.id) : topic_retry(row->group.id);
     else
         *out = row->topic.id;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static bool time_parse(struct bytes text, uint64_t wall_ms, uint64_t *out)
@@ -212,26 +213,26 @@ static bool time_parse(struct bytes text, uint64_t wall_ms, uint64_t *out)
     return from.kind == MESSAGE_FROM_TIME || from.kind == MESSAGE_FROM_EARLIEST;
 }
 
-int tool_search_time(struct tool *tool, const struct tool_args *args, struct search_query *query)
+int tool_search_time(struct admin *admin, const struct admin_args *args, struct search_query *query)
 {
-    const char *text = tool_args_text(args, "time", "");
+    const char *text = admin_args_text(args, "time", "");
     const char *dots = strstr(text, "..");
-    uint64_t wall_ms = env_wall_ms(tool->env);
+    uint64_t wall_ms = env_wall_ms(admin->env);
 
     if (!time_parse(bytes_make(text, dots == NULL ? strlen(text) : (size_t)(dots - text)), wall_ms,
             &query->from_ms) ||
         !time_parse(bytes_from_text(dots == NULL ? "" : dots + 2), wall_ms, &query->to_ms))
-        return tool_fail(TOOL_USAGE, "--time", "-15m, or 2026-12-18T04:42:00Z..-1h",
+        return tool_fail(ADMIN_USAGE, "--time", "-15m, or 2026-12-18T04:42:00Z..-1h",
             "%s is neither FROM nor FROM..TO", text);
     if (query->to_ms != 0 && query->to_ms < query->from_ms)
-        return tool_fail(TOOL_USAGE, "--time", "FROM..TO", "%s ends before it begins", text);
-    return TOOL_DONE;
+        return tool_fail(ADMIN_USAGE, "--time", "FROM..TO", "%s ends before it begins", text);
+    return ADMIN_DONE;
 }
 
-void tool_search_limit_bodies(struct tool_search *search, const struct tool_args *args)
+void tool_search_limit_bodies(struct tool_search *search, const struct admin_args *args)
 {
-    search->has_body_limit = tool_args_has(args, "body-limit");
-    search->body_limit_bytes = u64_min(tool_args_number(args, "body-limit", 0), BODY_BYTES_MAX);
+    search->has_body_limit = admin_args_has(args, "body-limit");
+    search->body_limit_bytes = u64_min(admin_args_number(args, "body-limit", 0), BODY_BYTES_MAX);
     if (search->has_body_limit)
         search->query.body_bytes_max = u32_max(search->query.body_bytes_max,
             u32_max(PACKED_BYTES, (uint32_t)search->body_limit_bytes));
@@ -239,12 +240,12 @@ void tool_search_limit_bodies(struct tool_search *search, const struct tool_args
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-static void name_of(const struct tool_meta *meta, enum meta_table table, uint64_t id,
+static void name_of(const struct admin_meta *meta, enum meta_table table, uint64_t id,
     const char *prefix, char out[TOOL_SEARCH_NAME_BYTES])
 {
     (void)text_format(out, TOOL_SEARCH_NAME_BYTES, "%s(deleted, id %" PRIu64 ")", prefix, id);
-    for (const struct meta_row *row = tool_view_next(&meta->view, table, NULL); row != NULL;
-        row = tool_view_next(&meta->view, table, row)) {
+    for (const struct meta_row *row = admin_view_next(&meta->view, table, NULL); row != NULL;
+        row = admin_view_next(&meta->view, table, row)) {
         bool is_topic = table == META_TABLE_TOPIC;
         struct bytes name = is_topic ? row->topic.name : row->group.name;
 
@@ -254,7 +255,7 @@ static void name_of(const struct tool_meta *meta, enum meta_table table, uint64_
     }
 }
 
-bool tool_search_is_deleted(const struct tool_meta *meta, struct topic_id topic)
+bool tool_search_is_deleted(const struct admin_meta *meta, struct topic_id topic)
 {
     const struct meta_row *row = NULL;
 
@@ -262,13 +263,13 @@ bool tool_search_is_deleted(const struct tool_meta *meta, struct topic_id topic)
     if (topic.value == 0 || topic_owner_group(topic).value != 0)
         return false;
     do
-        row = tool_view_next(&meta->view, META_TABLE_TOPIC, row);
+        row = admin_view_next(&meta->view, META_TABLE_TOPIC, row);
     while (row != NULL && row->topic.id.value != topic.value);
     return row == NULL;
 }
 
 void tool_search_put_group(
-    const struct tool_meta *meta, struct json_value *object, struct group_id group)
+    const struct admin_meta *meta, struct json_value *object, struct group_id group)
 {
     char name[TOOL_SEARCH_NAME_BYTES];
 
@@ -277,7 +278,7 @@ void tool_search_put_group(
 }
 
 void tool_search_put_place(
-    const struct tool_meta *meta, struct json_value *object, struct search_place place)
+    const struct admin_meta *meta, struct json_value *object, struct search_place place)
 {
     struct topic_id topic = search_topic_of(place.topic);
     char name[TOOL_SEARCH_NAME_BYTES];
@@ -298,7 +299,7 @@ void tool_search_put_place(
 }
 
 void tool_search_put_position(
-    const struct tool_meta *meta, struct json_value *object, uint32_t shard, uint64_t position)
+    const struct admin_meta *meta, struct json_value *object, uint32_t shard, uint64_t position)
 {
     char name[TOOL_SEARCH_NAME_BYTES];
 
@@ -351,7 +352,7 @@ struct bytes tool_search_plain_body(
 static void put_limited(const struct tool_search *search, struct json_value *object,
     const struct search_hit *hit, const struct record_message *message)
 {
-    struct mem *mem = search->meta->tool->mem;
+    struct mem *mem = search->meta->admin->mem;
     uint8_t *owned;
     struct bytes body = tool_search_plain_body(mem, message, &owned);
     uint64_t true_bytes = owned != NULL ? body.size_bytes : hit->body_bytes;
@@ -410,7 +411,7 @@ struct json_value *tool_search_message(const struct tool_search *search, uint32_
 {
     static const char *const types[] = { NULL, "normal", "fifo", "delay", "transaction", "lite",
         "priority" };
-    const struct tool_meta *meta = search->meta;
+    const struct admin_meta *meta = search->meta;
     struct json_value *object = json_make_object();
 
     json_put_bytes(object, "messageId", message->message_id);
@@ -440,18 +441,18 @@ struct json_value *tool_search_message(const struct tool_search *search, uint32_
         json_put_u64(object, "priority", message->priority);
     if (message->lite_topic.size_bytes > 0)
         json_put_bytes(object, "liteTopic", message->lite_topic);
-    put_lists(meta->tool->mem, object, message);
+    put_lists(meta->admin->mem, object, message);
     json_put_u64(object, "bodyBytes", hit->body_bytes);
     if (search->has_body_limit) {
         put_limited(search, object, hit, message);
         return object;
     }
     if (message->classic.codec != RECORD_CODEC_NONE &&
-        put_unpacked(meta->tool->mem, object, message))
+        put_unpacked(meta->admin->mem, object, message))
         return object;
     if (message->body_encoding == ENCODING_GZIP)
         json_put_text(object, "bodyEncoding", "gzip");
-    put_body(meta->tool->mem, object, message->body, message->body.size_bytes == hit->body_bytes);
+    put_body(meta->admin->mem, object, message->body, message->body.size_bytes == hit->body_bytes);
     return object;
 }
 
@@ -491,7 +492,7 @@ void tool_search_print_text(const char *text)
 
         (void)text_copy(character, sizeof(character), bytes_make(text, character_bytes(text)));
         if (!is_control(text) || *text == '\n' || *text == '\t')
-            cli_text_escape(character, true, escaped, sizeof(escaped));
+            admin_text_escape(character, true, escaped, sizeof(escaped));
         (void)fputs(escaped, stdout);
     }
 }

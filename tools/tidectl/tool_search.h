@@ -3,14 +3,15 @@
 #pragma once
 
 #include "net/proto/search.h"
-#include "tools/tidectl/tool_kind.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/tidectl/tool_print.h"
 
 #define TOOL_SEARCH_NAME_BYTES (NAME_BYTES_MAX + 32)
 
-extern const struct tool_kind tool_search_kind; /* for a command's line in its table */
+extern const struct admin_kind tool_search_kind; /* for a command's line in its table */
 
 struct tool_search {
-    struct tool_meta *meta;    /* in: with a view and an instance */
+    struct admin_meta *meta;   /* in: with a view and an instance */
     const char *what;          /* in: "message 01AB" */
     uint32_t shard;            /* in: its number, or ASK_EVERY_SHARD */
     struct search_query query; /* in: on_hit may narrow its times */
@@ -33,7 +34,7 @@ struct tool_search {
     uint32_t silent_shard;       /* and the last of them */
 };
 
-/* Shards take turns, a step each; --timeout holds for one step. An enum tool_exit: what is wrong
+/* Shards take turns, a step each; --timeout holds for one step. An enum admin_code: what is wrong
  * was said. */
 int tool_search_run(struct tool_search *search);
 /* After a run that found nothing: says what was searched, and gives the exit code. `none`: "no
@@ -42,27 +43,28 @@ int tool_search_none(const struct tool_search *search, const char *none, const c
 /* After a run: `code`, or a failure if blocks could not be read or shards were left out. */
 int tool_search_check(const struct tool_search *search, int code);
 
-/* These two give an enum tool_exit. A topic by its name, "%DLQ%" and a group's too; NULL: 0. */
-int tool_search_topic(const struct tool_meta *meta, const char *name, struct topic_id *out);
+/* These two give an enum admin_code. A topic by its name, "%DLQ%" and a group's too; NULL: 0. */
+int tool_search_topic(const struct admin_meta *meta, const char *name, struct topic_id *out);
 /* The flag --time, FROM or FROM..TO, into the query. */
-int tool_search_time(struct tool *tool, const struct tool_args *args, struct search_query *query);
+int tool_search_time(
+    struct admin *admin, const struct admin_args *args, struct search_query *query);
 /* Applies the flag --body-limit, if it is given: tool_search_message() then decompresses each body
  * and cuts it to that size. */
-void tool_search_limit_bodies(struct tool_search *search, const struct tool_args *args);
+void tool_search_limit_bodies(struct tool_search *search, const struct admin_args *args);
 #define TOOL_FLAG_BODY_LIMIT                                                                       \
-    { "body-limit", 0, TOOL_FLAG_SIZE, "SIZE", "decompress bodies, and cut them to this size" }
+    ADMIN_FLAG(SIZE, "body-limit", "SIZE", "decompress bodies, and cut them to this size")
 
 /* Whether the topic that a sender named is gone. It is false for a topic of dead letters. */
-bool tool_search_is_deleted(const struct tool_meta *meta, struct topic_id topic);
+bool tool_search_is_deleted(const struct admin_meta *meta, struct topic_id topic);
 /* Puts names; of what was deleted, its id. */
 void tool_search_put_group(
-    const struct tool_meta *meta, struct json_value *object, struct group_id group);
+    const struct admin_meta *meta, struct json_value *object, struct group_id group);
 /* "topic", "queue", "offset". The last two are null in a queue that no route names. */
 void tool_search_put_place(
-    const struct tool_meta *meta, struct json_value *object, struct search_place place);
+    const struct admin_meta *meta, struct json_value *object, struct search_place place);
 /* "shard", "position" */
 void tool_search_put_position(
-    const struct tool_meta *meta, struct json_value *object, uint32_t shard, uint64_t position);
+    const struct admin_meta *meta, struct json_value *object, uint32_t shard, uint64_t position);
 /* With its body if that is whole, and else as "bodyBegin" what there is of it. */
 struct json_value *tool_search_message(const struct tool_search *search, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message);

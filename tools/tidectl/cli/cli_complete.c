@@ -8,23 +8,24 @@
 
 #include "base/config/flags.h"
 #include "base/text.h"
+#include "tools/admin/admin_context.h"
+#include "tools/admin/admin_meta.h"
+#include "tools/tidectl/tool_args.h"
 #include "tools/tidectl/tool_commands.h"
-#include "tools/tidectl/tool_context.h"
-#include "tools/tidectl/tool_meta.h"
 
 #define WORD_BYTES 512
 #define ASK_MS     1000u /* for names from the cluster */
 #define ALARM_S    2u    /* ends a completion that is blocked, for example on a name lookup */
 
 struct line {
-    struct tool *tool;
-    const struct tool_command *command;
+    struct admin *admin;
+    const struct admin_command *command;
     const char *before;  /* the part of the current word that is no value: "" or "--flag=" */
     const char *current; /* the rest of that word */
     const char *instance;
-    unsigned word_count;            /* of the command's arguments before the current word */
-    const struct tool_flag *wanted; /* the flag whose value the current word is */
-    bool is_terminated;             /* by `--` */
+    unsigned word_count;             /* of the command's arguments before the current word */
+    const struct admin_flag *wanted; /* the flag whose value the current word is */
+    bool is_terminated;              /* by `--` */
 };
 
 /* A flag is known by its name and by what help calls its value. */
@@ -51,7 +52,7 @@ static const struct {
     { "type", "TYPE", "normal|fifo|delay|transaction|priority|lite|mixed" },
 };
 
-const char *cli_complete_choices(const struct tool_flag *flag)
+const char *cli_complete_choices(const struct admin_flag *flag)
 {
     for (size_t i = 0; i < ARRAY_COUNT(enumerations); i++) {
         if (strcmp(flag->name, enumerations[i].flag) == 0 &&
@@ -90,33 +91,33 @@ static void offer_nouns(const struct line *line)
     const struct tool_command *commands;
 
     for (unsigned i = 0; (commands = tool_commands_at(i)) != NULL; i++)
-        offer(line, bytes_from_text(commands->noun), NULL);
+        offer(line, bytes_from_text(commands->declared->noun), NULL);
     offer_choices(line, "status|help|version");
 }
 
 static void offer_verbs(const struct line *line, const struct tool_command *command)
 {
-    for (; command != NULL && command->noun != NULL; command++)
-        offer(line, bytes_from_text(command->verb), command->about);
+    for (; command != NULL && command->declared != NULL; command++)
+        offer(line, bytes_from_text(command->declared->verb), command->declared->about);
 }
 
 /* Returns the flag at `index` among the command's own and then the shared ones, or NULL. */
-static const struct tool_flag *flag_at(const struct line *line, unsigned index)
+static const struct admin_flag *flag_at(const struct line *line, unsigned index)
 {
-    const struct tool_flag *flag = line->command != NULL ? line->command->flags : NULL;
+    const struct admin_flag *flag = line->command != NULL ? line->command->flags : NULL;
 
-    for (; flag != NULL && flag->kind != TOOL_FLAG_END; flag++) {
+    for (; flag != NULL && flag->kind != ADMIN_FLAG_END; flag++) {
         if (index-- == 0)
             return flag;
     }
     flag = line->command != NULL ? tool_commands_shared_flags(line->command) : tool_global_flags;
-    return flag[index].kind != TOOL_FLAG_END ? &flag[index] : NULL;
+    return flag[index].kind != ADMIN_FLAG_END ? &flag[index] : NULL;
 }
 
-static const struct tool_flag *flag_find(
+static const struct admin_flag *flag_find(
     const struct line *line, const struct flags_argument *argument)
 {
-    const struct tool_flag *flag;
+    const struct admin_flag *flag;
 
     for (unsigned i = 0; (flag = flag_at(line, i)) != NULL; i++) {
         if (flags_match(argument, flag->name, flag->letter))
@@ -127,7 +128,7 @@ static const struct tool_flag *flag_find(
 
 static void offer_flags(const struct line *line)
 {
-    const struct tool_flag *flag;
+    const struct admin_flag *flag;
     char word[WORD_BYTES];
 
     for (unsigned i = 0; (flag = flag_at(line, i)) != NULL; i++) {
@@ -142,24 +143,24 @@ static void offer_flags(const struct line *line)
 
 /* ---- names ----------------------------------------------------------------------------------- */
 
-static bool loop_create(struct tool *tool)
+static bool loop_create(struct admin *admin)
 {
-    tool->timeout_ms = ASK_MS;
-    tool->is_dry_run = true; /* config.toml is not updated */
-    tool_place_from_environment(tool);
-    return tool_commands_start_loop(tool, LOG_ERROR) == TOOL_DONE;
+    admin->timeout_ms = ASK_MS;
+    admin->is_dry_run = true; /* config.toml is not updated */
+    admin_place_from_environment(admin);
+    return tool_commands_start_loop(admin, LOG_ERROR) == ADMIN_DONE;
 }
 
 static void offer_contexts(const struct line *line)
 {
-    char path[TOOL_PATH_BYTES], name[TOOL_CONTEXT_NAME_BYTES];
+    char path[ADMIN_PATH_BYTES], name[ADMIN_CONTEXT_NAME_BYTES];
     char *text = NULL;
 
-    if (!loop_create(line->tool) || tool_context_load(line->tool, path, &text) != TOOL_DONE)
+    if (!loop_create(line->admin) || admin_context_load(line->admin, path, &text) != ADMIN_DONE)
         return;
-    for (const char *at = text; tool_context_next(&at, name);)
+    for (const char *at = text; admin_context_next(&at, name);)
         offer(line, bytes_from_text(name), NULL);
-    mem_free(line->tool->mem, text);
+    mem_free(line->admin->mem, text);
 }
 
 /* Returns the row's name if the row is a `kind`. A kind is a noun such as "topic" or "storage". */
@@ -191,23 +192,23 @@ static void offer_names(const struct line *line, const char *kind)
         { "meta", META_TABLE_NODE, false } };
     struct instance_id instance = { 0 };
     const struct meta_row *row;
-    struct tool_meta meta;
+    struct admin_meta meta;
     size_t i = 0;
 
     if (strcmp(kind, "context") == 0)
         offer_contexts(line);
     while (i < ARRAY_COUNT(kinds) && strcmp(kinds[i].kind, kind) != 0)
         i++;
-    if (i == ARRAY_COUNT(kinds) || !loop_create(line->tool) ||
-        tool_meta_begin(line->tool, &meta) != TOOL_DONE)
+    if (i == ARRAY_COUNT(kinds) || !loop_create(line->admin) ||
+        admin_meta_begin(line->admin, &meta) != ADMIN_DONE)
         return;
     if (kinds[i].is_of_instance) {
-        row = tool_view_find(&meta.view, META_TABLE_INSTANCE, instance, line->instance);
+        row = admin_view_find(&meta.view, META_TABLE_INSTANCE, instance, line->instance);
         if (row == NULL)
             return;
         instance = row->instance.id;
     }
-    for (row = NULL; (row = tool_view_next_of(&meta.view, kinds[i].table, instance, row)) != NULL;)
+    for (row = NULL; (row = admin_view_next_of(&meta.view, kinds[i].table, instance, row)) != NULL;)
         offer(line, row_name(row, kind), NULL);
 }
 
@@ -219,7 +220,7 @@ static bool is_path(const char *placeholder)
            strstr(placeholder, "PATH") != NULL || strstr(placeholder, ".json") != NULL;
 }
 
-static int complete_value(const struct line *line, const struct tool_flag *flag)
+static int complete_value(const struct line *line, const struct admin_flag *flag)
 {
     if (is_path(flag->value))
         return CLI_COMPLETE_FILES;
@@ -227,9 +228,9 @@ static int complete_value(const struct line *line, const struct tool_flag *flag)
         offer_choices(line, cli_complete_choices(flag));
     else if (strcmp(flag->name, "from-context") == 0)
         offer_contexts(line);
-    else if (flag->kind == TOOL_FLAG_TEXT)
+    else if (flag->kind == ADMIN_FLAG_TEXT)
         offer_names(line, flag->name);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* Writes what the synopsis calls the current argument, without its brackets; "" if it has none. */
@@ -251,7 +252,7 @@ static int complete_argument(const struct line *line)
 {
     static const char *const kinds[][2] = { { "TOPIC", "topic" }, { "TOPIC...", "topic" },
         { "GROUP", "group" }, { "USER", "user" } };
-    const struct tool_command *command = line->command;
+    const struct admin_command *command = line->command;
     char name[WORD_BYTES];
 
     placeholder_get(line, name);
@@ -262,7 +263,7 @@ static int complete_argument(const struct line *line)
     else if (name[0] >= 'a' && name[0] <= 'z')
         offer_choices(line, name);
     else if (strcmp(command->verb, "create") == 0 || strcmp(command->verb, "join") == 0)
-        return TOOL_DONE; /* the name is a new one */
+        return ADMIN_DONE; /* the name is a new one */
     else if (strcmp(name, "NAME") == 0 || strcmp(name, "ACCESS_KEY") == 0 ||
              strcmp(name, "OLD") == 0 || strcmp(name, "NEW") == 0 || strncmp(name, "NODE", 4) == 0)
         offer_names(line, command->noun);
@@ -270,7 +271,7 @@ static int complete_argument(const struct line *line)
         if (strcmp(name, kinds[i][0]) == 0)
             offer_names(line, kinds[i][1]);
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- the line -------------------------------------------------------------------------------- */
@@ -280,8 +281,8 @@ static void place_note(struct line *line, const char *flag, const char *value)
     const struct {
         const char *flag;
         const char **value;
-    } places[] = { { "dir", &line->tool->dir }, { "context", &line->tool->context },
-        { "meta", &line->tool->meta }, { "tls", &line->tool->tls },
+    } places[] = { { "dir", &line->admin->place.dir }, { "context", &line->admin->place.context },
+        { "meta", &line->admin->place.meta }, { "tls", &line->admin->place.tls },
         { "instance", &line->instance } };
 
     for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
@@ -297,10 +298,10 @@ static void words_read(struct line *line, int argc, char **argv)
     struct flags_argument argument;
 
     while (flags_next(&flags, &argument)) {
-        const struct tool_flag *flag = argument.is_flag ? flag_find(line, &argument) : NULL;
+        const struct admin_flag *flag = argument.is_flag ? flag_find(line, &argument) : NULL;
 
         line->word_count += !argument.is_flag;
-        if (flag == NULL || flag->kind == TOOL_FLAG_BOOL)
+        if (flag == NULL || flag->kind == ADMIN_FLAG_BOOL)
             continue;
         const char *value = flags_take_value(&flags, &argument);
         if (value == NULL)
@@ -319,27 +320,26 @@ static int complete_joined(struct line line, char *word)
     char before[WORD_BYTES];
 
     if (!flags_next(&flags, &argument) || argument.value == NULL)
-        return TOOL_DONE;
-    const struct tool_flag *flag = flag_find(&line, &argument);
+        return ADMIN_DONE;
+    const struct admin_flag *flag = flag_find(&line, &argument);
     (void)text_copy(before, sizeof(before), bytes_make(word, (size_t)(argument.value - word)));
     line.before = before;
     line.current = argument.value;
-    return flag != NULL ? complete_value(&line, flag) : TOOL_DONE;
+    return flag != NULL ? complete_value(&line, flag) : ADMIN_DONE;
 }
 
-static int complete(struct tool *tool, int argc, char **argv, char *current)
+static int complete(struct admin *admin, int argc, char **argv, char *current)
 {
-    struct line line = { .tool = tool, .before = "", .current = current, .instance = "default" };
+    struct line line = { .admin = admin, .before = "", .current = current, .instance = "default" };
     const char *stopped, *verb = NULL;
     const char *noun = tool_args_take_word(tool_global_flags, &argc, argv, &stopped);
+    const struct tool_command *found = noun != NULL ? tool_commands_find_verbless(noun) : NULL;
 
-    if (noun != NULL)
-        line.command = tool_commands_find_verbless(noun);
-    if (noun != NULL && line.command == NULL)
+    if (noun != NULL && found == NULL)
         verb = tool_args_take_word(tool_global_flags, &argc, argv, &stopped);
     if (verb != NULL)
-        line.command = tool_commands_find(noun, verb);
-    tool->command = line.command;
+        found = tool_commands_find(noun, verb);
+    admin->command = line.command = found != NULL ? found->declared : NULL;
     words_read(&line, argc, argv);
     if (line.wanted != NULL)
         return complete_value(&line, line.wanted);
@@ -354,16 +354,16 @@ static int complete(struct tool *tool, int argc, char **argv, char *current)
         offer_nouns(&line);
     else if (verb == NULL)
         offer_verbs(&line, tool_commands_of(noun));
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* A shell would report a process that the signal itself had ended. */
 static void on_alarm(UNUSED int number)
 {
-    _exit(TOOL_DONE);
+    _exit(ADMIN_DONE);
 }
 
-int cli_complete_run(struct tool *tool, int argc, char **argv)
+int cli_complete_run(struct admin *admin, int argc, char **argv)
 {
     int nowhere = open("/dev/null", O_WRONLY | O_CLOEXEC);
 
@@ -371,5 +371,5 @@ int cli_complete_run(struct tool *tool, int argc, char **argv)
         (void)dup2(nowhere, STDERR_FILENO);
     (void)signal(SIGALRM, on_alarm);
     (void)alarm(ALARM_S);
-    return argc > 0 ? complete(tool, argc - 1, argv, argv[argc - 1]) : TOOL_DONE;
+    return argc > 0 ? complete(admin, argc - 1, argv, argv[argc - 1]) : ADMIN_DONE;
 }

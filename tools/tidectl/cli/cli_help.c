@@ -39,16 +39,17 @@ static const char *const mqadmin[][2] = {
 
 static void noun_print(const struct tool_command *commands)
 {
-    for (; commands->noun != NULL; commands++)
-        printf("  %s %-*s  %s\n", commands->noun,
-            HELP_NAME_COLUMNS - 1 - (int)strlen(commands->noun), commands->verb, commands->about);
+    for (; commands->declared != NULL; commands++)
+        printf("  %s %-*s  %s\n", commands->declared->noun,
+            HELP_NAME_COLUMNS - 1 - (int)strlen(commands->declared->noun), commands->declared->verb,
+            commands->declared->about);
 }
 
 void cli_help_noun(const struct tool_command *commands)
 {
     printf("usage: tidectl %s VERB [args] [flags]\nAdd -h after a verb to see its flags and an "
            "example.\n\n",
-        commands->noun);
+        commands->declared->noun);
     noun_print(commands);
 }
 
@@ -80,9 +81,9 @@ void cli_help_all(void)
            "Add -h to a command to see its flags and an example: tidectl topic create -h\n");
 }
 
-static void flags_print(const struct tool_flag *flags)
+static void flags_print(const struct admin_flag *flags)
 {
-    for (; flags != NULL && flags->kind != TOOL_FLAG_END; flags++) {
+    for (; flags != NULL && flags->kind != ADMIN_FLAG_END; flags++) {
         char head[48];
 
         (void)snprintf(head, sizeof(head), "%s--%s %s",
@@ -92,7 +93,7 @@ static void flags_print(const struct tool_flag *flags)
     }
 }
 
-void cli_help_command(const struct tool_command *command)
+void cli_help_command(const struct admin_command *command)
 {
     printf("usage: tidectl %s%s%s %s\n\n%s.\n\nexample: %s\n", command->noun,
         command->verb[0] != 0 ? " " : "", command->verb, command->synopsis, command->about,

@@ -6,5 +6,5 @@
 void cli_help_all(void);
 /* `commands` are those of one noun. */
 void cli_help_noun(const struct tool_command *commands);
-void cli_help_command(const struct tool_command *command);
+void cli_help_command(const struct admin_command *command);
 void cli_help_mqadmin(void);

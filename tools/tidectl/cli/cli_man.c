@@ -7,21 +7,20 @@
 
 #include "base/text.h"
 #include "tools/tidectl/tool_commands.h"
-#include "tools/tidectl/tool_rules.h"
 
 #define DATE_BYTES 10 /* of 2026-12-30 */
 
 static const char *const exit_codes[] = {
-    [TOOL_DONE] = "The command succeeded.",
-    [TOOL_FAILED] = "The command failed. The error message gives the reason.",
-    [TOOL_USAGE] = "The command line is invalid.",
-    [TOOL_UNREACHABLE] = "The cluster is unreachable.",
-    [TOOL_NOT_FOUND] = "The object was not found, or fewer messages arrived than --count.",
-    [TOOL_CONFLICT] = "The command conflicts with the current state.",
-    [TOOL_DENIED] = "The caller is not authenticated, or not allowed to do this.",
-    [TOOL_REFUSED] = "A limit refused the command.",
-    [TOOL_UNCERTAIN] = "The outcome is unknown: the command may or may not have taken effect.",
-    [TOOL_CHECK_FAILED] = "A check found a problem.",
+    [ADMIN_DONE] = "The command succeeded.",
+    [ADMIN_FAILED] = "The command failed. The error message gives the reason.",
+    [ADMIN_USAGE] = "The command line is invalid.",
+    [ADMIN_UNREACHABLE] = "The cluster is unreachable.",
+    [ADMIN_NOT_FOUND] = "The object was not found, or fewer messages arrived than --count.",
+    [ADMIN_CONFLICT] = "The command conflicts with the current state.",
+    [ADMIN_DENIED] = "The caller is not authenticated, or not allowed to do this.",
+    [ADMIN_REFUSED] = "A limit refused the command.",
+    [ADMIN_UNCERTAIN] = "The outcome is unknown: the command may or may not have taken effect.",
+    [ADMIN_CHECK_FAILED] = "A check found a problem.",
 };
 
 static const char *const variables[][2] = {
@@ -72,9 +71,9 @@ static void head_write(FILE *page, const char *noun, const char *date)
         DATE_BYTES, date, TIDE_VERSION);
 }
 
-static void flags_write(FILE *page, const struct tool_flag *flag)
+static void flags_write(FILE *page, const struct admin_flag *flag)
 {
-    for (; flag != NULL && flag->kind != TOOL_FLAG_END; flag++) {
+    for (; flag != NULL && flag->kind != ADMIN_FLAG_END; flag++) {
         (void)fputs(".TP\n", page);
         if (flag->letter != 0)
             (void)fprintf(page, "\\fB\\-%c\\fR, ", flag->letter);
@@ -85,23 +84,23 @@ static void flags_write(FILE *page, const struct tool_flag *flag)
     }
 }
 
-static void usage_write(FILE *page, const struct tool_command *command)
+static void usage_write(FILE *page, const struct admin_command *command)
 {
-    char name[TOOL_COMMAND_NAME_BYTES];
+    char name[ADMIN_COMMAND_NAME_BYTES];
 
-    tool_commands_name(command, name);
+    admin_command_name(command, name);
     put(page, "\\fBtidectl ", name, "\\fR");
     put(page, command->synopsis[0] != 0 ? " " : "", command->synopsis, "\n");
 }
 
-static void command_write(FILE *page, const struct tool_command *command)
+static void command_write(FILE *page, const struct admin_command *command)
 {
-    char name[TOOL_COMMAND_NAME_BYTES];
+    char name[ADMIN_COMMAND_NAME_BYTES];
 
-    tool_commands_name(command, name);
+    admin_command_name(command, name);
     put(page, ".SS ", name, "\n");
     put(page, "", command->about, ".\n");
-    if (tool_rules_is_view(command))
+    if (command->is_view)
         put(page, "", "With --watch, the output is refreshed.", "\n");
     flags_write(page, command->flags);
     put(page, ".PP\nExample:\n.B ", command->example, "\n");
@@ -109,29 +108,29 @@ static void command_write(FILE *page, const struct tool_command *command)
 
 static void noun_page_write(FILE *page, const struct tool_command *commands, const char *date)
 {
-    head_write(page, commands->noun, date);
-    put(page, "tidectl\\-", commands->noun, " \\- ");
-    if (commands->verb[0] == 0)
-        put(page, "", commands->about, "\n");
+    head_write(page, commands->declared->noun, date);
+    put(page, "tidectl\\-", commands->declared->noun, " \\- ");
+    if (commands->declared->verb[0] == 0)
+        put(page, "", commands->declared->about, "\n");
     else
-        put(page, "the ", commands->noun, " commands of TideMQ\n");
+        put(page, "the ", commands->declared->noun, " commands of TideMQ\n");
     (void)fputs(".SH SYNOPSIS\n", page);
-    for (const struct tool_command *command = commands; command->noun != NULL; command++) {
+    for (const struct tool_command *command = commands; command->declared != NULL; command++) {
         (void)fputs(command != commands ? ".br\n" : "", page);
-        usage_write(page, command);
+        usage_write(page, command->declared);
     }
     (void)fputs(".SH DESCRIPTION\nThe global flags and the exit codes are described in\n"
                 ".BR tidectl (1).\n",
         page);
-    for (const struct tool_command *command = commands; command->noun != NULL; command++)
-        command_write(page, command);
+    for (const struct tool_command *command = commands; command->declared != NULL; command++)
+        command_write(page, command->declared);
     (void)fputs(".SH SEE ALSO\n.BR tidectl (1)\n", page);
 }
 
 static void main_page_write(FILE *page, const char *date)
 {
     const struct tool_command *command;
-    char name[TOOL_COMMAND_NAME_BYTES];
+    char name[ADMIN_COMMAND_NAME_BYTES];
 
     head_write(page, NULL, date);
     (void)fputs("tidectl \\- operate a TideMQ cluster\n"
@@ -141,17 +140,18 @@ static void main_page_write(FILE *page, const char *date)
                 "It prints tables for people, and JSON for scripts.\n.SH COMMANDS\n",
         page);
     for (unsigned i = 0; (command = tool_commands_at(i)) != NULL; i++) {
-        put(page, ".SS tidectl\\-", command->noun, "(1)\n");
-        for (; command->noun != NULL; command++) {
-            tool_commands_name(command, name);
+        put(page, ".SS tidectl\\-", command->declared->noun, "(1)\n");
+        for (; command->declared != NULL; command++) {
+            admin_command_name(command->declared, name);
             put(page, ".TP\n.B ", name, "\n");
-            put(page, "", command->about, ".\n");
+            put(page, "", command->declared->about, ".\n");
         }
     }
     (void)fputs(".SH OPTIONS\nEvery command takes these flags.\n"
                 "Only commands that show a state take \\-\\-watch and \\-\\-interval.\n",
         page);
-    flags_write(page, tool_commands_shared_flags(tool_commands_find("cluster", "status")));
+    flags_write(
+        page, tool_commands_shared_flags(tool_commands_find("cluster", "status")->declared));
     (void)fputs(".SH ENVIRONMENT\n", page);
     for (size_t i = 0; i < ARRAY_COUNT(variables); i++) {
         put(page, ".TP\n.B ", variables[i][0], "\n");
@@ -166,38 +166,38 @@ static void main_page_write(FILE *page, const char *date)
         ".SH SEE ALSO\nThe manual is in\n.IR /usr/share/doc/tidemq\\-tools/manual .\n", page);
 }
 
-/* `commands` is NULL for the main page. Returns an enum tool_exit. */
+/* `commands` is NULL for the main page. Returns an enum admin_code. */
 static int page_write(const char *dir, const struct tool_command *commands, const char *date)
 {
-    char path[TOOL_PATH_BYTES];
+    char path[ADMIN_PATH_BYTES];
 
     if (!text_format(path, sizeof(path), "%s/tidectl%s%s.1", dir, commands != NULL ? "-" : "",
-            commands != NULL ? commands->noun : ""))
-        return tool_fail(TOOL_USAGE, dir, NULL, "the path is too long");
+            commands != NULL ? commands->declared->noun : ""))
+        return tool_fail(ADMIN_USAGE, dir, NULL, "the path is too long");
     FILE *page = fopen(path, "we");
     if (page == NULL)
-        return tool_fail(TOOL_FAILED, path, NULL, "cannot create the page: %s", strerror(errno));
+        return tool_fail(ADMIN_FAILED, path, NULL, "cannot create the page: %s", strerror(errno));
     if (commands != NULL)
         noun_page_write(page, commands, date);
     else
         main_page_write(page, date);
     bool is_written = ferror(page) == 0;
     if (fclose(page) != 0 || !is_written)
-        return tool_fail(TOOL_FAILED, path, NULL, "cannot write the page: %s", strerror(errno));
-    return TOOL_DONE;
+        return tool_fail(ADMIN_FAILED, path, NULL, "cannot write the page: %s", strerror(errno));
+    return ADMIN_DONE;
 }
 
-int cli_man_write(struct tool *tool, const struct tool_args *args)
+int cli_man_write(struct admin *admin, const struct admin_args *args)
 {
     const char *fixed = getenv("SOURCE_DATE_EPOCH"); /* for packages that are reproducible */
     char date[TEXT_TIME_BYTES];
     uint64_t seconds;
 
     if (fixed == NULL || text_parse_u64(bytes_from_text(fixed), &seconds) != STATUS_OK)
-        seconds = env_wall_ms(tool->env) / 1000;
+        seconds = env_wall_ms(admin->env) / 1000;
     text_time(seconds * 1000, date);
     int code = page_write(args->words[0], NULL, date);
-    for (unsigned i = 0; code == TOOL_DONE && tool_commands_at(i) != NULL; i++)
+    for (unsigned i = 0; code == ADMIN_DONE && tool_commands_at(i) != NULL; i++)
         code = page_write(args->words[0], tool_commands_at(i), date);
     return code;
 }

@@ -4,4 +4,4 @@
 #include "tools/tidectl/tool.h"
 
 /* Runs the hidden command `dev man DIR`, which `cmake --install` uses. DIR must exist. */
-int cli_man_write(struct tool *tool, const struct tool_args *args);
+int cli_man_write(struct admin *admin, const struct admin_args *args);

@@ -6,7 +6,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "tools/tidectl/cli/cli_text.h"
+#include "tools/admin/admin_text.h"
 
 #define STATUS_BYTES 512
 
@@ -61,9 +61,9 @@ void cli_terminal_status_show(const char *line)
     unsigned columns, rows;
 
     cli_terminal_size(stderr, &columns, &rows);
-    cli_text_escape(line, false, shown, sizeof(shown));
+    admin_text_escape(line, false, shown, sizeof(shown));
     /* A line that wraps could not be replaced, so the last column stays empty. */
-    size_t shown_bytes = cli_text_fit(shown, strlen(shown), columns - 1);
+    size_t shown_bytes = admin_text_fit(shown, strlen(shown), columns - 1);
     (void)fprintf(stderr, "\r%.*s\033[K", (int)shown_bytes, shown);
     is_status_shown = true;
 }

@@ -1,5 +1,5 @@
 /* What tidectl does only on a terminal: colour, and a status line that is updated in place. The
- * state is global, because a process has one terminal and tool_fail() has no `struct tool`. */
+ * state is global, because a process has one terminal and tool_fail() has no `struct admin`. */
 #pragma once
 
 #include <stdbool.h>

@@ -11,17 +11,19 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_text.h"
 #include "tools/tidectl/cli/cli_terminal.h"
-#include "tools/tidectl/cli/cli_text.h"
 #include "tools/tidectl/tool_commands.h"
+#include "tools/tidectl/tool_print.h"
 
 #define READ_BYTES     65536u
 #define SCREEN_BYTES   65536u
 #define NO_REFRESH_YET (-1)
 
 struct watch {
-    struct tool *tool;
-    const struct tool_args *args;
+    struct admin *admin;
+    const struct tool_command *command;
+    const struct admin_args *args;
     cli_watch_view view;
     bool redraws;
     uint64_t refresh_count;
@@ -40,11 +42,11 @@ static void on_end(int number)
     static const char text[] = "tidectl: --timeout: the time ended before the first refresh\n";
 
     if (number != SIGALRM)
-        _exit(TOOL_DONE);
+        _exit(ADMIN_DONE);
     if (last_code != NO_REFRESH_YET)
         _exit(last_code);
     (void)!write(STDERR_FILENO, text, sizeof(text) - 1);
-    _exit(TOOL_UNREACHABLE);
+    _exit(ADMIN_UNREACHABLE);
 }
 
 static void handlers_set(void (*handler)(int))
@@ -71,11 +73,11 @@ static _Noreturn void child_run(const struct watch *watch, const int ends[2], pi
     handlers_set(SIG_DFL);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent ||
         dup2(ends[1], STDOUT_FILENO) < 0 || (watch->redraws && dup2(ends[1], STDERR_FILENO) < 0))
-        _exit(TOOL_FAILED);
+        _exit(ADMIN_FAILED);
     (void)close(ends[0]);
     (void)close(ends[1]);
     (void)setvbuf(stdout, NULL, _IOLBF, 0); /* notes on stderr keep their place between the lines */
-    int code = watch->view(watch->tool, watch->args);
+    int code = watch->view(watch->admin, watch->command, watch->args);
     (void)fflush(stdout);
     _exit(code);
 }
@@ -116,12 +118,12 @@ static bool refresh(struct watch *watch, int *status)
 
 static void heading_format(const struct watch *watch, char *out, size_t out_bytes)
 {
-    char name[TOOL_COMMAND_NAME_BYTES], now_text[TEXT_TIME_BYTES];
+    char name[ADMIN_COMMAND_NAME_BYTES], now_text[TEXT_TIME_BYTES];
     struct timespec now;
 
     (void)clock_gettime(CLOCK_REALTIME, &now);
     text_time((uint64_t)now.tv_sec * 1000u + (uint64_t)now.tv_nsec / 1000000u, now_text);
-    tool_commands_name(watch->tool->command, name);
+    admin_command_name(watch->admin->command, name);
     (void)text_format(out, out_bytes, "%s  tidectl %s", now_text, name);
 }
 
@@ -144,12 +146,12 @@ static void frame_draw(const struct watch *watch, const char *heading)
     cli_terminal_size(stdout, &columns, &rows);
     for (unsigned row = 1; watch->refresh_count == 0 && row < rows; row++)
         printf("\n"); /* moves what the screen showed into the scrollback */
-    printf("\033[H%.*s\033[K\n\033[K\n", (int)cli_text_fit(heading, strlen(heading), columns - 1),
+    printf("\033[H%.*s\033[K\n\033[K\n", (int)admin_text_fit(heading, strlen(heading), columns - 1),
         heading);
     for (unsigned row = 2; at < end && row + 2 < rows; row++) {
         const char *line_end = (const char *)memchr(at, '\n', (size_t)(end - at));
         size_t line_bytes = (size_t)((line_end != NULL ? line_end : end) - at);
-        size_t shown_bytes = cli_text_fit(at, line_bytes, columns - 1);
+        size_t shown_bytes = admin_text_fit(at, line_bytes, columns - 1);
 
         printf("%.*s\033[K\n", (int)shown_bytes, at);
         at += shown_bytes + (at + shown_bytes == line_end);
@@ -163,13 +165,13 @@ static void frame_draw(const struct watch *watch, const char *heading)
 /* Returns false if the output cannot be written. */
 static bool show(const struct watch *watch)
 {
-    char heading[TEXT_TIME_BYTES + TOOL_COMMAND_NAME_BYTES + 16];
+    char heading[TEXT_TIME_BYTES + ADMIN_COMMAND_NAME_BYTES + 16];
 
     heading_format(watch, heading, sizeof(heading));
     if (watch->redraws) {
         frame_draw(watch, heading);
     } else {
-        if (watch->tool->output != TOOL_JSON && watch->output_bytes > 0)
+        if (!tool_is_json() && watch->output_bytes > 0)
             printf("%s%s\n", watch->refresh_count > 0 ? "\n" : "", heading);
         (void)fwrite(watch->output, 1, watch->output_bytes, stdout);
     }
@@ -180,7 +182,7 @@ static bool show(const struct watch *watch)
 static bool is_mistake(const struct watch *watch, int code)
 {
     return watch->refresh_count == 0 &&
-           (code == TOOL_USAGE || code == TOOL_NOT_FOUND || code == TOOL_DENIED);
+           (code == ADMIN_USAGE || code == ADMIN_NOT_FOUND || code == ADMIN_DENIED);
 }
 
 static int loop(struct watch *watch, uint64_t interval_ms)
@@ -193,9 +195,9 @@ static int loop(struct watch *watch, uint64_t interval_ms)
 
         if (!refresh(watch, &status))
             return tool_fail(
-                TOOL_FAILED, "--watch", NULL, "cannot run a refresh: %s", strerror(errno));
+                ADMIN_FAILED, "--watch", NULL, "cannot run a refresh: %s", strerror(errno));
         if (!WIFEXITED(status))
-            return tool_fail(TOOL_FAILED, "--watch", "run the command without --watch",
+            return tool_fail(ADMIN_FAILED, "--watch", "run the command without --watch",
                 "a refresh was ended by signal %d", WTERMSIG(status));
         if (is_mistake(watch, WEXITSTATUS(status))) {
             (void)fwrite(watch->output, 1, watch->output_bytes, stdout);
@@ -203,30 +205,32 @@ static int loop(struct watch *watch, uint64_t interval_ms)
         }
         last_code = WEXITSTATUS(status);
         if (!show(watch))
-            return errno == EPIPE ? TOOL_DONE
-                                  : tool_fail(TOOL_FAILED, "--watch", NULL,
+            return errno == EPIPE ? ADMIN_DONE
+                                  : tool_fail(ADMIN_FAILED, "--watch", NULL,
                                         "cannot write the output: %s", strerror(errno));
         (void)nanosleep(&pause, NULL);
     }
 }
 
-int cli_watch_run(struct tool *tool, const struct tool_args *args, cli_watch_view view)
+int cli_watch_run(struct admin *admin, const struct tool_command *command,
+    const struct admin_args *args, cli_watch_view view)
 {
     static char screen[SCREEN_BYTES]; /* a frame reaches the terminal in one write */
-    struct watch watch = { .tool = tool,
+    struct watch watch = { .admin = admin,
+        .command = command,
         .args = args,
         .view = view,
-        .redraws = tool->output != TOOL_JSON && cli_terminal_is_capable(stdout) };
-    uint64_t interval_ms = tool_args_number(args, "interval", CLI_WATCH_INTERVAL_MS);
+        .redraws = !tool_is_json() && cli_terminal_is_capable(stdout) };
+    uint64_t interval_ms = admin_args_number(args, "interval", CLI_WATCH_INTERVAL_MS);
 
     if (interval_ms < CLI_WATCH_INTERVAL_MS_MIN || interval_ms > CLI_WATCH_INTERVAL_MS_MAX)
-        return tool_fail(TOOL_USAGE, "--interval", NULL, "the value must be from 100ms to 24h");
+        return tool_fail(ADMIN_USAGE, "--interval", NULL, "the value must be from 100ms to 24h");
     (void)setvbuf(stdout, screen, _IOFBF, sizeof(screen));
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGCHLD, SIG_DFL); /* if the parent ignored it, waitpid() would get no status */
     handlers_set(on_end);
-    if (tool_args_has(args, "timeout"))
-        end_after(tool->timeout_ms);
+    if (admin_args_has(args, "timeout"))
+        end_after(admin->timeout_ms);
     mem_init(&watch.mem, UINT64_MAX);
     int code = loop(&watch, interval_ms);
     mem_free(&watch.mem, watch.output);

@@ -11,9 +11,11 @@
 #define CLI_WATCH_INTERVAL_MS_MIN 100u
 #define CLI_WATCH_INTERVAL_MS_MAX 86400000u
 
-typedef int (*cli_watch_view)(struct tool *tool, const struct tool_args *args);
+typedef int (*cli_watch_view)(
+    struct admin *admin, const struct tool_command *command, const struct admin_args *args);
 
 /* Ends the process at SIGINT or SIGTERM with 0, and at --timeout with the exit code of the last
- * refresh. Returns an enum tool_exit if the watch cannot go on.
+ * refresh. Returns an enum admin_code if the watch cannot go on.
  * Precondition: the process has no event loop yet, and so no threads. */
-int cli_watch_run(struct tool *tool, const struct tool_args *args, cli_watch_view view);
+int cli_watch_run(struct admin *admin, const struct tool_command *command,
+    const struct admin_args *args, cli_watch_view view);

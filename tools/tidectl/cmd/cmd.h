@@ -1,7 +1,8 @@
 /* The nouns' tables of commands, and what one noun's verbs need of another's. */
 #pragma once
 
-#include "tools/tidectl/tool_meta.h"
+#include "tools/admin/admin_meta.h"
+#include "tools/tidectl/tool.h"
 
 extern const struct tool_command tool_cmd_hidden[]; /* what `dev up` starts */
 extern const struct tool_command tool_cmd_bill[], tool_cmd_cluster[], tool_cmd_compute[],
@@ -13,41 +14,41 @@ extern const struct tool_command tool_cmd_audit[], tool_cmd_mirror[], tool_cmd_u
 extern const struct tool_command tool_cmd_completion[], tool_cmd_context[];
 
 /* Verbs of `cluster` that have a file of their own. */
-extern const struct tool_flag cmd_events_flags[];
-int cmd_events(struct tool *tool, const struct tool_args *args);
-int cmd_health(struct tool *tool, const struct tool_args *args);
-int cmd_upgrade(struct tool *tool, const struct tool_args *args);
+extern const struct admin_flag cmd_events_flags[];
+int cmd_events(struct admin *admin, const struct admin_args *args);
+int cmd_health(struct admin *admin, const struct admin_args *args);
+int cmd_upgrade(struct admin *admin, const struct admin_args *args);
 
-/* The command that names the region; it borrows `name`. An enum tool_exit. */
+/* The command that names the region; it borrows `name`. An enum admin_code. */
 int cmd_cluster_region_command(const char *name, struct meta_command *out);
 /* Until meta->view, which has been taken, shows all its shards served. */
 MUST_USE enum status cmd_instance_wake_up(
-    struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns);
+    struct admin_meta *meta, struct instance_id instance, uint64_t deadline_ns);
 
 /* After a topic of meta->instance was deleted: prints a note if that instance is full. */
-void cmd_instance_say_after_deletion(struct tool_meta *meta);
+void cmd_instance_say_after_deletion(struct admin_meta *meta);
 
 #define SHARD_NAME_BYTES (NAME_BYTES_MAX + 16)
 
 /* "<instance>-s<k>", as clients see it. */
 void cmd_shard_name(
-    const struct tool_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES]);
+    const struct admin_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES]);
 /* By name or id; NULL: none. */
-const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted);
+const struct meta_row *cmd_shard_find(const struct admin_view *view, const char *wanted);
 
-int cmd_message_transactions(struct tool *tool, const struct tool_args *args);
-int cmd_message_resolve(struct tool *tool, const struct tool_args *args);
+int cmd_message_transactions(struct admin *admin, const struct admin_args *args);
+int cmd_message_resolve(struct admin *admin, const struct admin_args *args);
 
-extern const struct tool_flag cmd_meta_recover_flags[];
-int cmd_meta_recover(struct tool *tool, const struct tool_args *args);
+extern const struct admin_flag cmd_meta_recover_flags[];
+int cmd_meta_recover(struct admin *admin, const struct admin_args *args);
 
-int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args);
+int cmd_shard_accept_loss(struct admin *admin, const struct admin_args *args);
 
 extern const struct tool_command tool_cmd_login[], tool_cmd_token[];
-extern const struct tool_flag cmd_cluster_init_flags[], cmd_cluster_adopt_flags[];
+extern const struct admin_flag cmd_cluster_init_flags[], cmd_cluster_adopt_flags[];
 /* `args` has the flags --ttl and --uses. */
-int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role);
-int cmd_cluster_init(struct tool *tool, const struct tool_args *args);
-int cmd_cluster_adopt_ca(struct tool *tool, const struct tool_args *args);
+int cmd_token_create(struct admin *admin, const struct admin_args *args, const char *role);
+int cmd_cluster_init(struct admin *admin, const struct admin_args *args);
+int cmd_cluster_adopt_ca(struct admin *admin, const struct admin_args *args);
 /* Notes on the nodes that a new cluster still needs before it takes messages. */
-void cmd_cluster_say_lacks(const struct tool_view *view);
+void cmd_cluster_say_lacks(const struct admin_view *view);

@@ -4,28 +4,28 @@
 #include "base/base.h"
 #include "tools/tidectl/tool_args.h"
 
-static const struct tool_flag own[] = {
-    { "count", 'n', TOOL_FLAG_NUMBER, "N", "how many" },
-    { "size", 0, TOOL_FLAG_SIZE, "SIZE", "how big" },
-    { "wait", 0, TOOL_FLAG_DURATION, "TIME", "how long" },
-    { "name", 0, TOOL_FLAG_TEXT, "TEXT", "a text" },
-    { "property", 0, TOOL_FLAG_LIST, "K=V", "several" },
-    { "ack", 0, TOOL_FLAG_BOOL, "", "yes or no" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag own[] = {
+    ADMIN_FLAG(NUMBER, "count", "N", "how many", .letter = 'n'),
+    ADMIN_FLAG(SIZE, "size", "SIZE", "how big"),
+    ADMIN_FLAG(DURATION, "wait", "TIME", "how long"),
+    ADMIN_FLAG(TEXT, "name", "TEXT", "a text"),
+    ADMIN_FLAG(LIST, "property", "K=V", "several"),
+    ADMIN_FLAG(BOOL, "ack", "", "yes or no"),
+    { 0 },
 };
-static const struct tool_flag global[] = {
-    { "output", 'o', TOOL_FLAG_TEXT, "FORMAT", "format" },
-    { "yes", 0, TOOL_FLAG_BOOL, "", "ask nothing" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag global[] = {
+    ADMIN_FLAG(TEXT, "output", "FORMAT", "format", .letter = 'o'),
+    ADMIN_FLAG(BOOL, "yes", "", "ask nothing"),
+    { 0 },
 };
 
-static enum status parse(struct tool_args *args, const char *const *words, char *error)
+static enum status parse(struct tool_line *line, const char *const *words)
 {
     int count = 0;
 
     while (words[count] != NULL)
         count++;
-    return tool_args_parse(args, own, global, count, (char **)(uintptr_t)words, error);
+    return tool_args_parse(line, own, global, count, (char **)(uintptr_t)words);
 }
 
 /* Goal: every form of every kind is understood, mixed with other words. */
@@ -33,35 +33,33 @@ Test(tool_args, takes)
 {
     static const char *const words[] = { "topic", "-n", "7", "--size=64KiB", "--wait", "250ms",
         "--property", "a=1", "--property=b=2", "-o", "json", "--ack", "--", "--name", "-", NULL };
-    struct tool_args args;
-    char error[TOOL_ERROR_BYTES] = "";
+    struct tool_line line;
 
-    cr_assert_eq(parse(&args, words, error), STATUS_OK, "%s", error);
-    cr_assert_eq(args.word_count, 3);
-    cr_assert_str_eq(args.words[1], "--name");
-    cr_assert_str_eq(args.words[2], "-");
-    cr_assert_eq(tool_args_number(&args, "count", 1), 7);
-    cr_assert_eq(tool_args_number(&args, "size", 0), 65536);
-    cr_assert_eq(tool_args_number(&args, "wait", 0), 250);
-    cr_assert_str_eq(tool_args_text(&args, "output", ""), "json");
-    cr_assert(tool_args_has(&args, "ack"));
-    cr_assert_not(tool_args_has(&args, "name"));
-    cr_assert_str_eq(tool_args_text(&args, "name", "fallback"), "fallback");
-    cr_assert_eq(tool_args_value(&args, "property")->list_count, 2);
-    cr_assert_str_eq(tool_args_value(&args, "property")->list[1], "b=2");
-    cr_assert_not(args.wants_help);
+    cr_assert_eq(parse(&line, words), STATUS_OK, "%s", line.error);
+    cr_assert_eq(line.args.word_count, 3);
+    cr_assert_str_eq(line.args.words[1], "--name");
+    cr_assert_str_eq(line.args.words[2], "-");
+    cr_assert_eq(admin_args_number(&line.args, "count", 1), 7);
+    cr_assert_eq(admin_args_number(&line.args, "size", 0), 65536);
+    cr_assert_eq(admin_args_number(&line.args, "wait", 0), 250);
+    cr_assert_str_eq(admin_args_text(&line.args, "output", ""), "json");
+    cr_assert(admin_args_has(&line.args, "ack"));
+    cr_assert_not(admin_args_has(&line.args, "name"));
+    cr_assert_str_eq(admin_args_text(&line.args, "name", "fallback"), "fallback");
+    cr_assert_eq(admin_args_value(&line.args, "property")->list_count, 2);
+    cr_assert_str_eq(admin_args_value(&line.args, "property")->list[1], "b=2");
+    cr_assert_not(line.wants_help);
 }
 
 /* Goal: a truth value can be taken back, and help goes before everything that is missing. */
 Test(tool_args, truth_and_help)
 {
     static const char *const no[] = { "--ack", "--ack=false", "-h", NULL };
-    struct tool_args args;
-    char error[TOOL_ERROR_BYTES] = "";
+    struct tool_line line;
 
-    cr_assert_eq(parse(&args, no, error), STATUS_OK);
-    cr_assert_not(tool_args_has(&args, "ack"));
-    cr_assert(args.wants_help);
+    cr_assert_eq(parse(&line, no), STATUS_OK);
+    cr_assert_not(admin_args_has(&line.args, "ack"));
+    cr_assert(line.wants_help);
 }
 
 /* Goal: noun and verb are found wherever flags of every command stand, and these stay for the
@@ -126,10 +124,9 @@ Test(tool_args, refuses)
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(refusals); i++) {
-        struct tool_args args;
-        char error[TOOL_ERROR_BYTES] = "";
+        struct tool_line line;
 
-        cr_expect_eq(parse(&args, refusals[i].words, error), STATUS_INVALID, "%zu", i);
-        cr_expect_str_eq(error, refusals[i].said);
+        cr_expect_eq(parse(&line, refusals[i].words), STATUS_INVALID, "%zu", i);
+        cr_expect_str_eq(line.error, refusals[i].said);
     }
 }

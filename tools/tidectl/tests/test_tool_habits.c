@@ -4,16 +4,16 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_context.h"
+#include "tools/admin/admin_progress.h"
+#include "tools/admin/admin_suggest.h"
+#include "tools/admin/admin_text.h"
 #include "tools/tidectl/cli/cli_complete.h"
-#include "tools/tidectl/cli/cli_text.h"
 #include "tools/tidectl/tool_commands.h"
-#include "tools/tidectl/tool_context.h"
-#include "tools/tidectl/tool_progress.h"
-#include "tools/tidectl/tool_suggest.h"
 
 #define NS_PER_S UINT64_C(1000000000)
 
-Test(tool_suggest, finds_the_nearest_word_or_none)
+Test(admin_suggest, finds_the_nearest_word_or_none)
 {
     static const char *const words[] = { "list", "lite", "create", "queues", "max-attempts", "up" };
     static const char *const rows[][2] = { { "lsit", "list" }, { "LIST", "list" },
@@ -22,12 +22,12 @@ Test(tool_suggest, finds_the_nearest_word_or_none)
     char huge[1000] = "";
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
-        const char *nearest = tool_suggest_among(rows[i][0], words, ARRAY_COUNT(words));
+        const char *nearest = admin_suggest_among(rows[i][0], words, ARRAY_COUNT(words));
 
         cr_assert_str_eq(nearest != NULL ? nearest : "", rows[i][1], "for %s", rows[i][0]);
     }
     memset(huge, 'l', sizeof(huge) - 1);
-    cr_assert_null(tool_suggest_among(huge, words, ARRAY_COUNT(words)));
+    cr_assert_null(admin_suggest_among(huge, words, ARRAY_COUNT(words)));
 }
 
 Test(cli_text, escapes_what_a_terminal_would_obey)
@@ -38,25 +38,25 @@ Test(cli_text, escapes_what_a_terminal_would_obey)
     char out[32];
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
-        cli_text_escape(rows[i][0], false, out, sizeof(out));
+        admin_text_escape(rows[i][0], false, out, sizeof(out));
         cr_assert_str_eq(out, rows[i][1]);
     }
-    cli_text_escape("a\n\tb\r", true, out, sizeof(out));
+    admin_text_escape("a\n\tb\r", true, out, sizeof(out));
     cr_assert_str_eq(out, "a\n\tb\\x0d");
-    cli_text_escape("订单", false, out, 6);
+    admin_text_escape("订单", false, out, 6);
     cr_assert_str_eq(out, "订");
 }
 
 Test(cli_text, measures_columns)
 {
-    cr_assert_eq(cli_text_width("a订单"), 5);
-    cr_assert_eq(cli_text_width("e\xcc\x81"), 1); /* with a combining accent */
-    cr_assert_eq(cli_text_width("\033[32mup\033[0m"), 2);
-    cr_assert_eq(cli_text_fit("a订单", 7, 4), 4);
-    cr_assert_eq(cli_text_fit("订", 3, 1), 0);
+    cr_assert_eq(admin_text_width("a订单"), 5);
+    cr_assert_eq(admin_text_width("e\xcc\x81"), 1); /* with a combining accent */
+    cr_assert_eq(admin_text_width("\033[32mup\033[0m"), 2);
+    cr_assert_eq(admin_text_fit("a订单", 7, 4), 4);
+    cr_assert_eq(admin_text_fit("订", 3, 1), 0);
 }
 
-Test(tool_progress, tells_amount_rate_and_remaining_time)
+Test(admin_progress, tells_amount_rate_and_remaining_time)
 {
     static const struct {
         const char *unit;
@@ -70,27 +70,27 @@ Test(tool_progress, tells_amount_rate_and_remaining_time)
         { "blocks", 0, 10, 500, 400, "x: 500 of 500 blocks (100%), 50/s" },
         { "messages", 0, 10, 500, 0, "x: 500 messages, 50/s" },
         { "blocks", 0, 10, 1, UINT64_MAX, "x: 1 of 18446744073709551615 blocks (0%), 0.1/s" },
-        { TOOL_PROGRESS_BYTES, 0, 1, MIB(1), MIB(4096),
+        { ADMIN_PROGRESS_BYTES, 0, 1, MIB(1), MIB(4096),
             "x: 1.0 MiB of 4.0 GiB (0%), 1.0 MiB/s, 1h08m left" },
     };
-    char line[TOOL_PROGRESS_LINE_BYTES];
+    char line[ADMIN_PROGRESS_LINE_BYTES];
 
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
-        const struct tool_progress progress = {
+        const struct admin_progress progress = {
             .what = "x", .unit = rows[i].unit, .first_done = rows[i].first_done
         };
 
-        tool_progress_format(
+        admin_progress_format(
             &progress, rows[i].seconds * NS_PER_S, rows[i].done, rows[i].total, line);
         cr_assert_str_eq(line, rows[i].line);
     }
 }
 
-static unsigned flags_check(const struct tool_command *command, const struct tool_flag *flag)
+static unsigned flags_check(const struct admin_command *command, const struct admin_flag *flag)
 {
     unsigned count = 0;
 
-    for (; flag != NULL && flag->kind != TOOL_FLAG_END; flag++) {
+    for (; flag != NULL && flag->kind != ADMIN_FLAG_END; flag++) {
         const char *choices = cli_complete_choices(flag);
         char word[32];
 
@@ -108,24 +108,23 @@ static unsigned flags_check(const struct tool_command *command, const struct too
 
 Test(tool_commands, completed_values_are_those_of_the_help_and_all_flags_fit)
 {
-    const struct tool_command *command;
-    char error[TOOL_ERROR_BYTES];
-    struct tool_args args;
+    const struct tool_command *entry;
+    struct admin_args args;
     unsigned count = 0;
 
-    for (unsigned i = 0; (command = tool_commands_at(i)) != NULL; i++) {
-        for (; command->noun != NULL; command++) {
+    for (unsigned i = 0; (entry = tool_commands_at(i)) != NULL; i++) {
+        for (; entry->declared != NULL; entry++) {
+            const struct admin_command *command = entry->declared;
+
             count += flags_check(command, command->flags);
-            cr_assert_eq(tool_commands_find(command->noun, command->verb), command);
-            cr_assert_eq(tool_args_parse(&args, command->flags, tool_commands_shared_flags(command),
-                             0, NULL, error),
-                STATUS_OK);
+            cr_assert_eq(tool_commands_find(command->noun, command->verb), entry);
+            admin_args_init(&args, command->flags, tool_commands_shared_flags(command));
         }
     }
     cr_assert_geq(count, 15);
 }
 
-Test(tool_context, selecting_changes_one_line)
+Test(admin_context, selecting_changes_one_line)
 {
     static const char *const rows[][2] = {
         { "# a\nCurrent = 'a' # b\n[contexts.b]\n", "# a\ncurrent = \"b\"\n[contexts.b]\n" },
@@ -135,7 +134,7 @@ Test(tool_context, selecting_changes_one_line)
 
     mem_init(&mem, MIB(1));
     for (size_t i = 0; i < ARRAY_COUNT(rows); i++) {
-        char *edited = tool_context_with_current(&mem, rows[i][0], "b");
+        char *edited = admin_context_with_current(&mem, rows[i][0], "b");
 
         cr_assert_str_eq(edited, rows[i][1]);
         mem_free(&mem, edited);

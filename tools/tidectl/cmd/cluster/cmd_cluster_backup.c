@@ -6,23 +6,23 @@
 #include <stdio.h>
 
 #include "meta/billing/core/ledger.h"
-#include "tools/tidectl/backup/backup_copy.h"
-#include "tools/tidectl/backup/backup_manifest.h"
-#include "tools/tidectl/backup/backup_secrets.h"
-#include "tools/tidectl/backup/backup_survey.h"
+#include "tools/backup/backup_copy.h"
+#include "tools/backup/backup_manifest.h"
+#include "tools/backup/backup_secrets.h"
+#include "tools/backup/backup_survey.h"
 #include "tools/tidectl/cmd/tenants/cmd_bill.h"
 
 #define CUTS_MAX 16u /* each copies only what the one before has not */
 
-const struct tool_flag cmd_cluster_backup_flags[] = {
-    { "verify", 0, TOOL_FLAG_BOOL, "", "read and check the whole backup in DIR; needs no cluster" },
-    { "with-secrets", 0, TOOL_FLAG_BOOL, "",
-        "include user secrets and recall keys, encrypted with a passphrase" },
-    { "passphrase-file", 0, TOOL_FLAG_TEXT, "FILE",
-        "read the passphrase from the first line of FILE (default: prompt)" },
-    { "rate", 0, TOOL_FLAG_SIZE, "SIZE",
-        "maximum bytes per second (default 64MiB; 0 means no limit)" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_cluster_backup_flags[] = {
+    ADMIN_FLAG(BOOL, "verify", "", "read and check the whole backup in DIR; needs no cluster"),
+    ADMIN_FLAG(BOOL, "with-secrets", "",
+        "include user secrets and recall keys, encrypted with a passphrase"),
+    ADMIN_FLAG(TEXT, "passphrase-file", "FILE",
+        "read the passphrase from the first line of FILE (default: prompt)"),
+    ADMIN_FLAG(SIZE, "rate", "SIZE", "maximum bytes per second (default 64MiB; 0 means no limit)",
+        .not_with = "verify"),
+    { 0 },
 };
 
 #define COLUMNS                                                                                    \
@@ -37,7 +37,7 @@ const struct tool_column cmd_cluster_backup_columns[] = { COLUMNS, { "MESSAGES",
     { "REPLICAS", "replicas", NULL }, { 0 } };
 
 struct run {
-    struct tool_meta meta;
+    struct admin_meta meta;
     struct backup_dir dir;
     struct backup_copy copy;
     struct backup_cut cut;
@@ -49,36 +49,36 @@ struct run {
 
 /* ---- --verify -------------------------------------------------------------------------------- */
 
-static int verify(struct tool *tool, const struct tool_args *args, const struct backup_dir *dir)
+static int verify(struct admin *admin, const struct admin_args *args, const struct backup_dir *dir)
 {
     struct backup_secrets secrets = { 0 };
     struct backup_survey survey;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    if (tool_args_has(args, "passphrase-file") || tool_args_has(args, "with-secrets"))
+    if (admin_args_has(args, "passphrase-file") || admin_args_has(args, "with-secrets"))
         code = dir->catalog.secrets.size_bytes == 0
-                   ? tool_fail(TOOL_CHECK_FAILED, dir->path, NULL, "this backup has no secrets")
-                   : backup_secrets_unlock(tool, args, &dir->catalog, &secrets);
-    backup_secrets_deinit(&secrets, tool->mem);
-    if (code != TOOL_DONE)
+                   ? tool_fail(ADMIN_CHECK_FAILED, dir->path, NULL, "this backup has no secrets")
+                   : backup_secrets_unlock(admin, args, &dir->catalog, &secrets);
+    backup_secrets_deinit(&secrets, admin->mem);
+    if (code != ADMIN_DONE)
         return code;
     code = backup_survey_take(dir, &survey);
     bool is_whole =
         survey.damaged_file_count == 0 && survey.broken_count == 0 && survey.lacking_count == 0;
-    if (code == TOOL_DONE) {
+    if (code == ADMIN_DONE) {
         struct json_value *report = backup_survey_json(dir, &survey);
 
         json_put_bool(report, "whole", is_whole);
         backup_survey_say(report);
-        if (tool->output != TOOL_JSON)
+        if (!tool_is_json())
             printf("backup of %s: %s\n", json_get_text(report, "taken", ""),
                 is_whole ? "whole" : "damaged");
-        (void)tool_print(tool, cmd_cluster_backup_columns, report, "instances");
+        (void)tool_print(admin, cmd_cluster_backup_columns, report, "instances");
     }
-    backup_survey_deinit(&survey, tool->mem);
-    if (code != TOOL_DONE || is_whole)
+    backup_survey_deinit(&survey, admin->mem);
+    if (code != ADMIN_DONE || is_whole)
         return code;
-    return tool_fail(TOOL_CHECK_FAILED, dir->path,
+    return tool_fail(ADMIN_CHECK_FAILED, dir->path,
         "delete the damaged files and run the backup again to replace them",
         "the backup is damaged");
 }
@@ -99,16 +99,16 @@ static int ask_leader(struct run *run)
 {
     struct backup_ask ask = { .with_secrets =
                                   run->with_secrets ? BACKUP_ALL_SECRETS : BACKUP_NO_SECRETS };
-    struct tool_answer answer;
+    struct admin_answer answer;
     struct bytes secret;
 
     run->secrets.used_bytes = 0;
     for (bool has_more = true; has_more;) {
-        tool_meta_call(
-            &run->meta, BACKUP_META, BACKUP_BYTES(ask), tool_deadline_ns(run->meta.tool), &answer);
+        admin_meta_call(&run->meta, BACKUP_META, BACKUP_BYTES(ask),
+            admin_deadline_ns(run->meta.admin), &answer);
         struct reader in = { answer.result };
         if (answer.status == STATUS_UNSUPPORTED)
-            return tool_fail(TOOL_FAILED, "backup", "upgrade the cluster first",
+            return tool_fail(ADMIN_FAILED, "backup", "upgrade the cluster first",
                 "the metadata leader runs a version that does not support backups");
         if (answer.status == STATUS_OK)
             answer.status = BACKUP_TAKE(&in, run->cut.catalog.head.counters);
@@ -123,9 +123,9 @@ static int ask_leader(struct run *run)
                 answer.status = STATUS_INVALID;
         }
         if (answer.status != STATUS_OK)
-            return tool_meta_report(answer.status, "backup", answer.text);
+            return admin_meta_report(run->dir.admin, answer.status, "backup", answer.text);
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* The table for the next hour comes last. */
@@ -141,19 +141,17 @@ static int take_cut(struct run *run)
     const struct catalog *before = &run->dir.catalog;
     struct catalog *catalog = &run->cut.catalog;
 
-    int code = backup_cut_take(&run->meta, &run->cut);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(backup_cut_take(&run->meta, &run->cut));
     catalog->head.generation = before->head.generation + 1;
     if (before->head.generation > 0 && !uuid_equal(before->cluster, catalog->cluster))
-        return tool_fail(TOOL_CONFLICT, run->dir.path, "use a new directory for this cluster",
+        return tool_fail(ADMIN_CONFLICT, run->dir.path, "use a new directory for this cluster",
             "the directory holds the backup of another cluster");
     if (catalog->head.index < before->head.index)
-        return tool_fail(TOOL_CONFLICT, run->dir.path, "keep this backup, and use a new directory",
+        return tool_fail(ADMIN_CONFLICT, run->dir.path, "keep this backup, and use a new directory",
             "the backup is newer than the cluster's metadata, which may have been restored from an "
             "old copy");
-    code = ask_leader(run);
-    if (code != TOOL_DONE || catalog->head.format < BILL_FORMAT)
+    int code = ask_leader(run);
+    if (code != ADMIN_DONE || catalog->head.format < BILL_FORMAT)
         return code;
     return cmd_bill_rows(&run->meta,
         (struct bill_keys){ LEDGER_PRICES, LEDGER_PRICES_NOW, LEDGER_PRICES_NEXT + 1 },
@@ -165,13 +163,13 @@ static int copy_all(struct run *run)
     for (uint32_t count = 0; count < CUTS_MAX; count++) {
         int code = take_cut(run);
 
-        if (code == TOOL_DONE)
+        if (code == ADMIN_DONE)
             code = backup_copy_run(&run->copy, &run->cut);
-        if (code != TOOL_DONE || !run->copy.is_overtaken)
+        if (code != ADMIN_DONE || !run->copy.is_overtaken)
             return code;
         tool_say("the cluster trimmed or deleted data during the backup: catching up");
     }
-    return tool_fail(TOOL_FAILED, "backup", "raise --rate; the previous backup is still intact",
+    return tool_fail(ADMIN_FAILED, "backup", "raise --rate; the previous backup is still intact",
         "retention deletes blocks faster than the backup copies them");
 }
 
@@ -179,76 +177,76 @@ static int report(struct run *run)
 {
     const struct catalog *catalog = &run->cut.catalog;
     struct json_value *object = backup_manifest_json(catalog);
-    struct tool *tool = run->meta.tool;
+    struct admin *admin = run->meta.admin;
     uint32_t unconfirmed_count = 0;
 
     for (uint32_t i = 0; i < catalog->shard_count; i++)
         unconfirmed_count += catalog->shards[i].is_unconfirmed != 0;
     json_put_u64(object, "copiedBytes", run->copy.pace.bytes);
     json_put_u64(object, "droppedBytes", run->dropped_bytes);
-    if (tool->output != TOOL_JSON)
+    if (!tool_is_json())
         printf("backup of %s, %s secrets: %" PRIu64 " bytes copied, %" PRIu64 " dropped\n",
             json_get_text(object, "taken", ""), run->with_secrets ? "with" : "without",
             run->copy.pace.bytes, run->dropped_bytes);
-    (void)tool_print(tool, columns, object, "instances");
+    (void)tool_print(admin, columns, object, "instances");
     if (unconfirmed_count == 0)
-        return TOOL_DONE;
-    return tool_fail(TOOL_CHECK_FAILED, "backup",
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_CHECK_FAILED, "backup",
         "`tidectl shard list` shows these shards; run the backup again when they are serving",
         "the backup was written, but %u shards had no owner, so their last records may be missing",
         unconfirmed_count);
 }
 
-static int take(struct run *run, const struct tool_args *args)
+static int take(struct run *run, const struct admin_args *args)
 {
-    struct tool *tool = run->meta.tool;
+    struct admin *admin = run->meta.admin;
     struct catalog *catalog = &run->cut.catalog;
 
     if (!run->with_secrets && run->dir.catalog.secrets.size_bytes > 0)
         tool_say("note: this backup had secrets; they are removed from it because --with-secrets "
                  "is not given");
-    run->secrets.mem = tool->mem;
+    run->secrets.mem = admin->mem;
     run->copy = (struct backup_copy){ .meta = &run->meta,
         .dir = &run->dir,
-        .pace = { .tool = tool, .rate = tool_args_number(args, "rate", BACKUP_RATE_DEFAULT) } };
+        .pace = { .admin = admin, .rate = admin_args_number(args, "rate", BACKUP_RATE_DEFAULT) } };
     int code = copy_all(run);
     struct bytes sealed = BYTES_NONE;
-    if (code == TOOL_DONE && run->with_secrets)
+    if (code == ADMIN_DONE && run->with_secrets)
         catalog->secrets = sealed = backup_secrets_seal(
-            tool->env, &run->passphrase, catalog->cluster, bill_buffer_bytes(&run->secrets));
-    if (code == TOOL_DONE)
+            admin->env, &run->passphrase, catalog->cluster, bill_buffer_bytes(&run->secrets));
+    if (code == ADMIN_DONE)
         code = backup_dir_commit(&run->dir, catalog, &run->dropped_bytes);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = report(run);
-    mem_free(tool->mem, (void *)(uintptr_t)sealed.base);
+    mem_free(admin->mem, (void *)(uintptr_t)sealed.base);
     bill_buffer_free(&run->secrets);
     backup_copy_deinit(&run->copy);
-    backup_cut_deinit(&run->cut, tool->mem);
+    backup_cut_deinit(&run->cut, admin->mem);
     return code;
 }
 
-int cmd_cluster_backup(struct tool *tool, const struct tool_args *args)
+int cmd_cluster_backup(struct admin *admin, const struct admin_args *args)
 {
-    struct run *run = (struct run *)mem_alloc(tool->mem, sizeof(*run)); /* ends with the program */
-    bool is_verify = tool_args_has(args, "verify");
-    int code = TOOL_DONE;
+    struct run *run = (struct run *)mem_alloc(admin->mem, sizeof(*run)); /* ends with the program */
+    bool is_verify = admin_args_has(args, "verify");
+    int code = ADMIN_DONE;
 
-    run->with_secrets = tool_args_has(args, "with-secrets");
-    if (tool->is_dry_run && !is_verify)
-        return tool_fail(TOOL_USAGE, "--dry-run", "--verify checks DIR without changing it",
+    run->with_secrets = admin_args_has(args, "with-secrets");
+    if (admin->is_dry_run && !is_verify)
+        return tool_fail(ADMIN_USAGE, "--dry-run", "--verify checks DIR without changing it",
             "a backup has no dry run, because it changes nothing in the cluster");
-    if (!is_verify && !run->with_secrets && tool_args_has(args, "passphrase-file"))
-        return tool_fail(TOOL_USAGE, "--passphrase-file", "add --with-secrets",
+    if (!is_verify && !run->with_secrets && admin_args_has(args, "passphrase-file"))
+        return tool_fail(ADMIN_USAGE, "--passphrase-file", "add --with-secrets",
             "the passphrase encrypts only the secrets, and this backup would include none");
     if (!is_verify && run->with_secrets)
-        code = backup_secrets_passphrase(tool, args, true, &run->passphrase);
-    if (code == TOOL_DONE && !is_verify)
-        code = tool_meta_begin(tool, &run->meta);
-    if (code != TOOL_DONE)
+        code = backup_secrets_passphrase(admin, args, true, &run->passphrase);
+    if (code == ADMIN_DONE && !is_verify)
+        code = admin_meta_begin(admin, &run->meta);
+    if (code != ADMIN_DONE)
         return code;
-    code = backup_dir_open(&run->dir, tool, args->words[0], !is_verify);
-    if (code == TOOL_DONE)
-        code = is_verify ? verify(tool, args, &run->dir) : take(run, args);
+    code = backup_dir_open(&run->dir, admin, args->words[0], !is_verify);
+    if (code == ADMIN_DONE)
+        code = is_verify ? verify(admin, args, &run->dir) : take(run, args);
     backup_dir_close(&run->dir);
     return code;
 }

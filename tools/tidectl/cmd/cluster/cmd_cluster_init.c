@@ -3,19 +3,19 @@
 
 #include "base/text.h"
 #include "net/tls_key.h"
-#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_print.h"
 
-const struct tool_flag cmd_cluster_init_flags[] = {
+const struct admin_flag cmd_cluster_init_flags[] = {
     FIRST_NODE_FLAGS,
-    { "region", 0, TOOL_FLAG_TEXT, "NAME", "region of the cluster (default: local)" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    ADMIN_FLAG(TEXT, "region", "NAME", "region of the cluster (default: local)"),
+    { 0 },
 };
 
-const struct tool_flag cmd_cluster_adopt_flags[] = {
-    { "ca-key", 0, TOOL_FLAG_TEXT, "FILE",
-        "private key of the CA, in PEM format without a passphrase" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_cluster_adopt_flags[] = {
+    ADMIN_FLAG(TEXT, "ca-key", "FILE", "private key of the CA, in PEM format without a passphrase"),
+    { 0 },
 };
 
 /* The node will judge it by its setting `regions`: this is that setting's default. */
@@ -36,39 +36,36 @@ static int check_region(const char *region)
         size_t size_bytes = strcspn(at, ",");
 
         if (bytes_equal_text(bytes_make(at, size_bytes), region))
-            return TOOL_DONE;
+            return ADMIN_DONE;
         at += size_bytes;
     }
-    return tool_fail(TOOL_USAGE, "--region",
+    return tool_fail(ADMIN_USAGE, "--region",
         "for another region, set `regions` on the metadata nodes and run `tidectl cluster region`",
         "%s is not one of %s", region, known);
 }
 
-int cmd_cluster_init(struct tool *tool, const struct tool_args *args)
+int cmd_cluster_init(struct admin *admin, const struct admin_args *args)
 {
     struct first_node first = first_node_from(args);
     char id[TEXT_UUID_BYTES];
 
     first.instance = "default";
-    first.region = tool_args_text(args, "region", NULL);
-    int code = first.region == NULL ? TOOL_DONE : check_region(first.region);
-    if (code == TOOL_DONE)
-        code = first_node_make(tool, &first);
-    if (code != TOOL_DONE)
-        return code;
+    first.region = admin_args_text(args, "region", NULL);
+    ADMIN_TRY(first.region == NULL ? ADMIN_DONE : check_region(first.region));
+    ADMIN_TRY(first_node_make(admin, &first));
     text_hex(first.cluster.bytes, sizeof(first.cluster.bytes), false, id);
-    if (tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
-        json_put_text(object, "clusterId", tool->is_dry_run ? NULL : id);
+        json_put_text(object, "clusterId", admin->is_dry_run ? NULL : id);
         json_put_text(object, "data", first.data);
-        json_put_text(object, "meta", tool->is_dry_run ? NULL : first.made.meta);
+        json_put_text(object, "meta", admin->is_dry_run ? NULL : first.made.meta);
         json_put_text(object, "context", first.made.tls[0] == 0 ? NULL : first.made.name);
-        return tool_print_json(tool, object);
+        return tool_print_json(admin, object);
     }
-    if (tool->is_dry_run) {
+    if (admin->is_dry_run) {
         printf("would create a cluster in %s\n", first.data);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     printf("cluster %s created in %s\n", id, first.data);
     if (first.made.tls[0] != 0)
@@ -80,21 +77,21 @@ int cmd_cluster_init(struct tool *tool, const struct tool_args *args)
         "The instance `default` keeps three replicas. It serves when three storage nodes and one\n"
         "compute node have joined.\n",
         first.data);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-void cmd_cluster_say_lacks(const struct tool_view *view)
+void cmd_cluster_say_lacks(const struct admin_view *view)
 {
     const struct meta_row *row = NULL;
     unsigned storage_count = 0, compute_count = 0;
 
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
         storage_count +=
             row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED;
         compute_count += row->node.role == META_ROLE_COMPUTE;
     }
     (void)fflush(stdout);
-    while ((row = tool_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
         if (storage_count < row->instance.replicas) {
             tool_say("note: instance %.*s accepts no messages: the cluster has %u of %u storage "
                      "nodes. To add more, run: tidectl token create --role storage --uses %u",
@@ -108,47 +105,45 @@ void cmd_cluster_say_lacks(const struct tool_view *view)
                  "compute");
 }
 
-static int adopt_print(struct tool *tool, const char *outcome)
+static int adopt_print(struct admin *admin, const char *outcome)
 {
-    if (tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_text(object, "ca", outcome);
-        return tool_print_json(tool, object);
+        return tool_print_json(admin, object);
     }
     printf("CA %s\n", outcome);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-int cmd_cluster_adopt_ca(struct tool *tool, const struct tool_args *args)
+int cmd_cluster_adopt_ca(struct admin *admin, const struct admin_args *args)
 {
-    const char *path = tool_args_text(args, "ca-key", NULL);
+    const char *path = admin_args_text(args, "ca-key", NULL);
     char key[ENROL_PEM_BYTES_MAX];
     uint8_t bytes[ENROL_BYTES_MAX];
     struct writer request = writer_make(bytes, sizeof(bytes));
     struct node_files files = { .has_public = false };
-    struct tool_answer answer;
-    struct tool_meta meta;
+    struct admin_answer answer;
+    struct admin_meta meta;
 
     if (path == NULL)
-        return tool_fail(TOOL_USAGE, "--ca-key", tool->command->example,
+        return tool_fail(ADMIN_USAGE, "--ca-key", admin->command->example,
             "this flag is required and must name a file");
     enum status status = env_uv_store_read(path, key, sizeof(key));
     if (status != STATUS_OK)
-        return tool_operator_fail(path, status);
-    int code = tool_meta_open(tool, &meta);
-    if (code != TOOL_DONE)
-        return code;
+        return admin_operator_fail(admin, path, status);
+    ADMIN_TRY(admin_meta_open(admin, &meta));
     (void)text_format(files.directory, sizeof(files.directory), "%s", meta.context.tls);
     status = node_files_load(&files);
     if (status != STATUS_OK)
-        return tool_operator_fail(files.failed, status);
-    if (tool->is_dry_run)
-        return adopt_print(tool, "would be adopted");
+        return admin_operator_fail(admin, files.failed, status);
+    if (admin->is_dry_run)
+        return adopt_print(admin, "would be adopted");
     enrol_authority_encode(&request,
         &(struct enrol_authority){ bytes_from_text(files.ca), bytes_from_text(key), BYTES_NONE });
-    tool_meta_call(&meta, META_ADOPT, writer_slice(&request), tool_deadline_ns(tool), &answer);
+    admin_meta_call(&meta, META_ADOPT, writer_slice(&request), admin_deadline_ns(admin), &answer);
     if (answer.status != STATUS_OK && answer.status != STATUS_EXISTS)
-        return tool_meta_report(answer.status, "cluster adopt-ca", answer.text);
-    return adopt_print(tool, answer.status == STATUS_OK ? "adopted" : "unchanged");
+        return admin_meta_report(admin, answer.status, "cluster adopt-ca", answer.text);
+    return adopt_print(admin, answer.status == STATUS_OK ? "adopted" : "unchanged");
 }

@@ -4,25 +4,26 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/backup/backup_stale.h"
+#include "tools/backup/backup_stale.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster_backup.h"
 
 #define MINUTE_MS 60000u
 
-const struct tool_flag cmd_cluster_restore_flags[] = {
-    { "passphrase-file", 0, TOOL_FLAG_TEXT, "FILE",
-        "read the passphrase from the first line of FILE (default: prompt)" },
-    { "new-secrets", 0, TOOL_FLAG_BOOL, "",
-        "give all users new secrets, even if the backup contains theirs" },
-    { "replicas", 0, TOOL_FLAG_NUMBER, "N",
-        "number of replicas for every instance (default: as in the backup)" },
-    { "retention", 0, TOOL_FLAG_DURATION, "TIME",
-        "minimum retention for every instance, to keep old messages" },
-    { "accept-loss", 0, TOOL_FLAG_BOOL, "",
-        "continue without the blocks that are damaged in the backup" },
-    { "rate", 0, TOOL_FLAG_SIZE, "SIZE", "maximum bytes per second (default: no limit)" },
-    { "abort", 0, TOOL_FLAG_BOOL, "", "cancel an unfinished restore; needs no DIR" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_cluster_restore_flags[] = {
+    ADMIN_FLAG(TEXT, "passphrase-file", "FILE",
+        "read the passphrase from the first line of FILE (default: prompt)"),
+    ADMIN_FLAG(BOOL, "new-secrets", "",
+        "give all users new secrets, even if the backup contains theirs", .not_with = "abort"),
+    ADMIN_FLAG(NUMBER, "replicas", "N",
+        "number of replicas for every instance (default: as in the backup)", .not_with = "abort"),
+    ADMIN_FLAG(DURATION, "retention", "TIME",
+        "minimum retention for every instance, to keep old messages", .not_with = "abort"),
+    ADMIN_FLAG(BOOL, "accept-loss", "",
+        "continue without the blocks that are damaged in the backup", .not_with = "abort"),
+    ADMIN_FLAG(
+        SIZE, "rate", "SIZE", "maximum bytes per second (default: no limit)", .not_with = "abort"),
+    ADMIN_FLAG(BOOL, "abort", "", "cancel an unfinished restore; needs no DIR"),
+    { 0 },
 };
 
 static const char *const not_restored[] = {
@@ -42,7 +43,7 @@ static const struct tool_column secret_columns[] = {
 };
 
 struct run {
-    struct tool_meta meta;
+    struct admin_meta meta;
     struct backup_dir dir;
     struct backup_survey survey;
     struct backup_secrets secrets;
@@ -52,28 +53,28 @@ struct run {
 
 /* ---- before the first write ------------------------------------------------------------------ */
 
-static int check_backup(const struct run *run, const struct tool_args *args)
+static int check_backup(const struct run *run, const struct admin_args *args)
 {
     const struct backup_survey *survey = &run->survey;
 
     if (survey->broken_count > 0)
-        return tool_fail(TOOL_CHECK_FAILED, run->dir.path, "take another backup",
+        return tool_fail(ADMIN_CHECK_FAILED, run->dir.path, "take another backup",
             "the logs of %" PRIu64 " shards cannot be replayed", survey->broken_count);
-    if (survey->damaged_block_count > 0 && !tool_args_has(args, "accept-loss"))
-        return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
+    if (survey->damaged_block_count > 0 && !admin_args_has(args, "accept-loss"))
+        return tool_fail(ADMIN_CHECK_FAILED, run->dir.path,
             "get these files from another copy, or use --accept-loss to restore everything else",
             "%" PRIu64 " blocks are damaged", survey->damaged_block_count);
-    if (survey->lacking_count > 0 && !tool_args_has(args, "accept-loss"))
-        return tool_fail(TOOL_CHECK_FAILED, run->dir.path,
+    if (survey->lacking_count > 0 && !admin_args_has(args, "accept-loss"))
+        return tool_fail(ADMIN_CHECK_FAILED, run->dir.path,
             "take another backup, or use --accept-loss to restore everything else",
             "%" PRIu64 " shards lack delayed or half messages", survey->lacking_count);
     for (uint32_t i = 0; i < run->dir.catalog.shard_count; i++) {
         if (survey->logs[i].run_count > RESTORE_SEGMENTS_MAX)
-            return tool_fail(TOOL_REFUSED, run->dir.path, NULL,
+            return tool_fail(ADMIN_REFUSED, run->dir.path, NULL,
                 "a shard would have %u segments, but the limit is %u", survey->logs[i].run_count,
                 RESTORE_SEGMENTS_MAX);
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int check_nodes(const struct run *run, const struct meta_instance *instance)
@@ -81,12 +82,12 @@ static int check_nodes(const struct run *run, const struct meta_instance *instan
     const struct meta_row *row = NULL;
     unsigned count = 0;
 
-    while ((row = tool_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL)
+    while ((row = admin_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL)
         count += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE &&
                  !meta_node_is_leaving(&row->node);
     if (count >= instance->replicas)
-        return TOOL_DONE;
-    return tool_fail(TOOL_CONFLICT, "restore", "start more storage nodes, or use --replicas N",
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_CONFLICT, "restore", "start more storage nodes, or use --replicas N",
         "instance %.*s has %u replicas, but only %u storage nodes are serving",
         (int)instance->name.size_bytes, (const char *)instance->name.base, instance->replicas,
         count);
@@ -97,7 +98,7 @@ static int check_nodes(const struct run *run, const struct meta_instance *instan
 static bool look_at_age(const struct run *run, const struct catalog_part *part,
     const struct meta_instance *instance, struct json_value *entry)
 {
-    uint64_t now_ms = env_wall_ms(run->meta.tool->env), retention_ms = instance->retention_ms;
+    uint64_t now_ms = env_wall_ms(run->meta.admin->env), retention_ms = instance->retention_ms;
     uint64_t oldest_ms = UINT64_MAX, newest_ms = 0;
 
     for (uint32_t k = 0; k < instance->shard_count; k++) {
@@ -121,7 +122,7 @@ static bool look_at_age(const struct run *run, const struct catalog_part *part,
     return young_ms > retention_ms;
 }
 
-static int check_instances(struct run *run, const struct tool_args *args)
+static int check_instances(struct run *run, const struct admin_args *args)
 {
     bool is_expired = false;
     size_t at = 0;
@@ -131,15 +132,15 @@ static int check_instances(struct run *run, const struct tool_args *args)
         struct json_value *entry = json_at(json_get(run->report, "instances"), at);
         int code = check_nodes(run, &instance);
 
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
         json_put_u64(entry, "replicas", instance.replicas);
         json_put_u64(entry, "retentionMs", instance.retention_ms);
         is_expired |= look_at_age(run, &part, &instance, entry);
     }
-    if (!is_expired || run->meta.tool->is_dry_run || tool_args_has(args, "yes"))
-        return TOOL_DONE;
-    return tool_fail(TOOL_CONFLICT, "restore",
+    if (!is_expired || run->meta.admin->is_dry_run || admin_args_has(args, "yes"))
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_CONFLICT, "restore",
         "use --retention TIME to keep the messages, or --yes to accept their deletion",
         "all messages of an instance are past its retention");
 }
@@ -149,33 +150,33 @@ static int check_instances(struct run *run, const struct tool_args *args)
 static void report_print(struct run *run, uint32_t unserved_count)
 {
     struct json_value *report = run->report, *left = json_make_array();
-    struct tool *tool = run->meta.tool;
+    struct admin *admin = run->meta.admin;
 
     for (size_t i = 0; i < ARRAY_COUNT(not_restored); i++)
         json_append_bytes(left, bytes_from_text(not_restored[i]));
     json_put(report, "notRestored", left);
-    json_put_bool(report, "dryRun", tool->is_dry_run);
+    json_put_bool(report, "dryRun", admin->is_dry_run);
     json_put_bool(report, "resumed", run->restore.is_resumed);
     json_put_u64(report, "copiedBytes", run->restore.pace.bytes);
     json_put_u64(report, "unservedShards", unserved_count);
     backup_stale_json(&run->restore, report);
     backup_stale_say(&run->restore, report);
-    if (tool->output == TOOL_JSON) {
-        (void)tool_print_json(tool, report);
+    if (tool_is_json()) {
+        (void)tool_print_json(admin, report);
         run->report = NULL;
         return;
     }
-    printf("%s: the backup of %s\n", tool->is_dry_run ? "would be restored" : "restored",
+    printf("%s: the backup of %s\n", admin->is_dry_run ? "would be restored" : "restored",
         json_get_text(report, "taken", ""));
-    tool_print_table(tool, cmd_cluster_backup_columns, json_get(report, "instances"));
+    tool_print_table(admin, cmd_cluster_backup_columns, json_get(report, "instances"));
     for (size_t i = 0; i < ARRAY_COUNT(not_restored); i++)
         printf("not restored: %s\n", not_restored[i]);
-    if (tool->is_dry_run && (run->secrets.plain == NULL || run->restore.has_new_secrets))
+    if (admin->is_dry_run && (run->secrets.plain == NULL || run->restore.has_new_secrets))
         printf("not restored: secrets: each user gets a new one\n");
     if (json_count(run->restore.new_secrets) == 0)
         return;
     printf("\nThese users have new secrets. They are shown only now:\n");
-    tool_print_table(tool, secret_columns, run->restore.new_secrets);
+    tool_print_table(admin, secret_columns, run->restore.new_secrets);
 }
 
 /* The report comes before the last command: a run that is killed in between is resumed, and shows
@@ -185,120 +186,117 @@ static int write_all(struct run *run)
     struct backup_restore *restore = &run->restore;
     int code = backup_restore_begin(restore);
 
-    if (code == TOOL_DONE && run->meta.tool->is_dry_run) {
+    if (code == ADMIN_DONE && run->meta.admin->is_dry_run) {
         report_print(run, 0);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = backup_restore_write(restore);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     uint32_t unserved_count = backup_restore_wait(restore);
     report_print(run, unserved_count);
     if (fflush(stdout) != 0)
         return tool_fail(
-            TOOL_FAILED, "restore", "run the command again", "the report cannot be written");
+            ADMIN_FAILED, "restore", "run the command again", "the report cannot be written");
     code = backup_restore_end(restore);
-    if (code != TOOL_DONE || unserved_count == 0)
+    if (code != ADMIN_DONE || unserved_count == 0)
         return code;
-    return tool_fail(TOOL_CHECK_FAILED, "restore",
+    return tool_fail(ADMIN_CHECK_FAILED, "restore",
         "check that a compute node is running; `tidectl shard list` shows the shards",
         "the restore has finished, but %u shards are not serving yet", unserved_count);
 }
 
-static int restore_from(struct run *run, const struct tool_args *args)
+static int restore_from(struct run *run, const struct admin_args *args)
 {
-    struct tool *tool = run->meta.tool;
-    int code = backup_restore_check(&run->meta, &run->dir.catalog);
+    struct admin *admin = run->meta.admin;
 
-    if (code == TOOL_DONE && run->dir.catalog.secrets.size_bytes > 0 &&
-        (!tool_args_has(args, "new-secrets") || tool_args_has(args, "passphrase-file")))
-        code = backup_secrets_unlock(tool, args, &run->dir.catalog, &run->secrets);
-    if (code == TOOL_DONE)
-        code = backup_survey_take(&run->dir, &run->survey);
-    if (code != TOOL_DONE)
-        return code;
-    const struct meta_row *cluster = tool_view_next(&run->meta.view, META_TABLE_CLUSTER, NULL);
+    ADMIN_TRY(backup_restore_check(&run->meta, &run->dir.catalog));
+    if (run->dir.catalog.secrets.size_bytes > 0 &&
+        (!admin_args_has(args, "new-secrets") || admin_args_has(args, "passphrase-file")))
+        ADMIN_TRY(backup_secrets_unlock(admin, args, &run->dir.catalog, &run->secrets));
+    ADMIN_TRY(backup_survey_take(&run->dir, &run->survey));
+    const struct meta_row *cluster = admin_view_next(&run->meta.view, META_TABLE_CLUSTER, NULL);
     run->report = backup_survey_json(&run->dir, &run->survey);
     run->restore = (struct backup_restore){ .meta = &run->meta,
         .dir = &run->dir,
         .survey = &run->survey,
         .secrets = &run->secrets,
-        .pace = { .tool = tool, .rate = tool_args_number(args, "rate", 0) },
-        .replicas = (uint8_t)tool_args_number(args, "replicas", 0),
-        .retention_ms = tool_args_number(args, "retention", 0),
-        .has_new_secrets = tool_args_has(args, "new-secrets"),
+        .pace = { .admin = admin, .rate = admin_args_number(args, "rate", 0) },
+        .replicas = (uint8_t)admin_args_number(args, "replicas", 0),
+        .retention_ms = admin_args_number(args, "retention", 0),
+        .has_new_secrets = admin_args_has(args, "new-secrets"),
         .takes_keys = cluster != NULL && cluster->cluster.format >= FORMAT_MESSAGING,
         .new_secrets = json_make_array() };
     json_put(run->report, "newSecrets", run->restore.new_secrets);
     backup_survey_say(run->report);
-    code = check_backup(run, args);
-    if (code == TOOL_DONE)
-        code = tool_meta_look(&run->meta, "restore"); /* the survey may have taken long */
-    if (code == TOOL_DONE)
+    int code = check_backup(run, args);
+    if (code == ADMIN_DONE)
+        code = admin_meta_look(&run->meta, "restore"); /* the survey may have taken long */
+    if (code == ADMIN_DONE)
         code = check_instances(run, args);
-    return code == TOOL_DONE ? write_all(run) : code;
+    return code == ADMIN_DONE ? write_all(run) : code;
 }
 
 /* It takes nothing that the backup has not, so nobody is asked. */
-static int give_up(struct tool_meta *meta)
+static int give_up(struct admin_meta *meta)
 {
     const struct restore_size size = { .is_dry = 1 };
     struct meta_command command = { .type = META_RESTORE_END, .position = RESTORE_ABORT };
-    struct tool *tool = meta->tool;
-    struct tool_answer answer;
+    struct admin *admin = meta->admin;
+    struct admin_answer answer;
 
-    if (tool->is_dry_run)
+    if (admin->is_dry_run)
         command =
             (struct meta_command){ .type = META_RESTORE_BEGIN, .payload = BACKUP_BYTES(size) };
-    tool_meta_command(meta, &command, tool_deadline_ns(tool), &answer);
-    bool was_running = tool->is_dry_run ? answer.status == STATUS_CONFLICT
-                                        : answer.status == STATUS_OK && answer.text[0] == 0;
+    admin_meta_command(meta, &command, admin_deadline_ns(admin), &answer);
+    bool was_running = admin->is_dry_run ? answer.status == STATUS_CONFLICT
+                                         : answer.status == STATUS_OK && answer.text[0] == 0;
     if (!was_running && answer.status != STATUS_OK && answer.status != STATUS_IN_USE)
-        return tool_meta_report(answer.status, "restore", answer.text);
-    if (tool->output == TOOL_JSON) {
+        return admin_meta_report(meta->admin, answer.status, "restore", answer.text);
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_bool(object, "aborted", was_running);
-        json_put_bool(object, "dryRun", tool->is_dry_run);
-        return tool_print_json(tool, object);
+        json_put_bool(object, "dryRun", admin->is_dry_run);
+        return tool_print_json(admin, object);
     }
     if (was_running)
         printf("the restore %s cancelled; completely restored instances are kept: see `tidectl "
                "instance list`\n",
-            tool->is_dry_run ? "would be" : "is");
+            admin->is_dry_run ? "would be" : "is");
     else
         printf("no restore is in progress\n");
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-int cmd_cluster_restore(struct tool *tool, const struct tool_args *args)
+int cmd_cluster_restore(struct admin *admin, const struct admin_args *args)
 {
-    struct run *run = (struct run *)mem_alloc(tool->mem, sizeof(*run)); /* ends with the program */
-    uint64_t replicas = tool_args_number(args, "replicas", 1);
-    bool is_abort = tool_args_has(args, "abort");
+    struct run *run = (struct run *)mem_alloc(admin->mem, sizeof(*run)); /* ends with the program */
+    uint64_t replicas = admin_args_number(args, "replicas", 1);
+    bool is_abort = admin_args_has(args, "abort");
 
     if (args->word_count == 0 && !is_abort)
-        return tool_fail(TOOL_USAGE, "restore", "use `tidectl cluster restore DIR`",
+        return tool_fail(ADMIN_USAGE, "restore", "use `tidectl cluster restore DIR`",
             "the backup directory is missing");
     if (replicas < 1 || replicas > REPLICAS_MAX)
         return tool_fail(
-            TOOL_USAGE, "--replicas", NULL, "the value must be from 1 to %d", REPLICAS_MAX);
-    if (tool_args_number(args, "retention", 0) > RESTORE_NUMBER_MAX)
-        return tool_fail(TOOL_USAGE, "--retention", NULL, "the value is too large");
+            ADMIN_USAGE, "--replicas", NULL, "the value must be from 1 to %d", REPLICAS_MAX);
+    if (admin_args_number(args, "retention", 0) > RESTORE_NUMBER_MAX)
+        return tool_fail(ADMIN_USAGE, "--retention", NULL, "the value is too large");
     if (is_abort) {
-        int code = tool_meta_begin(tool, &run->meta);
+        int code = admin_meta_begin(admin, &run->meta);
 
-        return code == TOOL_DONE ? give_up(&run->meta) : code;
+        return code == ADMIN_DONE ? give_up(&run->meta) : code;
     }
-    int code = backup_dir_open(&run->dir, tool, args->words[0], false);
-    if (code == TOOL_DONE)
-        code = tool_meta_begin(tool, &run->meta);
-    if (code == TOOL_DONE)
+    int code = backup_dir_open(&run->dir, admin, args->words[0], false);
+    if (code == ADMIN_DONE)
+        code = admin_meta_begin(admin, &run->meta);
+    if (code == ADMIN_DONE)
         code = restore_from(run, args);
     json_release(run->report);
-    backup_survey_deinit(&run->survey, tool->mem);
-    backup_secrets_deinit(&run->secrets, tool->mem);
+    backup_survey_deinit(&run->survey, admin->mem);
+    backup_secrets_deinit(&run->secrets, admin->mem);
     backup_dir_close(&run->dir);
     return code;
 }

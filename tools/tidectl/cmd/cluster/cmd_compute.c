@@ -3,11 +3,13 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cli/cli_list.h"
-#include "tools/tidectl/cmd/tenants/capacity_text.h"
-#include "tools/tidectl/tool_kind.h"
-#include "tools/tidectl/tool_progress.h"
-#include "tools/tidectl/tool_usable.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/admin_list.h"
+#include "tools/admin/admin_progress.h"
+#include "tools/admin/admin_usable.h"
+#include "tools/admin/tenants/capacity_text.h"
+#include "tools/tidectl/tool.h"
+#include "tools/tidectl/tool_print.h"
 
 #define LOOK_MS 5u /* between two looks at a node that drains */
 
@@ -16,12 +18,12 @@ struct holding {
     unsigned held_count; /* owned, or still to be owned */
 };
 
-static struct holding holding_of(const struct tool_view *view, struct uuid node)
+static struct holding holding_of(const struct admin_view *view, struct uuid node)
 {
     struct holding holding = { 0 };
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_SHARD, row)) != NULL) {
         bool is_owned = uuid_equal(row->shard.owner.node, node);
 
         holding.owned_count += is_owned;
@@ -49,7 +51,7 @@ static const char *state_name(const struct meta_node *node, struct holding holdi
     return "unknown";
 }
 
-static struct json_value *node_json(const struct tool_view *view, const struct meta_row *row)
+static struct json_value *node_json(const struct admin_view *view, const struct meta_row *row)
 {
     const struct meta_node *node = &row->node;
 
@@ -57,7 +59,7 @@ static struct json_value *node_json(const struct tool_view *view, const struct m
         return NULL;
     struct json_value *object = json_make_object();
     struct holding holding = holding_of(view, node->uuid);
-    const struct meta_instance *owner = tool_view_instance(view, node->dedicated_to);
+    const struct meta_instance *owner = admin_view_instance(view, node->dedicated_to);
     json_put_bytes(object, "name", node->name);
     api_json_put_id(object, "id", node->id);
     api_json_put_state(object, node, state_name(node, holding));
@@ -82,7 +84,7 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static const struct tool_kind nodes = { "node", META_TABLE_NODE, false, node_json, columns };
+static const struct admin_kind nodes = { "node", META_TABLE_NODE, false, node_json };
 
 /* ---- capacity -------------------------------------------------------------------------------- */
 
@@ -94,19 +96,19 @@ static const struct tool_column pool_columns[] = {
     { 0 },
 };
 
-static int capacity(struct tool *tool, const struct tool_args *args)
+static int capacity(struct admin *admin, const struct admin_args *args)
 {
     const struct meta_row *row = NULL;
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
     char name[POOL_NAME_BYTES];
     uint32_t serving_count = 0;
 
     (void)args;
-    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
+    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
         serving_count += api_json_is_serving(&row->node);
-    row = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    row = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     if (row == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "compute", NULL, "there is no cluster yet");
+        return tool_fail(ADMIN_NOT_FOUND, "compute", NULL, "there is no cluster yet");
     struct json_value *object = api_json_pool(&row->cluster, serving_count);
     struct json_value *desired = json_make_array();
     for (uint32_t ordinal = 1; ordinal <= POOL_NODES_MAX; ordinal++) {
@@ -116,18 +118,18 @@ static int capacity(struct tool *tool, const struct tool_args *args)
     }
     json_put(object, "desired", desired);
     json_put(object, "history", api_json_pool_history(&row->cluster));
-    return capacity_text_print(tool, pool_columns, object);
+    return tool_print_with_history(admin, pool_columns, object);
 }
 
 /* ---- marks ----------------------------------------------------------------------------------- */
 
 /* Nodes choose their names, and rows of those that are gone stay: one that is there goes first. */
-static int find(const struct tool_view *view, const char *name, struct meta_node *out)
+static int find(const struct admin_view *view, const char *name, struct meta_node *out)
 {
     const struct meta_row *row = NULL, *found = NULL;
     unsigned live_count = 0;
 
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
         if (row->node.role != META_ROLE_COMPUTE || !bytes_equal_text(row->node.name, name))
             continue;
         bool is_removed = row->node.state == META_NODE_REMOVED;
@@ -137,79 +139,80 @@ static int find(const struct tool_view *view, const char *name, struct meta_node
         live_count += is_live;
     }
     if (found == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "compute",
+        return tool_fail(ADMIN_NOT_FOUND, "compute",
             "`tidectl compute list` shows all compute nodes", "there is no compute node %s", name);
     if (live_count > 1)
-        return tool_fail(TOOL_CONFLICT, "compute", "start each node with a different --name",
+        return tool_fail(ADMIN_CONFLICT, "compute", "start each node with a different --name",
             "%u compute nodes are named %s", live_count, name);
     *out = found->node;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int wait_handed_over(
-    struct tool_meta *meta, struct uuid node, const char *what, uint64_t deadline_ns)
+    struct admin_meta *meta, struct uuid node, const char *what, uint64_t deadline_ns)
 {
-    struct env *env = meta->tool->env;
-    struct tool_progress progress;
+    struct env *env = meta->admin->env;
+    struct admin_progress progress;
     unsigned total = 0;
 
-    tool_progress_start(&progress, meta->tool, what, "shards");
+    admin_progress_start(&progress, meta->admin, what, "shards");
     for (;;) {
         /* The watch keeps the view current; a barrier, which is an entry of the log, confirms. */
         enum status status = holding_of(&meta->view, node).held_count > 0
                                  ? STATUS_OK
-                                 : tool_meta_view(meta, deadline_ns);
+                                 : admin_meta_view(meta, deadline_ns);
         unsigned count = holding_of(&meta->view, node).held_count;
 
         if (status == STATUS_OK && count == 0) {
-            tool_progress_end(&progress);
-            return TOOL_DONE;
+            admin_progress_end(&progress);
+            return ADMIN_DONE;
         }
         total = (unsigned)u64_max(total, count);
-        tool_progress_update(&progress, total - count, total);
+        admin_progress_update(&progress, total - count, total);
         if (status != STATUS_OK || env_now_ns(env) >= deadline_ns)
-            return tool_fail(TOOL_UNCERTAIN, what,
+            return tool_fail(ADMIN_UNCERTAIN, what,
                 "the drain continues; run the same command to wait again, or see `tidectl shard "
                 "list`",
                 "the node still had %u shards when the timeout expired", count);
-        (void)tool_wait(meta->tool, env_now_ns(env) + LOOK_MS * 1000000u);
+        (void)admin_wait(meta->admin, env_now_ns(env) + LOOK_MS * 1000000u);
     }
 }
 
-static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mark, const char *done)
+static int set_mark(
+    struct admin *admin, const char *name, enum meta_node_mark mark, const char *done)
 {
     struct meta_command command = { .type = META_NODE_MARK };
     struct meta_node node = { 0 };
-    struct tool_meta meta;
-    struct tool_answer answer;
+    struct admin_meta meta;
+    struct admin_answer answer;
     char what[NAME_BYTES_MAX + 16];
-    uint64_t deadline_ns = tool_deadline_ns(tool);
-    int code = tool_meta_begin(tool, &meta);
+    uint64_t deadline_ns = admin_deadline_ns(admin);
+    int code = admin_meta_begin(admin, &meta);
 
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = find(&meta.view, name, &node);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     (void)text_format(what, sizeof(what), "node %s", name);
-    if (tool->is_dry_run)
-        return tool_print_dry_run(tool, what, done);
+    if (admin->is_dry_run)
+        return tool_print_dry_run(admin, what, done);
     command.row = (struct meta_row){ .table = META_TABLE_NODE,
         .node = {
             .uuid = node.uuid, .role = node.role, .name = node.name, .mark = (uint8_t)mark } };
     unsigned before_count = holding_of(&meta.view, node.uuid).held_count;
-    uint64_t asked_ms = env_now_ms(tool->env);
-    tool_meta_command(&meta, &command, deadline_ns, &answer);
+    uint64_t asked_ms = env_now_ms(admin->env);
+    admin_meta_command(&meta, &command, deadline_ns, &answer);
     if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, what, answer.text);
+        return admin_meta_report(admin, answer.status, what, answer.text);
     if (answer.row.table == META_TABLE_NODE)
         node = answer.row.node;
     if (mark == META_MARK_DRAIN)
         code = wait_handed_over(&meta, node.uuid, what, deadline_ns);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
-    uint64_t took_ms = env_now_ms(tool->env) - asked_ms;
+    uint64_t took_ms = env_now_ms(admin->env) - asked_ms;
     const char *outcome = answer.text[0] != 0 ? answer.text : done;
-    if (tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = node_json(&meta.view, &(struct meta_row){ .node = node });
 
         if (mark == META_MARK_DRAIN) {
@@ -217,7 +220,7 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
             json_put_u64(object, "handOverMs", took_ms);
         }
         json_put_text(object, "outcome", outcome);
-        return tool_print_json(tool, object);
+        return tool_print_json(admin, object);
     }
     if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0)
         printf("%s drained: %u shards moved in %" PRIu64
@@ -225,63 +228,63 @@ static int set_mark(struct tool *tool, const char *name, enum meta_node_mark mar
             what, before_count, took_ms);
     else
         printf("%s %s\n", what, outcome);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int cordon(struct tool *tool, const struct tool_args *args)
+static int cordon(struct admin *admin, const struct admin_args *args)
 {
-    return set_mark(tool, args->words[0], META_MARK_CORDON, "cordoned");
+    return set_mark(admin, args->words[0], META_MARK_CORDON, "cordoned");
 }
 
-static int uncordon(struct tool *tool, const struct tool_args *args)
+static int uncordon(struct admin *admin, const struct admin_args *args)
 {
-    return set_mark(tool, args->words[0], META_MARK_NONE, "uncordoned");
+    return set_mark(admin, args->words[0], META_MARK_NONE, "uncordoned");
 }
 
-static int drain(struct tool *tool, const struct tool_args *args)
+static int drain(struct admin *admin, const struct admin_args *args)
 {
-    return set_mark(tool, args->words[0], META_MARK_DRAIN, "drained");
+    return set_mark(admin, args->words[0], META_MARK_DRAIN, "drained");
 }
 
-static int remove_one(struct tool *tool, const struct tool_args *args)
+static int remove_one(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_COMPUTE_REMOVE };
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
     struct meta_node node = { 0 };
-    int code = find(&meta->view, args->words[0], &node);
 
-    if (code == TOOL_DONE && !tool->is_dry_run && node.state != META_NODE_LOST &&
-        node.state != META_NODE_REMOVED)
-        code = tool_confirm(args, args->words[0],
+    ADMIN_TRY(find(&meta->view, args->words[0], &node));
+    if (!admin->is_dry_run && node.state != META_NODE_LOST && node.state != META_NODE_REMOVED)
+        ADMIN_TRY(tool_confirm(args, args->words[0],
             "run `tidectl compute drain` first, so that its clients are not disrupted",
-            "the node is running, and it would be removed", "The node is running. Remove it");
-    if (code != TOOL_DONE)
-        return code;
+            "the node is running, and it would be removed", "The node is running. Remove it"));
     command.row.node =
         (struct meta_node){ .uuid = node.uuid, .role = node.role, .name = node.name };
-    code = tool_kind_change(meta, &nodes, &command, args->words[0], "removed");
-    if (code == TOOL_DONE)
-        tool_usable_without(meta, &node);
+    int code = tool_print_change(meta, &nodes, &command, args->words[0], "removed");
+    if (code == ADMIN_DONE)
+        admin_usable_without(meta, &node);
     return code;
 }
 
 const struct tool_command tool_cmd_compute[] = {
-    { "compute", "list", "[PATTERN]",
-        "List the compute nodes, their states and the number of shards that they own",
-        "tidectl compute list -o json", NULL, 0, 1, &nodes, cli_list_kind },
-    { "compute", "capacity", "",
+    { &(const struct admin_command)ADMIN_COMMAND("compute", "list", "[PATTERN]",
+          "List the compute nodes, their states and the number of shards that they own",
+          "tidectl compute list -o json", NULL, 0, 1, .kind = &nodes, .is_view = true,
+          .run = admin_list_kind),
+        .columns = columns },
+    TOOL_COMMAND(capacity, "compute", "capacity", "",
         "Show how many compute nodes the traffic needs, and why that number changed",
-        "tidectl compute capacity", NULL, 0, 0, &nodes, capacity },
-    { "compute", "cordon", "NODE",
+        "tidectl compute capacity", NULL, 0, 0, .kind = &nodes, .is_view = true),
+    TOOL_COMMAND(cordon, "compute", "cordon", "NODE",
         "Stop assigning new shards to a node; it keeps its current shards",
-        "tidectl compute cordon compute-2", NULL, 1, 1, NULL, cordon },
-    { "compute", "uncordon", "NODE", "Allow a cordoned node to receive shards again",
-        "tidectl compute uncordon compute-2", NULL, 1, 1, NULL, uncordon },
-    { "compute", "drain", "NODE",
+        "tidectl compute cordon compute-2", NULL, 1, 1),
+    TOOL_COMMAND(uncordon, "compute", "uncordon", "NODE",
+        "Allow a cordoned node to receive shards again", "tidectl compute uncordon compute-2", NULL,
+        1, 1),
+    TOOL_COMMAND(drain, "compute", "drain", "NODE",
         "Move a node's shards to other nodes and wait; the node then shuts down gracefully",
-        "tidectl compute drain compute-2", NULL, 1, 1, NULL, drain },
-    { "compute", "remove", "NODE [--dry-run] [--yes]",
+        "tidectl compute drain compute-2", NULL, 1, 1),
+    TOOL_COMMAND(remove_one, "compute", "remove", "NODE [--dry-run] [--yes]",
         "Remove a node permanently and revoke its certificate; a running node needs confirmation",
-        "tidectl compute remove compute-2", NULL, 1, 1, &nodes, remove_one },
+        "tidectl compute remove compute-2", NULL, 1, 1, .kind = &nodes),
     { 0 },
 };

@@ -7,9 +7,10 @@
 #include "base/text.h"
 #include "net/proto/enrol.h"
 #include "net/proto/events.h"
-#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/events_text.h"
+#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/tidectl/tool_print.h"
 
 #define LIMIT_DEFAULT 100u
 #define LEADER_MS     3000u /* an election fits */
@@ -24,7 +25,7 @@ struct operator_name {
 };
 
 struct reading {
-    struct tool_meta meta;
+    struct admin_meta meta;
     const char *what;
     const char *instance; /* NULL: the entries of all instances, and of the cluster */
     enum events_ring first, last;
@@ -39,28 +40,28 @@ struct reading {
 
 /* clang-format off */
 #define READING_FLAGS \
-    { "follow", 'f', TOOL_FLAG_BOOL, "", \
-        "keep printing new entries; with -o json, one object per line" }, \
-    { "since", 0, TOOL_FLAG_TEXT, "TIME", \
-        "start at this time, such as -15m or 2026-12-18T04:42:00Z" }, \
-    { "limit", 0, TOOL_FLAG_NUMBER, "N", \
-        "print only the newest N entries (default 100; all with --since)" }
+    ADMIN_FLAG(BOOL, "follow", "", \
+        "keep printing new entries; with -o json, one object per line", .letter = 'f'), \
+    ADMIN_FLAG(TEXT, "since", "TIME", \
+        "start at this time, such as -15m or 2026-12-18T04:42:00Z"), \
+    ADMIN_FLAG(NUMBER, "limit", "N", \
+        "print only the newest N entries (default 100; all with --since)")
 /* clang-format on */
 
-const struct tool_flag cmd_events_flags[] = {
+const struct admin_flag cmd_events_flags[] = {
     READING_FLAGS,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    { 0 },
 };
 
-static const struct tool_flag audit_flags[] = {
+static const struct admin_flag audit_flags[] = {
     READING_FLAGS,
-    { "instance", 0, TOOL_FLAG_TEXT, "NAME", "list only the changes in this instance" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    ADMIN_FLAG(TEXT, "instance", "NAME", "list only the changes in this instance"),
+    { 0 },
 };
 
-static int parse_since(struct tool *tool, const char *text, uint64_t *out)
+static int parse_since(struct admin *admin, const char *text, uint64_t *out)
 {
-    uint64_t wall_ms = env_wall_ms(tool->env), ago_ms;
+    uint64_t wall_ms = env_wall_ms(admin->env), ago_ms;
     struct message_from from;
 
     if (message_from_parse(text, wall_ms, &from) == STATUS_OK && from.kind == MESSAGE_FROM_TIME)
@@ -68,10 +69,10 @@ static int parse_since(struct tool *tool, const char *text, uint64_t *out)
     else if (config_parse_duration_ms(text, &ago_ms) == STATUS_OK)
         *out = wall_ms - u64_min(ago_ms, wall_ms);
     else
-        return tool_fail(TOOL_USAGE, "--since",
+        return tool_fail(ADMIN_USAGE, "--since",
             "use a relative time such as -15m, or a time such as 2026-12-18T04:42:00Z",
             "\"%s\" is not a valid time", text);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* Records beyond `index` are left for the next turn: another ring may have older ones by then. */
@@ -85,12 +86,12 @@ static MUST_USE enum status read_ring(
         uint8_t bytes[32];
         struct writer out = writer_make(bytes, sizeof(bytes));
         struct events_record record;
-        struct tool_answer answer;
+        struct admin_answer answer;
         enum status status;
 
         events_request_encode(&out, &request);
-        tool_meta_call(&reading->meta, EVENTS_READ, writer_slice(&out),
-            tool_deadline_ns(reading->meta.tool), &answer);
+        admin_meta_call(&reading->meta, EVENTS_READ, writer_slice(&out),
+            admin_deadline_ns(reading->meta.admin), &answer);
         TRY(answer.status);
         struct reader page = { answer.result };
         TRY(reader_u8(&page, &has_more));
@@ -159,14 +160,15 @@ static void keep_instance(struct reading *reading)
 /* What has come since the last call. */
 static MUST_USE enum status read_all(struct reading *reading)
 {
-    struct tool *tool = reading->meta.tool;
-    struct tool_answer barrier;
+    struct admin *admin = reading->meta.admin;
+    struct admin_answer barrier;
     enum status status = STATUS_OK;
 
     arena_reset(&reading->meta.arena);
     reading->count = 0;
-    tool_meta_call(&reading->meta, META_BARRIER, BYTES_NONE,
-        u64_min(tool_deadline_ns(tool), env_now_ns(tool->env) + LEADER_MS * 1000000ull), &barrier);
+    admin_meta_call(&reading->meta, META_BARRIER, BYTES_NONE,
+        u64_min(admin_deadline_ns(admin), env_now_ns(admin->env) + LEADER_MS * 1000000ull),
+        &barrier);
     bool is_leaderless = barrier.status != STATUS_OK;
     uint64_t index = is_leaderless ? 0 : barrier.barrier_index;
     if (reading->first == EVENTS_AUDIT)
@@ -190,7 +192,7 @@ static MUST_USE enum status read_all(struct reading *reading)
 
 static void print(struct reading *reading, uint64_t limit, bool follows)
 {
-    struct tool *tool = reading->meta.tool;
+    struct admin *admin = reading->meta.admin;
     struct json_value *array = json_make_array();
     char line[EVENTS_LINE_BYTES];
 
@@ -198,16 +200,16 @@ static void print(struct reading *reading, uint64_t limit, bool follows)
         i++)
         json_append(array, events_text_json(&reading->records[i],
                                operator_name(reading, reading->records[i].caller)));
-    if (tool->output == TOOL_JSON && !follows) {
-        (void)tool_print_json(tool, array);
+    if (tool_is_json() && !follows) {
+        (void)tool_print_json(admin, array);
         return;
     }
     for (size_t i = 0; i < json_count(array); i++) {
-        char *json = json_print(tool->mem, json_at(array, i), JSON_STYLE_LINE);
+        char *json = json_print(admin->mem, json_at(array, i), JSON_STYLE_LINE);
 
         events_text_line(json_at(array, i), line);
-        printf("%s\n", tool->output == TOOL_JSON ? json : line);
-        mem_free(tool->mem, json);
+        printf("%s\n", tool_is_json() ? json : line);
+        mem_free(admin->mem, json);
     }
     json_release(array);
 }
@@ -217,64 +219,61 @@ static int follow(struct reading *reading)
 {
     bool is_cut_off = false;
 
-    while (fflush(stdout) == 0 && tool_pause(reading->meta.tool, FOLLOW_MS, UINT64_MAX)) {
+    while (fflush(stdout) == 0 && admin_pause(reading->meta.admin, FOLLOW_MS, UINT64_MAX)) {
         enum status status = read_all(reading);
 
         print(reading, UINT64_MAX, true);
         if (status_class(status) == STATUS_CLASS_FINAL)
-            return tool_meta_report(status, reading->what, NULL);
+            return admin_meta_report(reading->meta.admin, status, reading->what, NULL);
         if (status != STATUS_OK && !is_cut_off)
             tool_say("the metadata service is not reachable: retrying");
         is_cut_off = status != STATUS_OK;
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int list(
-    struct tool *tool, const struct tool_args *args, enum events_ring first, enum events_ring last)
+static int list(struct admin *admin, const struct admin_args *args, enum events_ring first,
+    enum events_ring last)
 {
-    struct reading *reading = (struct reading *)mem_alloc(tool->mem, sizeof(*reading));
-    const char *since = tool_args_text(args, "since", NULL);
-    bool follows = tool_args_has(args, "follow");
-    int code = since == NULL ? TOOL_DONE : parse_since(tool, since, &reading->since_ms);
+    struct reading *reading = (struct reading *)mem_alloc(admin->mem, sizeof(*reading));
+    const char *since = admin_args_text(args, "since", NULL);
+    bool follows = admin_args_has(args, "follow");
 
-    if (code == TOOL_DONE)
-        code = tool_meta_open(tool, &reading->meta);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(since == NULL ? ADMIN_DONE : parse_since(admin, since, &reading->since_ms));
+    ADMIN_TRY(admin_meta_open(admin, &reading->meta));
     reading->what = first == EVENTS_AUDIT ? "audit" : "events";
-    reading->instance = first == EVENTS_AUDIT ? tool_args_text(args, "instance", NULL) : NULL;
+    reading->instance = first == EVENTS_AUDIT ? admin_args_text(args, "instance", NULL) : NULL;
     reading->first = first;
     reading->last = last;
     reading->records =
-        (struct events_record *)mem_alloc(tool->mem, RECORDS_MAX * sizeof(reading->records[0]));
+        (struct events_record *)mem_alloc(admin->mem, RECORDS_MAX * sizeof(reading->records[0]));
     enum status status = read_all(reading);
     if (status == STATUS_UNSUPPORTED)
-        return tool_fail(TOOL_FAILED, reading->what, "tidectl cluster upgrade status",
+        return tool_fail(ADMIN_FAILED, reading->what, "tidectl cluster upgrade status",
             "the metadata service runs an older version that does not record these entries");
     if (status != STATUS_OK)
-        return tool_meta_report(status, reading->what, NULL);
+        return admin_meta_report(admin, status, reading->what, NULL);
     if (reading->count == 0 && since == NULL && reading->instance == NULL)
         tool_say("nothing is recorded yet; an upgraded cluster starts recording after `tidectl "
                  "upgrade finalize`");
-    print(reading, tool_args_number(args, "limit", since == NULL ? LIMIT_DEFAULT : UINT64_MAX),
+    print(reading, admin_args_number(args, "limit", since == NULL ? LIMIT_DEFAULT : UINT64_MAX),
         follows);
-    return follows ? follow(reading) : TOOL_DONE;
+    return follows ? follow(reading) : ADMIN_DONE;
 }
 
-int cmd_events(struct tool *tool, const struct tool_args *args)
+int cmd_events(struct admin *admin, const struct admin_args *args)
 {
-    return list(tool, args, EVENTS_LASTING, EVENTS_SCALING);
+    return list(admin, args, EVENTS_LASTING, EVENTS_SCALING);
 }
 
-static int audit_list(struct tool *tool, const struct tool_args *args)
+static int audit_list(struct admin *admin, const struct admin_args *args)
 {
-    return list(tool, args, EVENTS_AUDIT, EVENTS_AUDIT);
+    return list(admin, args, EVENTS_AUDIT, EVENTS_AUDIT);
 }
 
 const struct tool_command tool_cmd_audit[] = {
-    { "audit", "list", "[-f] [--since TIME] [--limit N]",
+    TOOL_COMMAND(audit_list, "audit", "list", "[-f] [--since TIME] [--limit N]",
         "List the changes that operators and admin users made, with their outcomes",
-        "tidectl audit list --since -24h", audit_flags, 0, 0, NULL, audit_list },
+        "tidectl audit list --since -24h", audit_flags, 0, 0),
     { 0 },
 };

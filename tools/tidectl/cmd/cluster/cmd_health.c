@@ -2,10 +2,11 @@
  * prints the findings. Exit 9: a person is needed. */
 #include <stdio.h>
 
+#include "tools/admin/admin_limit.h"
 #include "tools/tidectl/cli/cli_terminal.h"
-#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/health_gather.h"
-#include "tools/tidectl/tool_limit.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_print.h"
 
 #define AGAIN_MS 1500u /* a failover or an election fits */
 
@@ -73,29 +74,27 @@ static void report_print(const struct health_report *report)
 }
 
 /* False: --timeout cut it short, so nodes that are well may have seemed silent. */
-static bool look(struct tool_meta *meta, struct health_facts *facts, struct health_report *out)
+static bool look(struct admin_meta *meta, struct health_facts *facts, struct health_report *out)
 {
     health_gather(meta, facts);
     health_judge(facts, out);
-    return !tool_limit_is_over(meta->tool);
+    return !admin_limit_is_over(meta->admin);
 }
 
-int cmd_health(struct tool *tool, const struct tool_args *args)
+int cmd_health(struct admin *admin, const struct admin_args *args)
 {
     static struct health_report first, second;
     const struct health_report *report = &first;
     struct health_facts facts;
-    struct tool_meta meta;
-    int code = tool_meta_open(tool, &meta);
+    struct admin_meta meta;
 
-    if (code != TOOL_DONE)
-        return code;
-    if (tool_args_has(args, "timeout")) /* the wait for a leader must leave time for the others */
-        tool->timeout_ms /= 2;
+    ADMIN_TRY(admin_meta_open(admin, &meta));
+    if (admin_args_has(args, "timeout")) /* the wait for a leader must leave time for the others */
+        admin->timeout_ms /= 2;
     bool is_whole = look(&meta, &facts, &first);
     if (is_whole && facts.has_leader && health_may_pass(&first)) {
         /* Without a leader there is no second look: the first one has waited for it. */
-        is_whole = tool_pause(tool, AGAIN_MS, UINT64_MAX) && look(&meta, &facts, &second);
+        is_whole = admin_pause(admin, AGAIN_MS, UINT64_MAX) && look(&meta, &facts, &second);
         if (is_whole) {
             health_confirm(&first, &second);
             report = &second;
@@ -103,9 +102,9 @@ int cmd_health(struct tool *tool, const struct tool_args *args)
     }
     if (!is_whole)
         tool_say("note: --timeout was too short to confirm these findings");
-    if (tool->output == TOOL_JSON)
-        (void)tool_print_json(tool, report_json(report));
+    if (tool_is_json())
+        (void)tool_print_json(admin, report_json(report));
     else
         report_print(report);
-    return health_worst(report) == HEALTH_INFO ? TOOL_DONE : TOOL_CHECK_FAILED;
+    return health_worst(report) == HEALTH_INFO ? ADMIN_DONE : ADMIN_CHECK_FAILED;
 }

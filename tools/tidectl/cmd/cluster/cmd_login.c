@@ -4,24 +4,25 @@
 #include "base/text.h"
 #include "net/address.h"
 #include "net/tls_certificate.h"
+#include "tools/admin/admin_operator.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_operator.h"
+#include "tools/tidectl/tool_print.h"
 
 #define TOKEN_FILE_BYTES 1024
 
 struct login {
-    struct tool *tool;
+    struct admin *admin;
     struct enrol_client client;
     struct node_files files;
-    struct tool_context context;
+    struct admin_context context;
     bool is_over;
     bool is_kept; /* --if-needed has found a certificate */
 };
 
-static int token_read(const struct tool_args *args, struct enrol_token *out)
+static int token_read(struct admin *admin, const struct admin_args *args, struct enrol_token *out)
 {
-    const char *token = tool_args_text(args, "token", NULL);
-    const char *path = tool_args_text(args, "token-file", NULL);
+    const char *token = admin_args_text(args, "token", NULL);
+    const char *path = admin_args_text(args, "token-file", NULL);
     const char *hint = "`tidectl token create --role operator` creates a token";
     char text[TOKEN_FILE_BYTES] = "";
 
@@ -29,16 +30,16 @@ static int token_read(const struct tool_args *args, struct enrol_token *out)
         enum status status = env_uv_store_read(path, text, sizeof(text));
 
         if (status != STATUS_OK)
-            return tool_operator_fail(path, status);
+            return admin_operator_fail(admin, path, status);
     }
     enum status status = enrol_token_parse(bytes_from_text(token != NULL ? token : text), out);
     if (status != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--token", hint,
+        return tool_fail(ADMIN_USAGE, "--token", hint,
             status == STATUS_CORRUPT ? "the token is truncated or mistyped" : "a token is needed");
     if (out->role != ENROL_OPERATOR)
-        return tool_fail(TOOL_DENIED, "--token", hint,
+        return tool_fail(ADMIN_DENIED, "--token", hint,
             "the token is for the role %s, not for an operator", enrol_role_name(out->role));
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static void on_enrolled(struct enrol_client *client)
@@ -46,7 +47,7 @@ static void on_enrolled(struct enrol_client *client)
     struct login *login = CONTAINER_OF(client, struct login, client);
 
     login->is_over = true;
-    tool_wake(login->tool);
+    admin_wake(login->admin);
 }
 
 /* A key that is there from before is used again: so is the token, if the last run was cut off. */
@@ -61,21 +62,22 @@ static int enrol(struct login *login)
     if (status == STATUS_OK)
         status = env_uv_store_lock(files->directory, &lock); /* until the run ends */
     if (status != STATUS_OK)
-        return tool_operator_fail(files->directory, status);
-    status = node_files_prepare(files, login->tool->mem);
+        return admin_operator_fail(login->admin, files->directory, status);
+    status = node_files_prepare(files, login->admin->mem);
     if (status != STATUS_OK)
-        return tool_operator_fail(files->failed, status);
-    client->env = login->tool->env;
+        return admin_operator_fail(login->admin, files->failed, status);
+    client->env = login->admin->env;
     client->holding = node_files_holding(files, "");
-    client->deadline_ns = tool_deadline_ns(login->tool);
+    client->deadline_ns = admin_deadline_ns(login->admin);
     client->done = on_enrolled;
     enrol_client_start(client);
     while (!login->is_over)
-        (void)tool_wait(login->tool, 0); /* it has a deadline of its own */
+        (void)admin_wait(login->admin, 0); /* it has a deadline of its own */
     if (client->status != STATUS_OK)
-        return tool_fail(tool_exit_of(client->status), "login", NULL, "%s", client->why);
+        return tool_fail(admin_code_of(client->status), "login", NULL, "%s", client->why);
     status = node_files_store(files, &client->grant);
-    return status == STATUS_OK ? TOOL_DONE : tool_operator_fail(files->failed, status);
+    return status == STATUS_OK ? ADMIN_DONE
+                               : admin_operator_fail(login->admin, files->failed, status);
 }
 
 /* Returns true if the context's directory has a certificate that has not expired. The directory is
@@ -88,24 +90,24 @@ static bool has_certificate(struct login *login)
     (void)text_format(files->directory, sizeof(files->directory), "%s", login->context.tls);
     return node_files_load(files) == STATUS_OK &&
            tls_certificate_read(bytes_from_text(files->certificate), &own) == STATUS_OK &&
-           env_wall_ms(login->tool->env) < own.ends_ms;
+           env_wall_ms(login->admin->env) < own.ends_ms;
 }
 
 /* Returns true if config.toml has the context already. That one stays as it is, because it may have
  * learned newer addresses than those of the command line. */
 static bool has_context(struct login *login)
 {
-    char path[TOOL_PATH_BYTES], tls[TOOL_PATH_BYTES], meta[TOOL_PATH_BYTES], *text;
-    struct tool_context *context = &login->context;
+    char path[ADMIN_PATH_BYTES], tls[ADMIN_PATH_BYTES], meta[ADMIN_PATH_BYTES], *text;
+    struct admin_context *context = &login->context;
 
-    if (tool_context_load(login->tool, path, &text) != TOOL_DONE)
+    if (admin_context_load(login->admin, path, &text) != ADMIN_DONE)
         return false;
-    bool is_there = tool_context_read(text, context->name, "tls", tls, sizeof(tls)) &&
+    bool is_there = admin_context_read(text, context->name, "tls", tls, sizeof(tls)) &&
                     strcmp(tls, context->tls) == 0 &&
-                    tool_context_read(text, context->name, "meta", meta, sizeof(meta));
+                    admin_context_read(text, context->name, "meta", meta, sizeof(meta));
     if (is_there)
         memcpy(context->meta, meta, sizeof(meta));
-    mem_free(login->tool->mem, text);
+    mem_free(login->admin->mem, text);
     return is_there;
 }
 
@@ -115,7 +117,7 @@ static int login_print(const struct login *login)
     char id[TEXT_UUID_BYTES];
 
     text_hex(client->token.cluster.bytes, sizeof(struct uuid), false, id);
-    if (login->tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_text(object, "clusterId", id);
@@ -125,66 +127,61 @@ static int login_print(const struct login *login)
             json_put_text(object, "name", NULL);
         else
             json_put_bytes(object, "name", client->grant.name);
-        return tool_print_json(login->tool, object);
+        return tool_print_json(login->admin, object);
     }
     if (login->is_kept)
         printf("already logged in to cluster %s, with context %s\n", id, login->context.name);
-    else if (login->tool->is_dry_run)
+    else if (login->admin->is_dry_run)
         printf("would log in to cluster %s\n", id);
     else
         printf("logged in to cluster %s as %.*s\ncontext %s selected\n", id,
             (int)client->grant.name.size_bytes, (const char *)client->grant.name.base,
             login->context.name);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int login_run(struct tool *tool, const struct tool_args *args)
+static int login_run(struct admin *admin, const struct admin_args *args)
 {
-    struct login login = { .tool = tool };
+    struct login login = { .admin = admin };
     struct enrol_client *client = &login.client;
-    const char *name = tool_args_text(args, "name", NULL);
+    const char *name = admin_args_text(args, "name", NULL);
     char *meta = login.context.meta;
 
-    if (address_parse_list(bytes_from_text(args->words[0]), TOOL_META_PORT, client->addresses,
+    if (address_parse_list(bytes_from_text(args->words[0]), ADMIN_META_PORT, client->addresses,
             META_CLIENT_ADDRESSES_MAX, &client->address_count) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "login", "use HOST[:PORT]", "\"%s\" is not a valid address",
+        return tool_fail(ADMIN_USAGE, "login", "use HOST[:PORT]", "\"%s\" is not a valid address",
             args->words[0]);
-    int code = tool_operator_check_name(name);
-    if (code == TOOL_DONE)
-        code = token_read(args, &client->token);
-    if (code != TOOL_DONE)
-        return code;
-    if (!tool_operator_place(name, client->token.cluster, &login.context))
-        return tool_fail(TOOL_FAILED, "login", "set HOME, XDG_CONFIG_HOME or TIDEMQ_CONFIG",
+    ADMIN_TRY(admin_operator_check_name(admin, name));
+    ADMIN_TRY(token_read(admin, args, &client->token));
+    if (!admin_operator_place(name, client->token.cluster, &login.context))
+        return tool_fail(ADMIN_FAILED, "login", "set HOME, XDG_CONFIG_HOME or TIDEMQ_CONFIG",
             "there is no directory in which to save the context");
-    for (size_t i = 0, used = 0; i < client->address_count && used + 2 < TOOL_PATH_BYTES; i++) {
+    for (size_t i = 0, used = 0; i < client->address_count && used + 2 < ADMIN_PATH_BYTES; i++) {
         if (i > 0)
             meta[used++] = ',';
-        address_format(&client->addresses[i], meta + used, TOOL_PATH_BYTES - used);
+        address_format(&client->addresses[i], meta + used, ADMIN_PATH_BYTES - used);
         used = strlen(meta);
     }
-    login.is_kept = tool_args_has(args, "if-needed") && has_certificate(&login);
-    if (tool->is_dry_run || (login.is_kept && has_context(&login)))
+    login.is_kept = admin_args_has(args, "if-needed") && has_certificate(&login);
+    if (admin->is_dry_run || (login.is_kept && has_context(&login)))
         return login_print(&login);
-    code = login.is_kept ? TOOL_DONE : enrol(&login);
-    if (code != TOOL_DONE)
-        return code;
-    code = tool_operator_select(tool, &login.context);
-    return code != TOOL_DONE ? code : login_print(&login);
+    ADMIN_TRY(login.is_kept ? ADMIN_DONE : enrol(&login));
+    ADMIN_TRY(admin_operator_select(admin, &login.context));
+    return login_print(&login);
 }
 
-static const struct tool_flag flags[] = {
-    { "token", 0, TOOL_FLAG_TEXT, "TOKEN", "token from `tidectl token create --role operator`" },
-    { "token-file", 0, TOOL_FLAG_TEXT, "FILE", "read the token from this file" },
-    { "name", 0, TOOL_FLAG_TEXT, "NAME", "name of the context on this host (default: default)" },
-    { "if-needed", 0, TOOL_FLAG_BOOL, "",
-        "keep a certificate for the token's cluster if it has not expired" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag flags[] = {
+    ADMIN_FLAG(TEXT, "token", "TOKEN", "token from `tidectl token create --role operator`"),
+    ADMIN_FLAG(TEXT, "token-file", "FILE", "read the token from this file", .not_with = "token"),
+    ADMIN_FLAG(TEXT, "name", "NAME", "name of the context on this host (default: default)"),
+    ADMIN_FLAG(
+        BOOL, "if-needed", "", "keep a certificate for the token's cluster if it has not expired"),
+    { 0 },
 };
 
 const struct tool_command tool_cmd_login[] = {
-    { "login", "", "HOST[:PORT] --token TOKEN",
+    TOOL_COMMAND(login_run, "login", "", "HOST[:PORT] --token TOKEN",
         "Get an operator certificate from a metadata node, and select a context for the cluster",
-        "tidectl login a:9701 --token TOKEN", flags, 1, 1, NULL, login_run },
+        "tidectl login a:9701 --token TOKEN", flags, 1, 1),
     { 0 },
 };

@@ -5,17 +5,18 @@
 
 #include "base/text.h"
 #include "net/tls_context.h"
-#include "tools/tidectl/cli/cli_list.h"
+#include "tools/admin/admin_list.h"
+#include "tools/admin/admin_voters.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_voters.h"
+#include "tools/tidectl/tool_print.h"
 
 #define LOOK_MS     100u
 #define WHAT_BYTES  (NAME_BYTES_MAX + 32)
 #define NAME(bytes) (int)(bytes).size_bytes, (const char *)(bytes).base
 
 struct run {
-    struct tool *tool;
-    struct tool_meta meta;
+    struct admin *admin;
+    struct admin_meta meta;
     struct voters_list list;
     uint64_t deadline_ns;
     bool has_old_leader; /* the lead went to a version that knows none of these calls */
@@ -23,21 +24,21 @@ struct run {
 
 static int look(struct run *run)
 {
-    enum status status = tool_voters_get(&run->meta, run->deadline_ns, &run->list);
+    enum status status = admin_voters_get(&run->meta, run->deadline_ns, &run->list);
 
     if (status == STATUS_UNSUPPORTED)
-        return tool_fail(TOOL_FAILED, "meta", "`tidectl cluster status` shows the metadata nodes",
+        return tool_fail(ADMIN_FAILED, "meta", "`tidectl cluster status` shows the metadata nodes",
             "the metadata service runs an earlier version: upgrade it first");
-    return tool_meta_report(status, "meta", tls_context_refusal(run->meta.tls));
+    return admin_meta_report(run->admin, status, "meta", tls_context_refusal(run->meta.tls));
 }
 
-static int begin(struct tool *tool, struct run *run)
+static int begin(struct admin *admin, struct run *run)
 {
-    run->tool = tool;
+    run->admin = admin;
     run->has_old_leader = false;
-    run->deadline_ns = tool_deadline_ns(tool);
-    int code = tool_meta_open(tool, &run->meta);
-    return code != TOOL_DONE ? code : look(run);
+    run->deadline_ns = admin_deadline_ns(admin);
+    ADMIN_TRY(admin_meta_open(admin, &run->meta));
+    return look(run);
 }
 
 /* By name, or else by voter id. NULL: there is none. */
@@ -56,7 +57,7 @@ static const struct voters_member *find(const struct voters_list *list, const ch
     return found;
 }
 
-/* Old clusters may have given one name to all. An enum tool_exit. */
+/* Old clusters may have given one name to all. An enum admin_code. */
 static int pick(const struct voters_list *list, const char *name, struct voters_member *out)
 {
     const struct voters_member *found = find(list, name);
@@ -65,14 +66,14 @@ static int pick(const struct voters_list *list, const char *name, struct voters_
     for (uint32_t i = 0; i < list->count; i++)
         count += bytes_equal_text(list->members[i].name, name);
     if (found == NULL)
-        return tool_fail(TOOL_NOT_FOUND, "meta", "`tidectl meta list` shows all metadata nodes",
+        return tool_fail(ADMIN_NOT_FOUND, "meta", "`tidectl meta list` shows all metadata nodes",
             "there is no metadata node %s", name);
     if (count > 1)
-        return tool_fail(TOOL_CONFLICT, "meta",
+        return tool_fail(ADMIN_CONFLICT, "meta",
             "use the node's number from the VOTER column of `tidectl meta list`",
             "%u metadata nodes are named %s", count, name);
     *out = *found;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
@@ -97,7 +98,7 @@ static const struct tool_column columns[] = {
 
 static void say_standing(const struct voters_list *list)
 {
-    struct tool_voters_count count = tool_voters_count(list);
+    struct admin_voters_count count = admin_voters_count(list);
 
     if (list->own_id != list->leader_id)
         tool_say("note: no leader responds; this is the view of voter %" PRIu64, list->own_id);
@@ -109,27 +110,25 @@ static void say_standing(const struct voters_list *list)
             count.voters / 2 + 1);
 }
 
-static int list(struct tool *tool, const struct tool_args *args)
+static int list(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
-    int code = begin(tool, &run);
 
-    if (code != TOOL_DONE)
-        return code;
-    struct tool_voters_count count = tool_voters_count(&run.list);
-    struct cli_list nodes = { .mem = tool->mem, .key = "name", .pattern = args->words[0] };
+    ADMIN_TRY(begin(admin, &run));
+    struct admin_voters_count count = admin_voters_count(&run.list);
+    struct admin_list nodes = { .mem = admin->mem, .key = "name", .pattern = args->words[0] };
     struct json_value *object = json_make_object();
     for (uint32_t i = 0; i < run.list.count; i++)
-        cli_list_add(&nodes, tool_voters_json(&run.list, &run.list.members[i]));
+        admin_list_add(&nodes, admin_voters_json(&run.list, &run.list.members[i]));
     json_put_u64(object, "voters", count.voters);
     json_put_u64(object, "mayFail", count.spare);
     json_put_bool(object, "byLeader", run.list.own_id == run.list.leader_id);
     json_put_u64(object, "term", run.list.term);
     json_put_u64(object, "commitIndex", run.list.commit_index);
     json_put_u64(object, "electionTimeoutMs", run.list.election_ms);
-    json_put(object, "nodes", cli_list_finish(&nodes));
-    code = tool_print(tool, columns, object, "nodes");
-    if (tool->output != TOOL_JSON && fflush(stdout) == 0)
+    json_put(object, "nodes", admin_list_finish(&nodes));
+    int code = tool_print(admin, columns, object, "nodes");
+    if (!tool_is_json() && fflush(stdout) == 0)
         say_standing(&run.list);
     return code;
 }
@@ -140,29 +139,29 @@ static int list(struct tool *tool, const struct tool_args *args)
 static int print_outcome(
     struct run *run, const struct voters_member *member, const char *role, const char *outcome)
 {
-    if (run->tool->output != TOOL_JSON) {
-        printf("%snode %.*s %s\n", run->tool->is_dry_run ? "would be: " : "", NAME(member->name),
+    if (!tool_is_json()) {
+        printf("%snode %.*s %s\n", run->admin->is_dry_run ? "would be: " : "", NAME(member->name),
             outcome);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
-    struct json_value *object = tool_voters_json(&run->list, member);
-    if (role != NULL && !run->tool->is_dry_run)
+    struct json_value *object = admin_voters_json(&run->list, member);
+    if (role != NULL && !run->admin->is_dry_run)
         json_put_text(object, "role", role);
     json_put_text(object, "outcome", outcome);
-    json_put_bool(object, "dryRun", run->tool->is_dry_run);
-    return tool_print_json(run->tool, object);
+    json_put_bool(object, "dryRun", run->admin->is_dry_run);
+    return tool_print_json(run->admin, object);
 }
 
-static int report(const struct tool_answer *answer, const char *what)
+static int report(struct admin *admin, const struct admin_answer *answer, const char *what)
 {
     if (answer->status == STATUS_AGAIN || answer->status == STATUS_TIMEOUT)
-        return tool_fail(TOOL_UNCERTAIN, what, "run the same command again to continue",
+        return tool_fail(ADMIN_UNCERTAIN, what, "run the same command again to continue",
             "the change was not finished when the timeout expired%s%s",
             answer->text[0] != 0 ? ": " : "", answer->text);
     if (answer->status == STATUS_NOT_LEADER)
-        return tool_fail(TOOL_UNREACHABLE, what, "start voters until a majority is running",
+        return tool_fail(ADMIN_UNREACHABLE, what, "start voters until a majority is running",
             "the metadata service has no leader, so nothing can be changed");
-    return tool_meta_report(answer->status, what, answer->text);
+    return admin_meta_report(admin, answer->status, what, answer->text);
 }
 
 /* `only`: the address of who is to get it; empty: the leader. */
@@ -170,20 +169,20 @@ static int ask(struct run *run, struct voters_change change, struct bytes only, 
 {
     uint8_t bytes[VOTERS_CHANGE_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct tool_answer answer;
+    struct admin_answer answer;
     char what[WHAT_BYTES] = "meta";
 
     if (name.size_bytes > 0)
         (void)text_format(what, sizeof(what), "node %.*s", NAME(name));
-    change.is_dry_run = run->tool->is_dry_run;
+    change.is_dry_run = run->admin->is_dry_run;
     voters_change_encode(&out, &change);
     if (only.size_bytes > 0)
-        tool_meta_call_at(
+        admin_meta_call_at(
             &run->meta, only, VOTERS_CHANGE, writer_slice(&out), run->deadline_ns, &answer);
     else
-        tool_meta_call(&run->meta, VOTERS_CHANGE, writer_slice(&out), run->deadline_ns, &answer);
+        admin_meta_call(&run->meta, VOTERS_CHANGE, writer_slice(&out), run->deadline_ns, &answer);
     run->has_old_leader = answer.status == STATUS_UNSUPPORTED && change.action == VOTERS_TRANSFER;
-    return run->has_old_leader ? TOOL_DONE : report(&answer, what);
+    return run->has_old_leader ? ADMIN_DONE : report(run->admin, &answer, what);
 }
 
 static int change(struct run *run, enum voters_action action, const struct voters_member *member)
@@ -203,21 +202,17 @@ static void say_even(uint32_t voter_count)
             voter_count, voter_count - 1);
 }
 
-static int promote(struct tool *tool, const struct tool_args *args)
+static int promote(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
     struct voters_member member = { 0 };
-    int code = begin(tool, &run);
 
-    if (code == TOOL_DONE)
-        code = pick(&run.list, args->words[0], &member);
-    if (code == TOOL_DONE)
-        code = change(&run, VOTERS_PROMOTE, &member);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(begin(admin, &run));
+    ADMIN_TRY(pick(&run.list, args->words[0], &member));
+    ADMIN_TRY(change(&run, VOTERS_PROMOTE, &member));
     if (member.role == VOTERS_ROLE_VOTER)
         return print_outcome(&run, &member, NULL, "unchanged");
-    say_even(tool_voters_count(&run.list).voters + 1);
+    say_even(admin_voters_count(&run.list).voters + 1);
     return print_outcome(&run, &member, "voter", "promoted");
 }
 
@@ -226,9 +221,10 @@ static bool find_removed(struct run *run, const char *name, struct voters_member
 {
     const struct meta_row *row = NULL;
 
-    if (find(&run->list, name) != NULL || tool_meta_view(&run->meta, run->deadline_ns) != STATUS_OK)
+    if (find(&run->list, name) != NULL ||
+        admin_meta_view(&run->meta, run->deadline_ns) != STATUS_OK)
         return false;
-    while ((row = tool_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL) {
+    while ((row = admin_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL) {
         if (row->node.role == META_ROLE_META && bytes_equal_text(row->node.name, name)) {
             *out = (struct voters_member){ .role = VOTERS_ROLE_JOINING, .name = row->node.name };
             return true;
@@ -237,75 +233,72 @@ static bool find_removed(struct run *run, const char *name, struct voters_member
     return false;
 }
 
-static int remove_one(struct tool *tool, const struct tool_args *args)
+static int remove_one(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
     struct voters_member member = { 0 };
-    int code = begin(tool, &run);
+    int code = begin(admin, &run);
 
-    if (code == TOOL_DONE && find_removed(&run, args->words[0], &member))
+    if (code == ADMIN_DONE && find_removed(&run, args->words[0], &member))
         return print_outcome(&run, &member, "removed", "unchanged");
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = pick(&run.list, args->words[0], &member);
-    if (code == TOOL_DONE && !tool->is_dry_run) /* the context learns the others while it can */
-        (void)(tool_meta_view(&run.meta, run.deadline_ns) == STATUS_OK);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE && !admin->is_dry_run) /* the context learns the others while it can */
+        (void)(admin_meta_view(&run.meta, run.deadline_ns) == STATUS_OK);
+    if (code == ADMIN_DONE)
         code = change(&run, VOTERS_REMOVE, &member);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     if (member.role == VOTERS_ROLE_VOTER)
-        say_even(tool_voters_count(&run.list).voters - 1);
+        say_even(admin_voters_count(&run.list).voters - 1);
     return print_outcome(&run, &member, "removed", "removed");
 }
 
-static int transfer(struct tool *tool, const struct tool_args *args)
+static int transfer(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
     struct voters_member member = { 0 };
-    int code = begin(tool, &run);
 
-    if (code == TOOL_DONE && args->word_count > 0)
-        code = pick(&run.list, args->words[0], &member);
-    if (code == TOOL_DONE)
-        code = change(&run, VOTERS_TRANSFER, &member);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(begin(admin, &run));
+    if (args->word_count > 0)
+        ADMIN_TRY(pick(&run.list, args->words[0], &member));
+    ADMIN_TRY(change(&run, VOTERS_TRANSFER, &member));
     uint64_t before = run.list.leader_id;
     for (uint32_t i = 0; run.has_old_leader && i < run.list.count; i++) {
         if (run.list.members[i].id == before)
             return print_outcome(
                 &run, &run.list.members[i], "voter", "has handed the lead to an earlier version");
     }
-    if (tool->is_dry_run && member.id != 0)
+    if (admin->is_dry_run && member.id != 0)
         return print_outcome(&run, &member, NULL, member.id == before ? "unchanged" : "leads");
-    code = tool->is_dry_run ? TOOL_DONE : look(&run);
-    for (uint32_t i = 0; code == TOOL_DONE && i < run.list.count; i++) {
+    int code = admin->is_dry_run ? ADMIN_DONE : look(&run);
+    for (uint32_t i = 0; code == ADMIN_DONE && i < run.list.count; i++) {
         const struct voters_member *leader = &run.list.members[i];
 
         if (leader->id == run.list.leader_id && leader->id != 0)
             return print_outcome(&run, leader, NULL,
-                tool->is_dry_run       ? "hands the lead over"
+                admin->is_dry_run      ? "hands the lead over"
                 : leader->id == before ? "unchanged"
                                        : "leads");
     }
-    return code != TOOL_DONE
-               ? code
-               : tool_meta_report(STATUS_UNAVAILABLE, "meta", "the metadata service has no leader");
+    return code != ADMIN_DONE ? code
+                              : admin_meta_report(admin, STATUS_UNAVAILABLE, "meta",
+                                    "the metadata service has no leader");
 }
 
-static int snapshot(struct tool *tool, const struct tool_args *args)
+static int snapshot(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
     struct voters_member member = { 0 };
-    int code = begin(tool, &run);
+    int code = begin(admin, &run);
 
-    if (code == TOOL_DONE && args->word_count > 0)
+    if (code == ADMIN_DONE && args->word_count > 0)
         code = pick(&run.list, args->words[0], &member);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     struct voters_change wanted = { .action = VOTERS_SNAPSHOT, .index = run.list.commit_index };
     struct json_value *object = json_make_object(), *names = json_make_array();
-    for (uint32_t i = 0; code == TOOL_DONE && i < run.list.count; i++) {
+    for (uint32_t i = 0; code == ADMIN_DONE && i < run.list.count; i++) {
         const struct voters_member *one = &run.list.members[i];
 
         if (args->word_count > 0 ? !uuid_equal(one->node, member.node) : !one->is_caught_up)
@@ -314,15 +307,15 @@ static int snapshot(struct tool *tool, const struct tool_args *args)
         wanted.node = one->node;
         code = ask(&run, wanted, one->rpc, one->name);
         json_append_bytes(names, one->name);
-        if (code == TOOL_DONE && tool->output != TOOL_JSON)
+        if (code == ADMIN_DONE && !tool_is_json())
             printf("%snode %.*s has a snapshot up to index %" PRIu64 "\n",
-                tool->is_dry_run ? "would be: " : "", NAME(one->name), wanted.index);
+                admin->is_dry_run ? "would be: " : "", NAME(one->name), wanted.index);
     }
     json_put_u64(object, "index", wanted.index);
     json_put(object, "nodes", names);
-    json_put_bool(object, "dryRun", tool->is_dry_run);
-    if (code == TOOL_DONE && tool->output == TOOL_JSON)
-        return tool_print_json(tool, object);
+    json_put_bool(object, "dryRun", admin->is_dry_run);
+    if (code == ADMIN_DONE && tool_is_json())
+        return tool_print_json(admin, object);
     json_release(object);
     return code;
 }
@@ -344,33 +337,33 @@ static int join_explain(struct run *run)
     }
     (void)text_format(line, sizeof(line),
         "tidemq-meta --join %s --token TOKEN --data DIR --advertise HOST", addresses);
-    if (run->tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_text(object, "join", addresses);
         json_put_text(object, "command", line);
-        return tool_print_json(run->tool, object);
+        return tool_print_json(run->admin, object);
     }
     tool_say(
         "create a TOKEN with `tidectl token create --role meta`, then run this on the new host:");
     printf("%s\n", line);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int join(struct tool *tool, const struct tool_args *args)
+static int join(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
-    int code = begin(tool, &run);
+    int code = begin(admin, &run);
 
-    if (code == TOOL_DONE && args->word_count == 0)
+    if (code == ADMIN_DONE && args->word_count == 0)
         return join_explain(&run);
-    while (code == TOOL_DONE) {
+    while (code == ADMIN_DONE) {
         const struct voters_member *member = find(&run.list, args->words[0]);
 
         if (member != NULL && member->is_caught_up)
             return print_outcome(&run, member, NULL, "joined");
-        if (!tool_pause(tool, LOOK_MS, run.deadline_ns - 2 * LOOK_MS * 1000000u))
-            return tool_fail(member == NULL ? TOOL_NOT_FOUND : TOOL_UNCERTAIN, args->words[0],
+        if (!admin_pause(admin, LOOK_MS, run.deadline_ns - 2 * LOOK_MS * 1000000u))
+            return tool_fail(member == NULL ? ADMIN_NOT_FOUND : ADMIN_UNCERTAIN, args->words[0],
                 "the node's log says what it is waiting for; `tidectl meta remove` cancels the "
                 "join",
                 "%s",
@@ -383,25 +376,26 @@ static int join(struct tool *tool, const struct tool_args *args)
 }
 
 const struct tool_command tool_cmd_meta[] = {
-    { "meta", "list", "[PATTERN]",
+    TOOL_COMMAND(list, "meta", "list", "[PATTERN]",
         "List the metadata nodes with their role, liveness and lag, and whether their states agree",
-        "tidectl meta list -o json", NULL, 0, 1, NULL, list },
-    { "meta", "join", "[NODE]",
+        "tidectl meta list -o json", NULL, 0, 1, .is_view = true),
+    TOOL_COMMAND(join, "meta", "join", "[NODE]",
         "Print the command that starts a new metadata node; with NODE, wait until it has caught up",
-        "tidectl meta join meta-4 --timeout 5m", NULL, 0, 1, NULL, join },
-    { "meta", "promote", "NODE",
+        "tidectl meta join meta-4 --timeout 5m", NULL, 0, 1),
+    TOOL_COMMAND(promote, "meta", "promote", "NODE",
         "Promote a non-voter to a voter; up to three voters are promoted automatically",
-        "tidectl meta promote meta-4", NULL, 1, 1, NULL, promote },
-    { "meta", "remove", "NODE",
+        "tidectl meta promote meta-4", NULL, 1, 1),
+    TOOL_COMMAND(remove_one, "meta", "remove", "NODE",
         "Remove a metadata node permanently, if the remaining voters still form a majority",
-        "tidectl meta remove meta-2 --dry-run", NULL, 1, 1, NULL, remove_one },
-    { "meta", "transfer", "[NODE]", "Transfer the leadership to NODE, or to any other voter",
-        "tidectl meta transfer meta-3", NULL, 0, 1, NULL, transfer },
-    { "meta", "snapshot", "[NODE]",
+        "tidectl meta remove meta-2 --dry-run", NULL, 1, 1),
+    TOOL_COMMAND(transfer, "meta", "transfer", "[NODE]",
+        "Transfer the leadership to NODE, or to any other voter", "tidectl meta transfer meta-3",
+        NULL, 0, 1),
+    TOOL_COMMAND(snapshot, "meta", "snapshot", "[NODE]",
         "Take a snapshot and trim the Raft log, on NODE or on all healthy metadata nodes",
-        "tidectl meta snapshot", NULL, 0, 1, NULL, snapshot },
-    { "meta", "recover", "",
+        "tidectl meta snapshot", NULL, 0, 1),
+    TOOL_COMMAND(cmd_meta_recover, "meta", "recover", "",
         "Recover stale metadata from the storage nodes, and report what cannot be recovered",
-        "tidectl meta recover --dry-run", cmd_meta_recover_flags, 0, 0, NULL, cmd_meta_recover },
+        "tidectl meta recover --dry-run", cmd_meta_recover_flags, 0, 0),
     { 0 },
 };

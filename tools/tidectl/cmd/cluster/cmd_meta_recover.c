@@ -5,8 +5,9 @@
 
 #include "base/text.h"
 #include "net/rpc/frame.h"
+#include "tools/admin/admin_voters.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_voters.h"
+#include "tools/tidectl/tool_print.h"
 
 #define WHAT        "meta recover"
 #define NODE_MS     5000u
@@ -15,20 +16,20 @@
 #define BUSY_MS     100u
 #define TEXT(bytes) (int)(bytes).size_bytes, (const char *)(bytes).base
 
-const struct tool_flag cmd_meta_recover_flags[] = {
-    { "keep", 0, TOOL_FLAG_TEXT, "NODE",
-        "keep the state of this voter (default: the one that is missing the least)" },
-    { "storage", 0, TOOL_FLAG_LIST, "HOST:PORT",
-        "also ask this storage node, which the cluster has forgotten; can be repeated" },
-    { "force", 0, TOOL_FLAG_BOOL, "",
-        "skip storage nodes that do not respond; data that only they have is lost" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_meta_recover_flags[] = {
+    ADMIN_FLAG(TEXT, "keep", "NODE",
+        "keep the state of this voter (default: the one that is missing the least)"),
+    ADMIN_FLAG(LIST, "storage", "HOST:PORT",
+        "also ask this storage node, which the cluster has forgotten; can be repeated"),
+    ADMIN_FLAG(BOOL, "force", "",
+        "skip storage nodes that do not respond; data that only they have is lost"),
+    { 0 },
 };
 
 struct recovery {
-    struct tool *tool;
-    const struct tool_args *args;
-    struct tool_meta meta;
+    struct admin *admin;
+    const struct admin_args *args;
+    struct admin_meta meta;
     struct voters_list list;
     struct witness_answer standings[VOTERS_LISTED_MAX];
     struct witness_order order;
@@ -64,7 +65,7 @@ static void holdings_add(struct recovery *run, const struct meta_node *node, boo
     struct bytes answer;
 
     note_asked(run, node->uuid);
-    if (tool_meta_call_node(&run->meta, node, WITNESS_HOLDINGS, bytes_make(&flag, 1), NODE_MS,
+    if (admin_meta_call_node(&run->meta, node, WITNESS_HOLDINGS, bytes_make(&flag, 1), NODE_MS,
             &answer) == STATUS_OK &&
         witness_holdings_decode(answer, &holdings) == STATUS_OK) {
         writer_blob(&run->holdings, answer);
@@ -102,7 +103,7 @@ static void holdings_add_peers(struct recovery *run, bool pauses)
 
 static int holdings_gather(struct recovery *run, bool pauses)
 {
-    const struct tool_flag_value *named = tool_args_value(run->args, "storage");
+    const struct admin_flag_value *named = admin_args_value(run->args, "storage");
 
     run->holdings.used_bytes = run->asked_count = 0;
     for (unsigned i = 0; i < run->meta.view.count; i++) {
@@ -120,10 +121,10 @@ static int holdings_gather(struct recovery *run, bool pauses)
     holdings_add_peers(run, pauses);
     run->order.holdings = writer_slice(&run->holdings);
     if (run->holdings.failed)
-        return tool_fail(TOOL_REFUSED, WHAT, "restore a backup into a new cluster",
+        return tool_fail(ADMIN_REFUSED, WHAT, "restore a backup into a new cluster",
             "the segment lists of the storage nodes are larger than %u MiB",
             FRAME_PAYLOAD_BYTES_MAX >> 20);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- the voter that is kept ------------------------------------------------------------------ */
@@ -134,8 +135,8 @@ static int order_give(struct recovery *run, const struct voters_member *member, 
         .role = META_ROLE_META, .uuid = member->node, .rpc = member->rpc
     };
     size_t size_bytes = WITNESS_ORDER_BYTES + run->order.holdings.size_bytes;
-    struct writer out = writer_make(mem_alloc(run->tool->mem, size_bytes), size_bytes);
-    uint64_t deadline_ns = tool_deadline_ns(run->tool);
+    struct writer out = writer_make(mem_alloc(run->admin->mem, size_bytes), size_bytes);
+    uint64_t deadline_ns = admin_deadline_ns(run->admin);
     struct meta_answer refusal = { .text = BYTES_NONE };
     char sentence[META_TEXT_BYTES_MAX + 1] = "";
     struct bytes answer = BYTES_NONE;
@@ -144,22 +145,22 @@ static int order_give(struct recovery *run, const struct voters_member *member, 
     run->order.is_dry_run = is_dry_run;
     witness_order_encode(&out, &run->order);
     do
-        status = tool_meta_call_node(
+        status = admin_meta_call_node(
             &run->meta, &voter, WITNESS_RECOVER, writer_slice(&out), RECOVER_MS, &answer);
-    while (status == STATUS_OVERLOAD && tool_pause(run->tool, BUSY_MS, deadline_ns));
-    mem_free(run->tool->mem, out.base);
+    while (status == STATUS_OVERLOAD && admin_pause(run->admin, BUSY_MS, deadline_ns));
+    mem_free(run->admin->mem, out.base);
     if (status == STATUS_OK) /* the next call reuses the memory of the answer */
         status = witness_outcome_decode(arena_copy(&run->meta.arena, answer), &run->outcome);
     else if (meta_answer_decode(answer, &refusal) == STATUS_OK)
         (void)text_copy(sentence, sizeof(sentence), refusal.text);
-    return tool_meta_report(status, WHAT, sentence);
+    return admin_meta_report(run->admin, status, WHAT, sentence);
 }
 
 /* Of logs that share one history, the longest lacks least. Forked logs cannot be compared, so
  * each voter is asked how much of what the storage nodes hold it does not know. */
 static int choose(struct recovery *run)
 {
-    const char *wanted = tool_args_text(run->args, "keep", NULL);
+    const char *wanted = admin_args_text(run->args, "keep", NULL);
     const struct witness_standing *best = NULL;
     uint64_t best_missing = 0;
     bool is_forked = false;
@@ -169,14 +170,14 @@ static int choose(struct recovery *run)
     for (uint32_t i = 0; i < run->list.count; i++) {
         const struct voters_member *member = &run->list.members[i];
         const struct witness_standing *told = &run->standings[i].told;
-        int code = TOOL_DONE;
+        int code = ADMIN_DONE;
 
         if (!run->standings[i].has_answered || member->role != VOTERS_ROLE_VOTER ||
             witness_vouches(told) || (wanted != NULL && !bytes_equal_text(member->name, wanted)))
             continue;
         if (is_forked)
             code = order_give(run, member, true);
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
         uint64_t missing = is_forked ? run->outcome.missing_count : 0;
         if (best != NULL && (missing != best_missing ? missing > best_missing
@@ -187,7 +188,7 @@ static int choose(struct recovery *run)
         run->kept = member;
     }
     if (run->kept == NULL)
-        return tool_fail(TOOL_NOT_FOUND, WHAT, "`tidectl cluster health` names the stale voters",
+        return tool_fail(ADMIN_NOT_FOUND, WHAT, "`tidectl cluster health` names the stale voters",
             "no stale voter with the name %s responds", wanted == NULL ? "given" : wanted);
     return order_give(run, run->kept, true);
 }
@@ -197,7 +198,7 @@ static bool is_needed(struct recovery *run)
 {
     uint32_t troubled_count = 0, current_count = 0;
 
-    tool_voters_standings(&run->meta, &run->list, run->standings);
+    admin_voters_standings(&run->meta, &run->list, run->standings);
     for (uint32_t i = 0; i < run->list.count; i++) {
         const struct voters_member *member = &run->list.members[i];
         const struct witness_standing *told = &run->standings[i].told;
@@ -238,7 +239,7 @@ static int print_json(const struct recovery *run, const char *outcome)
         json_put_text(object, "kept", NULL);
     json_put(object, "items", items);
     json_put_u64(object, "omitted", run->outcome.omitted_count);
-    return tool_print_json(run->tool, object);
+    return tool_print_json(run->admin, object);
 }
 
 static void print_items(const struct recovery *run, FILE *out)
@@ -260,7 +261,7 @@ static void print_items(const struct recovery *run, FILE *out)
 
 static int print_outcome(const struct recovery *run, const char *outcome)
 {
-    if (run->tool->output == TOOL_JSON)
+    if (tool_is_json())
         return print_json(run, outcome);
     print_items(run, stdout);
     if (run->kept == NULL)
@@ -270,7 +271,7 @@ static int print_outcome(const struct recovery *run, const char *outcome)
     else
         printf(
             "%s: the cluster continues with the state of %.*s\n", outcome, TEXT(run->kept->name));
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static void say_absent(const struct recovery *run)
@@ -287,49 +288,39 @@ static void say_absent(const struct recovery *run)
 
 static int recover(struct recovery *run)
 {
-    struct tool_answer barrier;
+    struct admin_answer barrier;
 
-    if (!tool_args_has(run->args, "yes"))
+    if (!admin_args_has(run->args, "yes"))
         print_items(run, stderr);
-    int code = tool_confirm(run->args, WHAT, "--dry-run shows what would be lost",
+    ADMIN_TRY(tool_confirm(run->args, WHAT, "--dry-run shows what would be lost",
         "metadata changes that cannot be recovered would be lost",
-        "Discard the metadata changes that cannot be recovered");
-    if (code == TOOL_DONE)
-        code = holdings_gather(run, true);
-    if (code == TOOL_DONE)
-        code = order_give(run, run->kept, false);
-    if (code != TOOL_DONE)
-        return code;
-    tool_meta_call(&run->meta, META_BARRIER, BYTES_NONE, tool_deadline_ns(run->tool), &barrier);
+        "Discard the metadata changes that cannot be recovered"));
+    ADMIN_TRY(holdings_gather(run, true));
+    ADMIN_TRY(order_give(run, run->kept, false));
+    admin_meta_call(&run->meta, META_BARRIER, BYTES_NONE, admin_deadline_ns(run->admin), &barrier);
     if (barrier.status != STATUS_OK)
         tool_say("no leader has been elected yet: a majority of the voters must be running");
     return print_outcome(run, "recovered");
 }
 
-int cmd_meta_recover(struct tool *tool, const struct tool_args *args)
+int cmd_meta_recover(struct admin *admin, const struct admin_args *args)
 {
     static struct recovery run;
     const size_t holdings_bytes = FRAME_PAYLOAD_BYTES_MAX - WITNESS_ORDER_BYTES;
 
     run = (struct recovery){
-        .tool = tool, .args = args, .order.is_forced = tool_args_has(args, "force")
+        .admin = admin, .args = args, .order.is_forced = admin_args_has(args, "force")
     };
-    int code = tool_meta_open(tool, &run.meta);
-    if (code == TOOL_DONE)
-        code = tool_meta_report(
-            tool_voters_get(&run.meta, tool_deadline_ns(tool), &run.list), WHAT, "");
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(admin_meta_open(admin, &run.meta));
+    ADMIN_TRY(admin_meta_report(
+        admin, admin_voters_get(&run.meta, admin_deadline_ns(admin), &run.list), WHAT, ""));
     if (!is_needed(&run))
         return print_outcome(&run, "unchanged");
     say_absent(&run);
-    run.holdings = writer_make(mem_alloc(tool->mem, holdings_bytes), holdings_bytes);
-    code = tool_meta_report(tool_meta_view_any(&run.meta, tool_deadline_ns(tool)), WHAT, "");
-    if (code == TOOL_DONE)
-        code = holdings_gather(&run, false);
-    if (code == TOOL_DONE)
-        code = choose(&run);
-    if (code != TOOL_DONE)
-        return code;
-    return tool->is_dry_run ? print_outcome(&run, "would be recovered") : recover(&run);
+    run.holdings = writer_make(mem_alloc(admin->mem, holdings_bytes), holdings_bytes);
+    ADMIN_TRY(admin_meta_report(
+        admin, admin_meta_view_any(&run.meta, admin_deadline_ns(admin)), WHAT, ""));
+    ADMIN_TRY(holdings_gather(&run, false));
+    ADMIN_TRY(choose(&run));
+    return admin->is_dry_run ? print_outcome(&run, "would be recovered") : recover(&run);
 }

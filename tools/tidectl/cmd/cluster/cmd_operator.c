@@ -4,9 +4,10 @@
 #include "base/text.h"
 #include "net/proto/operators.h"
 #include "net/tls_context.h"
-#include "tools/tidectl/cli/cli_list.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/admin_list.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/tool_print.h"
 
 #define PREFIX_DIGITS_MIN 8
 
@@ -19,9 +20,9 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static const struct tool_kind operators = { "operator", META_TABLE_CLUSTER, false, NULL, columns };
+static const struct admin_kind operators = { "operator", META_TABLE_CLUSTER, false, NULL };
 
-static bool is_self(const struct tool_meta *meta, struct uuid uuid)
+static bool is_self(const struct admin_meta *meta, struct uuid uuid)
 {
     struct tls_peer self;
 
@@ -30,7 +31,7 @@ static bool is_self(const struct tool_meta *meta, struct uuid uuid)
 }
 
 static struct json_value *entry_json(
-    const struct tool_meta *meta, const struct operators_entry *entry)
+    const struct admin_meta *meta, const struct operators_entry *entry)
 {
     struct json_value *object = json_make_object();
     char id[TEXT_UUID_BYTES];
@@ -53,39 +54,38 @@ static struct json_value *entry_json(
     return object;
 }
 
-/* All of *out can be decoded. An enum tool_exit. */
-static int fetch(struct tool_meta *meta, struct reader *out)
+/* All of *out can be decoded. An enum admin_code. */
+static int fetch(struct admin_meta *meta, struct reader *out)
 {
-    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     struct operators_entry entry;
-    struct tool_answer answer;
+    struct admin_answer answer;
 
     if (cluster == NULL || cluster->cluster.format < OPERATORS_FORMAT)
-        return tool_fail(TOOL_CONFLICT, "operator", "tidectl upgrade status",
+        return tool_fail(ADMIN_CONFLICT, "operator", "tidectl upgrade status",
             "this command needs cluster format %u or later", OPERATORS_FORMAT);
-    tool_meta_call(meta, META_OPERATORS, BYTES_NONE, tool_deadline_ns(meta->tool), &answer);
+    admin_meta_call(meta, META_OPERATORS, BYTES_NONE, admin_deadline_ns(meta->admin), &answer);
     for (struct reader in = { answer.result }; answer.status == STATUS_OK && reader_left(&in) > 0;)
         answer.status = operators_decode(&in, &entry);
     out->rest = answer.result;
-    return tool_meta_report(answer.status, "operator", answer.text);
+    return admin_meta_report(meta->admin, answer.status, "operator", answer.text);
 }
 
-static int list(struct tool *tool, const struct tool_args *args)
+static int list(struct admin *admin, const struct admin_args *args)
 {
     struct operators_entry entry;
     struct reader in = { BYTES_NONE };
-    int code = fetch(tool->service, &in);
 
-    if (code != TOOL_DONE)
-        return code;
-    struct cli_list rows = { .mem = tool->mem, .key = "name", .pattern = args->words[0] };
+    ADMIN_TRY(fetch(admin->service, &in));
+    struct admin_list rows = { .mem = admin->mem, .key = "name", .pattern = args->words[0] };
     while (operators_decode(&in, &entry) == STATUS_OK)
-        cli_list_add(&rows, entry_json(tool->service, &entry));
-    return tool_print(tool, columns, cli_list_finish(&rows), NULL);
+        admin_list_add(&rows, entry_json(admin->service, &entry));
+    return tool_print(admin, columns, admin_list_finish(&rows), NULL);
 }
 
 /* By name or by the beginning of the id. A whole id may be of one that was never seen. */
-static int find(struct reader in, const char *word, struct operators_entry *out)
+static int find(
+    struct admin *admin, struct reader in, const char *word, struct operators_entry *out)
 {
     struct operators_entry entry;
     char id[TEXT_UUID_BYTES];
@@ -102,62 +102,60 @@ static int find(struct reader in, const char *word, struct operators_entry *out)
         valid_count += entry.revoked_ms == 0;
     }
     if (valid_count > 1)
-        return tool_fail(TOOL_CONFLICT, "operator",
+        return tool_fail(ADMIN_CONFLICT, "operator",
             "use the operator's id from `tidectl operator list`", "%u operators are named %s",
             valid_count, word);
     if (count > 0 ||
         text_parse_hex(bytes_from_text(word), out->uuid.bytes, sizeof(out->uuid)) == STATUS_OK)
-        return TOOL_DONE;
-    return tool_meta_unknown("operator", word);
+        return ADMIN_DONE;
+    return admin_meta_unknown(admin, "operator", word);
 }
 
-static int revoke_one(struct tool *tool, const struct tool_args *args)
+static int revoke_one(struct admin *admin, const struct admin_args *args)
 {
-    struct tool_meta *meta = tool->service;
-    struct operators_entry entry = { .first_ms = env_wall_ms(tool->env) };
+    struct admin_meta *meta = admin->service;
+    struct operators_entry entry = { .first_ms = env_wall_ms(admin->env) };
     struct reader in = { BYTES_NONE };
-    struct tool_answer answer;
+    struct admin_answer answer;
     uint8_t payload[sizeof(struct uuid) + 1];
     char what[NAME_BYTES_MAX + 16];
-    int code = fetch(meta, &in);
 
-    if (code == TOOL_DONE)
-        code = find(in, args->words[0], &entry);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(fetch(meta, &in));
+    ADMIN_TRY(find(admin, in, args->words[0], &entry));
     (void)text_format(what, sizeof(what), "operator %s", args->words[0]);
-    if (tool->is_dry_run)
+    if (admin->is_dry_run)
         return tool_print_dry_run(
-            tool, what, is_self(meta, entry.uuid) ? "revoked: that is you" : "revoked");
+            admin, what, is_self(meta, entry.uuid) ? "revoked: that is you" : "revoked");
     memcpy(payload, entry.uuid.bytes, sizeof(struct uuid));
-    payload[sizeof(struct uuid)] = tool_args_has(args, "yes");
+    payload[sizeof(struct uuid)] = admin_args_has(args, "yes");
     const struct meta_command command = { .type = META_OPERATOR_REVOKE,
         .payload = bytes_make(payload, sizeof(payload)) };
-    tool_meta_command(meta, &command, tool_deadline_ns(tool), &answer);
+    admin_meta_command(meta, &command, admin_deadline_ns(admin), &answer);
     if (answer.status == STATUS_UNAUTHENTICATED && is_self(meta, entry.uuid))
-        answer = (struct tool_answer){ .status = STATUS_OK }; /* it took effect before its answer */
+        answer =
+            (struct admin_answer){ .status = STATUS_OK }; /* it took effect before its answer */
     if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, what, answer.text);
+        return admin_meta_report(admin, answer.status, what, answer.text);
     if (is_self(meta, entry.uuid))
         tool_say("note: you revoked your own certificate, so this context no longer works. Another "
                  "operator can create a token for `tidectl login`");
     const char *outcome = answer.text[0] != 0 ? answer.text : "revoked";
-    if (tool->output != TOOL_JSON) {
+    if (!tool_is_json()) {
         printf("%s %s\n", what, outcome);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     entry.revoked_ms = 1;
     struct json_value *object = entry_json(meta, &entry);
     json_put_text(object, "outcome", outcome);
-    return tool_print_json(tool, object);
+    return tool_print_json(admin, object);
 }
 
 const struct tool_command tool_cmd_operator[] = {
-    { "operator", "list", "[PATTERN]",
+    TOOL_COMMAND(list, "operator", "list", "[PATTERN]",
         "List the operators that have logged in or have used an operator certificate",
-        "tidectl operator list -o json", NULL, 0, 1, &operators, list },
-    { "operator", "revoke", "NAME|ID [--dry-run] [--yes]",
+        "tidectl operator list -o json", NULL, 0, 1, .kind = &operators, .is_view = true),
+    TOOL_COMMAND(revoke_one, "operator", "revoke", "NAME|ID [--dry-run] [--yes]",
         "Revoke an operator's certificate permanently; revoking the last operator needs --yes",
-        "tidectl operator revoke operator-2", NULL, 1, 1, &operators, revoke_one },
+        "tidectl operator revoke operator-2", NULL, 1, 1, .kind = &operators),
     { 0 },
 };

@@ -2,14 +2,15 @@
 #include <inttypes.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cli/cli_list.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/admin_list.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/tool_print.h"
 
 void cmd_shard_name(
-    const struct tool_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES])
+    const struct admin_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES])
 {
-    const struct meta_instance *instance = tool_view_instance(view, shard->shard.instance);
+    const struct meta_instance *instance = admin_view_instance(view, shard->shard.instance);
     struct bytes of = instance == NULL ? BYTES_LITERAL("?") : instance->name;
 
     (void)text_format(name, SHARD_NAME_BYTES, "%.*s-s%u", (int)of.size_bytes, (const char *)of.base,
@@ -25,7 +26,7 @@ static const char *shard_state(const struct meta_shard *shard)
 }
 
 static struct json_value *segment_json(
-    const struct tool_view *view, const struct meta_segment *segment)
+    const struct admin_view *view, const struct meta_segment *segment)
 {
     struct json_value *object = json_make_object();
     struct json_value *replicas = json_make_array();
@@ -36,12 +37,12 @@ static struct json_value *segment_json(
     json_put_u64(object, "base", segment->base);
     json_put_u64(object, "entries", segment->length);
     for (uint8_t i = 0; i < segment->replica_count; i++)
-        json_append_bytes(replicas, tool_view_node_name(view, segment->replicas[i]));
+        json_append_bytes(replicas, admin_view_node_name(view, segment->replicas[i]));
     json_put(object, "replicas", replicas);
     return object;
 }
 
-static struct json_value *shard_json(const struct tool_view *view, const struct meta_row *shard)
+static struct json_value *shard_json(const struct admin_view *view, const struct meta_row *shard)
 {
     struct json_value *object = json_make_object();
     struct json_value *segments = json_make_array();
@@ -53,10 +54,10 @@ static struct json_value *shard_json(const struct tool_view *view, const struct 
     api_json_put_id(object, "id", shard->shard.id.value);
     json_put_text(object, "state", shard_state(&shard->shard));
     json_put_u64(object, "epoch", shard->shard.epoch);
-    json_put_bytes(object, "owner", tool_view_node_name(view, shard->shard.owner.node));
-    json_put_bytes(object, "desired", tool_view_node_name(view, shard->shard.desired));
+    json_put_bytes(object, "owner", admin_view_node_name(view, shard->shard.owner.node));
+    json_put_bytes(object, "desired", admin_view_node_name(view, shard->shard.desired));
     json_put_u64(object, "trim", shard->shard.trim);
-    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
         if (row->segment.id.shard.value == shard->shard.id.value)
             json_append(segments, segment_json(view, &row->segment));
     }
@@ -122,14 +123,14 @@ static const struct tool_column segment_columns[] = {
     { 0 },
 };
 
-static const struct tool_kind shards = { "shard", META_TABLE_SHARD, false, shard_json, columns };
+static const struct admin_kind shards = { "shard", META_TABLE_SHARD, false, shard_json };
 
-const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *wanted)
+const struct meta_row *cmd_shard_find(const struct admin_view *view, const char *wanted)
 {
     const struct meta_row *row = NULL;
     char name[SHARD_NAME_BYTES], id[24];
 
-    while ((row = tool_view_next(view, META_TABLE_SHARD, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_SHARD, row)) != NULL) {
         cmd_shard_name(view, row, name);
         (void)text_format(id, sizeof(id), "%" PRIu64, row->shard.id.value);
         if (strcmp(name, wanted) == 0 || strcmp(id, wanted) == 0)
@@ -138,30 +139,32 @@ const struct meta_row *cmd_shard_find(const struct tool_view *view, const char *
     return NULL;
 }
 
-static int show(struct tool *tool, const struct tool_args *args)
+static int show(struct admin *admin, const struct admin_args *args)
 {
-    const struct tool_view *view = &tool->service->view;
+    const struct admin_view *view = &admin->service->view;
     const struct meta_row *shard = cmd_shard_find(view, args->words[0]);
 
     if (shard == NULL)
-        return tool_meta_unknown("shard", args->words[0]);
-    return tool_print(tool, segment_columns, shard_json(view, shard), "segments");
+        return admin_meta_unknown(admin, "shard", args->words[0]);
+    return tool_print(admin, segment_columns, shard_json(view, shard), "segments");
 }
 
-static const struct tool_flag loss_flags[] = {
-    { "force", 0, TOOL_FLAG_BOOL, "",
-        "do not wait for a storage node that is down; data that only it has is lost" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag loss_flags[] = {
+    ADMIN_FLAG(BOOL, "force", "",
+        "do not wait for a storage node that is down; data that only it has is lost"),
+    { 0 },
 };
 
 const struct tool_command tool_cmd_shard[] = {
-    { "shard", "list", "[PATTERN]", "List the shards with their owner, intended owner and replicas",
-        "tidectl shard list", NULL, 0, 1, &shards, cli_list_kind },
-    { "shard", "show", "NAME|ID", "Show the segments of a shard",
-        "tidectl shard show default-s0 -o json", NULL, 1, 1, &shards, show },
-    { "shard", "accept-loss", "NAME|ID [--dry-run] [--force] [--yes]",
+    { &(const struct admin_command)ADMIN_COMMAND("shard", "list", "[PATTERN]",
+          "List the shards with their owner, intended owner and replicas", "tidectl shard list",
+          NULL, 0, 1, .kind = &shards, .is_view = true, .run = admin_list_kind),
+        .columns = columns },
+    TOOL_COMMAND(show, "shard", "show", "NAME|ID", "Show the segments of a shard",
+        "tidectl shard show default-s0 -o json", NULL, 1, 1, .kind = &shards, .is_view = true),
+    TOOL_COMMAND(cmd_shard_accept_loss, "shard", "accept-loss",
+        "NAME|ID [--dry-run] [--force] [--yes]",
         "Accept the loss of records that no replica has, so that a shard opens or a drain finishes",
-        "tidectl shard accept-loss default-s0 --dry-run", loss_flags, 1, 1, &shards,
-        cmd_shard_accept_loss },
+        "tidectl shard accept-loss default-s0 --dry-run", loss_flags, 1, 1, .kind = &shards),
     { 0 },
 };

@@ -7,16 +7,17 @@
 
 #include "base/text.h"
 #include "net/proto/shard_report.h"
-#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_print.h"
 
 #define AGAIN_MS   300u
 #define LOOK_MS    2000u /* an owner that has just begun has not heard all replicas yet */
 #define CALL_MS    2000u
 
 struct look {
-    struct tool *tool;
-    struct tool_meta *meta;
+    struct admin *admin;
+    struct admin_meta *meta;
     const char *wanted; /* as it was typed */
     char name[SHARD_NAME_BYTES];
     struct shard_report report;
@@ -41,43 +42,44 @@ static enum status ask(struct look *look)
     struct writer out = writer_make(bytes, sizeof(bytes));
     struct bytes answer;
 
-    TRY(tool_meta_view(look->meta, tool_deadline_ns(look->tool)));
+    TRY(admin_meta_view(look->meta, admin_deadline_ns(look->admin)));
     const struct meta_row *shard = cmd_shard_find(&look->meta->view, look->wanted);
     if (shard == NULL)
         return STATUS_NOT_FOUND;
     cmd_shard_name(&look->meta->view, shard, look->name);
-    const struct meta_node *owner = tool_view_node(&look->meta->view, shard->shard.desired);
+    const struct meta_node *owner = admin_view_node(&look->meta->view, shard->shard.desired);
     if (shard->shard.is_asleep) { /* only an owner finds out what is lost */
-        struct tool_answer woken;
+        struct admin_answer woken;
 
-        tool_meta_call_id(
-            look->meta, META_WAKE, shard->shard.id.value, tool_deadline_ns(look->tool), &woken);
+        admin_meta_call_id(
+            look->meta, META_WAKE, shard->shard.id.value, admin_deadline_ns(look->admin), &woken);
     }
     if (owner == NULL)
         return STATUS_NOT_OWNER;
     writer_u64_le(&out, shard->shard.id.value);
-    TRY(tool_meta_call_node(look->meta, owner, SHARD_REPORT, writer_slice(&out), CALL_MS, &answer));
+    TRY(admin_meta_call_node(
+        look->meta, owner, SHARD_REPORT, writer_slice(&out), CALL_MS, &answer));
     return shard_report_decode(answer, &look->report);
 }
 
 /* Until there is a finding that further answers of replicas will not change. */
 static int look_at(struct look *look)
 {
-    uint64_t deadline_ns = tool_deadline_ns(look->tool);
-    uint64_t sure_ns = env_now_ns(look->tool->env) + LOOK_MS * 1000000u;
+    uint64_t deadline_ns = admin_deadline_ns(look->admin);
+    uint64_t sure_ns = env_now_ns(look->admin->env) + LOOK_MS * 1000000u;
 
     for (;;) {
         enum status status = ask(look);
-        uint64_t now_ns = env_now_ns(look->tool->env);
+        uint64_t now_ns = env_now_ns(look->admin->env);
         uint8_t state = look->report.state;
 
         if (status == STATUS_NOT_FOUND)
-            return tool_meta_unknown("shard", look->wanted);
+            return admin_meta_unknown(look->admin, "shard", look->wanted);
         if (status == STATUS_OK &&
             (now_ns >= sure_ns || (state != SHARD_REPORT_OPENS && state != SHARD_REPORT_WAITS)))
-            return TOOL_DONE;
-        if (!tool_pause(look->tool, AGAIN_MS, deadline_ns))
-            return tool_fail(TOOL_UNREACHABLE, "shard",
+            return ADMIN_DONE;
+        if (!admin_pause(look->admin, AGAIN_MS, deadline_ns))
+            return tool_fail(ADMIN_UNREACHABLE, "shard",
                 "`tidectl cluster status` shows which nodes are running",
                 "the compute node that should own %s does not respond", look->wanted);
     }
@@ -107,7 +109,7 @@ static bool read_header(struct look *look, const struct shard_report_loss *loss,
     bool is_read = false;
 
     for (uint8_t i = 0; i < loss->replica_count && !is_read; i++) {
-        const struct meta_node *node = tool_view_node(&look->meta->view, loss->replicas[i].node);
+        const struct meta_node *node = admin_view_node(&look->meta->view, loss->replicas[i].node);
         struct writer out = writer_make(bytes, sizeof(bytes));
         struct storage_read_result result;
         struct bytes answer;
@@ -115,7 +117,7 @@ static bool read_header(struct look *look, const struct shard_report_loss *loss,
         if (node == NULL || !loss->replicas[i].is_there)
             continue;
         storage_read_encode(&out, &request);
-        if (tool_meta_call_node(
+        if (admin_meta_call_node(
                 look->meta, node, STORAGE_READ, writer_slice(&out), CALL_MS, &answer) != STATUS_OK)
             continue;
         struct reader in = { answer };
@@ -177,7 +179,7 @@ static struct json_value *loss_json(const struct look *look, uint8_t number)
         const struct shard_report_replica *replica = &loss->replicas[i];
         struct json_value *one = json_make_object();
 
-        json_put_bytes(one, "node", tool_view_node_name(&look->meta->view, replica->node));
+        json_put_bytes(one, "node", admin_view_node_name(&look->meta->view, replica->node));
         json_put_text(one, "state", replica_state(loss, replica));
         json_put_u64(one, "entries", replica->length);
         json_append(replicas, one);
@@ -197,7 +199,7 @@ static int print_json(const struct look *look, const char *outcome)
         json_append(losses, loss_json(look, i));
     json_put(object, "losses", losses);
     json_put_text(object, "outcome", outcome);
-    return tool_print_json(look->tool, object);
+    return tool_print_json(look->admin, object);
 }
 
 static const struct tool_column replica_columns[] = {
@@ -230,19 +232,19 @@ static void print_loss(const struct look *look, uint8_t number)
         if (!loss->replicas[i].is_there || !loss->is_open)
             json_put_text(json_at(json_get(object, "replicas"), i), "entries", NULL);
     }
-    (void)tool_print(look->tool, replica_columns, object, "replicas");
+    (void)tool_print(look->admin, replica_columns, object, "replicas");
 }
 
 /* Without enough storage nodes for a new segment no shard opens, whatever is accepted. */
 static void print_need(const struct look *look)
 {
-    const struct tool_view *view = &look->meta->view;
+    const struct admin_view *view = &look->meta->view;
     const struct meta_row *row = NULL, *shard = cmd_shard_find(view, look->wanted);
     const struct meta_instance *instance =
-        shard == NULL ? NULL : tool_view_instance(view, shard->shard.instance);
+        shard == NULL ? NULL : admin_view_instance(view, shard->shard.instance);
     unsigned live = 0, wanted = instance == NULL ? 0 : instance->ack_quorum;
 
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
+    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL)
         live += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE;
     if (live < wanted)
         printf("%u storage nodes are serving, but the shard needs %u to open: add storage nodes\n",
@@ -267,7 +269,7 @@ static void away_text(const struct look *look, char *out, size_t out_bytes)
 
     out[0] = 0;
     for (uint8_t i = 0; i < loss->replica_count; i++) {
-        struct bytes name = tool_view_node_name(&look->meta->view, loss->replicas[i].node);
+        struct bytes name = admin_view_node_name(&look->meta->view, loss->replicas[i].node);
 
         if (loss->replicas[i].is_there || loss->replicas[i].is_removed)
             continue;
@@ -286,26 +288,26 @@ static int refuse(const struct look *look)
     switch ((enum shard_report_state)look->report.state) {
     case SHARD_REPORT_SERVES:
         return tool_fail(
-            TOOL_CONFLICT, look->name, NULL, "nothing to accept: the shard is serving");
+            ADMIN_CONFLICT, look->name, NULL, "nothing to accept: the shard is serving");
     case SHARD_REPORT_OPENS:
-        return tool_fail(TOOL_CONFLICT, look->name,
+        return tool_fail(ADMIN_CONFLICT, look->name,
             "`tidectl cluster status` shows which nodes are running",
             "nothing to accept: the shard is opening, and nothing is known to be missing");
     case SHARD_REPORT_DIFFERS:
-        return tool_fail(TOOL_CONFLICT, look->name,
+        return tool_fail(ADMIN_CONFLICT, look->name,
             "stop the node whose data is wrong, then run `tidectl storage remove NODE`",
             "the replicas hold different records at the same position");
     case SHARD_REPORT_WAITS:
         if (look->is_forced)
             break;
-        return tool_fail(TOOL_CONFLICT, look->name,
+        return tool_fail(ADMIN_CONFLICT, look->name,
             "start these nodes; if a disk is lost, run `tidectl storage remove NODE`; --force "
             "accepts the loss of their data",
             "these storage nodes are down and may have all the missing data: %s", away);
     case SHARD_REPORT_LOST:
         break;
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- deciding ------------------------------------------------------------------------ */
@@ -324,11 +326,12 @@ static int accept_each(struct look *look)
             if (!loss->replicas[k].is_there && !loss->replicas[k].is_removed)
                 command.row.segment.lost_without |= (uint8_t)(1u << k);
         }
-        int code = tool_meta_submit(look->meta, &command, tool_deadline_ns(look->tool), look->name);
-        if (code != TOOL_DONE)
+        int code =
+            admin_meta_submit(look->meta, &command, admin_deadline_ns(look->admin), look->name);
+        if (code != ADMIN_DONE)
             return code;
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static bool is_same(const struct shard_report *a, const struct shard_report *b)
@@ -343,10 +346,10 @@ static bool is_same(const struct shard_report *a, const struct shard_report *b)
 
 static const char *wait_until_served(struct look *look)
 {
-    uint64_t deadline_ns = tool_deadline_ns(look->tool);
+    uint64_t deadline_ns = admin_deadline_ns(look->admin);
     struct shard_report accepted = look->report;
 
-    while (tool_pause(look->tool, AGAIN_MS, deadline_ns)) {
+    while (admin_pause(look->admin, AGAIN_MS, deadline_ns)) {
         if (ask(look) != STATUS_OK)
             continue;
         if (look->report.state == SHARD_REPORT_SERVES)
@@ -357,47 +360,41 @@ static const char *wait_until_served(struct look *look)
     return "accepted, the shard is opening";
 }
 
-int cmd_shard_accept_loss(struct tool *tool, const struct tool_args *args)
+int cmd_shard_accept_loss(struct admin *admin, const struct admin_args *args)
 {
-    struct look look = { .tool = tool,
-        .meta = tool->service,
+    struct look look = { .admin = admin,
+        .meta = admin->service,
         .wanted = args->words[0],
-        .is_forced = tool_args_has(args, "force") };
-    int code = look_at(&look);
+        .is_forced = admin_args_has(args, "force") };
 
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(look_at(&look));
     if (look.report.state == SHARD_REPORT_SERVES)
         look_at_storage(&look);
     look_at_times(&look);
-    if (tool->output != TOOL_JSON)
+    if (!tool_is_json())
         print_losses(&look);
-    if (tool->is_dry_run) {
+    if (admin->is_dry_run) {
         bool has_loss = look.report.state == SHARD_REPORT_LOST ||
                         (look.report.state == SHARD_REPORT_WAITS && look.is_forced);
 
-        if (tool->output == TOOL_JSON)
+        if (tool_is_json())
             return print_json(&look, has_loss ? "would be accepted" : "nothing to accept");
         if (has_loss)
             printf("would be: shard %s %s without the missing entries\n", look.name,
                 look.is_served ? "kept in service, and its segments copied," : "opened");
         else
             (void)refuse(&look);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
-    code = refuse(&look);
-    if (code == TOOL_DONE)
-        code = tool_confirm(args, look.name, "--dry-run shows what would be lost",
-            "the missing records would be lost", "Accept the loss of the missing records");
-    if (code == TOOL_DONE)
-        code = accept_each(&look);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(refuse(&look));
+    ADMIN_TRY(tool_confirm(args, look.name, "--dry-run shows what would be lost",
+        "the missing records would be lost", "Accept the loss of the missing records"));
+    ADMIN_TRY(accept_each(&look));
     struct shard_report shown = look.report;
     const char *outcome = wait_until_served(&look);
     look.report = shown;
-    if (tool->output == TOOL_JSON)
+    if (tool_is_json())
         return print_json(&look, outcome);
     printf("shard %s: %s\n", look.name, outcome);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }

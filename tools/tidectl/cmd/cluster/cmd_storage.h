@@ -2,7 +2,7 @@
 #pragma once
 
 #include "net/proto/copies.h"
-#include "tools/tidectl/tool_kind.h"
+#include "tools/admin/admin_kind.h"
 
 /* The segments that name a storage node. */
 struct cmd_storage_holding {
@@ -13,21 +13,21 @@ struct cmd_storage_holding {
     uint64_t incoming_count;
 };
 
-struct cmd_storage_holding cmd_storage_holding(const struct tool_view *view, struct uuid node);
+struct cmd_storage_holding cmd_storage_holding(const struct admin_view *view, struct uuid node);
 /* Segments that are short of a copy, leave a drained node, or are being copied. */
-uint64_t cmd_storage_repairing(const struct tool_view *view);
+uint64_t cmd_storage_repairing(const struct admin_view *view);
 bool cmd_storage_is_there(const struct meta_node *node);
 /* By name or id. Of two with one name: the one that is there, or else the one that is not. An enum
- * tool_exit. */
+ * admin_code. */
 int cmd_storage_find(
-    const struct tool_view *view, const char *name, bool prefers_there, struct meta_node *out);
-struct json_value *cmd_storage_json(const struct tool_view *view, const struct meta_node *node);
+    const struct admin_view *view, const char *name, bool prefers_there, struct meta_node *out);
+struct json_value *cmd_storage_json(const struct admin_view *view, const struct meta_node *node);
 /* What the leader says. False: nothing, as in a cluster of format 8. *out lives as the view
  * does. */
-MUST_USE bool cmd_storage_copies(struct tool_meta *meta, struct copies *out);
+MUST_USE bool cmd_storage_copies(struct admin_meta *meta, struct copies *out);
 
 /* cmd_storage_move.c */
-int cmd_storage_drain(struct tool *tool, const struct tool_args *args);
-int cmd_storage_undrain(struct tool *tool, const struct tool_args *args);
-int cmd_storage_replace(struct tool *tool, const struct tool_args *args);
-int cmd_storage_rebalance(struct tool *tool, const struct tool_args *args);
+int cmd_storage_drain(struct admin *admin, const struct admin_args *args);
+int cmd_storage_undrain(struct admin *admin, const struct admin_args *args);
+int cmd_storage_replace(struct admin *admin, const struct admin_args *args);
+int cmd_storage_rebalance(struct admin *admin, const struct admin_args *args);

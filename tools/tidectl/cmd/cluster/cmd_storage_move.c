@@ -4,10 +4,11 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cmd/cmd.h"
+#include "tools/admin/admin_progress.h"
 #include "tools/tidectl/cmd/cluster/cmd_storage.h"
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
-#include "tools/tidectl/tool_progress.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_print.h"
 
 #define LOOK_MS    250u
 #define TELL_MS    2000u   /* between two lines of progress */
@@ -17,7 +18,7 @@
 #define STUCK_MS   150000u /* nothing has moved: the leader has tried anew by then */
 
 struct progress {
-    struct tool_meta *meta;
+    struct admin_meta *meta;
     const char *what;
     uint64_t deadline_ns; /* UINT64_MAX: none */
     uint64_t begun_ms, told_ms, told_count;
@@ -25,65 +26,65 @@ struct progress {
     uint64_t still_ms, still_count, still_bytes; /* since then these have not changed */
     uint64_t search_ms;                          /* when lost blocks are looked for next */
     struct uuid node;                            /* that is emptied; zero: none */
-    struct tool_progress meter;
+    struct admin_progress meter;
 };
 
-static uint64_t moved_bytes(const struct tool_view *view)
+static uint64_t moved_bytes(const struct admin_view *view)
 {
     const struct meta_row *row = NULL;
     uint64_t sum_bytes = 0;
 
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL)
+    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL)
         sum_bytes += row->node.moved_bytes;
     return sum_bytes;
 }
 
 static struct progress progress_begin(
-    struct tool *tool, const struct tool_args *args, const char *what, const char *unit)
+    struct admin *admin, const struct admin_args *args, const char *what, const char *unit)
 {
-    struct tool_progress meter;
+    struct admin_progress meter;
 
-    tool_progress_start(&meter, tool, what, unit);
-    return (struct progress){ .meta = tool->service,
+    admin_progress_start(&meter, admin, what, unit);
+    return (struct progress){ .meta = admin->service,
         .meter = meter,
         .what = what,
-        .deadline_ns = tool_args_has(args, "timeout") ? tool_deadline_ns(tool) : UINT64_MAX,
-        .begun_ms = env_now_ms(tool->env),
-        .told_ms = env_now_ms(tool->env),
-        .still_ms = env_now_ms(tool->env),
-        .search_ms = env_now_ms(tool->env) + SEARCH_MS,
-        .moved_bytes = moved_bytes(&tool->service->view) };
+        .deadline_ns = admin_args_has(args, "timeout") ? admin_deadline_ns(admin) : UINT64_MAX,
+        .begun_ms = env_now_ms(admin->env),
+        .told_ms = env_now_ms(admin->env),
+        .still_ms = env_now_ms(admin->env),
+        .search_ms = env_now_ms(admin->env) + SEARCH_MS,
+        .moved_bytes = moved_bytes(&admin->service->view) };
 }
 
-/* A copy never ends while it lacks a block that nobody gave up. An enum tool_exit. */
+/* A copy never ends while it lacks a block that nobody gave up. An enum admin_code. */
 static int look_for_losses(const struct progress *progress)
 {
-    const struct tool_view *view = &progress->meta->view;
+    const struct admin_view *view = &progress->meta->view;
     struct lost_blocks search = { .replica = progress->node,
         .is_moving = uuid_is_zero(progress->node) };
     char id[24], name[SHARD_NAME_BYTES], hint[SHARD_NAME_BYTES + 128];
 
     lost_blocks_find(progress->meta, &search);
     if (search.lost.loss_count + search.awaited.loss_count == 0)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     const struct shard_report_loss *loss =
         search.lost.loss_count > 0 ? search.lost.losses : search.awaited.losses;
     (void)text_format(id, sizeof(id), "%" PRIu64, loss->segment.shard.value);
     const struct meta_row *shard = cmd_shard_find(view, id);
     if (shard == NULL)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     cmd_shard_name(view, shard, name);
     if (search.lost.loss_count == 0) {
         tool_say("%s: segment %u of shard %s waits for a replica that is down: `tidectl shard"
                  " accept-loss %s --dry-run` names it",
             progress->what, loss->segment.seq, name, name);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     (void)text_format(hint, sizeof(hint),
         "other moves continue; `tidectl shard accept-loss %s --dry-run` shows the loss, and "
         "without --dry-run accepts it",
         name);
-    return tool_fail(TOOL_CONFLICT, progress->what, hint,
+    return tool_fail(ADMIN_CONFLICT, progress->what, hint,
         "segment %u of shard %s cannot move: one of its blocks is on no replica", loss->segment.seq,
         name);
 }
@@ -103,19 +104,19 @@ static void tell_if_stuck(struct progress *progress, uint64_t count, uint64_t no
             progress->what, (now_ms - progress->still_ms) / 1000);
 }
 
-/* Tells how it stands, and pauses. An enum tool_exit. */
+/* Tells how it stands, and pauses. An enum admin_code. */
 static int progress_step(struct progress *progress, uint64_t count, const char *state)
 {
-    struct tool *tool = progress->meta->tool;
-    uint64_t now_ms = env_now_ms(tool->env);
+    struct admin *admin = progress->meta->admin;
+    uint64_t now_ms = env_now_ms(admin->env);
 
     if (now_ms >= progress->search_ms) {
         int code = look_for_losses(progress);
 
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
         progress->search_ms =
-            env_now_ms(tool->env) + u64_min(now_ms - progress->begun_ms, BLOCKED_MS);
+            env_now_ms(admin->env) + u64_min(now_ms - progress->begun_ms, BLOCKED_MS);
     }
     if (progress->meta->view.is_whole &&
         now_ms >= progress->told_ms + (count == progress->told_count ? STILL_MS : TELL_MS)) {
@@ -127,16 +128,16 @@ static int progress_step(struct progress *progress, uint64_t count, const char *
         progress->told_ms = now_ms;
         progress->told_count = count;
     }
-    if (tool_pause(tool, LOOK_MS, progress->deadline_ns))
-        return TOOL_DONE;
-    return tool_fail(TOOL_UNCERTAIN, progress->what,
+    if (admin_pause(admin, LOOK_MS, progress->deadline_ns))
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_UNCERTAIN, progress->what,
         "the work continues; run the same command to wait again",
         "%" PRIu64 " segments %s when the timeout expired", count, state);
 }
 
 static int refuse_blocked(const char *what, uint64_t count)
 {
-    return tool_fail(TOOL_REFUSED, what,
+    return tool_fail(ADMIN_REFUSED, what,
         "the work continues when you add or start a storage node, or free space; see `tidectl "
         "storage list`",
         "no storage node can take a replica of %" PRIu64 " segments", count);
@@ -146,7 +147,7 @@ static int refuse_blocked(const char *what, uint64_t count)
 
 static int refuse_last_copies(const char *what, uint64_t count)
 {
-    return tool_fail(TOOL_CONFLICT, what,
+    return tool_fail(ADMIN_CONFLICT, what,
         "start the storage nodes that are down; if this node's disk is lost, run `tidectl storage "
         "remove`, which loses the data that only this node had",
         "the node is down, and %" PRIu64 " of its segments are on no other serving node", count);
@@ -169,21 +170,21 @@ static const char *left_words(const struct meta_node *node, struct cmd_storage_h
 /* The watch keeps the view current, but it may lag or begin again: a barrier confirms the end. */
 static int wait_empty(struct progress *progress, struct uuid uuid)
 {
-    struct tool_meta *meta = progress->meta;
+    struct admin_meta *meta = progress->meta;
     uint64_t ask_ms = progress->begun_ms + BLOCKED_MS, count = 0, total = 0;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    while (code == TOOL_DONE) {
+    while (code == ADMIN_DONE) {
         bool is_confirmed = count == 0 || !meta->view.is_whole || meta->view_status != STATUS_OK;
         struct copies copies;
 
-        if (is_confirmed && (code = tool_meta_look(meta, progress->what)) != TOOL_DONE)
+        if (is_confirmed && (code = admin_meta_look(meta, progress->what)) != ADMIN_DONE)
             break;
-        const struct meta_node *node = tool_view_node(&meta->view, uuid);
+        const struct meta_node *node = admin_view_node(&meta->view, uuid);
         bool is_leaving = node != NULL && meta_node_is_leaving(node);
         if (!is_leaving && is_confirmed)
             return tool_fail(
-                TOOL_CONFLICT, progress->what, NULL, "another command cancelled the drain");
+                ADMIN_CONFLICT, progress->what, NULL, "another command cancelled the drain");
         struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, uuid);
         count = is_leaving ? left_count(node, holding) : 0;
         if (count == 0 && !is_confirmed)
@@ -191,34 +192,34 @@ static int wait_empty(struct progress *progress, struct uuid uuid)
         if (count == 0 && (node->state == META_NODE_REMOVED || uuid_is_zero(node->replaced_by)))
             break;
         const char *words = left_words(node, holding);
-        if (env_now_ms(meta->tool->env) >= ask_ms) {
+        if (env_now_ms(meta->admin->env) >= ask_ms) {
             ask_ms += BLOCKED_MS;
             if (cmd_storage_copies(meta, &copies) && copies.is_settled && copies.blocked_count > 0)
                 return refuse_blocked(progress->what, copies.blocked_count);
         }
         total = u64_max(total, count);
-        tool_progress_update(&progress->meter, total - count, total);
+        admin_progress_update(&progress->meter, total - count, total);
         code = progress_step(progress, count, words);
     }
-    tool_progress_end(&progress->meter);
+    admin_progress_end(&progress->meter);
     return code;
 }
 
 static int tell_outcome(
     const struct progress *progress, struct uuid uuid, uint64_t count, const char *outcome)
 {
-    struct tool_meta *meta = progress->meta;
-    const struct meta_node *node = tool_view_node(&meta->view, uuid);
+    struct admin_meta *meta = progress->meta;
+    const struct meta_node *node = admin_view_node(&meta->view, uuid);
 
-    if (meta->tool->output != TOOL_JSON || node == NULL) {
+    if (!tool_is_json() || node == NULL) {
         printf("%s %s (%" PRIu64 " segments)\n", progress->what, outcome, count);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     struct json_value *object = cmd_storage_json(&meta->view, node);
     json_put_u64(object, "segmentsBefore", count);
-    json_put_u64(object, "tookMs", env_now_ms(meta->tool->env) - progress->begun_ms);
+    json_put_u64(object, "tookMs", env_now_ms(meta->admin->env) - progress->begun_ms);
     json_put_text(object, "outcome", outcome);
-    return tool_print_json(meta->tool, object);
+    return tool_print_json(meta->admin, object);
 }
 
 /* The outcome's words: of a dry run, of one that has begun, of one that is done. */
@@ -226,13 +227,13 @@ struct words {
     const char *would, *begun, *done;
 };
 
-static int set_mark(struct tool *tool, const struct tool_args *args, struct meta_node node,
+static int set_mark(struct admin *admin, const struct admin_args *args, struct meta_node node,
     const struct words *words)
 {
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
     struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, node.uuid);
     const struct meta_command command = { .type = META_STORAGE_DRAIN,
-        .epoch = tool->is_dry_run,
+        .epoch = admin->is_dry_run,
         .row = { .table = META_TABLE_NODE,
             .node = { .uuid = node.uuid,
                 .role = node.role,
@@ -243,71 +244,64 @@ static int set_mark(struct tool *tool, const struct tool_args *args, struct meta
     char what[NAME_BYTES_MAX + 16];
 
     (void)text_format(what, sizeof(what), "node %s", args->words[0]);
-    struct progress progress = progress_begin(tool, args, what, "segments");
+    struct progress progress = progress_begin(admin, args, what, "segments");
     progress.node = node.uuid;
     if (drains && node.state == META_NODE_LOST && holding.alone_count > 0)
         return refuse_last_copies(what, holding.alone_count);
-    int code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
-    if (code != TOOL_DONE)
-        return code;
-    if (tool->is_dry_run)
+    ADMIN_TRY(admin_meta_submit(meta, &command, admin_deadline_ns(admin), what));
+    if (admin->is_dry_run)
         return tell_outcome(&progress, node.uuid, holding.count, words->would);
-    bool waits = drains && !tool_args_has(args, "no-wait");
-    code = waits ? wait_empty(&progress, node.uuid) : tool_meta_look(meta, what);
-    if (code != TOOL_DONE)
-        return code;
+    bool waits = drains && !admin_args_has(args, "no-wait");
+    ADMIN_TRY(waits ? wait_empty(&progress, node.uuid) : admin_meta_look(meta, what));
     if (waits && uuid_is_zero(node.replaced_by))
         tool_say("the node holds no data now: `tidectl storage remove %s` removes it permanently",
             args->words[0]);
     return tell_outcome(&progress, node.uuid, holding.count, waits ? words->done : words->begun);
 }
 
-int cmd_storage_drain(struct tool *tool, const struct tool_args *args)
+int cmd_storage_drain(struct admin *admin, const struct admin_args *args)
 {
     static const struct words words = { "would be drained", "draining", "drained" };
     struct meta_node node = { 0 };
-    int code = cmd_storage_find(&tool->service->view, args->words[0], true, &node);
+    int code = cmd_storage_find(&admin->service->view, args->words[0], true, &node);
 
     node.mark = META_MARK_DRAIN; /* a replacement that is under way stays one */
-    return code != TOOL_DONE ? code : set_mark(tool, args, node, &words);
+    return code != ADMIN_DONE ? code : set_mark(admin, args, node, &words);
 }
 
-int cmd_storage_undrain(struct tool *tool, const struct tool_args *args)
+int cmd_storage_undrain(struct admin *admin, const struct admin_args *args)
 {
     static const struct words words = { "would stay", "stays", "stays" };
     struct meta_node node = { 0 };
-    int code = cmd_storage_find(&tool->service->view, args->words[0], true, &node);
+    int code = cmd_storage_find(&admin->service->view, args->words[0], true, &node);
 
     node.mark = META_MARK_NONE;
-    return code != TOOL_DONE ? code : set_mark(tool, args, node, &words);
+    return code != ADMIN_DONE ? code : set_mark(admin, args, node, &words);
 }
 
-int cmd_storage_replace(struct tool *tool, const struct tool_args *args)
+int cmd_storage_replace(struct admin *admin, const struct admin_args *args)
 {
     static const struct words words = { "would be replaced", "replacing", "replaced" };
     struct meta_node old = { 0 }, successor = { 0 };
-    int code = cmd_storage_find(&tool->service->view, args->words[0], false, &old);
 
-    if (code == TOOL_DONE)
-        code = cmd_storage_find(&tool->service->view, args->words[1], true, &successor);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(cmd_storage_find(&admin->service->view, args->words[0], false, &old));
+    ADMIN_TRY(cmd_storage_find(&admin->service->view, args->words[1], true, &successor));
     old.mark = META_MARK_DRAIN;
     old.replaced_by = successor.uuid;
-    return set_mark(tool, args, old, &words);
+    return set_mark(admin, args, old, &words);
 }
 
 /* ---- rebalance ------------------------------------------------------------------------------- */
 
 /* Estimates the bytes that still have to move: what the nodes use above their average. Zones and
  * the leader's tolerance can end the work sooner. */
-static uint64_t uneven_bytes(const struct tool_view *view, const struct copies *copies)
+static uint64_t uneven_bytes(const struct admin_view *view, const struct copies *copies)
 {
     uint64_t sum_bytes = 0, node_count = 0, above_bytes = 0;
 
     for (unsigned pass = 0; pass < 2; pass++) {
         for (const struct meta_row *row = NULL;
-            (row = tool_view_next(view, META_TABLE_NODE, row)) != NULL;) {
+            (row = admin_view_next(view, META_TABLE_NODE, row)) != NULL;) {
             struct copies_node space;
 
             if (!cmd_storage_is_there(&row->node) || meta_node_is_leaving(&row->node) ||
@@ -326,32 +320,32 @@ static uint64_t uneven_bytes(const struct tool_view *view, const struct copies *
 
 static int wait_even(struct progress *progress)
 {
-    struct tool_meta *meta = progress->meta;
+    struct admin_meta *meta = progress->meta;
     struct copies copies = { 0 };
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    while (code == TOOL_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled)) {
+    while (code == ADMIN_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled)) {
         if (meta->view.is_whole) {
             uint64_t done_bytes = moved_bytes(&meta->view) - progress->moved_bytes;
 
-            tool_progress_update(
+            admin_progress_update(
                 &progress->meter, done_bytes, done_bytes + uneven_bytes(&meta->view, &copies));
         }
         code = progress_step(progress, cmd_storage_repairing(&meta->view), "are being moved");
     }
-    tool_progress_end(&progress->meter);
-    if (code == TOOL_DONE)
-        code = tool_meta_look(meta, progress->what);
-    if (code == TOOL_DONE && copies.blocked_count > 0)
+    admin_progress_end(&progress->meter);
+    if (code == ADMIN_DONE)
+        code = admin_meta_look(meta, progress->what);
+    if (code == ADMIN_DONE && copies.blocked_count > 0)
         return refuse_blocked(progress->what, copies.blocked_count);
-    if (code == TOOL_DONE && !copies.rebalances)
+    if (code == ADMIN_DONE && !copies.rebalances)
         return tool_fail(
-            TOOL_CONFLICT, progress->what, NULL, "another command disabled rebalancing");
+            ADMIN_CONFLICT, progress->what, NULL, "another command disabled rebalancing");
     for (const struct meta_row *row = NULL;
-        code == TOOL_DONE && (row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
+        code == ADMIN_DONE && (row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
         if (row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
             !cmd_storage_is_there(&row->node))
-            return tool_fail(TOOL_CONFLICT, progress->what,
+            return tool_fail(ADMIN_CONFLICT, progress->what,
                 "start, replace or remove that node; rebalancing then continues",
                 "rebalancing waits while %.*s is down", (int)row->node.name.size_bytes,
                 (const char *)row->node.name.base);
@@ -359,29 +353,29 @@ static int wait_even(struct progress *progress)
     return code;
 }
 
-int cmd_storage_rebalance(struct tool *tool, const struct tool_args *args)
+int cmd_storage_rebalance(struct admin *admin, const struct admin_args *args)
 {
-    bool is_on = !tool_args_has(args, "off");
-    bool waits = is_on && !tool->is_dry_run && !tool_args_has(args, "no-wait");
+    bool is_on = !admin_args_has(args, "off");
+    bool waits = is_on && !admin->is_dry_run && !admin_args_has(args, "no-wait");
     const struct meta_command command = { .type = META_STORAGE_REBALANCE, .position = is_on };
-    struct progress progress = progress_begin(tool, args, "rebalance", TOOL_PROGRESS_BYTES);
+    struct progress progress = progress_begin(admin, args, "rebalance", ADMIN_PROGRESS_BYTES);
     const char *outcome = is_on ? "on" : "off";
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    if (tool->is_dry_run)
+    if (admin->is_dry_run)
         outcome = is_on ? "would be on" : "would be off";
     else
-        code = tool_meta_submit(tool->service, &command, tool_deadline_ns(tool), progress.what);
-    if (code == TOOL_DONE && waits)
+        code = admin_meta_submit(admin->service, &command, admin_deadline_ns(admin), progress.what);
+    if (code == ADMIN_DONE && waits)
         code = wait_even(&progress);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
-    if (tool->output != TOOL_JSON) {
+    if (!tool_is_json()) {
         printf("rebalance %s%s\n", outcome, waits ? ": no more segments need to move" : "");
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     struct json_value *object = json_make_object();
     json_put_text(object, "outcome", waits ? "even" : outcome);
-    json_put_u64(object, "tookMs", env_now_ms(tool->env) - progress.begun_ms);
-    return tool_print_json(tool, object);
+    json_put_u64(object, "tookMs", env_now_ms(admin->env) - progress.begun_ms);
+    return tool_print_json(admin, object);
 }

@@ -6,6 +6,8 @@
 
 #include "base/text.h"
 #include "tools/tidectl/cmd/cluster/cmd_storage.h"
+#include "tools/tidectl/tool.h"
+#include "tools/tidectl/tool_print.h"
 
 #define CALL_MS         3000u
 #define POLL_MS         200u
@@ -13,12 +15,12 @@
 #define INJECT_SEGMENTS 64u /* that are looked at for a block to damage */
 #define INJECT_REPLICAS 3u
 
-const struct tool_flag cmd_storage_scrub_flags[] = {
-    { "all", 0, TOOL_FLAG_BOOL, "", "scrub all storage nodes at the same time" },
-    { "no-wait", 0, TOOL_FLAG_BOOL, "", "start the scrub, show its progress and return" },
-    { "inject", 0, TOOL_FLAG_BOOL, "",
-        "test the repair: first corrupt one block that two other nodes also have" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_storage_scrub_flags[] = {
+    ADMIN_FLAG(BOOL, "all", "", "scrub all storage nodes at the same time"),
+    ADMIN_FLAG(BOOL, "no-wait", "", "start the scrub, show its progress and return"),
+    ADMIN_FLAG(BOOL, "inject", "",
+        "test the repair: first corrupt one block that two other nodes also have"),
+    { 0 },
 };
 
 struct target {
@@ -31,13 +33,13 @@ struct target {
 };
 
 struct run {
-    struct tool *tool;
-    struct target targets[TOOL_META_NODES_MAX];
+    struct admin *admin;
+    struct target targets[ADMIN_META_NODES_MAX];
     uint32_t count;
     struct disk_scrub injected; /* action 0: nothing */
 };
 
-static MUST_USE enum status ask(struct tool_meta *meta, const struct meta_node *node,
+static MUST_USE enum status ask(struct admin_meta *meta, const struct meta_node *node,
     const struct disk_scrub *scrub, struct disk_state *out)
 {
     uint8_t bytes[DISK_REQUEST_BYTES];
@@ -47,12 +49,12 @@ static MUST_USE enum status ask(struct tool_meta *meta, const struct meta_node *
     if (node->format < DISK_FORMAT)
         return STATUS_VERSION;
     disk_scrub_encode(&request, scrub);
-    TRY(tool_meta_call_node(meta, node, DISK_SCRUB, writer_slice(&request), CALL_MS, &answer));
+    TRY(admin_meta_call_node(meta, node, DISK_SCRUB, writer_slice(&request), CALL_MS, &answer));
     return disk_state_decode(answer, out);
 }
 
 enum status cmd_storage_state(
-    struct tool_meta *meta, const struct meta_node *node, struct disk_state *out)
+    struct admin_meta *meta, const struct meta_node *node, struct disk_state *out)
 {
     return ask(meta, node, &(struct disk_scrub){ .action = DISK_LOOK }, out);
 }
@@ -71,7 +73,7 @@ static const struct disk_pass *pass_of(const struct target *target)
 
 /* Every replica gives it, and all give the same. */
 static bool is_everywhere(
-    struct tool_meta *meta, const struct meta_segment *segment, uint64_t index)
+    struct admin_meta *meta, const struct meta_segment *segment, uint64_t index)
 {
     uint8_t bytes[DISK_REQUEST_BYTES];
     struct writer request = writer_make(bytes, sizeof(bytes));
@@ -79,14 +81,14 @@ static bool is_everywhere(
 
     storage_read_encode(&request, &(struct storage_read_request){ segment->id, index, 1 });
     for (uint8_t i = 0; i < segment->replica_count; i++) {
-        const struct meta_node *node = tool_view_node(&meta->view, segment->replicas[i]);
+        const struct meta_node *node = admin_view_node(&meta->view, segment->replicas[i]);
         struct storage_read_result result;
         struct block_header header;
         struct reader answer;
         size_t block_bytes;
 
         if (node == NULL || node->state == META_NODE_LOST || node->state == META_NODE_REMOVED ||
-            tool_meta_call_node(meta, node, STORAGE_READ, writer_slice(&request), CALL_MS,
+            admin_meta_call_node(meta, node, STORAGE_READ, writer_slice(&request), CALL_MS,
                 &answer.rest) != STATUS_OK ||
             storage_read_result_decode(&answer, &result) != STATUS_OK ||
             block_verify(result.blocks, &header, &block_bytes) != STATUS_OK ||
@@ -97,10 +99,10 @@ static bool is_everywhere(
     return true;
 }
 
-static uint64_t first_kept(const struct tool_view *view, const struct meta_segment *segment)
+static uint64_t first_kept(const struct admin_view *view, const struct meta_segment *segment)
 {
-    for (const struct meta_row *row = tool_view_next(view, META_TABLE_SHARD, NULL); row != NULL;
-        row = tool_view_next(view, META_TABLE_SHARD, row)) {
+    for (const struct meta_row *row = admin_view_next(view, META_TABLE_SHARD, NULL); row != NULL;
+        row = admin_view_next(view, META_TABLE_SHARD, row)) {
         if (row->shard.id.value == segment->id.shard.value)
             return row->shard.trim - u64_min(row->shard.trim, segment->base);
     }
@@ -108,9 +110,9 @@ static uint64_t first_kept(const struct tool_view *view, const struct meta_segme
 }
 
 /* An old one: the scrub comes to it early. */
-static bool choose_block(struct tool_meta *meta, struct uuid node, struct disk_scrub *out)
+static bool choose_block(struct admin_meta *meta, struct uuid node, struct disk_scrub *out)
 {
-    const struct tool_view *view = &meta->view;
+    const struct admin_view *view = &meta->view;
     uint32_t tried = 0;
 
     for (unsigned i = 0; i < view->count && tried < INJECT_SEGMENTS; i++) {
@@ -128,43 +130,41 @@ static bool choose_block(struct tool_meta *meta, struct uuid node, struct disk_s
     return false;
 }
 
-static int inject(struct run *run, const struct tool_args *args)
+static int inject(struct run *run, const struct admin_args *args)
 {
-    struct tool *tool = run->tool;
+    struct admin *admin = run->admin;
     struct target *target = &run->targets[0];
     const struct disk_scrub *block = &run->injected;
-    uint64_t deadline_ns = tool_deadline_ns(tool);
+    uint64_t deadline_ns = admin_deadline_ns(admin);
 
-    if (!choose_block(tool->service, target->node.uuid, &run->injected))
-        return tool_fail(TOOL_CONFLICT, target->name,
+    if (!choose_block(admin->service, target->node.uuid, &run->injected))
+        return tool_fail(ADMIN_CONFLICT, target->name,
             "`tidectl cluster status` shows whether all nodes are serving",
             "the node has no block of which two other nodes have a healthy copy");
     tool_say("%s block %llu of segment %u of shard %llu on %s; two other nodes have it",
-        tool->is_dry_run ? "would corrupt" : "about to corrupt", (unsigned long long)block->index,
+        admin->is_dry_run ? "would corrupt" : "about to corrupt", (unsigned long long)block->index,
         block->segment.seq, (unsigned long long)block->segment.shard.value, target->name);
-    if (tool->is_dry_run)
-        return TOOL_DONE;
-    int code = tool_confirm(args, target->name, "add --yes",
+    if (admin->is_dry_run)
+        return ADMIN_DONE;
+    ADMIN_TRY(tool_confirm(args, target->name, "add --yes",
         "one copy of a block on this node's disk would be corrupted",
-        "Corrupt this copy of the block");
-    if (code != TOOL_DONE)
-        return code;
+        "Corrupt this copy of the block"));
     do
-        target->status = ask(tool->service, &target->node, block, &target->state);
-    while (target->status == STATUS_AGAIN && tool_pause(tool, POLL_MS, deadline_ns));
+        target->status = ask(admin->service, &target->node, block, &target->state);
+    while (target->status == STATUS_AGAIN && admin_pause(admin, POLL_MS, deadline_ns));
     target->number = target->state.running.number;
     if (target->status == STATUS_IN_USE || target->status == STATUS_CONFLICT)
-        return tool_fail(TOOL_CONFLICT, target->name,
+        return tool_fail(ADMIN_CONFLICT, target->name,
             "`tidectl storage scrub NODE` waits for the scrub and repairs the block",
             "a scrub is already running on this node, or the copy is already corrupt");
     if (target->status == STATUS_FULL)
-        return tool_fail(TOOL_REFUSED, target->name, NULL,
+        return tool_fail(ADMIN_REFUSED, target->name, NULL,
             "the node's disk is nearly full or has failed, so the node could not repair the block");
     if (target->status != STATUS_OK)
-        return tool_fail(tool_exit_of(target->status), target->name,
+        return tool_fail(admin_code_of(target->status), target->name,
             "if the block was corrupted, `tidectl storage scrub NODE` repairs it", "%s",
             status_text(target->status));
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- waiting --------------------------------------------------------------------------------- */
@@ -173,15 +173,15 @@ static int inject(struct run *run, const struct tool_args *args)
 static void poll_target(struct run *run, struct target *target)
 {
     bool is_running = target->number != 0 && target->state.running.number >= target->number;
-    bool starts = !is_running && !run->tool->is_dry_run;
-    struct tool_meta *meta = run->tool->service;
+    bool starts = !is_running && !run->admin->is_dry_run;
+    struct admin_meta *meta = run->admin->service;
 
     target->status = starts ? ask(meta, &target->node, &(struct disk_scrub){ .action = DISK_START },
                                   &target->state)
                             : cmd_storage_state(meta, &target->node, &target->state);
     if (target->status != STATUS_OK)
         return;
-    target->heard_ns = env_now_ns(run->tool->env);
+    target->heard_ns = env_now_ns(run->admin->env);
     if (starts)
         target->number = target->state.running.number;
 }
@@ -190,16 +190,16 @@ static bool is_given_up(const struct run *run, const struct target *target)
 {
     return target->status == STATUS_VERSION ||
            (target->status != STATUS_OK &&
-               env_now_ns(run->tool->env) - target->heard_ns > run->tool->timeout_ms * 1000000u);
+               env_now_ns(run->admin->env) - target->heard_ns > run->admin->timeout_ms * 1000000u);
 }
 
 static void wait_for_all(struct run *run, bool waits, uint64_t deadline_ns)
 {
-    uint64_t say_ms = env_now_ms(run->tool->env) + SAY_MS;
+    uint64_t say_ms = env_now_ms(run->admin->env) + SAY_MS;
     bool is_waiting = true;
 
     while (is_waiting) {
-        bool says = env_now_ms(run->tool->env) >= say_ms;
+        bool says = env_now_ms(run->admin->env) >= say_ms;
 
         is_waiting = false;
         say_ms += says ? SAY_MS : 0;
@@ -214,7 +214,7 @@ static void wait_for_all(struct run *run, bool waits, uint64_t deadline_ns)
                     (unsigned long long)pass_of(target)->total_bytes >> 20,
                     (unsigned long long)pass_of(target)->bad_blocks);
         }
-        is_waiting = is_waiting && tool_pause(run->tool, POLL_MS, deadline_ns);
+        is_waiting = is_waiting && admin_pause(run->admin, POLL_MS, deadline_ns);
     }
 }
 
@@ -234,7 +234,7 @@ static const char *state_of(const struct run *run, const struct target *target)
 {
     if (target->status != STATUS_OK)
         return target->status == STATUS_VERSION ? "too old" : "unreachable";
-    if (run->tool->is_dry_run)
+    if (run->admin->is_dry_run)
         return "would be scrubbed";
     if (!is_done(target))
         return "running";
@@ -274,79 +274,77 @@ static struct json_value *result_json(const struct run *run)
 static int judge(const struct target *target, bool waits)
 {
     if (target->status == STATUS_VERSION)
-        return tool_fail(TOOL_CONFLICT, target->name, "upgrade the node",
+        return tool_fail(ADMIN_CONFLICT, target->name, "upgrade the node",
             "the node's version does not support scrubs");
     if (target->status != STATUS_OK)
         return tool_fail(
-            TOOL_UNREACHABLE, target->name, "tidectl cluster status", "the node does not respond");
+            ADMIN_UNREACHABLE, target->name, "tidectl cluster status", "the node does not respond");
     if (waits && !is_done(target))
-        return tool_fail(TOOL_UNCERTAIN, target->name, "run the same command to wait again",
+        return tool_fail(ADMIN_UNCERTAIN, target->name, "run the same command to wait again",
             "the timeout expired; the scrub continues");
     if (is_damaged(target) && target->state.last.lost_blocks > 0)
-        return tool_fail(TOOL_CHECK_FAILED, target->name,
+        return tool_fail(ADMIN_CHECK_FAILED, target->name,
             "the scrub.lost events in the node's log name the blocks",
             "%llu blocks are corrupt, and no other node has them",
             (unsigned long long)target->state.last.lost_blocks);
     if (is_damaged(target))
-        return tool_fail(TOOL_CHECK_FAILED, target->name,
+        return tool_fail(ADMIN_CHECK_FAILED, target->name,
             "the node repairs them when their segments are sealed and the other nodes are running",
             "the node has corrupt blocks that could not be repaired yet");
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int find_targets(struct run *run, const char *name)
 {
-    const struct tool_view *view = &run->tool->service->view;
+    const struct admin_view *view = &run->admin->service->view;
     struct meta_node named = { 0 };
-    int code = name == NULL ? TOOL_DONE : cmd_storage_find(view, name, true, &named);
 
-    if (code != TOOL_DONE)
-        return code;
-    for (const struct meta_row *row = tool_view_next(view, META_TABLE_NODE, NULL);
-        row != NULL && run->count < TOOL_META_NODES_MAX;
-        row = tool_view_next(view, META_TABLE_NODE, row)) {
+    ADMIN_TRY(name == NULL ? ADMIN_DONE : cmd_storage_find(view, name, true, &named));
+    for (const struct meta_row *row = admin_view_next(view, META_TABLE_NODE, NULL);
+        row != NULL && run->count < ADMIN_META_NODES_MAX;
+        row = admin_view_next(view, META_TABLE_NODE, row)) {
         if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED ||
             (name != NULL && !uuid_equal(row->node.uuid, named.uuid)))
             continue;
         struct target *target = &run->targets[run->count++];
         target->node = row->node;
-        target->heard_ns = env_now_ns(run->tool->env);
+        target->heard_ns = env_now_ns(run->admin->env);
         (void)text_copy(target->name, sizeof(target->name), row->node.name);
     }
     if (run->count > 0)
-        return TOOL_DONE;
-    return tool_fail(TOOL_NOT_FOUND, "storage scrub", "`tidectl cluster status` shows all nodes",
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_NOT_FOUND, "storage scrub", "`tidectl cluster status` shows all nodes",
         "there is no storage node %s", name == NULL ? "in the cluster" : name);
 }
 
-int cmd_storage_scrub(struct tool *tool, const struct tool_args *args)
+int cmd_storage_scrub(struct admin *admin, const struct admin_args *args)
 {
-    bool is_all = tool_args_has(args, "all"), injects = tool_args_has(args, "inject");
-    bool waits = !tool_args_has(args, "no-wait") && !tool->is_dry_run;
+    bool is_all = admin_args_has(args, "all"), injects = admin_args_has(args, "inject");
+    bool waits = !admin_args_has(args, "no-wait") && !admin->is_dry_run;
 
     if (is_all == (args->word_count == 1))
-        return tool_fail(TOOL_USAGE, "storage scrub", "for example, tidectl storage scrub --all",
+        return tool_fail(ADMIN_USAGE, "storage scrub", "for example, tidectl storage scrub --all",
             "name one node, or use --all");
     if (is_all && injects)
-        return tool_fail(TOOL_USAGE, "storage scrub", "name one node",
+        return tool_fail(ADMIN_USAGE, "storage scrub", "name one node",
             "--inject cannot be used with --all, because it must corrupt only one copy");
-    struct run *run = (struct run *)mem_alloc(tool->mem, sizeof(*run));
-    run->tool = tool;
+    struct run *run = (struct run *)mem_alloc(admin->mem, sizeof(*run));
+    run->admin = admin;
     int code = find_targets(run, is_all ? NULL : args->words[0]);
-    if (code == TOOL_DONE && injects)
+    if (code == ADMIN_DONE && injects)
         code = inject(run, args);
-    if (code == TOOL_DONE) {
+    if (code == ADMIN_DONE) {
         /* It may take hours: only a time that was said ends the wait. */
         wait_for_all(run, waits,
-            waits && !tool_args_has(args, "timeout") ? UINT64_MAX : tool_deadline_ns(tool));
-        (void)tool_print(tool, columns, result_json(run), "nodes");
+            waits && !admin_args_has(args, "timeout") ? UINT64_MAX : admin_deadline_ns(admin));
+        (void)tool_print(admin, columns, result_json(run), "nodes");
         (void)fflush(stdout);
         for (uint32_t i = 0; i < run->count; i++) {
             int own = judge(&run->targets[i], waits);
 
-            code = code == TOOL_DONE || own == TOOL_CHECK_FAILED ? own : code;
+            code = code == ADMIN_DONE || own == ADMIN_CHECK_FAILED ? own : code;
         }
     }
-    mem_free(tool->mem, run);
+    mem_free(admin->mem, run);
     return code;
 }

@@ -2,12 +2,13 @@
 #pragma once
 
 #include "net/proto/disk.h"
-#include "tools/tidectl/tool_meta.h"
+#include "tools/admin/admin_command.h"
+#include "tools/admin/admin_meta.h"
 
-extern const struct tool_flag cmd_storage_scrub_flags[];
+extern const struct admin_flag cmd_storage_scrub_flags[];
 
-int cmd_storage_scrub(struct tool *tool, const struct tool_args *args);
+int cmd_storage_scrub(struct admin *admin, const struct admin_args *args);
 /* Asks a storage node of the view: a failed disk, bad blocks, short copies, the last scrub.
  * VERSION: it is of a version before format 9. Others: it is not there. */
 MUST_USE enum status cmd_storage_state(
-    struct tool_meta *meta, const struct meta_node *node, struct disk_state *out);
+    struct admin_meta *meta, const struct meta_node *node, struct disk_state *out);

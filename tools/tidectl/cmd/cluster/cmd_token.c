@@ -5,10 +5,11 @@
 #include "base/text.h"
 #include "net/proto/enrol.h"
 #include "net/tls_certificate.h"
-#include "tools/tidectl/cli/cli_list.h"
-#include "tools/tidectl/cmd/cmd.h"
+#include "tools/admin/admin_list.h"
+#include "tools/admin/admin_token.h"
 #include "tools/tidectl/cmd/cluster/cmd_container.h"
-#include "tools/tidectl/tool_token.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_print.h"
 
 #define TTL_MS_DEFAULT 900000u
 #define ID_BYTES       17
@@ -35,48 +36,45 @@ static struct json_value *ticket_json(const struct enrol_ticket *ticket)
     return object;
 }
 
-static int list(struct tool *tool, UNUSED const struct tool_args *args)
+static int list(struct admin *admin, UNUSED const struct admin_args *args)
 {
     struct enrol_ticket ticket;
-    struct tool_meta meta;
+    struct admin_meta meta;
     struct reader tickets;
     uint64_t now_ms = 0;
-    int code = tool_meta_open(tool, &meta);
 
-    if (code == TOOL_DONE)
-        code = tool_token_list(&meta, &now_ms, &tickets);
-    if (code != TOOL_DONE)
-        return code;
-    struct cli_list rows = { .mem = tool->mem, .key = "created" };
+    ADMIN_TRY(admin_meta_open(admin, &meta));
+    ADMIN_TRY(admin_token_list(&meta, &now_ms, &tickets));
+    struct admin_list rows = { .mem = admin->mem, .key = "created" };
     while (enrol_ticket_decode(&tickets, &ticket) == STATUS_OK) {
         if (!ticket.is_revoked && now_ms < ticket.expires_ms)
-            cli_list_add(&rows, ticket_json(&ticket));
+            admin_list_add(&rows, ticket_json(&ticket));
     }
-    return tool_print(tool, columns, cli_list_finish(&rows), NULL);
+    return tool_print(admin, columns, admin_list_finish(&rows), NULL);
 }
 
 /* ---- create ---------------------------------------------------------------------------------- */
 
-static int wish_read(const struct tool_args *args, const char *role, struct enrol_ticket *out)
+static int wish_read(const struct admin_args *args, const char *role, struct enrol_ticket *out)
 {
-    uint64_t uses = tool_args_number(args, "uses", 1);
+    uint64_t uses = admin_args_number(args, "uses", 1);
 
     *out = (struct enrol_ticket){ .role = enrol_role_parse(bytes_from_text(role)),
         .uses = (uint32_t)uses,
-        .expires_ms = tool_args_number(args, "ttl", TTL_MS_DEFAULT) };
+        .expires_ms = admin_args_number(args, "ttl", TTL_MS_DEFAULT) };
     if (out->role == 0)
-        return tool_fail(TOOL_USAGE, "--role", "compute, storage, meta or operator",
+        return tool_fail(ADMIN_USAGE, "--role", "compute, storage, meta or operator",
             "this flag is required and must be a valid role");
     if (uses == 0 || uses > ENROL_USES_MAX)
         return tool_fail(
-            TOOL_USAGE, "--uses", NULL, "the value must be from 1 to %u", ENROL_USES_MAX);
+            ADMIN_USAGE, "--uses", NULL, "the value must be from 1 to %u", ENROL_USES_MAX);
     if (out->expires_ms == 0 || out->expires_ms > ENROL_TTL_MS_MAX)
-        return tool_fail(TOOL_USAGE, "--ttl", NULL, "the value must be from 1ms to 366d");
-    return TOOL_DONE;
+        return tool_fail(ADMIN_USAGE, "--ttl", NULL, "the value must be from 1ms to 366d");
+    return ADMIN_DONE;
 }
 
 static int created_print(
-    struct tool_meta *meta, const struct enrol_token *token, const struct enrol_ticket *ticket)
+    struct admin_meta *meta, const struct enrol_token *token, const struct enrol_ticket *ticket)
 {
     struct json_value *object = ticket_json(ticket);
     const char *role = enrol_role_name(token->role);
@@ -84,8 +82,8 @@ static int created_print(
 
     enrol_token_format(token, text);
     json_put_text(object, "token", text);
-    if (meta->tool->output == TOOL_JSON)
-        return tool_print_json(meta->tool, object);
+    if (tool_is_json())
+        return tool_print_json(meta->admin, object);
     printf("%s\n", text);
     (void)fflush(stdout);
     tool_say("token %s: %u use%s until %s. The token is not shown again. Run this on the new host:",
@@ -97,42 +95,38 @@ static int created_print(
         tool_say("  tidemq-%s --join %s --token TOKEN --data DIR --advertise HOST", role,
             meta->context.meta);
     json_release(object);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int outcome_print(struct tool *tool, const char *key, const char *value, const char *what)
+static int outcome_print(struct admin *admin, const char *key, const char *value, const char *what)
 {
-    if (tool->output != TOOL_JSON) {
+    if (!tool_is_json()) {
         printf("token %s %s\n", value, what);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     struct json_value *object = json_make_object();
     json_put_text(object, key, value);
     json_put_text(object, "state", what);
-    return tool_print_json(tool, object);
+    return tool_print_json(admin, object);
 }
 
-int cmd_token_create(struct tool *tool, const struct tool_args *args, const char *role)
+int cmd_token_create(struct admin *admin, const struct admin_args *args, const char *role)
 {
     struct enrol_ticket wish;
     struct enrol_token token;
-    struct tool_meta meta;
-    int code = wish_read(args, role, &wish);
+    struct admin_meta meta;
 
-    if (code == TOOL_DONE)
-        code = tool_meta_open(tool, &meta);
-    if (code == TOOL_DONE)
-        code = tool_token_create(&meta, &wish, &token);
-    if (code != TOOL_DONE)
-        return code;
-    if (tool->is_dry_run)
-        return outcome_print(tool, "role", enrol_role_name(wish.role), "would be created");
+    ADMIN_TRY(wish_read(args, role, &wish));
+    ADMIN_TRY(admin_meta_open(admin, &meta));
+    ADMIN_TRY(admin_token_create(&meta, &wish, &token));
+    if (admin->is_dry_run)
+        return outcome_print(admin, "role", enrol_role_name(wish.role), "would be created");
     return created_print(&meta, &token, &wish);
 }
 
-static int create(struct tool *tool, const struct tool_args *args)
+static int create(struct admin *admin, const struct admin_args *args)
 {
-    return cmd_token_create(tool, args, tool_args_text(args, "role", ""));
+    return cmd_token_create(admin, args, admin_args_text(args, "role", ""));
 }
 
 /* ---- revoke ---------------------------------------------------------------------------------- */
@@ -152,48 +146,46 @@ static bool id_parse(const char *word, uint64_t *out)
            reader_u64_be(&in, out) == STATUS_OK;
 }
 
-static int revoke_one(struct tool *tool, const struct tool_args *args)
+static int revoke_one(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_TOKEN_REVOKE };
-    struct tool_answer answer;
-    struct tool_meta meta;
+    struct admin_answer answer;
+    struct admin_meta meta;
     char id[ID_BYTES];
 
     if (!id_parse(args->words[0], &command.position))
-        return tool_fail(TOOL_USAGE, "token revoke", "`tidectl token list` shows the ids",
+        return tool_fail(ADMIN_USAGE, "token revoke", "`tidectl token list` shows the ids",
             "the argument is neither a token nor a token id");
     (void)text_format(id, sizeof(id), "%016llx", (unsigned long long)command.position);
-    int code = tool_meta_open(tool, &meta);
-    if (code != TOOL_DONE)
-        return code;
-    if (tool->is_dry_run)
-        return outcome_print(tool, "id", id, "would be revoked");
-    tool_meta_command(&meta, &command, tool_deadline_ns(tool), &answer);
+    ADMIN_TRY(admin_meta_open(admin, &meta));
+    if (admin->is_dry_run)
+        return outcome_print(admin, "id", id, "would be revoked");
+    admin_meta_command(&meta, &command, admin_deadline_ns(admin), &answer);
     if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, "token revoke", answer.text);
-    return outcome_print(tool, "id", id, "revoked");
+        return admin_meta_report(admin, answer.status, "token revoke", answer.text);
+    return outcome_print(admin, "id", id, "revoked");
 }
 
-static const struct tool_flag create_flags[] = {
-    { "role", 0, TOOL_FLAG_TEXT, "ROLE", "compute, storage, meta or operator" },
-    { "ttl", 0, TOOL_FLAG_DURATION, "TIME", "how long the token is valid (default 15m)" },
-    { "uses", 0, TOOL_FLAG_NUMBER, "N", "how many times the token can be used (default 1)" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag create_flags[] = {
+    ADMIN_FLAG(TEXT, "role", "ROLE", "compute, storage, meta or operator"),
+    ADMIN_FLAG(DURATION, "ttl", "TIME", "how long the token is valid (default 15m)"),
+    ADMIN_FLAG(NUMBER, "uses", "N", "how many times the token can be used (default 1)"),
+    { 0 },
 };
 
 const struct tool_command tool_cmd_token[] = {
-    { "token", "create", "--role ROLE [--ttl TIME] [--uses N]",
+    TOOL_COMMAND(create, "token", "create", "--role ROLE [--ttl TIME] [--uses N]",
         "Create a token with which a node joins or an operator logs in",
-        "tidectl token create --role storage --uses 3", create_flags, 0, 0, NULL, create },
-    { "token", "keep", "--tokens DIR [--secret NAME --kubernetes HOST:PORT --account DIR]",
+        "tidectl token create --role storage --uses 3", create_flags, 0, 0),
+    TOOL_COMMAND(cmd_container_keep, "token", "keep",
+        "--tokens DIR [--secret NAME --kubernetes HOST:PORT --account DIR]",
         "Keep a valid join token for each node role in a directory; run until stopped",
-        "tidectl token keep --tokens /var/lib/tidemq-tokens", cmd_container_keep_flags, 0, 0, NULL,
-        cmd_container_keep },
-    { "token", "list", "",
+        "tidectl token keep --tokens /var/lib/tidemq-tokens", cmd_container_keep_flags, 0, 0),
+    TOOL_COMMAND(list, "token", "list", "",
         "List the tokens that have not expired or been revoked, without their secrets",
-        "tidectl token list", NULL, 0, 0, NULL, list },
-    { "token", "revoke", "ID|TOKEN",
+        "tidectl token list", NULL, 0, 0, .is_view = true),
+    TOOL_COMMAND(revoke_one, "token", "revoke", "ID|TOKEN",
         "Revoke a token; nodes and operators that have already used it are not affected",
-        "tidectl token revoke 1f0c9a2e7b3d4c55", NULL, 1, 1, NULL, revoke_one },
+        "tidectl token revoke 1f0c9a2e7b3d4c55", NULL, 1, 1),
     { 0 },
 };

@@ -8,9 +8,10 @@
 #include "net/program/node_files.h"
 #include "net/tls_certificate.h"
 #include "net/tls_context.h"
+#include "tools/admin/admin_token.h"
 #include "tools/tidectl/cmd/cluster/cmd_container.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
-#include "tools/tidectl/tool_token.h"
+#include "tools/tidectl/tool_print.h"
 
 #define TTL_MS_DEFAULT   (6 * 3600000u)
 #define TTL_MS_MIN       60000u
@@ -24,8 +25,8 @@
 static const uint8_t roles[] = { ENROL_STORAGE, ENROL_COMPUTE, ENROL_META };
 
 struct keeper {
-    struct tool *tool;
-    struct tool_meta meta;
+    struct admin *admin;
+    struct admin_meta meta;
     const char *directory, *secret;
     struct kubernetes_server server;
     uint64_t ttl_ms;
@@ -35,17 +36,16 @@ struct keeper {
     uint64_t shows_ns[ARRAY_COUNT(roles)]; /* until then the mount may still have the one before */
 };
 
-const struct tool_flag cmd_container_keep_flags[] = {
-    { "tokens", 0, TOOL_FLAG_TEXT, "DIR",
-        "directory for the token files meta, storage and compute" },
-    { "ttl", 0, TOOL_FLAG_DURATION, "TIME",
-        "lifetime of a token (default 6h); it is replaced after half of this time" },
-    { "secret", 0, TOOL_FLAG_TEXT, "NAME",
-        "write the tokens to this Kubernetes Secret, which is mounted at --tokens" },
-    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "Kubernetes API server, for --secret" },
-    { "account", 0, TOOL_FLAG_TEXT, "DIR",
-        "directory with a service account's token, ca.crt and namespace" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_container_keep_flags[] = {
+    ADMIN_FLAG(TEXT, "tokens", "DIR", "directory for the token files meta, storage and compute"),
+    ADMIN_FLAG(DURATION, "ttl", "TIME",
+        "lifetime of a token (default 6h); it is replaced after half of this time"),
+    ADMIN_FLAG(TEXT, "secret", "NAME",
+        "write the tokens to this Kubernetes Secret, which is mounted at --tokens"),
+    ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server, for --secret"),
+    ADMIN_FLAG(
+        TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
+    { 0 },
 };
 
 static void on_signal(void *context, int signal)
@@ -54,12 +54,12 @@ static void on_signal(void *context, int signal)
         exit(*(const int *)context);
 }
 
-void cmd_container_end_on_signal(struct tool *tool, enum tool_exit code)
+void cmd_container_end_on_signal(struct admin *admin, enum admin_code code)
 {
-    int *kept = (int *)mem_alloc(tool->mem, sizeof(*kept)); /* until the run ends */
+    int *kept = (int *)mem_alloc(admin->mem, sizeof(*kept)); /* until the run ends */
 
     *kept = (int)code;
-    env_uv_on_signal(tool->env, on_signal, kept);
+    env_uv_on_signal(admin->env, on_signal, kept);
 }
 
 /* ---- one round ------------------------------------------------------------------------------- */
@@ -67,20 +67,20 @@ void cmd_container_end_on_signal(struct tool *tool, enum tool_exit code)
 /* `cluster prepare` may still be at work. */
 static int context_find(struct keeper *keeper)
 {
-    int code = tool_context_find(keeper->tool, &keeper->meta.context);
+    int code = admin_context_find(keeper->admin, &keeper->meta.context);
 
-    if (code == TOOL_DONE && keeper->meta.context.tls[0] == 0)
-        return tool_fail(TOOL_USAGE, "token keep", "`tidectl cluster prepare` selects a context",
+    if (code == ADMIN_DONE && keeper->meta.context.tls[0] == 0)
+        return tool_fail(ADMIN_USAGE, "token keep", "`tidectl cluster prepare` selects a context",
             "no cluster is selected");
     return code;
 }
 
 /* The voter beside us makes the operator's certificate when it has joined, and renews it. */
-static int operator_load(struct keeper *keeper, const struct tool_context *context)
+static int operator_load(struct keeper *keeper, const struct admin_context *context)
 {
     struct node_files files = { .has_public = false };
     char error[256];
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     (void)text_format(files.directory, sizeof(files.directory), "%s", context->tls);
     const bool is_there = node_files_load(&files) == STATUS_OK && files.certificate[0] != 0;
@@ -89,13 +89,13 @@ static int operator_load(struct keeper *keeper, const struct tool_context *conte
         .ca_pem = bytes_from_text(files.ca) };
     if (!is_there)
         code = tool_fail(
-            TOOL_FAILED, context->tls, NULL, "the directory has no operator certificate yet");
+            ADMIN_FAILED, context->tls, NULL, "the directory has no operator certificate yet");
     else if (keeper->meta.client == NULL)
-        code = tool_meta_open(keeper->tool, &keeper->meta);
+        code = admin_meta_open(keeper->admin, &keeper->meta);
     else if (strcmp(files.certificate, keeper->certificate) != 0 &&
              tls_context_reload(keeper->meta.tls, &options, error) != STATUS_OK)
-        code = tool_fail(TOOL_FAILED, context->tls, NULL, "%s", error);
-    if (code == TOOL_DONE)
+        code = tool_fail(ADMIN_FAILED, context->tls, NULL, "%s", error);
+    if (code == ADMIN_DONE)
         memcpy(keeper->certificate, files.certificate, sizeof(keeper->certificate));
     node_files_wipe(&files);
     return code;
@@ -136,17 +136,17 @@ static int publish(struct keeper *keeper, const char *role, const char *path, co
         struct json_value *texts = json_make_object();
 
         json_put_text(texts, role, token);
-        return kubernetes_secret_patch(keeper->tool, &keeper->server, keeper->secret, texts);
+        return kubernetes_secret_patch(keeper->admin, &keeper->server, keeper->secret, texts);
     }
     enum status status = env_uv_store_replace(path, bytes_from_text(token));
     return status == STATUS_OK
-               ? TOOL_DONE
-               : tool_fail(tool_exit_of(status), path, NULL, "%s", status_text(status));
+               ? ADMIN_DONE
+               : tool_fail(admin_code_of(status), path, NULL, "%s", status_text(status));
 }
 
-static void outcome_print(const struct tool *tool, const char *role, const char *state)
+static void outcome_print(const char *role, const char *state)
 {
-    if (tool->output == TOOL_JSON)
+    if (tool_is_json())
         printf("{\"role\": \"%s\", \"state\": \"%s\"}\n", role, state);
     else
         printf("token for %s %s\n", role, state);
@@ -157,54 +157,49 @@ static int role_keep(struct keeper *keeper, size_t index, struct reader tickets,
 {
     struct enrol_ticket wish = { .role = roles[index], .uses = USES, .expires_ms = keeper->ttl_ms };
     const char *role = enrol_role_name(wish.role);
-    char path[2 * TOOL_PATH_BYTES], text[TOKEN_FILE_BYTES];
-    struct env *env = keeper->tool->env;
+    char path[2 * ADMIN_PATH_BYTES], text[TOKEN_FILE_BYTES];
+    struct env *env = keeper->admin->env;
     struct enrol_token token;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     (void)text_format(path, sizeof(path), "%s/%s", keeper->directory, role);
     if (env_uv_store_read(path, text, sizeof(text)) != STATUS_OK)
         text[0] = 0;
     if (is_good(keeper, text, wish.role, tickets, now_ms))
-        return TOOL_DONE;
+        return ADMIN_DONE;
     if (is_foreign(keeper, text))
-        return tool_fail(TOOL_CONFLICT, path, "delete the file if that cluster no longer exists",
+        return tool_fail(ADMIN_CONFLICT, path, "delete the file if that cluster no longer exists",
             "the file holds a token of another cluster");
-    if (keeper->tool->is_dry_run) {
-        outcome_print(keeper->tool, role, "would be renewed");
-        return TOOL_DONE;
+    if (keeper->admin->is_dry_run) {
+        outcome_print(role, "would be renewed");
+        return ADMIN_DONE;
     }
     if (!is_good(keeper, keeper->made[index], wish.role, tickets, now_ms)) {
-        code = tool_token_create(&keeper->meta, &wish, &token);
-        if (code != TOOL_DONE)
+        code = admin_token_create(&keeper->meta, &wish, &token);
+        if (code != ADMIN_DONE)
             return code;
         enrol_token_format(&token, keeper->made[index]);
     } else if (env_now_ns(env) < keeper->shows_ns[index]) {
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     keeper->shows_ns[index] = 0;
-    code = publish(keeper, role, path, keeper->made[index]);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(publish(keeper, role, path, keeper->made[index]));
     if (keeper->secret != NULL)
         keeper->shows_ns[index] = env_now_ns(env) + MOUNT_MS * UINT64_C(1000000);
-    outcome_print(keeper->tool, role, "renewed");
-    return TOOL_DONE;
+    outcome_print(role, "renewed");
+    return ADMIN_DONE;
 }
 
 static int round_run(struct keeper *keeper)
 {
     struct reader tickets;
     uint64_t now_ms = 0;
-    int code = keeper->meta.client != NULL ? TOOL_DONE : context_find(keeper);
 
-    if (code == TOOL_DONE)
-        code = operator_load(keeper, &keeper->meta.context);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(keeper->meta.client != NULL ? ADMIN_DONE : context_find(keeper));
+    ADMIN_TRY(operator_load(keeper, &keeper->meta.context));
     arena_reset(&keeper->meta.arena);
-    code = tool_token_list(&keeper->meta, &now_ms, &tickets);
-    for (size_t i = 0; code == TOOL_DONE && i < ARRAY_COUNT(roles); i++)
+    int code = admin_token_list(&keeper->meta, &now_ms, &tickets);
+    for (size_t i = 0; code == ADMIN_DONE && i < ARRAY_COUNT(roles); i++)
         code = role_keep(keeper, i, tickets, now_ms);
     return code;
 }
@@ -216,39 +211,40 @@ static int keeper_check(const struct keeper *keeper)
     const bool has_secret = keeper->secret != NULL;
 
     if (keeper->directory == NULL || !env_uv_store_exists(keeper->directory))
-        return tool_fail(TOOL_USAGE, "--tokens", NULL, "this flag must name an existing directory");
+        return tool_fail(
+            ADMIN_USAGE, "--tokens", NULL, "this flag must name an existing directory");
     if (keeper->ttl_ms < TTL_MS_MIN || keeper->ttl_ms > ENROL_TTL_MS_MAX)
-        return tool_fail(TOOL_USAGE, "--ttl", NULL, "the value must be from 1m to 366d");
+        return tool_fail(ADMIN_USAGE, "--ttl", NULL, "the value must be from 1m to 366d");
     if (has_secret != (keeper->server.address != NULL) ||
         has_secret != (keeper->server.account != NULL))
-        return tool_fail(TOOL_USAGE, "--secret", NULL,
+        return tool_fail(ADMIN_USAGE, "--secret", NULL,
             "--secret, --kubernetes and --account must be used together");
     if (has_secret && !kubernetes_name_is_good(bytes_from_text(keeper->secret)))
-        return tool_fail(TOOL_USAGE, "--secret", NULL, "the value is not a valid Secret name");
-    return TOOL_DONE;
+        return tool_fail(ADMIN_USAGE, "--secret", NULL, "the value is not a valid Secret name");
+    return ADMIN_DONE;
 }
 
-int cmd_container_keep(struct tool *tool, const struct tool_args *args)
+int cmd_container_keep(struct admin *admin, const struct admin_args *args)
 {
-    struct keeper keeper = { .tool = tool,
-        .directory = tool_args_text(args, "tokens", NULL),
-        .secret = tool_args_text(args, "secret", NULL),
-        .server = { tool_args_text(args, "kubernetes", NULL),
-            tool_args_text(args, "account", NULL) },
-        .ttl_ms = tool_args_number(args, "ttl", TTL_MS_DEFAULT) };
+    struct keeper keeper = { .admin = admin,
+        .directory = admin_args_text(args, "tokens", NULL),
+        .secret = admin_args_text(args, "secret", NULL),
+        .server = { admin_args_text(args, "kubernetes", NULL),
+            admin_args_text(args, "account", NULL) },
+        .ttl_ms = admin_args_number(args, "ttl", TTL_MS_DEFAULT) };
     uint64_t pause_ms = AGAIN_MS;
     int code = keeper_check(&keeper);
 
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
-    if (tool->is_dry_run)
+    if (admin->is_dry_run)
         return round_run(&keeper);
-    cmd_container_end_on_signal(tool, TOOL_DONE);
+    cmd_container_end_on_signal(admin, ADMIN_DONE);
     /* It outlasts every failure: in a pod its end would take the voter out of service. */
     for (;;) {
         code = round_run(&keeper);
-        pause_ms = code == TOOL_DONE ? LOOK_MS : pause_ms;
-        if (!tool_pause(tool, pause_ms, UINT64_MAX))
+        pause_ms = code == ADMIN_DONE ? LOOK_MS : pause_ms;
+        if (!admin_pause(admin, pause_ms, UINT64_MAX))
             return code; /* --timeout leaves no time for another round */
         pause_ms = u64_min(2 * pause_ms, LOOK_MS);
     }

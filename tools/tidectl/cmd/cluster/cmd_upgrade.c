@@ -2,10 +2,11 @@
  * that ends an upgrade (meta/upgrade.h). `status` works with a leader of any version. */
 #include <stdio.h>
 
-#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/cluster/cmd_container.h"
 #include "tools/tidectl/cmd/cluster/cmd_storage_scrub.h"
+#include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/core/rollout.h"
+#include "tools/tidectl/tool_print.h"
 
 #define VOTER_MS   2000u
 #define BEHIND_MAX 64u /* entries: a follower hears of a commit a little later */
@@ -17,19 +18,19 @@ static const char *const steps[] = { [ROLLOUT_DONE] = "done",
     [ROLLOUT_WAIT] = "wait",
     [ROLLOUT_FINALIZE] = "finalize" };
 
-static void ask_voters(struct tool_meta *meta, struct rollout_facts *facts)
+static void ask_voters(struct admin_meta *meta, struct rollout_facts *facts)
 {
     uint64_t index = meta->view.index;
 
     for (unsigned i = 0; i < meta->view.count; i++) {
         const struct meta_row row = meta->view.rows[i]; /* the view changes during a call */
-        struct tool_answer answer;
+        struct admin_answer answer;
 
         if (row.table != META_TABLE_NODE || row.node.role != META_ROLE_META ||
             row.node.state != META_NODE_ACTIVE)
             continue;
-        tool_meta_status_of(
-            meta, row.node.rpc, env_now_ns(meta->tool->env) + VOTER_MS * 1000000ull, &answer);
+        admin_meta_status_of(
+            meta, row.node.rpc, env_now_ns(meta->admin->env) + VOTER_MS * 1000000ull, &answer);
         if (answer.status != STATUS_OK || answer.meta.applied_index + BEHIND_MAX < index)
             facts->behind_id = row.node.id;
         else if (answer.meta.leader_id == row.node.id)
@@ -38,7 +39,7 @@ static void ask_voters(struct tool_meta *meta, struct rollout_facts *facts)
 }
 
 /* One that has just come back fetches what was sealed without it: until then a copy is missing. */
-static void ask_storage(struct tool_meta *meta, struct rollout_facts *facts)
+static void ask_storage(struct admin_meta *meta, struct rollout_facts *facts)
 {
     for (unsigned i = 0; i < meta->view.count; i++) {
         const struct meta_row row = meta->view.rows[i];
@@ -51,26 +52,25 @@ static void ask_storage(struct tool_meta *meta, struct rollout_facts *facts)
     }
 }
 
-static int plan(struct tool *tool, struct tool_meta *meta, struct rollout *out, uint32_t *leader_id)
+static int plan(
+    struct admin *admin, struct admin_meta *meta, struct rollout *out, uint32_t *leader_id)
 {
     struct rollout_facts facts = { .version = BYTES_LITERAL(TIDE_VERSION) };
-    int code = tool_meta_begin(tool, meta);
 
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(admin_meta_begin(admin, meta));
     ask_storage(meta, &facts);
     ask_voters(meta, &facts);
     facts.rows = meta->view.rows;
     facts.row_count = meta->view.count;
     rollout_plan(&facts, out);
     *leader_id = facts.leader_id;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- status ---------------------------------------------------------------------------------- */
 
 static struct json_value *status_json(
-    const struct tool_view *view, const struct rollout *rollout, uint32_t leader_id)
+    const struct admin_view *view, const struct rollout *rollout, uint32_t leader_id)
 {
     struct json_value *object = json_make_object(), *nodes = json_make_array();
     const struct meta_row *row = NULL;
@@ -85,7 +85,7 @@ static struct json_value *status_json(
         json_put_text(object, "next", NULL);
     json_put_bool(object, "safe", rollout->step != ROLLOUT_WAIT && rollout->step != ROLLOUT_PAUSE);
     json_put_text(object, "reason", rollout->why[0] != 0 ? rollout->why : NULL);
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
         if (!rollout_counts(&row->node))
             continue;
         struct json_value *node = json_make_object();
@@ -143,37 +143,35 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static int status(struct tool *tool, UNUSED const struct tool_args *args)
+static int status(struct admin *admin, UNUSED const struct admin_args *args)
 {
-    struct tool_meta meta;
+    struct admin_meta meta;
     struct rollout rollout;
     uint32_t leader_id;
-    int code = plan(tool, &meta, &rollout, &leader_id);
 
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(plan(admin, &meta, &rollout, &leader_id));
     struct json_value *object = status_json(&meta.view, &rollout, leader_id);
-    if (tool->output == TOOL_JSON)
-        return tool_print_json(tool, object);
-    tool_print_table(tool, columns, json_get(object, "nodes"));
+    if (tool_is_json())
+        return tool_print_json(admin, object);
+    tool_print_table(admin, columns, json_get(object, "nodes"));
     step_print(&rollout, object);
     json_release(object);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- finalize -------------------------------------------------------------------------------- */
 
-static int finalize_print(struct tool *tool, uint32_t from, uint32_t to)
+static int finalize_print(struct admin *admin, uint32_t from, uint32_t to)
 {
-    const char *done = tool->is_dry_run ? "would be finalized" : "finalized";
+    const char *done = admin->is_dry_run ? "would be finalized" : "finalized";
 
-    if (tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_u64(object, "from", from);
         json_put_u64(object, "format", to);
         json_put_text(object, "outcome", from == to ? "unchanged" : done);
-        return tool_print_json(tool, object);
+        return tool_print_json(admin, object);
     }
     if (from == to)
         printf(
@@ -181,53 +179,52 @@ static int finalize_print(struct tool *tool, uint32_t from, uint32_t to)
     else
         printf("upgrade %s: format %u to %u, after which older versions cannot start\n", done, from,
             to);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* The leader checks the nodes again. But one of an earlier version could not say what is wrong. */
-static int finalize(struct tool *tool, UNUSED const struct tool_args *args)
+static int finalize(struct admin *admin, UNUSED const struct admin_args *args)
 {
     const struct meta_command command = { .type = META_CLUSTER_FINALIZE,
         .row = { .table = META_TABLE_CLUSTER } };
-    struct tool_answer answer;
-    struct tool_meta meta;
+    struct admin_answer answer;
+    struct admin_meta meta;
     struct rollout rollout;
     uint32_t leader_id;
-    int code = plan(tool, &meta, &rollout, &leader_id);
 
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(plan(admin, &meta, &rollout, &leader_id));
     if (rollout.refusal[0] != 0)
-        return tool_fail(TOOL_CONFLICT, WHAT,
+        return tool_fail(ADMIN_CONFLICT, WHAT,
             "`tidectl cluster upgrade status` shows the next step", "%s", rollout.refusal);
-    if (tool->is_dry_run || rollout.format == rollout.newest_format)
-        return finalize_print(tool, rollout.format, rollout.newest_format);
-    tool_meta_command(&meta, &command, tool_deadline_ns(tool), &answer);
+    if (admin->is_dry_run || rollout.format == rollout.newest_format)
+        return finalize_print(admin, rollout.format, rollout.newest_format);
+    admin_meta_command(&meta, &command, admin_deadline_ns(admin), &answer);
     if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, WHAT, answer.text);
-    return finalize_print(tool, rollout.format, answer.row.cluster.format);
+        return admin_meta_report(admin, answer.status, WHAT, answer.text);
+    return finalize_print(admin, rollout.format, answer.row.cluster.format);
 }
 
-int cmd_upgrade(struct tool *tool, const struct tool_args *args)
+int cmd_upgrade(struct admin *admin, const struct admin_args *args)
 {
     if (strcmp(args->words[0], "status") == 0)
-        return status(tool, args);
+        return status(admin, args);
     if (strcmp(args->words[0], "finalize") == 0)
-        return finalize(tool, args);
-    return tool_fail(TOOL_USAGE, "cluster upgrade", "use status or finalize", "unknown argument %s",
-        args->words[0]);
+        return finalize(admin, args);
+    return tool_fail(ADMIN_USAGE, "cluster upgrade", "use status or finalize",
+        "unknown argument %s", args->words[0]);
 }
 
 const struct tool_command tool_cmd_upgrade[] = {
-    { "upgrade", "status", "",
+    TOOL_COMMAND(status, "upgrade", "status", "",
         "Show the versions, the next node to restart, and whether that restart is safe",
-        "tidectl upgrade status -o json", NULL, 0, 0, NULL, status },
-    { "upgrade", "finalize", "[--dry-run]",
+        "tidectl upgrade status -o json", NULL, 0, 0, .is_view = true),
+    TOOL_COMMAND(finalize, "upgrade", "finalize", "[--dry-run]",
         "Raise the cluster format after all nodes are upgraded; this cannot be undone",
-        "tidectl upgrade finalize --dry-run", NULL, 0, 0, NULL, finalize },
-    { "upgrade", "pods", "--statefulset NAME... --kubernetes HOST:PORT --account DIR",
+        "tidectl upgrade finalize --dry-run", NULL, 0, 0),
+    TOOL_COMMAND(cmd_container_upgrade, "upgrade", "pods",
+        "--statefulset NAME... --kubernetes HOST:PORT --account DIR",
         "Restart outdated Kubernetes pods one at a time, without breaking a quorum",
         "tidectl upgrade pods --statefulset mq-meta --kubernetes api:443 --account /account",
-        cmd_container_upgrade_flags, 0, 0, NULL, cmd_container_upgrade },
+        cmd_container_upgrade_flags, 0, 0),
     { 0 },
 };

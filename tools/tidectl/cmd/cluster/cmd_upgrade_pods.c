@@ -7,34 +7,35 @@
 #include "tools/tidectl/cmd/cluster/cmd_container.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
 #include "tools/tidectl/cmd/cluster/pod_json.h"
+#include "tools/tidectl/tool_print.h"
 
 #define LOOK_MS    2000u
-#define PATH_BYTES ((TOOL_REPEAT_MAX + 1) * (size_t)POD_NAME_BYTES)
+#define PATH_BYTES ((ADMIN_REPEAT_MAX + 1) * (size_t)POD_NAME_BYTES)
 #define LINE_BYTES 1024
 
 struct upgrade {
-    struct tool *tool;
+    struct admin *admin;
     struct kubernetes_server server;
-    const struct tool_flag_value *set_names;
+    const struct admin_flag_value *set_names;
     struct pod_view view;     /* the last look that succeeded */
     char printed[LINE_BYTES]; /* the last line, which is not repeated */
 };
 
-const struct tool_flag cmd_container_upgrade_flags[] = {
-    { "statefulset", 0, TOOL_FLAG_LIST, "NAME",
-        "StatefulSet to upgrade; repeat for each one of the installation" },
-    { "kubernetes", 0, TOOL_FLAG_TEXT, "HOST:PORT", "Kubernetes API server" },
-    { "account", 0, TOOL_FLAG_TEXT, "DIR",
-        "directory with a service account's token, ca.crt and namespace" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_container_upgrade_flags[] = {
+    ADMIN_FLAG(LIST, "statefulset", "NAME",
+        "StatefulSet to upgrade; repeat for each one of the installation"),
+    ADMIN_FLAG(TEXT, "kubernetes", "HOST:PORT", "Kubernetes API server"),
+    ADMIN_FLAG(
+        TEXT, "account", "DIR", "directory with a service account's token, ca.crt and namespace"),
+    { 0 },
 };
 
 static int refusal_report(const char *what, uint64_t http_status, const struct json_value *answer)
 {
-    enum tool_exit code = http_status == 404 ? TOOL_NOT_FOUND : TOOL_FAILED;
+    enum admin_code code = http_status == 404 ? ADMIN_NOT_FOUND : ADMIN_FAILED;
 
     if (http_status == 401 || http_status == 403)
-        code = TOOL_DENIED;
+        code = ADMIN_DENIED;
     return tool_fail(code, what, NULL, "Kubernetes returned status %u: %s", (unsigned)http_status,
         json_get_text(answer, "message", "no reason is given"));
 }
@@ -47,9 +48,10 @@ static int get(struct upgrade *upgrade, const char *what, const char *api, const
 {
     const struct kubernetes_request request = { "GET", api, path, NULL };
     uint64_t http_status = 0;
-    int code = kubernetes_call(upgrade->tool, &upgrade->server, &request, &http_status, out);
+    int code = kubernetes_call(upgrade->admin, &upgrade->server, &request, &http_status, out);
 
-    return code != TOOL_DONE || http_status == 200 ? code : refusal_report(what, http_status, *out);
+    return code != ADMIN_DONE || http_status == 200 ? code
+                                                    : refusal_report(what, http_status, *out);
 }
 
 static int set_read(struct upgrade *upgrade, const char *name, struct pod_set *out)
@@ -59,8 +61,8 @@ static int set_read(struct upgrade *upgrade, const char *name, struct pod_set *o
 
     (void)text_format(path, sizeof(path), "statefulsets/%s", name);
     int code = get(upgrade, name, "apis/apps/v1", path, &json);
-    if (code == TOOL_DONE && !pod_json_read_set(json, name, out))
-        code = tool_fail(TOOL_USAGE, name, NULL, "this is not a StatefulSet of the TideMQ chart");
+    if (code == ADMIN_DONE && !pod_json_read_set(json, name, out))
+        code = tool_fail(ADMIN_USAGE, name, NULL, "this is not a StatefulSet of the TideMQ chart");
     json_release(json);
     return code;
 }
@@ -81,7 +83,7 @@ static int pods_read(struct upgrade *upgrade, struct pod_view *view)
     const struct json_value *items = json_get(json, "items");
 
     view->pods =
-        (struct pod *)mem_alloc(upgrade->tool->mem, (json_count(items) + 1) * sizeof(*view->pods));
+        (struct pod *)mem_alloc(upgrade->admin->mem, (json_count(items) + 1) * sizeof(*view->pods));
     for (size_t i = 0; i < json_count(items); i++) {
         if (pod_json_read_pod(json_at(items, i), view, &view->pods[view->pod_count]))
             view->pod_count++;
@@ -98,24 +100,24 @@ static void view_free(struct mem *mem, struct pod_view *view)
 
 static int look(struct upgrade *upgrade)
 {
-    struct tool *tool = upgrade->tool;
+    struct admin *admin = upgrade->admin;
     struct pod_view view = { .set_count = upgrade->set_names->list_count };
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    view.sets = (struct pod_set *)mem_alloc(tool->mem, view.set_count * sizeof(*view.sets));
-    for (unsigned i = 0; code == TOOL_DONE && i < view.set_count; i++)
+    view.sets = (struct pod_set *)mem_alloc(admin->mem, view.set_count * sizeof(*view.sets));
+    for (unsigned i = 0; code == ADMIN_DONE && i < view.set_count; i++)
         code = set_read(upgrade, upgrade->set_names->list[i], &view.sets[i]);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = pods_read(upgrade, &view);
-    if (code != TOOL_DONE) {
-        view_free(tool->mem, &view);
+    if (code != ADMIN_DONE) {
+        view_free(admin->mem, &view);
         return code;
     }
-    view.now_ms = env_now_ns(tool->env) / 1000000;
+    view.now_ms = env_now_ns(admin->env) / 1000000;
     pod_upgrade_track(&upgrade->view, &view);
-    view_free(tool->mem, &upgrade->view);
+    view_free(admin->mem, &upgrade->view);
     upgrade->view = view;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- one step -------------------------------------------------------------------------------- */
@@ -128,7 +130,7 @@ static void step_print(struct upgrade *upgrade, const struct pod_step *step)
     const char *action = actions[step->action];
     char line[LINE_BYTES];
 
-    if (upgrade->tool->output == TOOL_JSON)
+    if (tool_is_json())
         (void)text_format(line, sizeof(line),
             "{\"action\": \"%s\", \"name\": \"%s\", \"reason\": \"%s\"}", action, step->name,
             step->reason);
@@ -176,12 +178,12 @@ static int restart(struct upgrade *upgrade, struct pod_step *step)
     uint64_t http_status = 0;
 
     (void)text_format(path, sizeof(path), "pods/%s%s", step->name, is_eviction ? "/eviction" : "");
-    int code = kubernetes_call(upgrade->tool, &upgrade->server, &request, &http_status, &answer);
-    if (code == TOOL_DONE && (http_status == 404 || http_status == 409 || http_status == 429)) {
+    int code = kubernetes_call(upgrade->admin, &upgrade->server, &request, &http_status, &answer);
+    if (code == ADMIN_DONE && (http_status == 404 || http_status == 409 || http_status == 429)) {
         step->action = POD_WAIT;
         step->reason = http_status == 429 ? "may not be evicted now: see its disruption budget"
                                           : "has just changed";
-    } else if (code == TOOL_DONE && http_status >= 300) {
+    } else if (code == ADMIN_DONE && http_status >= 300) {
         code = refusal_report(step->name, http_status, answer);
     }
     json_release(body);
@@ -193,15 +195,15 @@ static int round_run(struct upgrade *upgrade, bool *is_done)
 {
     int code = look(upgrade);
 
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     /* A single look cannot observe a pause, so a dry run shows the step that follows it. */
-    if (upgrade->tool->is_dry_run)
+    if (upgrade->admin->is_dry_run)
         upgrade->view.now_ms = UINT64_MAX;
     struct pod_step step = pod_upgrade_plan(&upgrade->view);
-    if (step.pod != NULL && !upgrade->tool->is_dry_run)
+    if (step.pod != NULL && !upgrade->admin->is_dry_run)
         code = restart(upgrade, &step);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         step_print(upgrade, &step);
     *is_done = step.action == POD_DONE;
     return code;
@@ -211,49 +213,49 @@ static int round_run(struct upgrade *upgrade, bool *is_done)
 
 static int flags_check(const struct upgrade *upgrade)
 {
-    const struct tool_flag_value *names = upgrade->set_names;
+    const struct admin_flag_value *names = upgrade->set_names;
 
     if (names->list_count == 0 || upgrade->server.address == NULL ||
         upgrade->server.account == NULL)
-        return tool_fail(TOOL_USAGE, "upgrade pods", "-h lists the flags",
+        return tool_fail(ADMIN_USAGE, "upgrade pods", "-h lists the flags",
             "--statefulset, --kubernetes and --account are required");
     for (unsigned i = 0; i < names->list_count; i++) {
         if (!kubernetes_name_is_good(bytes_from_text(names->list[i])))
             return tool_fail(
-                TOOL_USAGE, "--statefulset", NULL, "\"%s\" is not a valid name", names->list[i]);
+                ADMIN_USAGE, "--statefulset", NULL, "\"%s\" is not a valid name", names->list[i]);
         for (unsigned k = 0; k < i; k++) {
             if (strcmp(names->list[k], names->list[i]) == 0)
                 return tool_fail(
-                    TOOL_USAGE, "--statefulset", NULL, "%s is named twice", names->list[i]);
+                    ADMIN_USAGE, "--statefulset", NULL, "%s is named twice", names->list[i]);
         }
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-int cmd_container_upgrade(struct tool *tool, const struct tool_args *args)
+int cmd_container_upgrade(struct admin *admin, const struct admin_args *args)
 {
-    struct upgrade upgrade = { .tool = tool,
-        .server = { tool_args_text(args, "kubernetes", NULL),
-            tool_args_text(args, "account", NULL) },
-        .set_names = tool_args_value(args, "statefulset") };
+    struct upgrade upgrade = { .admin = admin,
+        .server = { admin_args_text(args, "kubernetes", NULL),
+            admin_args_text(args, "account", NULL) },
+        .set_names = admin_args_value(args, "statefulset") };
     bool is_done = false;
     int code = flags_check(&upgrade);
 
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     /* With exit 0, Kubernetes would take the Job for complete, and start no other pod for it. */
-    cmd_container_end_on_signal(tool, TOOL_FAILED);
+    cmd_container_end_on_signal(admin, ADMIN_FAILED);
     for (;;) {
         code = round_run(&upgrade, &is_done);
-        if (is_done || tool->is_dry_run || code == TOOL_USAGE)
+        if (is_done || admin->is_dry_run || code == ADMIN_USAGE)
             break;
-        if (!tool_pause(tool, LOOK_MS, UINT64_MAX)) {
-            if (code == TOOL_DONE)
-                code = tool_fail(TOOL_FAILED, "upgrade pods", "run the command again to continue",
+        if (!admin_pause(admin, LOOK_MS, UINT64_MAX)) {
+            if (code == ADMIN_DONE)
+                code = tool_fail(ADMIN_FAILED, "upgrade pods", "run the command again to continue",
                     "--timeout expired before all pods were up to date and ready");
             break;
         }
     }
-    view_free(tool->mem, &upgrade.view);
+    view_free(admin->mem, &upgrade.view);
     return code;
 }

@@ -8,12 +8,13 @@
 #include "net/address.h"
 #include "net/tls_certificate.h"
 #include "net/tls_context.h"
+#include "tools/tidectl/tool.h"
 
 #define LIFE_MS_MIN 3000u
 #define LIFE_MS_MAX (366 * 86400000ull)
 
 struct making {
-    struct tool *tool;
+    struct admin *admin;
     struct first_node *first;
     struct env_address address;
     struct tls_ca *ca;
@@ -22,16 +23,16 @@ struct making {
     char conf[NODE_FILES_CONF_BYTES];
 };
 
-struct first_node first_node_from(const struct tool_args *args)
+struct first_node first_node_from(const struct admin_args *args)
 {
-    return (struct first_node){ .data = tool_args_text(args, "data", NULL),
-        .advertise = tool_args_text(args, "advertise", NULL),
-        .context = tool_args_text(args, "name", NULL),
-        .zone = tool_args_text(args, "zone", NULL),
-        .listen = tool_args_text(args, "listen", NULL),
-        .raft = tool_args_text(args, "raft", NULL),
-        .http = tool_args_text(args, "http", NULL),
-        .life_ms = tool_args_number(args, "certificate-life", 0) };
+    return (struct first_node){ .data = admin_args_text(args, "data", NULL),
+        .advertise = admin_args_text(args, "advertise", NULL),
+        .context = admin_args_text(args, "name", NULL),
+        .zone = admin_args_text(args, "zone", NULL),
+        .listen = admin_args_text(args, "listen", NULL),
+        .raft = admin_args_text(args, "raft", NULL),
+        .http = admin_args_text(args, "http", NULL),
+        .life_ms = admin_args_number(args, "certificate-life", 0) };
 }
 
 /* ---- checks ---------------------------------------------------------------------------------- */
@@ -41,25 +42,25 @@ static int check_addresses(struct making *making)
     const struct first_node *first = making->first;
     const char *const others[][2] = { { "--raft", first->raft }, { "--http", first->http },
         { "--listen", first->listen } };
-    struct env_address other = { .port = TOOL_META_PORT };
+    struct env_address other = { .port = ADMIN_META_PORT };
 
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
-        other.port = TOOL_META_PORT;
+        other.port = ADMIN_META_PORT;
         if (others[i][1] != NULL && text_parse_address(bytes_from_text(others[i][1]), other.host,
                                         sizeof(other.host), &other.port) != STATUS_OK)
-            return tool_fail(TOOL_USAGE, others[i][0], "use IP:PORT",
+            return tool_fail(ADMIN_USAGE, others[i][0], "use IP:PORT",
                 "\"%s\" is not a valid address", others[i][1]);
     }
     if (first->advertise == NULL ||
         address_parse(bytes_from_text(first->advertise), other.port, &making->address) !=
             STATUS_OK ||
         address_is_wildcard(making->address.host) || making->address.port < 2)
-        return tool_fail(TOOL_USAGE, "--advertise", "use a name or an address of this host",
+        return tool_fail(ADMIN_USAGE, "--advertise", "use a name or an address of this host",
             "this flag must be the address at which other nodes reach this node");
     if (first->listen != NULL && other.port != making->address.port)
         return tool_fail(
-            TOOL_USAGE, "--advertise", NULL, "the port differs from the port of --listen");
-    return TOOL_DONE;
+            ADMIN_USAGE, "--advertise", NULL, "the port differs from the port of --listen");
+    return ADMIN_DONE;
 }
 
 static int check_settings(struct making *making)
@@ -69,17 +70,17 @@ static int check_settings(struct making *making)
     if (first->data == NULL || first->data[0] == 0 ||
         !text_format(
             making->files.directory, sizeof(making->files.directory) - 32, "%s/tls", first->data))
-        return tool_fail(TOOL_USAGE, "--data", making->tool->command->example,
+        return tool_fail(ADMIN_USAGE, "--data", making->admin->command->example,
             "this flag must name the data directory of the first metadata node");
     if (first->zone != NULL && !enrol_name_is_good(bytes_from_text(first->zone)))
-        return tool_fail(TOOL_USAGE, "--zone", NULL,
+        return tool_fail(ADMIN_USAGE, "--zone", NULL,
             "the name must have at most %d letters, digits, '.', '-' and '_'",
             ENROL_NAME_BYTES_MAX);
     if (first->life_ms != 0 && (first->life_ms < LIFE_MS_MIN || first->life_ms > LIFE_MS_MAX))
         return tool_fail(
-            TOOL_USAGE, "--certificate-life", NULL, "the value must be from 3s to 366d");
-    int code = tool_operator_check_name(first->context);
-    return code != TOOL_DONE ? code : check_addresses(making);
+            ADMIN_USAGE, "--certificate-life", NULL, "the value must be from 3s to 366d");
+    ADMIN_TRY(admin_operator_check_name(making->admin, first->context));
+    return check_addresses(making);
 }
 
 static bool is_among(const char *name, const char *const *names)
@@ -108,7 +109,7 @@ static int check_directory(const struct making *making)
 
     if (folder == NULL && errno != ENOENT)
         return tool_fail(
-            errno == EACCES ? TOOL_DENIED : TOOL_FAILED, data, NULL, "%s", strerror(errno));
+            errno == EACCES ? ADMIN_DENIED : ADMIN_FAILED, data, NULL, "%s", strerror(errno));
     while (folder != NULL && found[0] == 0 && (entry = readdir(folder)) != NULL) {
         if (!is_among(entry->d_name, harmless) &&
             !is_among(entry->d_name, making->first->own_names))
@@ -119,8 +120,8 @@ static int check_directory(const struct making *making)
     if (found[0] == 0 && has_tls_file(making, "node.pem") && !has_tls_file(making, "ca.key"))
         (void)text_format(found, sizeof(found), "tls/node.pem");
     if (found[0] == 0)
-        return TOOL_DONE;
-    return tool_fail(TOOL_CONFLICT, data,
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_CONFLICT, data,
         "a new cluster needs an empty directory; `tidemq-meta --data DIR` starts an existing node",
         "the directory is in use: it contains %s", found);
 }
@@ -152,7 +153,7 @@ static MUST_USE enum status equip(
     (void)text_format(path, sizeof(path), "%s/public.pem", files->directory);
     if (files->has_public)
         TRY(env_uv_store_remove(path));
-    TRY(node_files_prepare(files, making->tool->mem));
+    TRY(node_files_prepare(files, making->admin->mem));
     memcpy(own.node_uuid, node.bytes, sizeof(own.node_uuid));
     enum status status = certify(making, own, files->key, &pem);
     if (status == STATUS_OK && files->has_public)
@@ -162,8 +163,8 @@ static MUST_USE enum status equip(
             &(struct enrol_grant){ .ca = bytes_from_text(making->ca_pem),
                 .certificate = bytes_from_text(pem),
                 .public_certificate = bytes_from_text(public_pem == NULL ? "" : public_pem) });
-    mem_free(making->tool->mem, pem);
-    mem_free(making->tool->mem, public_pem);
+    mem_free(making->admin->mem, pem);
+    mem_free(making->admin->mem, public_pem);
     return status;
 }
 
@@ -175,7 +176,7 @@ static MUST_USE enum status make_certificates(struct making *making)
     text_hex(making->first->cluster.bytes, sizeof(struct uuid), false, id);
     (void)text_format(name, sizeof(name), "TideMQ CA %s", id);
     (void)text_format(files->failed, sizeof(files->failed), "%s/ca.key", files->directory);
-    TRY(tls_ca_create(making->tool->env, name, &making->ca));
+    TRY(tls_ca_create(making->admin->env, name, &making->ca));
     TRY(tls_ca_export(making->ca, &making->ca_pem, &making->ca_key));
     TRY(env_uv_store_replace(files->failed, bytes_from_text(making->ca_key)));
     files->has_public = true;
@@ -188,18 +189,18 @@ static int make_context(struct making *making)
     struct node_files *files = &making->files;
 
     address_format(&making->address, first->made.meta, sizeof(first->made.meta));
-    if (!tool_operator_place(first->context, first->cluster, &first->made)) {
+    if (!admin_operator_place(first->context, first->cluster, &first->made)) {
         tool_say("note: there is no home directory in which to save a context. While the node "
                  "runs, use: tidectl --meta %s --tls %s/operator",
             first->made.meta, first->data);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     *files = (struct node_files){ .has_public = false };
     (void)text_format(files->directory, sizeof(files->directory), "%s", first->made.tls);
-    enum status status = equip(making, files, ENROL_OPERATOR, tool_secret_uuid(making->tool));
+    enum status status = equip(making, files, ENROL_OPERATOR, admin_secret_uuid(making->admin));
     if (status != STATUS_OK)
-        return tool_operator_fail(files->failed, status);
-    return tool_operator_select(making->tool, &first->made);
+        return admin_operator_fail(making->admin, files->failed, status);
+    return admin_operator_select(making->admin, &first->made);
 }
 
 static int conf_make(struct making *making)
@@ -223,9 +224,9 @@ static int conf_make(struct making *making)
     for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
         if (lines[i][1] != NULL &&
             !node_files_set(making->conf, lines[i][0], bytes_from_text(lines[i][1])))
-            return tool_fail(TOOL_USAGE, lines[i][0], NULL, "node.conf cannot hold this value");
+            return tool_fail(ADMIN_USAGE, lines[i][0], NULL, "node.conf cannot hold this value");
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int make(struct making *making)
@@ -234,45 +235,42 @@ static int make(struct making *making)
     char path[2 * ENV_PATH_BYTES_MAX];
 
     if (uuid_is_zero(first->cluster))
-        first->cluster = tool_secret_uuid(making->tool);
+        first->cluster = admin_secret_uuid(making->admin);
     if (uuid_is_zero(first->node))
-        first->node = tool_secret_uuid(making->tool);
+        first->node = admin_secret_uuid(making->admin);
     enum status status = make_certificates(making);
     if (status != STATUS_OK)
-        return tool_operator_fail(making->files.failed, status);
-    int code = first->fill != NULL ? first->fill(making->tool, first) : TOOL_DONE;
-    if (code == TOOL_DONE)
-        code = make_context(making);
-    if (code != TOOL_DONE)
-        return code;
+        return admin_operator_fail(making->admin, making->files.failed, status);
+    ADMIN_TRY(first->fill != NULL ? first->fill(making->admin, first) : ADMIN_DONE);
+    ADMIN_TRY(make_context(making));
     (void)text_format(path, sizeof(path), "%s/node.conf", first->data);
     status = env_uv_store_replace(path, bytes_from_text(making->conf));
-    return status == STATUS_OK ? TOOL_DONE : tool_operator_fail(path, status);
+    return status == STATUS_OK ? ADMIN_DONE : admin_operator_fail(making->admin, path, status);
 }
 
-int first_node_make(struct tool *tool, struct first_node *first)
+int first_node_make(struct admin *admin, struct first_node *first)
 {
-    struct making making = { .tool = tool, .first = first };
+    struct making making = { .admin = admin, .first = first };
     int lock = -1, code = check_settings(&making);
 
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = conf_make(&making);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = check_directory(&making);
-    if (code != TOOL_DONE || tool->is_dry_run)
+    if (code != ADMIN_DONE || admin->is_dry_run)
         return code;
     enum status status = env_uv_store_directory(making.files.directory);
     if (status == STATUS_OK)
         status = env_uv_store_lock(making.files.directory, &lock);
     if (status != STATUS_OK)
-        return tool_operator_fail(first->data, status);
+        return admin_operator_fail(admin, first->data, status);
     code = check_directory(&making); /* another run may have ended before we had the lock */
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = make(&making);
     env_uv_store_unlock(lock);
     node_files_wipe(&making.files);
     tls_ca_destroy(making.ca);
-    tls_key_free(tool->mem, making.ca_key);
-    mem_free(tool->mem, making.ca_pem);
+    tls_key_free(admin->mem, making.ca_key);
+    mem_free(admin->mem, making.ca_pem);
     return code;
 }

@@ -8,9 +8,9 @@
 #include "net/proto/enrol.h"
 #include "net/proto/probe.h"
 #include "net/tls_context.h"
+#include "tools/admin/admin_voters.h"
 #include "tools/tidectl/cmd/cluster/health_mirrors.h"
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
-#include "tools/tidectl/tool_voters.h"
 
 #define LEADER_MS        4000u /* an election fits */
 #define NODE_MS          2000u
@@ -20,32 +20,32 @@
 #define META_FULL_BYTES  MIB(64) /* below it a voter logs disk.full */
 #define CERTIFICATE      "tidemq_certificate_expires_seconds"
 
-static uint64_t after_ms(const struct tool_meta *meta, uint64_t ms)
+static uint64_t after_ms(const struct admin_meta *meta, uint64_t ms)
 {
-    return env_now_ns(meta->tool->env) + u64_min(ms, meta->tool->timeout_ms) * 1000000u;
+    return env_now_ns(meta->admin->env) + u64_min(ms, meta->admin->timeout_ms) * 1000000u;
 }
 
 /* An operator's certificate of `tidectl dev` lies in the cluster's directory. The console runs with
  * a node's, which lies one level deeper. */
-static bool is_dev(const struct tool_meta *meta)
+static bool is_dev(const struct admin_meta *meta)
 {
-    char path[TOOL_PATH_BYTES + 32];
+    char path[ADMIN_PATH_BYTES + 32];
 
     (void)text_format(path, sizeof(path), "%s/../%scluster.json", meta->context.tls,
-        meta->tool->actor != NULL ? "../" : "");
+        meta->admin->actor != NULL ? "../" : "");
     return access(path, F_OK) == 0;
 }
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
 /* The view changes during each call, so the facts get copies. */
-static void *array_for(struct tool_meta *meta, enum meta_table table, size_t size_bytes)
+static void *array_for(struct admin_meta *meta, enum meta_table table, size_t size_bytes)
 {
     size_t count = 1;
 
     for (unsigned i = 0; i < meta->view.count; i++)
         count += meta->view.rows[i].table == table;
-    return mem_alloc(meta->tool->mem, count * size_bytes);
+    return mem_alloc(meta->admin->mem, count * size_bytes);
 }
 
 static int by_id(const void *a, const void *b)
@@ -57,11 +57,11 @@ static int by_id(const void *a, const void *b)
 }
 
 static void copy_shards(
-    struct tool_meta *meta, struct health_shard *shards, struct health_facts *facts)
+    struct admin_meta *meta, struct health_shard *shards, struct health_facts *facts)
 {
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next(&meta->view, META_TABLE_SHARD, row)) != NULL) {
+    while ((row = admin_view_next(&meta->view, META_TABLE_SHARD, row)) != NULL) {
         for (uint32_t i = 0; i < facts->instance_count; i++) {
             if (facts->instances[i].id.value == row->shard.instance.value)
                 shards[facts->shard_count++] =
@@ -72,7 +72,8 @@ static void copy_shards(
     facts->shards = shards;
 }
 
-static void copy_rows(struct tool_meta *meta, struct health_node *nodes, struct health_facts *facts)
+static void copy_rows(
+    struct admin_meta *meta, struct health_node *nodes, struct health_facts *facts)
 {
     struct meta_instance *instances =
         (struct meta_instance *)array_for(meta, META_TABLE_INSTANCE, sizeof(*instances));
@@ -104,7 +105,7 @@ static void copy_rows(struct tool_meta *meta, struct health_node *nodes, struct 
 
 /* False: it does not answer. */
 static bool ask_shard(
-    struct tool_meta *meta, const struct meta_node *owner, struct health_shard *shard)
+    struct admin_meta *meta, const struct meta_node *owner, struct health_shard *shard)
 {
     uint8_t bytes[sizeof(uint64_t)];
     struct writer out = writer_make(bytes, sizeof(bytes));
@@ -113,7 +114,7 @@ static bool ask_shard(
 
     writer_u64_le(&out, shard->row.id.value);
     enum status status =
-        tool_meta_call_node(meta, owner, SHARD_REPORT, writer_slice(&out), NODE_MS, &answer);
+        admin_meta_call_node(meta, owner, SHARD_REPORT, writer_slice(&out), NODE_MS, &answer);
     if (status != STATUS_OK || shard_report_decode(answer, &report) != STATUS_OK)
         return status == STATUS_NOT_OWNER; /* it has moved on meanwhile */
     shard->state = report.state;
@@ -162,9 +163,9 @@ static void read_gauges(const struct probe *probe, struct health_node *node)
 
 /* The reason of a failed handshake is kept for the whole tool, and other connections may be failing
  * in the background. So it is believed only if this node's own connection was refused. */
-static bool is_refused_by_clock(struct tool_meta *meta, const struct meta_node *node)
+static bool is_refused_by_clock(struct admin_meta *meta, const struct meta_node *node)
 {
-    return tool_meta_is_refused(meta, node) &&
+    return admin_meta_is_refused(meta, node) &&
            strstr(tls_context_refusal(meta->tls), TLS_CLOCK_HINT) != NULL;
 }
 
@@ -192,10 +193,10 @@ static void read_peers(
 
 /* False: a compute node may have shards that do not serve. One of an earlier version has no gauges
  * to give, and would log the question as an offence. */
-static bool ask_node(struct tool_meta *meta, struct health_node *node, struct health_node *nodes,
+static bool ask_node(struct admin_meta *meta, struct health_node *node, struct health_node *nodes,
     struct health_facts *facts)
 {
-    struct env *env = meta->tool->env;
+    struct env *env = meta->admin->env;
     uint64_t begun_ms = env_wall_ms(env), begun_ns = env_now_ns(env);
     struct bytes answer;
     struct probe probe = { 0 };
@@ -203,11 +204,11 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
     if (rollout_format_of(&node->row) < PROBE_FORMAT)
         return false;
     uint64_t limit_ms = node->row.state == META_NODE_LOST || !facts->has_leader ? LOST_MS : NODE_MS;
-    node->is_silent = tool_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, limit_ms,
+    node->is_silent = admin_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, limit_ms,
                           &answer) != STATUS_OK ||
                       probe_decode(answer, &probe) != STATUS_OK;
     node->is_refusing = node->is_silent && is_refused_by_clock(meta, &node->row);
-    node->is_blocked = node->is_silent && tool_meta_is_accepted(meta, &node->row);
+    node->is_blocked = node->is_silent && admin_meta_is_accepted(meta, &node->row);
     if (node->is_silent)
         return true;
     node->has_answered = node->has_clock = true;
@@ -221,7 +222,7 @@ static bool ask_node(struct tool_meta *meta, struct health_node *node, struct he
            probe_gauge(&probe, "tidemq_compute_shards_stalled_count", "", 0) == 0;
 }
 
-static void ask_nodes(struct tool_meta *meta, struct health_node *nodes,
+static void ask_nodes(struct admin_meta *meta, struct health_node *nodes,
     struct health_shard *shards, struct health_facts *facts)
 {
     uint32_t lost_count = 0;
@@ -243,7 +244,7 @@ static void ask_nodes(struct tool_meta *meta, struct health_node *nodes,
 }
 
 static void ask_for_losses(
-    struct tool_meta *meta, struct health_shard *shards, const struct health_facts *facts)
+    struct admin_meta *meta, struct health_shard *shards, const struct health_facts *facts)
 {
     struct lost_blocks search = { .is_moving = false };
     bool is_suspect = false;
@@ -260,7 +261,7 @@ static void ask_for_losses(
 }
 
 /* The shards are asked only if a node's gauge says that one of them is behind. */
-static void ask_for_mirrors(struct tool_meta *meta, struct health_facts *facts)
+static void ask_for_mirrors(struct admin_meta *meta, struct health_facts *facts)
 {
     bool is_behind = false;
 
@@ -274,7 +275,7 @@ static void ask_for_mirrors(struct tool_meta *meta, struct health_facts *facts)
 
 /* Of a metadata service that does not list its members: its nodes, or where the tool looks. */
 static void guess_members(
-    const struct tool_meta *meta, const struct health_facts *facts, struct voters_list *list)
+    const struct admin_meta *meta, const struct health_facts *facts, struct voters_list *list)
 {
     const struct voters_member voter = { .role = VOTERS_ROLE_VOTER, .is_caught_up = true };
 
@@ -301,18 +302,19 @@ static void guess_members(
     }
 }
 
-static void ask_voters(struct tool_meta *meta, struct health_facts *facts)
+static void ask_voters(struct admin_meta *meta, struct health_facts *facts)
 {
-    struct voters_list *list = (struct voters_list *)mem_alloc(meta->tool->mem, sizeof(*list));
+    struct voters_list *list = (struct voters_list *)mem_alloc(meta->admin->mem, sizeof(*list));
     const uint8_t is_any = !facts->has_leader;
-    struct tool_answer answer = { .status = STATUS_UNSUPPORTED };
+    struct admin_answer answer = { .status = STATUS_UNSUPPORTED };
     bool is_listed = true;
 
     for (uint32_t i = 0; i < facts->node_count; i++)
         is_listed &= facts->nodes[i].row.role != META_ROLE_META ||
                      rollout_format_of(&facts->nodes[i].row) >= PROBE_FORMAT;
     if (is_listed)
-        tool_meta_call(meta, VOTERS_LIST, bytes_make(&is_any, 1), after_ms(meta, NODE_MS), &answer);
+        admin_meta_call(
+            meta, VOTERS_LIST, bytes_make(&is_any, 1), after_ms(meta, NODE_MS), &answer);
     if (answer.status != STATUS_OK || voters_list_decode(answer.result, list) != STATUS_OK)
         guess_members(meta, facts, list);
     for (struct voters_member *member = list->members; member < list->members + list->count;
@@ -321,37 +323,37 @@ static void ask_voters(struct tool_meta *meta, struct health_facts *facts)
             member->name = member->raft;
         if (facts->has_leader && !member->is_alive)
             continue;
-        tool_meta_status_of(meta, member->rpc.size_bytes > 0 ? member->rpc : member->raft,
+        admin_meta_status_of(meta, member->rpc.size_bytes > 0 ? member->rpc : member->raft,
             after_ms(meta, NODE_MS / 2), &answer);
         if (!facts->has_leader)
             member->is_alive = answer.status == STATUS_OK;
         if (answer.status == STATUS_OK && answer.meta.time_ms != 0) /* the leader alone knows it */
             facts->time_apart_ms = answer.meta.apart_ms;
     }
-    struct witness_answer *standings =
-        (struct witness_answer *)mem_alloc(meta->tool->mem, VOTERS_LISTED_MAX * sizeof(*standings));
+    struct witness_answer *standings = (struct witness_answer *)mem_alloc(
+        meta->admin->mem, VOTERS_LISTED_MAX * sizeof(*standings));
     if (!facts->has_leader || facts->rollout.newest_format >= FORMAT_PARTITIONS)
-        tool_voters_standings(meta, list, standings);
+        admin_voters_standings(meta, list, standings);
     facts->standings = standings;
     facts->members = list->members;
     facts->member_count = list->count;
 }
 
-static void ask_authority(struct tool_meta *meta, struct health_facts *facts)
+static void ask_authority(struct admin_meta *meta, struct health_facts *facts)
 {
     struct enrol_greeting greeting;
-    struct tool_answer answer;
+    struct admin_answer answer;
 
     if (facts->cluster.format < PROBE_FORMAT)
         return;
-    tool_meta_call(meta, META_GREET, BYTES_NONE, after_ms(meta, NODE_MS), &answer);
+    admin_meta_call(meta, META_GREET, BYTES_NONE, after_ms(meta, NODE_MS), &answer);
     if (answer.status == STATUS_OK && enrol_greeting_decode(answer.result, &greeting) == STATUS_OK)
         facts->certificate_life_ms = greeting.life_ms;
 }
 
 /* Any voter's rows tell where the nodes are, and the nodes tell what is wrong with them. */
 static void gather_without_leader(
-    struct tool_meta *meta, bool has_barrier, struct health_facts *out)
+    struct admin_meta *meta, bool has_barrier, struct health_facts *out)
 {
     bool has_voter = false;
 
@@ -363,7 +365,7 @@ static void gather_without_leader(
         return;
     }
     meta->barrier = 0;
-    if (tool_meta_view_any(meta, after_ms(meta, NODE_MS)) != STATUS_OK) {
+    if (admin_meta_view_any(meta, after_ms(meta, NODE_MS)) != STATUS_OK) {
         if (has_barrier)
             out->refusal = "a leader responds, but tidectl cannot read its metadata. Check whether "
                            "the leader runs a newer version than tidectl.";
@@ -375,14 +377,14 @@ static void gather_without_leader(
     ask_nodes(meta, nodes, NULL, out);
 }
 
-void health_gather(struct tool_meta *meta, struct health_facts *out)
+void health_gather(struct admin_meta *meta, struct health_facts *out)
 {
-    struct tool_answer barrier;
+    struct admin_answer barrier;
 
     *out = (struct health_facts){ .is_dev = is_dev(meta), .refusal = "" };
-    tool_meta_call(meta, META_BARRIER, BYTES_NONE, after_ms(meta, LEADER_MS), &barrier);
+    admin_meta_call(meta, META_BARRIER, BYTES_NONE, after_ms(meta, LEADER_MS), &barrier);
     out->has_leader = barrier.status == STATUS_OK &&
-                      tool_meta_view(meta, tool_deadline_ns(meta->tool)) == STATUS_OK;
+                      admin_meta_view(meta, admin_deadline_ns(meta->admin)) == STATUS_OK;
     if (!out->has_leader) {
         gather_without_leader(meta, barrier.status == STATUS_OK, out);
         return;

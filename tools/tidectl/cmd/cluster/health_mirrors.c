@@ -1,19 +1,19 @@
 /* See health_mirrors.h. */
 #include "tools/tidectl/cmd/cluster/health_mirrors.h"
 
-#include "tools/tidectl/mirror/mirror_picture.h"
+#include "tools/mirror/mirror_picture.h"
 
 static bool is_following(const struct meta_row *row)
 {
     return row->topic.mirror == META_MIRROR_FOLLOWING;
 }
 
-static bool has_following_topic(const struct tool_view *view, struct instance_id instance)
+static bool has_following_topic(const struct admin_view *view, struct instance_id instance)
 {
     const struct meta_row *row = NULL;
 
     do
-        row = tool_view_next_of(view, META_TABLE_TOPIC, instance, row);
+        row = admin_view_next_of(view, META_TABLE_TOPIC, instance, row);
     while (row != NULL && !is_following(row));
     return row != NULL;
 }
@@ -40,10 +40,10 @@ static void add_topic(
 }
 
 /* An instance whose shards do not answer is left out, because other findings report those. */
-static void ask_instance(struct tool_meta *meta, uint64_t limit_ms, struct health_mirror *out)
+static void ask_instance(struct admin_meta *meta, uint64_t limit_ms, struct health_mirror *out)
 {
     struct mirror_target *target =
-        (struct mirror_target *)mem_alloc(meta->tool->mem, sizeof(*target));
+        (struct mirror_target *)mem_alloc(meta->admin->mem, sizeof(*target));
     struct mirror_cursors cursors = { .count = 0 };
     struct mirror_problem problem;
     const struct meta_row *row = NULL;
@@ -54,18 +54,18 @@ static void ask_instance(struct tool_meta *meta, uint64_t limit_ms, struct healt
     target->patience_ms = limit_ms;
     if (!mirror_target_cursors(target, NULL, 0, &cursors, &problem))
         return;
-    while (cursors.count > 0 && (row = tool_view_next_of(&meta->view, META_TABLE_TOPIC,
+    while (cursors.count > 0 && (row = admin_view_next_of(&meta->view, META_TABLE_TOPIC,
                                      target->instance, row)) != NULL) {
         if (is_following(row))
             add_topic(&cursors, &row->topic, out);
     }
-    mem_free(meta->tool->mem, cursors.all);
+    mem_free(meta->admin->mem, cursors.all);
 }
 
-void health_mirrors_gather(struct tool_meta *meta, uint64_t limit_ms, struct health_facts *facts)
+void health_mirrors_gather(struct admin_meta *meta, uint64_t limit_ms, struct health_facts *facts)
 {
     struct health_mirror *mirrors = (struct health_mirror *)mem_alloc(
-        meta->tool->mem, (facts->instance_count + 1) * sizeof(*mirrors));
+        meta->admin->mem, (facts->instance_count + 1) * sizeof(*mirrors));
 
     facts->mirrors = mirrors;
     for (uint32_t i = 0; i < facts->instance_count; i++) {

@@ -18,12 +18,12 @@ struct kubernetes_request {
 
 /* Letters in lower case, digits, '-' and '.': what may stand in a path unescaped. */
 bool kubernetes_name_is_good(struct bytes name);
-/* An enum tool_exit; a failure has been reported. TOOL_DONE means that the server answered, with
+/* An enum admin_code; a failure has been reported. ADMIN_DONE means that the server answered, with
  * any HTTP status. `answer` becomes the caller's, and is NULL if the body of a refusal is no JSON.
  * If `answer` itself is NULL, the body is not read. */
-int kubernetes_call(struct tool *tool, const struct kubernetes_server *server,
+int kubernetes_call(struct admin *admin, const struct kubernetes_server *server,
     const struct kubernetes_request *request, uint64_t *http_status, struct json_value **answer);
-/* Sets the members of `texts`, which it releases, in a Secret that exists. An enum tool_exit; what
+/* Sets the members of `texts`, which it releases, in a Secret that exists. An enum admin_code; what
  * is wrong was said. */
-int kubernetes_secret_patch(struct tool *tool, const struct kubernetes_server *server,
+int kubernetes_secret_patch(struct admin *admin, const struct kubernetes_server *server,
     const char *name, struct json_value *texts);

@@ -14,10 +14,10 @@ struct suspect {
 };
 
 struct search {
-    struct tool_meta *meta;
+    struct admin_meta *meta;
     struct lost_blocks *out;
-    struct meta_node nodes[TOOL_META_NODES_MAX]; /* storage, not removed */
-    bool is_away[TOOL_META_NODES_MAX];
+    struct meta_node nodes[ADMIN_META_NODES_MAX]; /* storage, not removed */
+    bool is_away[ADMIN_META_NODES_MAX];
     uint32_t node_count;
     struct suspect suspects[SUSPECTS_MAX];
     uint32_t suspect_count;
@@ -30,8 +30,8 @@ static void copy_nodes(struct search *search)
     const struct meta_row *row = NULL;
 
     search->node_count = 0;
-    while ((row = tool_view_next(&search->meta->view, META_TABLE_NODE, row)) != NULL &&
-           search->node_count < TOOL_META_NODES_MAX) {
+    while ((row = admin_view_next(&search->meta->view, META_TABLE_NODE, row)) != NULL &&
+           search->node_count < ADMIN_META_NODES_MAX) {
         if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED)
             continue;
         search->is_away[search->node_count] =
@@ -65,7 +65,7 @@ static bool is_given_up(const struct meta_segment *segment, uint64_t index)
 
 static struct suspect suspect_of(const struct search *search, struct disk_lack lack)
 {
-    const struct tool_view *view = &search->meta->view;
+    const struct admin_view *view = &search->meta->view;
     struct suspect suspect = { .lack = lack };
     uint64_t trim = 0;
 
@@ -93,7 +93,7 @@ static void list_without_replica(struct search *search)
 {
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next(&search->meta->view, META_TABLE_SEGMENT, row)) != NULL) {
+    while ((row = admin_view_next(&search->meta->view, META_TABLE_SEGMENT, row)) != NULL) {
         const struct meta_segment *segment = &row->segment;
         bool is_suspect = is_wanted(search->out, segment) &&
                           (segment->lost_first > 0 || segment->lost_end < segment->length);
@@ -114,7 +114,7 @@ static void list_lacks(struct search *search, uint32_t at)
 
     writer_u64_le(&request, search->out->shard.value);
     if (search->is_away[at] || search->nodes[at].format < DISK_FORMAT ||
-        tool_meta_call_node(search->meta, &search->nodes[at], DISK_LACKS, writer_slice(&request),
+        admin_meta_call_node(search->meta, &search->nodes[at], DISK_LACKS, writer_slice(&request),
             CALL_MS, &answer.rest) != STATUS_OK)
         return;
     while (disk_lack_decode(&answer, &lack) == STATUS_OK)
@@ -145,7 +145,7 @@ static struct answers ask_replicas(
         if (at == search->node_count)
             continue;
         if (!search->is_away[at])
-            status = tool_meta_call_node(search->meta, &search->nodes[at], STORAGE_READ,
+            status = admin_meta_call_node(search->meta, &search->nodes[at], STORAGE_READ,
                 writer_slice(&request), CALL_MS, &answer);
         search->is_away[at] = status == STATUS_UNAVAILABLE || status == STATUS_TIMEOUT;
         answers.is_given = status == STATUS_OK;
@@ -259,7 +259,7 @@ static void keep_current(const struct search *search, struct shard_report *repor
 
 static MUST_USE enum status find(struct search *search)
 {
-    struct tool_meta *meta = search->meta;
+    struct admin_meta *meta = search->meta;
     struct lost_blocks *out = search->out;
 
     copy_nodes(search);
@@ -269,26 +269,26 @@ static MUST_USE enum status find(struct search *search)
         list_lacks(search, i);
     if (search->suspect_count == 0)
         return STATUS_OK;
-    TRY(tool_meta_view(meta, tool_deadline_ns(meta->tool)));
+    TRY(admin_meta_view(meta, admin_deadline_ns(meta->admin)));
     copy_nodes(search);
     for (uint32_t i = 0; i < search->suspect_count; i++)
         search->suspects[i] = suspect_of(search, search->suspects[i].lack);
     for (uint32_t i = 0; i < search->suspect_count && !out->lost.has_more; i++)
         examine(search, &search->suspects[i]);
-    TRY(tool_meta_view(meta, tool_deadline_ns(meta->tool)));
+    TRY(admin_meta_view(meta, admin_deadline_ns(meta->admin)));
     keep_current(search, &out->lost);
     keep_current(search, &out->awaited);
     return STATUS_OK;
 }
 
-void lost_blocks_find(struct tool_meta *meta, struct lost_blocks *out)
+void lost_blocks_find(struct admin_meta *meta, struct lost_blocks *out)
 {
-    struct search *search = (struct search *)mem_alloc(meta->tool->mem, sizeof(*search));
+    struct search *search = (struct search *)mem_alloc(meta->admin->mem, sizeof(*search));
 
     search->meta = meta;
     search->out = out;
     out->lost = out->awaited = (struct shard_report){ .loss_count = 0 };
     if (!meta->view.is_whole || find(search) != STATUS_OK)
         out->lost.loss_count = out->awaited.loss_count = 0;
-    mem_free(meta->tool->mem, search);
+    mem_free(meta->admin->mem, search);
 }

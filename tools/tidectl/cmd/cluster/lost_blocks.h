@@ -4,7 +4,7 @@
 #pragma once
 
 #include "net/proto/shard_report.h"
-#include "tools/tidectl/tool_meta.h"
+#include "tools/admin/admin_meta.h"
 
 struct lost_blocks {
     /* in: which segments; all zero: any that has a replica left */
@@ -18,4 +18,4 @@ struct lost_blocks {
 };
 
 /* Nothing is found without a metadata leader. */
-void lost_blocks_find(struct tool_meta *meta, struct lost_blocks *out);
+void lost_blocks_find(struct admin_meta *meta, struct lost_blocks *out);

@@ -6,36 +6,37 @@
 
 #include "base/text.h"
 #include "net/proto/format.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/admin_usable.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/declare/declare_run.h"
 #include "tools/tidectl/cmd/declare/yaml_tree.h"
-#include "tools/tidectl/tool_kind.h"
-#include "tools/tidectl/tool_usable.h"
+#include "tools/tidectl/tool_print.h"
 
 #define AGAIN_HINT "running the same command again is safe, and makes only the missing changes"
 
-static const struct tool_kind of_instance = { "topic", META_TABLE_TOPIC, true, NULL, NULL };
+static const struct admin_kind of_instance = { "topic", META_TABLE_TOPIC, true, NULL };
 
 /* ---- the file -------------------------------------------------------------------------------- */
 
 /* It reads one byte more than a file may have, so that the parser names the limit. */
-static int read_file(struct tool *tool, const char *path, struct declare_file *out)
+static int read_file(struct admin *admin, const char *path, struct declare_file *out)
 {
     FILE *in = strcmp(path, "-") == 0 ? stdin : fopen(path, "rbe");
 
     if (in == NULL)
-        return tool_fail(errno == ENOENT   ? TOOL_NOT_FOUND
-                         : errno == EACCES ? TOOL_DENIED
-                                           : TOOL_FAILED,
+        return tool_fail(errno == ENOENT   ? ADMIN_NOT_FOUND
+                         : errno == EACCES ? ADMIN_DENIED
+                                           : ADMIN_FAILED,
             path, NULL, "%s", strerror(errno));
-    void *text = mem_realloc(tool->mem, NULL, YAML_TREE_BYTES_MAX + 1);
+    void *text = mem_realloc(admin->mem, NULL, YAML_TREE_BYTES_MAX + 1);
     size_t size_bytes = fread(text, 1, YAML_TREE_BYTES_MAX + 1, in);
-    int code = ferror(in) ? tool_fail(TOOL_FAILED, path, NULL, "%s", strerror(errno)) : TOOL_DONE;
+    int code = ferror(in) ? tool_fail(ADMIN_FAILED, path, NULL, "%s", strerror(errno)) : ADMIN_DONE;
     if (in != stdin)
         (void)fclose(in);
-    if (code == TOOL_DONE)
-        declare_file_read(tool->mem, bytes_make(text, size_bytes), out);
-    mem_free(tool->mem, text);
+    if (code == ADMIN_DONE)
+        declare_file_read(admin->mem, bytes_make(text, size_bytes), out);
+    mem_free(admin->mem, text);
     return code;
 }
 
@@ -54,7 +55,7 @@ static int report_errors(struct declare_file *file, const char *path)
     const char *name = strcmp(path, "-") == 0 ? "standard input" : path;
 
     if (count == 0)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     qsort(file->errors, count, sizeof(*file->errors), compare_errors);
     for (const struct declare_error *error = file->errors; error < file->errors + count; error++) {
         if (error->line == 0)
@@ -105,9 +106,9 @@ static void name_step(const struct declare_step *step, char *out, size_t out_byt
         (int)name.size_bytes, (const char *)name.base);
 }
 
-static void print_difference(const struct tool *tool, const struct declare_plan *plan)
+static void print_difference(const struct declare_plan *plan)
 {
-    for (size_t i = 0; tool->output != TOOL_JSON && i < json_count(plan->changes); i++)
+    for (size_t i = 0; !tool_is_json() && i < json_count(plan->changes); i++)
         print_change(json_at(plan->changes, i));
     (void)fflush(stdout);
     for (const struct declare_step *step = plan->steps;
@@ -147,23 +148,23 @@ static size_t mark_changes(const struct declare_plan *plan)
     return done_count;
 }
 
-static void print_outcome(struct tool *tool, struct declare_plan *plan)
+static void print_outcome(struct admin *admin, struct declare_plan *plan)
 {
     size_t done_count = mark_changes(plan), count = json_count(plan->changes);
 
-    if (tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
-        json_put_bytes(object, "instance", tool->service->instance.name);
-        json_put_bool(object, "dryRun", tool->is_dry_run);
+        json_put_bytes(object, "instance", admin->service->instance.name);
+        json_put_bool(object, "dryRun", admin->is_dry_run);
         json_put(object, "changes", plan->changes);
         json_put_u64(object, "unchanged", plan->unchanged_count);
         json_put_u64(object, "notInFile", plan->kept_count);
         plan->changes = NULL;
-        (void)tool_print_json(tool, object);
-    } else if (tool->is_dry_run || done_count == count) {
+        (void)tool_print_json(admin, object);
+    } else if (admin->is_dry_run || done_count == count) {
         printf("%s%u created, %u updated, %u deleted, %u unchanged\n",
-            tool->is_dry_run ? "would be: " : "", count_action(plan, "create"),
+            admin->is_dry_run ? "would be: " : "", count_action(plan, "create"),
             count_action(plan, "update"), count_action(plan, "delete"), plan->unchanged_count);
     } else {
         printf("\n%zu of these %zu changes were made%s\n", done_count, count,
@@ -177,12 +178,12 @@ static void print_outcome(struct tool *tool, struct declare_plan *plan)
 
 /* ---- the changes ----------------------------------------------------------------------------- */
 
-static int confirm_deletions(const struct tool_args *args, const struct declare_plan *plan)
+static int confirm_deletions(const struct admin_args *args, const struct declare_plan *plan)
 {
     char what[160], loss[192], question[192];
 
     if (plan->deleted_topic_count + plan->deleted_group_count + plan->deleted_rule_count == 0)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     (void)text_format(what, sizeof(what),
         "%u topic(s) with their messages, %u group(s) with their offsets, and %u rule(s)",
         plan->deleted_topic_count, plan->deleted_group_count, plan->deleted_rule_count);
@@ -193,92 +194,88 @@ static int confirm_deletions(const struct tool_args *args, const struct declare_
 
 static int report_failure(const struct declare_failure *failure)
 {
-    enum tool_exit code = tool_exit_of(failure->status);
+    enum admin_code code = admin_code_of(failure->status);
     char what[NAME_BYTES_MAX + 16];
 
     name_step(failure->step, what, sizeof(what));
     (void)tool_fail(code, what, AGAIN_HINT, "%s",
-        failure->text[0] != 0      ? failure->text
-        : code == TOOL_UNREACHABLE ? "the metadata service is not reachable"
-                                   : status_text(failure->status));
+        failure->text[0] != 0       ? failure->text
+        : code == ADMIN_UNREACHABLE ? "the metadata service is not reachable"
+                                    : status_text(failure->status));
     if (failure->uncertain_count == 0)
         return (int)code;
     tool_say("The outcome of %u more command(s) is unknown.", failure->uncertain_count);
-    return TOOL_UNCERTAIN;
+    return ADMIN_UNCERTAIN;
 }
 
-static int carry_out(struct tool *tool, const struct tool_args *args, struct declare_plan *plan)
+static int carry_out(struct admin *admin, const struct admin_args *args, struct declare_plan *plan)
 {
     struct declare_failure failure = { .step = NULL };
     bool has_new_topic = false;
 
-    print_difference(tool, plan);
-    int code = tool->is_dry_run ? TOOL_DONE : confirm_deletions(args, plan);
-    if (code != TOOL_DONE)
-        return code;
-    if (!tool->is_dry_run)
-        declare_run(tool->service, plan, &failure);
-    print_outcome(tool, plan);
+    print_difference(plan);
+    ADMIN_TRY(admin->is_dry_run ? ADMIN_DONE : confirm_deletions(args, plan));
+    if (!admin->is_dry_run)
+        declare_run(admin->service, plan, &failure);
+    print_outcome(admin, plan);
     if (failure.step != NULL)
         return report_failure(&failure);
     for (size_t i = 0; i < plan->step_count; i++)
         has_new_topic |= plan->steps[i].type == META_TOPIC_CREATE && plan->steps[i].is_done;
     if (has_new_topic)
-        tool_usable_instance(tool->service, &tool->service->instance);
-    return TOOL_DONE;
+        admin_usable_instance(admin->service, &admin->service->instance);
+    return ADMIN_DONE;
 }
 
 /* Earlier formats lack access rules and some of the settings. */
-static int check_format(const struct tool_meta *meta)
+static int check_format(const struct admin_meta *meta)
 {
-    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
 
     if (cluster != NULL && cluster->cluster.format >= FORMAT_CLASSIC)
-        return TOOL_DONE;
-    return tool_fail(TOOL_CONFLICT, "apply",
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_CONFLICT, "apply",
         "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",
         "this needs format %u, which the cluster does not have yet", FORMAT_CLASSIC);
 }
 
-static int apply(struct tool *tool, const struct tool_args *args)
+static int apply(struct admin *admin, const struct admin_args *args)
 {
-    const char *path = tool_args_text(args, "file", "");
+    const char *path = admin_args_text(args, "file", "");
     struct declare_file file = { 0 };
     struct declare_plan plan;
 
     if (path[0] == 0)
-        return tool_fail(TOOL_USAGE, "apply", "`tidectl export` writes such a file",
+        return tool_fail(ADMIN_USAGE, "apply", "`tidectl export` writes such a file",
             "give a file with -f FILE, or -f - for standard input");
-    int code = read_file(tool, path, &file);
-    if (code != TOOL_DONE)
-        return code;
-    code = report_errors(&file, path);
-    if (code == TOOL_DONE)
-        code = tool_kind_begin(tool, args, &of_instance);
-    if (code == TOOL_DONE)
-        code = check_format(tool->service);
-    if (code == TOOL_DONE) {
-        declare_plan_make(tool->service, &file, tool_args_has(args, "prune"), &plan);
+    ADMIN_TRY(read_file(admin, path, &file));
+    int code = report_errors(&file, path);
+    if (code == ADMIN_DONE)
+        code = admin_kind_begin(admin, args, &of_instance);
+    if (code == ADMIN_DONE)
+        code = check_format(admin->service);
+    if (code == ADMIN_DONE) {
+        declare_plan_make(admin->service, &file, admin_args_has(args, "prune"), &plan);
         code = report_errors(&file, path);
-        if (code == TOOL_DONE)
-            code = carry_out(tool, args, &plan);
+        if (code == ADMIN_DONE)
+            code = carry_out(admin, args, &plan);
         declare_plan_free(&plan);
     }
     declare_file_free(&file);
     return code;
 }
 
-static const struct tool_flag flags[] = {
-    { "file", 'f', TOOL_FLAG_TEXT, "FILE", "YAML or JSON file, or - for standard input" },
-    { "prune", 0, TOOL_FLAG_BOOL, "",
-        "also delete what the file lacks, in the sections that the file has" },
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag flags[] = {
+    ADMIN_FLAG(TEXT, "file", "FILE", "YAML or JSON file, or - for standard input", .letter = 'f'),
+    ADMIN_FLAG(
+        BOOL, "prune", "", "also delete what the file lacks, in the sections that the file has"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };
 
 const struct tool_command tool_cmd_apply[] = {
-    { "apply", "", "-f FILE [--prune]",
+    TOOL_COMMAND(apply, "apply", "", "-f FILE [--prune]",
         "Make an instance's topics, groups and access rules match a file",
-        "tidectl apply -f shop.yaml --dry-run", flags, 0, 0, NULL, apply },
+        "tidectl apply -f shop.yaml --dry-run", flags, 0, 0),
     { 0 },
 };

@@ -9,8 +9,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/state/rules/row_rule.h"
+#include "tools/admin/admin_suggest.h"
 #include "tools/tidectl/cmd/declare/yaml_tree.h"
-#include "tools/tidectl/tool_suggest.h"
 
 /* The limits of the tree and of the sections are reached first. */
 #define ARENA_BYTES ((size_t)1 << 30)
@@ -18,10 +18,10 @@
 #define FIELDS_MAX  (ROW_SETTINGS_MAX + 1)
 #define VALUE_BYTES (YAML_TREE_TEXT_BYTES_MAX + 1)
 
-#define INVALID(file, line, ...) declare_file_refuse(file, TOOL_USAGE, line, __VA_ARGS__)
+#define INVALID(file, line, ...) declare_file_refuse(file, ADMIN_USAGE, line, __VA_ARGS__)
 
 void declare_file_refuse(
-    struct declare_file *file, enum tool_exit code, uint32_t line, const char *format, ...)
+    struct declare_file *file, enum admin_code code, uint32_t line, const char *format, ...)
 {
     va_list values;
 
@@ -61,7 +61,7 @@ static void refuse_unknown(
 {
     const char *nearest = file->error_count >= DECLARE_ERRORS_MAX
                               ? NULL
-                              : tool_suggest_among(key->text, fields->names, fields->count);
+                              : admin_suggest_among(key->text, fields->names, fields->count);
     char all[128] = "";
 
     for (unsigned i = 0; i < fields->count; i++)
@@ -385,7 +385,7 @@ static void check_rules(struct declare_file *file)
             continue;
         size_bytes += access_rule_encode(&rules[i].rule, encoded);
         if (size_bytes > META_USER_RULES_BYTES_MAX)
-            declare_file_refuse(file, TOOL_REFUSED, rules[i].line, DECLARE_RULES_TOO_LARGE,
+            declare_file_refuse(file, ADMIN_REFUSED, rules[i].line, DECLARE_RULES_TOO_LARGE,
                 rules[i].user, META_USER_RULES_BYTES_MAX);
         for (uint32_t k = first; k < i; k++) {
             if (!declare_file_is_same_rule(&rules[k].rule, &rules[i].rule))
@@ -432,7 +432,7 @@ static uint32_t open_section(struct declare_file *file, const struct fields *fie
         count++;
     if (count <= count_max)
         return count;
-    declare_file_refuse(file, TOOL_REFUSED, section->line, "there are %u %s, and the limit is %u",
+    declare_file_refuse(file, ADMIN_REFUSED, section->line, "there are %u %s, and the limit is %u",
         count, fields->names[index], count_max);
     return 0;
 }

@@ -4,7 +4,7 @@
 
 #include "base/arena.h"
 #include "net/proto/access_rule.h"
-#include "tools/tidectl/cmd/tenants/row_settings.h"
+#include "tools/admin/tenants/row_settings.h"
 #include "tools/tidectl/tool.h"
 
 #define DECLARE_ERRORS_MAX  20u /* further ones are only counted */
@@ -38,7 +38,7 @@ struct declare_section {
 
 struct declare_error {
     uint32_t line; /* 0: it concerns the whole file */
-    enum tool_exit code;
+    enum admin_code code;
     char text[DECLARE_ERROR_BYTES];
 };
 
@@ -54,7 +54,7 @@ struct declare_file {
 /* The file is valid if out->error_count is 0. The caller frees it in either case. */
 void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *out);
 void declare_file_free(struct declare_file *file);
-void declare_file_refuse(struct declare_file *file, enum tool_exit code, uint32_t line,
+void declare_file_refuse(struct declare_file *file, enum admin_code code, uint32_t line,
     const char *format, ...) PRINTF_LIKE(4, 5);
 
 /* True if two rules differ in nothing but their actions and the order of their networks. */

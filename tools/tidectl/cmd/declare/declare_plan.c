@@ -7,10 +7,10 @@
 #include "meta/state/rules/name_rule.h"
 #include "meta/state/rules/row_rule.h"
 #include "net/proto/format.h"
-#include "tools/tidectl/tool_kind.h"
+#include "tools/admin/admin_kind.h"
 
 struct planning {
-    const struct tool_meta *meta;
+    const struct admin_meta *meta;
     struct declare_file *file;
     struct declare_plan *plan;
     bool is_pruning;
@@ -112,10 +112,10 @@ static uint32_t topic_line(const struct declare_row *wanted, const char *field)
 static void check_format(struct planning *planning, const struct meta_row *row, uint32_t line)
 {
     const struct meta_row *cluster =
-        tool_view_next(&planning->meta->view, META_TABLE_CLUSTER, NULL);
+        admin_view_next(&planning->meta->view, META_TABLE_CLUSTER, NULL);
 
     if (cluster != NULL && meta_row_format(row) > cluster->cluster.format)
-        declare_file_refuse(planning->file, TOOL_CONFLICT, line,
+        declare_file_refuse(planning->file, ADMIN_CONFLICT, line,
             "a setting here needs format %u: run `tidectl cluster upgrade finalize`",
             meta_row_format(row));
 }
@@ -133,9 +133,9 @@ static void settle_write_queues(struct planning *planning, const struct declare_
     row_settings_count_write_queues(topic, before);
     if (topic->queue_count == 0 && topic->write_queue_count != 0)
         declare_file_refuse(
-            planning->file, TOOL_USAGE, line, "a new topic with writeQueues also needs queues");
+            planning->file, ADMIN_USAGE, line, "a new topic with writeQueues also needs queues");
     else if (row_rule_write_queues(topic) != NULL)
-        declare_file_refuse(planning->file, TOOL_CONFLICT, line, "topic %s: %s", wanted->name,
+        declare_file_refuse(planning->file, ADMIN_CONFLICT, line, "topic %s: %s", wanted->name,
             row_rule_write_queues(topic));
 }
 
@@ -149,7 +149,7 @@ static void plan_creation(struct planning *planning, const struct declare_row *w
     if (fault == NULL && is_topic && !row_settings_is_sendable(wanted->name))
         fault = "this topic name is reserved for the system";
     if (fault != NULL)
-        declare_file_refuse(planning->file, TOOL_USAGE, wanted->line,
+        declare_file_refuse(planning->file, ADMIN_USAGE, wanted->line,
             "name cannot be \"%.140s\": %s", wanted->name, fault);
     *(is_topic ? &row.topic.instance : &row.group.instance) = planning->meta->instance.id;
     if (is_topic)
@@ -167,11 +167,11 @@ static void add_topic_update(struct planning *planning, const struct declare_row
     struct meta_topic *topic = &row.topic;
 
     if (topic->type != before->type)
-        declare_file_refuse(planning->file, TOOL_CONFLICT, topic_line(wanted, "type"),
+        declare_file_refuse(planning->file, ADMIN_CONFLICT, topic_line(wanted, "type"),
             "topic %s has the type %s, which cannot be changed to %s", wanted->name,
             row_settings_type_name(before), row_settings_type_name(topic));
     if (topic->queue_count < before->queue_count)
-        declare_file_refuse(planning->file, TOOL_CONFLICT, topic_line(wanted, "queues"),
+        declare_file_refuse(planning->file, ADMIN_CONFLICT, topic_line(wanted, "queues"),
             "topic %s has %u queues, and queues cannot be removed", wanted->name,
             before->queue_count);
     /* In an update, 0 leaves a setting as it is. */
@@ -229,7 +229,7 @@ static void plan_deletion(struct declare_plan *plan, const struct meta_row *row)
 static void plan_rows(struct planning *planning, enum meta_table table,
     const struct declare_section *section, uint32_t count_max)
 {
-    const struct meta_row **rows = tool_kind_sorted(planning->meta, table, NULL), **row = rows;
+    const struct meta_row **rows = admin_kind_sorted(planning->meta, table, NULL), **row = rows;
     uint32_t kept_count = 0;
 
     for (uint32_t i = 0; i < section->count || *row != NULL;) {
@@ -247,7 +247,7 @@ static void plan_rows(struct planning *planning, enum meta_table table,
         row += order >= 0;
     }
     if (section->count + kept_count > u64_max(count_max, (uint64_t)(row - rows)))
-        declare_file_refuse(planning->file, TOOL_REFUSED, section->line,
+        declare_file_refuse(planning->file, ADMIN_REFUSED, section->line,
             "the instance would have %u %s, and the limit is %u", section->count + kept_count,
             table == META_TABLE_TOPIC ? "topics" : "groups", count_max);
     planning->plan->kept_count += kept_count;
@@ -346,7 +346,7 @@ static void plan_user(struct planning *planning, const struct meta_user *user,
 
     merge_rules(planning, user, wanted, count, &out);
     if (out.failed && count > 0) {
-        declare_file_refuse(planning->file, TOOL_REFUSED, wanted->line, DECLARE_RULES_TOO_LARGE,
+        declare_file_refuse(planning->file, ADMIN_REFUSED, wanted->line, DECLARE_RULES_TOO_LARGE,
             wanted->user, META_USER_RULES_BYTES_MAX);
         return;
     }
@@ -370,7 +370,7 @@ static void plan_user(struct planning *planning, const struct meta_user *user,
 
 static void plan_rules(struct planning *planning, const struct declare_section *section)
 {
-    const struct meta_row **rows = tool_kind_sorted(planning->meta, META_TABLE_USER, NULL);
+    const struct meta_row **rows = admin_kind_sorted(planning->meta, META_TABLE_USER, NULL);
     const struct meta_row **row = rows;
 
     for (uint32_t i = 0; i < section->count || *row != NULL;) {
@@ -384,7 +384,7 @@ static void plan_rules(struct planning *planning, const struct declare_section *
         if (order >= 0 && *row != NULL)
             plan_user(planning, &(*row++)->user, wanted, count);
         else if (wanted != NULL)
-            declare_file_refuse(planning->file, TOOL_NOT_FOUND, wanted->line,
+            declare_file_refuse(planning->file, ADMIN_NOT_FOUND, wanted->line,
                 "the instance has no user %.64s; create it first with `tidectl user create`",
                 wanted->user);
         i += count;
@@ -402,7 +402,7 @@ static void check_levels(struct planning *planning, const struct declare_row *wa
 
     if (delay_levels_parse(wanted->row.instance.delay_levels, &levels, why) &&
         delay_levels_longest_ms(&levels) > (max_ms != 0 ? max_ms : INSTANCE_DELAY_MS_DEFAULT))
-        declare_file_refuse(planning->file, TOOL_CONFLICT,
+        declare_file_refuse(planning->file, ADMIN_CONFLICT,
             wanted->setting_lines[index_of(row_settings_instance, "delayLevels")],
             "delayLevels has a delay above the instance's limit; raise that with `tidectl instance "
             "update --max-delay`");
@@ -449,12 +449,12 @@ static bool is_planned(
     struct planning *planning, const struct declare_section *section, const char *name)
 {
     if (section->is_blank && planning->is_pruning)
-        declare_file_refuse(planning->file, TOOL_USAGE, section->line,
+        declare_file_refuse(planning->file, ADMIN_USAGE, section->line,
             "%s has no entries; write \"%s: []\" if --prune is to delete all of them", name, name);
     return section->is_present;
 }
 
-void declare_plan_make(const struct tool_meta *meta, struct declare_file *file, bool is_pruning,
+void declare_plan_make(const struct admin_meta *meta, struct declare_file *file, bool is_pruning,
     struct declare_plan *out)
 {
     struct planning planning = { meta, file, out, is_pruning };

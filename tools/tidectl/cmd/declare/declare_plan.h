@@ -2,8 +2,8 @@
  * sends nothing. What the metadata service would refuse becomes an error of the file. */
 #pragma once
 
+#include "tools/admin/admin_meta.h"
 #include "tools/tidectl/cmd/declare/declare_file.h"
-#include "tools/tidectl/tool_meta.h"
 
 /* A phase begins when the one before has ended. In this order no user can do more in between than
  * before or after: what goes away or gets narrower is dealt with before the rules change, and what
@@ -32,7 +32,7 @@ struct declare_plan {
 
 /* Plans for meta->instance. Precondition: the file has no error. It may have some afterwards, and
  * then the plan must not be carried out. */
-void declare_plan_make(const struct tool_meta *meta, struct declare_file *file, bool is_pruning,
+void declare_plan_make(const struct admin_meta *meta, struct declare_file *file, bool is_pruning,
     struct declare_plan *out);
 void declare_plan_free(struct declare_plan *plan);
 struct meta_command declare_plan_command(const struct declare_step *step);

@@ -2,8 +2,8 @@
 #include "tools/tidectl/cmd/declare/declare_run.h"
 
 #include "base/text.h"
-#include "tools/tidectl/tool_limit.h"
-#include "tools/tidectl/tool_progress.h"
+#include "tools/admin/admin_limit.h"
+#include "tools/admin/admin_progress.h"
 
 #define OPEN_MAX 32u
 
@@ -13,7 +13,7 @@ struct slot {
 };
 
 struct running {
-    struct tool_meta *meta;
+    struct admin_meta *meta;
     struct declare_failure *failure;
     struct slot slots[OPEN_MAX];
     uint32_t open_count;
@@ -38,15 +38,15 @@ static void on_done(struct meta_client_call *call)
     }
     slot->step = NULL;
     running->open_count--;
-    tool_wake(running->meta->tool);
+    admin_wake(running->meta->admin);
 }
 
 static void start(struct running *running, struct declare_step *step)
 {
-    struct tool *tool = running->meta->tool;
+    struct admin *admin = running->meta->admin;
     struct slot *slot = running->slots;
 
-    if (tool_limit_is_over(tool)) {
+    if (admin_limit_is_over(admin)) {
         running->failure->step = step;
         running->failure->status = STATUS_UNAVAILABLE;
         (void)text_copy(running->failure->text, sizeof(running->failure->text),
@@ -58,33 +58,33 @@ static void start(struct running *running, struct declare_step *step)
     slot->step = step;
     slot->call = (struct meta_client_call){ .method = META_COMMAND,
         .command = declare_plan_command(step),
-        .deadline_ns = tool_limit_call_ns(tool, tool_deadline_ns(tool)),
+        .deadline_ns = admin_limit_call_ns(admin, admin_deadline_ns(admin)),
         .done = on_done,
         .context = running };
     running->open_count++;
     meta_client_call(running->meta->client, &slot->call);
 }
 
-void declare_run(struct tool_meta *meta, struct declare_plan *plan, struct declare_failure *out)
+void declare_run(struct admin_meta *meta, struct declare_plan *plan, struct declare_failure *out)
 {
-    struct running *running = (struct running *)mem_alloc(meta->tool->mem, sizeof(*running));
-    struct tool_progress progress;
+    struct running *running = (struct running *)mem_alloc(meta->admin->mem, sizeof(*running));
+    struct admin_progress progress;
 
     *out = (struct declare_failure){ .status = STATUS_OK };
     running->meta = meta;
     running->failure = out;
-    tool_progress_start(&progress, meta->tool, "applying", "changes");
+    admin_progress_start(&progress, meta->admin, "applying", "changes");
     for (unsigned phase = 0; phase < DECLARE_PHASES; phase++) {
         for (size_t i = 0;
             running->open_count > 0 || (i < plan->step_count && out->step == NULL);) {
             if (i == plan->step_count || out->step != NULL || running->open_count == OPEN_MAX) {
-                (void)tool_wait(meta->tool, 0); /* each call has a deadline of its own */
-                tool_progress_update(&progress, running->done_count, plan->step_count);
+                (void)admin_wait(meta->admin, 0); /* each call has a deadline of its own */
+                admin_progress_update(&progress, running->done_count, plan->step_count);
             } else if (plan->steps[i++].phase == phase) {
                 start(running, &plan->steps[i - 1]);
             }
         }
     }
-    tool_progress_end(&progress);
-    mem_free(meta->tool->mem, running);
+    admin_progress_end(&progress);
+    mem_free(meta->admin->mem, running);
 }

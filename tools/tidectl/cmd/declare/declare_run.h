@@ -12,4 +12,4 @@ struct declare_failure {
 };
 
 /* Sets is_done of the steps. After a failure it begins no further one. */
-void declare_run(struct tool_meta *meta, struct declare_plan *plan, struct declare_failure *out);
+void declare_run(struct admin_meta *meta, struct declare_plan *plan, struct declare_failure *out);

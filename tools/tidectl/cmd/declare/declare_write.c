@@ -27,9 +27,9 @@ static void put_settings(
 }
 
 static struct json_value *rows_json(
-    const struct tool_meta *meta, enum meta_table table, const struct row_setting *settings)
+    const struct admin_meta *meta, enum meta_table table, const struct row_setting *settings)
 {
-    const struct meta_row **rows = tool_kind_sorted(meta, table, NULL);
+    const struct meta_row **rows = admin_kind_sorted(meta, table, NULL);
     struct json_value *array = json_make_array();
 
     for (size_t i = 0; rows[i] != NULL; i++) {
@@ -39,7 +39,7 @@ static struct json_value *rows_json(
         put_settings(object, rows[i], settings);
         json_append(array, object);
     }
-    mem_free(meta->tool->mem, (void *)rows);
+    mem_free(meta->admin->mem, (void *)rows);
     return array;
 }
 
@@ -96,9 +96,9 @@ static void append_rules(const struct meta_user *user, struct json_value *array)
     }
 }
 
-struct json_value *declare_write_json(const struct tool_meta *meta)
+struct json_value *declare_write_json(const struct admin_meta *meta)
 {
-    const struct meta_row **users = tool_kind_sorted(meta, META_TABLE_USER, NULL);
+    const struct meta_row **users = admin_kind_sorted(meta, META_TABLE_USER, NULL);
     struct json_value *document = json_make_object(), *rules = json_make_array();
 
     put_instance(document, &meta->instance);
@@ -107,7 +107,7 @@ struct json_value *declare_write_json(const struct tool_meta *meta)
     for (size_t i = 0; users[i] != NULL; i++)
         append_rules(&users[i]->user, rules);
     json_put(document, "rules", rules);
-    mem_free(meta->tool->mem, (void *)users);
+    mem_free(meta->admin->mem, (void *)users);
     return document;
 }
 

@@ -3,9 +3,9 @@
 
 #include <stdio.h>
 
-#include "tools/tidectl/tool_meta.h"
+#include "tools/admin/admin_meta.h"
 
 /* The topics, groups and rules of meta->instance, sorted by name. The caller releases the value. */
-struct json_value *declare_write_json(const struct tool_meta *meta);
+struct json_value *declare_write_json(const struct admin_meta *meta);
 /* Writes such a value as YAML. */
 void declare_write_yaml(const struct json_value *document, FILE *out);

@@ -65,23 +65,26 @@ static const char fish_script[] =
     "end\n"
     "complete -c tidectl -f -a '(__tidectl_complete)'\n";
 
-static int script_print(struct tool *tool, UNUSED const struct tool_args *args)
+static int script_print(struct admin *admin, UNUSED const struct admin_args *args)
 {
-    const char *shell = tool->command->verb;
+    const char *shell = admin->command->verb;
 
     if (strcmp(shell, "bash") == 0)
         printf("%s", bash_script);
     else
         printf("%s", strcmp(shell, "zsh") == 0 ? zsh_script : fish_script);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 const struct tool_command tool_cmd_completion[] = {
-    { "completion", "bash", "", "Print the completion script for bash",
-        "source <(tidectl completion bash)", NULL, 0, 0, NULL, script_print },
-    { "completion", "zsh", "", "Print the completion script for zsh",
-        "source <(tidectl completion zsh)", NULL, 0, 0, NULL, script_print },
-    { "completion", "fish", "", "Print the completion script for fish",
-        "tidectl completion fish | source", NULL, 0, 0, NULL, script_print },
+    TOOL_COMMAND(script_print, "completion", "bash", "", "Print the completion script for bash",
+        "source <(tidectl completion bash)", NULL, 0, 0,
+        .no_json = "the output is a script for the shell"),
+    TOOL_COMMAND(script_print, "completion", "zsh", "", "Print the completion script for zsh",
+        "source <(tidectl completion zsh)", NULL, 0, 0,
+        .no_json = "the output is a script for the shell"),
+    TOOL_COMMAND(script_print, "completion", "fish", "", "Print the completion script for fish",
+        "tidectl completion fish | source", NULL, 0, 0,
+        .no_json = "the output is a script for the shell"),
     { 0 },
 };

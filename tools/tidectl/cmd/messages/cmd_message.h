@@ -1,21 +1,18 @@
 /* What the verbs of `tidectl message` share. */
 #pragma once
 
-#include "tools/tidectl/tool_client.h"
+#include "tools/admin/admin_client.h"
 #include "tools/tidectl/tool_print.h"
 
-#define CODE_OK      20000 /* of RocketMQ's table */
 #define CODE_NOTHING 40401
 
-int cmd_message_send(struct tool *tool, const struct tool_args *args);
-int cmd_message_receive(struct tool *tool, const struct tool_args *args);
-int cmd_message_tail(struct tool *tool, const struct tool_args *args);
-int cmd_message_recall(struct tool *tool, const struct tool_args *args);
+int cmd_message_send(struct admin *admin, const struct admin_args *args);
+int cmd_message_receive(struct admin *admin, const struct admin_args *args);
+int cmd_message_tail(struct admin *admin, const struct admin_args *args);
+int cmd_message_recall(struct admin *admin, const struct admin_args *args);
 /* The time that --delay or --deliver-at gives a message that is sent at `wall_ms`; 0: none. An enum
- * tool_exit; what is wrong was said. */
-int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *out_ms);
-/* A code of RocketMQ's table (20000 is OK) as an exit code; 30000 and above 20000 are refusals. */
-enum tool_exit cmd_message_exit(int code);
+ * admin_code; what is wrong was said. */
+int cmd_message_due(const struct admin_args *args, uint64_t wall_ms, uint64_t *out_ms);
 
 struct Apache__Rocketmq__V2__Message;
 struct Apache__Rocketmq__V2__MessageQueue;
@@ -24,10 +21,10 @@ struct Apache__Rocketmq__V2__MessageQueue;
 typedef void (*cmd_message_queue_cb)(
     void *context, const struct Apache__Rocketmq__V2__MessageQueue *queue);
 
-/* Asks for a topic's route. TOOL_DONE: somebody would take a message now, and `on_queue` (may be
+/* Asks for a topic's route. ADMIN_DONE: somebody would take a message now, and `on_queue` (may be
  * NULL) was told the queues. Else `text` (256 bytes) says why. */
-enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, uint64_t timeout_ms,
-    cmd_message_queue_cb on_queue, void *context, char *text);
+enum admin_code cmd_message_route(struct admin_client *client, const char *topic,
+    uint64_t timeout_ms, cmd_message_queue_cb on_queue, void *context, char *text);
 
 /* Whether a queue of a route belongs to a topic of type LITE. */
 bool cmd_message_is_lite(const struct Apache__Rocketmq__V2__MessageQueue *queue);

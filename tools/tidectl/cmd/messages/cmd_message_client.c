@@ -6,23 +6,6 @@
 
 #include "base/text.h"
 
-enum tool_exit cmd_message_exit(int code)
-{
-    if (code == CODE_OK)
-        return TOOL_DONE;
-    if (code / 100 == 401 || code / 100 == 403 || code / 100 == 402)
-        return TOOL_DENIED;
-    if (code / 100 == 404)
-        return TOOL_NOT_FOUND;
-    if (code / 100 == 429)
-        return TOOL_REFUSED;
-    if (code / 100 == 504 || code == 40800 || code == 50002)
-        return TOOL_UNCERTAIN;
-    if (code / 10000 == 4)
-        return TOOL_USAGE;
-    return TOOL_FAILED;
-}
-
 /* ---- how a message is shown ------------------------------------------------------------------ */
 
 void cmd_message_body(const Apache__Rocketmq__V2__Message *message, char *out, size_t out_bytes)
@@ -120,8 +103,8 @@ static void on_route(void *context, const void *message)
         routing->on_queue(routing->context, answer->message_queues[i]);
 }
 
-enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, uint64_t timeout_ms,
-    cmd_message_queue_cb on_queue, void *context, char *text)
+enum admin_code cmd_message_route(struct admin_client *client, const char *topic,
+    uint64_t timeout_ms, cmd_message_queue_cb on_queue, void *context, char *text)
 {
     Apache__Rocketmq__V2__QueryRouteRequest request =
         APACHE__ROCKETMQ__V2__QUERY_ROUTE_REQUEST__INIT;
@@ -130,7 +113,7 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     Apache__Rocketmq__V2__Address address = APACHE__ROCKETMQ__V2__ADDRESS__INIT;
     Apache__Rocketmq__V2__Address *addresses[] = { &address };
     struct routing routing = { .on_queue = on_queue, .context = context, .text = text };
-    struct tool_client_call call = { .method = "QueryRoute",
+    struct admin_client_call call = { .method = "QueryRoute",
         .request = &request.base,
         .timeout_ms = timeout_ms,
         .answer = &apache__rocketmq__v2__query_route_response__descriptor,
@@ -147,13 +130,13 @@ enum tool_exit cmd_message_route(struct tool_client *client, const char *topic, 
     request.topic = &resource;
     request.endpoints = &endpoints;
     text[0] = 0;
-    tool_client_run(client, &call);
+    admin_client_run(client, &call);
     if (call.status != STATUS_OK || routing.code == 0) {
         (void)text_format(
             text, 256, "%s", call.text[0] != 0 ? call.text : "the server did not respond");
-        return TOOL_UNREACHABLE;
+        return ADMIN_UNREACHABLE;
     }
-    return cmd_message_exit(routing.code);
+    return admin_client_code(routing.code);
 }
 
 bool cmd_message_is_lite(const Apache__Rocketmq__V2__MessageQueue *queue)

@@ -10,8 +10,8 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "net/proto/access_origin.h"
+#include "tools/admin/admin_ask.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
-#include "tools/tidectl/tool_ask.h"
 
 #define LETTERS_MAX (1u << 24) /* of each kind that one command keeps in mind */
 
@@ -30,7 +30,7 @@ struct letters {
 };
 
 struct dead_letters {
-    struct tool *tool;
+    struct admin *admin;
     const char *name;
     char what[TOOL_SEARCH_NAME_BYTES];
     struct group_id group;
@@ -102,13 +102,13 @@ static bool was_resent(const struct dead_letters *dead, struct letter letter)
 /* A shard knows a deleted topic for some more minutes, and would take the message. */
 static bool is_deleted(struct dead_letters *dead, struct topic_id topic)
 {
-    const struct tool_view *view = &dead->tool->service->view;
+    const struct admin_view *view = &dead->admin->service->view;
     enum meta_table table = topic_is_dead(topic) ? META_TABLE_GROUP : META_TABLE_TOPIC;
     const struct meta_row *row = NULL;
 
     if (topic_is_retry(topic))
         return false; /* the retries live as long as the group does */
-    while (topic.value != dead->living.value && (row = tool_view_next(view, table, row)) != NULL) {
+    while (topic.value != dead->living.value && (row = admin_view_next(view, table, row)) != NULL) {
         struct topic_id id = topic_is_dead(topic) ? topic_dead(row->group.id) : row->topic.id;
 
         if (id.value == topic.value)
@@ -122,7 +122,7 @@ static uint8_t fate_of(struct dead_letters *dead, const struct record_receipt *f
     if (is_deleted(dead, from->topic))
         return SEARCH_TOPIC_GONE;
     const struct meta_row *cluster =
-        tool_view_next(&dead->tool->service->view, META_TABLE_CLUSTER, NULL);
+        admin_view_next(&dead->admin->service->view, META_TABLE_CLUSTER, NULL);
     bool has_format = cluster != NULL && cluster->cluster.format >= FORMAT_MESSAGING;
     return from->queue >= QUEUE_RESENT_END && !has_format ? SEARCH_OF_LITE : SEARCH_RESENT;
 }
@@ -153,7 +153,7 @@ static bool on_letter(struct tool_search *search, uint32_t shard, const struct s
     if (dead->floors[shard] == 0 || hit->position < dead->floors[shard])
         dead->floors[shard] = 1 + hit->position;
     if (dead->limit == 0)
-        return letters_add(dead->tool->mem, &dead->found,
+        return letters_add(dead->admin->mem, &dead->found,
             (struct letter){ .offset = record->message.offset,
                 .shard = shard,
                 .fate = fate_of(dead, &record->move),
@@ -169,17 +169,17 @@ static bool on_resend(struct tool_search *search, uint32_t shard,
     struct dead_letters *dead = (struct dead_letters *)search->context;
 
     return record->type != RECORD_RESEND ||
-           letters_add(dead->tool->mem, &dead->resent,
+           letters_add(dead->admin->mem, &dead->resent,
                (struct letter){ .offset = record->move.offset, .shard = shard });
 }
 
 static int resent_find(struct dead_letters *dead)
 {
     struct tool_search *search = &dead->search;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     search->on_hit = on_resend;
-    for (uint32_t k = 0; code == TOOL_DONE && k < SHARDS_PER_INSTANCE_MAX; k++) {
+    for (uint32_t k = 0; code == ADMIN_DONE && k < SHARDS_PER_INSTANCE_MAX; k++) {
         if (dead->floors[k] == 0)
             continue;
         search->shard = k;
@@ -191,9 +191,9 @@ static int resent_find(struct dead_letters *dead)
         code = tool_search_run(search);
     }
     letters_sort(&dead->resent);
-    if (code != TOOL_DONE || u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
+    if (code != ADMIN_DONE || u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
         return code;
-    return tool_fail(TOOL_REFUSED, dead->what, "use a shorter --time range",
+    return tool_fail(ADMIN_REFUSED, dead->what, "use a shorter --time range",
         "the group has too many dead letters for one command (limit: %u)", LETTERS_MAX);
 }
 
@@ -210,22 +210,22 @@ static const struct tool_column list_columns[] = {
     { 0 },
 };
 
-static int list(struct dead_letters *dead, const struct tool_args *args)
+static int list(struct dead_letters *dead, const struct admin_args *args)
 {
     int code = cmd_message_limit(args, &dead->limit);
 
-    if (args->word_count > 2 || tool_args_has(args, "all"))
-        return tool_fail(TOOL_USAGE, "message dlq list",
+    if (args->word_count > 2 || admin_args_has(args, "all"))
+        return tool_fail(ADMIN_USAGE, "message dlq list",
             "use --limit N or --time to choose what is listed",
             "this command does not accept message ids or --all");
     tool_search_limit_bodies(&dead->search, args);
     dead->list.is_bounded = dead->search.has_body_limit;
     dead->search.query.hit_max = (uint32_t)u64_min(dead->limit + 1, SEARCH_HITS_MAX);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = tool_search_run(&dead->search);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = resent_find(dead);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     for (uint32_t i = 0; i < dead->list.count; i++) {
         const struct message_row *row = &dead->list.rows[i];
@@ -236,7 +236,7 @@ static int list(struct dead_letters *dead, const struct tool_args *args)
     }
     struct json_value *found = cmd_message_list_end(&dead->list, dead->limit);
     bool has_more = json_get_bool(found, "more", false);
-    code = tool_print(dead->tool, list_columns, found, "messages");
+    code = tool_print(dead->admin, list_columns, found, "messages");
     if (has_more)
         tool_say("note: there are more dead letters; raise --limit or use a shorter --time range");
     return tool_search_check(&dead->search, code);
@@ -249,18 +249,18 @@ static int order_give(
 {
     uint8_t bytes[SEARCH_RESEND_BYTES_MAX];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct tool_asked asked;
+    struct admin_asked asked;
 
     search_resend_encode(&out, order);
     ASSERT(!out.failed);
-    const struct ask_request request = { dead->tool->service->instance.id, order->queue, ASK_RESEND,
-        *note, writer_slice(&out), BYTES_NONE };
-    int code = tool_ask(dead->tool->service, &request, dead->what, &asked);
-    if (code == TOOL_DONE)
-        code = tool_ask_report(&request, &asked, STATUS_OK, dead->what);
-    for (size_t i = 0; code == TOOL_DONE && i < asked.answers[0].bytes.size_bytes; i++)
+    const struct ask_request request = { dead->admin->service->instance.id, order->queue,
+        ASK_RESEND, *note, writer_slice(&out), BYTES_NONE };
+    int code = admin_ask(dead->admin->service, &request, dead->what, &asked);
+    if (code == ADMIN_DONE)
+        code = admin_ask_report(dead->admin, &request, &asked, STATUS_OK, dead->what);
+    for (size_t i = 0; code == ADMIN_DONE && i < asked.answers[0].bytes.size_bytes; i++)
         dead->counts[u64_min(asked.answers[0].bytes.base[i], SEARCH_PENDING)]++;
-    tool_ask_free(dead->tool->service, &asked);
+    admin_ask_free(dead->admin->service, &asked);
     return code;
 }
 
@@ -268,11 +268,11 @@ static int orders_give(struct dead_letters *dead, const char *detail)
 {
     struct ask_note note = { bytes_from_text(dead->name), bytes_from_text(detail), false };
     struct search_resend order = { .group = dead->group };
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     duplicates_mark(&dead->found);
     letters_sort(&dead->found);
-    for (uint32_t i = 0; code == TOOL_DONE && i < dead->found.count; i++) {
+    for (uint32_t i = 0; code == ADMIN_DONE && i < dead->found.count; i++) {
         const struct letter *letter = &dead->found.letters[i];
         bool is_last = i + 1 == dead->found.count || letter[1].shard != letter->shard;
 
@@ -287,7 +287,7 @@ static int orders_give(struct dead_letters *dead, const char *detail)
             order.offsets[order.count++] = letter->offset;
         if (order.count == 0 || (!is_last && order.count < SEARCH_RESEND_MAX))
             continue;
-        if (dead->tool->is_dry_run)
+        if (dead->admin->is_dry_run)
             dead->counts[SEARCH_RESENT] += order.count;
         else
             code = order_give(dead, &order, &note);
@@ -310,11 +310,11 @@ static int resend_report(struct dead_letters *dead, int code)
     json_put_u64(object, "ofLiteTopics", counts[SEARCH_OF_LITE]);
     json_put_u64(object, "pending", counts[SEARCH_PENDING]);
     json_put_u64(object, "duplicates", dead->duplicate_count);
-    if (dead->tool->output == TOOL_JSON) {
-        (void)tool_print_json(dead->tool, object);
+    if (tool_is_json()) {
+        (void)tool_print_json(dead->admin, object);
     } else {
         printf("%s: %s %" PRIu64 " dead letters; %" PRIu64 " were resent before\n", dead->what,
-            dead->tool->is_dry_run ? "would resend" : "resent", counts[SEARCH_RESENT],
+            dead->admin->is_dry_run ? "would resend" : "resent", counts[SEARCH_RESENT],
             dead->before_count);
         if (counts[SEARCH_PENDING] > 0)
             printf("%" PRIu64 " need no resend: the group was reset and will receive them anyway\n",
@@ -324,16 +324,16 @@ static int resend_report(struct dead_letters *dead, int code)
                 dead->duplicate_count);
         json_release(object);
     }
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         tool_say("note: run the same command again to resend the rest");
     else if (counts[SEARCH_OF_LITE] > 0)
-        code = tool_fail(TOOL_FAILED, dead->what,
+        code = tool_fail(ADMIN_FAILED, dead->what,
             "upgrade all nodes, then run `tidectl cluster upgrade finalize`",
             "%" PRIu64
             " dead letters are from lite topics; to resend them, the cluster needs format %u",
             counts[SEARCH_OF_LITE], FORMAT_MESSAGING);
     else if (counts[SEARCH_LETTER_GONE] + counts[SEARCH_TOPIC_GONE] > 0)
-        code = tool_fail(TOOL_NOT_FOUND, dead->what, NULL,
+        code = tool_fail(ADMIN_NOT_FOUND, dead->what, NULL,
             "some dead letters were not resent: %" PRIu64 " have expired, and %" PRIu64
             " belong to a deleted topic",
             counts[SEARCH_LETTER_GONE], counts[SEARCH_TOPIC_GONE]);
@@ -341,13 +341,13 @@ static int resend_report(struct dead_letters *dead, int code)
 }
 
 /* All that are named are found before one is resent. */
-static int named_find(struct dead_letters *dead, const struct tool_args *args)
+static int named_find(struct dead_letters *dead, const struct admin_args *args)
 {
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
     char none[192];
 
     dead->search.query.by = SEARCH_BY_ID;
-    for (unsigned i = 2; code == TOOL_DONE && i < args->word_count; i++) {
+    for (unsigned i = 2; code == ADMIN_DONE && i < args->word_count; i++) {
         uint32_t count = dead->found.count;
         bool is_repeated = false;
 
@@ -358,56 +358,53 @@ static int named_find(struct dead_letters *dead, const struct tool_args *args)
         dead->search.query.text = bytes_from_text(args->words[i]);
         code = tool_search_run(&dead->search);
         (void)text_format(none, sizeof(none), "no dead letter has the id %.100s", args->words[i]);
-        if (code == TOOL_DONE && dead->found.count == count)
+        if (code == ADMIN_DONE && dead->found.count == count)
             code = tool_search_none(&dead->search, none, "tidectl message dlq list GROUP");
     }
     return code;
 }
 
-static int resend(struct dead_letters *dead, const struct tool_args *args)
+static int resend(struct dead_letters *dead, const struct admin_args *args)
 {
-    bool is_all = tool_args_has(args, "all");
+    bool is_all = admin_args_has(args, "all");
     char detail[ASK_DETAIL_BYTES_MAX];
 
-    if (tool_args_has(args, "limit"))
-        return tool_fail(TOOL_USAGE, "message dlq resend",
+    if (admin_args_has(args, "limit"))
+        return tool_fail(ADMIN_USAGE, "message dlq resend",
             "to resend fewer messages, give their ids, or use --all with --time",
             "--limit applies only to `message dlq list`");
-    if (tool_args_has(args, "body-limit"))
-        return tool_fail(TOOL_USAGE, "message dlq resend", "remove it",
+    if (admin_args_has(args, "body-limit"))
+        return tool_fail(ADMIN_USAGE, "message dlq resend", "remove it",
             "--body-limit applies only to `message dlq list`");
     if (is_all == (args->word_count > 2))
-        return tool_fail(TOOL_USAGE, "message dlq resend",
+        return tool_fail(ADMIN_USAGE, "message dlq resend",
             "for example, tidectl message dlq resend billing --all --time -2h",
             "give either message ids or --all");
     (void)text_format(detail, sizeof(detail), "time=%.64s ids=%s",
-        tool_args_text(args, "time", "any"), is_all ? "all" : "");
+        admin_args_text(args, "time", "any"), is_all ? "all" : "");
     for (unsigned i = 2; i < args->word_count; i++)
         (void)text_format(detail + strlen(detail), sizeof(detail) - strlen(detail), "%s%.100s",
             i > 2 ? "," : "", args->words[i]);
-    int code = is_all ? tool_search_run(&dead->search) : named_find(dead, args);
-    if (code == TOOL_DONE)
-        code = resent_find(dead);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(is_all ? tool_search_run(&dead->search) : named_find(dead, args));
+    ADMIN_TRY(resent_find(dead));
     return tool_search_check(&dead->search, resend_report(dead, orders_give(dead, detail)));
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-int cmd_message_dlq(struct tool *tool, const struct tool_args *args)
+int cmd_message_dlq(struct admin *admin, const struct admin_args *args)
 {
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
     bool is_list = strcmp(args->words[0], "list") == 0;
-    struct dead_letters dead = { .tool = tool, .name = args->words[1], .list.mem = tool->mem };
+    struct dead_letters dead = { .admin = admin, .name = args->words[1], .list.mem = admin->mem };
 
     if (!is_list && strcmp(args->words[0], "resend") != 0)
-        return tool_fail(TOOL_USAGE, "message dlq", "use list or resend", "unknown action \"%s\"",
+        return tool_fail(ADMIN_USAGE, "message dlq", "use list or resend", "unknown action \"%s\"",
             args->words[0]);
     const struct meta_row *row =
-        tool_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, dead.name);
+        admin_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, dead.name);
     if (row == NULL)
-        return tool_meta_unknown("group", dead.name);
+        return admin_meta_unknown(admin, "group", dead.name);
     (void)text_format(dead.what, sizeof(dead.what), "group %s", dead.name);
     dead.group = row->group.id;
     dead.search = (struct tool_search){ .meta = meta,
@@ -419,21 +416,20 @@ int cmd_message_dlq(struct tool *tool, const struct tool_args *args)
             .body_bytes_max = MESSAGE_LISTED_BYTES },
         .on_hit = on_letter,
         .context = &dead };
-    int code = tool_search_time(tool, args, &dead.search.query);
-    if (code == TOOL_DONE)
+    int code = tool_search_time(admin, args, &dead.search.query);
+    if (code == ADMIN_DONE)
         code = is_list ? list(&dead, args) : resend(&dead, args);
-    mem_free(tool->mem, dead.found.letters);
-    mem_free(tool->mem, dead.resent.letters);
+    mem_free(admin->mem, dead.found.letters);
+    mem_free(admin->mem, dead.resent.letters);
     return code;
 }
 
-const struct tool_flag cmd_message_dlq_flags[] = {
-    { "all", 0, TOOL_FLAG_BOOL, "", "resend all dead letters that were not resent before" },
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
-        "only messages that became dead letters in this time range, such as -2h" },
-    { "limit", 0, TOOL_FLAG_NUMBER, "N",
-        "list at most N dead letters, oldest first (default: 32)" },
+const struct admin_flag cmd_message_dlq_flags[] = {
+    ADMIN_FLAG(BOOL, "all", "", "resend all dead letters that were not resent before"),
+    ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
+        "only messages that became dead letters in this time range, such as -2h"),
+    ADMIN_FLAG(NUMBER, "limit", "N", "list at most N dead letters, oldest first (default: 32)"),
     TOOL_FLAG_BODY_LIMIT,
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };

@@ -10,10 +10,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "tools/admin/admin_ask.h"
+#include "tools/admin/admin_progress.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/message_line.h"
-#include "tools/tidectl/tool_ask.h"
-#include "tools/tidectl/tool_progress.h"
 
 #define WINDOW_LINES_MAX 4096u
 #define WINDOW_BYTES_MAX (2u << 20)
@@ -24,9 +24,9 @@ struct window_line {
 };
 
 struct exporting {
-    struct tool *tool;
+    struct admin *admin;
     struct tool_search search;
-    struct tool_progress progress;
+    struct admin_progress progress;
     FILE *out; /* NULL: a dry run only counts */
     int error; /* errno of the first write that failed */
     uint64_t count, total, begun_ms, first_ms;
@@ -52,12 +52,12 @@ static void window_write(struct exporting *exporting)
     FILE *out = exporting->error == 0 ? exporting->out : NULL;
 
     if (out != NULL && isatty(fileno(out)))
-        tool_progress_end(&exporting->progress);
+        admin_progress_end(&exporting->progress);
     qsort(exporting->lines, exporting->line_count, sizeof(exporting->lines[0]), line_compare);
     for (uint32_t i = 0; i < exporting->line_count; i++) {
         if (out != NULL)
             (void)fprintf(out, "%s\n", exporting->lines[i].text);
-        mem_free(exporting->tool->mem, exporting->lines[i].text);
+        mem_free(exporting->admin->mem, exporting->lines[i].text);
     }
     if (out != NULL && (fflush(out) != 0 || ferror(out)))
         exporting->error = errno != 0 ? errno : EIO;
@@ -91,7 +91,7 @@ static bool on_hit(struct tool_search *search, UNUSED uint32_t shard,
         exporting->has_waiting = true;
         return true;
     }
-    char *text = message_line_format(exporting->tool->mem, message);
+    char *text = message_line_format(exporting->admin->mem, message);
     if (text == NULL) {
         exporting->skipped_count++;
         return true;
@@ -103,27 +103,28 @@ static bool on_hit(struct tool_search *search, UNUSED uint32_t shard,
     exporting->count++;
     if (exporting->line_count == WINDOW_LINES_MAX || exporting->line_bytes >= WINDOW_BYTES_MAX)
         window_write(exporting);
-    tool_progress_update(
+    admin_progress_update(
         &exporting->progress, exporting->count, total_of(exporting, message->store_time_ms));
     return exporting->error == 0;
 }
 
 static int total_ask(struct exporting *exporting)
 {
-    struct tool_meta *meta = exporting->tool->service;
+    struct admin_meta *meta = exporting->admin->service;
     uint8_t bytes[sizeof(uint64_t)];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct tool_asked asked;
+    struct admin_asked asked;
 
     writer_u64_le(&out, exporting->search.query.topic.value);
     const struct ask_request request = { .instance = meta->instance.id,
         .shard = ASK_EVERY_SHARD,
         .verb = ASK_QUEUES,
         .bytes = writer_slice(&out) };
-    int code = tool_ask(meta, &request, exporting->search.what, &asked);
-    if (code == TOOL_DONE)
-        code = tool_ask_report(&request, &asked, STATUS_OK, exporting->search.what);
-    for (uint32_t i = 0; code == TOOL_DONE && i < asked.count; i++) {
+    int code = admin_ask(meta, &request, exporting->search.what, &asked);
+    if (code == ADMIN_DONE)
+        code =
+            admin_ask_report(exporting->admin, &request, &asked, STATUS_OK, exporting->search.what);
+    for (uint32_t i = 0; code == ADMIN_DONE && i < asked.count; i++) {
         struct reader in = { asked.answers[i].bytes };
         uint32_t queue;
         uint64_t first, next;
@@ -132,24 +133,24 @@ static int total_ask(struct exporting *exporting)
                reader_u64_le(&in, &next) == STATUS_OK)
             exporting->total += next - u64_min(first, next);
     }
-    tool_ask_free(meta, &asked);
+    admin_ask_free(meta, &asked);
     return code;
 }
 
 /* Messages are private, so only the owner may read a new file. */
 static int output_open(struct exporting *exporting, const char *path)
 {
-    if (exporting->tool->is_dry_run)
-        return TOOL_DONE;
+    if (exporting->admin->is_dry_run)
+        return ADMIN_DONE;
     if (path == NULL) {
         exporting->out = stdout;
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     int file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     exporting->out = file < 0 ? NULL : fdopen(file, "w");
     if (exporting->out == NULL)
-        return tool_fail(TOOL_FAILED, path, NULL, "cannot write the file: %s", strerror(errno));
-    return TOOL_DONE;
+        return tool_fail(ADMIN_FAILED, path, NULL, "cannot write the file: %s", strerror(errno));
+    return ADMIN_DONE;
 }
 
 static void output_close(struct exporting *exporting)
@@ -164,81 +165,82 @@ static void output_close(struct exporting *exporting)
 
 static int report(const struct exporting *exporting, const char *path)
 {
-    struct tool *tool = exporting->tool;
-    const char *done = tool->is_dry_run ? "would export" : "exported";
+    struct admin *admin = exporting->admin;
+    const char *done = admin->is_dry_run ? "would export" : "exported";
 
     if (exporting->has_waiting)
         tool_say("note: delayed messages that are not due and open transactions are in no queue "
                  "yet, so they are not part of the export");
-    if (path == NULL && !tool->is_dry_run) {
+    if (path == NULL && !admin->is_dry_run) {
         tool_say("%s %" PRIu64 " messages", done, exporting->count);
-    } else if (tool->output == TOOL_JSON) {
+    } else if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_text(object, "topic", exporting->search.what);
         json_put_u64(object, "exported", exporting->count);
-        json_put_bool(object, "dryRun", tool->is_dry_run);
-        (void)tool_print_json(tool, object);
+        json_put_bool(object, "dryRun", admin->is_dry_run);
+        (void)tool_print_json(admin, object);
     } else {
         printf("%s %" PRIu64 " messages\n", done, exporting->count);
     }
     if (exporting->skipped_count > 0)
-        return tool_fail(TOOL_FAILED, exporting->search.what, NULL,
+        return tool_fail(ADMIN_FAILED, exporting->search.what, NULL,
             "%" PRIu64 " messages were left out, because their id, tag, keys or properties are "
             "not UTF-8",
             exporting->skipped_count);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int export_run(struct exporting *exporting, const char *path)
 {
-    exporting->begun_ms = env_wall_ms(exporting->tool->env);
-    tool_progress_start(&exporting->progress, exporting->tool, "exporting", "messages");
+    exporting->begun_ms = env_wall_ms(exporting->admin->env);
+    admin_progress_start(&exporting->progress, exporting->admin, "exporting", "messages");
     int code = tool_search_run(&exporting->search);
     window_write(exporting);
-    tool_progress_end(&exporting->progress);
+    admin_progress_end(&exporting->progress);
     output_close(exporting);
     if (exporting->error != 0)
-        return tool_fail(TOOL_FAILED, path == NULL ? "standard output" : path, NULL,
+        return tool_fail(ADMIN_FAILED, path == NULL ? "standard output" : path, NULL,
             "the export is incomplete: %s", strerror(exporting->error));
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         return tool_search_check(&exporting->search, report(exporting, path));
     tool_say("note: the export is incomplete; it has %" PRIu64 " messages", exporting->count);
     return code;
 }
 
-int cmd_message_export(struct tool *tool, const struct tool_args *args)
+int cmd_message_export(struct admin *admin, const struct admin_args *args)
 {
-    struct exporting *exporting = (struct exporting *)mem_alloc(tool->mem, sizeof(*exporting));
-    const char *path = tool_args_text(args, "file", "-");
+    struct exporting *exporting = (struct exporting *)mem_alloc(admin->mem, sizeof(*exporting));
+    const char *path = admin_args_text(args, "file", "-");
 
     if (strcmp(path, "-") == 0)
         path = NULL;
-    exporting->tool = tool;
-    exporting->search = (struct tool_search){ .meta = tool->service,
+    exporting->admin = admin;
+    exporting->search = (struct tool_search){ .meta = admin->service,
         .what = args->words[0],
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_TIME, .hit_max = SEARCH_HITS_MAX, .body_bytes_max = UINT32_MAX },
         .on_hit = on_hit,
         .context = exporting,
         .is_quiet = true };
-    int code = tool_search_time(tool, args, &exporting->search.query);
-    if (code == TOOL_DONE)
-        code = tool_search_topic(tool->service, args->words[0], &exporting->search.query.topic);
-    if (code == TOOL_DONE && !tool_args_has(args, "time"))
+    int code = tool_search_time(admin, args, &exporting->search.query);
+    if (code == ADMIN_DONE)
+        code = tool_search_topic(admin->service, args->words[0], &exporting->search.query.topic);
+    if (code == ADMIN_DONE && !admin_args_has(args, "time"))
         code = total_ask(exporting);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = output_open(exporting, path);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = export_run(exporting, path);
-    mem_free(tool->mem, exporting);
+    mem_free(admin->mem, exporting);
     return code;
 }
 
-const struct tool_flag cmd_message_export_flags[] = {
-    { "file", 'f', TOOL_FLAG_TEXT, "PATH", "write to this file (default: standard output)" },
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
-        "only messages that were stored in this time range, such as -2h" },
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_message_export_flags[] = {
+    ADMIN_FLAG(
+        TEXT, "file", "PATH", "write to this file (default: standard output)", .letter = 'f'),
+    ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
+        "only messages that were stored in this time range, such as -2h"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };

@@ -92,7 +92,7 @@ struct json_value *cmd_message_list_add(struct message_list *list, const struct 
     if (!row.is_readable && tool_search_is_deleted(search->meta, message->topic))
         json_put_text(row.json, "state", "topic-deleted");
     else if (topic_is_timers(message->topic) &&
-             message->delivery_time_ms > env_wall_ms(search->meta->tool->env))
+             message->delivery_time_ms > env_wall_ms(search->meta->admin->env))
         json_put_text(row.json, "state", "waiting");
     for (uint32_t i = list->count; list->has_waiting && i-- > 0;) {
         struct message_row *known = &list->rows[i];
@@ -157,11 +157,11 @@ static bool on_end(struct tool_search *search, uint32_t shard, UNUSED const stru
 static int ends_find(struct tool_search *search, struct message_list *list)
 {
     struct search_query *query = &search->query;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     search->on_hit = on_end;
     search->context = list;
-    for (uint32_t first = 0; code == TOOL_DONE && first < list->count; first++) {
+    for (uint32_t first = 0; code == ADMIN_DONE && first < list->count; first++) {
         if (list->rows[first].is_readable || list->rows[first].is_followed)
             continue;
         search->shard = list->rows[first].shard;
@@ -189,33 +189,33 @@ static int list_drop(struct message_list *list, int code)
     return code;
 }
 
-int cmd_message_limit(const struct tool_args *args, uint32_t *out)
+int cmd_message_limit(const struct admin_args *args, uint32_t *out)
 {
-    uint64_t limit = tool_args_number(args, "limit", MESSAGE_LIMIT_DEFAULT);
+    uint64_t limit = admin_args_number(args, "limit", MESSAGE_LIMIT_DEFAULT);
 
     *out = (uint32_t)limit;
     if (limit < 1 || limit > MESSAGE_LIMIT_MAX)
         return tool_fail(
-            TOOL_USAGE, "--limit", NULL, "the value must be from 1 to %u", MESSAGE_LIMIT_MAX);
-    return TOOL_DONE;
+            ADMIN_USAGE, "--limit", NULL, "the value must be from 1 to %u", MESSAGE_LIMIT_MAX);
+    return ADMIN_DONE;
 }
 
 /* ---- by id ----------------------------------------------------------------------------------- */
 
 int cmd_message_by_id(
-    struct tool *tool, const struct tool_args *args, char *what, struct tool_search *out)
+    struct admin *admin, const struct admin_args *args, char *what, struct tool_search *out)
 {
     (void)text_format(what, 128, "message %.*s", ID_SHOWN_BYTES, args->words[0]);
-    *out = (struct tool_search){ .meta = tool->service,
+    *out = (struct tool_search){ .meta = admin->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_ID,
             .text = bytes_from_text(args->words[0]),
             .hit_max = COPIES_MAX },
         .may_lack_shards = true };
-    int code =
-        tool_search_topic(tool->service, tool_args_text(args, "topic", NULL), &out->query.topic);
-    return code == TOOL_DONE ? tool_search_time(tool, args, &out->query) : code;
+    ADMIN_TRY(
+        tool_search_topic(admin->service, admin_args_text(args, "topic", NULL), &out->query.topic));
+    return tool_search_time(admin, args, &out->query);
 }
 
 void cmd_message_narrow(struct tool_search *search, const struct record *record)
@@ -246,7 +246,7 @@ static bool show_on_hit(struct tool_search *search, uint32_t shard, const struct
     return list->shard_counts[shard] <= COPIES_MAX;
 }
 
-static void show_print(struct tool *tool, const struct json_value *message)
+static void show_print(struct admin *admin, const struct json_value *message)
 {
     static const char *const keys[] = { "messageId", "topic", "queue", "offset", "shard",
         "position", "place", "type", "state", "stored", "born", "bornHost", "tag", "messageGroup",
@@ -255,14 +255,14 @@ static void show_print(struct tool *tool, const struct json_value *message)
 
     for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
         const struct json_value *value = json_get(message, keys[i]);
-        char *printed = value == NULL ? NULL : json_print(tool->mem, value, JSON_STYLE_LINE);
+        char *printed = value == NULL ? NULL : json_print(admin->mem, value, JSON_STYLE_LINE);
 
         if (printed != NULL && strcmp(printed, "null") != 0) {
             printf("%-14s ", keys[i]);
             tool_search_print_text(json_get_text(message, keys[i], printed));
             printf("\n");
         }
-        mem_free(tool->mem, printed);
+        mem_free(admin->mem, printed);
     }
 }
 
@@ -304,7 +304,7 @@ static bool raw_on_hit(struct tool_search *search, UNUSED uint32_t shard,
     const struct search_hit *hit, const struct record *record)
 {
     struct raw_body *raw = (struct raw_body *)search->context;
-    struct mem *mem = search->meta->tool->mem;
+    struct mem *mem = search->meta->admin->mem;
     uint8_t *owned;
 
     if (raw->is_found)
@@ -327,7 +327,7 @@ static int raw_show(struct tool_search *search, const char *place)
 
     if (search->has_body_limit)
         return tool_fail(
-            TOOL_USAGE, "--raw", "remove one of them", "it cannot be combined with --body-limit");
+            ADMIN_USAGE, "--raw", "remove one of them", "it cannot be combined with --body-limit");
     if (place == NULL) {
         search->query.hit_max = 1;
     } else if (place_parse(place, numbers)) {
@@ -335,42 +335,42 @@ static int raw_show(struct tool_search *search, const char *place)
         search->query.floor = raw.position = numbers[1];
         raw.number = numbers[2];
     } else {
-        return tool_fail(TOOL_USAGE, "--place", "use a place that `message show` has printed",
+        return tool_fail(ADMIN_USAGE, "--place", "use a place that `message show` has printed",
             "the place is not valid");
     }
     search->on_hit = raw_on_hit;
     search->context = &raw;
     int code = tool_search_run(search);
     if (raw.error != 0)
-        return tool_fail(
-            TOOL_FAILED, "standard output", NULL, "cannot write the body: %s", strerror(raw.error));
-    if (code == TOOL_DONE && !raw.is_found && raw.has_place && search->silent_count == 0)
+        return tool_fail(ADMIN_FAILED, "standard output", NULL, "cannot write the body: %s",
+            strerror(raw.error));
+    if (code == ADMIN_DONE && !raw.is_found && raw.has_place && search->silent_count == 0)
         return tool_search_check(
-            search, tool_fail(TOOL_NOT_FOUND, search->what, "the message may have expired",
+            search, tool_fail(ADMIN_NOT_FOUND, search->what, "the message may have expired",
                         "no message at this place has this id"));
-    return code == TOOL_DONE && !raw.is_found ? cmd_message_no_id(search) : code;
+    return code == ADMIN_DONE && !raw.is_found ? cmd_message_no_id(search) : code;
 }
 
-int cmd_message_show(struct tool *tool, const struct tool_args *args)
+int cmd_message_show(struct admin *admin, const struct admin_args *args)
 {
-    struct message_list list = { .mem = tool->mem };
+    struct message_list list = { .mem = admin->mem };
     struct tool_search search;
     char what[128];
-    int code = cmd_message_by_id(tool, args, what, &search);
+    int code = cmd_message_by_id(admin, args, what, &search);
 
     search.query.body_bytes_max = UINT32_MAX;
     tool_search_limit_bodies(&search, args);
-    if (code == TOOL_DONE && tool_args_has(args, "raw"))
-        return raw_show(&search, tool_args_text(args, "place", NULL));
-    if (code == TOOL_DONE && tool_args_has(args, "place"))
-        return tool_fail(TOOL_USAGE, "--place", "add --raw", "it applies only to --raw");
+    if (code == ADMIN_DONE && admin_args_has(args, "raw"))
+        return raw_show(&search, admin_args_text(args, "place", NULL));
+    if (code == ADMIN_DONE && admin_args_has(args, "place"))
+        return tool_fail(ADMIN_USAGE, "--place", "add --raw", "it applies only to --raw");
     search.on_hit = show_on_hit;
     search.context = &list;
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = tool_search_run(&search);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = ends_find(&search, &list);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return list_drop(&list, code);
     if (list.count == 0)
         return cmd_message_no_id(&search);
@@ -379,14 +379,14 @@ int cmd_message_show(struct tool *tool, const struct tool_args *args)
     const struct json_value *messages = json_get(found, "messages");
     if (json_get_bool(found, "more", false))
         tool_say("note: the message has more than %u copies; the rest are not shown", COPIES_MAX);
-    if (tool->output == TOOL_JSON)
-        return tool_search_check(&search, tool_print_json(tool, found));
+    if (tool_is_json())
+        return tool_search_check(&search, tool_print_json(admin, found));
     for (size_t i = 0; i < json_count(messages); i++) {
         printf("%s", i > 0 ? "\n" : "");
-        show_print(tool, json_at(messages, i));
+        show_print(admin, json_at(messages, i));
     }
     json_release(found);
-    return tool_search_check(&search, TOOL_DONE);
+    return tool_search_check(&search, ADMIN_DONE);
 }
 
 /* ---- by key and time ------------------------------------------------------------------------- */
@@ -443,7 +443,7 @@ const struct tool_column cmd_message_query_columns[] = {
     { 0 },
 };
 
-static int query_print(struct tool *tool, struct tool_search *search, struct querying *querying)
+static int query_print(struct admin *admin, struct tool_search *search, struct querying *querying)
 {
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
     char none[96];
@@ -457,19 +457,19 @@ static int query_print(struct tool *tool, struct tool_search *search, struct que
     }
     struct json_value *found = cmd_message_list_end(&querying->list, querying->limit);
     bool has_more = json_get_bool(found, "more", false);
-    int code = tool_print(tool, cmd_message_query_columns, found, "messages");
+    int code = tool_print(admin, cmd_message_query_columns, found, "messages");
     if (has_more)
         tool_say("note: there are more messages; raise --limit or use a shorter --time range");
     return tool_search_check(search, code);
 }
 
-int cmd_message_query(struct tool *tool, const struct tool_args *args)
+int cmd_message_query(struct admin *admin, const struct admin_args *args)
 {
     const char *topic = args->word_count > 0 ? args->words[0] : NULL;
-    const char *key = tool_args_text(args, "key", NULL);
-    struct querying querying = { .list = { .mem = tool->mem } };
+    const char *key = admin_args_text(args, "key", NULL);
+    struct querying querying = { .list = { .mem = admin->mem } };
     char what[128];
-    struct tool_search search = { .meta = tool->service,
+    struct tool_search search = { .meta = admin->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = key != NULL ? SEARCH_BY_KEY : SEARCH_BY_TIME,
@@ -479,8 +479,8 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
         .context = &querying,
         .may_lack_shards = true };
 
-    if (key == NULL && (topic == NULL || !tool_args_has(args, "time")))
-        return tool_fail(TOOL_USAGE, "message query",
+    if (key == NULL && (topic == NULL || !admin_args_has(args, "time")))
+        return tool_fail(ADMIN_USAGE, "message query",
             "for example, tidectl message query orders --time -15m",
             "give --key, or a topic and --time");
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
@@ -488,44 +488,44 @@ int cmd_message_query(struct tool *tool, const struct tool_args *args)
     tool_search_limit_bodies(&search, args);
     querying.list.is_bounded = search.has_body_limit;
     int code = cmd_message_limit(args, &querying.limit);
-    if (code == TOOL_DONE)
-        code = tool_search_time(tool, args, &search.query);
-    if (code == TOOL_DONE)
-        code = tool_search_topic(tool->service, topic, &search.query.topic);
+    if (code == ADMIN_DONE)
+        code = tool_search_time(admin, args, &search.query);
+    if (code == ADMIN_DONE)
+        code = tool_search_topic(admin->service, topic, &search.query.topic);
     search.query.hit_max = (uint32_t)u64_min(querying.limit + 1, SEARCH_HITS_MAX);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = tool_search_run(&search);
-    if (code == TOOL_DONE && key != NULL) /* a search by time finds none that has ended */
+    if (code == ADMIN_DONE && key != NULL) /* a search by time finds none that has ended */
         code = ends_find(&search, &querying.list);
-    return code == TOOL_DONE ? query_print(tool, &search, &querying)
-                             : list_drop(&querying.list, code);
+    return code == ADMIN_DONE ? query_print(admin, &search, &querying)
+                              : list_drop(&querying.list, code);
 }
 
-const struct tool_flag cmd_message_show_flags[] = {
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
-        "search only this time range, such as -2h; this is faster" },
-    { "topic", 0, TOOL_FLAG_TEXT, "TOPIC", "search only this topic" },
-    { "raw", 0, TOOL_FLAG_BOOL, "", "write only the whole body, decompressed, to standard output" },
-    { "place", 0, TOOL_FLAG_TEXT, "PLACE", "with --raw, choose among messages with the same id" },
+const struct admin_flag cmd_message_show_flags[] = {
+    ADMIN_FLAG(
+        TEXT, "time", "FROM[..TO]", "search only this time range, such as -2h; this is faster"),
+    ADMIN_FLAG(TEXT, "topic", "TOPIC", "search only this topic"),
+    ADMIN_FLAG(BOOL, "raw", "", "write only the whole body, decompressed, to standard output"),
+    ADMIN_FLAG(TEXT, "place", "PLACE", "with --raw, choose among messages with the same id"),
     TOOL_FLAG_BODY_LIMIT,
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };
 
-const struct tool_flag cmd_message_id_flags[] = {
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
-        "search only this time range, such as -2h; this is faster" },
-    { "topic", 0, TOOL_FLAG_TEXT, "TOPIC", "only the message that was in this topic" },
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+const struct admin_flag cmd_message_id_flags[] = {
+    ADMIN_FLAG(
+        TEXT, "time", "FROM[..TO]", "search only this time range, such as -2h; this is faster"),
+    ADMIN_FLAG(TEXT, "topic", "TOPIC", "only the message that was in this topic"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };
 
-const struct tool_flag cmd_message_query_flags[] = {
-    { "key", 0, TOOL_FLAG_TEXT, "K", "find messages that were sent with this key" },
-    { "time", 0, TOOL_FLAG_TEXT, "FROM[..TO]",
-        "search only this time range; a time is earliest, -15m or an RFC 3339 time" },
-    { "limit", 0, TOOL_FLAG_NUMBER, "N", "show at most N messages (default: 32)" },
+const struct admin_flag cmd_message_query_flags[] = {
+    ADMIN_FLAG(TEXT, "key", "K", "find messages that were sent with this key"),
+    ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
+        "search only this time range; a time is earliest, -15m or an RFC 3339 time"),
+    ADMIN_FLAG(NUMBER, "limit", "N", "show at most N messages (default: 32)"),
     TOOL_FLAG_BODY_LIMIT,
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };

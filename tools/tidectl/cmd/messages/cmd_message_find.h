@@ -1,6 +1,7 @@
 /* The verbs of `tidectl message` that read the logs. They ask as an operator, not as a client. */
 #pragma once
 
+#include "tools/tidectl/tool_print.h"
 #include "tools/tidectl/tool_search.h"
 
 #define MESSAGE_LIMIT_DEFAULT 32u
@@ -8,18 +9,18 @@
 #define MESSAGE_LISTED_BYTES  256u       /* of a body in a list */
 #define MESSAGE_LIST_BYTES    (8u << 20) /* of the rows of a bounded list */
 
-extern const struct tool_flag cmd_message_id_flags[], cmd_message_show_flags[],
+extern const struct admin_flag cmd_message_id_flags[], cmd_message_show_flags[],
     cmd_message_query_flags[], cmd_message_dlq_flags[], cmd_message_export_flags[],
     cmd_message_import_flags[];
 extern const struct tool_column cmd_message_query_columns[];
 
-int cmd_message_show(struct tool *tool, const struct tool_args *args);
-int cmd_message_query(struct tool *tool, const struct tool_args *args);
-int cmd_message_story(struct tool *tool, const struct tool_args *args);
-int cmd_message_dlq(struct tool *tool, const struct tool_args *args);
-int cmd_message_page(struct tool *tool, const struct tool_args *args); /* tail --cursor */
-int cmd_message_export(struct tool *tool, const struct tool_args *args);
-int cmd_message_import(struct tool *tool, const struct tool_args *args);
+int cmd_message_show(struct admin *admin, const struct admin_args *args);
+int cmd_message_query(struct admin *admin, const struct admin_args *args);
+int cmd_message_story(struct admin *admin, const struct admin_args *args);
+int cmd_message_dlq(struct admin *admin, const struct admin_args *args);
+int cmd_message_page(struct admin *admin, const struct admin_args *args); /* tail --cursor */
+int cmd_message_export(struct admin *admin, const struct admin_args *args);
+int cmd_message_import(struct admin *admin, const struct admin_args *args);
 
 /* ---- what they share ------------------------------------------------------------------------- */
 
@@ -53,11 +54,11 @@ struct json_value *cmd_message_list_add(struct message_list *list, const struct 
     uint32_t shard, const struct search_hit *hit, const struct record *record);
 /* An object: "messages", the oldest `limit`, and "more". The list is gone after it. */
 struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limit);
-/* These give an enum tool_exit. The flag --limit. */
-int cmd_message_limit(const struct tool_args *args, uint32_t *out);
+/* These give an enum admin_code. The flag --limit. */
+int cmd_message_limit(const struct admin_args *args, uint32_t *out);
 /* A search by the id that is the first word, with cmd_message_id_flags. `what` has 128 bytes. */
 int cmd_message_by_id(
-    struct tool *tool, const struct tool_args *args, char *what, struct tool_search *out);
+    struct admin *admin, const struct admin_args *args, char *what, struct tool_search *out);
 /* Of a hit of such a search: where it was sent, older logs need not be read. */
 void cmd_message_narrow(struct tool_search *search, const struct record *record);
 int cmd_message_no_id(const struct tool_search *search);

@@ -18,11 +18,11 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "compute/shard/core/sent_ids.h"
+#include "tools/admin/admin_progress.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/line_reader.h"
 #include "tools/tidectl/cmd/messages/message_line.h"
 #include "tools/tidectl/cmd/messages/message_sender.h"
-#include "tools/tidectl/tool_progress.h"
 
 #define BATCH_BYTES_MAX  (1u << 20) /* a single message may be larger */
 #define LINE_ARENA_BYTES (32u << 20)
@@ -42,7 +42,7 @@ struct batch {
 };
 
 struct importing {
-    struct tool *tool;
+    struct admin *admin;
     const char *name; /* of the input */
     int input;
     uint64_t input_bytes; /* 0: not known */
@@ -51,7 +51,7 @@ struct importing {
     struct message_sender sender;
     struct line_reader reader;
     struct arena arena;
-    struct tool_progress progress;
+    struct admin_progress progress;
     struct batch batch;
     uint32_t send_max;        /* messages in one send; a quota lowers it */
     uint64_t count;           /* messages that were checked or stored */
@@ -78,7 +78,7 @@ static void signals_catch(void)
     (void)sigaction(SIGHUP, &action, NULL);
 }
 
-static int stop(struct importing *importing, enum tool_exit code, uint64_t line, const char *why)
+static int stop(struct importing *importing, enum admin_code code, uint64_t line, const char *why)
 {
     (void)text_format(importing->why, sizeof(importing->why), "line %" PRIu64 ": %s", line, why);
     return (int)code;
@@ -111,47 +111,47 @@ static bool is_uncertain(const struct importing *importing)
 /* Stores the first messages of the batch. Waits for a quota or a failover for up to --timeout. */
 static int batch_send_first(struct importing *importing)
 {
-    struct tool *tool = importing->tool;
+    struct admin *admin = importing->admin;
     struct batch *batch = &importing->batch;
-    uint64_t deadline_ns = tool_deadline_ns(tool);
+    uint64_t deadline_ns = admin_deadline_ns(admin);
 
     importing->next_line = batch->lines[0];
     for (uint32_t try_count = 0;; try_count++) {
         uint32_t count = (uint32_t)u64_min(batch->count, importing->send_max);
         struct operator_sent sent;
-        enum tool_exit code = message_sender_call(&importing->sender, batch->flags, batch->queue,
+        enum admin_code code = message_sender_call(&importing->sender, batch->flags, batch->queue,
             bytes_make(batch->records, batch->ends[count - 1]), deadline_ns, &sent);
 
         count = (uint32_t)u64_min(count, sent.count);
-        if (code == TOOL_DONE) {
+        if (code == ADMIN_DONE) {
             importing->count += count;
             importing->next_line = batch->lines[count - 1] + 1;
             importing->send_max += try_count == 0 && importing->send_max < SEND_MESSAGES_MAX;
             batch_drop(batch, count);
-            return TOOL_DONE;
+            return ADMIN_DONE;
         }
-        if (code == TOOL_UNCERTAIN && !is_uncertain(importing))
+        if (code == ADMIN_UNCERTAIN && !is_uncertain(importing))
             importing->repeat_until_ns = importing->sender.called_ns + REPEAT_MS * NS_PER_MS;
-        if (code == TOOL_UNCERTAIN)
+        if (code == ADMIN_UNCERTAIN)
             importing->uncertain_line = u64_max(importing->uncertain_line, batch->lines[count - 1]);
         if (is_uncertain(importing))
             deadline_ns = u64_min(deadline_ns, importing->repeat_until_ns);
-        if (code == TOOL_REFUSED)
+        if (code == ADMIN_REFUSED)
             importing->send_max = u32_max(count / 2, 1);
-        bool is_final = code == TOOL_USAGE || code == TOOL_NOT_FOUND || code == TOOL_DENIED;
+        bool is_final = code == ADMIN_USAGE || code == ADMIN_NOT_FOUND || code == ADMIN_DENIED;
         if (is_final || (is_interrupted && !is_uncertain(importing)) ||
-            !tool_pause(tool, PAUSE_MS, deadline_ns) || env_now_ns(tool->env) >= deadline_ns)
+            !admin_pause(admin, PAUSE_MS, deadline_ns) || env_now_ns(admin->env) >= deadline_ns)
             return stop(importing, code, batch->lines[0], sent.text);
     }
 }
 
 static int batch_send(struct importing *importing)
 {
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    while (code == TOOL_DONE && importing->batch.count > 0) {
+    while (code == ADMIN_DONE && importing->batch.count > 0) {
         if (is_interrupted && !is_uncertain(importing))
-            return stop(importing, TOOL_FAILED, importing->batch.lines[0], "interrupted");
+            return stop(importing, ADMIN_FAILED, importing->batch.lines[0], "interrupted");
         code = batch_send_first(importing);
     }
     return code;
@@ -166,7 +166,7 @@ static int batch_add(struct importing *importing, struct message_line *line)
     uint8_t flags = OPERATOR_SEND_HAS_QUEUE | (line->is_classic ? OPERATOR_SEND_CLASSIC : 0);
     uint32_t queue =
         line->has_queue ? line->queue : (uint32_t)(importing->run + number / SEND_MESSAGES_MAX);
-    char id[TOOL_MESSAGE_ID_BYTES];
+    char id[ADMIN_MESSAGE_ID_BYTES];
 
     message_sender_id(importing->run, number, id);
     if (message->message_id.size_bytes == 0)
@@ -181,14 +181,14 @@ static int batch_add(struct importing *importing, struct message_line *line)
         batch_bytes(batch) + size_bytes > BATCH_BYTES_MAX) {
         int code = batch_send(importing);
 
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
     }
     size_t used_bytes = batch_bytes(batch);
     if (used_bytes + size_bytes > batch->capacity) {
         batch->capacity = u64_max(used_bytes + size_bytes, BATCH_BYTES_MAX);
         batch->records =
-            (uint8_t *)mem_realloc(importing->tool->mem, batch->records, batch->capacity);
+            (uint8_t *)mem_realloc(importing->admin->mem, batch->records, batch->capacity);
     }
     struct writer out = writer_make(batch->records + used_bytes, size_bytes);
     record_message_encode(&out, message);
@@ -197,7 +197,7 @@ static int batch_add(struct importing *importing, struct message_line *line)
     batch->queue = queue;
     batch->lines[batch->count] = number;
     batch->ends[batch->count++] = used_bytes + out.used_bytes;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -205,12 +205,9 @@ static int batch_add(struct importing *importing, struct message_line *line)
 /* The lines before a bad one are stored first, so that the import resumes at the bad line. */
 static int line_refuse(struct importing *importing, uint64_t line, const char *why)
 {
-    int code = batch_send(importing);
-
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(batch_send(importing));
     importing->next_line = u64_max(line, importing->from_line);
-    return stop(importing, TOOL_USAGE, line, why);
+    return stop(importing, ADMIN_USAGE, line, why);
 }
 
 static int read_refuse(struct importing *importing, enum status status)
@@ -231,8 +228,8 @@ static int line_take(struct importing *importing, struct bytes text)
     char error[MESSAGE_LINE_ERROR_BYTES];
 
     if (importing->reader.number < importing->from_line || message_line_is_empty(text))
-        return TOOL_DONE;
-    tool_progress_update(
+        return ADMIN_DONE;
+    admin_progress_update(
         &importing->progress, importing->reader.done_bytes, importing->input_bytes);
     arena_reset(&importing->arena);
     if (message_line_parse(text, &importing->arena, &line, error) != STATUS_OK)
@@ -240,7 +237,7 @@ static int line_take(struct importing *importing, struct bytes text)
     if (importing->is_sending)
         return batch_add(importing, &line);
     importing->count++;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int lines_take(struct importing *importing)
@@ -250,7 +247,7 @@ static int lines_take(struct importing *importing)
         int code;
 
         if (is_interrupted && !is_uncertain(importing))
-            return stop(importing, TOOL_FAILED, importing->next_line, "interrupted");
+            return stop(importing, ADMIN_FAILED, importing->next_line, "interrupted");
         enum status status = line_reader_next(&importing->reader, INPUT_WAIT_MS, &text);
         if (status == STATUS_OK)
             code = line_take(importing, text);
@@ -258,29 +255,29 @@ static int lines_take(struct importing *importing)
             code = batch_send(importing);
         else
             code = read_refuse(importing, status);
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
         /* Ctrl-C also ends the program that writes to the pipe, and that is not the input's end. */
         if (status == STATUS_END && !is_interrupted)
-            return TOOL_DONE;
+            return ADMIN_DONE;
     }
 }
 
 static int pass_run(struct importing *importing, bool is_sending)
 {
-    struct tool *tool = importing->tool;
+    struct admin *admin = importing->admin;
 
     importing->is_sending = is_sending;
     importing->count = 0;
     importing->next_line = importing->from_line;
-    line_reader_init(&importing->reader, tool->mem, importing->input, MESSAGE_LINE_BYTES_MAX);
-    tool_progress_start(
-        &importing->progress, tool, is_sending ? "importing" : "checking", TOOL_PROGRESS_BYTES);
+    line_reader_init(&importing->reader, admin->mem, importing->input, MESSAGE_LINE_BYTES_MAX);
+    admin_progress_start(
+        &importing->progress, admin, is_sending ? "importing" : "checking", ADMIN_PROGRESS_BYTES);
     int code = lines_take(importing);
-    tool_progress_end(&importing->progress);
+    admin_progress_end(&importing->progress);
     line_reader_deinit(&importing->reader);
-    if (code == TOOL_DONE && importing->from_line > importing->reader.number + 1)
-        return stop(importing, TOOL_USAGE, importing->from_line,
+    if (code == ADMIN_DONE && importing->from_line > importing->reader.number + 1)
+        return stop(importing, ADMIN_USAGE, importing->from_line,
             "--from-line is beyond the end of the input");
     return code;
 }
@@ -289,48 +286,48 @@ static int pass_run(struct importing *importing, bool is_sending)
 
 static void result_print(const struct importing *importing, int code)
 {
-    struct tool *tool = importing->tool;
+    struct admin *admin = importing->admin;
 
-    if (tool->output != TOOL_JSON) {
-        printf(tool->is_dry_run ? "the input is valid: %" PRIu64 " messages would be imported\n"
-                                : "imported %" PRIu64 " messages\n",
+    if (!tool_is_json()) {
+        printf(admin->is_dry_run ? "the input is valid: %" PRIu64 " messages would be imported\n"
+                                 : "imported %" PRIu64 " messages\n",
             importing->count);
         return;
     }
     struct json_value *object = json_make_object();
     json_put_u64(object, "imported", importing->count);
-    json_put_bool(object, "dryRun", tool->is_dry_run);
-    if (code != TOOL_DONE)
+    json_put_bool(object, "dryRun", admin->is_dry_run);
+    if (code != ADMIN_DONE)
         json_put_u64(object, "nextLine", importing->next_line);
     if (is_uncertain(importing)) {
         json_put_u64(object, "uncertainToLine", importing->uncertain_line);
         json_put_u64(object, "runId", importing->run);
     }
-    (void)tool_print_json(tool, object);
+    (void)tool_print_json(admin, object);
 }
 
 static int report(const struct importing *importing, int code)
 {
     char hint[256];
 
-    if (code != TOOL_DONE && !importing->is_sending)
+    if (code != ADMIN_DONE && !importing->is_sending)
         return tool_fail(
-            (enum tool_exit)code, importing->name, "nothing was imported", "%s", importing->why);
+            (enum admin_code)code, importing->name, "nothing was imported", "%s", importing->why);
     result_print(importing, code);
-    if (code == TOOL_DONE)
-        return TOOL_DONE;
+    if (code == ADMIN_DONE)
+        return ADMIN_DONE;
     (void)fflush(stdout);
     if (!is_uncertain(importing)) {
         (void)text_format(
             hint, sizeof(hint), "resume with --from-line %" PRIu64, importing->next_line);
-        return tool_fail((enum tool_exit)code, importing->name, hint, "%s", importing->why);
+        return tool_fail((enum admin_code)code, importing->name, hint, "%s", importing->why);
     }
     (void)text_format(hint, sizeof(hint),
         "lines %" PRIu64 " to %" PRIu64
         " may or may not be stored; resume with --from-line %" PRIu64 " --run-id %" PRIu64
         "; more than a minute after their send they may be stored twice",
         importing->next_line, importing->uncertain_line, importing->next_line, importing->run);
-    return tool_fail(TOOL_UNCERTAIN, importing->name, hint, "%s", importing->why);
+    return tool_fail(ADMIN_UNCERTAIN, importing->name, hint, "%s", importing->why);
 }
 
 /* A file can be read twice, so it is checked as a whole before the first message is sent. */
@@ -339,18 +336,18 @@ static int import_run(struct importing *importing)
     struct stat found;
     bool is_file = fstat(importing->input, &found) == 0 && S_ISREG(found.st_mode);
     off_t start = is_file ? lseek(importing->input, 0, SEEK_CUR) : 0;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     if (is_file && found.st_size > start)
         importing->input_bytes = (uint64_t)(found.st_size - start);
     signals_catch();
-    if (is_file || importing->tool->is_dry_run)
+    if (is_file || importing->admin->is_dry_run)
         code = pass_run(importing, false);
-    if (code != TOOL_DONE || importing->tool->is_dry_run)
+    if (code != ADMIN_DONE || importing->admin->is_dry_run)
         return report(importing, code);
     if (is_file && lseek(importing->input, start, SEEK_SET) != start)
         return tool_fail(
-            TOOL_FAILED, importing->name, NULL, "cannot read the input: %s", strerror(errno));
+            ADMIN_FAILED, importing->name, NULL, "cannot read the input: %s", strerror(errno));
     return report(importing, pass_run(importing, true));
 }
 
@@ -361,51 +358,52 @@ static int input_open(struct importing *importing, const char *path)
     importing->name = is_standard ? "standard input" : path;
     importing->input = is_standard ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     if (importing->input < 0)
-        return tool_fail(TOOL_USAGE, path, NULL, "cannot read the file: %s", strerror(errno));
+        return tool_fail(ADMIN_USAGE, path, NULL, "cannot read the file: %s", strerror(errno));
     /* If standard input was closed at the start, its number now belongs to the event loop. */
     if (is_standard && (isatty(STDIN_FILENO) || fcntl(STDIN_FILENO, F_GETFD) != 0))
-        return tool_fail(TOOL_USAGE, "message import", "use --file PATH, or a pipe",
+        return tool_fail(ADMIN_USAGE, "message import", "use --file PATH, or a pipe",
             "standard input has no messages");
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-int cmd_message_import(struct tool *tool, const struct tool_args *args)
+int cmd_message_import(struct admin *admin, const struct admin_args *args)
 {
-    struct importing *importing = (struct importing *)mem_alloc(tool->mem, sizeof(*importing));
+    struct importing *importing = (struct importing *)mem_alloc(admin->mem, sizeof(*importing));
     char detail[96];
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    importing->tool = tool;
-    importing->from_line = tool_args_number(args, "from-line", 1);
-    importing->run = tool_args_number(args, "run-id", env_random(tool->env) % RUN_ID_MAX);
+    importing->admin = admin;
+    importing->from_line = admin_args_number(args, "from-line", 1);
+    importing->run = admin_args_number(args, "run-id", env_random(admin->env) % RUN_ID_MAX);
     importing->send_max = SEND_MESSAGES_MAX;
-    arena_init(&importing->arena, tool->mem, LINE_ARENA_BYTES);
+    arena_init(&importing->arena, admin->mem, LINE_ARENA_BYTES);
     (void)text_format(detail, sizeof(detail), "import run-id=%" PRIu64 " from-line=%" PRIu64,
         importing->run, importing->from_line);
     if (importing->from_line - 1 >= INT64_MAX)
-        code = tool_fail(TOOL_USAGE, "--from-line", NULL, "lines are counted from 1");
-    if (code == TOOL_DONE && importing->run > RUN_ID_MAX)
-        code = tool_fail(TOOL_USAGE, "--run-id", NULL, "use the id that the import has printed");
-    if (code == TOOL_DONE)
-        code = input_open(importing, tool_args_text(args, "file", "-"));
-    if (code == TOOL_DONE && !tool->is_dry_run)
-        code = message_sender_open(&importing->sender, tool, args, args->words[0], detail);
-    if (code == TOOL_DONE)
+        code = tool_fail(ADMIN_USAGE, "--from-line", NULL, "lines are counted from 1");
+    if (code == ADMIN_DONE && importing->run > RUN_ID_MAX)
+        code = tool_fail(ADMIN_USAGE, "--run-id", NULL, "use the id that the import has printed");
+    if (code == ADMIN_DONE)
+        code = input_open(importing, admin_args_text(args, "file", "-"));
+    if (code == ADMIN_DONE && !admin->is_dry_run)
+        code = message_sender_open(&importing->sender, admin, args, args->words[0], detail);
+    if (code == ADMIN_DONE)
         code = import_run(importing);
     if (importing->input > STDIN_FILENO)
         (void)close(importing->input);
     arena_deinit(&importing->arena);
-    mem_free(tool->mem, importing->batch.records);
-    mem_free(tool->mem, importing);
+    mem_free(admin->mem, importing->batch.records);
+    mem_free(admin->mem, importing);
     return code;
 }
 
-const struct tool_flag cmd_message_import_flags[] = {
-    { "file", 'f', TOOL_FLAG_TEXT, "PATH", "read from this file (default: standard input)" },
-    { "from-line", 0, TOOL_FLAG_NUMBER, "N", "skip the lines before line N, to resume an import" },
-    { "run-id", 0, TOOL_FLAG_NUMBER, "ID",
+const struct admin_flag cmd_message_import_flags[] = {
+    ADMIN_FLAG(
+        TEXT, "file", "PATH", "read from this file (default: standard input)", .letter = 'f'),
+    ADMIN_FLAG(NUMBER, "from-line", "N", "skip the lines before line N, to resume an import"),
+    ADMIN_FLAG(NUMBER, "run-id", "ID",
         "resume the import that printed this id, so that its uncertain lines are not stored "
-        "twice" },
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+        "twice"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };

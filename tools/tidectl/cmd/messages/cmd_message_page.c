@@ -5,10 +5,10 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "tools/admin/admin_ask.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/message_sender.h"
 #include "tools/tidectl/cmd/messages/tail_cursor.h"
-#include "tools/tidectl/tool_ask.h"
 
 #define WAIT_MS_DEFAULT 10000u
 #define WAIT_MS_MAX     3600000u
@@ -17,7 +17,7 @@
 #define NS_PER_MS       UINT64_C(1000000)
 
 struct paging {
-    struct tool *tool;
+    struct admin *admin;
     struct tool_search search;
     struct tail_cursor cursor;
     struct message_list list;
@@ -74,11 +74,11 @@ static enum status answer_take(struct paging *paging, const struct ask_answer *a
 
 static int news_ask(struct paging *paging)
 {
-    struct tool_meta *meta = paging->tool->service;
+    struct admin_meta *meta = paging->admin->service;
     const char *what = paging->search.what;
     uint8_t bytes[(1 + SHARDS_PER_INSTANCE_MAX) * sizeof(uint64_t)];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct tool_asked asked;
+    struct admin_asked asked;
 
     writer_u64_le(&out, paging->cursor.topic.value);
     for (uint32_t i = 0; i < SHARDS_PER_INSTANCE_MAX; i++)
@@ -88,15 +88,15 @@ static int news_ask(struct paging *paging)
         .shard = ASK_EVERY_SHARD,
         .verb = ASK_TOPIC_NEWS,
         .bytes = writer_slice(&out) };
-    int code = tool_ask(meta, &request, what, &asked);
-    if (code == TOOL_DONE)
-        code = tool_ask_report(&request, &asked, STATUS_NOT_FOUND, what);
-    for (uint32_t i = 0; code == TOOL_DONE && i < asked.count; i++) {
+    int code = admin_ask(meta, &request, what, &asked);
+    if (code == ADMIN_DONE)
+        code = admin_ask_report(paging->admin, &request, &asked, STATUS_NOT_FOUND, what);
+    for (uint32_t i = 0; code == ADMIN_DONE && i < asked.count; i++) {
         if (answer_take(paging, &asked.answers[i]) != STATUS_OK)
-            code = tool_fail(TOOL_FAILED, what, "use the tidectl of the cluster's version",
+            code = tool_fail(ADMIN_FAILED, what, "use the tidectl of the cluster's version",
                 "the answer of shard %u cannot be read", asked.answers[i].shard);
     }
-    tool_ask_free(meta, &asked);
+    admin_ask_free(meta, &asked);
     for (uint32_t i = paging->cursor.shard_count; i < SHARDS_PER_INSTANCE_MAX; i++)
         paging->cursor.positions[i] = 0;
     return code;
@@ -123,13 +123,13 @@ static int news_read(struct paging *paging)
         paging->search.query.hit_max =
             (uint32_t)u64_min((uint64_t)share + 1 + cursor->numbers[i], SEARCH_HITS_MAX);
         int code = tool_search_run(&paging->search);
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
         paging->has_more |= paging->is_cut;
         if (!paging->is_cut && cursor->positions[i] < paging->ends[i])
             cursor_move(cursor, i, paging->ends[i]);
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int cursor_take(struct paging *paging, const char *text)
@@ -139,37 +139,37 @@ static int cursor_take(struct paging *paging, const char *text)
 
     cursor->topic = topic;
     if (strcmp(text, "earliest") == 0)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     if (text[0] == 0 || strcmp(text, "latest") == 0) {
         memset(cursor->positions, 0xff, sizeof(cursor->positions));
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     if (tail_cursor_parse(bytes_from_text(text), cursor) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--cursor",
+        return tool_fail(ADMIN_USAGE, "--cursor",
             "use latest, earliest, or the cursor that the last call printed",
             "the cursor is not valid");
     if (cursor->topic.value != topic.value)
-        return tool_fail(TOOL_USAGE, "--cursor", "start again with --cursor latest",
+        return tool_fail(ADMIN_USAGE, "--cursor", "start again with --cursor latest",
             "the cursor belongs to another topic, or the topic was deleted and created again");
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int flags_check(const struct tool_args *args)
+static int flags_check(const struct admin_args *args)
 {
     static const char *const others[] = { "from", "tag", "sql", "client" };
 
-    if (!tool_args_has(args, "cursor"))
-        return tool_fail(TOOL_USAGE, "message tail", "add --cursor latest",
+    if (!admin_args_has(args, "cursor"))
+        return tool_fail(ADMIN_USAGE, "message tail", "add --cursor latest",
             "--instance and --body-limit need --cursor");
     for (size_t i = 0; i < ARRAY_COUNT(others); i++) {
-        if (tool_args_has(args, others[i]))
-            return tool_fail(TOOL_USAGE, "--cursor", "remove one of them",
+        if (admin_args_has(args, others[i]))
+            return tool_fail(ADMIN_USAGE, "--cursor", "remove one of them",
                 "it cannot be combined with --%s", others[i]);
     }
-    if (tool_args_number(args, "count", 1) - 1 >= MESSAGE_LIMIT_MAX)
-        return tool_fail(TOOL_USAGE, "--count", NULL,
+    if (admin_args_number(args, "count", 1) - 1 >= MESSAGE_LIMIT_MAX)
+        return tool_fail(ADMIN_USAGE, "--count", NULL,
             "with --cursor the value must be from 1 to %u", MESSAGE_LIMIT_MAX);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int page_print(struct paging *paging, struct json_value *page)
@@ -179,55 +179,51 @@ static int page_print(struct paging *paging, struct json_value *page)
     tail_cursor_format(&paging->cursor, cursor);
     json_put_bool(page, "more", paging->has_more);
     json_put_text(page, "cursor", cursor);
-    int code = tool_print(paging->tool, cmd_message_query_columns, page, "messages");
-    if (paging->tool->output != TOOL_JSON)
+    int code = tool_print(paging->admin, cmd_message_query_columns, page, "messages");
+    if (!tool_is_json())
         printf("cursor: %s\n", cursor);
     return tool_search_check(&paging->search, code);
 }
 
-static int page_fill(struct paging *paging, const struct tool_args *args)
+static int page_fill(struct paging *paging, const struct admin_args *args)
 {
-    struct tool *tool = paging->tool;
-    uint64_t wait_ms = u64_min(tool_args_number(args, "wait", WAIT_MS_DEFAULT), WAIT_MS_MAX);
-    uint64_t until_ns = env_now_ns(tool->env) + wait_ms * NS_PER_MS;
-    int code = tool_search_topic(tool->service, args->words[0], &paging->search.query.topic);
+    struct admin *admin = paging->admin;
+    uint64_t wait_ms = u64_min(admin_args_number(args, "wait", WAIT_MS_DEFAULT), WAIT_MS_MAX);
+    uint64_t until_ns = env_now_ns(admin->env) + wait_ms * NS_PER_MS;
+    int code = tool_search_topic(admin->service, args->words[0], &paging->search.query.topic);
 
-    if (code == TOOL_DONE)
-        code = message_sender_check_format(tool->service, paging->search.what);
-    if (code == TOOL_DONE)
-        code = cursor_take(paging, tool_args_text(args, "cursor", ""));
-    while (code == TOOL_DONE) {
+    if (code == ADMIN_DONE)
+        code = message_sender_check_format(admin->service, paging->search.what);
+    if (code == ADMIN_DONE)
+        code = cursor_take(paging, admin_args_text(args, "cursor", ""));
+    while (code == ADMIN_DONE) {
         code = news_ask(paging);
-        if (code == TOOL_DONE)
+        if (code == ADMIN_DONE)
             code = news_read(paging);
-        uint64_t now_ns = env_now_ns(tool->env);
-        if (code != TOOL_DONE || paging->list.count > 0 || now_ns >= until_ns)
+        uint64_t now_ns = env_now_ns(admin->env);
+        if (code != ADMIN_DONE || paging->list.count > 0 || now_ns >= until_ns)
             break;
-        (void)tool_wait(tool, u64_min(until_ns, now_ns + POLL_MS * NS_PER_MS));
+        (void)admin_wait(admin, u64_min(until_ns, now_ns + POLL_MS * NS_PER_MS));
     }
     return code;
 }
 
-int cmd_message_page(struct tool *tool, const struct tool_args *args)
+int cmd_message_page(struct admin *admin, const struct admin_args *args)
 {
-    int code = flags_check(args);
-
-    if (code == TOOL_DONE)
-        code = tool_kind_begin(tool, args, &tool_search_kind);
-    if (code != TOOL_DONE)
-        return code;
-    struct paging paging = { .tool = tool,
-        .search = { .meta = tool->service,
+    ADMIN_TRY(flags_check(args));
+    ADMIN_TRY(admin_kind_begin(admin, args, &tool_search_kind));
+    struct paging paging = { .admin = admin,
+        .search = { .meta = admin->service,
             .what = args->words[0],
             .query = { .by = SEARCH_BY_TIME, .body_bytes_max = MESSAGE_LISTED_BYTES },
             .on_hit = on_hit,
             .context = &paging },
-        .list.mem = tool->mem,
-        .limit = (uint32_t)tool_args_number(args, "count", COUNT_DEFAULT) };
+        .list.mem = admin->mem,
+        .limit = (uint32_t)admin_args_number(args, "count", COUNT_DEFAULT) };
     tool_search_limit_bodies(&paging.search, args);
-    code = page_fill(&paging, args);
+    int code = page_fill(&paging, args);
     struct json_value *page = cmd_message_list_end(&paging.list, paging.limit);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         return page_print(&paging, page);
     json_release(page);
     return code;

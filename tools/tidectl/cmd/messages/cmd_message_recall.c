@@ -5,52 +5,52 @@
 #include "base/text.h"
 #include "compute/shard/core/sent_ids.h"
 #include "net/proto/limits.h"
+#include "tools/admin/admin_ask.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/cmd/messages/message_sender.h"
-#include "tools/tidectl/tool_ask.h"
 
 #define TIMERS_MAX 64u /* delayed messages with one id; a producer's retries can store several */
 
-int cmd_message_due(const struct tool_args *args, uint64_t wall_ms, uint64_t *out_ms)
+int cmd_message_due(const struct admin_args *args, uint64_t wall_ms, uint64_t *out_ms)
 {
-    const char *text = tool_args_text(args, "deliver-at", NULL);
-    bool has_delay = tool_args_number(args, "delay", 0) == tool_args_number(args, "delay", 1);
+    const char *text = admin_args_text(args, "deliver-at", NULL);
+    bool has_delay = admin_args_number(args, "delay", 0) == admin_args_number(args, "delay", 1);
     struct message_from at;
 
     *out_ms = 0;
     if (has_delay && text != NULL)
         return tool_fail(
-            TOOL_USAGE, "--delay", NULL, "use either --delay or --deliver-at, not both");
+            ADMIN_USAGE, "--delay", NULL, "use either --delay or --deliver-at, not both");
     if (has_delay)
-        *out_ms = wall_ms + u64_min(tool_args_number(args, "delay", 0), INT64_MAX);
+        *out_ms = wall_ms + u64_min(admin_args_number(args, "delay", 0), INT64_MAX);
     if (text == NULL)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     if (message_from_parse(text, wall_ms, &at) != STATUS_OK || at.kind != MESSAGE_FROM_TIME)
-        return tool_fail(TOOL_USAGE, "--deliver-at",
+        return tool_fail(ADMIN_USAGE, "--deliver-at",
             "for example, --deliver-at 2027-01-31T09:00:00Z", "\"%s\" is not a time", text);
     if (message_from_is_before_1970(text))
-        return tool_fail(TOOL_USAGE, "--deliver-at",
+        return tool_fail(ADMIN_USAGE, "--deliver-at",
             "for example, --deliver-at 2027-01-31T09:00:00Z", "%s is before 1970 in UTC", text);
     *out_ms = u64_max(at.value, 1);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int recalled_print(struct tool *tool, const char *id)
+static int recalled_print(struct admin *admin, const char *id)
 {
-    if (tool->output != TOOL_JSON) {
-        printf("%s ", tool->is_dry_run ? "would recall" : "recalled");
+    if (!tool_is_json()) {
+        printf("%s ", admin->is_dry_run ? "would recall" : "recalled");
         tool_search_print_text(id);
         printf("\n");
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     struct json_value *object = json_make_object();
     json_put_text(object, "messageId", id);
-    json_put_bool(object, "recalled", !tool->is_dry_run);
-    if (tool->is_dry_run)
+    json_put_bool(object, "recalled", !admin->is_dry_run);
+    if (admin->is_dry_run)
         json_put_bool(object, "dryRun", true);
-    return tool_print_json(tool, object);
+    return tool_print_json(admin, object);
 }
 
 /* ---- by id, as an operator ------------------------------------------------------------------- */
@@ -94,14 +94,14 @@ static bool on_timer(struct tool_search *search, uint32_t shard,
 static int timer_recall(
     const struct tool_search *search, const char *topic, const struct timer *timer, bool *is_late)
 {
-    struct tool *tool = search->meta->tool;
+    struct admin *admin = search->meta->admin;
     uint8_t bytes[4 * sizeof(uint64_t)];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct tool_asked asked;
+    struct admin_asked asked;
 
-    if (tool->is_dry_run) {
-        *is_late |= timer->due_ms <= env_wall_ms(tool->env);
-        return TOOL_DONE;
+    if (admin->is_dry_run) {
+        *is_late |= timer->due_ms <= env_wall_ms(admin->env);
+        return ADMIN_DONE;
     }
     writer_u64_le(&out, search->query.topic.value);
     writer_u64_le(&out, timer->number);
@@ -112,21 +112,22 @@ static int timer_recall(
         .verb = ASK_RECALL,
         .note = { bytes_from_text(topic), bytes_from_text(search->what), false },
         .bytes = writer_slice(&out) };
-    int code = tool_ask(search->meta, &request, search->what, &asked);
-    if (code == TOOL_DONE)
-        code = tool_ask_report(&request, &asked, STATUS_EXPIRED, search->what);
-    *is_late |= code == TOOL_DONE && asked.answers[0].status == STATUS_EXPIRED;
-    tool_ask_free(search->meta, &asked);
+    int code = admin_ask(search->meta, &request, search->what, &asked);
+    if (code == ADMIN_DONE)
+        code =
+            admin_ask_report(search->meta->admin, &request, &asked, STATUS_EXPIRED, search->what);
+    *is_late |= code == ADMIN_DONE && asked.answers[0].status == STATUS_EXPIRED;
+    admin_ask_free(search->meta, &asked);
     return code;
 }
 
-static int recall_by_id(struct tool *tool, const struct tool_args *args)
+static int recall_by_id(struct admin *admin, const struct admin_args *args)
 {
     struct timers timers = { 0 };
     char what[128];
     bool is_late = false;
-    int code = tool_kind_begin(tool, args, &tool_search_kind);
-    struct tool_search search = { .meta = tool->service,
+    int code = admin_kind_begin(admin, args, &tool_search_kind);
+    struct tool_search search = { .meta = admin->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_ID,
@@ -137,26 +138,26 @@ static int recall_by_id(struct tool *tool, const struct tool_args *args)
         .context = &timers };
 
     (void)text_format(what, sizeof(what), "message %.100s", args->words[1]);
-    if (code == TOOL_DONE)
-        code = message_sender_check_format(tool->service, what);
-    if (code == TOOL_DONE)
-        code = tool_search_topic(tool->service, args->words[0], &search.query.topic);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
+        code = message_sender_check_format(admin->service, what);
+    if (code == ADMIN_DONE)
+        code = tool_search_topic(admin->service, args->words[0], &search.query.topic);
+    if (code == ADMIN_DONE)
         code = tool_search_run(&search);
-    if (code == TOOL_DONE && timers.has_more)
-        return tool_fail(TOOL_REFUSED, what, "recall each by its handle",
+    if (code == ADMIN_DONE && timers.has_more)
+        return tool_fail(ADMIN_REFUSED, what, "recall each by its handle",
             "more than %u delayed messages have this id, so none was recalled", TIMERS_MAX);
-    if (code == TOOL_DONE && timers.count == 0 && !timers.is_queued)
+    if (code == ADMIN_DONE && timers.count == 0 && !timers.is_queued)
         return tool_search_none(&search, "no delayed message of this topic has this id",
             "with --instance, give the message id and not the recall handle");
-    for (uint32_t i = 0; code == TOOL_DONE && i < timers.count; i++)
+    for (uint32_t i = 0; code == ADMIN_DONE && i < timers.count; i++)
         code = timer_recall(&search, args->words[0], &timers.found[i], &is_late);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     if (is_late || timers.is_queued)
-        return tool_fail(TOOL_CONFLICT, what, NULL,
+        return tool_fail(ADMIN_CONFLICT, what, NULL,
             "too late to recall the message: its delivery time has come");
-    return tool_search_check(&search, recalled_print(tool, args->words[1]));
+    return tool_search_check(&search, recalled_print(admin, args->words[1]));
 }
 
 /* ---- by handle, as a client ------------------------------------------------------------------ */
@@ -181,42 +182,42 @@ static void on_answer(void *context, const void *message)
     (void)text_copy(recalled->id, sizeof(recalled->id), bytes_from_text(answer->message_id));
 }
 
-static int recall_by_handle(struct tool *tool, const struct tool_args *args)
+static int recall_by_handle(struct admin *admin, const struct admin_args *args)
 {
     Apache__Rocketmq__V2__RecallMessageRequest request =
         APACHE__ROCKETMQ__V2__RECALL_MESSAGE_REQUEST__INIT;
     Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
     struct recalled recalled = { 0 };
-    struct tool_client_call call = { .method = "RecallMessage",
+    struct admin_client_call call = { .method = "RecallMessage",
         .request = &request.base,
-        .timeout_ms = tool->timeout_ms,
+        .timeout_ms = admin->timeout_ms,
         .answer = &apache__rocketmq__v2__recall_message_response__descriptor,
         .on_message = on_answer,
         .context = &recalled };
-    struct tool_client_config config;
-    struct tool_client *client;
-    int code = tool_client_load(tool, tool_args_text(args, "client", NULL), &config);
+    struct admin_client_config config;
+    struct admin_client *client;
 
-    if (code == TOOL_DONE)
-        code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &client);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(admin_client_load(admin, admin_args_text(args, "client", NULL), &config));
+    ADMIN_TRY(admin_client_open(admin, &config, admin_deadline_ns(admin), false, &client));
     topic.name = (char *)(uintptr_t)args->words[0];
     request.topic = &topic;
     request.recall_handle = (char *)(uintptr_t)args->words[1];
-    tool_client_run(client, &call);
+    admin_client_run(client, &call);
     if (call.status != STATUS_OK)
-        return tool_fail(tool_exit_of(call.status), topic.name, NULL, "%s", call.text);
+        return tool_fail(admin_code_of(call.status), topic.name, NULL, "%s", call.text);
     if (recalled.code == 0)
-        return tool_fail(TOOL_UNCERTAIN, topic.name, NULL, "cannot read the server's response");
+        return tool_fail(ADMIN_UNCERTAIN, topic.name, NULL, "cannot read the server's response");
     if (recalled.code != CODE_OK)
-        return tool_fail(cmd_message_exit(recalled.code), topic.name, NULL, "%s", recalled.text);
-    return recalled_print(tool, recalled.id);
+        return tool_fail(admin_client_code(recalled.code), topic.name, NULL, "%s", recalled.text);
+    return recalled_print(admin, recalled.id);
 }
 
-int cmd_message_recall(struct tool *tool, const struct tool_args *args)
+int cmd_message_recall(struct admin *admin, const struct admin_args *args)
 {
-    if (tool_args_has(args, "instance"))
-        return recall_by_id(tool, args);
-    return recall_by_handle(tool, args);
+    if (admin_args_has(args, "instance"))
+        return recall_by_id(admin, args);
+    if (admin->is_dry_run)
+        return tool_fail(ADMIN_USAGE, "--dry-run", "-h lists the flags",
+            "this command does not support it without --instance");
+    return recall_by_handle(admin, args);
 }

@@ -6,8 +6,8 @@
 
 #include "base/text.h"
 #include "net/proto/limits.h"
+#include "tools/admin/admin_limit.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
-#include "tools/tidectl/tool_limit.h"
 
 #define POLL_MS_MAX    20000u
 #define GRACE_MS       3000u /* a poll's deadline behind its await time, as the SDKs have it */
@@ -15,8 +15,8 @@
 #define ROUTE_TIMEOUT_MS 1000u
 
 struct receiving {
-    struct tool *tool;
-    struct tool_client *client;
+    struct admin *admin;
+    struct admin_client *client;
     const char *topic, *group, *expression;
     bool is_sql;
     uint64_t count, wait_ms, invisible_ms;
@@ -42,7 +42,7 @@ static void keep(struct receiving *receiving, const Apache__Rocketmq__V2__Messag
     bool has_tag = system->has_tag_case == APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_TAG_TAG;
     char body[80];
 
-    json_append(receiving->messages, cmd_message_json(receiving->tool->mem, message));
+    json_append(receiving->messages, cmd_message_json(receiving->admin->mem, message));
     cmd_message_body(message, body, sizeof(body));
     tool_table_cell(&receiving->table, "%s", system->message_id);
     tool_table_cell(&receiving->table, "%s", has_tag ? system->tag : "");
@@ -81,8 +81,8 @@ static void duration_set(Google__Protobuf__Duration *duration, uint64_t ms)
     duration->nanos = (int32_t)(ms % 1000) * 1000000;
 }
 
-/* One poll. An enum tool_exit; receiving->text says why not. */
-static enum tool_exit poll_once(struct receiving *receiving, uint64_t wait_ms)
+/* One poll. An enum admin_code; receiving->text says why not. */
+static enum admin_code poll_once(struct receiving *receiving, uint64_t wait_ms)
 {
     Apache__Rocketmq__V2__ReceiveMessageRequest request =
         APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_REQUEST__INIT;
@@ -92,7 +92,7 @@ static enum tool_exit poll_once(struct receiving *receiving, uint64_t wait_ms)
     Apache__Rocketmq__V2__FilterExpression filter = APACHE__ROCKETMQ__V2__FILTER_EXPRESSION__INIT;
     Google__Protobuf__Duration invisible = GOOGLE__PROTOBUF__DURATION__INIT;
     Google__Protobuf__Duration polling = GOOGLE__PROTOBUF__DURATION__INIT;
-    struct tool_client_call call = { .method = "ReceiveMessage",
+    struct admin_client_call call = { .method = "ReceiveMessage",
         .request = &request.base,
         .timeout_ms = wait_ms + GRACE_MS,
         .answer = &apache__rocketmq__v2__receive_message_response__descriptor,
@@ -117,14 +117,14 @@ static enum tool_exit poll_once(struct receiving *receiving, uint64_t wait_ms)
     request.long_polling_timeout = &polling;
     receiving->code = 0;
     receiving->batch = 0;
-    tool_client_run(receiving->client, &call);
+    admin_client_run(receiving->client, &call);
     if (call.status != STATUS_OK) {
         (void)text_copy(receiving->text, sizeof(receiving->text), bytes_from_text(call.text));
-        return call.status == STATUS_UNSUPPORTED ? TOOL_FAILED : TOOL_UNREACHABLE;
+        return call.status == STATUS_UNSUPPORTED ? ADMIN_FAILED : ADMIN_UNREACHABLE;
     }
     return receiving->code == CODE_NOTHING || (receiving->code == 0 && receiving->batch > 0)
-               ? TOOL_DONE
-               : cmd_message_exit(receiving->code);
+               ? ADMIN_DONE
+               : admin_client_code(receiving->code);
 }
 
 static void on_ack_message(void *context, const void *message)
@@ -149,7 +149,7 @@ static void ack_batch(struct receiving *receiving)
     Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
     Apache__Rocketmq__V2__AckMessageEntry entries[RECEIVE_MESSAGES_MAX];
     Apache__Rocketmq__V2__AckMessageEntry *list[RECEIVE_MESSAGES_MAX];
-    struct tool_client_call call = { .method = "AckMessage",
+    struct admin_client_call call = { .method = "AckMessage",
         .request = &request.base,
         .timeout_ms = ACK_TIMEOUT_MS,
         .answer = &apache__rocketmq__v2__ack_message_response__descriptor,
@@ -168,7 +168,7 @@ static void ack_batch(struct receiving *receiving)
     request.topic = &topic;
     request.n_entries = receiving->batch;
     request.entries = list;
-    tool_client_run(receiving->client, &call);
+    admin_client_run(receiving->client, &call);
     if (call.status != STATUS_OK)
         (void)text_copy(receiving->text, sizeof(receiving->text), bytes_from_text(call.text));
 }
@@ -184,32 +184,32 @@ static bool is_lite_topic(struct receiving *receiving)
 {
     char text[sizeof(receiving->text)];
 
-    if (!tool_limit_is_over(receiving->tool))
+    if (!admin_limit_is_over(receiving->admin))
         (void)cmd_message_route(
             receiving->client, receiving->topic, ROUTE_TIMEOUT_MS, on_queue, receiving, text);
     return receiving->is_lite;
 }
 
 /* It polls at least once, so that `--wait 0s` gets the messages that are ready. */
-static enum tool_exit poll_all(struct receiving *receiving)
+static enum admin_code poll_all(struct receiving *receiving)
 {
-    struct tool *tool = receiving->tool;
-    uint64_t quiet_until_ns = env_now_ns(tool->env) + receiving->wait_ms * 1000000u;
-    enum tool_exit outcome = TOOL_DONE;
+    struct admin *admin = receiving->admin;
+    uint64_t quiet_until_ns = env_now_ns(admin->env) + receiving->wait_ms * 1000000u;
+    enum admin_code outcome = ADMIN_DONE;
 
-    for (bool is_first = true; outcome == TOOL_DONE && receiving->received < receiving->count;
-         is_first = false) {
-        uint64_t until_ns = u64_min(quiet_until_ns, tool_limit_end_ns(tool));
-        uint64_t left_ns = until_ns - u64_min(env_now_ns(tool->env), until_ns);
+    for (bool is_first = true; outcome == ADMIN_DONE && receiving->received < receiving->count;
+        is_first = false) {
+        uint64_t until_ns = u64_min(quiet_until_ns, admin_limit_end_ns(admin));
+        uint64_t left_ns = until_ns - u64_min(env_now_ns(admin->env), until_ns);
 
-        if (!is_first && (tool_limit_is_over(tool) || (left_ns == 0 && receiving->batch == 0)))
+        if (!is_first && (admin_limit_is_over(admin) || (left_ns == 0 && receiving->batch == 0)))
             break;
         outcome = poll_once(receiving, u64_min(left_ns / 1000000u + 1, POLL_MS_MAX));
-        if (is_first && outcome == TOOL_DONE && receiving->received == 0 &&
+        if (is_first && outcome == ADMIN_DONE && receiving->received == 0 &&
             is_lite_topic(receiving))
             break;
         if (receiving->batch > 0) {
-            quiet_until_ns = env_now_ns(tool->env) + receiving->wait_ms * 1000000u;
+            quiet_until_ns = env_now_ns(admin->env) + receiving->wait_ms * 1000000u;
             if (receiving->is_acking)
                 ack_batch(receiving);
         }
@@ -217,67 +217,65 @@ static enum tool_exit poll_all(struct receiving *receiving)
     return outcome;
 }
 
-static int report(struct receiving *receiving, enum tool_exit code)
+static int report(struct receiving *receiving, enum admin_code code)
 {
-    if (receiving->tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_u64(object, "received", receiving->received);
         json_put_u64(object, "acked", receiving->acked);
         json_put(object, "messages", receiving->messages);
-        (void)tool_print_json(receiving->tool, object);
+        (void)tool_print_json(receiving->admin, object);
     } else {
         tool_table_print(&receiving->table);
         printf("received %" PRIu64 ", acknowledged %" PRIu64 "\n", receiving->received,
             receiving->acked);
     }
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return tool_fail(code, receiving->topic, NULL, "%s",
             receiving->text[0] != 0 ? receiving->text : "cannot read the server's response");
     if (receiving->is_lite)
-        return tool_fail(TOOL_NOT_FOUND, receiving->topic,
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic,
             "`tidectl message query TOPIC --time -15m` shows its messages",
             "the topic is of type LITE, and only a lite consumer can receive from it");
     if (receiving->is_acking && receiving->acked < receiving->received)
-        return tool_fail(TOOL_UNCERTAIN, receiving->topic,
+        return tool_fail(ADMIN_UNCERTAIN, receiving->topic,
             "unacknowledged messages will be delivered again",
             "only %" PRIu64 " of %" PRIu64 " messages were acknowledged: %s", receiving->acked,
             receiving->received, receiving->text);
-    if (receiving->received < receiving->count && tool_limit_is_over(receiving->tool))
-        return tool_fail(TOOL_NOT_FOUND, receiving->topic, NULL,
+    if (receiving->received < receiving->count && admin_limit_is_over(receiving->admin))
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic, NULL,
             "only %" PRIu64 " of %" PRIu64 " messages arrived before --timeout expired",
             receiving->received, receiving->count);
     if (receiving->received < receiving->count)
-        return tool_fail(TOOL_NOT_FOUND, receiving->topic, NULL,
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic, NULL,
             "only %" PRIu64 " of %" PRIu64 " messages arrived, then none for %" PRIu64 " ms",
             receiving->received, receiving->count, receiving->wait_ms);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-int cmd_message_receive(struct tool *tool, const struct tool_args *args)
+int cmd_message_receive(struct admin *admin, const struct admin_args *args)
 {
-    struct receiving *receiving = (struct receiving *)mem_alloc(tool->mem, sizeof(*receiving));
-    struct tool_client_config config;
-    int code = tool_client_load(tool, tool_args_text(args, "client", NULL), &config);
+    struct receiving *receiving = (struct receiving *)mem_alloc(admin->mem, sizeof(*receiving));
+    struct admin_client_config config;
 
-    if (code != TOOL_DONE)
-        return code;
-    if (tool_args_has(args, "sql") && tool_args_has(args, "tag"))
-        return tool_fail(TOOL_USAGE, "--sql", "put the tag into the expression: TAGS = 'a' AND ...",
+    ADMIN_TRY(admin_client_load(admin, admin_args_text(args, "client", NULL), &config));
+    if (admin_args_has(args, "sql") && admin_args_has(args, "tag"))
+        return tool_fail(ADMIN_USAGE, "--sql",
+            "put the tag into the expression: TAGS = 'a' AND ...",
             "this flag cannot be combined with --tag");
-    receiving->tool = tool;
+    receiving->admin = admin;
     receiving->topic = args->words[0];
-    receiving->group = tool_args_text(args, "group", config.group);
-    receiving->is_sql = tool_args_has(args, "sql");
-    receiving->expression = tool_args_text(args, receiving->is_sql ? "sql" : "tag", "*");
-    receiving->count = tool_args_number(args, "count", 1);
-    receiving->wait_ms = tool_args_number(args, "wait", 10000);
-    receiving->invisible_ms = tool_args_number(args, "invisible", 30000);
-    receiving->is_acking = tool_args_has(args, "ack");
+    receiving->group = admin_args_text(args, "group", config.group);
+    receiving->is_sql = admin_args_has(args, "sql");
+    receiving->expression = admin_args_text(args, receiving->is_sql ? "sql" : "tag", "*");
+    receiving->count = admin_args_number(args, "count", 1);
+    receiving->wait_ms = admin_args_number(args, "wait", 10000);
+    receiving->invisible_ms = admin_args_number(args, "invisible", 30000);
+    receiving->is_acking = admin_args_has(args, "ack");
     receiving->messages = json_make_array();
-    tool_table_init(&receiving->table, tool, heads);
-    code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &receiving->client);
-    if (code != TOOL_DONE)
-        return code;
+    tool_table_init(&receiving->table, admin, heads);
+    ADMIN_TRY(
+        admin_client_open(admin, &config, admin_deadline_ns(admin), false, &receiving->client));
     return report(receiving, poll_all(receiving));
 }

@@ -15,7 +15,7 @@ struct shard_standing {
 };
 
 struct telling {
-    struct tool *tool;
+    struct admin *admin;
     struct story story;
     struct shard_standing *standings;
     uint32_t standing_count;
@@ -74,7 +74,7 @@ static void place_put(const struct telling *telling, struct json_value *object, 
 {
     if (story_is_resent(&telling->story, shard, place))
         place.queue = QUEUE_RESENT_FIRST;
-    tool_search_put_place(telling->tool->service, object, place);
+    tool_search_put_place(telling->admin->service, object, place);
 }
 
 /* Of an object with place_put(). */
@@ -180,7 +180,7 @@ static void detail_text(const struct story_event *event, const char *place, char
 
 static struct json_value *event_json(const struct telling *telling, const struct story_event *event)
 {
-    const struct tool_meta *meta = telling->tool->service;
+    const struct admin_meta *meta = telling->admin->service;
     struct json_value *object = json_make_object();
     char place[DETAIL_BYTES], detail[DETAIL_BYTES] = "";
 
@@ -247,10 +247,10 @@ static const char *standing_text(
     return "passed";
 }
 
-static bool is_paused(const struct tool_meta *meta, struct group_id group)
+static bool is_paused(const struct admin_meta *meta, struct group_id group)
 {
-    for (const struct meta_row *row = tool_view_next(&meta->view, META_TABLE_GROUP, NULL);
-        row != NULL; row = tool_view_next(&meta->view, META_TABLE_GROUP, row)) {
+    for (const struct meta_row *row = admin_view_next(&meta->view, META_TABLE_GROUP, NULL);
+        row != NULL; row = admin_view_next(&meta->view, META_TABLE_GROUP, row)) {
         if (row->group.id.value == group.value)
             return row->group.is_paused;
     }
@@ -263,10 +263,10 @@ static struct json_value *standing_json(
     struct json_value *object = json_make_object();
     char detail[DETAIL_BYTES] = "";
 
-    tool_search_put_group(telling->tool->service, object, at->standing.group);
+    tool_search_put_group(telling->admin->service, object, at->standing.group);
     place_put(telling, object, at->shard, at->standing.place);
     json_put_text(object, "state", standing_text(&telling->story, at, detail));
-    if (at->standing.state != SEARCH_DONE && is_paused(telling->tool->service, at->standing.group))
+    if (at->standing.state != SEARCH_DONE && is_paused(telling->admin->service, at->standing.group))
         (void)text_format(
             detail + strlen(detail), sizeof(detail) - strlen(detail), "; the group is paused");
     json_put_text(object, "detail", detail);
@@ -292,7 +292,7 @@ static const char *no_standing_text(const struct telling *telling)
     bool was_delivered = false;
 
     for (uint32_t i = 0; i < story->event_count; i++) {
-        if (tool_search_is_deleted(telling->tool->service, story->events[i].place.topic))
+        if (tool_search_is_deleted(telling->admin->service, story->events[i].place.topic))
             return "The message's topic was deleted, so no group can receive the message any more.";
         was_delivered |= story->events[i].kind == STORY_DELIVERED;
     }
@@ -326,7 +326,7 @@ static const struct tool_column standing_columns[] = {
 
 static int print(const struct telling *telling)
 {
-    struct tool *tool = telling->tool;
+    struct admin *admin = telling->admin;
     struct json_value *object = json_make_object();
     struct json_value *events = json_make_array(), *groups = json_make_array();
 
@@ -343,46 +343,46 @@ static int print(const struct telling *telling)
     if (telling->story.is_cut)
         tool_say("note: the message has more than %u events or %u copies; the rest are not shown",
             STORY_EVENTS_MAX, STORY_COPIES_MAX);
-    if (tool->output == TOOL_JSON)
-        return tool_print_json(tool, object);
-    tool_print_table(tool, event_columns, events);
+    if (tool_is_json())
+        return tool_print_json(admin, object);
+    tool_print_table(admin, event_columns, events);
     printf("\n");
     if (telling->standing_count > 0)
-        tool_print_table(tool, standing_columns, groups);
+        tool_print_table(admin, standing_columns, groups);
     else
         printf("%s\n", no_standing_text(telling));
     json_release(object);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-int cmd_message_story(struct tool *tool, const struct tool_args *args)
+int cmd_message_story(struct admin *admin, const struct admin_args *args)
 {
-    struct telling telling = { .tool = tool };
+    struct telling telling = { .admin = admin };
     struct tool_search search;
     char what[128];
-    int code = cmd_message_by_id(tool, args, what, &search);
+    int code = cmd_message_by_id(admin, args, what, &search);
 
     search.on_hit = on_hit;
     search.on_standing = on_standing;
     search.context = &telling;
-    story_init(&telling.story, tool->mem, search.query.text);
+    story_init(&telling.story, admin->mem, search.query.text);
     telling.standings = (struct shard_standing *)mem_alloc(
-        tool->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
+        admin->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
     telling.to_ms = search.query.to_ms;
     search.query.to_ms = 0;
     telling.topic = search.query.topic;
     search.query.topic = (struct topic_id){ 0 };
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = tool_search_run(&search);
     search.query.to_ms = telling.to_ms;
-    if (code == TOOL_DONE && !telling.is_in_time)
+    if (code == ADMIN_DONE && !telling.is_in_time)
         code = cmd_message_no_id(&search);
-    while (code == TOOL_DONE && story_next(&telling.story, &search.shard, &search.query))
+    while (code == ADMIN_DONE && story_next(&telling.story, &search.shard, &search.query))
         code = tool_search_run(&search);
     story_finish(&telling.story);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = tool_search_check(&search, print(&telling));
     story_deinit(&telling.story);
-    mem_free(tool->mem, telling.standings);
+    mem_free(admin->mem, telling.standings);
     return code;
 }

@@ -14,7 +14,7 @@
 
 #include "base/text.h"
 #include "net/proto/limits.h"
-#include "tools/tidectl/cli/cli_text.h"
+#include "tools/admin/admin_text.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
@@ -33,7 +33,7 @@
 #define NS_PER_MS           UINT64_C(1000000)
 
 struct tail_queue {
-    struct tool_client_call call;
+    struct admin_client_call call;
     struct tail *tail;
     char broker[NAME_BYTES_MAX + 16];
     int32_t id;
@@ -46,9 +46,9 @@ struct tail_queue {
 };
 
 struct tail {
-    struct tool *tool;
-    struct tool_client *client; /* NULL: to be connected */
-    struct tool_client_config config;
+    struct admin *admin;
+    struct admin_client *client; /* NULL: to be connected */
+    struct admin_client_config config;
     const char *topic, *expression;
     bool is_sql;
     struct message_from from;
@@ -60,21 +60,21 @@ struct tail {
     bool is_lost, is_over;
     char endpoints[ENDPOINTS_MAX][ENV_HOST_BYTES_MAX + 8];
     unsigned endpoint_count, endpoint;
-    enum tool_exit outcome;
+    enum admin_code outcome;
     char text[256];
 };
 
 static uint64_t now_ns(const struct tail *tail)
 {
-    return env_now_ns(tail->tool->env);
+    return env_now_ns(tail->admin->env);
 }
 
-static void tail_end(struct tail *tail, enum tool_exit outcome)
+static void tail_end(struct tail *tail, enum admin_code outcome)
 {
     if (!tail->is_over)
         tail->outcome = outcome;
     tail->is_over = true;
-    tool_wake(tail->tool);
+    admin_wake(tail->admin);
 }
 
 static void keep_text(struct tail *tail, const char *text)
@@ -90,9 +90,9 @@ static bool is_answer(int code)
 /* An answer with this code will not be another one next time. */
 static bool is_final(int code)
 {
-    enum tool_exit kind = cmd_message_exit(code);
+    enum admin_code kind = admin_client_code(code);
 
-    return kind == TOOL_DENIED || kind == TOOL_NOT_FOUND || kind == TOOL_USAGE ||
+    return kind == ADMIN_DENIED || kind == ADMIN_NOT_FOUND || kind == ADMIN_USAGE ||
            code == CODE_UNSUPPORTED;
 }
 
@@ -131,7 +131,7 @@ static void print_line(const Apache__Rocketmq__V2__Message *message)
     for (size_t i = 0; i < ARRAY_COUNT(texts); i++) {
         char escaped[PROPERTIES_BYTES_MAX + 1];
 
-        cli_text_escape(texts[i], false, escaped, sizeof(escaped));
+        admin_text_escape(texts[i], false, escaped, sizeof(escaped));
         printf("  %s", escaped);
     }
     printf("\n");
@@ -146,18 +146,18 @@ static void print_message(struct tail_queue *queue, const Apache__Rocketmq__V2__
         return;
     queue_move(queue, offset + 1);
     tail->last_ns = now_ns(tail);
-    if (tail->tool->output == TOOL_JSON) {
-        struct json_value *object = cmd_message_json(tail->tool->mem, message);
-        char *line = json_print(tail->tool->mem, object, JSON_STYLE_LINE);
+    if (tool_is_json()) {
+        struct json_value *object = cmd_message_json(tail->admin->mem, message);
+        char *line = json_print(tail->admin->mem, object, JSON_STYLE_LINE);
 
         printf("%s\n", line);
-        mem_free(tail->tool->mem, line);
+        mem_free(tail->admin->mem, line);
         json_release(object);
     } else {
         print_line(message);
     }
     if (++tail->printed == tail->count)
-        tail_end(tail, TOOL_DONE);
+        tail_end(tail, ADMIN_DONE);
 }
 
 /* ---- one queue ------------------------------------------------------------------------------- */
@@ -180,7 +180,7 @@ static void queue_name_fill(struct queue_name *name, struct tail_queue *queue)
     name->queue.id = queue->id;
 }
 
-static void queue_end(struct tool_client_call *call)
+static void queue_end(struct admin_client_call *call)
 {
     struct tail_queue *queue = (struct tail_queue *)call->context;
     struct tail *tail = queue->tail;
@@ -196,10 +196,10 @@ static void queue_end(struct tool_client_call *call)
         keep_text(tail, call->text);
     if (call->status == STATUS_UNSUPPORTED ||
         (call->status == STATUS_OK && !is_answered && is_final(queue->code)))
-        tail_end(tail, queue->code == 0 ? TOOL_FAILED : cmd_message_exit(queue->code));
+        tail_end(tail, queue->code == 0 ? ADMIN_FAILED : admin_client_code(queue->code));
     if (fflush(stdout) != 0) /* who read it went away */
-        tail_end(tail, TOOL_DONE);
-    tool_wake(tail->tool);
+        tail_end(tail, ADMIN_DONE);
+    admin_wake(tail->admin);
 }
 
 static void queue_status(struct tail_queue *queue, const Apache__Rocketmq__V2__Status *status)
@@ -255,14 +255,14 @@ static void queue_place(struct tail_queue *queue)
         time.nanos = (int32_t)(from->value % 1000) * 1000000;
         request.timestamp = &time;
     }
-    queue->call = (struct tool_client_call){ .method = "QueryOffset",
+    queue->call = (struct admin_client_call){ .method = "QueryOffset",
         .request = &request.base,
         .timeout_ms = GRACE_MS,
         .answer = &apache__rocketmq__v2__query_offset_response__descriptor,
         .on_message = on_place,
         .on_end = queue_end,
         .context = queue };
-    queue->is_busy = tool_client_start(queue->tail->client, &queue->call);
+    queue->is_busy = admin_client_start(queue->tail->client, &queue->call);
 }
 
 static void on_pull(void *context, const void *message)
@@ -310,14 +310,14 @@ static void queue_pull(struct tail_queue *queue)
     request.batch_size = RECEIVE_MESSAGES_MAX;
     request.filter_expression = &filter;
     request.long_polling_timeout = &polling;
-    queue->call = (struct tool_client_call){ .method = "PullMessage",
+    queue->call = (struct admin_client_call){ .method = "PullMessage",
         .request = &request.base,
         .timeout_ms = wait_ms + GRACE_MS,
         .answer = &apache__rocketmq__v2__pull_message_response__descriptor,
         .on_message = on_pull,
         .on_end = queue_end,
         .context = queue };
-    queue->is_busy = tool_client_start(tail->client, &queue->call);
+    queue->is_busy = admin_client_start(tail->client, &queue->call);
 }
 
 /* ---- the topic ------------------------------------------------------------------------------- */
@@ -362,7 +362,7 @@ static void queue_note(void *context, const Apache__Rocketmq__V2__MessageQueue *
             strcmp(tail->queues[i]->broker, from->broker->name) == 0)
             return;
     }
-    struct tail_queue *queue = (struct tail_queue *)mem_alloc(tail->tool->mem, sizeof(*queue));
+    struct tail_queue *queue = (struct tail_queue *)mem_alloc(tail->admin->mem, sizeof(*queue));
     tail->gained_ns = now_ns(tail);
     queue->tail = tail;
     queue->id = from->id;
@@ -372,7 +372,7 @@ static void queue_note(void *context, const Apache__Rocketmq__V2__MessageQueue *
     if (tail->route_ns == 0 && tail->from.kind == MESSAGE_FROM_OFFSET)
         queue->offset = tail->from.value;
     tail->queues = (struct tail_queue **)mem_realloc(
-        tail->tool->mem, (void *)tail->queues, (tail->queue_count + 1) * sizeof(queue));
+        tail->admin->mem, (void *)tail->queues, (tail->queue_count + 1) * sizeof(queue));
     tail->queues[tail->queue_count++] = queue;
 }
 
@@ -382,26 +382,26 @@ static bool tail_prepare(struct tail *tail)
     uint64_t now = now_ns(tail);
 
     if (tail->is_lost && tail->client != NULL) {
-        tool_client_close(tail->client);
+        admin_client_close(tail->client);
         tail->client = NULL;
     }
     tail->is_lost = false;
     if (tail->client == NULL) {
         tail->config.endpoint = tail->endpoints[tail->endpoint++ % tail->endpoint_count];
-        if (tool_client_open(tail->tool, &tail->config, now + CONNECT_MS * NS_PER_MS, true,
-                &tail->client) != TOOL_DONE)
+        if (admin_client_open(tail->admin, &tail->config, now + CONNECT_MS * NS_PER_MS, true,
+                &tail->client) != ADMIN_DONE)
             return false;
     } else if (tail->route_ns != 0 && now < tail->route_ns + ROUTE_MS * NS_PER_MS) {
         return true;
     }
-    enum tool_exit outcome =
+    enum admin_code outcome =
         cmd_message_route(tail->client, tail->topic, GRACE_MS, queue_note, tail, tail->text);
-    tail->is_lost = outcome == TOOL_UNREACHABLE;
-    if (outcome == TOOL_DONE)
+    tail->is_lost = outcome == ADMIN_UNREACHABLE;
+    if (outcome == ADMIN_DONE)
         tail->route_ns = now;
-    else if (outcome == TOOL_DENIED || outcome == TOOL_NOT_FOUND || outcome == TOOL_USAGE)
+    else if (outcome == ADMIN_DENIED || outcome == ADMIN_NOT_FOUND || outcome == ADMIN_USAGE)
         tail_end(tail, outcome);
-    return outcome == TOOL_DONE;
+    return outcome == ADMIN_DONE;
 }
 
 /* When --wait is over unless a message comes. */
@@ -444,7 +444,7 @@ static uint64_t tail_ask(struct tail *tail)
  * to look again. */
 static uint64_t tail_on_quiet(struct tail *tail)
 {
-    uint64_t until_ns = tail->gained_ns + tail->tool->timeout_ms * NS_PER_MS;
+    uint64_t until_ns = tail->gained_ns + tail->admin->timeout_ms * NS_PER_MS;
     uint32_t behind = 0;
     const char *why = "";
 
@@ -456,7 +456,7 @@ static uint64_t tail_on_quiet(struct tail *tail)
             why = queue->why;
     }
     if (tail->route_ns != 0 && behind == 0) {
-        tail_end(tail, TOOL_DONE);
+        tail_end(tail, ADMIN_DONE);
     } else if (now_ns(tail) >= until_ns) {
         if (tail->route_ns != 0)
             (void)text_format(tail->text, sizeof(tail->text),
@@ -464,7 +464,7 @@ static uint64_t tail_on_quiet(struct tail *tail)
                 tail->queue_count, why[0] == 0 ? "" : ": ", why);
         else if (tail->text[0] == 0)
             keep_text(tail, "the node did not respond");
-        tail_end(tail, TOOL_UNREACHABLE);
+        tail_end(tail, ADMIN_UNREACHABLE);
     }
     return until_ns;
 }
@@ -482,7 +482,7 @@ static void tail_follow(struct tail *tail)
         if (!tail->is_over)
             until_ns = u64_min(until_ns, now_ns(tail) < quiet_ns ? quiet_ns : tail_on_quiet(tail));
         if (!tail->is_over)
-            (void)tool_wait(tail->tool, until_ns);
+            (void)admin_wait(tail->admin, until_ns);
     }
 }
 
@@ -492,49 +492,47 @@ static void on_signal(void *context, int signal)
 
     (void)signal;
     tool_say("%" PRIu64 " messages", tail->printed);
-    _exit(TOOL_DONE); /* every answer was flushed, and nothing is kept for it anywhere */
+    _exit(ADMIN_DONE); /* every answer was flushed, and nothing is kept for it anywhere */
 }
 
-int cmd_message_tail(struct tool *tool, const struct tool_args *args)
+int cmd_message_tail(struct admin *admin, const struct admin_args *args)
 {
-    if (tool_args_has(args, "cursor") || tool_args_has(args, "instance") ||
-        tool_args_has(args, "body-limit"))
-        return cmd_message_page(tool, args);
-    struct tail *tail = (struct tail *)mem_alloc(tool->mem, sizeof(*tail));
-    const char *from = tool_args_text(args, "from", "latest");
-    int code = tool_client_load(tool, tool_args_text(args, "client", NULL), &tail->config);
+    if (admin_args_has(args, "cursor") || admin_args_has(args, "instance") ||
+        admin_args_has(args, "body-limit"))
+        return cmd_message_page(admin, args);
+    struct tail *tail = (struct tail *)mem_alloc(admin->mem, sizeof(*tail));
+    const char *from = admin_args_text(args, "from", "latest");
 
-    if (code != TOOL_DONE)
-        return code;
-    if (message_from_parse(from, env_wall_ms(tool->env), &tail->from) != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--from",
+    ADMIN_TRY(admin_client_load(admin, admin_args_text(args, "client", NULL), &tail->config));
+    if (message_from_parse(from, env_wall_ms(admin->env), &tail->from) != STATUS_OK)
+        return tool_fail(ADMIN_USAGE, "--from",
             "use earliest, latest, an offset such as 4711, -10, -15m, or a time such as "
             "2026-12-18T04:42:00Z",
             "invalid value \"%s\"", from);
-    if (tool_args_has(args, "sql") && tool_args_has(args, "tag"))
-        return tool_fail(TOOL_USAGE, "--sql", "put the tag into the expression: TAGS = 'a' AND ...",
+    if (admin_args_has(args, "sql") && admin_args_has(args, "tag"))
+        return tool_fail(ADMIN_USAGE, "--sql",
+            "put the tag into the expression: TAGS = 'a' AND ...",
             "this flag cannot be combined with --tag");
-    tail->tool = tool;
+    tail->admin = admin;
     tail->topic = args->words[0];
-    tail->is_sql = tool_args_has(args, "sql");
-    tail->expression = tool_args_text(args, tail->is_sql ? "sql" : "tag", "*");
-    tail->count = tool_args_number(args, "count", 0);
-    if (tool_args_has(args, "wait")) /* a wait_ms of 0 stands for "never stop" */
-        tail->wait_ms = u64_max(tool_args_number(args, "wait", 0), 1);
+    tail->is_sql = admin_args_has(args, "sql");
+    tail->expression = admin_args_text(args, tail->is_sql ? "sql" : "tag", "*");
+    tail->count = admin_args_number(args, "count", 0);
+    if (admin_args_has(args, "wait")) /* a wait_ms of 0 stands for "never stop" */
+        tail->wait_ms = u64_max(admin_args_number(args, "wait", 0), 1);
     endpoint_add(tail, tail->config.endpoint);
     tail->endpoint = 1; /* if this one fails, another comes first */
     /* Who is not there at first is a mistake; later it is an outage, and outages end. */
-    code = tool_client_open(tool, &tail->config, tool_deadline_ns(tool), false, &tail->client);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(
+        admin_client_open(admin, &tail->config, admin_deadline_ns(admin), false, &tail->client));
     tail->last_ns = tail->gained_ns = now_ns(tail);
-    env_uv_on_signal(tool->env, on_signal, tail);
+    env_uv_on_signal(admin->env, on_signal, tail);
     tail_follow(tail);
-    if (tail->outcome != TOOL_DONE)
+    if (tail->outcome != ADMIN_DONE)
         return tool_fail(tail->outcome, tail->topic, NULL, "%s", tail->text);
     if (tail->printed < tail->count)
-        return tool_fail(TOOL_NOT_FOUND, tail->topic, NULL,
+        return tool_fail(ADMIN_NOT_FOUND, tail->topic, NULL,
             "only %" PRIu64 " of %" PRIu64 " messages arrived, then none for %" PRIu64 " ms",
             tail->printed, tail->count, tail->wait_ms);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }

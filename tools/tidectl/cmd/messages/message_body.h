@@ -9,5 +9,6 @@
 #include "tools/tidectl/tool.h"
 
 /* `args` has the flags --size and --file, and the body as its second word. `input` is the
- * descriptor of standard input. The caller frees out->base from tool->mem. An enum tool_exit. */
-int message_body_get(struct tool *tool, const struct tool_args *args, int input, struct bytes *out);
+ * descriptor of standard input. The caller frees out->base from admin->mem. An enum admin_code. */
+int message_body_get(
+    struct admin *admin, const struct admin_args *args, int input, struct bytes *out);

@@ -3,30 +3,31 @@
 #pragma once
 
 #include "net/proto/operator_message.h"
-#include "tools/tidectl/tool_client.h"
-#include "tools/tidectl/tool_meta.h"
+#include "tools/admin/admin_client.h"
+#include "tools/admin/admin_command.h"
+#include "tools/admin/admin_meta.h"
 
 struct message_sender {
     uint8_t topic_type; /* out: enum meta_topic_type */
     uint64_t called_ns; /* out: when the last call left */
 
     /* private */
-    struct tool_meta *meta;
+    struct admin_meta *meta;
     const char *topic, *detail; /* borrowed */
     uint32_t turn;              /* chooses the compute node */
     bool is_sequel;
 };
 
-/* Checks that the cluster has the format for the operator's path. Returns an enum tool_exit. */
-int message_sender_check_format(const struct tool_meta *meta, const char *what);
+/* Checks that the cluster has the format for the operator's path. Returns an enum admin_code. */
+int message_sender_check_format(const struct admin_meta *meta, const char *what);
 /* Connects, and looks the topic up in the instance of --instance. `detail` is for the audit.
- * Returns an enum tool_exit. */
-int message_sender_open(struct message_sender *sender, struct tool *tool,
-    const struct tool_args *args, const char *topic, const char *detail);
+ * Returns an enum admin_code. */
+int message_sender_open(struct message_sender *sender, struct admin *admin,
+    const struct admin_args *args, const char *topic, const char *detail);
 /* Sends the first of `records` that can go together; out->count says how many those are. It tries
  * other nodes until `deadline_ns`, and only while nothing can have been stored. It prints nothing:
  * out->text has the reason for a failure. */
-enum tool_exit message_sender_call(struct message_sender *sender, uint8_t flags, uint32_t queue,
+enum admin_code message_sender_call(struct message_sender *sender, uint8_t flags, uint32_t queue,
     struct bytes records, uint64_t deadline_ns, struct operator_sent *out);
-/* Writes the `number`th message id of `run` into `out` (TOOL_MESSAGE_ID_BYTES). */
+/* Writes the `number`th message id of `run` into `out` (ADMIN_MESSAGE_ID_BYTES). */
 void message_sender_id(uint64_t run, uint64_t number, char *out);

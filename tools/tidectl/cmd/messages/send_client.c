@@ -2,8 +2,8 @@
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_limit.h"
 #include "tools/tidectl/cmd/messages/send_run.h"
-#include "tools/tidectl/tool_limit.h"
 
 #define SEND_WINDOW 64
 
@@ -11,12 +11,12 @@ typedef Apache__Rocketmq__V2__Message pb_message;
 typedef Apache__Rocketmq__V2__Message__UserPropertiesEntry pb_property;
 
 struct slot {
-    struct tool_client_call call;
+    struct admin_client_call call;
     struct window *window;
     uint64_t started_ns;
     int code;
     char text[SEND_SENTENCE_BYTES];
-    char id[TOOL_MESSAGE_ID_BYTES];
+    char id[ADMIN_MESSAGE_ID_BYTES];
     bool is_busy;
     int64_t offset;
     char handle[SEND_SENTENCE_BYTES]; /* to recall it by; empty: none */
@@ -24,7 +24,7 @@ struct slot {
 
 struct window {
     struct send_run *sending;
-    struct tool_client *client;
+    struct admin_client *client;
     struct env_timer timer;
     struct slot slots[SEND_WINDOW];
 };
@@ -49,20 +49,20 @@ static void on_send_answer(void *context, const void *message)
     memcpy(slot->window->sending->recall_handle, slot->handle, sizeof(slot->handle));
 }
 
-static void on_send_end(struct tool_client_call *call)
+static void on_send_end(struct admin_client_call *call)
 {
     struct slot *slot = (struct slot *)call->context;
     struct send_run *sending = slot->window->sending;
-    uint64_t took_ns = env_now_ns(sending->tool->env) - slot->started_ns;
+    uint64_t took_ns = env_now_ns(sending->admin->env) - slot->started_ns;
 
     slot->is_busy = false;
     if (call->status != STATUS_OK) {
-        send_run_note_failure(sending, tool_exit_of(call->status), call->text);
+        send_run_note_failure(sending, admin_code_of(call->status), call->text);
         sending->is_stopped = sending->is_stopped || call->status == STATUS_DISCONNECTED;
     } else if (slot->code == 0) {
-        send_run_note_failure(sending, TOOL_UNCERTAIN, "cannot read the server's response");
+        send_run_note_failure(sending, ADMIN_UNCERTAIN, "cannot read the server's response");
     } else if (slot->code != CODE_OK) {
-        send_run_note_failure(sending, cmd_message_exit(slot->code), slot->text);
+        send_run_note_failure(sending, admin_client_code(slot->code), slot->text);
     } else {
         /* The protocol's answer does not name the queue. */
         struct json_value *receipt =
@@ -74,10 +74,10 @@ static void on_send_end(struct tool_client_call *call)
     send_more(slot->window);
 }
 
-static void properties_fill(const struct tool_args *args, pb_message *message, pb_property *entries,
-    pb_property **list, char (*keys)[SEND_PROPERTY_KEY_BYTES])
+static void properties_fill(const struct admin_args *args, pb_message *message,
+    pb_property *entries, pb_property **list, char (*keys)[SEND_PROPERTY_KEY_BYTES])
 {
-    const struct tool_flag_value *pairs = tool_args_value(args, "property");
+    const struct admin_flag_value *pairs = admin_args_value(args, "property");
 
     for (unsigned i = 0; i < pairs->list_count; i++) {
         const char *equals = strchr(pairs->list[i], '=');
@@ -94,10 +94,10 @@ static void properties_fill(const struct tool_args *args, pb_message *message, p
 }
 
 /* A lite topic, a priority or a message group gives it its type. */
-static void type_fill(const struct tool_args *args, Apache__Rocketmq__V2__SystemProperties *system)
+static void type_fill(const struct admin_args *args, Apache__Rocketmq__V2__SystemProperties *system)
 {
-    const char *group = tool_args_text(args, "message-group", NULL);
-    const char *lite = tool_args_text(args, "lite", NULL);
+    const char *group = admin_args_text(args, "message-group", NULL);
+    const char *lite = admin_args_text(args, "lite", NULL);
 
     if (lite != NULL) {
         system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__LITE;
@@ -105,10 +105,10 @@ static void type_fill(const struct tool_args *args, Apache__Rocketmq__V2__System
             APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_LITE_TOPIC_LITE_TOPIC;
         system->lite_topic = (char *)(uintptr_t)lite;
     }
-    if (tool_args_has(args, "priority")) {
+    if (admin_args_has(args, "priority")) {
         system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__PRIORITY;
         system->has_priority_case = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY;
-        system->priority = (int32_t)tool_args_number(args, "priority", 0);
+        system->priority = (int32_t)admin_args_number(args, "priority", 0);
     }
     if (group == NULL)
         return;
@@ -124,7 +124,7 @@ static void due_fill(const struct send_run *sending, Apache__Rocketmq__V2__Syste
 {
     uint64_t due_ms;
 
-    (void)cmd_message_due(sending->args, env_wall_ms(sending->tool->env), &due_ms);
+    (void)cmd_message_due(sending->args, env_wall_ms(sending->admin->env), &due_ms);
     if (due_ms == 0)
         return;
     due->seconds = (int64_t)(due_ms / 1000);
@@ -136,9 +136,9 @@ static void due_fill(const struct send_run *sending, Apache__Rocketmq__V2__Syste
 static void send_one(struct window *window, struct slot *slot)
 {
     struct send_run *sending = window->sending;
-    const struct tool_flag_value *keys = tool_args_value(sending->args, "key");
-    const char *tag = tool_args_text(sending->args, "tag", NULL);
-    uint64_t wall_ms = env_wall_ms(sending->tool->env);
+    const struct admin_flag_value *keys = admin_args_value(sending->args, "key");
+    const char *tag = admin_args_text(sending->args, "tag", NULL);
+    uint64_t wall_ms = env_wall_ms(sending->admin->env);
     Apache__Rocketmq__V2__SendMessageRequest request =
         APACHE__ROCKETMQ__V2__SEND_MESSAGE_REQUEST__INIT;
     pb_message message = APACHE__ROCKETMQ__V2__MESSAGE__INIT;
@@ -146,10 +146,10 @@ static void send_one(struct window *window, struct slot *slot)
     Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
     Apache__Rocketmq__V2__SystemProperties system = APACHE__ROCKETMQ__V2__SYSTEM_PROPERTIES__INIT;
     Google__Protobuf__Timestamp born = GOOGLE__PROTOBUF__TIMESTAMP__INIT, due = born;
-    pb_property entries[TOOL_REPEAT_MAX], *list[TOOL_REPEAT_MAX];
-    char names[TOOL_REPEAT_MAX][SEND_PROPERTY_KEY_BYTES];
+    pb_property entries[ADMIN_REPEAT_MAX], *list[ADMIN_REPEAT_MAX];
+    char names[ADMIN_REPEAT_MAX][SEND_PROPERTY_KEY_BYTES];
 
-    tool_client_message_id(window->client, slot->id);
+    admin_client_message_id(window->client, slot->id);
     topic.name = (char *)(uintptr_t)sending->topic;
     born.seconds = (int64_t)(wall_ms / 1000);
     born.nanos = (int32_t)(wall_ms % 1000) * 1000000;
@@ -174,17 +174,17 @@ static void send_one(struct window *window, struct slot *slot)
     request.messages = messages;
     slot->window = window;
     slot->code = 0;
-    slot->started_ns = env_now_ns(sending->tool->env);
-    slot->call = (struct tool_client_call){ .method = "SendMessage",
+    slot->started_ns = env_now_ns(sending->admin->env);
+    slot->call = (struct admin_client_call){ .method = "SendMessage",
         .request = &request.base,
-        .timeout_ms = sending->tool->timeout_ms,
+        .timeout_ms = sending->admin->timeout_ms,
         .answer = &apache__rocketmq__v2__send_message_response__descriptor,
         .on_message = on_send_answer,
         .on_end = on_send_end,
         .context = slot };
-    slot->is_busy = tool_client_start(window->client, &slot->call);
+    slot->is_busy = admin_client_start(window->client, &slot->call);
     if (!slot->is_busy) {
-        send_run_note_failure(sending, TOOL_UNREACHABLE, "the connection was lost");
+        send_run_note_failure(sending, ADMIN_UNREACHABLE, "the connection was lost");
         sending->is_stopped = true;
     }
 }
@@ -207,9 +207,9 @@ static uint64_t busy_count(const struct window *window)
 static void send_more(struct window *window)
 {
     struct send_run *sending = window->sending;
-    struct env *env = sending->tool->env;
+    struct env *env = sending->admin->env;
 
-    sending->is_stopped = sending->is_stopped || tool_limit_is_over(sending->tool);
+    sending->is_stopped = sending->is_stopped || admin_limit_is_over(sending->admin);
     for (unsigned i = 0; i < SEND_WINDOW && sending->started < sending->count; i++) {
         if (window->slots[i].is_busy || sending->is_stopped)
             continue;
@@ -218,7 +218,7 @@ static void send_more(struct window *window)
 
             if (due_ns > env_now_ns(env)) {
                 env_timer_start(env, &window->timer,
-                    u64_min(due_ns, tool_limit_end_ns(sending->tool)), on_rate);
+                    u64_min(due_ns, admin_limit_end_ns(sending->admin)), on_rate);
                 return;
             }
         }
@@ -226,27 +226,23 @@ static void send_more(struct window *window)
         send_one(window, &window->slots[i]);
     }
     if (busy_count(window) == 0 && (sending->is_stopped || sending->started == sending->count))
-        tool_wake(sending->tool);
+        admin_wake(sending->admin);
 }
 
 int send_as_client(struct send_run *sending)
 {
-    struct tool *tool = sending->tool;
-    struct tool_client_config config;
-    int code = tool_client_load(tool, tool_args_text(sending->args, "client", NULL), &config);
+    struct admin *admin = sending->admin;
+    struct admin_client_config config;
 
-    if (code != TOOL_DONE)
-        return code;
-    if (tool->is_dry_run)
+    ADMIN_TRY(admin_client_load(admin, admin_args_text(sending->args, "client", NULL), &config));
+    if (admin->is_dry_run)
         return send_run_print_dry(sending);
-    struct window *window = (struct window *)mem_alloc(tool->mem, sizeof(*window));
+    struct window *window = (struct window *)mem_alloc(admin->mem, sizeof(*window));
     window->sending = sending;
-    code = tool_client_open(tool, &config, tool_deadline_ns(tool), false, &window->client);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(admin_client_open(admin, &config, admin_deadline_ns(admin), false, &window->client));
     send_run_begin(sending);
     send_more(window);
     while (busy_count(window) > 0 || (!sending->is_stopped && sending->started < sending->count))
-        (void)tool_wait(tool, 0);
-    return send_run_report(sending, env_now_ns(tool->env) - sending->begun_ns);
+        (void)admin_wait(admin, 0);
+    return send_run_report(sending, env_now_ns(admin->env) - sending->begun_ns);
 }

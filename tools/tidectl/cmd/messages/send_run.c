@@ -11,12 +11,12 @@
 
 void send_run_begin(struct send_run *sending)
 {
-    struct tool *tool = sending->tool;
+    struct admin *admin = sending->admin;
 
     sending->receipts = json_make_array();
     sending->latencies_us =
-        (uint32_t *)mem_alloc(tool->mem, sending->count * sizeof(*sending->latencies_us));
-    sending->begun_ns = env_now_ns(tool->env);
+        (uint32_t *)mem_alloc(admin->mem, sending->count * sizeof(*sending->latencies_us));
+    sending->begun_ns = env_now_ns(admin->env);
 }
 
 int send_run_print_dry(const struct send_run *sending)
@@ -25,7 +25,7 @@ int send_run_print_dry(const struct send_run *sending)
 
     (void)text_format(what, sizeof(what), "%" PRIu64 " message%s of %zu bytes to topic %s",
         sending->count, sending->count == 1 ? "" : "s", sending->body.size_bytes, sending->topic);
-    return tool_print_dry_run(sending->tool, what, "sent");
+    return tool_print_dry_run(sending->admin, what, "sent");
 }
 
 uint64_t send_run_due_ns(const struct send_run *sending)
@@ -35,16 +35,16 @@ uint64_t send_run_due_ns(const struct send_run *sending)
     return sending->begun_ns + sending->started * 1000000u / sending->rate * 1000u;
 }
 
-void send_run_note_failure(struct send_run *sending, enum tool_exit kind, const char *text)
+void send_run_note_failure(struct send_run *sending, enum admin_code kind, const char *text)
 {
-    if (kind == TOOL_UNCERTAIN)
+    if (kind == ADMIN_UNCERTAIN)
         sending->uncertain++;
     else
         sending->failed++;
-    if (sending->worst == TOOL_DONE)
+    if (sending->worst == ADMIN_DONE)
         (void)text_copy(
             sending->first_failure, sizeof(sending->first_failure), bytes_from_text(text));
-    if (sending->worst == TOOL_DONE || kind == TOOL_UNCERTAIN)
+    if (sending->worst == ADMIN_DONE || kind == ADMIN_UNCERTAIN)
         sending->worst = kind;
 }
 
@@ -89,7 +89,7 @@ int send_run_report(struct send_run *sending, uint64_t took_ns)
     double rate = seconds > 0 ? (double)sending->sent / seconds : 0;
 
     qsort(sending->latencies_us, sending->sent, sizeof(uint32_t), latency_compare);
-    if (sending->tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_u64(object, "sent", sending->sent);
@@ -101,7 +101,7 @@ int send_run_report(struct send_run *sending, uint64_t took_ns)
         json_put_real(object, "p50Ms", latency_ms(sending, 50));
         json_put_real(object, "p99Ms", latency_ms(sending, 99));
         json_put(object, "receipts", sending->receipts);
-        (void)tool_print_json(sending->tool, object);
+        (void)tool_print_json(sending->admin, object);
     } else {
         if (sending->count == 1 && sending->sent == 1)
             printf("%s\n", json_get_text(json_at(sending->receipts, 0), "messageId", ""));
@@ -112,12 +112,12 @@ int send_run_report(struct send_run *sending, uint64_t took_ns)
             sending->sent, sending->failed, sending->uncertain, seconds, rate,
             latency_ms(sending, 50), latency_ms(sending, 99));
     }
-    if (sending->worst == TOOL_DONE && sending->sent < sending->count)
-        return tool_fail(TOOL_FAILED, sending->topic, "the remaining messages were not sent",
+    if (sending->worst == ADMIN_DONE && sending->sent < sending->count)
+        return tool_fail(ADMIN_FAILED, sending->topic, "the remaining messages were not sent",
             "--timeout expired after %" PRIu64 " of the %" PRIu64 " messages were stored",
             sending->sent, sending->count);
-    if (sending->worst == TOOL_DONE)
-        return TOOL_DONE;
+    if (sending->worst == ADMIN_DONE)
+        return ADMIN_DONE;
     /* A refusal says "nothing was stored", of its own message. */
     char hint[128];
     (void)text_format(hint, sizeof(hint),

@@ -10,8 +10,8 @@
 #define SEND_PROPERTY_KEY_BYTES (PROPERTIES_BYTES_MAX / 64)
 
 struct send_run {
-    struct tool *tool;
-    const struct tool_args *args;
+    struct admin *admin;
+    const struct admin_args *args;
     const char *topic;
     struct bytes body;
     uint64_t count, rate;
@@ -19,7 +19,7 @@ struct send_run {
     uint64_t begun_ns;
     uint32_t *latencies_us; /* of what was sent */
     struct json_value *receipts;
-    enum tool_exit worst;
+    enum admin_code worst;
     char first_failure[SEND_SENTENCE_BYTES];
     char recall_handle[SEND_SENTENCE_BYTES]; /* of the last response; empty: none */
     bool is_stopped; /* the connection is gone or the time is over: the rest is not tried */
@@ -28,12 +28,12 @@ struct send_run {
 void send_run_begin(struct send_run *sending);
 /* Returns the time from which --rate allows the next message. */
 uint64_t send_run_due_ns(const struct send_run *sending);
-void send_run_note_failure(struct send_run *sending, enum tool_exit kind, const char *text);
+void send_run_note_failure(struct send_run *sending, enum admin_code kind, const char *text);
 /* Returns the receipt, which is borrowed, or NULL if there are enough of them. */
 struct json_value *send_run_note_success(
     struct send_run *sending, uint64_t took_ns, const char *id, int64_t queue, int64_t offset);
 
-/* These print their result, and return an enum tool_exit. */
+/* These print their result, and return an enum admin_code. */
 int send_run_print_dry(const struct send_run *sending);
 int send_run_report(struct send_run *sending, uint64_t took_ns);
 int send_as_client(struct send_run *sending);

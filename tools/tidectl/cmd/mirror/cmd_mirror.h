@@ -3,10 +3,10 @@
 
 #include "tools/tidectl/cmd/mirror/mirror_from.h"
 
-extern const struct tool_flag cmd_mirror_plan_flags[], cmd_mirror_run_flags[],
+extern const struct admin_flag cmd_mirror_plan_flags[], cmd_mirror_run_flags[],
     cmd_mirror_status_flags[], cmd_mirror_switch_flags[];
 
-int cmd_mirror_plan(struct tool *tool, const struct tool_args *args);
-int cmd_mirror_run(struct tool *tool, const struct tool_args *args);
-int cmd_mirror_status(struct tool *tool, const struct tool_args *args);
-int cmd_mirror_switch(struct tool *tool, const struct tool_args *args);
+int cmd_mirror_plan(struct admin *admin, const struct admin_args *args);
+int cmd_mirror_run(struct admin *admin, const struct admin_args *args);
+int cmd_mirror_status(struct admin *admin, const struct admin_args *args);
+int cmd_mirror_switch(struct admin *admin, const struct admin_args *args);

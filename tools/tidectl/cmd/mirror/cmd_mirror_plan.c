@@ -3,15 +3,15 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/admin/tenants/list_figures.h"
+#include "tools/admin/tenants/row_settings.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
 #include "tools/tidectl/cmd/mirror/mirror_plan_notes.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
-#include "tools/tidectl/cmd/tenants/list_figures.h"
-#include "tools/tidectl/cmd/tenants/row_settings.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
 
-const struct tool_flag cmd_mirror_plan_flags[] = { MIRROR_TOPIC_FLAG, MIRROR_FROM_FLAGS, { 0 } };
+const struct admin_flag cmd_mirror_plan_flags[] = { MIRROR_TOPIC_FLAG, MIRROR_FROM_FLAGS, { 0 } };
 
 /* Of what is left to copy, with the dead letters. */
 struct plan_total {
@@ -131,7 +131,7 @@ static struct json_value *clients_json(const struct mirror_catalog *catalog)
 }
 
 static struct json_value *plan_json(const struct mirror_picture *picture,
-    const struct mirror_target *target, const struct tool_args *args, const char *words)
+    const struct mirror_target *target, const struct admin_args *args, const char *words)
 {
     struct json_value *plan = json_make_object();
     char next[MIRROR_FROM_WORDS_BYTES + 32];
@@ -155,12 +155,12 @@ static struct json_value *plan_json(const struct mirror_picture *picture,
 
 /* ---- for people ------------------------------------------------------------------------------ */
 
-static void plan_print(struct tool *tool, const struct json_value *plan)
+static void plan_print(struct admin *admin, const struct json_value *plan)
 {
     static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL },
         { "ACTION", "action", NULL }, { "TYPE", "type", NULL }, { "QUEUES", "queues", NULL },
         { "MESSAGES", "sourceMessages", NULL }, { "TO COPY", "messages", NULL },
-        { "SIZE TO COPY", "bytes", list_figures_cell_size }, { 0 } };
+        { "SIZE TO COPY", "bytes", tool_cell_size }, { 0 } };
     static const struct tool_column group_columns[] = { { "GROUP", "group", NULL },
         { "ACTION", "action", NULL }, { "MEMBERS", "members", NULL }, { "LAG", "lag", NULL },
         { "DEAD LETTERS", "deadLetters", NULL }, { "RETRIES", "retries", NULL },
@@ -174,9 +174,9 @@ static void plan_print(struct tool *tool, const struct json_value *plan)
 
     mirror_print_line("mirror of %s (%s) into instance %s", json_get_text(source, "identity", "?"),
         json_get_text(source, "version", "unknown version"), json_get_text(plan, "instance", ""));
-    mirror_print_table(tool, topic_columns, json_get(plan, "topics"));
-    mirror_print_table(tool, group_columns, json_get(plan, "groups"));
-    mirror_print_table(tool, client_columns, json_get(plan, "clients"));
+    mirror_print_table(admin, topic_columns, json_get(plan, "topics"));
+    mirror_print_table(admin, group_columns, json_get(plan, "groups"));
+    mirror_print_table(admin, client_columns, json_get(plan, "clients"));
     if (json_count(json_get(plan, "clients")) == 0)
         printf("\nThe source lists no connected client.\n");
     mirror_print_problems(json_get(plan, "topics"), "topic");
@@ -194,38 +194,38 @@ static void plan_print(struct tool *tool, const struct json_value *plan)
     mirror_print_line("Next: %s", json_get_text(plan, "next", ""));
 }
 
-static int plan_show(struct tool *tool, const struct tool_args *args, struct mirror_from *from,
+static int plan_show(struct admin *admin, const struct admin_args *args, struct mirror_from *from,
     struct mirror_picture *picture)
 {
     const struct mirror_selection selection = mirror_from_selection(args);
-    struct mirror_target *target = (struct mirror_target *)mem_alloc(tool->mem, sizeof(*target));
+    struct mirror_target *target = (struct mirror_target *)mem_alloc(admin->mem, sizeof(*target));
     struct mirror_problem problem;
 
-    if (!mirror_target_open(target, tool->service, &problem) ||
+    if (!mirror_target_open(target, admin->service, &problem) ||
         !mirror_summary_take(picture, from->source, target, &selection,
             MIRROR_PICTURE_GROUPS | MIRROR_PICTURE_SURVEY, &problem))
         return mirror_problem_print(&problem, "mirror plan");
     mirror_from_words_topics(args, from->words);
     struct json_value *plan = plan_json(picture, target, args, from->words);
-    int code = json_get_u64(plan, "refused", 0) > 0 ? TOOL_CHECK_FAILED : TOOL_DONE;
-    if (tool->output == TOOL_JSON) {
-        (void)tool_print_json(tool, plan);
+    int code = json_get_u64(plan, "refused", 0) > 0 ? ADMIN_CHECK_FAILED : ADMIN_DONE;
+    if (tool_is_json()) {
+        (void)tool_print_json(admin, plan);
         return code;
     }
-    plan_print(tool, plan);
+    plan_print(admin, plan);
     json_release(plan);
     return code;
 }
 
-int cmd_mirror_plan(struct tool *tool, const struct tool_args *args)
+int cmd_mirror_plan(struct admin *admin, const struct admin_args *args)
 {
     struct mirror_picture picture = { 0 };
     struct mirror_from from;
-    int code = mirror_from_open(tool, args, true, &from);
+    int code = mirror_from_open(admin, args, true, &from);
 
-    if (code == TOOL_DONE)
-        code = plan_show(tool, args, &from, &picture);
-    mirror_picture_free(&picture, tool->mem);
+    if (code == ADMIN_DONE)
+        code = plan_show(admin, args, &from, &picture);
+    mirror_picture_free(&picture, admin->mem);
     mirror_from_close(&from);
     return code;
 }

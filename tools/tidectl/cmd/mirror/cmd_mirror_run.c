@@ -5,36 +5,39 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "tools/mirror/mirror_problem.h"
+#include "tools/mirror/mirror_run.h"
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
-#include "tools/tidectl/mirror/mirror_run.h"
+#include "tools/tidectl/tool.h"
+#include "tools/tidectl/tool_print.h"
 
 /* After a signal, a call to a cluster that does not answer is not awaited for longer. */
 #define EXIT_MS 2000u
 
 struct running {
-    struct tool *tool;
+    struct admin *admin;
     struct mirror_from from;
     struct mirror_target target;
     struct mirror_run run;
     struct env_timer exit_timer;
 };
 
-const struct tool_flag cmd_mirror_run_flags[] = {
+const struct admin_flag cmd_mirror_run_flags[] = {
     MIRROR_TOPIC_FLAG,
-    { "rate", 0, TOOL_FLAG_SIZE, "SIZE",
-        "read at most so many bytes a second from the source, such as 20MiB (default: no limit)" },
-    { "until-caught-up", 0, TOOL_FLAG_BOOL, "",
-        "exit when nothing is left to copy, instead of following the source" },
-    { "accept-loss", 0, TOOL_FLAG_LIST, "TOPIC",
-        "skip this topic's messages that have expired or cannot be stored; may be repeated" },
+    ADMIN_FLAG(SIZE, "rate", "SIZE",
+        "read at most so many bytes a second from the source, such as 20MiB (default: no limit)",
+        .is_positive = true),
+    ADMIN_FLAG(BOOL, "until-caught-up", "",
+        "exit when nothing is left to copy, instead of following the source"),
+    ADMIN_FLAG(LIST, "accept-loss", "TOPIC",
+        "skip this topic's messages that have expired or cannot be stored; may be repeated"),
     MIRROR_FROM_FLAGS,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    { 0 },
 };
 
 static bool losses_have(const void *context, struct bytes topic)
 {
-    const struct tool_flag_value *patterns = (const struct tool_flag_value *)context;
+    const struct admin_flag_value *patterns = (const struct admin_flag_value *)context;
     char name[2 * NAME_BYTES_MAX];
 
     (void)text_copy(name, sizeof(name), topic);
@@ -105,14 +108,14 @@ static struct json_value *summary_make(
     for (const struct mirror_subject *subject = run->subjects; subject != NULL;
         subject = (const struct mirror_subject *)subject->hh.next) {
         if (subject->problem != NULL)
-            problem_add(subject->problem->code == TOOL_DONE ? notes : problems, subject->name,
+            problem_add(subject->problem->code == ADMIN_DONE ? notes : problems, subject->name,
                 subject->problem);
     }
     if (run->extras_problem != NULL)
         problem_add(problems, "users and delayed messages", run->extras_problem);
     totals->problem_count = (uint32_t)json_count(problems);
     json_put_text(summary, "instance", running->target.name);
-    json_put_bool(summary, "caughtUp", run->is_caught_up && code == TOOL_DONE);
+    json_put_bool(summary, "caughtUp", run->is_caught_up && code == ADMIN_DONE);
     json_put_bool(summary, "interrupted", run->is_interrupted);
     json_put_u64(summary, "copied", run->copy.copied_count);
     json_put_u64(summary, "bytes", run->copy.copied_bytes);
@@ -131,13 +134,13 @@ static int summary_print(struct running *running, int code)
     const struct mirror_run *run = &running->run;
     struct totals totals = { 0 };
 
-    if (code == TOOL_DONE && run->is_until_caught_up && !run->is_caught_up)
-        code = tool_fail(TOOL_FAILED, "mirror run", "run the same command again to resume",
+    if (code == ADMIN_DONE && run->is_until_caught_up && !run->is_caught_up)
+        code = tool_fail(ADMIN_FAILED, "mirror run", "run the same command again to resume",
             "interrupted before the mirror had caught up");
     struct json_value *summary = summary_make(running, code, &totals);
 
-    if (running->tool->output == TOOL_JSON) {
-        (void)tool_print_json(running->tool, summary);
+    if (tool_is_json()) {
+        (void)tool_print_json(running->admin, summary);
         return code;
     }
     printf("copied %" PRIu64 " messages of %u topic%s in %.1f s", run->copy.copied_count,
@@ -151,7 +154,7 @@ static int summary_print(struct running *running, int code)
         printf("; not everything was copied: see the %s above",
             totals.problem_count == 1 ? "error" : "errors");
     printf(
-        "%s\n", run->is_until_caught_up && code == TOOL_DONE ? "; the mirror has caught up" : "");
+        "%s\n", run->is_until_caught_up && code == ADMIN_DONE ? "; the mirror has caught up" : "");
     json_release(summary);
     return code;
 }
@@ -176,63 +179,60 @@ static void on_signal(void *context, int signal)
         mirror_run_reload_certificates(&running->run);
         return;
     }
-    env_timer_after_ms(running->tool->env, &running->exit_timer,
+    env_timer_after_ms(running->admin->env, &running->exit_timer,
         running->run.is_interrupted ? 0 : EXIT_MS, on_exit_timer);
     mirror_run_interrupt(&running->run);
 }
 
 /* A follower waits for topics that do not exist yet. A single pass would hide a typing error. */
-static int selection_check(const struct mirror_run *run, const struct tool_args *args)
+static int selection_check(const struct mirror_run *run, const struct admin_args *args)
 {
     const struct mirror_catalog *catalog = &run->picture->catalog;
     const char *unmatched = mirror_from_unmatched(args, catalog);
 
     if (unmatched == NULL || catalog->silent_brokers.size_bytes > 0)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     if (run->is_until_caught_up)
-        return tool_fail(TOOL_NOT_FOUND, "--topic",
+        return tool_fail(ADMIN_NOT_FOUND, "--topic",
             "`tidectl mirror plan` lists the source's topics, and says which cannot be copied",
             "the source has no topic to copy that matches %s; nothing was changed", unmatched);
     tool_say("note: no topic of the source matches %s yet", unmatched);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int work(struct running *running, const struct tool_args *args)
+static int work(struct running *running, const struct admin_args *args)
 {
     struct mirror_run *run = &running->run;
-    int code = mirror_run_begin(run);
 
-    if (code == TOOL_DONE)
-        code = selection_check(run, args);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(mirror_run_begin(run));
+    ADMIN_TRY(selection_check(run, args));
     tool_say("mirroring %.*s (%.*s) into instance %s", MIRROR_TEXT(run->picture->catalog.identity),
         MIRROR_TEXT(run->picture->catalog.version), running->target.name);
     return summary_print(running, mirror_run_follow(run));
 }
 
-int cmd_mirror_run(struct tool *tool, const struct tool_args *args)
+int cmd_mirror_run(struct admin *admin, const struct admin_args *args)
 {
-    struct running *running = (struct running *)mem_alloc(tool->mem, sizeof(*running));
+    struct running *running = (struct running *)mem_alloc(admin->mem, sizeof(*running));
     struct mirror_problem problem;
-    int code = mirror_from_open(tool, args, true, &running->from);
+    int code = mirror_from_open(admin, args, true, &running->from);
 
-    if (code == TOOL_DONE && !mirror_target_open(&running->target, tool->service, &problem))
+    if (code == ADMIN_DONE && !mirror_target_open(&running->target, admin->service, &problem))
         code = mirror_problem_print(&problem, "mirror run");
-    if (code == TOOL_DONE) {
-        running->tool = tool;
+    if (code == ADMIN_DONE) {
+        running->admin = admin;
         running->run = (struct mirror_run){ .source = running->from.source,
             .source_cluster = running->from.cluster,
             .target = &running->target,
             .selection = mirror_from_selection(args),
-            .losses = { losses_have, tool_args_value(args, "accept-loss") },
-            .bytes_per_s = tool_args_number(args, "rate", 0),
-            .is_until_caught_up = tool_args_has(args, "until-caught-up") };
+            .losses = { losses_have, admin_args_value(args, "accept-loss") },
+            .bytes_per_s = admin_args_number(args, "rate", 0),
+            .is_until_caught_up = admin_args_has(args, "until-caught-up") };
         mirror_run_init(&running->run);
-        env_uv_on_signal(tool->env, on_signal, running);
+        env_uv_on_signal(admin->env, on_signal, running);
         code = work(running, args);
-        env_uv_on_signal(tool->env, NULL, NULL);
-        env_timer_stop(tool->env, &running->exit_timer);
+        env_uv_on_signal(admin->env, NULL, NULL);
+        env_timer_stop(admin->env, &running->exit_timer);
         mirror_run_deinit(&running->run);
     }
     mirror_from_close(&running->from);

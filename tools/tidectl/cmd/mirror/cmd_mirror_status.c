@@ -1,21 +1,21 @@
 /* tidectl mirror status: what is left for each topic and group. Without the source it needs only
  * one question to each shard, so that the console can ask for it often. */
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
 #include "tools/tidectl/cmd/mirror/mirror_drained.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_status_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
 #include "tools/tidectl/cmd/mirror/mirror_verify.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
 
-const struct tool_flag cmd_mirror_status_flags[] = {
+const struct admin_flag cmd_mirror_status_flags[] = {
     MIRROR_TOPIC_FLAG,
-    { "verify", 0, TOOL_FLAG_BOOL, "",
-        "read all messages on both sides, and compare their counts and checksums" },
-    { "drained", 0, TOOL_FLAG_BOOL, "",
-        "exit with 0 only if the Apache RocketMQ source can be switched off without a loss" },
-    { "ignore", 0, TOOL_FLAG_LIST, "PATTERN",
-        "with --drained: accept the reasons that match, such as 'not_copied topic old-*'" },
+    ADMIN_FLAG(BOOL, "verify", "",
+        "read all messages on both sides, and compare their counts and checksums"),
+    ADMIN_FLAG(BOOL, "drained", "",
+        "exit with 0 only if the Apache RocketMQ source can be switched off without a loss"),
+    ADMIN_FLAG(LIST, "ignore", "PATTERN",
+        "with --drained: accept the reasons that match, such as 'not_copied topic old-*'"),
     MIRROR_FROM_FLAGS,
     { 0 },
 };
@@ -128,7 +128,7 @@ static bool group_check(const struct mirror_picture *picture,
     if (!mirror_picture_check_group(group, problem))
         return false;
     if (facts->source_member_count > 0 && facts->target_member_count > 0)
-        return mirror_problem_set(problem, TOOL_CONFLICT, "stop its consumers on one side",
+        return mirror_problem_set(problem, ADMIN_CONFLICT, "stop its consumers on one side",
             "it runs on both sides, so messages are consumed twice");
     for (uint32_t i = 0; facts->source_member_count > 0 && i < group->source->commit_count; i++) {
         const struct mirror_picture_topic *topic =
@@ -136,14 +136,14 @@ static bool group_check(const struct mirror_picture *picture,
 
         if (topic->row != NULL && topic->row->mirror == META_MIRROR_SWITCHED &&
             topic->verdict != MIRROR_OTHER_SOURCE)
-            return mirror_problem_set(problem, TOOL_CONFLICT,
+            return mirror_problem_set(problem, ADMIN_CONFLICT,
                 "stop it at the source and start it here",
                 "it runs at the source, so it does not get what is sent to the switched topic %.*s "
                 "here",
                 MIRROR_TEXT(topic->name));
     }
     if (facts->source_member_count > 0 && facts->moved_count > 0)
-        return mirror_problem_set(problem, TOOL_CONFLICT,
+        return mirror_problem_set(problem, ADMIN_CONFLICT,
             "if you move it again, it repeats what it has consumed at the source since then",
             "it has consumed here before, so its positions are no longer copied");
     for (uint32_t i = 0; i < picture->topic_count; i++) {
@@ -156,15 +156,15 @@ static bool group_check(const struct mirror_picture *picture,
     return true;
 }
 
-/* `group` is NULL if the source was not asked. Returns an enum tool_exit. */
-static int group_add(struct status_report *report, struct tool_meta *meta,
+/* `group` is NULL if the source was not asked. Returns an enum admin_code. */
+static int group_add(struct status_report *report, struct admin_meta *meta,
     const struct mirror_picture *picture, struct bytes name,
     const struct mirror_picture_group *group)
 {
     struct json_value *object = json_make_object();
     struct mirror_safety_group facts = { 0 };
     struct mirror_problem problem;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     if (group != NULL)
         facts = mirror_summary_positions(picture, group, NULL, false);
@@ -188,11 +188,11 @@ static int group_add(struct status_report *report, struct tool_meta *meta,
 }
 
 static int picture_add(
-    struct status_report *report, struct tool_meta *meta, const struct mirror_picture *picture)
+    struct status_report *report, struct admin_meta *meta, const struct mirror_picture *picture)
 {
     const struct meta_group *last = NULL;
     struct mirror_problem problem;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     report->has_gap = picture->absent_brokers[0] != 0;
     for (uint32_t i = 0; i < picture->topic_count; i++) {
@@ -206,7 +206,7 @@ static int picture_add(
             (void)group_add(report, meta, picture, topic->group->name, NULL);
         }
     }
-    for (uint32_t i = 0; i < picture->group_count && code == TOOL_DONE; i++)
+    for (uint32_t i = 0; i < picture->group_count && code == ADMIN_DONE; i++)
         code =
             group_add(report, meta, picture, picture->groups[i].source->name, &picture->groups[i]);
     return code;
@@ -216,11 +216,11 @@ static int picture_add(
 
 /* Returns true if the rows are all that is needed, and adds them then. A question would wake the
  * instance, which neither an instance without mirrors nor the console's refresh should do. */
-static bool rows_suffice(struct status_report *report, const struct tool_meta *meta,
+static bool rows_suffice(struct status_report *report, const struct admin_meta *meta,
     const struct mirror_selection *selection)
 {
-    const struct meta_row **rows = tool_kind_sorted(meta, META_TABLE_TOPIC, NULL);
-    bool is_spared = meta->instance.is_asleep && meta->tool->answer != NULL, has_mirror = false;
+    const struct meta_row **rows = admin_kind_sorted(meta, META_TABLE_TOPIC, NULL);
+    bool is_spared = meta->instance.is_asleep && meta->admin->answer != NULL, has_mirror = false;
 
     for (size_t i = 0; rows[i] != NULL; i++) {
         const struct meta_topic *row = &rows[i]->topic;
@@ -235,7 +235,7 @@ static bool rows_suffice(struct status_report *report, const struct tool_meta *m
         if (is_spared)
             topic_add(report, &topic, NULL);
     }
-    mem_free(meta->tool->mem, (void *)rows);
+    mem_free(meta->admin->mem, (void *)rows);
     return is_spared || !has_mirror;
 }
 
@@ -252,7 +252,7 @@ static void report_put(struct json_value *status, const struct status_report *re
 }
 
 /* Takes the picture with the source, or without it if it does not answer; `unreachable` then says
- * why. Returns an enum tool_exit. */
+ * why. Returns an enum admin_code. */
 static int picture_take(struct mirror_picture *picture, struct mirror_source *source,
     struct mirror_target *target, const struct mirror_selection *selection, unsigned parts,
     struct mirror_problem *unreachable)
@@ -261,88 +261,88 @@ static int picture_take(struct mirror_picture *picture, struct mirror_source *so
 
     if (source != NULL) {
         if (mirror_summary_take(picture, source, target, selection, parts, &problem))
-            return TOOL_DONE;
-        if (problem.code != TOOL_UNREACHABLE)
+            return ADMIN_DONE;
+        if (problem.code != ADMIN_UNREACHABLE)
             return mirror_problem_print(&problem, "mirror status");
         *unreachable = problem;
-        mirror_picture_free(picture, target->meta->tool->mem);
+        mirror_picture_free(picture, target->meta->admin->mem);
     }
     if (mirror_picture_take(picture, NULL, target, selection, 0, &problem))
-        return TOOL_DONE;
+        return ADMIN_DONE;
     return mirror_problem_print(&problem, "mirror status");
 }
 
-static int status_show(struct tool *tool, const struct tool_args *args, struct mirror_from *from,
+static int status_show(struct admin *admin, const struct admin_args *args, struct mirror_from *from,
     struct mirror_picture *picture)
 {
     const struct mirror_selection selection = mirror_from_selection(args);
     struct status_report report = { json_make_array(), json_make_array(), json_make_array(),
         .left_count = 0 };
-    struct mirror_problem problem, unreachable = { .code = TOOL_DONE };
+    struct mirror_problem problem, unreachable = { .code = ADMIN_DONE };
     struct json_value *status = json_make_object();
-    struct mirror_target *target = (struct mirror_target *)mem_alloc(tool->mem, sizeof(*target));
-    bool is_drained_asked = tool_args_has(args, "drained");
+    struct mirror_target *target = (struct mirror_target *)mem_alloc(admin->mem, sizeof(*target));
+    bool is_drained_asked = admin_args_has(args, "drained");
     unsigned parts = MIRROR_PICTURE_POSITIONS | (is_drained_asked ? MIRROR_PICTURE_SURVEY : 0);
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    json_put_bytes(status, "instance", tool->service->instance.name);
+    json_put_bytes(status, "instance", admin->service->instance.name);
     json_put_text(status, "source", NULL);
-    if (from->source != NULL || !rows_suffice(&report, tool->service, &selection)) {
-        code = mirror_target_open(target, tool->service, &problem)
+    if (from->source != NULL || !rows_suffice(&report, admin->service, &selection)) {
+        code = mirror_target_open(target, admin->service, &problem)
                    ? picture_take(picture, from->source, target, &selection, parts, &unreachable)
                    : mirror_problem_print(&problem, "mirror status");
-        if (code == TOOL_DONE)
-            code = picture_add(&report, tool->service, picture);
+        if (code == ADMIN_DONE)
+            code = picture_add(&report, admin->service, picture);
     }
-    report.is_behind |= unreachable.code != TOOL_DONE;
+    report.is_behind |= unreachable.code != ADMIN_DONE;
     report_put(status, &report);
-    if (code != TOOL_DONE) {
+    if (code != ADMIN_DONE) {
         json_release(status);
         return code;
     }
     if (from->source != NULL) {
         struct json_value *source = mirror_print_source(&picture->catalog);
 
-        json_put_bool(source, "reachable", unreachable.code == TOOL_DONE);
+        json_put_bool(source, "reachable", unreachable.code == ADMIN_DONE);
         mirror_print_put_problem(source, &unreachable);
         json_put(status, "source", source);
     }
-    if (is_drained_asked && unreachable.code == TOOL_DONE)
+    if (is_drained_asked && unreachable.code == ADMIN_DONE)
         code = mirror_drained_run(picture, target, args, status);
-    if (tool_args_has(args, "verify") && unreachable.code == TOOL_DONE)
+    if (admin_args_has(args, "verify") && unreachable.code == ADMIN_DONE)
         code = mirror_verify_run(picture, target, status);
-    if (tool->output == TOOL_JSON) {
-        (void)tool_print_json(tool, status);
+    if (tool_is_json()) {
+        (void)tool_print_json(admin, status);
     } else if (is_drained_asked) {
         mirror_drained_print(json_get(status, "drained"));
         json_release(status);
     } else {
         mirror_from_words_topics(args, from->words);
-        mirror_status_print(tool, status, from->words);
+        mirror_status_print(admin, status, from->words);
         json_release(status);
     }
-    return unreachable.code == TOOL_DONE ? code : mirror_problem_print(&unreachable, "source");
+    return unreachable.code == ADMIN_DONE ? code : mirror_problem_print(&unreachable, "source");
 }
 
-int cmd_mirror_status(struct tool *tool, const struct tool_args *args)
+int cmd_mirror_status(struct admin *admin, const struct admin_args *args)
 {
     struct mirror_picture picture = { 0 };
     struct mirror_from from;
 
-    if (tool_args_has(args, "ignore") && !tool_args_has(args, "drained"))
-        return tool_fail(TOOL_USAGE, "--ignore", NULL, "it is valid only together with --drained");
-    if (tool_args_has(args, "drained") && !tool_args_has(args, "from"))
-        return tool_fail(TOOL_USAGE, "--drained", "name the source with --from",
+    if (admin_args_has(args, "ignore") && !admin_args_has(args, "drained"))
+        return tool_fail(ADMIN_USAGE, "--ignore", NULL, "it is valid only together with --drained");
+    if (admin_args_has(args, "drained") && !admin_args_has(args, "from"))
+        return tool_fail(ADMIN_USAGE, "--drained", "name the source with --from",
             "it checks only a source that is Apache RocketMQ");
-    if (tool_args_has(args, "drained") &&
-        (tool_args_has(args, "topic") || tool_args_has(args, "verify")))
-        return tool_fail(TOOL_USAGE, "--drained", "leave topics out with --ignore",
+    if (admin_args_has(args, "drained") &&
+        (admin_args_has(args, "topic") || admin_args_has(args, "verify")))
+        return tool_fail(ADMIN_USAGE, "--drained", "leave topics out with --ignore",
             "it checks the whole source, and cannot be combined with --topic or --verify");
-    int code = mirror_from_open(tool, args, tool_args_has(args, "verify"), &from);
+    int code = mirror_from_open(admin, args, admin_args_has(args, "verify"), &from);
 
-    if (code == TOOL_DONE)
-        code = status_show(tool, args, &from, &picture);
-    mirror_picture_free(&picture, tool->mem);
+    if (code == ADMIN_DONE)
+        code = status_show(admin, args, &from, &picture);
+    mirror_picture_free(&picture, admin->mem);
     mirror_from_close(&from);
     return code;
 }

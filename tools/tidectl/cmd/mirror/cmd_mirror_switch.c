@@ -4,30 +4,30 @@
  * the groups' final positions and marks the topics. Each step can be repeated, so an interrupted
  * command is simply run again. */
 #include "base/text.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
 #include "tools/tidectl/cmd/mirror/mirror_switch_check.h"
 #include "tools/tidectl/cmd/mirror/mirror_switch_report.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
 
 #define WHAT       "mirror switch"
 #define WHAT_BYTES (NAME_BYTES_MAX + 8)
 #define QUIET_MS   2000u /* an ordered topic must get no message at the source for so long */
 #define PROBE_MS   3000u /* a failover waits no longer for a source that is said to be gone */
 
-const struct tool_flag cmd_mirror_switch_flags[] = {
-    { "all", 0, TOOL_FLAG_BOOL, "", "switch all mirrored topics of the instance" },
-    { "source-gone", 0, TOOL_FLAG_BOOL, "",
-        "the source is lost: do without it, and report how far each queue was copied" },
-    { "force", 0, TOOL_FLAG_BOOL, "", "switch even if it is not safe; asks for confirmation" },
+const struct admin_flag cmd_mirror_switch_flags[] = {
+    ADMIN_FLAG(BOOL, "all", "", "switch all mirrored topics of the instance"),
+    ADMIN_FLAG(BOOL, "source-gone", "",
+        "the source is lost: do without it, and report how far each queue was copied"),
+    ADMIN_FLAG(BOOL, "force", "", "switch even if it is not safe; asks for confirmation"),
     MIRROR_FROM_FLAGS,
     { 0 },
 };
 
 struct switching {
-    struct tool *tool;
-    const struct tool_args *args;
+    struct admin *admin;
+    const struct admin_args *args;
     struct mirror_from from;
     struct mirror_target target;
     struct mirror_selection selection;
@@ -39,12 +39,12 @@ struct switching {
 
 /* ---- the topics ------------------------------------------------------------------------------ */
 
-static const struct meta_topic *row_find(const struct tool_meta *meta, struct bytes topic)
+static const struct meta_topic *row_find(const struct admin_meta *meta, struct bytes topic)
 {
     char name[NAME_BYTES_MAX + 1];
     const struct meta_row *row =
         text_copy(name, sizeof(name), topic)
-            ? tool_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name)
+            ? admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name)
             : NULL;
 
     return row != NULL ? &row->topic : NULL;
@@ -53,14 +53,14 @@ static const struct meta_topic *row_find(const struct tool_meta *meta, struct by
 static bool is_wanted(const void *context, struct bytes topic)
 {
     const struct switching *switching = (const struct switching *)context;
-    const struct tool_args *args = switching->args;
+    const struct admin_args *args = switching->args;
 
     for (unsigned i = 0; i < args->word_count; i++) {
         if (bytes_equal_text(topic, args->words[i]))
             return true;
     }
     const struct meta_topic *row =
-        args->word_count == 0 ? row_find(switching->tool->service, topic) : NULL;
+        args->word_count == 0 ? row_find(switching->admin->service, topic) : NULL;
     return row != NULL && row->mirror != META_MIRROR_NONE;
 }
 
@@ -89,7 +89,7 @@ static const struct mirror_picture_topic *topic_find(
 static int names_check(const struct switching *switching)
 {
     const struct mirror_picture *picture = &switching->picture;
-    const struct tool_args *args = switching->args;
+    const struct admin_args *args = switching->args;
     char what[WHAT_BYTES];
 
     for (unsigned i = 0; i < args->word_count; i++) {
@@ -97,23 +97,23 @@ static int names_check(const struct switching *switching)
 
         (void)text_format(what, sizeof(what), "topic %s", args->words[i]);
         if (row == NULL)
-            return tool_fail(TOOL_NOT_FOUND, what,
+            return tool_fail(ADMIN_NOT_FOUND, what,
                 "`tidectl mirror status` lists the mirrored topics",
                 "instance %s has no such topic", switching->target.name);
         if (row->mirror == META_MIRROR_NONE)
-            return tool_fail(TOOL_CONFLICT, what,
+            return tool_fail(ADMIN_CONFLICT, what,
                 "`tidectl mirror status` lists the mirrored topics",
                 "it is not a mirrored topic, so it is open to producers already");
         if (topic_find(picture, row->name) == NULL)
-            return tool_fail(TOOL_CONFLICT, what, "give the flags of the topic's own source",
+            return tool_fail(ADMIN_CONFLICT, what, "give the flags of the topic's own source",
                 "it is a mirror of %.*s, but this source is %.*s", MIRROR_TEXT(row->mirror_source),
                 MIRROR_TEXT(picture->catalog.identity));
     }
     for (uint32_t i = 0; i < picture->topic_count; i++) {
         if (is_switchable(&picture->topics[i]))
-            return TOOL_DONE;
+            return ADMIN_DONE;
     }
-    return tool_fail(TOOL_NOT_FOUND, WHAT, "`tidectl mirror run` begins a mirror",
+    return tool_fail(ADMIN_NOT_FOUND, WHAT, "`tidectl mirror run` begins a mirror",
         "no topic of instance %s is mirrored%s%.*s", switching->target.name,
         picture->source != NULL ? " from " : "", MIRROR_TEXT(picture->catalog.identity));
 }
@@ -124,26 +124,26 @@ static int picture_take(struct switching *switching, struct mirror_source *sourc
 {
     struct mirror_problem problem;
 
-    mirror_picture_free(&switching->picture, switching->tool->mem);
+    mirror_picture_free(&switching->picture, switching->admin->mem);
     if (mirror_summary_take(&switching->picture, source, &switching->target, &switching->selection,
             source != NULL ? MIRROR_PICTURE_POSITIONS | MIRROR_PICTURE_SURVEY : 0, &problem))
         return names_check(switching);
-    if (source == NULL || problem.code != TOOL_UNREACHABLE)
+    if (source == NULL || problem.code != ADMIN_UNREACHABLE)
         return mirror_problem_print(&problem, WHAT);
     (void)mirror_problem_print(&problem, WHAT);
-    return tool_fail(TOOL_UNREACHABLE, WHAT, "if the source is lost, add --source-gone",
+    return tool_fail(ADMIN_UNREACHABLE, WHAT, "if the source is lost, add --source-gone",
         "nothing was switched, because the checks need both sides");
 }
 
 static int watches_make(struct switching *switching)
 {
-    struct mem *mem = switching->tool->mem;
+    struct mem *mem = switching->admin->mem;
 
     mem_free(mem, switching->watches);
     switching->watches = (struct mirror_switch_watch *)mem_alloc(
         mem, (switching->picture.topic_count + 1) * sizeof(*switching->watches));
     return mirror_switch_find_ordered(
-        &switching->picture, switching->tool->service, switching->watches);
+        &switching->picture, switching->admin->service, switching->watches);
 }
 
 /* A source does not say which topics its producers send to. So if a topic is ordered, this looks a
@@ -154,28 +154,28 @@ static int source_look(struct switching *switching)
     int code = picture_take(switching, switching->from.source);
     bool has_ordered = false;
 
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = watches_make(switching);
-    for (uint32_t i = 0; code == TOOL_DONE && i < picture->topic_count; i++)
+    for (uint32_t i = 0; code == ADMIN_DONE && i < picture->topic_count; i++)
         has_ordered |= is_following(&picture->topics[i]) && switching->watches[i].is_ordered;
     if (!has_ordered)
         return code;
     struct mirror_picture before = *picture;
     switching->picture = (struct mirror_picture){ 0 };
-    uint64_t until_ns = env_now_ns(switching->tool->env) + QUIET_MS * UINT64_C(1000000);
-    while (tool_wait(switching->tool, until_ns))
+    uint64_t until_ns = env_now_ns(switching->admin->env) + QUIET_MS * UINT64_C(1000000);
+    while (admin_wait(switching->admin, until_ns))
         ;
     code = picture_take(switching, switching->from.source);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = watches_make(switching);
-    for (uint32_t i = 0; code == TOOL_DONE && i < picture->topic_count; i++) {
+    for (uint32_t i = 0; code == ADMIN_DONE && i < picture->topic_count; i++) {
         const struct mirror_picture_topic *now = &picture->topics[i];
         const struct mirror_picture_topic *then = topic_find(&before, now->name);
 
         switching->watches[i].is_growing = then == NULL || mirror_summary_of_topic(then).end_sum <
                                                                mirror_summary_of_topic(now).end_sum;
     }
-    mirror_picture_free(&before, switching->tool->mem);
+    mirror_picture_free(&before, switching->admin->mem);
     return code;
 }
 
@@ -183,18 +183,18 @@ static int source_look(struct switching *switching)
 static bool source_answers(struct switching *switching)
 {
     struct mirror_source *source = switching->from.source;
-    struct tool *tool = switching->tool;
-    uint64_t timeout_ms = tool->timeout_ms;
+    struct admin *admin = switching->admin;
+    uint64_t timeout_ms = admin->timeout_ms;
     struct mirror_catalog catalog = { 0 };
     struct mirror_problem problem;
 
-    arena_init(&catalog.arena, tool->mem, SIZE_MAX / 2);
-    tool->timeout_ms = u64_min(timeout_ms / 3, PROBE_MS);
+    arena_init(&catalog.arena, admin->mem, SIZE_MAX / 2);
+    admin->timeout_ms = u64_min(timeout_ms / 3, PROBE_MS);
     bool is_read = source->ops->catalog(source, &switching->selection, &catalog, &problem) &&
                    source->ops->look(source, &catalog, &problem);
-    tool->timeout_ms = timeout_ms;
+    admin->timeout_ms = timeout_ms;
     arena_deinit(&catalog.arena);
-    return is_read || problem.code != TOOL_UNREACHABLE;
+    return is_read || problem.code != ADMIN_UNREACHABLE;
 }
 
 static int look(struct switching *switching)
@@ -203,7 +203,7 @@ static int look(struct switching *switching)
     const struct meta_topic *first = NULL;
     int code = picture_take(switching, NULL);
 
-    for (uint32_t i = 0; code == TOOL_DONE && i < picture->topic_count; i++) {
+    for (uint32_t i = 0; code == ADMIN_DONE && i < picture->topic_count; i++) {
         const struct meta_topic *row = picture->topics[i].row;
 
         if (!is_following(&picture->topics[i]))
@@ -212,16 +212,16 @@ static int look(struct switching *switching)
             first = row;
         if (switching->is_gone && switching->args->word_count == 0 &&
             !bytes_equal(first->mirror_source, row->mirror_source))
-            return tool_fail(TOOL_USAGE, "--all", "name the topics of the source that is gone",
+            return tool_fail(ADMIN_USAGE, "--all", "name the topics of the source that is gone",
                 "the instance mirrors several sources, such as %.*s and %.*s",
                 MIRROR_TEXT(first->mirror_source), MIRROR_TEXT(row->mirror_source));
     }
-    if (code != TOOL_DONE || first == NULL) /* a repeated switch does not need the source */
+    if (code != ADMIN_DONE || first == NULL) /* a repeated switch does not need the source */
         return code;
     if (!switching->is_gone)
         return source_look(switching);
     switching->is_answering = switching->from.source != NULL && source_answers(switching);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* Fills switching->topics. Returns the number of topics that have a reason against them. */
@@ -259,7 +259,7 @@ static uint32_t topics_check(struct switching *switching)
 static bool positions_copy(struct switching *switching, struct mirror_problem *problem)
 {
     struct mirror_picture *picture = &switching->picture;
-    struct mem *mem = switching->tool->mem;
+    struct mem *mem = switching->admin->mem;
     size_t count = 0;
     bool is_created = false;
 
@@ -300,7 +300,7 @@ static bool positions_copy(struct switching *switching, struct mirror_problem *p
 
 static int topics_switch(struct switching *switching)
 {
-    bool is_dry_run = switching->tool->is_dry_run;
+    bool is_dry_run = switching->admin->is_dry_run;
     struct mirror_problem problem;
     char what[WHAT_BYTES];
 
@@ -315,13 +315,14 @@ static int topics_switch(struct switching *switching)
         if (strcmp(json_get_text(object, "outcome", ""), "unchanged") == 0)
             continue;
         if (topic == NULL)
-            return tool_meta_unknown("topic", name);
+            return admin_meta_unknown(switching->admin, "topic", name);
         if (!is_dry_run &&
             !mirror_target_mark(&switching->target, topic->row, META_MIRROR_SWITCHED, &problem)) {
             (void)text_format(what, sizeof(what), "topic %s", name);
             (void)mirror_problem_print(&problem, what);
-            return tool_fail(problem.code == TOOL_UNREACHABLE ? TOOL_UNCERTAIN : problem.code, WHAT,
-                "run the same command again", "some topics may have been switched, and others not");
+            return tool_fail(problem.code == ADMIN_UNREACHABLE ? ADMIN_UNCERTAIN : problem.code,
+                WHAT, "run the same command again",
+                "some topics may have been switched, and others not");
         }
         json_put_text(object, "outcome", is_dry_run ? "would-switch" : "switched");
         json_put_bool(object, "forced", json_count(json_get(object, "reasons")) > 0);
@@ -329,7 +330,7 @@ static int topics_switch(struct switching *switching)
     /* A mirror may have appended meanwhile, and the report is to name the last copied offsets. */
     if (is_dry_run ||
         mirror_picture_retake_target(&switching->picture, &switching->target, &problem))
-        return TOOL_DONE;
+        return ADMIN_DONE;
     (void)mirror_problem_print(&problem, WHAT);
     return tool_fail(problem.code, WHAT, "run the same command again for the report",
         "the topics are switched, but their queues could not be read");
@@ -340,7 +341,7 @@ static int topics_switch(struct switching *switching)
 static void report_print(struct switching *switching, bool is_refused)
 {
     struct json_value *report = json_make_object();
-    struct tool *tool = switching->tool;
+    struct admin *admin = switching->admin;
 
     for (size_t i = 0; i < json_count(switching->topics); i++) {
         struct json_value *object = json_at(switching->topics, i);
@@ -350,32 +351,32 @@ static void report_print(struct switching *switching, bool is_refused)
         json_put(object, "queues", topic != NULL ? mirror_switch_queues(topic) : json_make_array());
     }
     json_put_text(report, "instance", switching->target.name);
-    json_put_bool(report, "dryRun", tool->is_dry_run);
+    json_put_bool(report, "dryRun", admin->is_dry_run);
     json_put_bool(report, "sourceGone", switching->is_gone);
     json_put(report, "topics", json_share(switching->topics));
     json_put(report, "next",
-        is_refused || tool->is_dry_run
+        is_refused || admin->is_dry_run
             ? json_make_array()
             : mirror_switch_next(&switching->picture, switching->target.name, switching->from.words,
                   switching->is_gone));
-    if (tool->output == TOOL_JSON) {
-        (void)tool_print_json(tool, report);
+    if (tool_is_json()) {
+        (void)tool_print_json(admin, report);
         return;
     }
-    mirror_switch_print(tool, report);
+    mirror_switch_print(admin, report);
     json_release(report);
 }
 
 static int switch_run(struct switching *switching)
 {
-    const struct tool_args *args = switching->args;
-    bool is_forced = tool_args_has(args, "force");
+    const struct admin_args *args = switching->args;
+    bool is_forced = admin_args_has(args, "force");
     struct mirror_problem problem;
-    int code = mirror_target_open(&switching->target, switching->tool->service, &problem)
+    int code = mirror_target_open(&switching->target, switching->admin->service, &problem)
                    ? look(switching)
                    : mirror_problem_print(&problem, WHAT);
 
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     uint32_t unsafe_count = topics_check(switching);
     mirror_switch_print_notes(&switching->picture.catalog);
@@ -383,41 +384,41 @@ static int switch_run(struct switching *switching)
     mirror_switch_print_reasons(switching->topics, is_forced);
     if (unsafe_count > 0 && !is_forced) {
         report_print(switching, true);
-        return tool_fail(TOOL_CONFLICT, WHAT, "--force switches in spite of these reasons",
+        return tool_fail(ADMIN_CONFLICT, WHAT, "--force switches in spite of these reasons",
             "nothing was switched, because it is not safe for %u topic%s", unsafe_count,
             mirror_print_plural(unsafe_count));
     }
-    if (unsafe_count > 0 && !switching->tool->is_dry_run)
+    if (unsafe_count > 0 && !switching->admin->is_dry_run)
         code = tool_confirm(args, WHAT, "without --force, it says how to make the switch safe",
             "consumers may miss messages, or get them twice or out of order",
             "Consumers may miss messages, or get them twice or out of order. Switch anyway");
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = topics_switch(switching);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         report_print(switching, false);
     return code;
 }
 
-int cmd_mirror_switch(struct tool *tool, const struct tool_args *args)
+int cmd_mirror_switch(struct admin *admin, const struct admin_args *args)
 {
-    if (tool_args_has(args, "all") == (args->word_count > 0))
-        return tool_fail(TOOL_USAGE, WHAT, tool->command->example, "give either topics or --all");
-    struct switching *switching = (struct switching *)mem_alloc(tool->mem, sizeof(*switching));
-    switching->tool = tool;
+    if (admin_args_has(args, "all") == (args->word_count > 0))
+        return tool_fail(ADMIN_USAGE, WHAT, admin->command->example, "give either topics or --all");
+    struct switching *switching = (struct switching *)mem_alloc(admin->mem, sizeof(*switching));
+    switching->admin = admin;
     switching->args = args;
     switching->selection = (struct mirror_selection){ is_wanted, switching };
-    switching->is_gone = tool_args_has(args, "source-gone");
+    switching->is_gone = admin_args_has(args, "source-gone");
     switching->topics = json_make_array();
-    int code = mirror_from_open(tool, args, false, &switching->from);
-    if (code == TOOL_DONE && switching->from.source == NULL && !switching->is_gone)
-        code = tool_fail(TOOL_USAGE, WHAT,
+    int code = mirror_from_open(admin, args, false, &switching->from);
+    if (code == ADMIN_DONE && switching->from.source == NULL && !switching->is_gone)
+        code = tool_fail(ADMIN_USAGE, WHAT,
             "add --from NAMESRV or --from-context NAME; if the source is lost, add --source-gone",
             "no source is named, and the checks need it");
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = switch_run(switching);
     json_release(switching->topics);
-    mirror_picture_free(&switching->picture, tool->mem);
+    mirror_picture_free(&switching->picture, admin->mem);
     mirror_from_close(&switching->from);
-    mem_free(tool->mem, switching->watches);
+    mem_free(admin->mem, switching->watches);
     return code; /* `switching` stays, because the target's connections point into it */
 }

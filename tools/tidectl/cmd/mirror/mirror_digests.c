@@ -3,8 +3,8 @@
 
 #include <inttypes.h>
 
-#include "tools/tidectl/mirror/core/mirror_digest.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
+#include "tools/mirror/core/mirror_digest.h"
+#include "tools/mirror/mirror_problem.h"
 
 #define READ_BYTES (2u << 20)
 
@@ -25,13 +25,13 @@ static void on_read(struct mirror_read *read)
         bool is_outside = read->offset < read->min_offset || read->offset >= read->max_offset;
 
         digests->status = is_outside ? STATUS_NOT_FOUND : STATUS_UNAVAILABLE;
-        (void)mirror_problem_set(&digests->problem, TOOL_UNREACHABLE, NULL,
+        (void)mirror_problem_set(&digests->problem, ADMIN_UNREACHABLE, NULL,
             "the read of offset %" PRIu64 " returned no message", read->offset);
     } else {
         digests->problem = *read->problem;
     }
     digests->is_open = false;
-    tool_wake(digests->tool);
+    admin_wake(digests->admin);
 }
 
 void mirror_digests_start(struct mirror_digests *digests, uint64_t offset, uint64_t count)
@@ -51,15 +51,15 @@ void mirror_digests_start(struct mirror_digests *digests, uint64_t offset, uint6
 
 void mirror_digests_wait(struct mirror_digests *digests)
 {
-    uint64_t deadline_ns = tool_deadline_ns(digests->tool);
+    uint64_t deadline_ns = admin_deadline_ns(digests->admin);
 
-    while (digests->is_open && tool_wait(digests->tool, deadline_ns))
+    while (digests->is_open && admin_wait(digests->admin, deadline_ns))
         ;
     if (!digests->is_open)
         return;
     digests->source->ops->cancel(digests->source, &digests->read);
     digests->is_open = false;
     digests->status = STATUS_TIMEOUT;
-    (void)mirror_problem_set(&digests->problem, TOOL_UNREACHABLE, NULL,
+    (void)mirror_problem_set(&digests->problem, ADMIN_UNREACHABLE, NULL,
         "the read of offset %" PRIu64 " was not answered in time", digests->first);
 }

@@ -1,13 +1,13 @@
 /* Reads consecutive messages of one queue, and keeps only their digests. */
 #pragma once
 
-#include "tools/tidectl/mirror/mirror_source.h"
+#include "tools/mirror/mirror_source.h"
 
 #define MIRROR_DIGESTS_MAX 4096u
 
 struct mirror_digests {
     /* in */
-    struct tool *tool;
+    struct admin *admin;
     struct mirror_source *source;
     const struct mirror_topic *topic;
     uint32_t queue;

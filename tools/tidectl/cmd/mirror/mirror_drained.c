@@ -9,25 +9,25 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_limit.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
-#include "tools/tidectl/tool_limit.h"
 
 #define WATCH_MS      2000u
 #define LONG_WATCH_MS 15000u /* if the brokers cannot list all producers */
 #define NS_PER_MS     UINT64_C(1000000)
 
 struct verdict {
-    const struct tool_args *args;
+    const struct admin_args *args;
     struct json_value *reasons;
     uint32_t count; /* of the reasons that are not ignored */
 };
 
-static bool is_ignored(const struct tool_args *args, const char *name)
+static bool is_ignored(const struct admin_args *args, const char *name)
 {
-    const struct tool_flag_value *patterns =
-        tool_args_has(args, "ignore") ? tool_args_value(args, "ignore") : NULL;
+    const struct admin_flag_value *patterns =
+        admin_args_has(args, "ignore") ? admin_args_value(args, "ignore") : NULL;
 
     for (unsigned i = 0; patterns != NULL && i < patterns->list_count; i++) {
         if (fnmatch(patterns->list[i], name, 0) == 0)
@@ -169,20 +169,20 @@ static uint64_t end_sum_of(const struct mirror_picture *picture, struct bytes na
     return 0;
 }
 
-/* Replaces the verdict's reasons with those of a second picture. Returns an enum tool_exit. */
+/* Replaces the verdict's reasons with those of a second picture. Returns an enum admin_code. */
 static int watch(struct verdict *verdict, const struct mirror_picture *before,
     struct mirror_target *target, uint64_t watch_ms)
 {
     const struct mirror_selection all = { 0 };
-    struct tool *tool = target->meta->tool;
-    uint64_t until_ns = env_now_ns(tool->env) + watch_ms * NS_PER_MS;
+    struct admin *admin = target->meta->admin;
+    uint64_t until_ns = env_now_ns(admin->env) + watch_ms * NS_PER_MS;
     struct mirror_problem problem;
     struct mirror_picture after;
 
-    if (until_ns >= tool_limit_end_ns(tool))
-        return tool_fail(TOOL_FAILED, "--drained", "give a longer --timeout",
+    if (until_ns >= admin_limit_end_ns(admin))
+        return tool_fail(ADMIN_FAILED, "--drained", "give a longer --timeout",
             "the check has to watch the source for %" PRIu64 " s", watch_ms / 1000);
-    while (tool_wait(tool, until_ns))
+    while (admin_wait(admin, until_ns))
         ;
     bool is_taken = mirror_summary_take(&after, before->source, target, &all,
         MIRROR_PICTURE_POSITIONS | MIRROR_PICTURE_SURVEY, &problem);
@@ -198,26 +198,26 @@ static int watch(struct verdict *verdict, const struct mirror_picture *before,
             reason_add(verdict, "still_written", "topic ", topic->name,
                 "The topic got a message at the source during this check.");
     }
-    mirror_picture_free(&after, tool->mem);
-    return is_taken ? TOOL_DONE : mirror_problem_print(&problem, "--drained");
+    mirror_picture_free(&after, admin->mem);
+    return is_taken ? ADMIN_DONE : mirror_problem_print(&problem, "--drained");
 }
 
 int mirror_drained_run(const struct mirror_picture *picture, struct mirror_target *target,
-    const struct tool_args *args, struct json_value *status)
+    const struct admin_args *args, struct json_value *status)
 {
     const struct mirror_catalog *catalog = &picture->catalog;
     struct verdict verdict = { .args = args, .reasons = json_make_array() };
     struct json_value *object = json_make_object(), *brokers = json_make_array();
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
     picture_judge(&verdict, picture);
     if (verdict.count == 0)
         code = watch(&verdict, picture, target, hides_clients(catalog) ? LONG_WATCH_MS : WATCH_MS);
-    if (code == TOOL_DONE && verdict.count > 0)
-        code = TOOL_CHECK_FAILED;
+    if (code == ADMIN_DONE && verdict.count > 0)
+        code = ADMIN_CHECK_FAILED;
     for (uint32_t i = 0; i < catalog->broker_count; i++)
         json_append_bytes(brokers, catalog->brokers[i]);
-    json_put_bool(object, "isDrained", code == TOOL_DONE);
+    json_put_bool(object, "isDrained", code == ADMIN_DONE);
     json_put_bool(object, "listsAllClients", !hides_clients(catalog));
     json_put(object, "brokers", brokers);
     json_put(object, "reasons", verdict.reasons);

@@ -6,19 +6,19 @@
 
 #include "base/text.h"
 #include "net/tls_context.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/tool_commands.h"
 
 #define SECRET_BYTES 512
 
-static const struct tool_flag from_flags[] = { MIRROR_FROM_FLAGS, { 0 } };
-static const struct tool_kind target_kind = { "topic", META_TABLE_TOPIC, true, NULL, NULL };
+static const struct admin_flag from_flags[] = { MIRROR_FROM_FLAGS, { 0 } };
+static const struct admin_kind target_kind = { "topic", META_TABLE_TOPIC, true, NULL };
 
 /* ---- flags that contradict each other -------------------------------------------------------- */
 
-static bool is_tidemq(const struct tool_args *args)
+static bool is_tidemq(const struct admin_args *args)
 {
-    return tool_args_has(args, "from-context") || tool_args_has(args, "from-meta");
+    return admin_args_has(args, "from-context") || admin_args_has(args, "from-meta");
 }
 
 static int refuse(const char *flag, const char *hint, const char *why, const char *other)
@@ -26,10 +26,10 @@ static int refuse(const char *flag, const char *hint, const char *why, const cha
     char what[32];
 
     (void)text_format(what, sizeof(what), "--%s", flag);
-    return tool_fail(TOOL_USAGE, what, hint, "%s --%s", why, other);
+    return tool_fail(ADMIN_USAGE, what, hint, "%s --%s", why, other);
 }
 
-static int check_flags(const struct tool_args *args)
+static int check_flags(const struct admin_args *args)
 {
     static const char *const excludes[][2] = { { "from", "from-context" }, { "from", "from-meta" },
         { "from-context", "from-meta" }, { "from-tls-unverified", "from-tls-ca" },
@@ -41,39 +41,39 @@ static int check_flags(const struct tool_args *args)
         { "from-tls-cert", "from-tls-key" }, { "from-tls-key", "from-tls-cert" },
         { "from-meta", "from-keys" }, { "from-keys", "from-meta" } };
 
-    for (const struct tool_flag *flag = from_flags; flag->kind != TOOL_FLAG_END; flag++) {
-        if (flag->kind == TOOL_FLAG_TEXT && tool_args_text(args, flag->name, "-")[0] == 0)
+    for (const struct admin_flag *flag = from_flags; flag->kind != ADMIN_FLAG_END; flag++) {
+        if (flag->kind == ADMIN_FLAG_TEXT && admin_args_text(args, flag->name, "-")[0] == 0)
             return refuse(flag->name, "-h lists the flags", "the value is empty in", flag->name);
     }
     for (size_t i = 0; i < ARRAY_COUNT(excludes); i++) {
-        if (tool_args_has(args, excludes[i][0]) && tool_args_has(args, excludes[i][1]))
+        if (admin_args_has(args, excludes[i][0]) && admin_args_has(args, excludes[i][1]))
             return refuse(
                 excludes[i][0], "remove one of them", "it cannot be combined with", excludes[i][1]);
     }
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
-        if (tool_args_has(args, needs[i][0]) && !tool_args_has(args, needs[i][1]))
+        if (admin_args_has(args, needs[i][0]) && !admin_args_has(args, needs[i][1]))
             return refuse(
                 needs[i][0], "-h lists the flags", "it works only together with", needs[i][1]);
     }
-    if (tool_args_has(args, "from-instance") && !is_tidemq(args))
+    if (admin_args_has(args, "from-instance") && !is_tidemq(args))
         return refuse("from-instance", "only a TideMQ source has instances",
             "it works only together with --from-context or", "from-meta");
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- the source ------------------------------------------------------------------------------ */
 
 /* Loads the one line of a file into `out` (SECRET_BYTES). */
-static int secret_load(struct tool *tool, const char *path, char *out)
+static int secret_load(struct admin *admin, const char *path, char *out)
 {
     char *text;
     size_t text_bytes, decoded_bytes = 0;
-    enum status status = tool_file_load(tool, path, &text, &text_bytes);
+    enum status status = admin_file_load(admin, path, &text, &text_bytes);
 
     if (status != STATUS_OK)
         return tool_fail(
-            TOOL_USAGE, "--from-secret-file", NULL, "%s: %s", path, status_text(status));
-    char *decoded = (char *)mem_alloc(tool->mem, TEXT_DECODED_BYTES(text_bytes));
+            ADMIN_USAGE, "--from-secret-file", NULL, "%s: %s", path, status_text(status));
+    char *decoded = (char *)mem_alloc(admin->mem, TEXT_DECODED_BYTES(text_bytes));
     status = text_decode(bytes_make(text, text_bytes), decoded, &decoded_bytes);
     struct bytes secret = text_trim(bytes_make(decoded, status == STATUS_OK ? decoded_bytes : 0));
 
@@ -81,78 +81,71 @@ static int secret_load(struct tool *tool, const char *path, char *out)
         secret = text_trim(bytes_make(secret.base, secret.size_bytes - 1));
     bool is_good =
         secret.size_bytes > 0 && text_copy(out, SECRET_BYTES, secret) && strchr(out, '\n') == NULL;
-    mem_free(tool->mem, decoded);
-    mem_free(tool->mem, text);
+    mem_free(admin->mem, decoded);
+    mem_free(admin->mem, text);
     if (is_good)
-        return TOOL_DONE;
-    return tool_fail(TOOL_USAGE, "--from-secret-file", "the file must contain only the secret key",
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_USAGE, "--from-secret-file", "the file must contain only the secret key",
         "%s is not one line of 1 to %d characters", path, SECRET_BYTES - 1);
 }
 
 /* *out lives as long as the process, because the source may borrow it. */
-static int secret_find(struct tool *tool, const struct tool_args *args, const char **out)
+static int secret_find(struct admin *admin, const struct admin_args *args, const char **out)
 {
-    if (tool_args_has(args, "from-secret-file")) {
-        char *secret = (char *)mem_alloc(tool->mem, SECRET_BYTES);
+    if (admin_args_has(args, "from-secret-file")) {
+        char *secret = (char *)mem_alloc(admin->mem, SECRET_BYTES);
 
         *out = secret;
-        return secret_load(tool, tool_args_text(args, "from-secret-file", ""), secret);
+        return secret_load(admin, admin_args_text(args, "from-secret-file", ""), secret);
     }
     *out = getenv(MIRROR_FROM_SECRET_VARIABLE);
     if (*out != NULL && **out != 0)
-        return TOOL_DONE;
-    return tool_fail(TOOL_USAGE, "--from-access-key",
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_USAGE, "--from-access-key",
         "add --from-secret-file FILE, or set " MIRROR_FROM_SECRET_VARIABLE,
         "its secret key is missing");
 }
 
-static int open_apache(struct tool *tool, const struct tool_args *args, struct mirror_from *out)
+static int open_apache(struct admin *admin, const struct admin_args *args, struct mirror_from *out)
 {
-    struct mirror_problem problem = { .code = TOOL_FAILED };
+    struct mirror_problem problem = { .code = ADMIN_FAILED };
     struct mirror_apache_options options = {
-        .name_servers = tool_args_text(args, "from", NULL),
-        .access_key = tool_args_text(args, "from-access-key", NULL),
-        .tls_ca = tool_args_text(args, "from-tls-ca", NULL),
-        .tls_name = tool_args_text(args, "from-tls-name", NULL),
-        .tls_cert = tool_args_text(args, "from-tls-cert", NULL),
-        .tls_key = tool_args_text(args, "from-tls-key", NULL),
-        .is_tls_unverified = tool_args_has(args, "from-tls-unverified"),
+        .name_servers = admin_args_text(args, "from", NULL),
+        .access_key = admin_args_text(args, "from-access-key", NULL),
+        .tls_ca = admin_args_text(args, "from-tls-ca", NULL),
+        .tls_name = admin_args_text(args, "from-tls-name", NULL),
+        .tls_cert = admin_args_text(args, "from-tls-cert", NULL),
+        .tls_key = admin_args_text(args, "from-tls-key", NULL),
+        .is_tls_unverified = admin_args_has(args, "from-tls-unverified"),
     };
 
-    options.is_tls = tool_args_has(args, "from-tls") || options.is_tls_unverified ||
+    options.is_tls = admin_args_has(args, "from-tls") || options.is_tls_unverified ||
                      options.tls_ca != NULL || options.tls_name != NULL || options.tls_cert != NULL;
-    int code = options.access_key != NULL ? secret_find(tool, args, &options.secret_key) : 0;
-    if (code != TOOL_DONE)
-        return code;
-    out->source = mirror_apache_open(tool, &options, &problem);
-    return out->source != NULL ? TOOL_DONE : mirror_problem_print(&problem, "--from");
+    ADMIN_TRY(options.access_key != NULL ? secret_find(admin, args, &options.secret_key) : 0);
+    out->source = mirror_apache_open(admin, &options, &problem);
+    return out->source != NULL ? ADMIN_DONE : mirror_problem_print(&problem, "--from");
 }
 
-/* tool_meta_open() reads the cluster's place from `tool`, and only during the call. */
-static int open_cluster(struct tool *tool, const struct tool_args *args, struct tool_meta *out)
+/* admin_meta_open() reads the cluster's place from `admin`, and only during the call. */
+static int open_cluster(struct admin *admin, const struct admin_args *args, struct admin_meta *out)
 {
-    const struct tool target = *tool;
+    const struct admin_place target = admin->place;
 
-    tool->context = tool_args_text(args, "from-context", NULL);
-    tool->meta = tool_args_text(args, "from-meta", NULL);
-    tool->tls = tool_args_text(args, "from-keys", NULL);
-    tool->dir = NULL;
-    tool->is_place_said = tool->context != NULL;
-    int code = tool_meta_open(tool, out);
-    tool->context = target.context;
-    tool->meta = target.meta;
-    tool->tls = target.tls;
-    tool->dir = target.dir;
-    tool->is_place_said = target.is_place_said;
-    if (code != TOOL_DONE)
+    admin->place = (struct admin_place){ .context = admin_args_text(args, "from-context", NULL),
+        .meta = admin_args_text(args, "from-meta", NULL),
+        .tls = admin_args_text(args, "from-keys", NULL),
+        .is_said = admin_args_has(args, "from-context") };
+    int code = admin_meta_open(admin, out);
+    admin->place = target;
+    if (code != ADMIN_DONE)
         tool_say("note: this is about the source, which %s",
-            tool_args_has(args, "from-context") ? "--from-context names"
-                                                : "--from-meta and --from-keys name");
+            admin_args_has(args, "from-context") ? "--from-context names"
+                                                 : "--from-meta and --from-keys name");
     return code;
 }
 
 /* A certificate names its cluster, so this works under any address, and without a connection. */
-static bool is_same_cluster(const struct tool_meta *a, const struct tool_meta *b)
+static bool is_same_cluster(const struct admin_meta *a, const struct admin_meta *b)
 {
     struct tls_peer left, right;
 
@@ -160,24 +153,22 @@ static bool is_same_cluster(const struct tool_meta *a, const struct tool_meta *b
            memcmp(left.cluster_uuid, right.cluster_uuid, sizeof(left.cluster_uuid)) == 0;
 }
 
-static int open_tidemq(struct tool *tool, const struct tool_args *args, struct mirror_from *out)
+static int open_tidemq(struct admin *admin, const struct admin_args *args, struct mirror_from *out)
 {
-    const char *flag = tool_args_has(args, "from-context") ? "--from-context" : "--from-meta";
-    const char *target = tool_args_text(args, "instance", "default");
-    const char *instance = tool_args_text(args, "from-instance", target);
-    struct mirror_problem problem = { .code = TOOL_FAILED };
+    const char *flag = admin_args_has(args, "from-context") ? "--from-context" : "--from-meta";
+    const char *target = admin_args_text(args, "instance", "default");
+    const char *instance = admin_args_text(args, "from-instance", target);
+    struct mirror_problem problem = { .code = ADMIN_FAILED };
 
-    out->cluster = (struct tool_meta *)mem_alloc(tool->mem, sizeof(*out->cluster));
-    int code = open_cluster(tool, args, out->cluster);
-    if (code != TOOL_DONE)
-        return code;
-    if (strcmp(instance, target) == 0 && is_same_cluster(out->cluster, tool->service))
-        return tool_fail(TOOL_USAGE, flag,
+    out->cluster = (struct admin_meta *)mem_alloc(admin->mem, sizeof(*out->cluster));
+    ADMIN_TRY(open_cluster(admin, args, out->cluster));
+    if (strcmp(instance, target) == 0 && is_same_cluster(out->cluster, admin->service))
+        return tool_fail(ADMIN_USAGE, flag,
             "select the target with --context, or name another instance with --instance or "
             "--from-instance",
             "the source is the target itself: both are instance %s of the same cluster", instance);
     out->source = mirror_tidemq_open(out->cluster, instance, &problem);
-    return out->source != NULL ? TOOL_DONE : mirror_problem_print(&problem, flag);
+    return out->source != NULL ? ADMIN_DONE : mirror_problem_print(&problem, flag);
 }
 
 /* Appends " --NAME VALUE", quoted for a shell if necessary. `value` may be NULL. */
@@ -203,40 +194,40 @@ static void words_add(char *words, const char *name, const char *value)
 }
 
 /* A suggested command must reach the same two clusters, so the target's place is repeated too. */
-static void words_collect(const struct tool_args *args, char *words)
+static void words_collect(const struct admin_args *args, char *words)
 {
     static const char *const places[] = { "context", "dir", "meta", "tls" };
 
-    for (const struct tool_flag *flag = from_flags; flag->kind != TOOL_FLAG_END; flag++) {
-        if (tool_args_has(args, flag->name))
+    for (const struct admin_flag *flag = from_flags; flag->kind != ADMIN_FLAG_END; flag++) {
+        if (admin_args_has(args, flag->name))
             words_add(words, flag->name,
-                flag->kind == TOOL_FLAG_BOOL ? NULL : tool_args_text(args, flag->name, ""));
+                flag->kind == ADMIN_FLAG_BOOL ? NULL : admin_args_text(args, flag->name, ""));
     }
     for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
-        if (tool_args_has(args, places[i]))
-            words_add(words, places[i], tool_args_text(args, places[i], ""));
+        if (admin_args_has(args, places[i]))
+            words_add(words, places[i], admin_args_text(args, places[i], ""));
     }
 }
 
 int mirror_from_open(
-    struct tool *tool, const struct tool_args *args, bool needs_source, struct mirror_from *out)
+    struct admin *admin, const struct admin_args *args, bool needs_source, struct mirror_from *out)
 {
-    char name[TOOL_COMMAND_NAME_BYTES];
+    char name[ADMIN_COMMAND_NAME_BYTES];
     int code = check_flags(args);
 
     *out = (struct mirror_from){ 0 };
-    tool_commands_name(tool->command, name);
-    if (code == TOOL_DONE && needs_source && !tool_args_has(args, "from") && !is_tidemq(args))
-        code = tool_fail(TOOL_USAGE, name,
+    admin_command_name(admin->command, name);
+    if (code == ADMIN_DONE && needs_source && !admin_args_has(args, "from") && !is_tidemq(args))
+        code = tool_fail(ADMIN_USAGE, name,
             "add --from NAMESRV for Apache RocketMQ, or --from-context NAME for TideMQ",
             "no source is named");
-    if (code == TOOL_DONE && tool_args_has(args, "from"))
-        code = open_apache(tool, args, out);
-    if (code == TOOL_DONE)
-        code = tool_kind_begin(tool, args, &target_kind);
-    if (code == TOOL_DONE && is_tidemq(args))
-        code = open_tidemq(tool, args, out);
-    if (code == TOOL_DONE && out->source != NULL)
+    if (code == ADMIN_DONE && admin_args_has(args, "from"))
+        code = open_apache(admin, args, out);
+    if (code == ADMIN_DONE)
+        code = admin_kind_begin(admin, args, &target_kind);
+    if (code == ADMIN_DONE && is_tidemq(args))
+        code = open_tidemq(admin, args, out);
+    if (code == ADMIN_DONE && out->source != NULL)
         words_collect(args, out->words);
     return code;
 }
@@ -260,7 +251,7 @@ static bool matches(const char *pattern, struct bytes topic)
 
 static bool selection_has(const void *context, struct bytes topic)
 {
-    const struct tool_flag_value *patterns = (const struct tool_flag_value *)context;
+    const struct admin_flag_value *patterns = (const struct admin_flag_value *)context;
 
     for (unsigned i = 0; i < patterns->list_count; i++) {
         if (matches(patterns->list[i], topic))
@@ -269,25 +260,25 @@ static bool selection_has(const void *context, struct bytes topic)
     return false;
 }
 
-struct mirror_selection mirror_from_selection(const struct tool_args *args)
+struct mirror_selection mirror_from_selection(const struct admin_args *args)
 {
-    const struct tool_flag_value *patterns = tool_args_value(args, "topic");
+    const struct admin_flag_value *patterns = admin_args_value(args, "topic");
 
     return (struct mirror_selection){ patterns->is_set ? selection_has : NULL, patterns };
 }
 
-void mirror_from_words_topics(const struct tool_args *args, char *words)
+void mirror_from_words_topics(const struct admin_args *args, char *words)
 {
-    const struct tool_flag_value *patterns = tool_args_value(args, "topic");
+    const struct admin_flag_value *patterns = admin_args_value(args, "topic");
 
     for (unsigned i = 0; i < patterns->list_count; i++)
         words_add(words, "topic", patterns->list[i]);
 }
 
 const char *mirror_from_unmatched(
-    const struct tool_args *args, const struct mirror_catalog *catalog)
+    const struct admin_args *args, const struct mirror_catalog *catalog)
 {
-    const struct tool_flag_value *patterns = tool_args_value(args, "topic");
+    const struct admin_flag_value *patterns = admin_args_value(args, "topic");
 
     for (unsigned i = 0; i < patterns->list_count; i++) {
         bool is_matched = false;

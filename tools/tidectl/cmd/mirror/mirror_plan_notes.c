@@ -8,11 +8,11 @@
 #include "base/config/config.h"
 #include "base/text.h"
 #include "meta/state/rules/row_rule.h"
+#include "tools/admin/tenants/row_settings.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/mirror_digests.h"
 #include "tools/tidectl/cmd/mirror/mirror_from.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
-#include "tools/tidectl/cmd/tenants/row_settings.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
 
 #define AGE_SAMPLES_MAX 16u /* topics whose oldest message is read */
 #define MINUTE_MS       UINT64_C(60000)
@@ -151,13 +151,13 @@ static void settings_note(struct json_value *notes, const struct mirror_picture 
 
 /* Returns the age of the oldest message in a sample of the topics, or 0. A source keeps all its
  * topics for about the same time. */
-static uint64_t oldest_age_ms(struct tool *tool, const struct mirror_picture *picture)
+static uint64_t oldest_age_ms(struct admin *admin, const struct mirror_picture *picture)
 {
-    struct mirror_digests *read = (struct mirror_digests *)mem_alloc(tool->mem, sizeof(*read));
-    uint64_t now_ms = env_wall_ms(tool->env), oldest_ms = now_ms;
+    struct mirror_digests *read = (struct mirror_digests *)mem_alloc(admin->mem, sizeof(*read));
+    uint64_t now_ms = env_wall_ms(admin->env), oldest_ms = now_ms;
     uint32_t sample_count = 0;
 
-    read->tool = tool;
+    read->admin = admin;
     read->source = picture->source;
     for (uint32_t i = 0; i < picture->catalog.topic_count && sample_count < AGE_SAMPLES_MAX; i++) {
         const struct mirror_topic *topic = &picture->catalog.topics[i];
@@ -177,15 +177,15 @@ static uint64_t oldest_age_ms(struct tool *tool, const struct mirror_picture *pi
         if (read->status == STATUS_OK && read->first_time_ms != 0)
             oldest_ms = u64_min(oldest_ms, read->first_time_ms);
     }
-    mem_free(tool->mem, read);
+    mem_free(admin->mem, read);
     return now_ms - oldest_ms;
 }
 
 static void retention_note(
-    struct json_value *notes, const struct mirror_picture *picture, const struct tool_meta *meta)
+    struct json_value *notes, const struct mirror_picture *picture, const struct admin_meta *meta)
 {
     const struct meta_instance *instance = &meta->instance;
-    uint64_t age_ms = oldest_age_ms(meta->tool, picture);
+    uint64_t age_ms = oldest_age_ms(meta->admin, picture);
     uint64_t unit_ms = age_ms > HOUR_MS ? HOUR_MS : MINUTE_MS;
     char has[CONFIG_NUMBER_BYTES], needs[CONFIG_NUMBER_BYTES];
 
@@ -200,14 +200,15 @@ static void retention_note(
         has, needs, MIRROR_TEXT(instance->name), needs);
 }
 
-static void storage_note(struct json_value *notes, struct tool_meta *meta, uint64_t size_bytes)
+static void storage_note(struct json_value *notes, struct admin_meta *meta, uint64_t size_bytes)
 {
     const struct meta_instance *instance = &meta->instance;
     char needs[MIRROR_PRINT_SIZE_BYTES], has[MIRROR_PRINT_SIZE_BYTES];
     uint64_t stored_bytes = 0, limit_bytes = 0;
-    struct tool_answer answer;
+    struct admin_answer answer;
 
-    tool_meta_call_id(meta, META_STORED, instance->id.value, tool_deadline_ns(meta->tool), &answer);
+    admin_meta_call_id(
+        meta, META_STORED, instance->id.value, admin_deadline_ns(meta->admin), &answer);
     struct reader in = { answer.result };
     if (reader_u64_le(&in, &stored_bytes) != STATUS_OK ||
         reader_u64_le(&in, &limit_bytes) != STATUS_OK)
@@ -222,14 +223,14 @@ static void storage_note(struct json_value *notes, struct tool_meta *meta, uint6
             MIRROR_TEXT(instance->name));
 }
 
-static void count_note(struct json_value *notes, const struct tool_meta *meta,
+static void count_note(struct json_value *notes, const struct admin_meta *meta,
     enum meta_table table, uint32_t limit, uint32_t new_count)
 {
     bool is_topic = table == META_TABLE_TOPIC;
     uint32_t count = new_count;
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
+    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
         count++;
     if (count > limit)
         note_add(notes, is_topic ? "topic_limit" : "group_limit", "instance", meta->instance.name,
@@ -239,7 +240,7 @@ static void count_note(struct json_value *notes, const struct tool_meta *meta,
 }
 
 struct json_value *mirror_plan_notes(const struct mirror_picture *picture,
-    const struct mirror_target *target, const struct tool_args *args, uint64_t size_bytes)
+    const struct mirror_target *target, const struct admin_args *args, uint64_t size_bytes)
 {
     const struct mirror_catalog *catalog = &picture->catalog;
     const char *unmatched = mirror_from_unmatched(args, catalog);

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cli/cli_text.h"
+#include "tools/admin/admin_text.h"
 
 #define NAMES_SHOWN 3u
 
@@ -18,17 +18,17 @@ void mirror_print_line(const char *format, ...)
     va_start(values, format);
     (void)vsnprintf(line, sizeof(line), format, values);
     va_end(values);
-    cli_text_escape(line, false, shown, sizeof(shown));
+    admin_text_escape(line, false, shown, sizeof(shown));
     printf("%s\n", shown);
 }
 
 void mirror_print_table(
-    struct tool *tool, const struct tool_column *columns, const struct json_value *rows)
+    struct admin *admin, const struct tool_column *columns, const struct json_value *rows)
 {
     if (json_count(rows) == 0)
         return;
     printf("\n");
-    tool_print_table(tool, columns, rows);
+    tool_print_table(admin, columns, rows);
 }
 
 void mirror_print_problems(const struct json_value *rows, const char *kind)
@@ -112,7 +112,7 @@ void mirror_print_put_name(struct json_value *object, const char *key, struct by
         json_put_bytes(object, key, name);
     } else {
         (void)text_copy(text, sizeof(text), name);
-        cli_text_escape(text, false, shown, sizeof(shown));
+        admin_text_escape(text, false, shown, sizeof(shown));
         json_put_text(object, key, shown);
     }
 }

@@ -1,7 +1,8 @@
 /* What the output of `plan`, `status` and `switch` has in common. */
 #pragma once
 
-#include "tools/tidectl/mirror/mirror_source.h"
+#include "tools/mirror/mirror_source.h"
+#include "tools/tidectl/tool_print.h"
 
 #define MIRROR_PRINT_LINE_BYTES 8192
 #define MIRROR_PRINT_SIZE_BYTES 24
@@ -10,7 +11,7 @@
 void mirror_print_line(const char *format, ...) PRINTF_LIKE(1, 2);
 /* Prints an empty line and the table, unless it has no rows. */
 void mirror_print_table(
-    struct tool *tool, const struct tool_column *columns, const struct json_value *rows);
+    struct admin *admin, const struct tool_column *columns, const struct json_value *rows);
 /* Prints "KIND NAME: WHY (hint: HINT)" for each row that has a member "why". The row's member
  * `kind` has its name. */
 void mirror_print_problems(const struct json_value *rows, const char *kind);

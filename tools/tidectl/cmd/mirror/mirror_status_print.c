@@ -84,7 +84,7 @@ static const char *source_name(const struct json_value *status)
     return name != NULL ? name : first;
 }
 
-void mirror_status_print(struct tool *tool, const struct json_value *status, const char *words)
+void mirror_status_print(struct admin *admin, const struct json_value *status, const char *words)
 {
     static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL },
         { "STATE", "state", NULL }, { "QUEUES", "queues", NULL }, { "COPIED", "copied", NULL },
@@ -110,12 +110,12 @@ void mirror_status_print(struct tool *tool, const struct json_value *status, con
         return;
     }
     mirror_print_line("mirror of %s into instance %s", source_name(status), instance);
-    mirror_print_table(tool, topic_columns, topics);
+    mirror_print_table(admin, topic_columns, topics);
     mirror_print_table(
-        tool, is_reachable ? group_columns : alone_columns, json_get(status, "groups"));
+        admin, is_reachable ? group_columns : alone_columns, json_get(status, "groups"));
     mirror_print_problems(topics, "topic");
     mirror_print_problems(json_get(status, "groups"), "group");
     advice_print(status, is_reachable ? words : NULL);
     if (json_get(status, "verify") != NULL)
-        mirror_verify_print(tool, json_get(status, "verify"));
+        mirror_verify_print(admin, json_get(status, "verify"));
 }

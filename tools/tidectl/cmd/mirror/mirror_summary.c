@@ -4,8 +4,8 @@
 #include <inttypes.h>
 
 #include "base/text.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
 
 /* ---- lanes ----------------------------------------------------------------------------------- */
 
@@ -129,7 +129,7 @@ bool mirror_summary_check(const struct mirror_picture *picture,
     }
     if (count == 0)
         return true;
-    (void)mirror_problem_set(problem, TOOL_CONFLICT, NULL,
+    (void)mirror_problem_set(problem, ADMIN_CONFLICT, NULL,
         "%" PRIu64 " %s expired at the source before the mirror copied %s", count,
         count == 1 ? "message has" : "messages have", count == 1 ? "it" : "them");
     return mirror_problem_hint(problem,
@@ -207,7 +207,7 @@ struct mirror_safety_group mirror_summary_positions(const struct mirror_picture 
     return facts;
 }
 
-int mirror_summary_members(struct tool_meta *target, const struct meta_group *group,
+int mirror_summary_members(struct admin_meta *target, const struct meta_group *group,
     uint32_t *count, struct json_value **locks)
 {
     struct json_value *object = json_make_object(), *classic = json_make_array();
@@ -216,10 +216,10 @@ int mirror_summary_members(struct tool_meta *target, const struct meta_group *gr
     struct arena arena;
 
     (void)text_format(what, sizeof(what), "group %.*s", MIRROR_TEXT(group->name));
-    arena_init(&arena, target->tool->mem, CMD_GROUP_ARENA_BYTES);
+    arena_init(&arena, target->admin->mem, CMD_GROUP_ARENA_BYTES);
     json_put(object, "members", classic);
     int code = cmd_group_members_ask(target, group, what, &arena, &members);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = cmd_group_classic_put(target, group, (struct topic_id){ 0 }, what, object);
     *count = 0;
     for (uint32_t i = 0; i < members.count; i++)
@@ -227,7 +227,7 @@ int mirror_summary_members(struct tool_meta *target, const struct meta_group *gr
     for (size_t i = 0; i < json_count(classic); i++)
         *count += json_get_bool(json_at(classic, i), "connected", false);
     if (locks != NULL)
-        *locks = code == TOOL_DONE ? json_share(json_get(object, "locks")) : NULL;
+        *locks = code == ADMIN_DONE ? json_share(json_get(object, "locks")) : NULL;
     json_release(object);
     arena_deinit(&arena);
     return code;
@@ -237,11 +237,11 @@ bool mirror_summary_take(struct mirror_picture *picture, struct mirror_source *s
     struct mirror_target *target, const struct mirror_selection *selection, unsigned parts,
     struct mirror_problem *problem)
 {
-    struct tool *tool = target->meta->tool;
-    uint64_t timeout_ms = tool->timeout_ms;
+    struct admin *admin = target->meta->admin;
+    uint64_t timeout_ms = admin->timeout_ms;
 
-    if (tool->end_ns != 0)
-        tool->timeout_ms /= 2;
+    if (admin->end_ns != 0)
+        admin->timeout_ms /= 2;
     bool is_taken = mirror_picture_take(picture, source, target, selection, parts, problem);
     bool is_ahead = false;
 
@@ -250,6 +250,6 @@ bool mirror_summary_take(struct mirror_picture *picture, struct mirror_source *s
     /* A mirror that has just ended may have copied messages that arrived after the first look. */
     if (is_ahead && source != NULL && !source->ops->look(source, &picture->catalog, problem))
         is_taken = picture->has_source = false;
-    tool->timeout_ms = timeout_ms;
+    admin->timeout_ms = timeout_ms;
     return is_taken;
 }

@@ -1,8 +1,8 @@
 /* Sums up a picture by topic and by group, for `plan`, `status` and `switch`. */
 #pragma once
 
+#include "tools/mirror/mirror_picture.h"
 #include "tools/tidectl/cmd/mirror/mirror_safety.h"
-#include "tools/tidectl/mirror/mirror_picture.h"
 
 /* The sum of some lanes. It starts as zeroes. */
 struct mirror_summary {
@@ -41,8 +41,8 @@ struct mirror_safety_group mirror_summary_positions(const struct mirror_picture 
     bool will_copy);
 
 /* Asks the target for the group's connected consumers. If `locks` is not NULL, it gets the array of
- * their queue locks as in `group show`, for the caller to release. Returns an enum tool_exit. */
-int mirror_summary_members(struct tool_meta *target, const struct meta_group *group,
+ * their queue locks as in `group show`, for the caller to release. Returns an enum admin_code. */
+int mirror_summary_members(struct admin_meta *target, const struct meta_group *group,
     uint32_t *count, struct json_value **locks);
 
 /* Like mirror_picture_take(), but a source that does not answer leaves half of a --timeout over. */

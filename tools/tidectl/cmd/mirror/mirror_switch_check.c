@@ -6,9 +6,9 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
 
 #define WAIT_HINT "wait until `tidectl mirror status` shows that the topic has caught up"
 
@@ -39,7 +39,7 @@ static bool has_lock(const struct json_value *locks, struct bytes topic)
     return false;
 }
 
-int mirror_switch_find_ordered(const struct mirror_picture *picture, struct tool_meta *target,
+int mirror_switch_find_ordered(const struct mirror_picture *picture, struct admin_meta *target,
     struct mirror_switch_watch *watches)
 {
     for (uint32_t i = 0; i < picture->topic_count; i++)
@@ -51,10 +51,10 @@ int mirror_switch_find_ordered(const struct mirror_picture *picture, struct tool
         struct json_value *locks = NULL;
         uint32_t member_count;
         int code = group->row == NULL || is_fifo
-                       ? TOOL_DONE
+                       ? ADMIN_DONE
                        : mirror_summary_members(target, group->row, &member_count, &locks);
 
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
         for (uint32_t k = 0; is_fifo && k < group->source->commit_count; k++)
             watches[group->source->commits[k].topic].is_ordered = true;
@@ -62,7 +62,7 @@ int mirror_switch_find_ordered(const struct mirror_picture *picture, struct tool
             watches[k].is_ordered |= has_lock(locks, picture->topics[k].name);
         json_release(locks);
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- the reasons ----------------------------------------------------------------------------- */

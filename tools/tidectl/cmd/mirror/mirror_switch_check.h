@@ -2,7 +2,7 @@
  * words, with its remedy. */
 #pragma once
 
-#include "tools/tidectl/mirror/mirror_picture.h"
+#include "tools/mirror/mirror_picture.h"
 
 /* What the picture does not show about a topic. */
 struct mirror_switch_watch {
@@ -12,8 +12,8 @@ struct mirror_switch_watch {
 
 /* Finds the topics whose order matters: FIFO topics, those of a FIFO group, and those in which an
  * orderly consumer holds a queue lock here. `watches` has an entry for each topic of the picture.
- * Returns an enum tool_exit. */
-int mirror_switch_find_ordered(const struct mirror_picture *picture, struct tool_meta *target,
+ * Returns an enum admin_code. */
+int mirror_switch_find_ordered(const struct mirror_picture *picture, struct admin_meta *target,
     struct mirror_switch_watch *watches);
 
 /* Appends an object with "code", "text" and "hint" to `reasons` for each reason against a switch of

@@ -6,9 +6,9 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
@@ -174,13 +174,13 @@ void mirror_switch_print_reasons(const struct json_value *topics, bool is_forced
             if (is_forced)
                 tool_say("note: %s: %s", what, text);
             else
-                (void)tool_fail(TOOL_CONFLICT, what,
+                (void)tool_fail(ADMIN_CONFLICT, what,
                     json_get_text(json_at(reasons, k), "hint", NULL), "%s", text);
         }
     }
 }
 
-void mirror_switch_print(struct tool *tool, const struct json_value *report)
+void mirror_switch_print(struct admin *admin, const struct json_value *report)
 {
     static const struct tool_column columns[] = { { "QUEUE", "queue", NULL },
         { "SOURCE QUEUE", "sourceQueue", NULL }, { "LAST COPIED OFFSET", "lastOffset", NULL },
@@ -205,7 +205,7 @@ void mirror_switch_print(struct tool *tool, const struct json_value *report)
                 strcmp(outcome, "unchanged") == 0 ? "unchanged: it was switched before"
                                                   : "switched: it is open to producers");
         if (is_gone)
-            tool_print_table(tool, columns, json_get(topic, "queues"));
+            tool_print_table(admin, columns, json_get(topic, "queues"));
     }
     if (json_count(next) > 0)
         printf("\nNext:\n");

@@ -1,7 +1,7 @@
 /* What `mirror switch` reports: how far each queue was copied, and what to do next. */
 #pragma once
 
-#include "tools/tidectl/mirror/mirror_picture.h"
+#include "tools/mirror/mirror_picture.h"
 
 /* Returns an object for each queue of a mirrored topic, also if its copy has not begun. */
 struct json_value *mirror_switch_queues(const struct mirror_picture_topic *topic);
@@ -10,7 +10,7 @@ struct json_value *mirror_switch_queues(const struct mirror_picture_topic *topic
 struct json_value *mirror_switch_next(
     const struct mirror_picture *picture, const char *instance, const char *words, bool is_gone);
 /* Prints the command's JSON for people. Reasons go to standard error. */
-void mirror_switch_print(struct tool *tool, const struct json_value *report);
+void mirror_switch_print(struct admin *admin, const struct json_value *report);
 /* Says what still waits at the source, and what the checks could not see there. */
 void mirror_switch_print_notes(const struct mirror_catalog *catalog);
 /* Names the paused groups, and the pauses and write queues that differ from the source's. */

@@ -6,13 +6,13 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_limit.h"
+#include "tools/admin/admin_progress.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/tidectl/cmd/mirror/mirror_compare.h"
 #include "tools/tidectl/cmd/mirror/mirror_digests.h"
 #include "tools/tidectl/cmd/mirror/mirror_print.h"
 #include "tools/tidectl/cmd/mirror/mirror_summary.h"
-#include "tools/tidectl/mirror/mirror_problem.h"
-#include "tools/tidectl/tool_limit.h"
-#include "tools/tidectl/tool_progress.h"
 
 #define RETRY_MS 250u
 
@@ -33,10 +33,10 @@ struct total {
 };
 
 struct verifying {
-    struct tool *tool;
+    struct admin *admin;
     struct mirror_catalog copy; /* of the target */
     struct mirror_digests there, here;
-    struct tool_progress progress;
+    struct admin_progress progress;
     uint64_t done_count, total_count;
     int code; /* of the last read that failed */
 };
@@ -84,29 +84,29 @@ static const struct mirror_digests *step(
 static void queue_compare(
     struct verifying *verifying, struct mirror_compare *compare, struct mirror_problem *problem)
 {
-    struct tool *tool = verifying->tool;
-    uint64_t deadline_ns = tool_deadline_ns(tool);
+    struct admin *admin = verifying->admin;
+    uint64_t deadline_ns = admin_deadline_ns(admin);
 
     verifying->there.count = verifying->here.count = 0;
     while (mirror_compare_continues(compare)) {
-        if (tool_limit_is_over(tool)) {
-            verifying->code = TOOL_FAILED;
-            (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "--timeout was over");
+        if (admin_limit_is_over(admin)) {
+            verifying->code = ADMIN_FAILED;
+            (void)mirror_problem_set(problem, ADMIN_FAILED, NULL, "--timeout was over");
             mirror_compare_give_up(compare);
             continue;
         }
         const struct mirror_digests *failed = step(verifying, compare);
         if (failed == NULL) {
-            deadline_ns = tool_deadline_ns(tool);
-        } else if (failed->problem.code != TOOL_UNREACHABLE || verifying->code != TOOL_DONE ||
-                   !tool_pause(tool, RETRY_MS, deadline_ns)) {
+            deadline_ns = admin_deadline_ns(admin);
+        } else if (failed->problem.code != ADMIN_UNREACHABLE || verifying->code != ADMIN_DONE ||
+                   !admin_pause(admin, RETRY_MS, deadline_ns)) {
             verifying->code =
-                failed->problem.code == TOOL_UNREACHABLE ? TOOL_UNREACHABLE : TOOL_FAILED;
-            (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "cannot read the %s: %s",
+                failed->problem.code == ADMIN_UNREACHABLE ? ADMIN_UNREACHABLE : ADMIN_FAILED;
+            (void)mirror_problem_set(problem, ADMIN_FAILED, NULL, "cannot read the %s: %s",
                 failed == &verifying->there ? "source" : "target", failed->problem.why);
             mirror_compare_give_up(compare);
         }
-        tool_progress_update(&verifying->progress, verifying->done_count + compare->compared_count,
+        admin_progress_update(&verifying->progress, verifying->done_count + compare->compared_count,
             verifying->total_count);
     }
     verifying->done_count += compare->compared_count;
@@ -120,7 +120,7 @@ static void difference_explain(const struct mirror_compare *compare, struct mirr
         [MIRROR_COMPARE_MISSING_AT_SOURCE] = "more was copied than the source has now; it ends at",
     };
 
-    (void)mirror_problem_set(problem, TOOL_CHECK_FAILED, NULL, "%s source offset %" PRIu64,
+    (void)mirror_problem_set(problem, ADMIN_CHECK_FAILED, NULL, "%s source offset %" PRIu64,
         texts[compare->difference], compare->difference_offset);
 }
 
@@ -179,11 +179,13 @@ static void lane_begin(struct verifying *verifying, const struct mirror_picture_
     mirror_compare_init(compare, cursor, min, is_seen ? queue->max_offset : cursor->next);
     verifying->here.queue = lane->lane.queue;
     if (queue == NULL)
-        (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "the source does not list this queue");
+        (void)mirror_problem_set(
+            problem, ADMIN_FAILED, NULL, "the source does not list this queue");
     else if (!is_seen)
-        (void)mirror_problem_set(problem, TOOL_UNREACHABLE, NULL, "its broker does not answer");
+        (void)mirror_problem_set(problem, ADMIN_UNREACHABLE, NULL, "its broker does not answer");
     else if (cursor->copied_count > 0 && (copy == NULL || lane->lane.queue >= copy->queue_count))
-        (void)mirror_problem_set(problem, TOOL_FAILED, NULL, "the target does not list this queue");
+        (void)mirror_problem_set(
+            problem, ADMIN_FAILED, NULL, "the target does not list this queue");
     else
         return;
     if (queue != NULL)
@@ -196,22 +198,22 @@ static struct json_value *lane_verify(struct verifying *verifying,
     struct total *sum)
 {
     struct json_value *object = json_make_object();
-    struct mirror_problem problem = { .code = TOOL_DONE };
+    struct mirror_problem problem = { .code = ADMIN_DONE };
     struct mirror_compare compare;
 
     lane_begin(verifying, lane, &compare, &problem);
     queue_compare(verifying, &compare, &problem);
     if (topic->verdict == MIRROR_QUEUES_ADDED && lane->lane.topic.value == 0 &&
         mirror_picture_left(lane) > 0) {
-        verifying->code = TOOL_FAILED;
-        (void)mirror_problem_set(&problem, TOOL_FAILED, NULL,
+        verifying->code = ADMIN_FAILED;
+        (void)mirror_problem_set(&problem, ADMIN_FAILED, NULL,
             "the queue was added at the source, and the mirror does not copy it");
     }
     struct total total = { .compared_count = compare.compared_count,
         .different_count = compare.different_count,
         .source_checksum = compare.source_checksum,
         .target_checksum = compare.target_checksum };
-    if (problem.code != TOOL_DONE || !mirror_compare_is_complete(&compare))
+    if (problem.code != ADMIN_DONE || !mirror_compare_is_complete(&compare))
         total.result = RESULT_INCOMPLETE;
     if (compare.difference != MIRROR_COMPARE_NONE) {
         total.result = RESULT_DIFFERENT;
@@ -269,11 +271,11 @@ static struct json_value *topic_verify(
     }
     /* After a switch, it is normal that the source no longer has the topic. */
     if (topic->verdict == MIRROR_BROKER_MISSING)
-        verifying->code = TOOL_UNREACHABLE;
+        verifying->code = ADMIN_UNREACHABLE;
     else if ((topic->verdict == MIRROR_QUEUES_CHANGED || topic->verdict == MIRROR_REPLACED ||
                  (topic->verdict == MIRROR_GONE && topic->row->mirror == META_MIRROR_FOLLOWING)) &&
              total.result == RESULT_INCOMPLETE)
-        verifying->code = TOOL_FAILED;
+        verifying->code = ADMIN_FAILED;
     /* A topic that was never copied has no difference, but it must not look verified. */
     if (total.result == RESULT_EQUAL && total.compared_count == 0 &&
         (total.uncompared_count > 0 || mirror_summary_of_topic(topic).begun_count == 0))
@@ -300,20 +302,20 @@ static int topics_verify(
                 verifying->total_count += topic->lanes[k].cursor->copied_count;
         }
     }
-    tool_progress_start(&verifying->progress, verifying->tool, "comparing", "messages");
+    admin_progress_start(&verifying->progress, verifying->admin, "comparing", "messages");
     for (uint32_t i = 0; i < picture->topic_count; i++) {
         if (is_verified(&picture->topics[i]))
             json_append(topics, topic_verify(verifying, &picture->topics[i], &total));
     }
-    tool_progress_end(&verifying->progress);
+    admin_progress_end(&verifying->progress);
     json_put_bool(object, "equal", total.result == RESULT_EQUAL);
     total_put(object, &total);
     json_put_u64(object, "uncompared", total.uncompared_count);
     json_put(object, "topics", topics);
     json_put(status, "verify", object);
     if (picture->absent_brokers[0] != 0)
-        verifying->code = TOOL_UNREACHABLE;
-    return total.result == RESULT_DIFFERENT ? TOOL_CHECK_FAILED : verifying->code;
+        verifying->code = ADMIN_UNREACHABLE;
+    return total.result == RESULT_DIFFERENT ? ADMIN_CHECK_FAILED : verifying->code;
 }
 
 int mirror_verify_run(
@@ -321,25 +323,25 @@ int mirror_verify_run(
 {
     /* All topics, because the target lists a group's dead letters only with a topic it consumes. */
     const struct mirror_selection all = { 0 };
-    struct tool *tool = target->meta->tool;
+    struct admin *admin = target->meta->admin;
     struct mirror_source *source = picture->source;
     struct mirror_problem problem;
     struct mirror_source *copy = mirror_tidemq_open(target->meta, target->name, &problem);
 
     if (copy == NULL)
         return mirror_problem_print(&problem, "--verify");
-    struct verifying *verifying = (struct verifying *)mem_alloc(tool->mem, sizeof(*verifying));
-    verifying->tool = verifying->there.tool = verifying->here.tool = tool;
+    struct verifying *verifying = (struct verifying *)mem_alloc(admin->mem, sizeof(*verifying));
+    verifying->admin = verifying->there.admin = verifying->here.admin = admin;
     verifying->there.source = source;
     verifying->here.source = copy;
-    arena_init(&verifying->copy.arena, tool->mem, SIZE_MAX / 2);
+    arena_init(&verifying->copy.arena, admin->mem, SIZE_MAX / 2);
     bool is_ready = copy->ops->catalog(copy, &all, &verifying->copy, &problem) &&
                     source->ops->look(source, &picture->catalog, &problem);
     int code = is_ready ? topics_verify(verifying, picture, status)
                         : mirror_problem_print(&problem, "--verify");
     copy->ops->close(copy);
     arena_deinit(&verifying->copy.arena);
-    mem_free(tool->mem, verifying);
+    mem_free(admin->mem, verifying);
     return code;
 }
 
@@ -382,7 +384,7 @@ static void topic_explain(const struct json_value *topic)
     }
 }
 
-void mirror_verify_print(struct tool *tool, const struct json_value *verify)
+void mirror_verify_print(struct admin *admin, const struct json_value *verify)
 {
     static const struct tool_column columns[] = { { "VERIFIED TOPIC", "topic", NULL },
         { "RESULT", "result", NULL }, { "COMPARED", "compared", NULL },
@@ -393,7 +395,7 @@ void mirror_verify_print(struct tool *tool, const struct json_value *verify)
     uint64_t compared_count = json_get_u64(verify, "compared", 0);
     uint64_t uncompared_count = json_get_u64(verify, "uncompared", 0);
 
-    mirror_print_table(tool, columns, topics);
+    mirror_print_table(admin, columns, topics);
     printf("\n");
     for (size_t i = 0; i < json_count(topics); i++)
         topic_explain(json_at(topics, i));

@@ -13,13 +13,13 @@
 #define ACTION_WORDS      "pub, sub, get, create, update and delete"
 #define EXPLANATION_BYTES 1536
 
-static const struct tool_kind rules_kind = { "user", META_TABLE_USER, true, NULL, NULL };
+static const struct admin_kind rules_kind = { "user", META_TABLE_USER, true, NULL };
 
 /* ---- reading the command line ---------------------------------------------------------------- */
 
-int cmd_acl_read_networks(const struct tool_args *args, struct networks *memory, struct bytes *out)
+int cmd_acl_read_networks(const struct admin_args *args, struct networks *memory, struct bytes *out)
 {
-    const char *text = tool_args_text(args, "from", "none");
+    const char *text = admin_args_text(args, "from", "none");
     /* An empty shell variable must not make a rule hold for every source. */
     enum status status = text_trim(bytes_from_text(text)).size_bytes == 0
                              ? STATUS_INVALID
@@ -27,11 +27,11 @@ int cmd_acl_read_networks(const struct tool_args *args, struct networks *memory,
 
     if (status == STATUS_TOO_LARGE)
         return tool_fail(
-            TOOL_USAGE, "--from", NULL, "the limit is %u networks", ACCESS_NETWORKS_MAX);
+            ADMIN_USAGE, "--from", NULL, "the limit is %u networks", ACCESS_NETWORKS_MAX);
     if (status != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--from", "write 10.0.0.0/8,192.0.2.7,fc00::/7 or none",
+        return tool_fail(ADMIN_USAGE, "--from", "write 10.0.0.0/8,192.0.2.7,fc00::/7 or none",
             "\"%s\" is not a list of networks", text);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* The rules that a command names: one for --topic, one for --group, or both. */
@@ -41,29 +41,29 @@ struct named_rules {
     bool keeps_denies; /* of a revocation that matches both kinds of rule */
 };
 
-static int read_rules(const struct tool_args *args, const char *usual_actions,
+static int read_rules(const struct admin_args *args, const char *usual_actions,
     struct bytes networks, struct named_rules *out)
 {
-    struct access_rule rule = { .is_deny = tool_args_has(args, "deny"), .networks = networks };
+    struct access_rule rule = { .is_deny = admin_args_has(args, "deny"), .networks = networks };
 
-    if (!tool_args_has(args, "topic") && !tool_args_has(args, "group"))
-        return tool_fail(TOOL_USAGE, "acl", NULL, "give --topic, --group, or both");
-    if (access_actions_parse(tool_args_text(args, "actions", usual_actions), &rule.actions) !=
+    if (!admin_args_has(args, "topic") && !admin_args_has(args, "group"))
+        return tool_fail(ADMIN_USAGE, "acl", NULL, "give --topic, --group, or both");
+    if (access_actions_parse(admin_args_text(args, "actions", usual_actions), &rule.actions) !=
         STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--actions", "for example --actions pub,sub",
+        return tool_fail(ADMIN_USAGE, "--actions", "for example --actions pub,sub",
             "give `all`, or a list of " ACTION_WORDS);
     for (unsigned i = 0; i < 2; i++) {
         rule.resource = i == 0 ? ACCESS_TOPIC : ACCESS_GROUP;
-        const char *pattern = tool_args_text(args, access_resource_name(rule.resource), NULL);
+        const char *pattern = admin_args_text(args, access_resource_name(rule.resource), NULL);
         if (pattern == NULL)
             continue;
         rule.pattern = bytes_from_text(pattern);
         const char *fault = access_pattern_fault(rule.resource, rule.pattern);
         if (fault != NULL)
-            return tool_fail(TOOL_USAGE, i == 0 ? "--topic" : "--group", NULL, "%s", fault);
+            return tool_fail(ADMIN_USAGE, i == 0 ? "--topic" : "--group", NULL, "%s", fault);
         out->size_bytes += access_rule_encode(&rule, out->encoded + out->size_bytes);
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- output ---------------------------------------------------------------------------------- */
@@ -119,7 +119,7 @@ static struct json_value *rule_json(const struct meta_user *user, const struct a
 /* ---- grant and revoke ------------------------------------------------------------------------ */
 
 /* Unless `result` is NULL, the change is made by replacing all rules with it. */
-static int submit(struct tool *tool, const struct meta_user *user, enum access_change change,
+static int submit(struct admin *admin, const struct meta_user *user, enum access_change change,
     const struct named_rules *rules, const struct bytes *result)
 {
     struct meta_command command = { .type = META_USER_ACCESS,
@@ -132,25 +132,25 @@ static int submit(struct tool *tool, const struct meta_user *user, enum access_c
     char text[ACCESS_CHANGE_TEXT_BYTES];
     char what[NAME_BYTES_MAX + 16];
     char done[ACCESS_CHANGE_TEXT_BYTES + 32];
-    struct tool_answer answer;
+    struct admin_answer answer;
 
     access_change_format(change, command.row.user.rules, text);
     (void)text_format(what, sizeof(what), "user %.*s", (int)user->access_key.size_bytes,
         (const char *)user->access_key.base);
     (void)text_format(done, sizeof(done), "updated: %s", text);
-    if (tool->is_dry_run)
-        return tool_print_dry_run(tool, what, done);
+    if (admin->is_dry_run)
+        return tool_print_dry_run(admin, what, done);
     if (result != NULL) {
         command.position = ACCESS_CHANGE_REPLACE;
         command.epoch = checksum_xxh3(user->rules);
         command.row.user.rules = *result;
     }
-    tool_meta_command(tool->service, &command, tool_deadline_ns(tool), &answer);
+    admin_meta_command(admin->service, &command, admin_deadline_ns(admin), &answer);
     if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, what, answer.text);
-    if (tool->output != TOOL_JSON) {
+        return admin_meta_report(admin, answer.status, what, answer.text);
+    if (!tool_is_json()) {
         printf("%s %s\n", what, answer.text[0] != 0 ? answer.text : done);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     struct json_value *object = json_make_object();
     json_put_bytes(object, "user", user->access_key);
@@ -158,10 +158,10 @@ static int submit(struct tool *tool, const struct meta_user *user, enum access_c
     if (change == ACCESS_CHANGE_REVOKE)
         json_put_bool(object, "keptDenyRules", rules->keeps_denies);
     json_put_text(object, "outcome", answer.text[0] != 0 ? answer.text : outcome);
-    return tool_print_json(tool, object);
+    return tool_print_json(admin, object);
 }
 
-static int grant(struct tool *tool, const struct tool_args *args)
+static int grant(struct admin *admin, const struct admin_args *args)
 {
     struct named_rules rules = { .size_bytes = 0 };
     struct networks memory;
@@ -169,15 +169,15 @@ static int grant(struct tool *tool, const struct tool_args *args)
     struct meta_row row;
     int code = cmd_acl_read_networks(args, &memory, &networks);
 
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = read_rules(args, "", networks, &rules);
-    if (code == TOOL_DONE)
-        code = tool_kind_find(tool, args, &row);
-    if (code == TOOL_DONE)
-        code = submit(tool, &row.user, ACCESS_CHANGE_GRANT, &rules, NULL);
-    if (code == TOOL_DONE && tool_args_has(args, "from") && networks.size_bytes == 0)
+    if (code == ADMIN_DONE)
+        code = admin_kind_find(admin, args, &row);
+    if (code == ADMIN_DONE)
+        code = submit(admin, &row.user, ACCESS_CHANGE_GRANT, &rules, NULL);
+    if (code == ADMIN_DONE && admin_args_has(args, "from") && networks.size_bytes == 0)
         tool_say("note: with --from none, the rule holds for clients at every address");
-    if (code == TOOL_DONE && !tool_args_has(args, "deny") && !row.user.is_restricted)
+    if (code == ADMIN_DONE && !admin_args_has(args, "deny") && !row.user.is_restricted)
         tool_say("note: with its first allow rule, user %s becomes restricted and has only the "
                  "rights that its rules give. It loses %s on all other topics and groups. A "
                  "consumer needs sub on both its topic and its group",
@@ -188,9 +188,10 @@ static int grant(struct tool *tool, const struct tool_args *args)
 
 /* The service's revocation ignores networks, and below format 16 it takes deny rules along. */
 static bool service_agrees(
-    const struct tool *tool, struct bytes named, struct bytes before, struct bytes after)
+    const struct admin *admin, struct bytes named, struct bytes before, struct bytes after)
 {
-    const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *cluster =
+        admin_view_next(&admin->service->view, META_TABLE_CLUSTER, NULL);
     const struct access_revoke revoke = { .named = named,
         .takes_both = cluster == NULL || cluster->cluster.format < FORMAT_CLIENTS };
     uint8_t memory[META_USER_RULES_BYTES_MAX];
@@ -200,11 +201,11 @@ static bool service_agrees(
     return bytes_equal(writer_slice(&out), after);
 }
 
-static int revoke_from(struct tool *tool, const struct tool_args *args,
+static int revoke_from(struct admin *admin, const struct admin_args *args,
     const struct meta_user *user, struct named_rules *rules)
 {
     const struct access_revoke revoke = { .named = bytes_make(rules->encoded, rules->size_bytes),
-        .compares_networks = tool_args_has(args, "from") };
+        .compares_networks = admin_args_has(args, "from") };
     uint8_t memory[META_USER_RULES_BYTES_MAX];
     struct writer out = writer_make(memory, sizeof(memory));
     const struct access_revoked found = access_revoke_apply(&revoke, user->rules, &out);
@@ -212,38 +213,36 @@ static int revoke_from(struct tool *tool, const struct tool_args *args,
     bool is_matched = found.unmatched.actions == 0;
 
     if ((revoke.compares_networks && !is_matched) ||
-        (tool_args_has(args, "allow") && !found.has_allow))
-        return tool_fail(TOOL_NOT_FOUND, "acl revoke", "`tidectl acl list` shows the rules",
+        (admin_args_has(args, "allow") && !found.has_allow))
+        return tool_fail(ADMIN_NOT_FOUND, "acl revoke", "`tidectl acl list` shows the rules",
             "user %s has no such rule", args->words[0]);
     rules->keeps_denies = found.has_allow && found.has_deny;
     /* A replacement fails if the rules have changed meanwhile. Of two plain revocations at the same
      * time, the second would remove the deny rules. */
-    bool replaces = is_matched &&
-                    (rules->keeps_denies || !service_agrees(tool, revoke.named, user->rules, left));
-    int code = submit(tool, user, ACCESS_CHANGE_REVOKE, rules, replaces ? &left : NULL);
-    if (code == TOOL_DONE && rules->keeps_denies)
+    bool replaces = is_matched && (rules->keeps_denies ||
+                                      !service_agrees(admin, revoke.named, user->rules, left));
+    int code = submit(admin, user, ACCESS_CHANGE_REVOKE, rules, replaces ? &left : NULL);
+    if (code == ADMIN_DONE && rules->keeps_denies)
         tool_say("note: this removes only the allow rules, and keeps the deny rules that also "
                  "match; to remove those, add --deny");
-    else if (code == TOOL_DONE && found.has_deny && !tool_args_has(args, "deny"))
+    else if (code == ADMIN_DONE && found.has_deny && !admin_args_has(args, "deny"))
         tool_say("note: only deny rules match, so removing them can give the user more rights");
     return code;
 }
 
-static int revoke_rules(struct tool *tool, const struct tool_args *args)
+static int revoke_rules(struct admin *admin, const struct admin_args *args)
 {
     struct named_rules rules = { .size_bytes = 0 };
     struct networks memory;
     struct bytes networks = BYTES_NONE;
     struct meta_row row;
 
-    if (tool_args_has(args, "allow") && tool_args_has(args, "deny"))
-        return tool_fail(TOOL_USAGE, "acl revoke", NULL, "give either --allow or --deny");
-    int code = cmd_acl_read_networks(args, &memory, &networks);
-    if (code == TOOL_DONE)
-        code = read_rules(args, "all", networks, &rules);
-    if (code == TOOL_DONE)
-        code = tool_kind_find(tool, args, &row);
-    return code == TOOL_DONE ? revoke_from(tool, args, &row.user, &rules) : code;
+    if (admin_args_has(args, "allow") && admin_args_has(args, "deny"))
+        return tool_fail(ADMIN_USAGE, "acl revoke", NULL, "give either --allow or --deny");
+    ADMIN_TRY(cmd_acl_read_networks(args, &memory, &networks));
+    ADMIN_TRY(read_rules(args, "all", networks, &rules));
+    ADMIN_TRY(admin_kind_find(admin, args, &row));
+    return revoke_from(admin, args, &row.user, &rules);
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
@@ -272,43 +271,41 @@ static void list_user(const struct meta_user *user, struct json_value *array)
             (int)user->access_key.size_bytes, (const char *)user->access_key.base);
 }
 
-static int list(struct tool *tool, const struct tool_args *args)
+static int list(struct admin *admin, const struct admin_args *args)
 {
-    const struct tool_meta *meta = tool->service;
+    const struct admin_meta *meta = admin->service;
     struct meta_row named;
-    int code = args->word_count == 0 ? TOOL_DONE : tool_kind_find(tool, args, &named);
 
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(args->word_count == 0 ? ADMIN_DONE : admin_kind_find(admin, args, &named));
     struct json_value *array = json_make_array();
     for (const struct meta_row *row = NULL;
-        (row = tool_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
+        (row = admin_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
         if (args->word_count == 0 || bytes_equal_text(row->user.access_key, args->words[0]))
             list_user(&row->user, array);
     }
-    return tool_print(tool, columns, array, NULL);
+    return tool_print(admin, columns, array, NULL);
 }
 
 /* ---- check ----------------------------------------------------------------------------------- */
 
-static int read_question(const struct tool_args *args, struct access_question *out)
+static int read_question(const struct admin_args *args, struct access_question *out)
 {
-    if (tool_args_has(args, "topic") == tool_args_has(args, "group"))
-        return tool_fail(TOOL_USAGE, "acl check", NULL, "give either --topic or --group");
-    out->resource = tool_args_has(args, "group") ? ACCESS_GROUP : ACCESS_TOPIC;
-    const char *name = tool_args_text(args, access_resource_name(out->resource), "");
+    if (admin_args_has(args, "topic") == admin_args_has(args, "group"))
+        return tool_fail(ADMIN_USAGE, "acl check", NULL, "give either --topic or --group");
+    out->resource = admin_args_has(args, "group") ? ACCESS_GROUP : ACCESS_TOPIC;
+    const char *name = admin_args_text(args, access_resource_name(out->resource), "");
     out->name = bytes_from_text(name);
     if (access_pattern_fault(ACCESS_GROUP, out->name) != NULL || strchr(name, '*') != NULL)
         return tool_fail(
-            TOOL_USAGE, "acl check", NULL, "\"%s\" is not the name of a topic or a group", name);
-    if (access_actions_parse(tool_args_text(args, "action", ""), &out->actions) != STATUS_OK ||
+            ADMIN_USAGE, "acl check", NULL, "\"%s\" is not the name of a topic or a group", name);
+    if (access_actions_parse(admin_args_text(args, "action", ""), &out->actions) != STATUS_OK ||
         (out->actions & (out->actions - 1)) != 0)
-        return tool_fail(TOOL_USAGE, "--action", NULL, "give one of " ACTION_WORDS);
-    access_source_parse(tool_args_text(args, "from", ""), &out->source);
-    if (tool_args_has(args, "from") && !out->source.is_known)
-        return tool_fail(TOOL_USAGE, "--from", NULL, "give the IP address of one client");
+        return tool_fail(ADMIN_USAGE, "--action", NULL, "give one of " ACTION_WORDS);
+    access_source_parse(admin_args_text(args, "from", ""), &out->source);
+    if (admin_args_has(args, "from") && !out->source.is_known)
+        return tool_fail(ADMIN_USAGE, "--from", NULL, "give the IP address of one client");
     access_question_resolve(out);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* Says why the question is allowed. */
@@ -340,17 +337,14 @@ static bool depends_on_source(struct bytes rules, const struct access_question *
     return false;
 }
 
-static int check(struct tool *tool, const struct tool_args *args)
+static int check(struct admin *admin, const struct admin_args *args)
 {
     struct access_question question = { .actions = 0 };
     char reason[EXPLANATION_BYTES];
     struct meta_row row;
-    int code = read_question(args, &question);
 
-    if (code == TOOL_DONE)
-        code = tool_kind_find(tool, args, &row);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(read_question(args, &question));
+    ADMIN_TRY(admin_kind_find(admin, args, &row));
     const struct access_policy policy = { row.user.rules, row.user.is_restricted,
         row.user.is_admin };
     bool is_allowed = access_policy_allows(&policy, question);
@@ -358,67 +352,68 @@ static int check(struct tool *tool, const struct tool_args *args)
         explain_allowed(policy.rules, &question, reason);
     else
         access_policy_explain(&policy, question, args->words[0],
-            tool_args_text(args, "instance", "default"), reason, sizeof(reason));
+            admin_args_text(args, "instance", "default"), reason, sizeof(reason));
     if (!question.source.is_known && depends_on_source(policy.rules, &question))
         tool_say("note: this result is for a client outside the networks that the rules name; "
                  "check a client's address with --from");
-    if (tool->output == TOOL_JSON) {
+    if (tool_is_json()) {
         struct json_value *object = json_make_object();
 
         json_put_bool(object, "allowed", is_allowed);
         json_put_text(object, "reason", reason);
-        (void)tool_print_json(tool, object);
+        (void)tool_print_json(admin, object);
     } else {
         printf("%s: %s\n", is_allowed ? "allowed" : "denied", reason);
     }
-    return is_allowed ? TOOL_DONE : TOOL_CHECK_FAILED;
+    return is_allowed ? ADMIN_DONE : ADMIN_CHECK_FAILED;
 }
 
 /* ---- the commands ---------------------------------------------------------------------------- */
 
-static const struct tool_flag grant_flags[] = {
-    TOOL_FLAG_INSTANCE,
-    { "topic", 0, TOOL_FLAG_TEXT, "PATTERN", "a topic's name, or a prefix that ends in *" },
-    { "group", 0, TOOL_FLAG_TEXT, "PATTERN", "a group's name, or a prefix that ends in *" },
-    { "actions", 0, TOOL_FLAG_TEXT, "LIST", "any of " ACTION_WORDS ", or all" },
-    { "deny", 0, TOOL_FLAG_BOOL, "", "forbid the actions, whatever other rules allow" },
-    { "from", 0, TOOL_FLAG_TEXT, "CIDR,...", "apply the rule only to clients in these networks" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag grant_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(TEXT, "topic", "PATTERN", "a topic's name, or a prefix that ends in *"),
+    ADMIN_FLAG(TEXT, "group", "PATTERN", "a group's name, or a prefix that ends in *"),
+    ADMIN_FLAG(TEXT, "actions", "LIST", "any of " ACTION_WORDS ", or all"),
+    ADMIN_FLAG(BOOL, "deny", "", "forbid the actions, whatever other rules allow"),
+    ADMIN_FLAG(TEXT, "from", "CIDR,...", "apply the rule only to clients in these networks"),
+    { 0 },
 };
 
-static const struct tool_flag revoke_flags[] = {
-    TOOL_FLAG_INSTANCE,
-    { "topic", 0, TOOL_FLAG_TEXT, "PATTERN", "the topic pattern, exactly as it was granted" },
-    { "group", 0, TOOL_FLAG_TEXT, "PATTERN", "the group pattern, exactly as it was granted" },
-    { "actions", 0, TOOL_FLAG_TEXT, "LIST", "remove only these actions (default: all)" },
-    { "deny", 0, TOOL_FLAG_BOOL, "", "remove only deny rules, and keep allow rules" },
-    { "allow", 0, TOOL_FLAG_BOOL, "", "never remove deny rules, even if no allow rule matches" },
-    { "from", 0, TOOL_FLAG_TEXT, "CIDR,...",
-        "remove only rules with exactly these networks, or none" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag revoke_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(TEXT, "topic", "PATTERN", "the topic pattern, exactly as it was granted"),
+    ADMIN_FLAG(TEXT, "group", "PATTERN", "the group pattern, exactly as it was granted"),
+    ADMIN_FLAG(TEXT, "actions", "LIST", "remove only these actions (default: all)"),
+    ADMIN_FLAG(BOOL, "deny", "", "remove only deny rules, and keep allow rules"),
+    ADMIN_FLAG(BOOL, "allow", "", "never remove deny rules, even if no allow rule matches"),
+    ADMIN_FLAG(TEXT, "from", "CIDR,...", "remove only rules with exactly these networks, or none"),
+    { 0 },
 };
 
-static const struct tool_flag check_flags[] = {
-    TOOL_FLAG_INSTANCE,
-    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "name of the topic" },
-    { "group", 0, TOOL_FLAG_TEXT, "NAME", "name of the group" },
-    { "action", 0, TOOL_FLAG_TEXT, "ACTION", "one of " ACTION_WORDS },
-    { "from", 0, TOOL_FLAG_TEXT, "ADDRESS", "IP address of the client" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag check_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(TEXT, "topic", "NAME", "name of the topic"),
+    ADMIN_FLAG(TEXT, "group", "NAME", "name of the group"),
+    ADMIN_FLAG(TEXT, "action", "ACTION", "one of " ACTION_WORDS),
+    ADMIN_FLAG(TEXT, "from", "ADDRESS", "IP address of the client"),
+    { 0 },
 };
 
 const struct tool_command tool_cmd_acl[] = {
-    { "acl", "grant", "USER --topic|--group PATTERN --actions LIST", "Add an access rule to a user",
+    TOOL_COMMAND(grant, "acl", "grant", "USER --topic|--group PATTERN --actions LIST",
+        "Add an access rule to a user",
         "tidectl acl grant shop --topic 'orders*' --actions pub,sub", grant_flags, 1, 1,
-        &rules_kind, grant },
-    { "acl", "revoke", "USER --topic|--group PATTERN", "Remove a user's access rules for a pattern",
-        "tidectl acl revoke shop --topic 'orders*'", revoke_flags, 1, 1, &rules_kind,
-        revoke_rules },
-    { "acl", "list", "[USER]", "List the access rules of an instance or of one user",
-        "tidectl acl list shop", tool_kind_flags, 0, 1, &rules_kind, list },
-    { "acl", "check", "USER --topic|--group NAME --action ACTION",
+        .kind = &rules_kind),
+    TOOL_COMMAND(revoke_rules, "acl", "revoke", "USER --topic|--group PATTERN",
+        "Remove a user's access rules for a pattern", "tidectl acl revoke shop --topic 'orders*'",
+        revoke_flags, 1, 1, .kind = &rules_kind),
+    TOOL_COMMAND(list, "acl", "list", "[USER]",
+        "List the access rules of an instance or of one user", "tidectl acl list shop",
+        admin_kind_flags, 0, 1, .kind = &rules_kind, .is_view = true),
+    TOOL_COMMAND(check, "acl", "check", "USER --topic|--group NAME --action ACTION",
         "Check whether a user has a right, and say why",
-        "tidectl acl check shop --topic orders --action pub", check_flags, 1, 1, &rules_kind,
-        check },
+        "tidectl acl check shop --topic orders --action pub", check_flags, 1, 1,
+        .kind = &rules_kind),
     { 0 },
 };

@@ -7,14 +7,14 @@
 
 #include "base/text.h"
 #include "meta/billing/price_file.h"
+#include "tools/admin/admin_kind.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
-#include "tools/tidectl/tool_kind.h"
 
 /* ---- which hour ------------------------------------------------------------------------------ */
 
 /* "2026-12-18T04" and "2026-12-18T12:00+08:00" are filled up to a whole time, by default in UTC. */
-static bool time_parse(struct tool *tool, const char *text, uint64_t *out)
+static bool time_parse(struct admin *admin, const char *text, uint64_t *out)
 {
     static const char whole[] = "0000-00-00T00:00:00";
     const size_t date_bytes = strlen("0000-00-00T");
@@ -27,7 +27,7 @@ static bool time_parse(struct tool *tool, const char *text, uint64_t *out)
         text_format(filled, sizeof(filled), "%.*s%s%s", (int)stem_bytes, text, whole + stem_bytes,
             text[stem_bytes] == 0 ? "Z" : text + stem_bytes))
         text = filled;
-    if (message_from_parse(text, env_wall_ms(tool->env), &from) != STATUS_OK ||
+    if (message_from_parse(text, env_wall_ms(admin->env), &from) != STATUS_OK ||
         from.kind != MESSAGE_FROM_TIME)
         return false;
     *out = from.value;
@@ -37,19 +37,17 @@ static bool time_parse(struct tool *tool, const char *text, uint64_t *out)
 /* Opens the books and says which hour is meant. Without --hour the last one. A
  * time that was set back may be in several: the latest is meant. */
 static int choose(
-    struct tool *tool, const struct tool_args *args, struct cmd_bill **out, uint32_t *index)
+    struct admin *admin, const struct admin_args *args, struct cmd_bill **out, uint32_t *index)
 {
-    const char *text = tool_args_text(args, "hour", NULL);
+    const char *text = admin_args_text(args, "hour", NULL);
     bool is_last = text != NULL && strcmp(text, "last") == 0;
     uint64_t time_ms = 0;
 
-    if (text != NULL && !is_last && !time_parse(tool, text, &time_ms))
-        return tool_fail(TOOL_USAGE, "--hour",
+    if (text != NULL && !is_last && !time_parse(admin, text, &time_ms))
+        return tool_fail(ADMIN_USAGE, "--hour",
             "use a time such as 2026-12-18T04:00:00Z or -2h, or the word last",
             "\"%s\" is not a time", text);
-    int code = cmd_bill_open(tool, args, out);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(cmd_bill_open(admin, args, out));
     struct cmd_bill *bill = *out;
     const struct ledger_hour *hour = &bill->hour;
     for (*index = bill->hour_count; (*index)-- > 0;) {
@@ -60,11 +58,11 @@ static int choose(
         if (text == NULL ||
             (is_last ? hour->head.seq < bill->account.head.unsettled_seq
                      : time_ms >= hour->head.start_ms && time_ms < hour->head.end_ms))
-            return TOOL_DONE;
+            return ADMIN_DONE;
     }
     char first[TEXT_TIME_BYTES];
     text_time(hour->head.start_ms, first);
-    return tool_fail(TOOL_NOT_FOUND, "bill", "omit --hour to select the current hour",
+    return tool_fail(ADMIN_NOT_FOUND, "bill", "omit --hour to select the current hour",
         "there is no %s%s; the oldest available hour began at %s",
         is_last ? "closed hour yet" : "billed hour at ", is_last ? "" : text, first);
 }
@@ -130,7 +128,7 @@ static void ranges_print(struct cmd_bill *bill, const struct rate_bill *lines)
     struct tool_table table;
 
     printf("\n");
-    tool_table_init(&table, bill->meta->tool, heads);
+    tool_table_init(&table, bill->meta->admin, heads);
     for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
          line++) {
         if (!is_from_log(line) || (line > lines->lines && line[-1].item == line->item))
@@ -179,20 +177,20 @@ static const struct tool_column columns[] = {
 static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool with_ranges)
 {
     struct json_value *object = bill_json(bill, lines);
-    struct tool *tool = bill->meta->tool;
+    struct admin *admin = bill->meta->admin;
     char money[BILL_MONEY_BYTES];
 
     if (bill->silent_count > 0)
         tool_say(
             "note: %u shards did not respond; their usage is missing here and will be billed later",
             bill->silent_count);
-    if (tool->output == TOOL_JSON)
-        return tool_print_json(tool, object);
+    if (tool_is_json())
+        return tool_print_json(admin, object);
     printf("instance %s, hour from %s, %s\n", json_get_text(object, "instance", ""),
         json_get_text(object, "hour", ""), bill->is_closed ? "closed" : "not closed yet");
     printf("%" PRIu64 " units sent, %" PRIu64 " received, peak %" PRIu64 " TPS\n\n",
         lines->usage.sent, lines->usage.delivered, lines->usage.peak);
-    tool_print_table(tool, columns, json_get(object, "lines"));
+    tool_print_table(admin, columns, json_get(object, "lines"));
     printf("\ntotal %s %s%s\n", cmd_bill_money(rate_total(lines), money),
         json_get_text(object, "currency", ""),
         bill->hour.prices.head.is_example != 0
@@ -201,34 +199,35 @@ static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool
     if (with_ranges)
         ranges_print(bill, lines);
     json_release(object);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- verbs ----------------------------------------------------------------------------------- */
 
 static int not_retained(void)
 {
-    return tool_fail(TOOL_NOT_FOUND, "bill",
+    return tool_fail(ADMIN_NOT_FOUND, "bill",
         "`tidectl bill show` reads the bill from the ledger instead",
         "cannot recompute this hour: its logs are no longer retained");
 }
 
-static int show(struct tool *tool, const struct tool_args *args)
+static int show(struct admin *admin, const struct admin_args *args)
 {
-    bool is_replay = strcmp(tool->command->verb, "replay") == 0;
+    bool is_replay = strcmp(admin->command->verb, "replay") == 0;
     struct cmd_bill *bill = NULL;
     struct rate_bill lines;
     uint32_t index = 0;
-    int code = choose(tool, args, &bill, &index);
+    int code = choose(admin, args, &bill, &index);
 
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = cmd_bill_look(bill, index);
-    if (code == TOOL_DONE && is_replay)
+    if (code == ADMIN_DONE && is_replay)
         code = cmd_bill_is_retained(bill) ? cmd_bill_replay(bill, &lines) : not_retained();
-    else if (code == TOOL_DONE)
+    else if (code == ADMIN_DONE)
         code = cmd_bill_booked(bill, &lines);
-    return code != TOOL_DONE ? code
-                             : bill_print(bill, &lines, strcmp(tool->command->verb, "lines") == 0);
+    return code != ADMIN_DONE
+               ? code
+               : bill_print(bill, &lines, strcmp(admin->command->verb, "lines") == 0);
 }
 
 /* Adds the hour to `differences` if the logs give something else. */
@@ -238,9 +237,9 @@ static int compare(struct cmd_bill *bill, struct json_value *differences)
     char start[TEXT_TIME_BYTES];
     int code = cmd_bill_booked(bill, &booked);
 
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = cmd_bill_replay(bill, &again);
-    if (code != TOOL_DONE || rate_is_same(&booked, &again))
+    if (code != ADMIN_DONE || rate_is_same(&booked, &again))
         return code;
     struct json_value *object = json_make_object();
     json_put(object, "ledger", bill_json(bill, &booked));
@@ -252,27 +251,27 @@ static int compare(struct cmd_bill *bill, struct json_value *differences)
              ", total in billionths %" PRIu64 "/%" PRIu64,
         start, booked.usage.sent, again.usage.sent, booked.usage.delivered, again.usage.delivered,
         booked.usage.peak, again.usage.peak, rate_total(&booked), rate_total(&again));
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int verify(struct tool *tool, const struct tool_args *args)
+static int verify(struct admin *admin, const struct admin_args *args)
 {
-    bool is_one = tool_args_has(args, "hour");
+    bool is_one = admin_args_has(args, "hour");
     uint32_t last = 0, compared_count = 0, gone_count = 0;
     struct cmd_bill *bill = NULL;
-    int code = choose(tool, args, &bill, &last);
+    int code = choose(admin, args, &bill, &last);
 
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     struct json_value *object = json_make_object(), *differences = json_make_array();
     json_put_bytes(object, "instance", bill->account.name);
     json_put(object, "differences", differences);
-    for (uint32_t i = is_one ? last : 0; i <= last && code == TOOL_DONE; i++) {
+    for (uint32_t i = is_one ? last : 0; i <= last && code == ADMIN_DONE; i++) {
         code = cmd_bill_look(bill, i);
-        if (code == TOOL_DONE && !cmd_bill_is_retained(bill)) {
+        if (code == ADMIN_DONE && !cmd_bill_is_retained(bill)) {
             gone_count++;
-            code = is_one ? not_retained() : TOOL_DONE;
-        } else if (code == TOOL_DONE) {
+            code = is_one ? not_retained() : ADMIN_DONE;
+        } else if (code == ADMIN_DONE) {
             compared_count++;
             code = compare(bill, differences);
         }
@@ -280,14 +279,14 @@ static int verify(struct tool *tool, const struct tool_args *args)
     size_t different_count = json_count(differences);
     json_put_u64(object, "compared", compared_count);
     json_put_u64(object, "beyondRetention", gone_count);
-    if (code == TOOL_DONE && tool->output == TOOL_JSON)
-        code = tool_print_json(tool, object);
-    else if (code == TOOL_DONE && different_count == 0)
+    if (code == ADMIN_DONE && tool_is_json())
+        code = tool_print_json(admin, object);
+    else if (code == ADMIN_DONE && different_count == 0)
         printf("ledger and logs agree: hours compared %u, beyond retention %u\n", compared_count,
             gone_count);
-    if (code != TOOL_DONE || different_count == 0)
+    if (code != ADMIN_DONE || different_count == 0)
         return code;
-    return tool_fail(TOOL_CHECK_FAILED, "bill",
+    return tool_fail(ADMIN_CHECK_FAILED, "bill",
         "compare `tidectl bill show --hour T` with `tidectl bill replay --hour T`",
         "ledger and logs differ in %zu of %u hours", different_count, compared_count);
 }
@@ -347,43 +346,43 @@ static void prices_print(const struct rate_prices *prices)
     }
 }
 
-int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out)
+int cmd_bill_prices_read(struct admin *admin, const char *path, struct rate_prices *out)
 {
     char why[PRICE_FILE_WHY_BYTES], *text;
     size_t size_bytes;
-    enum status status = tool_file_load(tool, path, &text, &size_bytes);
+    enum status status = admin_file_load(admin, path, &text, &size_bytes);
 
     if (status != STATUS_OK)
-        return tool_fail(TOOL_USAGE, path, NULL, "cannot read the file: %s", status_text(status));
-    bool is_read = price_file_read(tool->mem, bytes_make(text, size_bytes), out, why);
-    mem_free(tool->mem, text);
-    return is_read ? TOOL_DONE
-                   : tool_fail(TOOL_USAGE, path,
+        return tool_fail(ADMIN_USAGE, path, NULL, "cannot read the file: %s", status_text(status));
+    bool is_read = price_file_read(admin->mem, bytes_make(text, size_bytes), out, why);
+    mem_free(admin->mem, text);
+    return is_read ? ADMIN_DONE
+                   : tool_fail(ADMIN_USAGE, path,
                          "`tidectl bill prices` prints a valid file that you can edit", "%s", why);
 }
 
-static int prices_set(struct tool *tool, const char *path, struct tool_meta *meta)
+static int prices_set(struct admin *admin, const char *path, struct admin_meta *meta)
 {
-    struct bill_buffer groups = { .mem = tool->mem };
+    struct bill_buffer groups = { .mem = admin->mem };
     struct rate_prices prices = { 0 };
-    int code = cmd_bill_prices_read(tool, path, &prices);
+    int code = cmd_bill_prices_read(admin, path, &prices);
 
-    if (code == TOOL_DONE && !tool->is_dry_run)
-        code = tool_meta_open(tool, meta);
-    if (code == TOOL_DONE && !tool->is_dry_run) {
+    if (code == ADMIN_DONE && !admin->is_dry_run)
+        code = admin_meta_open(admin, meta);
+    if (code == ADMIN_DONE && !admin->is_dry_run) {
         rate_prices_encode(&groups, &prices);
         struct meta_command command = { .type = META_BILL_PRICES,
             .payload = bill_buffer_bytes(&groups) };
-        code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), "prices");
+        code = admin_meta_submit(meta, &command, admin_deadline_ns(admin), "prices");
         bill_buffer_free(&groups);
     }
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
-    if (tool->output == TOOL_JSON)
-        return tool_print_json(tool, prices_json(&prices));
-    printf("# %svalid from the next hour\n", tool->is_dry_run ? "would be: " : "");
+    if (tool_is_json())
+        return tool_print_json(admin, prices_json(&prices));
+    printf("# %svalid from the next hour\n", admin->is_dry_run ? "would be: " : "");
     prices_print(&prices);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 struct tables {
@@ -399,31 +398,31 @@ static void table_visit(void *context, uint64_t key, struct bytes row)
         tables->status = rate_prices_decode(&(struct reader){ row }, &tables->prices[key]);
 }
 
-static int prices_show(struct tool *tool, const struct tool_args *args)
+static int prices_show(struct admin *admin, const struct admin_args *args)
 {
     struct tables tables = { .status = STATUS_OK };
     struct rate_prices *now = &tables.prices[LEDGER_PRICES_NOW],
                        *next = &tables.prices[LEDGER_PRICES_NEXT];
-    struct tool_meta meta;
+    struct admin_meta meta;
 
-    if (tool_args_has(args, "set"))
-        return prices_set(tool, tool_args_text(args, "set", ""), &meta);
+    if (admin_args_has(args, "set"))
+        return prices_set(admin, admin_args_text(args, "set", ""), &meta);
     rate_example(now);
-    int code = tool_meta_open(tool, &meta);
-    if (code == TOOL_DONE)
-        code = tool_meta_look(&meta, "prices");
-    if (code == TOOL_DONE)
+    int code = admin_meta_open(admin, &meta);
+    if (code == ADMIN_DONE)
+        code = admin_meta_look(&meta, "prices");
+    if (code == ADMIN_DONE)
         code =
             cmd_bill_rows(&meta, (struct bill_keys){ LEDGER_PRICES, 0, ARRAY_COUNT(tables.prices) },
                 table_visit, &tables);
-    if (code != TOOL_DONE || tables.status != STATUS_OK)
-        return code != TOOL_DONE ? code : cmd_bill_unreadable(tables.status);
-    if (tool->output == TOOL_JSON) {
+    if (code != ADMIN_DONE || tables.status != STATUS_OK)
+        return code != ADMIN_DONE ? code : cmd_bill_unreadable(tables.status);
+    if (tool_is_json()) {
         struct json_value *object = prices_json(now);
 
         if (next->tier_count > 0)
             json_put(object, "next", prices_json(next));
-        return tool_print_json(tool, object);
+        return tool_print_json(admin, object);
     }
     if (now->head.is_example != 0)
         printf("# these are example prices; set your own with --set FILE.csv\n");
@@ -431,51 +430,53 @@ static int prices_show(struct tool *tool, const struct tool_args *args)
     if (next->tier_count > 0)
         tool_say(
             "note: a new price table is valid from the next hour; -o json shows it as \"next\"");
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static const struct tool_flag hour_flags[] = {
-    TOOL_FLAG_INSTANCE,
-    { "hour", 0, TOOL_FLAG_TEXT, "T",
+static const struct admin_flag hour_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(TEXT, "hour", "T",
         "any time in the hour, such as 2026-12-18T04:00:00Z or -2h; or last, for the last closed "
-        "hour" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+        "hour"),
+    { 0 },
 };
 
-static const struct tool_flag period_flags[] = {
-    TOOL_FLAG_INSTANCE,
-    { "day", 0, TOOL_FLAG_TEXT, "DAY", "a day in UTC, such as 2026-12-18 (default: today)" },
-    { "month", 0, TOOL_FLAG_TEXT, "MONTH", "a month in UTC, such as 2026-12" },
-    { "csv", 0, TOOL_FLAG_BOOL, "", "print every line of every hour, and the total, as CSV" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag period_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(TEXT, "day", "DAY", "a day in UTC, such as 2026-12-18 (default: today)"),
+    ADMIN_FLAG(TEXT, "month", "MONTH", "a month in UTC, such as 2026-12"),
+    ADMIN_FLAG(BOOL, "csv", "", "print every line of every hour, and the total, as CSV"),
+    { 0 },
 };
 
-static const struct tool_flag price_flags[] = {
-    { "set", 0, TOOL_FLAG_TEXT, "FILE.csv",
-        "set the price table from this file, valid from the next hour" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag price_flags[] = {
+    ADMIN_FLAG(
+        TEXT, "set", "FILE.csv", "set the price table from this file, valid from the next hour"),
+    { 0 },
 };
 
 const struct tool_command tool_cmd_bill[] = {
-    { "bill", "show", "[--instance NAME] [--hour T]",
+    TOOL_COMMAND(show, "bill", "show", "[--instance NAME] [--hour T]",
         "Show the bill for one hour (default: the current hour)", "tidectl bill show --hour last",
-        hour_flags, 0, 0, NULL, show },
-    { "bill", "list", "[--instance NAME] [--day DAY|--month MONTH] [--csv]",
+        hour_flags, 0, 0, .is_view = true),
+    TOOL_COMMAND(cmd_bill_list, "bill", "list",
+        "[--instance NAME] [--day DAY|--month MONTH] [--csv]",
         "List the hours of a day or a month with their total",
-        "tidectl bill list --month 2026-12 --csv", period_flags, 0, 0, NULL, cmd_bill_list },
-    { "bill", "lines", "[--instance NAME] [--hour T]",
+        "tidectl bill list --month 2026-12 --csv", period_flags, 0, 0, .is_view = true),
+    TOOL_COMMAND(show, "bill", "lines", "[--instance NAME] [--hour T]",
         "Show an hour's bill and the log positions from which it was counted",
-        "tidectl bill lines --hour -2h", hour_flags, 0, 0, NULL, show },
-    { "bill", "replay", "[--instance NAME] [--hour T]",
+        "tidectl bill lines --hour -2h", hour_flags, 0, 0),
+    TOOL_COMMAND(show, "bill", "replay", "[--instance NAME] [--hour T]",
         "Recompute an hour's bill from the logs and the recorded samples",
-        "tidectl bill replay --hour last", hour_flags, 0, 0, NULL, show },
-    { "bill", "verify", "[--instance NAME] [--hour T]",
+        "tidectl bill replay --hour last", hour_flags, 0, 0),
+    TOOL_COMMAND(verify, "bill", "verify", "[--instance NAME] [--hour T]",
         "Check the bills against the logs (default: all retained hours); exit with 9 if they "
         "differ",
-        "tidectl bill verify", hour_flags, 0, 0, NULL, verify },
-    { "bill", "prices", "[--set FILE.csv]", "Show the price table as CSV, or set a new one",
-        "tidectl bill prices --set prices.csv", price_flags, 0, 0, NULL, prices_show },
+        "tidectl bill verify", hour_flags, 0, 0),
+    TOOL_COMMAND(prices_show, "bill", "prices", "[--set FILE.csv]",
+        "Show the price table as CSV, or set a new one", "tidectl bill prices --set prices.csv",
+        price_flags, 0, 0),
     { 0 },
 };

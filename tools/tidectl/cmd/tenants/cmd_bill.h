@@ -1,14 +1,15 @@
-/* What the files of `tidectl bill` share. Functions that give an int give an enum tool_exit, and
+/* What the files of `tidectl bill` share. Functions that give an int give an enum admin_code, and
  * have said what is wrong. */
 #pragma once
 
-#include "tools/tidectl/tool_meta.h"
+#include "tools/admin/admin_meta.h"
+#include "tools/tidectl/tool_print.h"
 
 struct compress;
 
 /* One instance's books. */
 struct cmd_bill {
-    struct tool_meta *meta; /* borrowed */
+    struct admin_meta *meta; /* borrowed */
     uint64_t instance;
     struct ledger_account account;
     struct bytes hours[LEDGER_HOURS_MAX * 2]; /* rows, oldest first; the newest if there are more */
@@ -22,10 +23,10 @@ struct cmd_bill {
 };
 
 /* Visits the rows of the ledger; they live as long as `meta`. */
-int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
+int cmd_bill_rows(struct admin_meta *meta, struct bill_keys keys,
     void (*visit)(void *context, uint64_t key, struct bytes row), void *context);
 /* Of the instance that --instance names, also a deleted one. */
-int cmd_bill_open(struct tool *tool, const struct tool_args *args, struct cmd_bill **out);
+int cmd_bill_open(struct admin *admin, const struct admin_args *args, struct cmd_bill **out);
 /* Makes hours[index] the one that is looked at. */
 int cmd_bill_look(struct cmd_bill *bill, uint32_t index);
 /* Its lines as the ledger has them, or its draft. */
@@ -38,9 +39,9 @@ bool cmd_bill_is_retained(const struct cmd_bill *bill);
 int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out);
 
 /* The verb `list`. */
-int cmd_bill_list(struct tool *tool, const struct tool_args *args);
+int cmd_bill_list(struct admin *admin, const struct admin_args *args);
 
-int cmd_bill_prices_read(struct tool *tool, const char *path, struct rate_prices *out);
+int cmd_bill_prices_read(struct admin *admin, const char *path, struct rate_prices *out);
 /* "0.00033"; `out` has BILL_MONEY_BYTES. */
 #define BILL_MONEY_BYTES 32
 const char *cmd_bill_money(uint64_t billionths, char *out);

@@ -8,9 +8,9 @@
 #include "meta/billing/core/tallies.h"
 #include "net/proto/sleep.h"
 #include "net/proto/storage_rpc.h"
-#include "tools/tidectl/cmd/tenants/cmd_bill.h"
+#include "tools/admin/admin_kind.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_kind.h"
+#include "tools/tidectl/cmd/tenants/cmd_bill.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 200u
@@ -20,36 +20,36 @@
 int cmd_bill_unreadable(enum status status)
 {
     if (status == STATUS_VERSION)
-        return tool_fail(TOOL_FAILED, "bill", "use the tidectl of that version",
+        return tool_fail(ADMIN_FAILED, "bill", "use the tidectl of that version",
             "a later version of TideMQ wrote the ledger");
     return tool_fail(
-        TOOL_FAILED, "bill", NULL, "the ledger cannot be read: %s", status_text(status));
+        ADMIN_FAILED, "bill", NULL, "the ledger cannot be read: %s", status_text(status));
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
-int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
+int cmd_bill_rows(struct admin_meta *meta, struct bill_keys keys,
     void (*visit)(void *context, uint64_t key, struct bytes row), void *context)
 {
-    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
 
     if (cluster != NULL && cluster->cluster.format < BILL_FORMAT)
-        return tool_fail(TOOL_FAILED, "bill",
+        return tool_fail(ADMIN_FAILED, "bill",
             "upgrade all nodes; the format then rises automatically",
             "billing needs format %u and the cluster is at %u", BILL_FORMAT,
             cluster->cluster.format);
     while (keys.first < keys.end) {
-        struct bill_buffer request = { .mem = meta->tool->mem };
-        struct tool_answer answer;
+        struct bill_buffer request = { .mem = meta->admin->mem };
+        struct admin_answer answer;
         struct bill_keys found;
         struct bytes row;
 
         BILL_PUT(&request, BILL_KEYS, keys);
-        tool_meta_call(
-            meta, META_LEDGER, bill_buffer_bytes(&request), tool_deadline_ns(meta->tool), &answer);
+        admin_meta_call(meta, META_LEDGER, bill_buffer_bytes(&request),
+            admin_deadline_ns(meta->admin), &answer);
         bill_buffer_free(&request);
         if (answer.status != STATUS_OK || answer.result.size_bytes == 0)
-            return tool_meta_report(answer.status, "bill", "");
+            return admin_meta_report(meta->admin, answer.status, "bill", "");
         for (struct reader in = { answer.result }; reader_left(&in) > 0;
              keys.first = found.first + 1) {
             if (BILL_TAKE(&in, BILL_KEYS, found) != STATUS_OK || found.first < keys.first ||
@@ -59,18 +59,18 @@ int cmd_bill_rows(struct tool_meta *meta, struct bill_keys keys,
             visit(context, found.first, row);
         }
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* Nobody waits for a node that is known to be gone. */
 static MUST_USE enum status node_call(struct cmd_bill *bill, struct uuid uuid, uint16_t method,
     struct bytes payload, struct bytes *answer)
 {
-    const struct meta_node *node = tool_view_node(&bill->meta->view, uuid);
+    const struct meta_node *node = admin_view_node(&bill->meta->view, uuid);
 
     if (node == NULL || node->state >= META_NODE_LOST)
         return STATUS_UNAVAILABLE;
-    return tool_meta_call_node(bill->meta, node, method, payload, CALL_MS, answer);
+    return admin_meta_call_node(bill->meta, node, method, payload, CALL_MS, answer);
 }
 
 /* ---- the books ------------------------------------------------------------------------------- */
@@ -106,12 +106,12 @@ static void hour_visit(void *context, uint64_t key, struct bytes row)
 /* A new instance gets its account within a moment. */
 static int account_find(struct cmd_bill *bill, const char *name)
 {
-    struct tool *tool = bill->meta->tool;
+    struct admin *admin = bill->meta->admin;
     const struct meta_row *live =
-        tool_view_find(&bill->meta->view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, name);
+        admin_view_find(&bill->meta->view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, name);
     struct bill_keys keys = { LEDGER_ACCOUNT, 0, UINT64_MAX };
     struct search search = { bill, name, BYTES_NONE };
-    uint64_t until_ns = tool_deadline_ns(tool);
+    uint64_t until_ns = admin_deadline_ns(admin);
     bool is_live = live != NULL;
 
     if (is_live)
@@ -120,48 +120,48 @@ static int account_find(struct cmd_bill *bill, const char *name)
     for (;;) {
         int code = cmd_bill_rows(bill->meta, keys, account_visit, &search);
 
-        if (code != TOOL_DONE)
+        if (code != ADMIN_DONE)
             return code;
         if (search.row.size_bytes > 0)
             break;
         if (!is_live)
-            return tool_meta_unknown("instance", name);
-        if (!tool_pause(tool, AGAIN_MS, until_ns))
-            return tool_fail(TOOL_NOT_FOUND, "bill",
+            return admin_meta_unknown(bill->meta->admin, "instance", name);
+        if (!admin_pause(admin, AGAIN_MS, until_ns))
+            return tool_fail(ADMIN_NOT_FOUND, "bill",
                 "billing starts when a compute node is running; see `tidectl cluster status`",
                 "billing has not started for instance %s", name);
     }
     enum status status = ledger_account_decode(search.row, &bill->account);
-    return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
+    return status == STATUS_OK ? ADMIN_DONE : cmd_bill_unreadable(status);
 }
 
-int cmd_bill_open(struct tool *tool, const struct tool_args *args, struct cmd_bill **out)
+int cmd_bill_open(struct admin *admin, const struct admin_args *args, struct cmd_bill **out)
 {
-    struct cmd_bill *bill = (struct cmd_bill *)mem_alloc(tool->mem, sizeof(*bill));
+    struct cmd_bill *bill = (struct cmd_bill *)mem_alloc(admin->mem, sizeof(*bill));
     const struct ledger_head *head = &bill->account.head;
-    static const struct tool_kind books = { .name = "bill", .table = META_TABLE_CLUSTER };
-    int code = tool_kind_begin(tool, args, &books); /* the instance may have been deleted */
+    static const struct admin_kind books = { .name = "bill", .table = META_TABLE_CLUSTER };
+    int code = admin_kind_begin(admin, args, &books); /* the instance may have been deleted */
 
-    bill->meta = tool->service;
+    bill->meta = admin->service;
     *out = bill;
-    if (code == TOOL_DONE)
-        code = account_find(bill, tool_args_text(args, "instance", "default"));
-    if (code != TOOL_DONE)
+    if (code == ADMIN_DONE)
+        code = account_find(bill, admin_args_text(args, "instance", "default"));
+    if (code != ADMIN_DONE)
         return code;
     uint64_t end = head->open_seq + 1;
     struct bill_keys keys = { LEDGER_HOUR,
         ledger_key(bill->instance, end - u64_min(end, ARRAY_COUNT(bill->hours))),
         ledger_key(bill->instance, end) };
     code = cmd_bill_rows(bill->meta, keys, hour_visit, bill);
-    return code == TOOL_DONE && bill->hour_count == 0 ? cmd_bill_unreadable(STATUS_NOT_FOUND)
-                                                      : code;
+    return code == ADMIN_DONE && bill->hour_count == 0 ? cmd_bill_unreadable(STATUS_NOT_FOUND)
+                                                       : code;
 }
 
 static enum status ask_owner(struct cmd_bill *bill, const struct meta_shard *shard,
     struct ledger_account *account, struct tallies *seconds)
 {
     struct bill_ask ask = ledger_ask(account, &bill->hour, shard->id.value);
-    struct bill_buffer request = { .mem = bill->meta->tool->mem };
+    struct bill_buffer request = { .mem = bill->meta->admin->mem };
     struct reader in;
 
     BILL_PUT(&request, BILL_ASK, ask);
@@ -186,11 +186,11 @@ static bool is_asked(
 /* One that does not wake in time has silent shards. */
 static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *account)
 {
-    uint64_t deadline_ns = env_now_ns(bill->meta->tool->env) + CALL_MS * UINT64_C(1000000);
+    uint64_t deadline_ns = env_now_ns(bill->meta->admin->env) + CALL_MS * UINT64_C(1000000);
     const struct meta_row *row = NULL;
 
     do
-        row = tool_view_next(&bill->meta->view, META_TABLE_SHARD, row);
+        row = admin_view_next(&bill->meta->view, META_TABLE_SHARD, row);
     while (row != NULL && !(row->shard.is_asleep && is_asked(bill, account, row)));
     if (row != NULL &&
         cmd_instance_wake_up(bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
@@ -199,7 +199,7 @@ static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *ac
 
 static void draft(struct cmd_bill *bill, struct ledger_account *account)
 {
-    struct tallies seconds = { .mem = bill->meta->tool->mem, .is_sum = true };
+    struct tallies seconds = { .mem = bill->meta->admin->mem, .is_sum = true };
 
     wake_if_asked(bill, account);
     account->cut_count = bill->silent_count = 0;
@@ -222,7 +222,7 @@ int cmd_bill_look(struct cmd_bill *bill, uint32_t index)
     bill->is_closed = bill->hour.head.seq < account.head.unsettled_seq;
     bill->silent_count = 0;
     if (status != STATUS_OK || bill->is_closed)
-        return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
+        return status == STATUS_OK ? ADMIN_DONE : cmd_bill_unreadable(status);
     /* Those before it that have ended take their part first. */
     for (uint32_t i =
              index - (uint32_t)u64_min(index, bill->hour.head.seq - account.head.unsettled_seq);
@@ -232,7 +232,7 @@ int cmd_bill_look(struct cmd_bill *bill, uint32_t index)
             return cmd_bill_unreadable(status);
         draft(bill, &account);
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static void keep_visit(void *context, uint64_t key, struct bytes row)
@@ -248,14 +248,12 @@ int cmd_bill_booked(struct cmd_bill *bill, struct rate_bill *out)
 
     if (!bill->is_closed) {
         *out = bill->draft;
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
-    int code = cmd_bill_rows(
-        bill->meta, (struct bill_keys){ LEDGER_BILL, key, key + 1 }, keep_visit, &row);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(cmd_bill_rows(
+        bill->meta, (struct bill_keys){ LEDGER_BILL, key, key + 1 }, keep_visit, &row));
     enum status status = ledger_bill_decode(row, out);
-    return status == STATUS_OK ? TOOL_DONE : cmd_bill_unreadable(status);
+    return status == STATUS_OK ? ADMIN_DONE : cmd_bill_unreadable(status);
 }
 
 /* ---- replay ---------------------------------------------------------------------------------- */
@@ -267,7 +265,7 @@ bool cmd_bill_is_retained(const struct cmd_bill *bill)
         const struct meta_row *row = NULL;
 
         do
-            row = tool_view_next(&bill->meta->view, META_TABLE_SHARD, row);
+            row = admin_view_next(&bill->meta->view, META_TABLE_SHARD, row);
         while (row != NULL && row->shard.id.value != range->shard);
         if (row == NULL || row->shard.trim > range->from)
             return false;
@@ -276,11 +274,11 @@ bool cmd_bill_is_retained(const struct cmd_bill *bill)
 }
 
 static bool segment_at(
-    const struct tool_view *view, uint64_t shard, uint64_t position, struct meta_segment *out)
+    const struct admin_view *view, uint64_t shard, uint64_t position, struct meta_segment *out)
 {
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
         *out = row->segment;
         if (out->id.shard.value == shard && position >= out->base &&
             (out->state == META_SEGMENT_OPEN || position - out->base < out->length))
@@ -292,7 +290,7 @@ static bool segment_at(
 static enum status count_block(struct cmd_bill *bill, const struct block_header *header,
     struct bytes block, struct recount_block *out)
 {
-    struct mem *mem = bill->meta->tool->mem;
+    struct mem *mem = bill->meta->admin->mem;
     struct bytes payload = bytes_make(block.base + BLOCK_HEADER_BYTES, header->payload_bytes);
 
     if (header->codec == BLOCK_CODEC_NONE)
@@ -355,25 +353,25 @@ static int replay_range(
             status = read_some(bill, recount, range, &segment, i, &position);
         try_count = status == STATUS_OK ? 0 : try_count + 1;
         if (try_count == TRIES_MAX)
-            return tool_fail(TOOL_UNREACHABLE, "bill",
+            return tool_fail(ADMIN_UNREACHABLE, "bill",
                 "`tidectl cluster status` shows which nodes are running",
                 "cannot read block %" PRIu64 " of shard %" PRIu64 " from any storage node: %s",
                 position, range->shard, status_text(status));
-        int code = status == STATUS_OK ? TOOL_DONE : tool_meta_look(bill->meta, "bill");
-        if (code != TOOL_DONE)
+        int code = status == STATUS_OK ? ADMIN_DONE : admin_meta_look(bill->meta, "bill");
+        if (code != ADMIN_DONE)
             return code;
     }
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out)
 {
     struct recount recount;
     /* A view that is newer than the ranges: an open segment may hold blocks behind its seal. */
-    int code = bill->hour.range_count == 0 ? TOOL_DONE : tool_meta_look(bill->meta, "bill");
+    int code = bill->hour.range_count == 0 ? ADMIN_DONE : admin_meta_look(bill->meta, "bill");
 
-    recount_begin(&recount, bill->meta->tool->mem, &bill->hour);
-    for (uint32_t i = 0; i < bill->hour.range_count && code == TOOL_DONE; i++)
+    recount_begin(&recount, bill->meta->admin->mem, &bill->hour);
+    for (uint32_t i = 0; i < bill->hour.range_count && code == ADMIN_DONE; i++)
         code = replay_range(bill, &recount, &bill->hour.ranges[i]);
     recount_end(&recount, out);
     return code;

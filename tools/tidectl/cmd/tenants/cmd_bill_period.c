@@ -25,29 +25,29 @@ static bool is_in(const struct period *period, uint64_t time_ms)
     return strncmp(text, period->name, strlen(period->name)) == 0;
 }
 
-static int period_parse(struct tool *tool, const struct tool_args *args, struct period *out)
+static int period_parse(struct admin *admin, const struct admin_args *args, struct period *out)
 {
-    bool is_month = tool_args_has(args, "month");
+    bool is_month = admin_args_has(args, "month");
     char today[TEXT_TIME_BYTES], start[TEXT_TIME_BYTES];
     struct message_from from;
 
-    if (is_month && tool_args_has(args, "day"))
-        return tool_fail(TOOL_USAGE, "bill list", NULL, "give either --day or --month");
-    text_time(env_wall_ms(tool->env), today);
+    if (is_month && admin_args_has(args, "day"))
+        return tool_fail(ADMIN_USAGE, "bill list", NULL, "give either --day or --month");
+    text_time(env_wall_ms(admin->env), today);
     today[DAY_BYTES] = 0;
-    const char *text = tool_args_text(args, is_month ? "month" : "day", today);
+    const char *text = admin_args_text(args, is_month ? "month" : "day", today);
     (void)text_copy(out->name, sizeof(out->name), bytes_from_text(text));
     (void)text_format(start, sizeof(start), "%s%sT00:00:00Z", out->name, is_month ? "-01" : "");
     if (strlen(text) != (is_month ? MONTH_BYTES : DAY_BYTES) ||
         message_from_parse(start, 0, &from) != STATUS_OK || from.kind != MESSAGE_FROM_TIME ||
         !is_in(out, from.value))
-        return tool_fail(TOOL_USAGE, is_month ? "--month" : "--day",
+        return tool_fail(ADMIN_USAGE, is_month ? "--month" : "--day",
             is_month ? "write it as 2026-12" : "write it as 2026-12-18", "\"%s\" is not a %s", text,
             is_month ? "month" : "day");
     out->from_ms = out->to_ms = from.value;
     for (unsigned i = 0; i < MONTH_DAYS_MAX && is_in(out, out->to_ms); i++)
         out->to_ms += DAY_MS;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -72,13 +72,13 @@ static int hour_append(
     int code = cmd_bill_look(bill, index);
     struct rate_bill lines = bill->draft;
 
-    if (code == TOOL_DONE && json_count(hours) == 0) {
+    if (code == ADMIN_DONE && json_count(hours) == 0) {
         booked->first_key = key;
         code = cmd_bill_rows(bill->meta,
             (struct bill_keys){ LEDGER_BILL, key, key + bill->hour_count - index }, booked_visit,
             booked);
     }
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     if (bill->is_closed) {
         enum status status = key - booked->first_key < ARRAY_COUNT(booked->rows)
@@ -90,15 +90,15 @@ static int hour_append(
     }
     json_append(hours,
         api_json_bill(&bill->account, &bill->hour, &lines, bill->is_closed, bill->silent_count));
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static int hours_read(struct cmd_bill *bill, const struct period *period, struct json_value *hours)
 {
-    struct booked *booked = (struct booked *)mem_alloc(bill->meta->tool->mem, sizeof(*booked));
-    int code = TOOL_DONE;
+    struct booked *booked = (struct booked *)mem_alloc(bill->meta->admin->mem, sizeof(*booked));
+    int code = ADMIN_DONE;
 
-    for (uint32_t i = 0; i < bill->hour_count && code == TOOL_DONE; i++) {
+    for (uint32_t i = 0; i < bill->hour_count && code == ADMIN_DONE; i++) {
         enum status status = ledger_hour_decode(bill->hours[i], &bill->hour);
 
         if (status != STATUS_OK)
@@ -106,7 +106,7 @@ static int hours_read(struct cmd_bill *bill, const struct period *period, struct
         else if (is_in(period, bill->hour.head.start_ms))
             code = hour_append(bill, i, booked, hours);
     }
-    mem_free(bill->meta->tool->mem, booked);
+    mem_free(bill->meta->admin->mem, booked);
     return code;
 }
 
@@ -218,7 +218,7 @@ static void csv_print(const struct json_value *object)
     }
 }
 
-static void table_print(struct tool *tool, const struct json_value *object)
+static void table_print(struct admin *admin, const struct json_value *object)
 {
     static const struct tool_column columns[] = { { "HOUR", "hour", NULL },
         { "AMOUNT", "total", cmd_bill_money_cell }, { "CURRENCY", "currency", NULL },
@@ -232,7 +232,7 @@ static void table_print(struct tool *tool, const struct json_value *object)
         printf("The ledger has no hour of this period.\n");
         return;
     }
-    tool_print_table(tool, columns, json_get(object, "hours"));
+    tool_print_table(admin, columns, json_get(object, "hours"));
     for (size_t i = 0; i < json_count(totals); i++)
         printf("\ntotal %s %s%s\n",
             cmd_bill_money(json_get_u64(json_at(totals, i), "total", 0), money),
@@ -242,30 +242,27 @@ static void table_print(struct tool *tool, const struct json_value *object)
                 : "");
 }
 
-int cmd_bill_list(struct tool *tool, const struct tool_args *args)
+int cmd_bill_list(struct admin *admin, const struct admin_args *args)
 {
     struct period period = { .name = "" };
     struct cmd_bill *bill = NULL;
-    int code = period_parse(tool, args, &period);
 
-    if (code == TOOL_DONE)
-        code = cmd_bill_open(tool, args, &bill);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(period_parse(admin, args, &period));
+    ADMIN_TRY(cmd_bill_open(admin, args, &bill));
     struct json_value *object = json_make_object(), *hours = json_make_array();
-    code = hours_read(bill, &period, hours);
+    int code = hours_read(bill, &period, hours);
     json_put_bytes(object, "instance", bill->account.name);
     json_put_text(object, "period", period.name);
     api_json_put_time(object, "from", period.from_ms);
     api_json_put_time(object, "to", period.to_ms);
-    put_sums(object, hours, period.to_ms <= env_wall_ms(tool->env));
+    put_sums(object, hours, period.to_ms <= env_wall_ms(admin->env));
     json_put(object, "hours", hours);
-    if (code == TOOL_DONE && tool_args_has(args, "csv"))
+    if (code == ADMIN_DONE && admin_args_has(args, "csv"))
         csv_print(object);
-    else if (code == TOOL_DONE && tool->output == TOOL_JSON)
-        return tool_print_json(tool, object);
-    else if (code == TOOL_DONE)
-        table_print(tool, object);
+    else if (code == ADMIN_DONE && tool_is_json())
+        return tool_print_json(admin, object);
+    else if (code == ADMIN_DONE)
+        table_print(admin, object);
     json_release(object);
     return code;
 }

@@ -2,12 +2,12 @@
 #include <stdio.h>
 
 #include "net/proto/group_defaults.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/tenants/list_figures.h"
+#include "tools/admin/tenants/row_settings.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
-#include "tools/tidectl/cmd/tenants/list_figures.h"
-#include "tools/tidectl/cmd/tenants/row_settings.h"
-#include "tools/tidectl/tool_kind.h"
 
-static struct json_value *group_json(const struct tool_view *view, const struct meta_row *row)
+static struct json_value *group_json(const struct admin_view *view, const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
     char fixed[ROW_SETTINGS_TEXT_BYTES];
@@ -52,7 +52,7 @@ static const struct tool_column list_columns[] = {
     { 0 },
 };
 
-static const struct tool_kind groups = { "group", META_TABLE_GROUP, true, group_json, columns };
+static const struct admin_kind groups = { "group", META_TABLE_GROUP, true, group_json };
 
 /* This is not an error, because earlier versions accepted any policy for an ordered group. */
 static void say_if_retry_differs(const struct meta_group *group)
@@ -70,10 +70,10 @@ static void say_if_retry_differs(const struct meta_group *group)
 /* Earlier versions read `--max-renew 15m` as three hours. Repeating the command that created such a
  * group has to stay a success, not become a conflict. */
 static void keep_former_renewal(
-    const struct tool_meta *meta, const char *name, struct meta_group *wanted)
+    const struct admin_meta *meta, const char *name, struct meta_group *wanted)
 {
     const struct meta_row *found =
-        tool_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, name);
+        admin_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, name);
 
     if (wanted->max_renew_ms != ROW_SETTINGS_RENEW_MS_15_MINUTES || found == NULL ||
         group_renew_ms(found->group.max_renew_ms) != GROUP_RENEW_MS_DEFAULT)
@@ -84,45 +84,41 @@ static void keep_former_renewal(
         name, name);
 }
 
-static bool has_setting(const struct tool_args *args)
+static bool has_setting(const struct admin_args *args)
 {
-    return tool_args_has(args, "order") || tool_args_has(args, "max-attempts") ||
-           tool_args_has(args, "retry") || tool_args_has(args, "max-renew") ||
-           tool_args_has(args, "lite") || tool_args_has(args, "max-receive-tps");
+    return admin_args_has(args, "order") || admin_args_has(args, "max-attempts") ||
+           admin_args_has(args, "retry") || admin_args_has(args, "max-renew") ||
+           admin_args_has(args, "lite") || admin_args_has(args, "max-receive-tps");
 }
 
-static int create(struct tool *tool, const struct tool_args *args)
+static int create(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_GROUP_CREATE,
         .row = row_settings_defaults(META_TABLE_GROUP) };
 
     command.row.group.name = bytes_from_text(args->words[0]);
-    int code = row_settings_read_flags(row_settings_group, args, &command.row);
-    if (code == TOOL_DONE)
-        code = tool_kind_begin(tool, args, &groups);
-    if (code != TOOL_DONE)
-        return code;
-    command.row.group.instance = tool->service->instance.id;
-    keep_former_renewal(tool->service, args->words[0], &command.row.group);
-    code = tool_kind_change(tool->service, &groups, &command, args->words[0], "created");
-    if (code == TOOL_DONE && tool_args_has(args, "retry"))
+    ADMIN_TRY(row_settings_read_flags(admin, row_settings_group, args, &command.row));
+    ADMIN_TRY(admin_kind_begin(admin, args, &groups));
+    command.row.group.instance = admin->service->instance.id;
+    keep_former_renewal(admin->service, args->words[0], &command.row.group);
+    int code = tool_print_change(admin->service, &groups, &command, args->words[0], "created");
+    if (code == ADMIN_DONE && admin_args_has(args, "retry"))
         say_if_retry_differs(&command.row.group);
     return code;
 }
 
 /* update and delete: both send the row that is there. */
-static int change(struct tool *tool, const struct tool_args *args)
+static int change(struct admin *admin, const struct admin_args *args)
 {
-    bool is_update = strcmp(tool->command->verb, "update") == 0;
+    bool is_update = strcmp(admin->command->verb, "update") == 0;
     struct meta_command command = { .type = is_update ? META_GROUP_UPDATE : META_GROUP_DELETE };
-    int code = tool_kind_find(tool, args, &command.row);
     bool was_ordered = command.row.group.fifo;
 
-    if (code == TOOL_DONE && is_update)
-        code = row_settings_read_flags(row_settings_group, args, &command.row);
-    if (code != TOOL_DONE)
-        return code;
-    const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);
+    ADMIN_TRY(admin_kind_find(admin, args, &command.row));
+    if (is_update)
+        ADMIN_TRY(row_settings_read_flags(admin, row_settings_group, args, &command.row));
+    const struct meta_row *cluster =
+        admin_view_next(&admin->service->view, META_TABLE_CLUSTER, NULL);
     bool is_reordered = command.row.group.fifo != was_ordered;
     if (is_reordered && cluster != NULL && cluster->cluster.format < FORMAT_MESSAGING)
         tool_say(
@@ -132,38 +128,36 @@ static int change(struct tool *tool, const struct tool_args *args)
         tool_say("note: no setting was given; `tidectl group update -h` lists them");
         done = "unchanged";
     }
-    code = tool_kind_change(tool->service, &groups, &command, args->words[0], done);
-    if (code == TOOL_DONE && is_update && (is_reordered || tool_args_has(args, "retry")))
+    int code = tool_print_change(admin->service, &groups, &command, args->words[0], done);
+    if (code == ADMIN_DONE && is_update && (is_reordered || admin_args_has(args, "retry")))
         say_if_retry_differs(&command.row.group);
-    if (code == TOOL_DONE && is_reordered)
+    if (code == ADMIN_DONE && is_reordered)
         tool_say("note: restart the group's push consumers; they choose between ordered and "
                  "concurrent work when they start");
     return code;
 }
 
-static int pause_or_resume(struct tool *tool, const struct tool_args *args)
+static int pause_or_resume(struct admin *admin, const struct admin_args *args)
 {
-    bool is_pause = strcmp(tool->command->verb, "pause") == 0;
+    bool is_pause = strcmp(admin->command->verb, "pause") == 0;
     struct meta_command command = { .type = META_GROUP_UPDATE };
-    int code = tool_kind_find(tool, args, &command.row);
 
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(admin_kind_find(admin, args, &command.row));
     const char *done = command.row.group.is_paused == is_pause ? "unchanged"
                        : is_pause                              ? "paused"
                                                                : "resumed";
     command.row.group.is_paused = is_pause;
-    code = tool_kind_change(tool->service, &groups, &command, args->words[0], done);
-    if (code == TOOL_DONE && is_pause && !tool->is_dry_run)
+    int code = tool_print_change(admin->service, &groups, &command, args->words[0], done);
+    if (code == ADMIN_DONE && is_pause && !admin->is_dry_run)
         tool_say("note: its consumers finish the messages that they already have. Retention "
                  "continues to delete old messages, also unread ones");
     return code;
 }
 
 /* Scripts read the table's columns, so a pause is told beside it. */
-static void say_if_paused(const struct tool *tool, const struct meta_group *group)
+static void say_if_paused(const struct meta_group *group)
 {
-    if (!group->is_paused || tool->output == TOOL_JSON)
+    if (!group->is_paused || tool_is_json())
         return;
     (void)fflush(stdout);
     tool_say("note: group %.*s is paused, so its consumers get no messages until `tidectl group "
@@ -171,86 +165,92 @@ static void say_if_paused(const struct tool *tool, const struct meta_group *grou
         (int)group->name.size_bytes, (const char *)group->name.base);
 }
 
-static int list(struct tool *tool, const struct tool_args *args)
+static int list(struct admin *admin, const struct admin_args *args)
 {
-    int code = list_figures_print(tool, args, &groups, list_columns);
+    struct json_value *rows_json;
 
-    if (code != TOOL_DONE)
-        return code;
-    const struct meta_row **rows = tool_kind_sorted(
-        tool->service, META_TABLE_GROUP, args->word_count > 0 ? args->words[0] : NULL);
+    ADMIN_TRY(list_figures_list(admin, args, &rows_json));
+    (void)tool_print(
+        admin, admin_args_has(args, "settings") ? columns : list_columns, rows_json, NULL);
+    const struct meta_row **rows = admin_kind_sorted(
+        admin->service, META_TABLE_GROUP, args->word_count > 0 ? args->words[0] : NULL);
     for (size_t i = 0; rows[i] != NULL; i++)
-        say_if_paused(tool, &rows[i]->group);
-    mem_free(tool->mem, (void *)rows);
-    return TOOL_DONE;
+        say_if_paused(&rows[i]->group);
+    mem_free(admin->mem, (void *)rows);
+    return ADMIN_DONE;
 }
 
-static int show(struct tool *tool, const struct tool_args *args)
+static int show(struct admin *admin, const struct admin_args *args)
 {
     struct meta_row row;
-    int code = tool_kind_find(tool, args, &row);
 
-    if (code != TOOL_DONE)
-        return code;
-    say_if_paused(tool, &row.group);
-    return cmd_group_show(tool, args, &row.group, columns, group_json(&tool->service->view, &row));
+    ADMIN_TRY(admin_kind_find(admin, args, &row));
+    say_if_paused(&row.group);
+    return cmd_group_show(
+        admin, args, &row.group, columns, group_json(&admin->service->view, &row));
 }
 
-static const struct tool_flag create_flags[] = {
-    { "order", 0, TOOL_FLAG_TEXT, "ORDER", "delivery order: concurrent (default) or fifo" },
-    { "max-attempts", 0, TOOL_FLAG_NUMBER, "N",
-        "deliveries before a message becomes a dead letter (default: 17)" },
-    { "retry", 0, TOOL_FLAG_TEXT, "HOW",
+static const struct admin_flag create_flags[] = {
+    ADMIN_FLAG(TEXT, "order", "ORDER", "delivery order: concurrent (default) or fifo"),
+    ADMIN_FLAG(NUMBER, "max-attempts", "N",
+        "deliveries before a message becomes a dead letter (default: 17)", .is_positive = true),
+    ADMIN_FLAG(TEXT, "retry", "HOW",
         "retry schedule: ladder, exponential, or a delay such as fixed:10s (default: ladder; "
-        "fixed:3s for fifo)" },
-    { "max-renew", 0, TOOL_FLAG_DURATION, "TIME",
-        "how long the server extends the invisible time of a push delivery (default: 3h)" },
-    { "lite", 0, TOOL_FLAG_TEXT, "HOW",
-        "shared (default), or exclusive to allow only one subscriber per lite topic" },
-    { "max-receive-tps", 0, TOOL_FLAG_NUMBER, "N",
-        "limit on receives, in units per second; 0 means no limit" },
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+        "fixed:3s for fifo)"),
+    ADMIN_FLAG(DURATION, "max-renew", "TIME",
+        "how long the server extends the invisible time of a push delivery (default: 3h)",
+        .is_positive = true),
+    ADMIN_FLAG(TEXT, "lite", "HOW",
+        "shared (default), or exclusive to allow only one subscriber per lite topic"),
+    ADMIN_FLAG(
+        NUMBER, "max-receive-tps", "N", "limit on receives, in units per second; 0 means no limit"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };
 
-static const struct tool_flag show_flags[] = {
-    { "topic", 0, TOOL_FLAG_TEXT, "NAME", "show only this topic, with one line for each queue" },
-    { "settings", 0, TOOL_FLAG_BOOL, "", "show only the settings, without contacting the shards" },
-    { "lag", 0, TOOL_FLAG_BOOL, "",
-        "wake the instance if it is asleep, and fail if a shard or node does not respond" },
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag show_flags[] = {
+    ADMIN_FLAG(TEXT, "topic", "NAME", "show only this topic, with one line for each queue",
+        .not_with = "settings"),
+    ADMIN_FLAG(BOOL, "settings", "", "show only the settings, without contacting the shards"),
+    ADMIN_FLAG(BOOL, "lag", "",
+        "wake the instance if it is asleep, and fail if a shard or node does not respond",
+        .not_with = "settings"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };
 
-static const struct tool_flag reset_flags[] = {
-    { "to", 0, TOOL_FLAG_TEXT, "WHERE",
-        "new position: earliest, latest, or a time such as 2026-12-18T12:00:00Z or -15m" },
-    { "topic", 0, TOOL_FLAG_TEXT, "NAME",
-        "reset only this topic (default: all topics that the group has read)" },
-    TOOL_FLAG_INSTANCE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag reset_flags[] = {
+    ADMIN_FLAG(TEXT, "to", "WHERE",
+        "new position: earliest, latest, or a time such as 2026-12-18T12:00:00Z or -15m"),
+    ADMIN_FLAG(TEXT, "topic", "NAME",
+        "reset only this topic (default: all topics that the group has read)"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
 };
 
 const struct tool_command tool_cmd_group[] = {
-    { "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
+    TOOL_COMMAND(create, "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Create a consumer group, unless an identical one exists",
-        "tidectl group create billing --retry fixed:10s", create_flags, 1, 1, NULL, create },
-    { "group", "list", "[PATTERN]", "List the consumer groups of an instance, with their lag",
-        "tidectl group list 'billing*'", tool_kind_figures_flags, 0, 1, &groups, list },
-    { "group", "show", "NAME [--topic T]", "Show a group's settings, lag and members",
-        "tidectl group show billing --topic orders", show_flags, 1, 1, &groups, show },
-    { "group", "reset", "NAME --to earliest|latest|TIME [--topic T]",
+        "tidectl group create billing --retry fixed:10s", create_flags, 1, 1),
+    TOOL_COMMAND(list, "group", "list", "[PATTERN]",
+        "List the consumer groups of an instance, with their lag", "tidectl group list 'billing*'",
+        admin_kind_figures_flags, 0, 1, .kind = &groups, .is_view = true),
+    TOOL_COMMAND(show, "group", "show", "NAME [--topic T]",
+        "Show a group's settings, lag and members", "tidectl group show billing --topic orders",
+        show_flags, 1, 1, .kind = &groups, .is_view = true),
+    TOOL_COMMAND(cmd_group_reset, "group", "reset", "NAME --to earliest|latest|TIME [--topic T]",
         "Reset a group's offsets; its consumers can keep running",
-        "tidectl group reset billing --to -2h --dry-run", reset_flags, 1, 1, &groups,
-        cmd_group_reset },
-    { "group", "update", "NAME [--order O] [--max-attempts N] [--retry HOW]",
+        "tidectl group reset billing --to -2h --dry-run", reset_flags, 1, 1, .kind = &groups),
+    TOOL_COMMAND(change, "group", "update", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Change a group's settings", "tidectl group update billing --max-attempts 5", create_flags,
-        1, 1, &groups, change },
-    { "group", "pause", "NAME", "Stop delivering messages to a group; its consumers keep running",
-        "tidectl group pause billing", tool_kind_flags, 1, 1, &groups, pause_or_resume },
-    { "group", "resume", "NAME", "Deliver messages to a paused group again",
-        "tidectl group resume billing", tool_kind_flags, 1, 1, &groups, pause_or_resume },
-    { "group", "delete", "NAME", "Delete a group and its offsets", "tidectl group delete billing",
-        tool_kind_flags, 1, 1, &groups, change },
+        1, 1, .kind = &groups),
+    TOOL_COMMAND(pause_or_resume, "group", "pause", "NAME",
+        "Stop delivering messages to a group; its consumers keep running",
+        "tidectl group pause billing", admin_kind_flags, 1, 1, .kind = &groups),
+    TOOL_COMMAND(pause_or_resume, "group", "resume", "NAME",
+        "Deliver messages to a paused group again", "tidectl group resume billing",
+        admin_kind_flags, 1, 1, .kind = &groups),
+    TOOL_COMMAND(change, "group", "delete", "NAME", "Delete a group and its offsets",
+        "tidectl group delete billing", admin_kind_flags, 1, 1, .kind = &groups),
     { 0 },
 };

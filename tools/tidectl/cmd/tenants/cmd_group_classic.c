@@ -55,13 +55,13 @@ static struct json_value *member_json(const struct member_line *member)
     return object;
 }
 
-static int put_members(struct tool_meta *meta, const struct meta_group *group, const char *what,
+static int put_members(struct admin_meta *meta, const struct meta_group *group, const char *what,
     struct arena *arena, struct json_value *object)
 {
     uint8_t query[MEMBER_QUERY_BYTES_MAX];
     struct writer out = writer_make(query, sizeof(query));
     struct member_roster roster = { 0 };
-    struct tool_asked asked;
+    struct admin_asked asked;
 
     member_query_encode(
         &out, &(struct member_query){ .group = group->id, .detail = MEMBER_DETAIL_ALL });
@@ -69,22 +69,20 @@ static int put_members(struct tool_meta *meta, const struct meta_group *group, c
         .shard = member_home_shard(group->id, meta->instance.shard_count),
         .verb = ASK_MEMBER_LIST,
         .bytes = writer_slice(&out) };
-    int code = tool_ask(meta, &request, what, &asked);
-    if (code != TOOL_DONE)
-        return code;
-    code = tool_ask_report(&request, &asked, STATUS_OK, what);
-    if (code == TOOL_DONE && (asked.count != 1 || member_roster_decode(asked.answers[0].bytes,
-                                                      arena, &roster) != STATUS_OK))
-        code = tool_fail(TOOL_FAILED, what, NULL, "cannot read the list of classic members");
+    ADMIN_TRY(admin_ask(meta, &request, what, &asked));
+    int code = admin_ask_report(meta->admin, &request, &asked, STATUS_OK, what);
+    if (code == ADMIN_DONE && (asked.count != 1 || member_roster_decode(asked.answers[0].bytes,
+                                                       arena, &roster) != STATUS_OK))
+        code = tool_fail(ADMIN_FAILED, what, NULL, "cannot read the list of classic members");
     for (uint32_t i = 0; i < roster.count; i++)
         json_append(json_get(object, "members"), member_json(&roster.members[i]));
     json_put_bool(object, "subscriptionsDiffer", member_roster_differs(&roster));
-    tool_ask_free(meta, &asked);
+    admin_ask_free(meta, &asked);
     return code;
 }
 
 /* Returns the number of locks that the shards have named. `lines` may be NULL. */
-static size_t collect_locks(const struct tool_asked *asked, struct member_lock_line *lines)
+static size_t collect_locks(const struct admin_asked *asked, struct member_lock_line *lines)
 {
     size_t count = 0;
 
@@ -112,11 +110,11 @@ static int compare_locks(const void *left, const void *right)
 }
 
 static struct json_value *locks_json(
-    const struct tool_meta *meta, const struct tool_asked *asked, struct topic_id only)
+    const struct admin_meta *meta, const struct admin_asked *asked, struct topic_id only)
 {
     size_t count = collect_locks(asked, NULL);
     struct member_lock_line *lines =
-        (struct member_lock_line *)mem_alloc(meta->tool->mem, (count + 1) * sizeof(*lines));
+        (struct member_lock_line *)mem_alloc(meta->admin->mem, (count + 1) * sizeof(*lines));
     struct json_value *list = json_make_array();
     struct cmd_group_topic topic = { .name = "" };
 
@@ -134,57 +132,55 @@ static struct json_value *locks_json(
         json_put_u64(entry, "expiresMs", lines[i].left_ms);
         json_append(list, entry);
     }
-    mem_free(meta->tool->mem, lines);
+    mem_free(meta->admin->mem, lines);
     return list;
 }
 
-static int put_locks(struct tool_meta *meta, const struct meta_group *group, struct topic_id only,
+static int put_locks(struct admin_meta *meta, const struct meta_group *group, struct topic_id only,
     const char *what, struct json_value *object)
 {
     const struct ask_request request = { .instance = meta->instance.id,
         .shard = ASK_EVERY_SHARD,
         .verb = ASK_LOCK_LIST,
         .bytes = bytes_make(&group->id, sizeof(group->id)) };
-    struct tool_asked asked;
-    int code = tool_ask(meta, &request, what, &asked);
+    struct admin_asked asked;
 
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(admin_ask(meta, &request, what, &asked));
     json_put(object, "locks", locks_json(meta, &asked, only));
-    code = tool_ask_report(&request, &asked, STATUS_OK, what);
-    tool_ask_free(meta, &asked);
+    int code = admin_ask_report(meta->admin, &request, &asked, STATUS_OK, what);
+    admin_ask_free(meta, &asked);
     return code;
 }
 
-static bool may_have_members(const struct tool_meta *meta)
+static bool may_have_members(const struct admin_meta *meta)
 {
-    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
 
     return cluster != NULL && cluster->cluster.format >= FORMAT_CLASSIC &&
            meta->instance.shard_count > 0;
 }
 
-int cmd_group_classic_put(struct tool_meta *meta, const struct meta_group *group,
+int cmd_group_classic_put(struct admin_meta *meta, const struct meta_group *group,
     struct topic_id only, const char *what, struct json_value *object)
 {
     struct arena arena;
 
     if (!may_have_members(meta))
-        return TOOL_DONE;
-    arena_init(&arena, meta->tool->mem, CMD_GROUP_ARENA_BYTES);
+        return ADMIN_DONE;
+    arena_init(&arena, meta->admin->mem, CMD_GROUP_ARENA_BYTES);
     int code = put_members(meta, group, what, &arena, object);
     arena_deinit(&arena);
-    return code != TOOL_DONE ? code : put_locks(meta, group, only, what, object);
+    return code != ADMIN_DONE ? code : put_locks(meta, group, only, what, object);
 }
 
 void cmd_group_classic_warn_of_reset(
-    struct tool_meta *meta, const struct meta_group *group, const char *what, struct arena *arena)
+    struct admin_meta *meta, const struct meta_group *group, const char *what, struct arena *arena)
 {
     struct json_value *object = json_make_object(), *members = json_make_array();
     bool has_broadcaster = false;
 
     json_put(object, "members", members);
-    if (may_have_members(meta) && put_members(meta, group, what, arena, object) == TOOL_DONE) {
+    if (may_have_members(meta) && put_members(meta, group, what, arena, object) == ADMIN_DONE) {
         for (size_t i = 0; i < json_count(members); i++)
             has_broadcaster |= json_get_bool(json_at(members, i), "broadcasting", false);
     }

@@ -9,7 +9,7 @@
 #define LINES_MAX 4096u /* different filters of all topics together; further ones are left out */
 
 /* Each filter once, however many shards name it. Returns how many there are. */
-static uint32_t collect(const struct tool_asked *asked, struct filter_live_line *lines)
+static uint32_t collect(const struct admin_asked *asked, struct filter_live_line *lines)
 {
     uint32_t count = 0;
 
@@ -52,22 +52,22 @@ static struct json_value *filters_json(struct filter_live_line *lines, uint32_t 
     return list;
 }
 
-void cmd_group_filters_put(struct tool_meta *meta, const struct meta_group *group,
+void cmd_group_filters_put(struct admin_meta *meta, const struct meta_group *group,
     struct topic_id only, const char *what, struct json_value *object)
 {
     const struct ask_request request = { .instance = meta->instance.id,
         .shard = ASK_EVERY_SHARD,
         .verb = ASK_GROUP_FILTERS,
         .bytes = bytes_make(&group->id, sizeof(group->id)) };
-    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
-    struct tool_asked asked;
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    struct admin_asked asked;
 
     if (cluster == NULL || cluster->cluster.format < FORMAT_MESSAGING ||
-        tool_ask(meta, &request, what, &asked) != TOOL_DONE)
+        admin_ask(meta, &request, what, &asked) != ADMIN_DONE)
         return;
     struct json_value *topics = json_make_array();
     struct filter_live_line *lines =
-        (struct filter_live_line *)mem_alloc(meta->tool->mem, LINES_MAX * sizeof(*lines));
+        (struct filter_live_line *)mem_alloc(meta->admin->mem, LINES_MAX * sizeof(*lines));
     uint32_t count = collect(&asked, lines);
     for (uint32_t i = 0; i < count; i++) {
         struct cmd_group_topic topic;
@@ -81,8 +81,8 @@ void cmd_group_filters_put(struct tool_meta *meta, const struct meta_group *grou
         json_append(topics, entry);
     }
     json_put(object, "differingFilters", topics);
-    mem_free(meta->tool->mem, lines);
-    tool_ask_free(meta, &asked);
+    mem_free(meta->admin->mem, lines);
+    admin_ask_free(meta, &asked);
 }
 
 void cmd_group_filters_print(const struct json_value *object)

@@ -14,7 +14,7 @@
 /* ---- topics ---------------------------------------------------------------------------------- */
 
 /* With a group's row it is the group's retries, or else its dead letters. */
-static void topic_of_row(const struct tool_meta *meta, const struct meta_row *row, bool is_retry,
+static void topic_of_row(const struct admin_meta *meta, const struct meta_row *row, bool is_retry,
     struct cmd_group_topic *out)
 {
     struct bytes name = row->table == META_TABLE_GROUP ? row->group.name : row->topic.name;
@@ -33,13 +33,13 @@ static void topic_of_row(const struct tool_meta *meta, const struct meta_row *ro
         (const char *)name.base);
 }
 
-bool cmd_group_topic(const struct tool_meta *meta, struct topic_id id, struct cmd_group_topic *out)
+bool cmd_group_topic(const struct admin_meta *meta, struct topic_id id, struct cmd_group_topic *out)
 {
     struct group_id group = topic_owner_group(id);
     enum meta_table table = group.value != 0 ? META_TABLE_GROUP : META_TABLE_TOPIC;
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL) {
+    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL) {
         if (group.value != 0 ? row->group.id.value != group.value : row->topic.id.value != id.value)
             continue;
         topic_of_row(meta, row, topic_is_retry(id), out);
@@ -49,47 +49,47 @@ bool cmd_group_topic(const struct tool_meta *meta, struct topic_id id, struct cm
 }
 
 int cmd_group_topic_named(
-    const struct tool_meta *meta, const struct tool_args *args, struct cmd_group_topic *out)
+    const struct admin_meta *meta, const struct admin_args *args, struct cmd_group_topic *out)
 {
-    const char *name = tool_args_text(args, "topic", NULL);
+    const char *name = admin_args_text(args, "topic", NULL);
 
     *out = (struct cmd_group_topic){ .name = "" };
     if (name == NULL)
-        return TOOL_DONE;
+        return ADMIN_DONE;
     bool is_dead = strncmp(name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
     bool is_retry = strncmp(name, RETRY_PREFIX, strlen(RETRY_PREFIX)) == 0;
     size_t prefix_bytes = is_dead ? strlen(DEAD_PREFIX) : is_retry ? strlen(RETRY_PREFIX) : 0;
     const struct meta_row *row =
-        tool_view_find(&meta->view, prefix_bytes > 0 ? META_TABLE_GROUP : META_TABLE_TOPIC,
+        admin_view_find(&meta->view, prefix_bytes > 0 ? META_TABLE_GROUP : META_TABLE_TOPIC,
             meta->instance.id, name + prefix_bytes);
     if (row == NULL)
-        return tool_meta_unknown("topic", name);
+        return admin_meta_unknown(meta->admin, "topic", name);
     topic_of_row(meta, row, is_retry, out);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 /* ---- lag ------------------------------------------------------------------------------------- */
 
-int cmd_group_lag(struct tool_meta *meta, const struct meta_group *group, const char *what,
+int cmd_group_lag(struct admin_meta *meta, const struct meta_group *group, const char *what,
     struct arena *arena, struct group_lag *out, bool is_answered[SHARDS_PER_INSTANCE_MAX])
 {
     const struct ask_request request = { .instance = meta->instance.id,
         .shard = ASK_EVERY_SHARD,
         .verb = ASK_GROUP_LAG,
         .bytes = bytes_make(&group->id, sizeof(group->id)) };
-    struct tool_asked asked;
-    int code = tool_ask(meta, &request, what, &asked);
+    struct admin_asked asked;
+    int code = admin_ask(meta, &request, what, &asked);
 
     *out = (struct group_lag){ 0 };
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         return code;
     enum status status = group_lag_collect(group->id, asked.answers, asked.count, arena, out);
     for (uint32_t i = 0; i < asked.count; i++)
         is_answered[asked.answers[i].shard] = asked.answers[i].status == STATUS_OK;
     code = status != STATUS_OK
-               ? tool_fail(TOOL_FAILED, what, NULL, "cannot read the responses of the shards")
-               : tool_ask_report(&request, &asked, STATUS_OK, what);
-    tool_ask_free(meta, &asked);
+               ? tool_fail(ADMIN_FAILED, what, NULL, "cannot read the responses of the shards")
+               : admin_ask_report(meta->admin, &request, &asked, STATUS_OK, what);
+    admin_ask_free(meta, &asked);
     return code;
 }
 
@@ -119,7 +119,7 @@ static struct json_value *queue_json(const struct group_queue *queue, uint32_t s
 
 /* `rows`: those of the topic, by queue. A queue without one never had a message. Lite topics are in
  * the sum alone. */
-static struct json_value *topic_json(const struct tool_meta *meta,
+static struct json_value *topic_json(const struct admin_meta *meta,
     const struct cmd_group_topic *topic, const struct group_lag *rows, const bool *is_answered,
     struct group_queue *total)
 {
@@ -144,7 +144,7 @@ static struct json_value *topic_json(const struct tool_meta *meta,
     return object;
 }
 
-static void put_lag(struct json_value *object, const struct tool_meta *meta,
+static void put_lag(struct json_value *object, const struct admin_meta *meta,
     const struct group_lag *lag, const bool *is_answered, struct topic_id only)
 {
     struct json_value *topics = json_make_array();
@@ -168,7 +168,7 @@ static void put_lag(struct json_value *object, const struct tool_meta *meta,
 /* ---- members --------------------------------------------------------------------------------- */
 
 /* A node that was lost has no clients any more. */
-int cmd_group_members_ask(struct tool_meta *meta, const struct meta_group *group, const char *what,
+int cmd_group_members_ask(struct admin_meta *meta, const struct meta_group *group, const char *what,
     struct arena *arena, struct group_members *out)
 {
     const uint64_t request[] = { meta->instance.id.value, group->id.value };
@@ -176,24 +176,24 @@ int cmd_group_members_ask(struct tool_meta *meta, const struct meta_group *group
         (struct meta_node *)arena_alloc(arena, meta->view.count * sizeof(*nodes));
     const struct meta_row *row = NULL;
     uint32_t count = 0;
-    int code = TOOL_DONE;
+    int code = ADMIN_DONE;
 
-    while (nodes != NULL && (row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
+    while (nodes != NULL && (row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
         if (row->node.role == META_ROLE_COMPUTE &&
             (row->node.state == META_NODE_ACTIVE || row->node.state == META_NODE_DRAINING))
             nodes[count++] = row->node;
     }
     for (uint32_t i = 0; i < count; i++) {
         struct bytes answer;
-        enum status status = tool_meta_call_node(meta, &nodes[i], GROUP_MEMBERS,
+        enum status status = admin_meta_call_node(meta, &nodes[i], GROUP_MEMBERS,
             bytes_make(request, sizeof(request)),
-            u64_max(MEMBERS_CALL_MS, meta->tool->timeout_ms / 2), &answer);
+            u64_max(MEMBERS_CALL_MS, meta->admin->timeout_ms / 2), &answer);
 
         if (status == STATUS_OK)
             status = group_members_add(out, answer, arena);
         if (status != STATUS_OK && nodes[i].state == META_NODE_ACTIVE)
             code =
-                tool_fail(TOOL_UNREACHABLE, what, "run `tidectl cluster health` to find the cause",
+                tool_fail(ADMIN_UNREACHABLE, what, "run `tidectl cluster health` to find the cause",
                     "cannot list the members that are connected to %.*s: %s",
                     (int)nodes[i].name.size_bytes, (const char *)nodes[i].name.base,
                     status_text(status));
@@ -299,7 +299,7 @@ static void cell_subscriptions(
         "READY AGE", "readyMs", cmd_group_cell_age                                                 \
     }
 
-static void print_tables(struct tool *tool, const struct json_value *object, bool with_queues)
+static void print_tables(struct admin *admin, const struct json_value *object, bool with_queues)
 {
     static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL }, COUNT_COLUMNS,
         { 0 } };
@@ -320,21 +320,21 @@ static void print_tables(struct tool *tool, const struct json_value *object, boo
 
     printf("\n");
     if (json_count(topics) > 0)
-        tool_print_table(tool, topic_columns, topics);
+        tool_print_table(admin, topic_columns, topics);
     else if (is_complete)
         printf("The group has not read %s yet.\n", with_queues ? "this topic" : "any topic");
     for (size_t i = 0; with_queues && i < json_count(topics); i++) {
         printf("\n");
-        tool_print_table(tool, queue_columns, json_get(json_at(topics, i), "queues"));
+        tool_print_table(admin, queue_columns, json_get(json_at(topics, i), "queues"));
     }
     printf("\nDead letters: %" PRIu64 "\n\n", json_get_u64(object, "deadLetters", 0));
     if (json_count(members) > 0)
-        tool_print_table(tool, member_columns, members);
+        tool_print_table(admin, member_columns, members);
     else
         printf("The group has no known members.\n");
     if (json_count(json_get(object, "locks")) > 0) {
         printf("\n");
-        tool_print_table(tool, lock_columns, json_get(object, "locks"));
+        tool_print_table(admin, lock_columns, json_get(object, "locks"));
     }
     cmd_group_classic_print(object);
     cmd_group_filters_print(object);
@@ -342,7 +342,7 @@ static void print_tables(struct tool *tool, const struct json_value *object, boo
         printf("\nThis output is incomplete: some shards or nodes did not respond.\n");
 }
 
-static int gather(struct tool_meta *meta, const struct meta_group *group, struct topic_id only,
+static int gather(struct admin_meta *meta, const struct meta_group *group, struct topic_id only,
     struct json_value *object)
 {
     bool is_answered[SHARDS_PER_INSTANCE_MAX] = { false };
@@ -353,35 +353,36 @@ static int gather(struct tool_meta *meta, const struct meta_group *group, struct
     struct arena arena;
 
     (void)text_format(what, sizeof(what), "group %s", json_get_text(object, "group", ""));
-    arena_init(&arena, meta->tool->mem, CMD_GROUP_ARENA_BYTES);
+    arena_init(&arena, meta->admin->mem, CMD_GROUP_ARENA_BYTES);
     int code = cmd_group_lag(meta, group, what, &arena, &lag, is_answered);
     int members_code = cmd_group_members_ask(meta, group, what, &arena, &members);
-    json_put_bool(object, "complete", code == TOOL_DONE && members_code == TOOL_DONE);
+    json_put_bool(object, "complete", code == ADMIN_DONE && members_code == ADMIN_DONE);
     put_lag(object, meta, &lag, is_answered, only);
     for (uint32_t i = 0; i < members.count; i++)
         json_append(list, member_json(&members.members[i]));
     json_put(object, "members", list);
-    if (code == TOOL_DONE) /* a silent shard has used up the time already */
+    if (code == ADMIN_DONE) /* a silent shard has used up the time already */
         cmd_group_filters_put(meta, group, only, what, object);
-    if (code == TOOL_DONE)
+    if (code == ADMIN_DONE)
         code = cmd_group_classic_put(meta, group, only, what, object);
-    if (code != TOOL_DONE)
+    if (code != ADMIN_DONE)
         json_put_bool(object, "complete", false);
     arena_deinit(&arena);
-    return code != TOOL_DONE ? code : members_code;
+    return code != ADMIN_DONE ? code : members_code;
 }
 
-int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct meta_group *group,
-    const struct tool_column *columns, struct json_value *object)
+int cmd_group_show(struct admin *admin, const struct admin_args *args,
+    const struct meta_group *group, const struct tool_column *columns, struct json_value *object)
 {
-    const struct meta_row *cluster = tool_view_next(&tool->service->view, META_TABLE_CLUSTER, NULL);
-    bool is_asked = !tool_args_has(args, "settings");
+    const struct meta_row *cluster =
+        admin_view_next(&admin->service->view, META_TABLE_CLUSTER, NULL);
+    bool is_asked = !admin_args_has(args, "settings");
     /* Scripts that read a group's settings need no shard, and must not keep an instance awake. */
-    bool is_strict = tool_args_has(args, "lag");
+    bool is_strict = admin_args_has(args, "lag");
     struct cmd_group_topic only;
-    int code = cmd_group_topic_named(tool->service, args, &only);
+    int code = cmd_group_topic_named(admin->service, args, &only);
 
-    if (code != TOOL_DONE) {
+    if (code != ADMIN_DONE) {
         json_release(object);
         return code;
     }
@@ -389,21 +390,21 @@ int cmd_group_show(struct tool *tool, const struct tool_args *args, const struct
         tool_say("note: lag and members are shown only after `tidectl cluster upgrade finalize`");
         is_asked = false;
     }
-    if (is_asked && !is_strict && tool->service->instance.is_asleep) {
+    if (is_asked && !is_strict && admin->service->instance.is_asleep) {
         tool_say("note: the instance is asleep; --lag wakes it and shows the lag");
         is_asked = false;
     }
     if (!is_asked)
-        return tool_print(tool, columns, object, NULL);
-    code = gather(tool->service, group, only.topic.id, object);
+        return tool_print(admin, columns, object, NULL);
+    code = gather(admin->service, group, only.topic.id, object);
     if (!is_strict)
-        code = TOOL_DONE;
-    if (tool->output == TOOL_JSON) {
-        (void)tool_print_json(tool, object);
+        code = ADMIN_DONE;
+    if (tool_is_json()) {
+        (void)tool_print_json(admin, object);
         return code;
     }
-    tool_print_table(tool, columns, object);
-    print_tables(tool, object, only.topic.id.value != 0);
+    tool_print_table(admin, columns, object);
+    print_tables(admin, object, only.topic.id.value != 0);
     json_release(object);
     return code;
 }

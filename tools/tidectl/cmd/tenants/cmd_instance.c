@@ -5,13 +5,14 @@
 #include "base/config/config.h"
 #include "base/text.h"
 #include "net/proto/space.h"
-#include "tools/tidectl/cmd/tenants/capacity_text.h"
-#include "tools/tidectl/cmd/tenants/row_settings.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/admin_usable.h"
+#include "tools/admin/tenants/capacity_text.h"
+#include "tools/admin/tenants/row_settings.h"
+#include "tools/dev/dev_first.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
-#include "tools/tidectl/dev/dev_first.h"
-#include "tools/tidectl/tool_kind.h"
-#include "tools/tidectl/tool_usable.h"
+#include "tools/tidectl/tool_print.h"
 
 #define STORED_NS           1500000000u /* storage nodes report each second */
 #define WAKE_AGAIN_MS       20u
@@ -28,7 +29,7 @@ static void put_if(struct json_value *object, const char *key, uint64_t number, 
         json_put_text(object, key, NULL);
 }
 
-static struct json_value *instance_json(const struct tool_view *view, const struct meta_row *row)
+static struct json_value *instance_json(const struct admin_view *view, const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
     const struct meta_instance *instance = &row->instance;
@@ -84,15 +85,16 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static const struct tool_kind instances = { "instance", META_TABLE_INSTANCE, false, instance_json,
-    columns };
+static const struct admin_kind instances = { "instance", META_TABLE_INSTANCE, false,
+    instance_json };
 
 /* ---- create, update, list, show -------------------------------------------------------------- */
 
 /* 0 would be read as "as it is": it becomes a time that is refused. */
-static uint64_t max_delay_ms(const struct tool_args *args)
+static uint64_t max_delay_ms(const struct admin_args *args)
 {
-    return tool_args_number(args, "max-delay", 1) == 0 ? 1 : tool_args_number(args, "max-delay", 0);
+    return admin_args_number(args, "max-delay", 1) == 0 ? 1
+                                                        : admin_args_number(args, "max-delay", 0);
 }
 
 /* Fields that are 0 get the leader's settings. But tidectl 0.12 ignored those settings, so the
@@ -110,53 +112,53 @@ static void keep_former_defaults(const struct meta_instance *found, struct meta_
         wanted->retention_ms = FORMER_RETENTION_MS;
 }
 
-static int wanted_classic(const struct tool_args *args, struct meta_row *row)
+static int wanted_classic(struct admin *admin, const struct admin_args *args, struct meta_row *row)
 {
     struct meta_instance *instance = &row->instance;
-    const char *name = tool_args_text(args, "broker-name", NULL);
-    const char *creates = tool_args_text(args, "auto-create-topics", "false");
+    const char *name = admin_args_text(args, "broker-name", NULL);
+    const char *creates = admin_args_text(args, "auto-create-topics", "false");
 
     if (name != NULL && (name[0] == 0 || strlen(name) > NAME_BYTES_MAX))
-        return tool_fail(TOOL_USAGE, "--broker-name",
+        return tool_fail(ADMIN_USAGE, "--broker-name",
             "to return to the default, give the instance's name",
             "a broker name has 1 to 64 characters");
     if (strcmp(creates, "true") != 0 && strcmp(creates, "false") != 0)
-        return tool_fail(TOOL_USAGE, "--auto-create-topics", "use true or false",
+        return tool_fail(ADMIN_USAGE, "--auto-create-topics", "use true or false",
             "invalid value \"%s\"", creates);
     instance->broker_name = name == NULL ? BYTES_NONE : bytes_from_text(name);
     instance->auto_create_topics = strcmp(creates, "true") == 0;
-    return row_settings_read_flags(row_settings_instance, args, row);
+    return row_settings_read_flags(admin, row_settings_instance, args, row);
 }
 
 /* A script that predates these flags repeats its create without them, which is no conflict. */
 static void keep_classic(
-    const struct tool_args *args, const struct meta_instance *found, struct meta_instance *wanted)
+    const struct admin_args *args, const struct meta_instance *found, struct meta_instance *wanted)
 {
-    if (!tool_args_has(args, "broker-name"))
+    if (!admin_args_has(args, "broker-name"))
         wanted->broker_name = found->broker_name;
-    if (!tool_args_has(args, "auto-create-topics"))
+    if (!admin_args_has(args, "auto-create-topics"))
         wanted->auto_create_topics = found->auto_create_topics;
-    if (!tool_args_has(args, "delay-levels"))
+    if (!admin_args_has(args, "delay-levels"))
         wanted->delay_levels = found->delay_levels;
-    if (!tool_args_has(args, "max-pull-messages"))
+    if (!admin_args_has(args, "max-pull-messages"))
         wanted->max_pull_messages = found->max_pull_messages;
-    if (!tool_args_has(args, "open-routes"))
+    if (!admin_args_has(args, "open-routes"))
         wanted->open_routes = found->open_routes;
 }
 
-static bool has_classic(const struct tool_args *args)
+static bool has_classic(const struct admin_args *args)
 {
     for (const struct row_setting *at = row_settings_instance; at->flag != NULL; at++) {
-        if (tool_args_has(args, at->flag))
+        if (admin_args_has(args, at->flag))
             return true;
     }
-    return tool_args_has(args, "broker-name") || tool_args_has(args, "auto-create-topics");
+    return admin_args_has(args, "broker-name") || admin_args_has(args, "auto-create-topics");
 }
 
 /* This is not an error, because the values are stored for a later change of the mode. */
-static void say_if_unused(const struct tool_args *args, const struct meta_instance *instance)
+static void say_if_unused(const struct admin_args *args, const struct meta_instance *instance)
 {
-    bool has_policy = tool_args_has(args, "policy"), has_ratio = tool_args_has(args, "ratio");
+    bool has_policy = admin_args_has(args, "policy"), has_ratio = admin_args_has(args, "ratio");
 
     if ((has_policy || has_ratio) && capacity_mode(&instance->capacity) == CAPACITY_UNLIMITED)
         tool_say("note: mode unlimited is never throttled, so %s no effect until the instance "
@@ -166,49 +168,43 @@ static void say_if_unused(const struct tool_args *args, const struct meta_instan
                          : "--ratio has");
 }
 
-static int create(struct tool *tool, const struct tool_args *args)
+static int create(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_CREATE };
     struct meta_instance *instance = &command.row.instance;
-    const char *route = tool_args_text(args, "route", "direct");
-    uint64_t replicas = tool_args_number(args, "replicas", 0);
-    struct tool_meta meta;
+    const char *route = admin_args_text(args, "route", "direct");
+    uint64_t replicas = admin_args_number(args, "replicas", 0);
+    struct admin_meta meta;
 
     if (strcmp(route, "direct") != 0 && strcmp(route, "access-point") != 0)
         return tool_fail(
-            TOOL_USAGE, "--route", "use direct or access-point", "invalid value \"%s\"", route);
-    if (tool_args_has(args, "replicas") && (replicas < 1 || replicas > REPLICAS_MAX))
+            ADMIN_USAGE, "--route", "use direct or access-point", "invalid value \"%s\"", route);
+    if (admin_args_has(args, "replicas") && (replicas < 1 || replicas > REPLICAS_MAX))
         return tool_fail(
-            TOOL_USAGE, "--replicas", "use 1, 2 or 3", "invalid value %" PRIu64, replicas);
-    int code = capacity_text_wanted(args, 0, &instance->capacity);
-    if (code == TOOL_DONE)
-        code = wanted_classic(args, &command.row);
-    if (code == TOOL_DONE)
-        code = tool_meta_begin(tool, &meta);
-    if (code != TOOL_DONE)
-        return code;
+            ADMIN_USAGE, "--replicas", "use 1, 2 or 3", "invalid value %" PRIu64, replicas);
+    ADMIN_TRY(capacity_text_wanted(admin, args, 0, &instance->capacity));
+    ADMIN_TRY(wanted_classic(admin, args, &command.row));
+    ADMIN_TRY(admin_meta_begin(admin, &meta));
     instance->name = bytes_from_text(args->words[0]);
-    instance->shard_count = (uint32_t)u64_min(tool_args_number(args, "shards", 0), UINT32_MAX);
+    instance->shard_count = (uint32_t)u64_min(admin_args_number(args, "shards", 0), UINT32_MAX);
     instance->replicas = (uint8_t)replicas;
     instance->ack_quorum = replicas == 0 ? 0 : (uint8_t)(replicas / 2 + 1);
     instance->route = strcmp(route, "direct") == 0 ? META_ROUTE_DIRECT : META_ROUTE_ACCESS_POINT;
-    instance->retention_ms = tool_args_number(args, "retention", 0);
-    instance->max_storage_bytes = tool_args_number(args, "max-storage", 0);
+    instance->retention_ms = admin_args_number(args, "retention", 0);
+    instance->max_storage_bytes = admin_args_number(args, "max-storage", 0);
     instance->max_delay_ms = max_delay_ms(args);
     const struct meta_row *found =
-        tool_view_find(&meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, args->words[0]);
+        admin_view_find(&meta.view, META_TABLE_INSTANCE, (struct instance_id){ 0 }, args->words[0]);
     if (found != NULL) {
         keep_former_defaults(&found->instance, instance);
         keep_classic(args, &found->instance, instance);
     } else if (instance->spare_broker == META_SPARE_UNSET) {
         instance->spare_broker = dev_first_spare_broker(&meta);
     }
-    code = tool_kind_change(&meta, &instances, &command, args->words[0], "created");
-    if (code != TOOL_DONE)
-        return code;
-    tool_usable_instance(&meta, instance);
+    ADMIN_TRY(tool_print_change(&meta, &instances, &command, args->words[0], "created"));
+    admin_usable_instance(&meta, instance);
     say_if_unused(args, instance);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 struct stored {
@@ -217,17 +213,17 @@ struct stored {
     uint64_t deleted_bytes;      /* of deleted topics, and still on disk */
 };
 
-static struct stored stored_ask(struct tool_meta *meta, struct instance_id instance)
+static struct stored stored_ask(struct admin_meta *meta, struct instance_id instance)
 {
-    const struct meta_row *cluster = tool_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     uint64_t until_ns =
-        u64_min(tool_deadline_ns(meta->tool), env_now_ns(meta->tool->env) + STORED_NS);
+        u64_min(admin_deadline_ns(meta->admin), env_now_ns(meta->admin->env) + STORED_NS);
     struct stored stored = { 0 };
-    struct tool_answer answer;
+    struct admin_answer answer;
 
     if (cluster == NULL || cluster->cluster.format < SPACE_FORMAT)
         return stored;
-    tool_meta_call_id(meta, META_STORED, instance.value, until_ns, &answer);
+    admin_meta_call_id(meta, META_STORED, instance.value, until_ns, &answer);
     struct reader in = { answer.result };
     stored.is_known = reader_u64_le(&in, &stored.bytes) == STATUS_OK &&
                       reader_u64_le(&in, &stored.limit_bytes) == STATUS_OK;
@@ -237,9 +233,9 @@ static struct stored stored_ask(struct tool_meta *meta, struct instance_id insta
 }
 
 /* A limit below what is stored closes the instance for sends within seconds. */
-static void say_if_full(struct tool_meta *meta, const struct meta_instance *instance)
+static void say_if_full(struct admin_meta *meta, const struct meta_instance *instance)
 {
-    if (tool_meta_view(meta, tool_deadline_ns(meta->tool)) != STATUS_OK)
+    if (admin_meta_view(meta, admin_deadline_ns(meta->admin)) != STATUS_OK)
         return;
     struct stored stored = stored_ask(meta, instance->id);
     if (stored.is_known && stored.bytes > instance->max_storage_bytes)
@@ -249,7 +245,7 @@ static void say_if_full(struct tool_meta *meta, const struct meta_instance *inst
 }
 
 /* The topic's share is known only seconds later, so the note cannot say whether it suffices. */
-void cmd_instance_say_after_deletion(struct tool_meta *meta)
+void cmd_instance_say_after_deletion(struct admin_meta *meta)
 {
     const struct bytes name = meta->instance.name;
 
@@ -268,39 +264,39 @@ void cmd_instance_say_after_deletion(struct tool_meta *meta)
             meta->instance.max_storage_bytes != 0 ? "one storage limit" : "half a storage limit");
 }
 
-static int update(struct tool *tool, const struct tool_args *args)
+static int update(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_UPDATE };
-    struct tool_meta meta;
+    struct admin_meta meta;
 
-    command.row.instance.retention_ms = tool_args_number(args, "retention", 0);
-    command.row.instance.max_storage_bytes = tool_args_number(args, "max-storage", 0);
+    command.row.instance.retention_ms = admin_args_number(args, "retention", 0);
+    command.row.instance.max_storage_bytes = admin_args_number(args, "max-storage", 0);
     command.row.instance.max_delay_ms = max_delay_ms(args);
-    if (tool_args_number(args, "max-storage", 1) == 0)
+    if (admin_args_number(args, "max-storage", 1) == 0)
         command.row.instance.max_storage_bytes = SPACE_LIMIT_DEFAULT;
-    if (tool_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
+    if (admin_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
         return tool_fail(
-            TOOL_USAGE, "--retention", NULL, "the retention must be at least one minute");
+            ADMIN_USAGE, "--retention", NULL, "the retention must be at least one minute");
     if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
         command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args) &&
         !has_classic(args))
-        return tool_fail(TOOL_USAGE, "instance", "tidectl instance update NAME --retention 24h",
+        return tool_fail(ADMIN_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "give at least one setting to change");
-    int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
+    int code = capacity_text_wanted(admin, args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
     command.row.instance.name = bytes_from_text(args->words[0]);
-    command.position = tool_args_has(args, "auto-create-topics") ? META_SETS_AUTO_CREATE : 0;
-    if (code == TOOL_DONE)
-        code = wanted_classic(args, &command.row);
-    if (code == TOOL_DONE)
-        code = tool_meta_open(tool, &meta);
-    if (code == TOOL_DONE)
-        code = tool_kind_change(&meta, &instances, &command, args->words[0], "updated");
-    if (code != TOOL_DONE || tool->is_dry_run)
+    command.position = admin_args_has(args, "auto-create-topics") ? META_SETS_AUTO_CREATE : 0;
+    if (code == ADMIN_DONE)
+        code = wanted_classic(admin, args, &command.row);
+    if (code == ADMIN_DONE)
+        code = admin_meta_open(admin, &meta);
+    if (code == ADMIN_DONE)
+        code = tool_print_change(&meta, &instances, &command, args->words[0], "updated");
+    if (code != ADMIN_DONE || admin->is_dry_run)
         return code;
     say_if_unused(args, &command.row.instance);
-    if (tool_args_number(args, "max-storage", 0) != 0)
+    if (admin_args_number(args, "max-storage", 0) != 0)
         say_if_full(&meta, &command.row.instance);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
 static void stored_print(const struct meta_instance *instance, struct stored stored)
@@ -333,18 +329,18 @@ static const char *const spare_texts[] = {
     [META_SPARE_OFF] = "off",
 };
 
-static int show(struct tool *tool, const struct tool_args *args)
+static int show(struct admin *admin, const struct admin_args *args)
 {
-    const struct meta_row row = { .instance = tool->service->instance };
-    struct stored stored = stored_ask(tool->service, row.instance.id);
-    struct json_value *object = instance_json(&tool->service->view, &row);
+    const struct meta_row row = { .instance = admin->service->instance };
+    struct stored stored = stored_ask(admin->service, row.instance.id);
+    struct json_value *object = instance_json(&admin->service->view, &row);
 
     (void)args;
     put_if(object, "storedBytes", stored.bytes, stored.is_known);
     put_if(object, "storageLimitBytes", stored.limit_bytes, stored.limit_bytes != 0);
     put_if(object, "deletedBytes", stored.deleted_bytes, stored.is_known);
-    int code = tool_print(tool, columns, object, NULL);
-    if (tool->output == TOOL_JSON)
+    int code = tool_print(admin, columns, object, NULL);
+    if (tool_is_json())
         return code;
     struct bytes broker = meta_instance_broker_name(&row.instance);
     printf("classic clients: broker name %.*s; a send %s\n", (int)broker.size_bytes,
@@ -364,12 +360,12 @@ static int show(struct tool *tool, const struct tool_args *args)
 
 /* ---- capacity and usage ---------------------------------------------------------------------- */
 
-static bool owns_a_shard(const struct tool_meta *meta, struct uuid node)
+static bool owns_a_shard(const struct admin_meta *meta, struct uuid node)
 {
     const struct meta_row *row = NULL;
 
     do
-        row = tool_view_next_of(&meta->view, META_TABLE_SHARD, meta->instance.id, row);
+        row = admin_view_next_of(&meta->view, META_TABLE_SHARD, meta->instance.id, row);
     while (row != NULL && !uuid_equal(row->shard.owner.node, node));
     return row != NULL;
 }
@@ -408,17 +404,17 @@ static const struct tool_column capacity_columns[] = {
     { 0 },
 };
 
-static int capacity(struct tool *tool, const struct tool_args *args)
+static int capacity(struct admin *admin, const struct admin_args *args)
 {
     const struct meta_row *row = NULL;
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
     uint32_t node_count = 0;
 
     (void)args;
-    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
+    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
         node_count += api_json_is_running(&row->node) && owns_a_shard(meta, row->node.uuid);
-    return capacity_text_print(
-        tool, capacity_columns, api_json_capacity(&meta->instance, node_count));
+    return tool_print_with_history(
+        admin, capacity_columns, api_json_capacity(&meta->instance, node_count));
 }
 
 static const struct tool_column usage_columns[] = {
@@ -438,41 +434,38 @@ static int since_parse(const char *text, uint64_t *out_seconds, uint64_t *out_ti
 
     if (config_parse_duration_ms(text + (text[0] == '-'), &duration_ms) == STATUS_OK) {
         *out_seconds = duration_ms / 1000;
-        return *out_seconds > 0 ? TOOL_DONE
-                                : tool_fail(TOOL_USAGE, "--since", "for example, --since 5m",
+        return *out_seconds > 0 ? ADMIN_DONE
+                                : tool_fail(ADMIN_USAGE, "--since", "for example, --since 5m",
                                       "the duration must be at least 1s, because usage is counted "
                                       "in whole seconds");
     }
     if (message_from_parse(text, 0, &from) != STATUS_OK || from.kind != MESSAGE_FROM_TIME)
-        return tool_fail(TOOL_USAGE, "--since",
+        return tool_fail(ADMIN_USAGE, "--since",
             "use a duration such as 5m, or a time such as 2026-12-18T04:42:00Z",
             "\"%s\" is not a duration or a time", text);
     *out_time_ms = from.value;
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-static int usage(struct tool *tool, const struct tool_args *args)
+static int usage(struct admin *admin, const struct admin_args *args)
 {
     uint64_t wanted = 0, since_ms = 0;
     uint8_t request[2 * sizeof(uint64_t)];
     struct writer out = writer_make(request, sizeof(request));
-    struct tool_answer answer;
+    struct admin_answer answer;
     struct quota_usage usage = { 0 };
 
-    int code = since_parse(tool_args_text(args, "since", "1h"), &wanted, &since_ms);
-    if (code == TOOL_DONE)
-        code = tool_kind_begin(tool, args, &instances);
-    if (code != TOOL_DONE)
-        return code;
-    struct tool_meta *meta = tool->service;
+    ADMIN_TRY(since_parse(admin_args_text(args, "since", "1h"), &wanted, &since_ms));
+    ADMIN_TRY(admin_kind_begin(admin, args, &instances));
+    struct admin_meta *meta = admin->service;
     writer_u64_le(&out, meta->instance.id.value);
     writer_u64_le(&out, 0); /* the first second: our clock is not the cluster's */
-    tool_meta_call(meta, META_USAGE, writer_slice(&out), tool_deadline_ns(tool), &answer);
+    admin_meta_call(meta, META_USAGE, writer_slice(&out), admin_deadline_ns(admin), &answer);
     if (answer.status == STATUS_OK &&
         quota_usage_decode(answer.result, &meta->arena, &usage) != STATUS_OK)
         answer.status = STATUS_VERSION;
     if (answer.status != STATUS_OK)
-        return tool_meta_report(answer.status, "instance usage", answer.text);
+        return admin_meta_report(admin, answer.status, "instance usage", answer.text);
     if (wanted == 0)
         wanted = usage.end_second - u64_min(since_ms / 1000, usage.end_second);
     struct json_value *object = api_json_usage(&meta->instance);
@@ -482,16 +475,16 @@ static int usage(struct tool *tool, const struct tool_args *args)
                  "of usage, and a new leader starts with no history",
             json_count(seconds));
     json_put(object, "seconds", seconds);
-    return tool_print(tool, usage_columns, object, "seconds");
+    return tool_print(admin, usage_columns, object, "seconds");
 }
 
 /* ---- wake ------------------------------------------------------------------------------------ */
 
-static bool has_open_segment(const struct tool_view *view, const struct meta_shard *shard)
+static bool has_open_segment(const struct admin_view *view, const struct meta_shard *shard)
 {
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
         if (row->segment.id.shard.value == shard->id.value &&
             row->segment.id.epoch == shard->epoch && row->segment.state == META_SEGMENT_OPEN)
             return true;
@@ -500,11 +493,11 @@ static bool has_open_segment(const struct tool_view *view, const struct meta_sha
 }
 
 static const struct meta_shard *first_unserved(
-    const struct tool_view *view, struct instance_id instance)
+    const struct admin_view *view, struct instance_id instance)
 {
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next_of(view, META_TABLE_SHARD, instance, row)) != NULL) {
+    while ((row = admin_view_next_of(view, META_TABLE_SHARD, instance, row)) != NULL) {
         if (row->shard.is_asleep || !has_open_segment(view, &row->shard))
             return &row->shard;
     }
@@ -512,84 +505,85 @@ static const struct meta_shard *first_unserved(
 }
 
 enum status cmd_instance_wake_up(
-    struct tool_meta *meta, struct instance_id instance, uint64_t deadline_ns)
+    struct admin_meta *meta, struct instance_id instance, uint64_t deadline_ns)
 {
     const struct meta_shard *shard;
 
     while ((shard = first_unserved(&meta->view, instance)) != NULL) {
-        uint64_t again_ns = env_now_ns(meta->tool->env) + WAKE_AGAIN_MS * 1000000u;
-        struct tool_answer answer = { .status = STATUS_OK };
+        uint64_t again_ns = env_now_ns(meta->admin->env) + WAKE_AGAIN_MS * 1000000u;
+        struct admin_answer answer = { .status = STATUS_OK };
 
         if (again_ns >= deadline_ns)
             return STATUS_UNAVAILABLE;
         if (shard->is_asleep)
-            tool_meta_call_id(meta, META_WAKE, shard->id.value, deadline_ns, &answer);
+            admin_meta_call_id(meta, META_WAKE, shard->id.value, deadline_ns, &answer);
         TRY(answer.status);
-        (void)tool_wait(meta->tool, again_ns);
-        TRY(tool_meta_view(meta, deadline_ns));
+        (void)admin_wait(meta->admin, again_ns);
+        TRY(admin_meta_view(meta, deadline_ns));
     }
     return STATUS_OK;
 }
 
-static int wake(struct tool *tool, const struct tool_args *args)
+static int wake(struct admin *admin, const struct admin_args *args)
 {
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
 
     const char *outcome = !meta->instance.is_asleep ? "unchanged"
-                          : tool->is_dry_run        ? "would be woken"
+                          : admin->is_dry_run       ? "would be woken"
                                                     : "woken";
-    enum status status = meta->instance.is_asleep && !tool->is_dry_run
-                             ? cmd_instance_wake_up(meta, meta->instance.id, tool_deadline_ns(tool))
-                             : STATUS_OK;
+    enum status status =
+        meta->instance.is_asleep && !admin->is_dry_run
+            ? cmd_instance_wake_up(meta, meta->instance.id, admin_deadline_ns(admin))
+            : STATUS_OK;
     if (status == STATUS_UNAVAILABLE)
-        return tool_fail(TOOL_UNREACHABLE, "instance",
+        return tool_fail(ADMIN_UNREACHABLE, "instance",
             "`tidectl shard list` shows the state of each shard",
             "not all shards of %s are served yet", args->words[0]);
     if (status != STATUS_OK)
-        return tool_meta_report(status, "instance", "");
-    if (tool->output != TOOL_JSON) {
+        return admin_meta_report(admin, status, "instance", "");
+    if (!tool_is_json()) {
         (void)printf("instance %s %s\n", args->words[0], outcome);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     struct json_value *object = json_make_object();
     json_put_text(object, "instance", args->words[0]);
     json_put_text(object, "outcome", outcome);
-    return tool_print_json(tool, object);
+    return tool_print_json(admin, object);
 }
 
 /* ---- delete ---------------------------------------------------------------------------------- */
 
 /* Puts the number of the instance's rows of a table into `object`, and gives it. */
-static unsigned count_put(
-    const struct tool_meta *meta, enum meta_table table, struct json_value *object, const char *key)
+static unsigned count_put(const struct admin_meta *meta, enum meta_table table,
+    struct json_value *object, const char *key)
 {
     const struct meta_row *row = NULL;
     unsigned count = 0;
 
-    while ((row = tool_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
+    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
         count++;
     json_put_u64(object, key, count);
     return count;
 }
 
 static int delete_submit(
-    struct tool_meta *meta, const struct meta_command *command, const char *what)
+    struct admin_meta *meta, const struct meta_command *command, const char *what)
 {
-    const struct meta_row *user = tool_usable_client_user(meta);
+    const struct meta_row *user = admin_usable_client_user(meta);
     bool has_client = user != NULL && user->user.instance.value == meta->instance.id.value;
-    int code = tool_meta_submit(meta, command, tool_deadline_ns(meta->tool), what);
+    int code = admin_meta_submit(meta, command, admin_deadline_ns(meta->admin), what);
 
-    if (code == TOOL_DONE && has_client)
-        tool_usable_say_client(meta, true);
+    if (code == ADMIN_DONE && has_client)
+        admin_usable_say_client(meta, true);
     return code;
 }
 
 /* Says what would go, asks, and deletes the instance that it has shown: the command has its id. */
-static int remove_one(struct tool *tool, const struct tool_args *args)
+static int remove_one(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_DELETE,
         .row = { .table = META_TABLE_INSTANCE } };
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
     char what[NAME_BYTES_MAX + 16], contents[128], question[sizeof(what) + sizeof(contents) + 48];
 
     struct json_value *object = json_make_object();
@@ -599,7 +593,7 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
     unsigned topics = count_put(meta, META_TABLE_TOPIC, object, "topics");
     unsigned groups = count_put(meta, META_TABLE_GROUP, object, "groups");
     unsigned shards = count_put(meta, META_TABLE_SHARD, object, "shards");
-    json_put_text(object, "outcome", tool->is_dry_run ? "would be deleted" : "deleted");
+    json_put_text(object, "outcome", admin->is_dry_run ? "would be deleted" : "deleted");
     (void)text_format(what, sizeof(what), "instance %s", args->words[0]);
     (void)text_format(contents, sizeof(contents), "users: %u, topics: %u, groups: %u, shards: %u",
         users, topics, groups, shards);
@@ -607,15 +601,15 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
         question, sizeof(question), "delete %s with all its messages (%s)", what, contents);
     command.row.instance =
         (struct meta_instance){ .id = meta->instance.id, .name = meta->instance.name };
-    int code = tool->is_dry_run ? TOOL_DONE
-                                : tool_confirm(args, what, "--dry-run shows what would be deleted",
-                                      "its messages are deleted", question);
-    if (!tool->is_dry_run && code == TOOL_DONE)
+    int code = admin->is_dry_run ? ADMIN_DONE
+                                 : tool_confirm(args, what, "--dry-run shows what would be deleted",
+                                       "its messages are deleted", question);
+    if (!admin->is_dry_run && code == ADMIN_DONE)
         code = delete_submit(meta, &command, what);
-    if (code == TOOL_DONE && tool->output == TOOL_JSON)
-        return tool_print_json(tool, object);
-    if (code == TOOL_DONE)
-        printf("%s%s deleted (%s)\n", tool->is_dry_run ? "would be: " : "", what, contents);
+    if (code == ADMIN_DONE && tool_is_json())
+        return tool_print_json(admin, object);
+    if (code == ADMIN_DONE)
+        printf("%s%s deleted (%s)\n", admin->is_dry_run ? "would be: " : "", what, contents);
     json_release(object);
     return code;
 }
@@ -624,12 +618,12 @@ static int remove_one(struct tool *tool, const struct tool_args *args)
 
 /* Any compute node takes any instance's requests, so these are the addresses of all that serve.
  * Nodes behind one access point advertise the same one. */
-static struct json_value *endpoints_json(const struct tool_view *view)
+static struct json_value *endpoints_json(const struct admin_view *view)
 {
     struct json_value *array = json_make_array();
     const struct meta_row *row = NULL;
 
-    while ((row = tool_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
         bool is_new = row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE;
 
         for (size_t i = 0; i < json_count(array) && is_new; i++)
@@ -641,125 +635,128 @@ static struct json_value *endpoints_json(const struct tool_view *view)
 }
 
 /* What a client needs beside its credential. */
-static int endpoints(struct tool *tool, const struct tool_args *args)
+static int endpoints(struct admin *admin, const struct admin_args *args)
 {
-    struct tool_meta *meta = tool->service;
-    char ca_path[TOOL_PATH_BYTES + 16], *ca;
+    struct admin_meta *meta = admin->service;
+    char ca_path[ADMIN_PATH_BYTES + 16], *ca;
     size_t ca_bytes;
 
     struct json_value *object = json_make_object(), *array = endpoints_json(&meta->view);
     json_put_text(object, "instance", args->words[0]);
-    json_put_bytes(object, "region", tool_view_region(&meta->view));
+    json_put_bytes(object, "region", admin_view_region(&meta->view));
     json_put(object, "endpoints", array);
     if (json_count(array) == 0)
         tool_say("note: there are no endpoints, because no compute node is serving");
     (void)text_format(ca_path, sizeof(ca_path), "%s/ca.pem", meta->context.tls);
-    if (tool->output != TOOL_JSON) {
+    if (!tool_is_json()) {
         printf("instance  %s\nregion    %s\n", args->words[0], json_get_text(object, "region", ""));
         for (size_t i = 0; i < json_count(array); i++)
             printf("endpoint  %s\n", json_at_text(array, i, ""));
         printf("ca        %s\n", ca_path);
         cmd_cluster_say_lacks(&meta->view);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
-    enum status status = tool_file_load(tool, ca_path, &ca, &ca_bytes);
+    enum status status = admin_file_load(admin, ca_path, &ca, &ca_bytes);
     if (status != STATUS_OK)
-        return tool_fail(TOOL_FAILED, ca_path, NULL, "%s", status_text(status));
+        return tool_fail(ADMIN_FAILED, ca_path, NULL, "%s", status_text(status));
     json_put_bytes(object, "ca", bytes_make(ca, ca_bytes));
-    mem_free(tool->mem, ca);
-    return tool_print_json(tool, object);
+    mem_free(admin->mem, ca);
+    return tool_print_json(admin, object);
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static const struct tool_flag usage_flags[] = {
-    { "since", 0, TOOL_FLAG_TEXT, "TIME",
-        "start at this time, or this long ago (default: 1h, which is all that is kept)" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag usage_flags[] = {
+    ADMIN_FLAG(TEXT, "since", "TIME",
+        "start at this time, or this long ago (default: 1h, which is all that is kept)"),
+    { 0 },
 };
 
 #define BROKER_FLAGS                                                                               \
-    { "delay-levels", 0, TOOL_FLAG_TEXT, "LIST",                                                   \
+    ADMIN_FLAG(TEXT, "delay-levels", "LIST",                                                       \
         "delays of the levels that classic messages and retries use, such as 1s,30s,5m,1d; "       \
-        "default means Apache's 18 levels" },                                                      \
-        { "max-pull-messages", 0, TOOL_FLAG_TEXT, "N",                                             \
-            "most messages that a classic pull returns, 1 to 1024 (default: 32)" },                \
-    {                                                                                              \
-        "open-routes", 0, TOOL_FLAG_TEXT, "BOOL",                                                  \
+        "default means Apache's 18 levels"),                                                       \
+        ADMIN_FLAG(TEXT, "max-pull-messages", "N",                                                 \
+            "most messages that a classic pull returns, 1 to 1024 (default: 32)"),                 \
+        ADMIN_FLAG(TEXT, "open-routes", "BOOL",                                                    \
             "true: classic route queries need no credentials, as Go's pull consumer requires "     \
-            "(default: false)"                                                                     \
-    }
+            "(default: false)")
 
-static const struct tool_flag flags[] = {
-    { "shards", 0, TOOL_FLAG_NUMBER, "N",
+static const struct admin_flag flags[] = {
+    ADMIN_FLAG(NUMBER, "shards", "N",
         "number of shards; cannot be changed later (default: 4, from the setting default-shards; "
-        "with a quota, 4 to 16)" },
-    { "replicas", 0, TOOL_FLAG_NUMBER, "N",
-        "number of copies of the data, 1 to 3 (default: 3, from the setting default-replicas)" },
-    { "route", 0, TOOL_FLAG_TEXT, "KIND",
+        "with a quota, 4 to 16)",
+        .is_positive = true),
+    ADMIN_FLAG(NUMBER, "replicas", "N",
+        "number of copies of the data, 1 to 3 (default: 3, from the setting default-replicas)"),
+    ADMIN_FLAG(TEXT, "route", "KIND",
         "direct (default): clients connect to each compute node; access-point: only to their "
-        "endpoint, such as a load balancer" },
-    { "retention", 0, TOOL_FLAG_DURATION, "TIME",
-        "how long messages are kept (default: 72h, from the setting default-retention)" },
-    { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
+        "endpoint, such as a load balancer"),
+    ADMIN_FLAG(DURATION, "retention", "TIME",
+        "how long messages are kept (default: 72h, from the setting default-retention)",
+        .is_positive = true),
+    ADMIN_FLAG(SIZE, "max-storage", "SIZE",
         "storage limit, above which sends are refused; 0 means the default: half of the cluster's "
-        "space if other instances store data" },
-    { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
-        "longest delay of a DELAY message (default: 40d)" },
-    { "broker-name", 0, TOOL_FLAG_TEXT, "NAME",
-        "broker name that classic clients see (default: the instance's name)" },
-    { "auto-create-topics", 0, TOOL_FLAG_TEXT, "BOOL",
-        "true: a classic client's send creates a missing topic (default: false)" },
-    { "spare-broker", 0, TOOL_FLAG_TEXT, "BOOL",
+        "space if other instances store data"),
+    ADMIN_FLAG(DURATION, "max-delay", "TIME", "longest delay of a DELAY message (default: 40d)"),
+    ADMIN_FLAG(TEXT, "broker-name", "NAME",
+        "broker name that classic clients see (default: the instance's name)"),
+    ADMIN_FLAG(TEXT, "auto-create-topics", "BOOL",
+        "true: a classic client's send creates a missing topic (default: false)"),
+    ADMIN_FLAG(TEXT, "spare-broker", "BOOL",
         "true: classic producers can retry at a second broker (default: true; false in a local "
-        "cluster that was started with one compute node and without --elastic)" },
+        "cluster that was started with one compute node and without --elastic)"),
     BROKER_FLAGS,
     CAPACITY_TEXT_FLAGS,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    { 0 },
 };
 
-static const struct tool_flag update_flags[] = {
-    { "retention", 0, TOOL_FLAG_DURATION, "TIME", "how long messages are kept" },
-    { "max-storage", 0, TOOL_FLAG_SIZE, "SIZE",
+static const struct admin_flag update_flags[] = {
+    ADMIN_FLAG(DURATION, "retention", "TIME", "how long messages are kept"),
+    ADMIN_FLAG(SIZE, "max-storage", "SIZE",
         "storage limit, above which sends are refused; 0 means the default: half of the cluster's "
-        "space if other instances store data" },
-    { "max-delay", 0, TOOL_FLAG_DURATION, "TIME",
-        "longest delay of a DELAY message (default: 40d)" },
-    { "broker-name", 0, TOOL_FLAG_TEXT, "NAME",
-        "broker name that classic clients see (default: the instance's name)" },
-    { "auto-create-topics", 0, TOOL_FLAG_TEXT, "BOOL",
-        "true: a classic client's send creates a missing topic (default: false)" },
-    { "spare-broker", 0, TOOL_FLAG_TEXT, "BOOL",
+        "space if other instances store data"),
+    ADMIN_FLAG(DURATION, "max-delay", "TIME", "longest delay of a DELAY message (default: 40d)"),
+    ADMIN_FLAG(TEXT, "broker-name", "NAME",
+        "broker name that classic clients see (default: the instance's name)"),
+    ADMIN_FLAG(TEXT, "auto-create-topics", "BOOL",
+        "true: a classic client's send creates a missing topic (default: false)"),
+    ADMIN_FLAG(TEXT, "spare-broker", "BOOL",
         "true: classic producers can retry at a second broker; false: they have only one; a change "
-        "doubles or halves their list of queues" },
+        "doubles or halves their list of queues"),
     BROKER_FLAGS,
     CAPACITY_TEXT_FLAGS,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    { 0 },
 };
 
 const struct tool_command tool_cmd_instance[] = {
-    { "instance", "create", "NAME [--mode M] [--shards N] [--replicas N]",
-        "Create an instance (a tenant)", "tidectl instance create shop --replicas 1", flags, 1, 1,
-        NULL, create },
-    { "instance", "update", "NAME [--retention TIME] [--mode M] [--reserved TPS]",
+    TOOL_COMMAND(create, "instance", "create", "NAME [--mode M] [--shards N] [--replicas N]",
+        "Create an instance (a tenant)", "tidectl instance create shop --replicas 1", flags, 1, 1),
+    TOOL_COMMAND(update, "instance", "update",
+        "NAME [--retention TIME] [--mode M] [--reserved TPS]",
         "Change an instance's quota, retention or limits",
-        "tidectl instance update shop --retention 24h", update_flags, 1, 1, NULL, update },
-    { "instance", "capacity", "NAME", "Show an instance's traffic thresholds and why they changed",
-        "tidectl instance capacity shop", NULL, 1, 1, &instances, capacity },
-    { "instance", "usage", "NAME [--since TIME]",
+        "tidectl instance update shop --retention 24h", update_flags, 1, 1),
+    TOOL_COMMAND(capacity, "instance", "capacity", "NAME",
+        "Show an instance's traffic thresholds and why they changed",
+        "tidectl instance capacity shop", NULL, 1, 1, .kind = &instances, .is_view = true),
+    TOOL_COMMAND(usage, "instance", "usage", "NAME [--since TIME]",
         "Show an instance's traffic for each second, in units",
-        "tidectl instance usage shop --since 5m", usage_flags, 1, 1, NULL, usage },
-    { "instance", "list", "[PATTERN]", "List the instances", "tidectl instance list", NULL, 0, 1, &instances,
-        tool_kind_list },
-    { "instance", "show", "NAME", "Show an instance's settings, state and storage use",
-        "tidectl instance show default -o json", NULL, 1, 1, &instances, show },
-    { "instance", "wake", "NAME", "Wake an instance that is asleep", "tidectl instance wake shop",
-        NULL, 1, 1, &instances, wake },
-    { "instance", "delete", "NAME [--dry-run] [--yes]",
+        "tidectl instance usage shop --since 5m", usage_flags, 1, 1, .is_view = true),
+    { &(const struct admin_command)ADMIN_COMMAND("instance", "list", "[PATTERN]",
+          "List the instances", "tidectl instance list", NULL, 0, 1, .kind = &instances,
+          .is_view = true, .run = admin_kind_list),
+        .columns = columns },
+    TOOL_COMMAND(show, "instance", "show", "NAME",
+        "Show an instance's settings, state and storage use",
+        "tidectl instance show default -o json", NULL, 1, 1, .kind = &instances, .is_view = true),
+    TOOL_COMMAND(wake, "instance", "wake", "NAME", "Wake an instance that is asleep",
+        "tidectl instance wake shop", NULL, 1, 1, .kind = &instances),
+    TOOL_COMMAND(remove_one, "instance", "delete", "NAME [--dry-run] [--yes]",
         "Delete an instance with its users, topics, groups and messages",
-        "tidectl instance delete shop --dry-run", NULL, 1, 1, &instances, remove_one },
-    { "instance", "endpoints", "NAME",
+        "tidectl instance delete shop --dry-run", NULL, 1, 1, .kind = &instances),
+    TOOL_COMMAND(endpoints, "instance", "endpoints", "NAME",
         "Show the endpoints and the CA certificate that clients need",
-        "tidectl instance endpoints default -o json", NULL, 1, 1, &instances, endpoints },
+        "tidectl instance endpoints default -o json", NULL, 1, 1, .kind = &instances,
+        .is_view = true),
     { 0 },
 };

@@ -2,12 +2,12 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_usable.h"
 #include "tools/tidectl/cmd/tenants/cmd_acl.h"
-#include "tools/tidectl/tool_usable.h"
 
 #define SECRET_BYTES_MIN 8u
 
-static struct json_value *user_json(const struct tool_view *view, const struct meta_row *row)
+static struct json_value *user_json(const struct admin_view *view, const struct meta_row *row)
 {
     struct json_value *object = json_make_object();
 
@@ -38,51 +38,51 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static const struct tool_kind users = { "user", META_TABLE_USER, true, user_json, columns };
+static const struct admin_kind users = { "user", META_TABLE_USER, true, user_json };
 
 /* An access key names one user of the whole cluster, so a command about a user of this instance
- * must not reach one of another. An enum tool_exit. */
-static int check_owner(const struct tool_meta *meta, const char *what, const char *access_key,
+ * must not reach one of another. An enum admin_code. */
+static int check_owner(const struct admin_meta *meta, const char *what, const char *access_key,
     enum meta_command_type type)
 {
     const struct meta_row *row =
-        tool_view_find(&meta->view, META_TABLE_USER, (struct instance_id){ 0 }, access_key);
+        admin_view_find(&meta->view, META_TABLE_USER, (struct instance_id){ 0 }, access_key);
     bool is_here = row != NULL && row->user.instance.value == meta->instance.id.value;
 
     if (type == META_USER_CREATE && row != NULL)
-        return tool_fail(TOOL_CONFLICT, what,
+        return tool_fail(ADMIN_CONFLICT, what,
             is_here ? "`tidectl user rotate` gives the user a new secret key"
                     : "choose another access key",
             is_here ? "the user already exists" : "the access key is in use in another instance");
     if (type != META_USER_CREATE && !is_here)
-        return tool_fail(TOOL_NOT_FOUND, what, "tidectl user list --instance NAME",
+        return tool_fail(ADMIN_NOT_FOUND, what, "tidectl user list --instance NAME",
             "instance %.*s has no such user", (int)meta->instance.name.size_bytes,
             (const char *)meta->instance.name.base);
-    return TOOL_DONE;
+    return ADMIN_DONE;
 }
 
-/* For --save, before there is a secret that could be lost. An enum tool_exit. */
-static int save_check(const struct tool_meta *meta, struct bytes *endpoint)
+/* For --save, before there is a secret that could be lost. An enum admin_code. */
+static int save_check(const struct admin_meta *meta, struct bytes *endpoint)
 {
-    const struct tool_context *context = &meta->context;
+    const struct admin_context *context = &meta->context;
     const struct meta_row *row = NULL;
 
     if (strncmp(context->client, context->tls, strlen(context->tls)) != 0)
-        return tool_fail(TOOL_USAGE, "--save", NULL,
+        return tool_fail(ADMIN_USAGE, "--save", NULL,
             "this flag needs a context that was created by `cluster init`, `cluster prepare` or "
             "`login`");
-    while ((row = tool_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
+    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
         if (row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE) {
             *endpoint = row->node.advertise;
-            return TOOL_DONE;
+            return ADMIN_DONE;
         }
     }
-    return tool_fail(TOOL_UNREACHABLE, "--save", NULL,
+    return tool_fail(ADMIN_UNREACHABLE, "--save", NULL,
         "there is no endpoint to save, because no compute node is serving");
 }
 
 static int save(
-    const struct tool_meta *meta, struct bytes endpoint, const char *key, const char *secret)
+    const struct admin_meta *meta, struct bytes endpoint, const char *key, const char *secret)
 {
     struct json_value *object = json_make_object();
     const char *path = meta->context.client;
@@ -91,29 +91,29 @@ static int save(
     json_put_text(object, "accessKey", key);
     json_put_text(object, "secretKey", secret);
     json_put_text(object, "ca", "ca.pem");
-    char *text = json_print(meta->tool->mem, object, JSON_STYLE_PAGE);
-    enum status status = tool_file_replace(path, bytes_from_text(text), 0600);
-    mem_free(meta->tool->mem, text);
+    char *text = json_print(meta->admin->mem, object, JSON_STYLE_PAGE);
+    enum status status = admin_file_replace(path, bytes_from_text(text), 0600);
+    mem_free(meta->admin->mem, text);
     json_release(object);
     if (status == STATUS_OK)
-        return TOOL_DONE;
-    return tool_fail(TOOL_FAILED, path,
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_FAILED, path,
         "the user exists, but its secret key was not saved; fix the problem, then run `tidectl "
         "user rotate ACCESS_KEY --save`",
         "%s", status_text(status));
 }
 
 /* A secret that clients have already: the one line of a file. `out` has NAME_BYTES_MAX + 1. An enum
- * tool_exit. */
-static int secret_load(struct tool *tool, const char *path, char *out)
+ * admin_code. */
+static int secret_load(struct admin *admin, const char *path, char *out)
 {
     char *text;
     size_t text_bytes;
-    enum status status = tool_file_load(tool, path, &text, &text_bytes);
+    enum status status = admin_file_load(admin, path, &text, &text_bytes);
 
     if (status != STATUS_OK)
-        return tool_fail(TOOL_USAGE, "--secret-file", NULL, "%s: %s", path, status_text(status));
-    char *decoded = (char *)mem_alloc(tool->mem, TEXT_DECODED_BYTES(text_bytes));
+        return tool_fail(ADMIN_USAGE, "--secret-file", NULL, "%s: %s", path, status_text(status));
+    char *decoded = (char *)mem_alloc(admin->mem, TEXT_DECODED_BYTES(text_bytes));
     size_t decoded_bytes = 0;
     bool is_good = text_decode(bytes_make(text, text_bytes), decoded, &decoded_bytes) == STATUS_OK;
     struct bytes secret = is_good ? text_trim(bytes_make(decoded, decoded_bytes)) : BYTES_NONE;
@@ -124,170 +124,162 @@ static int secret_load(struct tool *tool, const char *path, char *out)
         is_good = is_good && secret.base[i] >= ' ' && secret.base[i] <= '~';
     is_good = is_good && secret.size_bytes >= SECRET_BYTES_MIN &&
               text_copy(out, NAME_BYTES_MAX + 1, secret);
-    mem_free(tool->mem, decoded);
-    mem_free(tool->mem, text);
+    mem_free(admin->mem, decoded);
+    mem_free(admin->mem, text);
     if (is_good)
-        return TOOL_DONE;
-    return tool_fail(TOOL_USAGE, "--secret-file", "the file must contain only the secret key",
+        return ADMIN_DONE;
+    return tool_fail(ADMIN_USAGE, "--secret-file", "the file must contain only the secret key",
         "%s is not one line of %u to %d printable ASCII characters", path, SECRET_BYTES_MIN,
         NAME_BYTES_MAX);
 }
 
 /* `secret` is NULL where the operator has given it. */
-static int print_secret(struct tool *tool, const char *key, const char *secret, const char *done)
+static int print_secret(struct admin *admin, const char *key, const char *secret, const char *done)
 {
-    if (tool->output != TOOL_JSON) {
+    if (!tool_is_json()) {
         printf("user %s %s\naccess key  %s\n", key, done, key);
         if (secret != NULL)
             printf("secret key  %s   (shown only now)\n", secret);
-        return TOOL_DONE;
+        return ADMIN_DONE;
     }
     struct json_value *object = json_make_object();
     json_put_text(object, "accessKey", key);
     json_put_text(object, "secretKey", secret);
     json_put_text(object, "outcome", done);
-    return tool_print_json(tool, object);
+    return tool_print_json(admin, object);
 }
 
-static int change(
-    struct tool *tool, const struct tool_args *args, enum meta_command_type type, const char *done)
+static int change(struct admin *admin, const struct admin_args *args, enum meta_command_type type,
+    const char *done)
 {
     struct meta_command command = { .type = type, .row = { .table = META_TABLE_USER } };
     const char *key = args->words[0];
-    struct tool_meta *meta = tool->service;
+    struct admin_meta *meta = admin->service;
     char what[NAME_BYTES_MAX + 16], secret[NAME_BYTES_MAX + 1];
     const bool has_secret = type == META_USER_CREATE || type == META_USER_ROTATE;
-    const bool is_saved = has_secret && tool_args_has(args, "save");
-    const char *file = has_secret ? tool_args_text(args, "secret-file", NULL) : NULL;
+    const bool is_saved = has_secret && admin_args_has(args, "save");
+    const char *file = has_secret ? admin_args_text(args, "secret-file", NULL) : NULL;
     struct bytes endpoint = BYTES_NONE;
     struct networks networks;
 
     (void)text_format(what, sizeof(what), "user %s", key);
-    int code = check_owner(meta, what, key, type);
-    if (code == TOOL_DONE && (type == META_USER_CREATE || type == META_USER_ACCESS))
-        code = cmd_acl_read_networks(args, &networks, &command.row.user.networks);
-    if (code == TOOL_DONE && is_saved)
-        code = save_check(meta, &endpoint);
-    if (code == TOOL_DONE && file != NULL)
-        code = secret_load(tool, file, secret);
-    if (code != TOOL_DONE)
-        return code;
+    ADMIN_TRY(check_owner(meta, what, key, type));
+    if ((type == META_USER_CREATE || type == META_USER_ACCESS))
+        ADMIN_TRY(cmd_acl_read_networks(args, &networks, &command.row.user.networks));
+    if (is_saved)
+        ADMIN_TRY(save_check(meta, &endpoint));
+    if (file != NULL)
+        ADMIN_TRY(secret_load(admin, file, secret));
     if (type == META_USER_ACCESS)
         command.position = ACCESS_CHANGE_NETWORKS;
     command.row.user.instance = meta->instance.id;
     command.row.user.access_key = bytes_from_text(key);
     command.row.user.is_admin =
-        (type == META_USER_CREATE || type == META_USER_UPDATE) && tool_args_has(args, "admin");
-    if (!has_secret || tool->is_dry_run)
-        return tool_kind_change(meta, &users, &command, key, done);
+        (type == META_USER_CREATE || type == META_USER_UPDATE) && admin_args_has(args, "admin");
+    if (!has_secret || admin->is_dry_run)
+        return tool_print_change(meta, &users, &command, key, done);
     if (file == NULL)
-        tool_secret_draw(tool, secret);
+        admin_secret_draw(admin, secret);
     command.row.user.secret_key = bytes_from_text(secret);
-    code = tool_meta_submit(meta, &command, tool_deadline_ns(tool), what);
-    if (code == TOOL_DONE && is_saved)
-        code = save(meta, endpoint, key, secret);
-    return code != TOOL_DONE ? code : print_secret(tool, key, file == NULL ? secret : NULL, done);
+    ADMIN_TRY(admin_meta_submit(meta, &command, admin_deadline_ns(admin), what));
+    if (is_saved)
+        ADMIN_TRY(save(meta, endpoint, key, secret));
+    return print_secret(admin, key, file == NULL ? secret : NULL, done);
 }
 
-static int create(struct tool *tool, const struct tool_args *args)
+static int create(struct admin *admin, const struct admin_args *args)
 {
-    return change(tool, args, META_USER_CREATE, "created");
+    return change(admin, args, META_USER_CREATE, "created");
 }
 
-static bool is_in_client_file(const struct tool *tool, const struct tool_args *args)
+static bool is_in_client_file(const struct admin *admin, const struct admin_args *args)
 {
-    const struct meta_row *user = tool_usable_client_user(tool->service);
+    const struct meta_row *user = admin_usable_client_user(admin->service);
 
-    return !tool->is_dry_run && user != NULL &&
+    return !admin->is_dry_run && user != NULL &&
            bytes_equal_text(user->user.access_key, args->words[0]);
 }
 
-static int rotate(struct tool *tool, const struct tool_args *args)
+static int rotate(struct admin *admin, const struct admin_args *args)
 {
-    bool is_left_stale = is_in_client_file(tool, args) && !tool_args_has(args, "save");
-    int code = change(tool, args, META_USER_ROTATE, "has a new secret");
+    bool is_left_stale = is_in_client_file(admin, args) && !admin_args_has(args, "save");
+    int code = change(admin, args, META_USER_ROTATE, "has a new secret");
 
-    if (code == TOOL_DONE && is_left_stale)
-        tool_usable_say_client(tool->service, false);
+    if (code == ADMIN_DONE && is_left_stale)
+        admin_usable_say_client(admin->service, false);
     return code;
 }
 
-static int remove_one(struct tool *tool, const struct tool_args *args)
+static int remove_one(struct admin *admin, const struct admin_args *args)
 {
-    bool is_left_stale = is_in_client_file(tool, args);
-    int code = change(tool, args, META_USER_DELETE, "deleted");
+    bool is_left_stale = is_in_client_file(admin, args);
+    int code = change(admin, args, META_USER_DELETE, "deleted");
 
-    if (code == TOOL_DONE && is_left_stale)
-        tool_usable_say_client(tool->service, true);
+    if (code == ADMIN_DONE && is_left_stale)
+        admin_usable_say_client(admin->service, true);
     return code;
 }
 
-static int update(struct tool *tool, const struct tool_args *args)
+static int update(struct admin *admin, const struct admin_args *args)
 {
-    bool has_from = tool_args_has(args, "from");
+    bool has_from = admin_args_has(args, "from");
 
-    if (tool_args_has(args, "admin") + tool_args_has(args, "no-admin") + has_from != 1)
-        return tool_fail(TOOL_USAGE, "user update", "make one change with each command",
+    if (admin_args_has(args, "admin") + admin_args_has(args, "no-admin") + has_from != 1)
+        return tool_fail(ADMIN_USAGE, "user update", "make one change with each command",
             "give either --admin or --no-admin, or --from");
-    return change(tool, args, has_from ? META_USER_ACCESS : META_USER_UPDATE, "updated");
+    return change(admin, args, has_from ? META_USER_ACCESS : META_USER_UPDATE, "updated");
 }
 
 #define FLAG_SAVE                                                                                  \
-    {                                                                                              \
-        "save", 0, TOOL_FLAG_BOOL, "",                                                             \
-            "save the credentials, so that `tidectl message` acts as this user"                    \
-    }
+    ADMIN_FLAG(                                                                                    \
+        BOOL, "save", "", "save the credentials, so that `tidectl message` acts as this user")
 #define FLAG_SECRET_FILE                                                                           \
-    {                                                                                              \
-        "secret-file", 0, TOOL_FLAG_TEXT, "FILE",                                                  \
-            "read the secret key from this file instead of generating one"                         \
-    }
+    ADMIN_FLAG(TEXT, "secret-file", "FILE",                                                        \
+        "read the secret key from this file instead of generating one")
 #define FLAG_ADMIN                                                                                 \
-    {                                                                                              \
-        "admin", 0, TOOL_FLAG_BOOL, "",                                                            \
-            "allow the user's clients to create and change topics and groups"                      \
-    }
+    ADMIN_FLAG(BOOL, "admin", "", "allow the user's clients to create and change topics and groups")
 #define FLAG_FROM                                                                                  \
-    {                                                                                              \
-        "from", 0, TOOL_FLAG_TEXT, "CIDR,...",                                                     \
-            "let clients without credentials in these networks act as this user, or none"          \
-    }
+    ADMIN_FLAG(TEXT, "from", "CIDR,...",                                                           \
+        "let clients without credentials in these networks act as this user, or none")
 
-static const struct tool_flag create_flags[] = {
-    TOOL_FLAG_INSTANCE,
+static const struct admin_flag create_flags[] = {
+    ADMIN_FLAG_INSTANCE,
     FLAG_ADMIN,
     FLAG_FROM,
     FLAG_SECRET_FILE,
     FLAG_SAVE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    { 0 },
 };
 
-static const struct tool_flag update_flags[] = {
-    TOOL_FLAG_INSTANCE,
+static const struct admin_flag update_flags[] = {
+    ADMIN_FLAG_INSTANCE,
     FLAG_ADMIN,
-    { "no-admin", 0, TOOL_FLAG_BOOL, "", "remove the user's admin rights" },
+    ADMIN_FLAG(BOOL, "no-admin", "", "remove the user's admin rights"),
     FLAG_FROM,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    { 0 },
 };
 
-static const struct tool_flag rotate_flags[] = {
-    TOOL_FLAG_INSTANCE,
+static const struct admin_flag rotate_flags[] = {
+    ADMIN_FLAG_INSTANCE,
     FLAG_SECRET_FILE,
     FLAG_SAVE,
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    { 0 },
 };
 
 const struct tool_command tool_cmd_user[] = {
-    { "user", "create", "ACCESS_KEY", "Create a user and print its secret key",
-        "tidectl user create shop", create_flags, 1, 1, &users, create },
-    { "user", "list", "[PATTERN]", "List the users of an instance", "tidectl user list", tool_kind_flags, 0,
-        1, &users, tool_kind_list },
-    { "user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...",
+    TOOL_COMMAND(create, "user", "create", "ACCESS_KEY", "Create a user and print its secret key",
+        "tidectl user create shop", create_flags, 1, 1, .kind = &users),
+    { &(const struct admin_command)ADMIN_COMMAND("user", "list", "[PATTERN]",
+          "List the users of an instance", "tidectl user list", admin_kind_flags, 0, 1,
+          .kind = &users, .is_view = true, .run = admin_kind_list),
+        .columns = columns },
+    TOOL_COMMAND(update, "user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...",
         "Change a user's admin rights or its networks", "tidectl user update shop --admin",
-        update_flags, 1, 1, &users, update },
-    { "user", "rotate", "ACCESS_KEY", "Replace a user's secret key and print the new one",
-        "tidectl user rotate shop", rotate_flags, 1, 1, &users, rotate },
-    { "user", "delete", "ACCESS_KEY", "Delete a user", "tidectl user delete shop", tool_kind_flags,
-        1, 1, &users, remove_one },
+        update_flags, 1, 1, .kind = &users),
+    TOOL_COMMAND(rotate, "user", "rotate", "ACCESS_KEY",
+        "Replace a user's secret key and print the new one", "tidectl user rotate shop",
+        rotate_flags, 1, 1, .kind = &users),
+    TOOL_COMMAND(remove_one, "user", "delete", "ACCESS_KEY", "Delete a user",
+        "tidectl user delete shop", admin_kind_flags, 1, 1, .kind = &users),
     { 0 },
 };

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/admin/tenants/capacity_text.h"
 #include "tools/tidectl/cmd/tenants/cmd_bill.h"
 #include "tools/tidectl/cmd/tenants/whatif.h"
 
@@ -102,7 +102,7 @@ static const struct tool_column sum_columns[] = {
 };
 
 /* What follows the tables of the threshold. */
-static void print_sums(struct tool *tool, const struct outcome *outcome)
+static void print_sums(struct admin *admin, const struct outcome *outcome)
 {
     const struct whatif_bill *bill = &outcome->bill;
     struct json_value *sums = json_make_array();
@@ -118,7 +118,7 @@ static void print_sums(struct tool *tool, const struct outcome *outcome)
         if (bill->has_item[item])
             json_append(sums, api_json_line(&bill->sums[item]));
     }
-    (void)tool_print(tool, sum_columns, sums, NULL);
+    (void)tool_print(admin, sum_columns, sums, NULL);
     rate_currency(&bill->prices, currency);
     printf("\nestimated bill for this traffic: %s %s for %" PRIu64 " h%s\n",
         cmd_bill_money(bill->total, money), currency, bill->hour_count,
@@ -127,70 +127,71 @@ static void print_sums(struct tool *tool, const struct outcome *outcome)
             : "");
 }
 
-static int load_file(struct tool *tool, const char *path, struct whatif_load *out)
+static int load_file(struct admin *admin, const char *path, struct whatif_load *out)
 {
     char error[WHATIF_ERROR_BYTES];
     char *text;
     size_t text_bytes;
-    enum status status = env_uv_load_file(tool->env, path, FILE_BYTES_MAX, &text, &text_bytes);
+    enum status status = env_uv_load_file(admin->env, path, FILE_BYTES_MAX, &text, &text_bytes);
 
     if (status == STATUS_NOT_FOUND)
-        return tool_fail(TOOL_NOT_FOUND, path, FILE_HINT, "there is no such file");
+        return tool_fail(ADMIN_NOT_FOUND, path, FILE_HINT, "there is no such file");
     if (status == STATUS_TOO_LARGE)
         return tool_fail(
-            TOOL_USAGE, path, NULL, "the file is larger than %u MiB", FILE_BYTES_MAX >> 20);
+            ADMIN_USAGE, path, NULL, "the file is larger than %u MiB", FILE_BYTES_MAX >> 20);
     if (status != STATUS_OK)
-        return tool_fail(
-            tool_exit_of(status), path, FILE_HINT, "cannot read the file: %s", status_text(status));
-    status = whatif_parse(tool->mem, bytes_make(text, text_bytes), out, error);
-    mem_free(tool->mem, text);
+        return tool_fail(admin_code_of(status), path, FILE_HINT, "cannot read the file: %s",
+            status_text(status));
+    status = whatif_parse(admin->mem, bytes_make(text, text_bytes), out, error);
+    mem_free(admin->mem, text);
     if (status != STATUS_OK)
-        return tool_fail(TOOL_USAGE, path, FILE_HINT, "%s", error);
-    return TOOL_DONE;
+        return tool_fail(ADMIN_USAGE, path, FILE_HINT, "%s", error);
+    return ADMIN_DONE;
 }
 
-static int run(struct tool *tool, const struct tool_args *args)
+static int run(struct admin *admin, const struct admin_args *args)
 {
     static const struct capacity_rules rules = CAPACITY_RULES_PUBLISHED;
     struct whatif_load load = { 0 };
     struct rate_prices prices;
     struct capacity wanted;
     char why[ELASTIC_WHY_BYTES];
-    int code = capacity_text_wanted(args, CAPACITY_TPS_NONE, &wanted);
+    int code = capacity_text_wanted(admin, args, CAPACITY_TPS_NONE, &wanted);
 
     rate_example(&prices);
-    if (code == TOOL_DONE && tool_args_has(args, "prices"))
-        code = cmd_bill_prices_read(tool, tool_args_text(args, "prices", ""), &prices);
-    if (code == TOOL_DONE)
-        code = load_file(tool, args->words[0], &load);
-    if (code != TOOL_DONE)
+    if (code == ADMIN_DONE && admin_args_has(args, "prices"))
+        code = cmd_bill_prices_read(admin, admin_args_text(args, "prices", ""), &prices);
+    if (code == ADMIN_DONE)
+        code = load_file(admin, args->words[0], &load);
+    if (code != ADMIN_DONE)
         return code;
     struct capacity capacity = load.recorded; /* no threshold yet: it begins at the lossless one */
     if (!elastic_specify(&rules, &wanted, &capacity, why))
-        return tool_fail(TOOL_USAGE, "whatif run", NULL, "%s", why);
+        return tool_fail(ADMIN_USAGE, "whatif run", NULL, "%s", why);
     if (capacity.threshold == 0)
         tool_say("note: mode unlimited never throttles; use --mode to try a quota");
     struct outcome outcome = {
         .seconds = json_make_array(), .history = json_make_array(), .bill.prices = prices
     };
     replay(&load, &capacity, &outcome);
-    code = capacity_text_print(tool, columns, outcome_json(&capacity, &outcome));
-    if (tool->output != TOOL_JSON)
-        print_sums(tool, &outcome);
+    code = tool_print_with_history(admin, columns, outcome_json(&capacity, &outcome));
+    if (!tool_is_json())
+        print_sums(admin, &outcome);
     return code;
 }
 
-static const struct tool_flag flags[] = {
+static const struct admin_flag flags[] = {
     CAPACITY_TEXT_FLAGS,
-    { "prices", 0, TOOL_FLAG_TEXT, "FILE.csv",
-        "price table in the format of `bill prices` (default: example prices)" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+    ADMIN_FLAG(TEXT, "prices", "FILE.csv",
+        "price table in the format of `bill prices` (default: example prices)"),
+    { 0 },
 };
 
 const struct tool_command tool_cmd_whatif[] = {
-    { "whatif", "run", "USAGE.json [--policy P] [--mode M] [--reserved TPS] [--ratio R]",
+    TOOL_COMMAND(run, "whatif", "run",
+        "USAGE.json [--policy P] [--mode M] [--reserved TPS] [--ratio R]",
         "Estimate the throttling and the bill of recorded traffic under another quota",
         "tidectl whatif run usage.json --mode reserved --reserved 5000 --policy standard", flags, 1,
-        1, NULL, run },
+        1),
     { 0 },
 };

@@ -2,7 +2,7 @@
 #include "tools/tidectl/cmd/tenants/whatif.h"
 
 #include "base/text.h"
-#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/admin/tenants/capacity_text.h"
 #include "tools/tidectl/cmd/messages/message_from.h"
 
 static MUST_USE enum status units_get(

@@ -9,8 +9,8 @@
 #include "meta/state/rules/row_rule.h"
 
 static struct mem mem;
-static struct tool tool = { .mem = &mem };
-static struct tool_meta meta = { .tool = &tool, .instance = { .id = { 1 } } };
+static struct admin admin = { .mem = &mem };
+static struct admin_meta meta = { .admin = &admin, .instance = { .id = { 1 } } };
 static struct declare_file file;
 static struct declare_plan plan;
 
@@ -91,5 +91,5 @@ Test(declare_plan, topics_that_stay_count_against_the_limit)
     }
     make_plan("\ntopics: [{name: t7}, {name: more}]", false);
     cr_assert_eq(file.error_count, 1);
-    cr_expect(file.errors[0].code == TOOL_REFUSED && file.errors[0].line == 2);
+    cr_expect(file.errors[0].code == ADMIN_REFUSED && file.errors[0].line == 2);
 }

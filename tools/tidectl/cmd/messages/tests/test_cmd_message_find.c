@@ -10,13 +10,14 @@
 #include "net/proto/ask.h"
 #include "net/proto/lite.h"
 #include "net/rpc/rpc_server.h"
+#include "tools/admin/tests/args_fixture.h"
 
 #define SHARDS     2u
 #define HOUR_MS    UINT64_C(3600000)
 #define STORED_MAX 80u
 
-static struct tool tool;
-static struct tool_meta meta;
+static struct admin admin = { .host = { .run = env_uv_run, .stop = env_uv_stop } };
+static struct admin_meta meta;
 static struct meta_row rows[4];
 static struct rpc_server *server;
 static char address[32], said[1 << 16];
@@ -92,12 +93,12 @@ static void set_up(void)
     struct env_address at;
     uint32_t pid;
 
-    tool.timeout_ms = 600000;
+    admin.timeout_ms = 600000;
     cr_assert_eq(
-        env_uv_create(&(struct env_uv_options){ .log_level = LOG_ERROR }, &tool.env), STATUS_OK);
-    tool.mem = tool.env->mem;
-    tool.service = &meta;
-    const struct rpc_server_options options = { .env = tool.env,
+        env_uv_create(&(struct env_uv_options){ .log_level = LOG_ERROR }, &admin.env), STATUS_OK);
+    admin.mem = admin.env->mem;
+    admin.service = &meta;
+    const struct rpc_server_options options = { .env = admin.env,
         .address = { .host = "127.0.0.1" } };
     cr_assert_eq(rpc_server_open(&options, &server, &pid), STATUS_OK);
     rpc_server_handle(server, ASK_OPERATOR, UINT32_MAX, on_ask, NULL);
@@ -112,50 +113,49 @@ static void set_up(void)
         .topic = { .id = { 5 }, .instance = { 1 }, .name = BYTES_LITERAL("orders") } };
     rows[3] = (struct meta_row){ .table = META_TABLE_GROUP,
         .group = { .id = { 7 }, .instance = { 1 }, .name = BYTES_LITERAL("billing") } };
-    meta = (struct tool_meta){ .tool = &tool,
+    meta = (struct admin_meta){ .admin = &admin,
         .view = { .rows = rows, .count = ARRAY_COUNT(rows) },
         .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } };
 }
 
 static void on_closed(UNUSED void *context)
 {
-    tool_wake(&tool);
+    admin_wake(&admin);
 }
 
 static void tear_down(void)
 {
     for (uint32_t i = 0; i < meta.peer_count; i++) {
         rpc_client_close(meta.peers[i].client, on_closed, NULL);
-        (void)tool_wait(&tool, 0);
+        (void)admin_wait(&admin, 0);
     }
     rpc_server_close(server, on_closed, NULL);
-    (void)tool_wait(&tool, 0);
-    mem_free(tool.mem, meta.peer_answer);
-    env_uv_destroy(tool.env); /* asserts that no memory is left */
+    (void)admin_wait(&admin, 0);
+    mem_free(admin.mem, meta.peer_answer);
+    env_uv_destroy(admin.env); /* asserts that no memory is left */
 }
 
 TestSuite(message_find, .init = set_up, .fini = tear_down);
 
 /* What it prints and says is in `said`. */
-static int run(int (*command)(struct tool *tool, const struct tool_args *args), const char *line)
+static int run(int (*command)(struct admin *admin, const struct admin_args *args), const char *line)
 {
-    static struct tool_args args;
-    char words[128], *argv[8], *rest, error[TOOL_ERROR_BYTES];
+    static struct admin_args args;
+    char words[128], *argv[8], *rest;
     int argc = 0, out = dup(STDOUT_FILENO), err = dup(STDERR_FILENO);
     FILE *file = tmpfile();
 
     cr_assert(text_copy(words, sizeof(words), bytes_from_text(line)));
     for (char *word = strtok_r(words, " ", &rest); word; word = strtok_r(NULL, " ", &rest))
         argv[argc++] = word;
-    cr_assert_eq(tool_args_parse(&args,
-                     command == cmd_message_query  ? cmd_message_query_flags
-                     : command == cmd_message_show ? cmd_message_show_flags
-                     : command == cmd_message_dlq  ? cmd_message_dlq_flags
-                                                   : cmd_message_id_flags,
-                     NULL, argc, argv, error),
-        STATUS_OK);
+    args_from(&args,
+        command == cmd_message_query  ? cmd_message_query_flags
+        : command == cmd_message_show ? cmd_message_show_flags
+        : command == cmd_message_dlq  ? cmd_message_dlq_flags
+                                      : cmd_message_id_flags,
+        NULL, argc, (const char *const *)argv);
     cr_assert(dup2(fileno(file), STDOUT_FILENO) >= 0 && dup2(fileno(file), STDERR_FILENO) >= 0);
-    int code = command(&tool, &args);
+    int code = command(&admin, &args);
     cr_assert_eq(fflush(stdout), 0);
     cr_assert(dup2(out, STDOUT_FILENO) >= 0 && dup2(err, STDERR_FILENO) >= 0);
     ssize_t got = pread(fileno(file), said, sizeof(said) - 1, 0);
@@ -171,20 +171,20 @@ Test(message_find, a_shard_that_does_not_answer_hides_only_its_own)
 {
     store(1, 1, RECORD_MESSAGE, "ID1");
     statuses[0] = STATUS_UNAVAILABLE;
-    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_UNREACHABLE);
+    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_UNREACHABLE);
     SAYS("default-s1");
     SAYS("default-s0 did not answer in time, so something may be missing");
-    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_UNREACHABLE);
+    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_UNREACHABLE);
     SAYS("to orders, queue 0, offset 1");
-    cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_UNREACHABLE);
+    cr_expect_eq(run(cmd_message_query, "--key k"), ADMIN_UNREACHABLE);
     SAYS("ID1");
 
     statuses[1] = STATUS_TIMEOUT;
-    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_UNREACHABLE);
+    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_UNREACHABLE);
     SAYS("2 shards");
     LACKS("no message has this id");
     statuses[0] = STATUS_CORRUPT;
-    cr_expect_eq(run(cmd_message_show, "ID1"), (int)tool_exit_of(STATUS_CORRUPT));
+    cr_expect_eq(run(cmd_message_show, "ID1"), (int)admin_code_of(STATUS_CORRUPT));
 }
 
 /* A resend that did not know what was resent before would do it twice. */
@@ -196,7 +196,7 @@ Test(message_find, other_searches_need_every_shard)
         .query = { .by = SEARCH_BY_TIME, .topic = { 5 }, .hit_max = 1 } };
 
     statuses[1] = STATUS_UNAVAILABLE;
-    cr_expect_eq(tool_search_run(&search), TOOL_UNREACHABLE);
+    cr_expect_eq(tool_search_run(&search), ADMIN_UNREACHABLE);
 }
 
 Test(message_find, a_limit_counts_messages_and_not_their_records)
@@ -206,12 +206,12 @@ Test(message_find, a_limit_counts_messages_and_not_their_records)
     store(0, 4, RECORD_DUE, "ID2");
     store(0, 2, RECORD_TIMER, "ID2");
     store(0, 5, RECORD_TIMER, "ID3");
-    cr_expect_eq(run(cmd_message_query, "--key k --limit 3"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_query, "--key k --limit 3"), ADMIN_DONE);
     SAYS("ID1      1970-01-01T03");
     SAYS("ID2      1970-01-01T04");
     SAYS("ID3      1970-01-01T05");
     LACKS("there are more");
-    cr_expect_eq(run(cmd_message_query, "--key k --limit 2"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_query, "--key k --limit 2"), ADMIN_DONE);
     LACKS("ID3");
     SAYS("there are more");
 }
@@ -219,27 +219,27 @@ Test(message_find, a_limit_counts_messages_and_not_their_records)
 Test(message_find, a_timer_is_shown_as_waiting_or_recalled)
 {
     store(0, 1, RECORD_TIMER, "ID1");
-    stored[0].record.message.delivery_time_ms = env_wall_ms(tool.env) + 100 * HOUR_MS;
-    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    stored[0].record.message.delivery_time_ms = env_wall_ms(admin.env) + 100 * HOUR_MS;
+    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
     SAYS("state          waiting");
     store(0, 2, RECORD_RECALL, "");
     stored[1].record.timer_end = (struct record_timer_end){ .topic = { 5 }, .number = 1 };
-    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
     SAYS("state          recalled");
-    cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_query, "--key k"), ADMIN_DONE);
     SAYS("recalled");
 }
 
 Test(message_find, a_timer_of_a_deleted_topic_does_not_wait)
 {
     store(0, 1, RECORD_TIMER, "ID1");
-    stored[0].record.message.delivery_time_ms = env_wall_ms(tool.env) + 100 * HOUR_MS;
-    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    stored[0].record.message.delivery_time_ms = env_wall_ms(admin.env) + 100 * HOUR_MS;
+    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_DONE);
     LACKS("deleted");
     rows[2].topic.id.value = 6; /* a new topic has the name */
-    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
     SAYS("state          topic-deleted");
-    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_DONE);
     SAYS("its topic was deleted later");
     SAYS("no group can receive the message");
 }
@@ -251,7 +251,7 @@ Test(message_find, a_lite_topic_is_named_and_may_have_expired)
     stored[0].record.message.message_type = META_TOPIC_LITE;
     stored[0].record.message.queue = LITE_QUEUE_FIRST;
     stored[0].record.message.lite_topic = BYTES_LITERAL("chat-1");
-    cr_expect_eq(run(cmd_message_query, "--key k"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_query, "--key k"), ADMIN_DONE);
     SAYS(" lite:chat-1 ");
     stored[stored_count++] = (struct stored){ 0, 2,
         { .type = RECORD_DELIVERY,
@@ -260,7 +260,7 @@ Test(message_find, a_lite_topic_is_named_and_may_have_expired)
                 .queue = LITE_QUEUE_FIRST,
                 .count = 1,
                 .entries = { { 1, 1 } } } } };
-    cr_expect_eq(run(cmd_message_story, "ID1"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_DONE);
     SAYS("delivered");
     SAYS("The message's lite topic has expired");
 }
@@ -276,8 +276,8 @@ Test(message_find, a_message_with_two_dead_letters_is_resent_once)
         stored[i].record.move = (struct record_receipt){ group, { 5 }, 0, 0, 1 };
     }
     stored[2].record.message.body = BYTES_LITERAL("y");
-    tool.is_dry_run = true;
-    cr_expect_eq(run(cmd_message_dlq, "resend billing --all"), TOOL_DONE);
+    admin.is_dry_run = true;
+    cr_expect_eq(run(cmd_message_dlq, "resend billing --all"), ADMIN_DONE);
     SAYS("would resend 2 dead letters");
     SAYS("1 were skipped");
 }
@@ -286,10 +286,10 @@ Test(message_find, show_says_when_it_leaves_copies_out)
 {
     for (uint64_t hour = 1; hour <= 64; hour++)
         store(0, hour, RECORD_DUE, "ID1");
-    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
     LACKS("are not shown");
     store(0, 65, RECORD_DUE, "ID1");
-    cr_expect_eq(run(cmd_message_show, "ID1"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
     SAYS("are not shown");
 }
 
@@ -297,11 +297,11 @@ Test(message_find, a_story_goes_on_behind_the_time_of_its_send)
 {
     store(0, 100, RECORD_DUE, "ID1");
     store(0, 2, RECORD_TIMER, "ID1");
-    cr_expect_eq(
-        run(cmd_message_story, "ID1 --time 1970-01-01T01:00:00Z..1970-01-01T03:00:00Z"), TOOL_DONE);
+    cr_expect_eq(run(cmd_message_story, "ID1 --time 1970-01-01T01:00:00Z..1970-01-01T03:00:00Z"),
+        ADMIN_DONE);
     SAYS("to be delivered at");
     SAYS("now in orders");
     SAYS("not in a queue that any group has started to read");
-    cr_expect_eq(run(cmd_message_story, "ID1 --time ..1970-01-01T01:00:00Z"), TOOL_NOT_FOUND);
+    cr_expect_eq(run(cmd_message_story, "ID1 --time ..1970-01-01T01:00:00Z"), ADMIN_NOT_FOUND);
     SAYS("no message in this time range has this id");
 }

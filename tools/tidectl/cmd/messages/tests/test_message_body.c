@@ -6,18 +6,19 @@
 #include <unistd.h>
 
 #include "net/proto/limits.h"
+#include "tools/admin/tests/args_fixture.h"
 #include "tools/tidectl/cmd/messages/message_body.h"
 
 #define BINARY     BYTES_LITERAL("order\0\xff\r\n")
 #define WORDS(...) ((const char *const[]){ "topic", __VA_ARGS__ })
 
-static const struct tool_flag flags[] = {
-    { "size", 0, TOOL_FLAG_SIZE, "SIZE", "" },
-    { "file", 0, TOOL_FLAG_TEXT, "PATH", "" },
-    { NULL, 0, TOOL_FLAG_END, NULL, NULL },
+static const struct admin_flag flags[] = {
+    ADMIN_FLAG(SIZE, "size", "SIZE", ""),
+    ADMIN_FLAG(TEXT, "file", "PATH", ""),
+    { 0 },
 };
 
-static struct tool tool;
+static struct admin admin;
 static char path[] = "/tmp/tidectl-XXXXXX";
 static int file;
 
@@ -25,8 +26,8 @@ static void setup(void)
 {
     const struct env_uv_options options = { .log_level = LOG_ERROR };
 
-    cr_assert_eq(env_uv_create(&options, &tool.env), STATUS_OK);
-    tool.mem = tool.env->mem;
+    cr_assert_eq(env_uv_create(&options, &admin.env), STATUS_OK);
+    admin.mem = admin.env->mem;
     file = mkstemp(path);
     cr_assert_eq(pwrite(file, BINARY.base, BINARY.size_bytes, 0), (ssize_t)BINARY.size_bytes);
 }
@@ -34,7 +35,7 @@ static void setup(void)
 static void teardown(void)
 {
     (void)unlink(path);
-    env_uv_destroy(tool.env); /* asserts that no memory is left */
+    env_uv_destroy(admin.env); /* asserts that no memory is left */
 }
 
 TestSuite(message_body, .init = setup, .fini = teardown);
@@ -52,22 +53,21 @@ static int pipe_of(struct bytes content)
 
 static int get(const char *const *words, int input, struct bytes *out)
 {
-    char error[TOOL_ERROR_BYTES];
-    struct tool_args args;
+    struct admin_args args;
     int count = 0;
 
     while (words[count] != NULL)
         count++;
-    cr_assert_eq(tool_args_parse(&args, flags, NULL, count, (char **)words, error), STATUS_OK);
-    return message_body_get(&tool, &args, input, out);
+    args_from(&args, flags, NULL, count, (const char *const *)words);
+    return message_body_get(&admin, &args, input, out);
 }
 
 static bool gives(const char *const *words, int input, struct bytes wanted)
 {
     struct bytes body = BYTES_NONE;
-    bool is_same = get(words, input, &body) == TOOL_DONE && bytes_equal(body, wanted);
+    bool is_same = get(words, input, &body) == ADMIN_DONE && bytes_equal(body, wanted);
 
-    mem_free(tool.mem, (void *)body.base);
+    mem_free(admin.mem, (void *)body.base);
     return is_same;
 }
 
@@ -116,19 +116,19 @@ Test(message_body, refusals)
     struct bytes body = BYTES_NONE;
     int endless[2];
 
-    cr_expect_eq(get(WORDS("text", "--file", path, NULL), file, &body), TOOL_USAGE);
-    cr_expect_eq(get(WORDS("-", "--size", "1", NULL), file, &body), TOOL_USAGE);
-    cr_expect_eq(get(WORDS("--file", "/nonexistent/body", NULL), file, &body), TOOL_USAGE);
-    cr_expect_eq(get(WORDS("--file", "/tmp", NULL), file, &body), TOOL_USAGE);
+    cr_expect_eq(get(WORDS("text", "--file", path, NULL), file, &body), ADMIN_USAGE);
+    cr_expect_eq(get(WORDS("-", "--size", "1", NULL), file, &body), ADMIN_USAGE);
+    cr_expect_eq(get(WORDS("--file", "/nonexistent/body", NULL), file, &body), ADMIN_USAGE);
+    cr_expect_eq(get(WORDS("--file", "/tmp", NULL), file, &body), ADMIN_USAGE);
     cr_assert_eq(ftruncate(file, BODY_BYTES_MAX + 1), 0);
-    cr_expect_eq(get(WORDS(NULL), file, &body), TOOL_USAGE);
+    cr_expect_eq(get(WORDS(NULL), file, &body), ADMIN_USAGE);
     cr_assert_eq(ftruncate(file, BODY_BYTES_MAX), 0);
-    cr_assert_eq(get(WORDS("--file", path, NULL), file, &body), TOOL_DONE);
+    cr_assert_eq(get(WORDS("--file", path, NULL), file, &body), ADMIN_DONE);
     cr_expect_eq(body.size_bytes, BODY_BYTES_MAX);
-    mem_free(tool.mem, (void *)body.base);
+    mem_free(admin.mem, (void *)body.base);
 
     cr_assert_eq(pipe(endless), 0);
     cr_assert_eq(write(endless[1], "half", 4), 4);
-    tool.end_ns = env_now_ns(tool.env);
-    cr_expect_eq(get(WORDS(NULL), endless[0], &body), TOOL_FAILED, "no part of a body is sent");
+    admin.end_ns = env_now_ns(admin.env);
+    cr_expect_eq(get(WORDS(NULL), endless[0], &body), ADMIN_FAILED, "no part of a body is sent");
 }

@@ -2,9 +2,10 @@
  * rules of each policy. Method: small files, and loads whose outcome is worked out by hand. */
 #include <criterion/criterion.h>
 
+#include "base/env_uv/env_uv.h"
 #include "base/text.h"
 #include "net/json.h"
-#include "tools/tidectl/cmd/tenants/capacity_text.h"
+#include "tools/admin/tenants/capacity_text.h"
 #include "tools/tidectl/cmd/tenants/whatif.h"
 
 #define AT(time)     "{\"at\":\"1970-01-" time "Z\","

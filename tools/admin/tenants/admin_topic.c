@@ -1,0 +1,278 @@
+/* See admin_topic.h. */
+#include "tools/admin/tenants/admin_topic.h"
+
+#include "base/text.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/admin_usable.h"
+#include "tools/admin/tenants/list_figures.h"
+#include "tools/admin/tenants/row_settings.h"
+
+#define FORMER_QUEUES 8u
+
+static struct json_value *topic_json(const struct admin_view *view, const struct meta_row *row)
+{
+    struct json_value *object = json_make_object();
+
+    (void)view;
+    json_put_bytes(object, "topic", row->topic.name);
+    api_json_put_id(object, "id", row->topic.id.value);
+    json_put_text(object, "type", row_settings_type_name(&row->topic));
+    json_put_u64(object, "queues", row->topic.queue_count);
+    json_put_u64(object, "writeQueues", meta_topic_write_queues(&row->topic));
+    json_put_text(object, "permission", row_settings_permission_name(&row->topic));
+    api_json_put_time(object, "created", row->topic.created_ms);
+    json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
+    json_put_u64(object, "number", row->topic.number);
+    if (row->topic.type == META_TOPIC_LITE)
+        json_put_u64(object, "liteTtlMs", row->topic.lite_ttl_ms);
+    if (row->topic.ordered_queue_count != 0)
+        json_put_u64(object, "orderedQueues", row->topic.ordered_queue_count);
+    if (row->topic.mirror != META_MIRROR_NONE) {
+        json_put_text(object, "mirror",
+            row->topic.mirror == META_MIRROR_FOLLOWING ? "following" : "switched");
+        json_put_bytes(object, "mirrorSource", row->topic.mirror_source);
+    }
+    return object;
+}
+
+static const struct admin_kind topics = { "topic", META_TABLE_TOPIC, true, topic_json };
+
+/* A count of 0 gets the leader's setting. But tidectl 0.12 ignored that setting, so the command
+ * that made a topic with its built-in count has to stay a repeat, not a conflict. */
+static void keep_former_default(
+    const struct admin_meta *meta, const char *name, struct meta_topic *wanted)
+{
+    const struct meta_row *found =
+        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
+
+    if (found != NULL && found->topic.queue_count == FORMER_QUEUES)
+        wanted->queue_count = FORMER_QUEUES;
+}
+
+/* A message stays in the queue that it got at its send. Returns how many levels a PRIORITY topic
+ * has before this update adds some, or else 0. */
+static uint32_t levels_before_growth(
+    const struct admin_meta *meta, const char *name, const struct meta_command *command)
+{
+    const struct meta_row *found =
+        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
+
+    if (command->type != META_TOPIC_UPDATE || found == NULL ||
+        found->topic.type != META_TOPIC_PRIORITY ||
+        command->row.topic.queue_count <= found->topic.queue_count)
+        return 0;
+    return found->topic.queue_count;
+}
+
+/* A repeated create of a topic that exists stays valid. */
+static int check_sendable(const struct admin_meta *meta, const char *name)
+{
+    if (row_settings_is_sendable(name) ||
+        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name) != NULL)
+        return ADMIN_DONE;
+    return admin_fail(meta->admin, ADMIN_USAGE, "topic create", "choose another name",
+        "the topic name %s is reserved for the system", name);
+}
+
+static void advise_if_draining(struct admin *admin, const struct meta_topic *topic)
+{
+    if (topic->write_queue_count == 0)
+        return;
+    admin_advise(admin,
+        "note: producers use %u of the %u queues after their next route update; "
+        "`--write-queues all` ends that",
+        topic->write_queue_count, topic->queue_count);
+    if (topic->type == META_TOPIC_MIXED)
+        admin_advise(admin,
+            "note: gRPC messages with a message group stay in their queues, to keep their order");
+}
+
+static int change(struct admin *admin, const struct admin_args *args, struct meta_command *command,
+    const char *done, struct json_value **out)
+{
+    const char *name = args->words[0];
+
+    ADMIN_TRY(admin_kind_begin(admin, args, &topics));
+    struct admin_meta *meta = admin->service;
+    if (command->type == META_TOPIC_CREATE)
+        ADMIN_TRY(check_sendable(meta, name));
+    command->row.topic.name = bytes_from_text(name);
+    command->row.topic.instance = meta->instance.id;
+    if (command->type == META_TOPIC_CREATE && command->row.topic.queue_count == 0)
+        keep_former_default(meta, name, &command->row.topic);
+    const struct meta_row *found =
+        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
+    row_settings_count_write_queues(&command->row.topic, found == NULL ? NULL : &found->topic);
+    uint32_t level_count = levels_before_growth(meta, name, command);
+    ADMIN_TRY(admin_kind_change(meta, &topics, command, name, done, out));
+    if (level_count > 0)
+        admin_advise(admin,
+            "note: stored messages with a priority above %u stay at level %u, so new messages "
+            "of the added levels are delivered before them",
+            level_count - 1, level_count - 1);
+    if (command->type != META_TOPIC_DELETE && !admin->is_dry_run)
+        advise_if_draining(admin, &command->row.topic);
+    return ADMIN_DONE;
+}
+
+static int create(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    struct meta_command command = { .type = META_TOPIC_CREATE,
+        .row = row_settings_defaults(META_TABLE_TOPIC) };
+
+    ADMIN_TRY(row_settings_read_flags(admin, row_settings_topic, args, &command.row));
+    ADMIN_TRY(change(admin, args, &command, "created", out));
+    admin_usable_instance(admin->service, &admin->service->instance);
+    return ADMIN_DONE;
+}
+
+static int update(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    struct meta_command command = { .type = META_TOPIC_UPDATE }; /* zero: as it is */
+
+    if (!admin_args_has(args, "queues") && !admin_args_has(args, "permission") &&
+        !admin_args_has(args, "max-send-tps") && !admin_args_has(args, "lite-ttl") &&
+        !admin_args_has(args, "write-queues"))
+        return admin_fail(admin, ADMIN_USAGE, "topic update",
+            "use --queues, --write-queues, --permission, --max-send-tps or --lite-ttl",
+            "give at least one setting to change");
+    ADMIN_TRY(row_settings_read_flags(admin, row_settings_topic, args, &command.row));
+    if (admin_args_has(args, "max-send-tps") && command.row.topic.max_send_tps == 0)
+        command.row.topic.max_send_tps = CAPACITY_TPS_NONE;
+    if (admin_args_has(args, "lite-ttl") && command.row.topic.lite_ttl_ms == 0)
+        command.row.topic.lite_ttl_ms = META_LITE_TTL_NONE;
+    return change(admin, args, &command, "updated", out);
+}
+
+static int remove_one(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    struct meta_command command = { .type = META_TOPIC_DELETE };
+
+    return change(admin, args, &command, "deleted", out);
+}
+
+/* `figures` may be NULL. */
+static struct json_value *queue_json(const struct admin_meta *meta, const struct meta_topic *topic,
+    uint32_t queue, const struct list_figures *figures)
+{
+    const struct meta_instance *instance = &meta->instance;
+    uint32_t number = (topic->shard_base + queue) % instance->shard_count;
+    struct json_value *object = json_make_object();
+    const struct meta_row *row = NULL;
+    char broker[NAME_BYTES_MAX + 24];
+
+    do
+        row = admin_view_next_of(&meta->view, META_TABLE_SHARD, instance->id, row);
+    while (row != NULL && row->shard.number != number);
+    (void)text_format(broker, sizeof(broker), "%.*s-s%u", (int)instance->name.size_bytes,
+        (const char *)instance->name.base, number);
+    json_put_u64(object, "queue", queue);
+    json_put_text(object, "broker", broker);
+    json_put_u64(object, "brokerQueue", queue / instance->shard_count);
+    json_put_bytes(object, "owner",
+        row == NULL ? BYTES_LITERAL("-")
+                    : admin_view_node_name(&meta->view, row->shard.owner.node));
+    if (figures != NULL)
+        list_figures_put_queue(figures, topic->id, queue, number, object);
+    return object;
+}
+
+static void put_readers(
+    const struct admin_meta *meta, const struct list_figures *figures, struct json_value *object)
+{
+    if (!figures->knows_lag) {
+        json_put_text(object, "groups", NULL);
+        return;
+    }
+    const struct meta_row **rows = admin_kind_sorted(meta, META_TABLE_GROUP, NULL);
+    struct json_value *readers = json_make_array();
+    for (size_t i = 0; rows[i] != NULL; i++) {
+        if (!list_figures_is_reader(figures, rows[i]->group.id))
+            continue;
+        struct json_value *reader = json_make_object();
+        json_put_bytes(reader, "group", rows[i]->group.name);
+        list_figures_put_lag(figures, rows[i]->group.id, reader);
+        json_append(readers, reader);
+    }
+    mem_free(meta->admin->mem, (void *)rows);
+    json_put(object, "groups", readers);
+}
+
+static int show(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    struct admin_meta *meta = admin->service;
+    bool has_figures = !admin_args_has(args, "settings");
+    struct list_figures figures;
+    struct meta_row row;
+
+    ADMIN_TRY(admin_kind_find(admin, args, &row));
+    if (has_figures)
+        list_figures_ask(meta, row.topic.id, &figures);
+    struct json_value *queues = json_make_array();
+    for (uint32_t i = 0; i < row.topic.queue_count; i++)
+        json_append(queues, queue_json(meta, &row.topic, i, has_figures ? &figures : NULL));
+    *out = topic_json(&meta->view, &row);
+    json_put(*out, "owners", queues);
+    if (has_figures) {
+        list_figures_put_topic(&figures, row.topic.id, *out);
+        put_readers(meta, &figures, *out);
+        list_figures_free(&figures);
+    }
+    return ADMIN_DONE;
+}
+
+static const struct admin_flag create_flags[] = {
+    ADMIN_FLAG(TEXT, "type", "TYPE",
+        "message type: normal (default), fifo, delay, transaction, priority, lite, or mixed, which "
+        "accepts the first four",
+        .is_http = true),
+    ADMIN_FLAG(NUMBER, "queues", "N",
+        "number of queues (default: 8, from the setting default-queues)", .is_positive = true,
+        .is_http = true),
+    ADMIN_FLAG(TEXT, "write-queues", "N", "producers use only the first N queues (default: all)",
+        .is_http = true),
+    ADMIN_FLAG(TEXT, "permission", "P", "what clients may do: read, write or read-write (default)",
+        .is_http = true),
+    ADMIN_FLAG(NUMBER, "max-send-tps", "N",
+        "limit on sends, in units per second (default: no limit)", .is_http = true),
+    ADMIN_FLAG(DURATION, "lite-ttl", "TIME",
+        "a lite topic expires after this time without a new message; 0s means never",
+        .is_http = true),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+static const struct admin_flag update_flags[] = {
+    ADMIN_FLAG(NUMBER, "queues", "N",
+        "new number of queues, which can only grow; message groups stay in their queues",
+        .is_positive = true, .is_http = true),
+    ADMIN_FLAG(TEXT, "write-queues", "N",
+        "producers use only the first N queues, so that the others drain; all ends that",
+        .is_http = true),
+    ADMIN_FLAG(
+        TEXT, "permission", "P", "what clients may do: read, write or read-write", .is_http = true),
+    ADMIN_FLAG(NUMBER, "max-send-tps", "N", "limit on sends, in units per second; 0 means no limit",
+        .is_http = true),
+    ADMIN_FLAG(DURATION, "lite-ttl", "TIME",
+        "a lite topic expires after this time without a new message; 0s means never",
+        .is_http = true),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+
+const struct admin_command admin_topic_create = ADMIN_COMMAND("topic", "create",
+    "NAME [--type T] [--queues N]", "Create a topic, unless an identical one exists",
+    "tidectl topic create orders --queues 16", create_flags, 1, 1, .run = create);
+const struct admin_command admin_topic_list = ADMIN_COMMAND("topic", "list", "[PATTERN]",
+    "List the topics of an instance, with their rates and sizes",
+    "tidectl topic list 'orders*' -o json", admin_kind_figures_flags, 0, 1, .kind = &topics,
+    .run = list_figures_list, .is_view = true);
+const struct admin_command admin_topic_show = ADMIN_COMMAND("topic", "show", "NAME",
+    "Show a topic's queues, their offsets, and the groups that read it",
+    "tidectl topic show orders", admin_kind_figures_flags, 1, 1, .kind = &topics, .run = show,
+    .is_view = true);
+const struct admin_command admin_topic_update = ADMIN_COMMAND("topic", "update",
+    "NAME [--queues N] [--permission P]", "Add queues to a topic, or change its settings",
+    "tidectl topic update orders --permission read", update_flags, 1, 1, .run = update);
+const struct admin_command admin_topic_delete =
+    ADMIN_COMMAND("topic", "delete", "NAME", "Delete a topic and its messages",
+        "tidectl topic delete orders", admin_kind_flags, 1, 1, .run = remove_one);

@@ -1,0 +1,53 @@
+/* The settings of topics, groups and instances as text. The flags of `create` and `update`, and the
+ * fields in the files of `apply` and `export`, are read and written by the same table. */
+#pragma once
+
+#include "net/proto/delay_levels.h"
+#include "net/proto/group_defaults.h"
+#include "tools/admin/admin_command.h"
+
+#define ROW_SETTINGS_TEXT_BYTES DELAY_LEVELS_TEXT_BYTES
+#define ROW_SETTINGS_MAX        7 /* of one kind of row */
+
+/* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
+ * So a group that asks for 15 minutes stores one millisecond more. */
+#define ROW_SETTINGS_RENEW_MS_15_MINUTES (GROUP_RENEW_MS_BEFORE + 1)
+
+/* The write count of a topic that was given as "all". See row_settings_count_write_queues(). */
+#define ROW_SETTINGS_ALL_QUEUES UINT32_MAX
+
+struct row_setting {
+    const char *flag;  /* "max-attempts"; NULL ends a table */
+    const char *field; /* "maxAttempts" */
+    const char *hint;  /* what a valid value looks like */
+    /* False: the text is no value of this setting. meta/state/rules/row_rule.h checks ranges. */
+    bool (*read)(const char *text, struct meta_row *row);
+    /* `out` has ROW_SETTINGS_TEXT_BYTES. Two rows have the same setting if the texts are equal. */
+    void (*write)(const struct meta_row *row, char *out);
+    const char *none; /* the text of a setting that is turned off; NULL if it cannot be */
+    bool is_cap;      /* in units per second */
+};
+
+extern const struct row_setting row_settings_topic[], row_settings_group[];
+/* Only an instance's settings for classic clients. The row borrows the text of its delay levels,
+ * and has 0 for a setting that was not read. */
+extern const struct row_setting row_settings_instance[];
+
+/* A topic or a group as `create` makes it without flags. A topic has 0 queues, which the metadata
+ * service replaces with its setting default-queues. */
+struct meta_row row_settings_defaults(enum meta_table table);
+/* Reads the flags that were given. Returns an enum admin_code, and has said what is wrong. */
+int row_settings_read_flags(struct admin *admin, const struct row_setting *settings,
+    const struct admin_args *args, struct meta_row *row);
+
+/* Replaces "all" with the number of queues that the topic will have. `before` is NULL for a new
+ * topic. */
+void row_settings_count_write_queues(struct meta_topic *topic, const struct meta_topic *before);
+
+const char *row_settings_type_name(const struct meta_topic *topic);
+const char *row_settings_permission_name(const struct meta_topic *topic);
+/* Returns `out`, which has ROW_SETTINGS_TEXT_BYTES. */
+const char *row_settings_retry_text(const struct meta_group *group, char *out);
+uint64_t row_settings_renew_ms(const struct meta_group *group); /* as it was asked for */
+/* Brokers refuse every send to two names that the metadata service has always accepted. */
+bool row_settings_is_sendable(const char *topic);

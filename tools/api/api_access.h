@@ -1,0 +1,32 @@
+/* What the caller of the console's API may see and do.
+ *
+ * A right is checked by name, before anything is looked up, so a refusal does not say whether the
+ * thing exists. Then the topics and groups that a user may not see are removed from the view. For
+ * the commands they do not exist, so lists, sums and errors leave them out. Names that come from
+ * clients or from the logs are not in the view: the filters below remove them from an answer. */
+#pragma once
+
+#include "tools/api/api_call.h"
+
+#define API_SEE_TOPIC ACCESS_USE
+#define API_SEE_GROUP ((unsigned)(ACCESS_SUB | ACCESS_GET))
+
+/* Finds the caller and the instance, checks the route's right, and narrows the view. */
+int api_access_check(struct api_call *call);
+/* Returns true if the caller has one of the actions. `name` may be NULL, or stand for a row that is
+ * not in the view: only a caller who sees all has a right on those. */
+bool api_access_allows(
+    const struct api_call *call, enum access_resource resource, const char *name, unsigned actions);
+/* The same, with a refusal that names the missing right. */
+int api_access_require(
+    struct api_call *call, enum access_resource resource, const char *name, unsigned actions);
+
+/* api_filter.c */
+/* Keeps the elements of the array object[key] for which `keeps` is true. It may change them. */
+void api_filter_rows(const struct api_call *call, struct json_value *object, const char *key,
+    bool (*keeps)(const struct api_call *call, struct json_value *row));
+void api_filter_topic(struct api_call *call);
+void api_filter_group(struct api_call *call);
+void api_filter_messages(struct api_call *call);
+void api_filter_story(struct api_call *call);
+void api_filter_audit(struct api_call *call);

@@ -1,0 +1,324 @@
+/* The routes for messages and transactions. An id does not name its topic, so the right on the
+ * topic is checked on what a search finds. A hidden message looks like one that does not exist. */
+#include "base/text.h"
+#include "net/proto/transaction.h"
+#include "tools/api/api_handlers.h"
+#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+
+#define LISTED_BODY      "1KiB"
+#define SHOWN_BODY       "64KiB"
+#define SHOWN_DEFAULT    100u /* transactions */
+#define TAIL_WAIT        "10s"
+#define ALL_TRANSACTIONS "4194304"
+
+static uint64_t number_of(const struct api_call *call, const char *name, uint64_t fallback)
+{
+    uint64_t number;
+
+    return text_parse_u64(bytes_from_text(api_request_text(&call->request, name, "")), &number) ==
+                   STATUS_OK
+               ? number
+               : fallback;
+}
+
+/* Cuts the answer's array to `limit` rows. Returns how many it had. */
+static size_t rows_cut(struct api_call *call, const char *key, uint64_t limit)
+{
+    const struct json_value *rows = json_get(call->answer, key);
+    struct json_value *kept = json_make_array();
+    size_t count = json_count(rows);
+
+    for (size_t i = 0; i < count && i < limit; i++)
+        json_append(kept, json_share(json_at(rows, i)));
+    json_put(call->answer, key, kept);
+    return count;
+}
+
+/* Makes the route's line, with `since` and `until` as --time. */
+static void timed_line(struct api_call *call, const char *usual_since, struct api_line *out)
+{
+    const char *until = api_request_text(&call->request, "until", NULL);
+    const char *since =
+        api_request_text(&call->request, "since", until != NULL ? "earliest" : usual_since);
+
+    api_call_line(call, out);
+    if (since != NULL)
+        api_call_flag(call, out, "time",
+            until == NULL ? since : api_request_format(&call->request, "%s..%s", since, until));
+}
+
+/* ---- sending --------------------------------------------------------------------------------- */
+
+int api_messages_send(struct api_call *call)
+{
+    const struct api_request *request = &call->request;
+    const char *text = api_request_text(request, "body", NULL);
+    const char *encoded = api_request_text(request, "bodyBase64", NULL);
+    struct api_line line;
+
+    if ((text == NULL) == (encoded == NULL))
+        return api_call_fail(call, ADMIN_USAGE, "give either body or bodyBase64");
+    if (text != NULL) { /* as an argument, the body "-" would mean the standard input */
+        size_t size_bytes = strlen(text) / 3 * 4 + 8;
+        char *made = (char *)arena_space(request->arena, size_bytes);
+
+        if (made == NULL || text_base64_url(bytes_from_text(text), made, size_bytes) != STATUS_OK)
+            return api_call_fail(call, ADMIN_USAGE, "the body is too large");
+        encoded = made;
+    }
+    api_call_line(call, &line);
+    api_call_flag(call, &line, "body-base64", encoded);
+    for (unsigned i = 0; i < request->value_count; i++) {
+        if (request->values[i].is_pair && request->values[i].text != NULL)
+            api_call_flag(call, &line, "property", request->values[i].text);
+    }
+    return api_call_run(call, call->route->command, &line);
+}
+
+int api_messages_recall(struct api_call *call)
+{
+    const char *topic = api_request_text(&call->request, "topic", "");
+    struct api_line line;
+
+    ADMIN_TRY(api_access_require(call, ACCESS_TOPIC, topic, ACCESS_PUB));
+    api_call_line(call, &line);
+    line.word_count = 0;
+    api_call_word(call, &line, topic);
+    api_call_word(call, &line, call->subject);
+    return api_call_run(call, call->route->command, &line);
+}
+
+/* ---- lists ----------------------------------------------------------------------------------- */
+
+static bool is_topic_known(const struct api_call *call)
+{
+    const struct admin_meta *meta = call->admin->service;
+    struct access_question named = { .resource = ACCESS_TOPIC,
+        .name = bytes_from_text(call->subject) };
+
+    access_question_resolve(&named); /* its name stays the end of the subject's text */
+    return admin_view_find(&meta->view,
+               named.resource == ACCESS_TOPIC ? META_TABLE_TOPIC : META_TABLE_GROUP,
+               meta->instance.id, (const char *)named.name.base) != NULL;
+}
+
+/* For a user with rules, the limit applies after the filter. Otherwise hidden messages could push
+ * out visible ones, and "more" would give them away. If the search itself was cut, visible messages
+ * may be missing, so "more" stays true. */
+int api_messages_search(struct api_call *call)
+{
+    uint64_t limit = number_of(call, "limit", MESSAGE_LIMIT_DEFAULT);
+    bool has_key = api_request_text(&call->request, "key", NULL) != NULL;
+    bool is_sifted = call->subject == NULL && !call->caller.sees_all;
+    struct api_line line;
+
+    if (limit < 1 || limit > MESSAGE_LIMIT_MAX)
+        return api_call_fail(call, ADMIN_USAGE, "limit must be from 1 to %u", MESSAGE_LIMIT_MAX);
+    timed_line(call, has_key ? NULL : "earliest", &line);
+    api_call_flag(call, &line, "body-limit", LISTED_BODY);
+    api_call_flag(call, &line, "limit",
+        api_request_format(&call->request, "%u", is_sifted ? MESSAGE_LIMIT_MAX : (unsigned)limit));
+    int code = api_call_run(call, call->route->command, &line);
+    if (code == ADMIN_NOT_FOUND && (call->subject == NULL || is_topic_known(call))) {
+        call->answer = json_make_object();
+        json_put(call->answer, "messages", json_make_array());
+        json_put_bool(call->answer, "more", false);
+        return ADMIN_DONE;
+    }
+    if (call->answer != NULL && is_sifted) {
+        bool is_cut = json_get_bool(call->answer, "more", false);
+
+        api_filter_messages(call);
+        json_put_bool(call->answer, "more", rows_cut(call, "messages", limit) > limit || is_cut);
+    }
+    return code;
+}
+
+int api_messages_tail(struct api_call *call)
+{
+    struct api_line line;
+
+    api_call_line(call, &line);
+    api_call_flag(call, &line, "cursor", api_request_text(&call->request, "cursor", "latest"));
+    api_call_flag(
+        call, &line, "wait", api_request_is_true(&call->request, "noWait") ? "0s" : TAIL_WAIT);
+    api_call_flag(call, &line, "body-limit", LISTED_BODY);
+    return api_call_run(call, call->route->command, &line);
+}
+
+int api_messages_dead(struct api_call *call)
+{
+    struct api_line line;
+
+    timed_line(call, NULL, &line);
+    api_call_flag(call, &line, "body-limit", LISTED_BODY);
+    return api_call_run(call, call->route->command, &line);
+}
+
+int api_messages_resend(struct api_call *call)
+{
+    int code = api_request_is_true(&call->request, "all") ? api_call_confirm(call) : ADMIN_DONE;
+    struct api_line line;
+
+    timed_line(call, NULL, &line);
+    if (code == ADMIN_DONE)
+        code = api_call_run(call, call->route->command, &line);
+    /* The command takes a hidden topic for a deleted one, and does not resend its messages. */
+    if (code == ADMIN_NOT_FOUND && !call->caller.sees_all &&
+        api_request_text(&call->request, "id", NULL) != NULL)
+        return api_call_fail(
+            call, ADMIN_NOT_FOUND, "no dead letter that you may resend has this id");
+    return code;
+}
+
+/* ---- one message ----------------------------------------------------------------------------- */
+
+/* Runs a search by id and filters its answer, whose member `key` lists what was found. */
+static int find(struct api_call *call, const char *command, const struct api_line *line,
+    void (*filter)(struct api_call *call), const char *key)
+{
+    int code = api_call_run(call, command, line);
+
+    if (call->caller.is_operator)
+        return code;
+    if (call->answer != NULL)
+        filter(call);
+    if (json_count(json_get(call->answer, key)) > 0)
+        return code;
+    json_release(api_call_take(call));
+    return code == ADMIN_DONE || code == ADMIN_NOT_FOUND
+               ? api_call_fail(call, ADMIN_NOT_FOUND,
+                     "no message that you may read has this id; it may have expired")
+               : code;
+}
+
+int api_messages_show(struct api_call *call)
+{
+    struct api_line line;
+
+    api_call_line(call, &line);
+    api_call_flag(call, &line, "body-limit", SHOWN_BODY);
+    return find(call, "message show", &line, api_filter_messages, "messages");
+}
+
+int api_messages_story(struct api_call *call)
+{
+    struct api_line line;
+    /* The story of a dead letter does not name the topic that its body came from. */
+    int code = call->caller.sees_all ? ADMIN_DONE : api_messages_show(call);
+
+    api_call_line(call, &line);
+    return code != ADMIN_DONE ? code
+                              : find(call, call->route->command, &line, api_filter_story, "events");
+}
+
+/* Several messages may have the id, so the download names the record that was checked and shown. */
+int api_messages_body(struct api_call *call)
+{
+    int code = api_messages_show(call);
+    const struct json_value *first = json_at(json_get(call->answer, "messages"), 0);
+    struct api_line line;
+
+    if (first == NULL)
+        return code;
+    api_call_line(call, &line);
+    api_call_flag(call, &line, "raw", "true");
+    api_call_flag(call, &line, "place",
+        api_request_format(&call->request, "%s", json_get_text(first, "place", "")));
+    call->type = "application/octet-stream";
+    call->filename = api_request_format(&call->request, "%.100s.bin", call->subject);
+    return api_call_run(call, call->route->command, &line);
+}
+
+/* ---- transactions ---------------------------------------------------------------------------- */
+
+/* Returns the name of the transaction's topic, or NULL if the view lacks it. The row's "topic" is
+ * "-" then, which is also a valid name. */
+static const char *topic_of(const struct api_call *call, const struct json_value *row)
+{
+    const struct admin_meta *meta = call->admin->service;
+    const char *name = json_get_text(row, "topic", "");
+    const struct meta_row *topic =
+        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
+    struct transaction_id id;
+
+    if (topic == NULL ||
+        transaction_id_parse(bytes_from_text(json_get_text(row, "transactionId", "")), &id) !=
+            STATUS_OK)
+        return NULL;
+    return id.topic.value == topic->topic.id.value ? name : NULL;
+}
+
+static bool is_visible(const struct api_call *call, struct json_value *row)
+{
+    return api_access_allows(call, ACCESS_TOPIC, topic_of(call, row), API_SEE_TOPIC);
+}
+
+int api_messages_transactions(struct api_call *call)
+{
+    struct api_line line;
+
+    api_call_line(call, &line);
+    api_call_flag(call, &line, "count",
+        call->caller.sees_all ? api_request_text(&call->request, "count", "100")
+                              : ALL_TRANSACTIONS);
+    int code = api_call_run(call, call->route->command, &line);
+    if (call->answer == NULL || call->caller.sees_all)
+        return code;
+    api_filter_rows(call, call->answer, "transactions", is_visible);
+    json_put_u64(call->answer, "open",
+        rows_cut(call, "transactions", number_of(call, "count", SHOWN_DEFAULT)));
+    return code;
+}
+
+/* Ends those of the found transactions that the user may see, each by its own id. */
+static int resolve_visible(struct api_call *call, const struct json_value *found, const char *flag)
+{
+    struct json_value *ended = json_make_array();
+    int code = ADMIN_DONE;
+
+    for (size_t i = 0; i < json_count(found) && code == ADMIN_DONE; i++) {
+        struct json_value *row = json_at(found, i);
+        struct api_line line;
+
+        if (!is_visible(call, row))
+            continue;
+        api_call_line(call, &line);
+        api_call_flag(call, &line, flag, "true");
+        line.word_count = 0;
+        api_call_word(call, &line, json_get_text(row, "transactionId", ""));
+        code = api_access_require(call, ACCESS_TOPIC, topic_of(call, row), ACCESS_PUB);
+        if (code == ADMIN_DONE)
+            code = api_call_run(call, call->route->command, &line);
+        if (json_count(call->answer) > 0 && code == ADMIN_DONE)
+            json_append(ended, json_share(json_at(call->answer, 0)));
+    }
+    if (code == ADMIN_DONE && json_count(ended) == 0)
+        code = api_call_fail(call, ADMIN_NOT_FOUND,
+            "no open transaction that you may see has this id; it may have ended");
+    json_release(api_call_take(call));
+    if (json_count(ended) > 0)
+        call->answer = json_share(ended);
+    json_release(ended);
+    return code;
+}
+
+int api_messages_resolve(struct api_call *call)
+{
+    const char *outcome = api_request_text(&call->request, "outcome", "");
+    struct api_line line;
+
+    if (strcmp(outcome, "commit") != 0 && strcmp(outcome, "rollback") != 0)
+        return api_call_fail(call, ADMIN_USAGE, "outcome must be commit or rollback");
+    api_call_line(call, &line);
+    api_call_flag(call, &line, outcome, "true");
+    if (call->caller.sees_all)
+        return api_call_run(call, call->route->command, &line);
+    api_call_flag(call, &line, "dry-run", "true");
+    int code = api_call_run(call, call->route->command, &line);
+    struct json_value *found = api_call_take(call);
+    if (code == ADMIN_DONE || code == ADMIN_NOT_FOUND)
+        code = resolve_visible(call, found, outcome);
+    json_release(found);
+    return code;
+}

@@ -1,0 +1,52 @@
+/* The route that shows an instance's mirrored topics. It runs `mirror status` without a source, so
+ * a request can never make a metadata node connect to another cluster. */
+#include "tools/api/api_handlers.h"
+
+/* The view has only the topics that the caller may see. `name` is a topic, or NULL for any. */
+static bool has_mirror(const struct admin_meta *meta, const char *name)
+{
+    const struct meta_row *row = NULL;
+
+    while (
+        (row = admin_view_next_of(&meta->view, META_TABLE_TOPIC, meta->instance.id, row)) != NULL) {
+        if (row->topic.mirror != META_MIRROR_NONE &&
+            (name == NULL || bytes_equal_text(row->topic.name, name)))
+            return true;
+    }
+    return false;
+}
+
+/* Only listed fields pass, so that a new field of the command cannot show a host to a user. */
+static struct json_value *topic_json(const struct api_call *call, const struct json_value *status)
+{
+    static const char *const keys[] = { "topic", "state", "mirror", "source", "queues", "copied",
+        "left", "skipped", "lagMs", "lastMessage" };
+    struct json_value *object = json_make_object();
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        if (json_get(status, keys[i]) != NULL)
+            json_put(object, keys[i], json_share(json_get(status, keys[i])));
+    }
+    if (call->caller.is_operator)
+        json_put_text(object, "runner", json_get_text(status, "runner", NULL));
+    return object;
+}
+
+int api_mirror_status(struct api_call *call)
+{
+    /* The name of an existing topic has no character that is special in the command's pattern. */
+    if (has_mirror(call->admin->service, api_request_text(&call->request, "topic", NULL))) {
+        int code = api_call_forward(call);
+
+        if (code != ADMIN_DONE)
+            return code;
+    }
+    struct json_value *status = api_call_take(call);
+    const struct json_value *topics = json_get(status, "topics");
+
+    call->answer = json_make_array();
+    for (size_t i = 0; i < json_count(topics); i++)
+        json_append(call->answer, topic_json(call, json_at(topics, i)));
+    json_release(status);
+    return ADMIN_DONE;
+}

@@ -1,0 +1,176 @@
+/* Describes the table of routes as OpenAPI paths. The schemas of the answers are written by hand in
+ * tools/console/openapi.json. */
+#include "base/text.h"
+#include "net/json.h"
+#include "net/proto/access_rule.h"
+#include "tools/api/api_route.h"
+
+#define LINE_BYTES 256
+
+static struct json_value *wrap(const char *key, struct json_value *child)
+{
+    struct json_value *object = json_make_object();
+
+    json_put(object, key, child);
+    return object;
+}
+
+static struct json_value *with_text(const char *key, const char *text)
+{
+    struct json_value *object = json_make_object();
+
+    json_put_text(object, key, text);
+    return object;
+}
+
+static struct json_value *array_of(struct json_value *items)
+{
+    struct json_value *schema = with_text("type", "array");
+
+    json_put(schema, "items", items);
+    return schema;
+}
+
+static struct json_value *reference(const char *name)
+{
+    char text[LINE_BYTES];
+
+    (void)text_format(text, sizeof(text), "#/components/schemas/%s", name);
+    return with_text("$ref", text);
+}
+
+static struct json_value *parameter_schema(
+    const struct api_route *route, const struct api_parameter *parameter)
+{
+    unsigned traits = parameter->traits;
+    char flag[API_FLAG_BYTES], text[LINE_BYTES];
+    struct json_value *schema = with_text("type", (traits & API_NUMBER) != 0 ? "integer"
+                                                  : (traits & API_BOOL) != 0 ? "boolean"
+                                                  : (traits & API_MAP) != 0  ? "object"
+                                                                             : "string");
+
+    if ((traits & API_LIST) != 0)
+        schema = array_of(schema);
+    api_route_flag(parameter->name, flag);
+    (void)text_format(text, sizeof(text), "As --%s of tidectl %s.%s", flag, route->command,
+        (traits & API_OPERATORS) != 0 ? " Only an operator may give it." : "");
+    if (strcmp(parameter->name, "confirm") == 0)
+        json_put_text(schema, "description", "The name or id after the instance's in the path.");
+    else if ((traits & (API_OWN | API_WORD)) == 0)
+        json_put_text(schema, "description", text);
+    return schema;
+}
+
+static void parameter_append(struct json_value *list, struct bytes name, const char *place,
+    bool is_required, struct json_value *schema)
+{
+    struct json_value *object = json_make_object();
+
+    json_put_bytes(object, "name", name);
+    json_put_text(object, "in", place);
+    if (is_required)
+        json_put_bool(object, "required", true);
+    json_put(object, "schema", schema);
+    json_append(list, object);
+}
+
+/* POST and PATCH take their parameters in a body. `body` is its schema. */
+static void parameter_put(const struct api_route *route, const struct api_parameter *parameter,
+    struct json_value *list, struct json_value *body)
+{
+    bool is_required = (parameter->traits & API_REQUIRED) != 0;
+    struct bytes name = bytes_from_text(parameter->name);
+
+    if (route->method[0] != 'P') {
+        parameter_append(list, name, "query", is_required, parameter_schema(route, parameter));
+        return;
+    }
+    json_put(json_get(body, "properties"), parameter->name, parameter_schema(route, parameter));
+    if (is_required)
+        json_append_bytes(json_get(body, "required"), name);
+}
+
+static void put_parameters(struct json_value *operation, const struct api_route *route)
+{
+    struct json_value *list = json_make_array(), *body = with_text("type", "object");
+
+    json_put(body, "required", json_make_array());
+    json_put(body, "properties", json_make_object());
+    for (const char *at = route->path; (at = strchr(at, '{')) != NULL; at++)
+        parameter_append(list, bytes_make(at + 1, strcspn(at + 1, "}")), "path", true,
+            with_text("type", "string"));
+    for (const struct api_parameter *at = route->parameters; at != NULL && at->name != NULL; at++)
+        parameter_put(route, at, list, body);
+    if (route->is_destructive)
+        parameter_put(route, api_route_parameter(route, "confirm"), list, body);
+    if (strcmp(route->method, "GET") != 0) {
+        parameter_put(route, api_route_parameter(route, "dryRun"), list, body);
+        json_append(list, with_text("$ref", "#/components/parameters/change"));
+    }
+    json_put(operation, "parameters", list);
+    if (route->method[0] == 'P')
+        json_put(operation, "requestBody",
+            wrap("content", wrap("application/json", wrap("schema", body))));
+    else
+        json_release(body);
+}
+
+static struct json_value *responses_json(const struct api_route *route)
+{
+    struct json_value *done = with_text("description", "OK"), *content = json_make_object();
+
+    if (route->schema == NULL)
+        json_put(content, "application/octet-stream", json_make_object());
+    else
+        json_put(content, "application/json",
+            wrap("schema", route->schema[0] == '[' ? array_of(reference(route->schema + 2))
+                                                   : reference(route->schema)));
+    if (api_route_parameter(route, "format") != NULL)
+        json_put(content, "text/csv", json_make_object());
+    json_put(done, "content", content);
+    struct json_value *responses = wrap("200", done);
+    json_put(responses, "default", with_text("$ref", "#/components/responses/refusal"));
+    return responses;
+}
+
+static struct json_value *operation_json(const struct api_route *route)
+{
+    static const char *const rights[] = { [API_RIGHT_OPERATOR] = "operator",
+        [API_RIGHT_MEMBER] = "member",
+        [API_RIGHT_FIGURES] = "figures",
+        [API_RIGHT_MANAGER] = "manager",
+        [API_RIGHT_TOPIC] = "topic",
+        [API_RIGHT_GROUP] = "group" };
+    struct json_value *operation = with_text("operationId", route->id);
+    char actions[ACCESS_ACTIONS_TEXT_BYTES];
+
+    json_put_text(operation, "summary", route->summary);
+    json_put_text(operation, "x-command", route->command);
+    json_put_text(operation, "x-right", rights[route->right]);
+    if (route->actions != 0) {
+        access_actions_format(route->actions, actions);
+        json_put_text(operation, "x-actions", actions);
+    }
+    if (route->is_destructive)
+        json_put_bool(operation, "x-destructive", true);
+    put_parameters(operation, route);
+    json_put(operation, "responses", responses_json(route));
+    return operation;
+}
+
+struct json_value *api_openapi_paths(void)
+{
+    struct json_value *paths = json_make_object();
+
+    for (const struct api_route *route = api_route_table; route->method != NULL; route++) {
+        char path[LINE_BYTES], method[8] = "";
+
+        (void)text_format(path, sizeof(path), "/%s", route->path);
+        for (size_t i = 0; route->method[i] != 0 && i + 1 < sizeof(method); i++)
+            method[i] = (char)(route->method[i] - 'A' + 'a');
+        if (json_get(paths, path) == NULL)
+            json_put(paths, path, json_make_object());
+        json_put(json_get(paths, path), method, operation_json(route));
+    }
+    return paths;
+}

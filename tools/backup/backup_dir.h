@@ -1,0 +1,60 @@
+/* The directory of a backup, mode 0700:
+ *
+ *   manifest.json            backup_manifest.h
+ *   catalog-GENERATION       core/catalog.h
+ *   SHARD-SEQ-EPOCH.blocks   one for each segment
+ *
+ * A run only adds: to the ends of files, new files, the next catalog. When all that is synced it
+ * replaces the manifest, and only then deletes what the new catalog does not name. So there is a
+ * whole backup at every moment. One run writes at a time, and none reads meanwhile (flock).
+ *
+ * Functions that give an int give an enum admin_code, and have said what is wrong. */
+#pragma once
+
+#include "tools/admin/admin.h"
+#include "tools/backup/core/catalog.h"
+#include "tools/backup/core/walk.h"
+
+#define BACKUP_NAME_BYTES 80
+
+struct backup_dir {
+    struct admin *admin;
+    const char *path; /* borrowed */
+    int descriptor;
+    struct catalog catalog; /* generation 0: no run has ended yet */
+    char *encoded;          /* which it borrows from */
+    size_t encoded_bytes;
+};
+
+/* To write, it is made if need be, and may have no backup yet. */
+int backup_dir_open(struct backup_dir *dir, struct admin *admin, const char *path, bool to_write);
+void backup_dir_close(struct backup_dir *dir);
+/* `catalog`, whose files are synced, is the backup from now on. */
+int backup_dir_commit(
+    struct backup_dir *dir, const struct catalog *catalog, uint64_t *out_dropped_bytes);
+void backup_dir_piece_name(const struct catalog_piece *piece, char out[BACKUP_NAME_BYTES]);
+/* Says errno's words. */
+int backup_dir_fail(const struct backup_dir *dir, const char *name);
+
+/* Reads the blocks of one file after the other. */
+struct backup_dir_file {
+    int descriptor;
+    struct walk walk;
+    uint64_t offset, end;       /* of what comes next, and of what is read */
+    struct block_header header; /* of the last block */
+    struct bytes block;         /* valid until the next */
+
+    /* private */
+    struct mem *mem;
+    uint8_t *buffer;
+    struct bytes window;
+};
+
+/* At the file's beginning, with `end` at its end. False: see errno. */
+bool backup_dir_file_open(struct backup_dir_file *file, const struct backup_dir *dir,
+    const struct catalog_piece *piece, bool to_write);
+/* As walk_step(), and IO. Before the first call `offset`, `end` and `walk` may be set. */
+MUST_USE enum status backup_dir_file_next(struct backup_dir_file *file);
+/* At `offset`, which moves. False: see errno. */
+bool backup_dir_file_write(struct backup_dir_file *file, struct bytes blocks);
+void backup_dir_file_close(struct backup_dir_file *file);

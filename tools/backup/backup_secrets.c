@@ -1,0 +1,189 @@
+/* See backup_secrets.h. */
+#include "tools/backup/backup_secrets.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "meta/security/seal.h"
+#include "tools/tidectl/tool.h"
+
+#define ENTRY_BYTES_MIN 9u
+
+struct purpose {
+    char text[7];
+    struct uuid cluster;
+};
+
+static struct purpose purpose_of(struct uuid cluster)
+{
+    return (struct purpose){ { 'b', 'a', 'c', 'k', 'u', 'p', '/' }, cluster };
+}
+
+/* getpass() turns the echo off, and on again. */
+static bool ask(const char *prompt, struct backup_passphrase *out)
+{
+    char *typed = getpass(prompt);
+
+    if (typed == NULL)
+        return false;
+    (void)text_copy(out->text, sizeof(out->text), bytes_from_text(typed));
+    explicit_bzero(typed, strlen(typed));
+    return true;
+}
+
+static int read_line(const char *path, struct backup_passphrase *out)
+{
+    FILE *file = fopen(path, "re"); /* a pipe will do */
+
+    if (file == NULL)
+        return tool_fail(ADMIN_USAGE, "--passphrase-file", NULL, "%s cannot be read", path);
+    if (fgets(out->text, sizeof(out->text), file) == NULL)
+        out->text[0] = 0;
+    (void)fclose(file);
+    out->text[strcspn(out->text, "\r\n")] = 0;
+    return ADMIN_DONE;
+}
+
+int backup_secrets_passphrase(UNUSED struct admin *admin, const struct admin_args *args,
+    bool is_new, struct backup_passphrase *out)
+{
+    const char *path = admin_args_text(args, "passphrase-file", NULL);
+    struct backup_passphrase again = { "" };
+
+    if (path != NULL) {
+        int code = read_line(path, out);
+
+        if (code != ADMIN_DONE)
+            return code;
+    } else if (!isatty(STDIN_FILENO) || !ask("Passphrase of the backup: ", out)) {
+        return tool_fail(ADMIN_USAGE, "passphrase",
+            is_new ? "use --passphrase-file FILE"
+                   : "use --passphrase-file FILE; if the passphrase is lost, restore with "
+                     "--new-secrets",
+            "the secrets need a passphrase, but there is no terminal to ask for it");
+    } else if (is_new &&
+               (!ask("Repeat the passphrase: ", &again) || strcmp(again.text, out->text) != 0)) {
+        return tool_fail(ADMIN_USAGE, "passphrase", NULL, "the two passphrases do not match");
+    }
+    explicit_bzero(&again, sizeof(again));
+    size_t size_bytes = strlen(out->text);
+    if (is_new &&
+        (size_bytes < BACKUP_PASSPHRASE_BYTES_MIN || size_bytes > BACKUP_PASSPHRASE_BYTES_MAX))
+        return tool_fail(ADMIN_USAGE, "passphrase", NULL,
+            "the passphrase must have %d to %d characters", BACKUP_PASSPHRASE_BYTES_MIN,
+            BACKUP_PASSPHRASE_BYTES_MAX);
+    return ADMIN_DONE;
+}
+
+struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase *passphrase,
+    struct uuid cluster, struct bytes plain)
+{
+    size_t size_bytes = SEAL_SALT_BYTES + SEAL_OVERHEAD_BYTES + plain.size_bytes;
+    struct writer out = writer_make(mem_alloc(env->mem, size_bytes), size_bytes);
+    const struct purpose purpose = purpose_of(cluster);
+    uint8_t salt[SEAL_SALT_BYTES];
+    struct seal_key key;
+
+    env_secret(env, salt, sizeof(salt));
+    seal_key_derive(bytes_from_text(passphrase->text), salt, &key);
+    writer_copy(&out, salt, sizeof(salt));
+    seal_wrap(env, &key, BACKUP_BYTES(purpose), plain, &out);
+    explicit_bzero(&key, sizeof(key));
+    ASSERT(!out.failed);
+    return writer_slice(&out);
+}
+
+static MUST_USE enum status list_decode(struct bytes plain, struct backup_secrets *out)
+{
+    for (struct reader in = { plain }; reader_left(&in) > 0; out->count++) {
+        struct backup_secret *secret = &out->list[out->count];
+
+        if (reader_u64_le(&in, &secret->user) != STATUS_OK ||
+            reader_blob(&in, NAME_BYTES_MAX, &secret->key) != STATUS_OK ||
+            (out->count > 0 && secret->user <= secret[-1].user))
+            return STATUS_CORRUPT;
+    }
+    return STATUS_OK;
+}
+
+enum status backup_secrets_open(struct mem *mem, const struct backup_passphrase *passphrase,
+    const struct catalog *catalog, struct backup_secrets *out)
+{
+    const struct purpose purpose = purpose_of(catalog->cluster);
+    struct reader in = { catalog->secrets };
+    uint8_t salt[SEAL_SALT_BYTES];
+    struct seal_key key;
+
+    *out = (struct backup_secrets){ .plain_bytes = catalog->secrets.size_bytes };
+    if (reader_copy(&in, salt, sizeof(salt)) != STATUS_OK)
+        return STATUS_CORRUPT;
+    out->plain = (uint8_t *)mem_alloc(mem, out->plain_bytes);
+    out->list = (struct backup_secret *)mem_alloc(
+        mem, (out->plain_bytes / ENTRY_BYTES_MIN + 1) * sizeof(out->list[0]));
+    struct writer plain = writer_make(out->plain, out->plain_bytes);
+    seal_key_derive(bytes_from_text(passphrase->text), salt, &key);
+    enum status status = seal_unwrap(&key, BACKUP_BYTES(purpose), in.rest, &plain);
+    explicit_bzero(&key, sizeof(key));
+    if (status == STATUS_OK)
+        status = list_decode(writer_slice(&plain), out);
+    if (status != STATUS_OK)
+        backup_secrets_deinit(out, mem);
+    return status;
+}
+
+int backup_secrets_unlock(struct admin *admin, const struct admin_args *args,
+    const struct catalog *catalog, struct backup_secrets *out)
+{
+    struct backup_passphrase passphrase;
+
+    ADMIN_TRY(backup_secrets_passphrase(admin, args, false, &passphrase));
+    enum status status = backup_secrets_open(admin->mem, &passphrase, catalog, out);
+    explicit_bzero(&passphrase, sizeof(passphrase));
+    if (status == STATUS_OK)
+        return ADMIN_DONE;
+    return tool_fail(status == STATUS_DENIED ? ADMIN_DENIED : ADMIN_CHECK_FAILED, "passphrase",
+        "if the passphrase is lost, restore with --new-secrets", "%s",
+        status == STATUS_DENIED ? "wrong passphrase for this backup"
+                                : "cannot decrypt the secrets of this backup");
+}
+
+static int user_compare(const void *user, const void *secret)
+{
+    uint64_t a = *(const uint64_t *)user, b = ((const struct backup_secret *)secret)->user;
+
+    return (a > b) - (a < b);
+}
+
+struct bytes backup_secrets_find(const struct backup_secrets *secrets, struct user_id user)
+{
+    if (secrets->count == 0)
+        return BYTES_NONE;
+    const struct backup_secret *found = (const struct backup_secret *)bsearch(
+        &user.value, secrets->list, secrets->count, sizeof(*found), user_compare);
+    return found == NULL ? BYTES_NONE : found->key;
+}
+
+bool backup_secrets_recall_key(
+    const struct backup_secrets *secrets, struct instance_id instance, struct meta_receipt_key *out)
+{
+    struct bytes key =
+        backup_secrets_find(secrets, (struct user_id){ instance.value | BACKUP_KEY_BIT });
+
+    if (key.size_bytes != sizeof(out->key))
+        return false;
+    out->id = BACKUP_KEY_ID;
+    memcpy(out->key, key.base, sizeof(out->key));
+    return true;
+}
+
+void backup_secrets_deinit(struct backup_secrets *secrets, struct mem *mem)
+{
+    if (secrets->plain != NULL)
+        explicit_bzero(secrets->plain, secrets->plain_bytes);
+    mem_free(mem, secrets->plain);
+    mem_free(mem, secrets->list);
+    *secrets = (struct backup_secrets){ 0 };
+}

@@ -1,0 +1,77 @@
+/* Goal: a catalog comes back as it was, and none that is damaged or does not fit together does.
+ * Method: each byte is flipped; each rule is broken under a right checksum. */
+#include "tools/backup/tests/backup_fixture.h"
+
+static struct backup_fixture fixture;
+static struct mem mem;
+
+static void setup(void)
+{
+    mem_init(&mem, 0);
+    backup_fixture_init(&fixture);
+}
+
+static void teardown(void)
+{
+    mem_deinit(&mem);
+}
+
+/* And undoes what was changed. */
+static enum status round_trip(void)
+{
+    struct catalog again;
+    size_t size_bytes;
+    uint8_t *bytes = catalog_encode(&mem, &fixture.catalog, &size_bytes);
+    enum status status = catalog_decode(&mem, bytes_make(bytes, size_bytes), &again);
+
+    catalog_deinit(&again, &mem);
+    mem_free(&mem, bytes);
+    backup_fixture_init(&fixture);
+    return status;
+}
+
+TestSuite(catalog, .init = setup, .fini = teardown);
+
+Test(catalog, comes_back_and_no_flipped_or_missing_byte_passes)
+{
+    struct catalog_part part = { 0 };
+    struct catalog again;
+    size_t size_bytes;
+    uint8_t *bytes = catalog_encode(&mem, &fixture.catalog, &size_bytes);
+
+    for (size_t i = 0; i < size_bytes; i++) {
+        bytes[i] ^= 0x10;
+        cr_assert_eq(catalog_decode(&mem, bytes_make(bytes, size_bytes), &again), STATUS_CORRUPT);
+        bytes[i] ^= 0x10;
+        cr_assert_eq(catalog_decode(&mem, bytes_make(bytes, i), &again), STATUS_CORRUPT);
+    }
+    cr_assert_eq(catalog_decode(&mem, bytes_make(bytes, size_bytes), &again), STATUS_OK);
+    cr_expect_arr_eq(again.pieces, &fixture.piece, sizeof(fixture.piece));
+    cr_assert(catalog_next_part(&again, &part));
+    cr_expect(bytes_equal_text(part.instance->name, "shop"));
+    cr_expect(part.user_count == 1 && part.topic_count == 0 && part.end_piece == 1);
+    cr_expect_not(catalog_next_part(&again, &part));
+    catalog_deinit(&again, &mem);
+    mem_free(&mem, bytes);
+}
+
+Test(catalog, what_does_not_fit_together_is_refused)
+{
+    uint64_t *const numbers[] = { &fixture.rows[1].user.instance.value, &fixture.shard.id,
+        &fixture.shard.end, &fixture.shard.piece_count, &fixture.piece.base, &fixture.piece.end,
+        &fixture.piece.next };
+
+    cr_expect_eq(round_trip(), STATUS_OK);
+    for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
+        ++*numbers[i];
+        cr_expect_eq(round_trip(), STATUS_CORRUPT, "%zu", i);
+    }
+    fixture.rows[0].instance.shard_count = 2;
+    cr_expect_eq(round_trip(), STATUS_CORRUPT);
+    fixture.rows[1] = (struct meta_row){ .table = META_TABLE_NODE };
+    cr_expect_eq(round_trip(), STATUS_CORRUPT);
+    fixture.rows[0].instance.retention_ms = UINT64_MAX;
+    cr_expect_eq(round_trip(), STATUS_CORRUPT);
+    fixture.catalog.head.format = FORMAT_LAST + 1;
+    cr_expect_eq(round_trip(), STATUS_VERSION);
+}

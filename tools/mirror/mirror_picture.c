@@ -1,0 +1,539 @@
+/* See mirror_picture.h. */
+#include "tools/mirror/mirror_picture.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/text.h"
+#include "meta/state/rules/name_rule.h"
+#include "meta/state/rules/row_rule.h"
+#include "tools/mirror/mirror_problem.h"
+
+/* The picture's size follows from the catalog and the view, which have limits of their own. */
+#define ARENA_BYTES (SIZE_MAX / 2)
+
+static void *array_make(struct mirror_picture *picture, size_t count, size_t item_bytes)
+{
+    void *array = arena_alloc(&picture->arena, (count + 1) * item_bytes);
+
+    ASSERT(array != NULL);
+    return array;
+}
+
+#define ARRAY_OF(type, picture, count) ((type *)array_make(picture, count, sizeof(type)))
+
+/* ---- the target's rows ----------------------------------------------------------------------- */
+
+static int name_order(struct bytes a, struct bytes b)
+{
+    size_t common_bytes = u64_min(a.size_bytes, b.size_bytes);
+    int order = common_bytes == 0 ? 0 : memcmp(a.base, b.base, common_bytes);
+
+    return order != 0 ? order : (a.size_bytes > b.size_bytes) - (a.size_bytes < b.size_bytes);
+}
+
+static int topic_row_compare(const void *a, const void *b)
+{
+    return name_order(((const struct meta_topic *)a)->name, ((const struct meta_topic *)b)->name);
+}
+
+static int group_row_compare(const void *a, const void *b)
+{
+    return name_order(((const struct meta_group *)a)->name, ((const struct meta_group *)b)->name);
+}
+
+static void rows_copy(struct mirror_picture *picture, const struct mirror_target *target)
+{
+    const struct admin_view *view = &target->meta->view;
+    struct arena *arena = &picture->arena;
+    const struct meta_row *row = NULL;
+    uint32_t topic_count = 0, group_count = 0;
+
+    while ((row = admin_view_next_of(view, META_TABLE_TOPIC, target->instance, row)) != NULL)
+        topic_count++;
+    while ((row = admin_view_next_of(view, META_TABLE_GROUP, target->instance, row)) != NULL)
+        group_count++;
+    struct meta_topic *topic = ARRAY_OF(struct meta_topic, picture, topic_count);
+    struct meta_group *group = ARRAY_OF(struct meta_group, picture, group_count);
+
+    picture->topic_rows = topic;
+    picture->topic_row_count = topic_count;
+    picture->group_rows = group;
+    picture->group_row_count = group_count;
+    for (; (row = admin_view_next_of(view, META_TABLE_TOPIC, target->instance, row)) != NULL;
+        topic++) {
+        *topic = row->topic;
+        topic->name = arena_copy(arena, topic->name);
+        topic->mirror_source = arena_copy(arena, topic->mirror_source);
+        topic->mirror_queues = arena_copy(arena, topic->mirror_queues);
+    }
+    for (; (row = admin_view_next_of(view, META_TABLE_GROUP, target->instance, row)) != NULL;
+        group++) {
+        *group = row->group;
+        group->name = arena_copy(arena, group->name);
+    }
+    qsort(picture->topic_rows, topic_count, sizeof(*topic), topic_row_compare);
+    qsort(picture->group_rows, group_count, sizeof(*group), group_row_compare);
+}
+
+const struct meta_topic *mirror_picture_row(const struct mirror_picture *picture, struct bytes name)
+{
+    const struct meta_topic key = { .name = name };
+
+    return (const struct meta_topic *)bsearch(
+        &key, picture->topic_rows, picture->topic_row_count, sizeof(key), topic_row_compare);
+}
+
+static const struct meta_group *group_row(const struct mirror_picture *picture, struct bytes name)
+{
+    const struct meta_group key = { .name = name };
+
+    return (const struct meta_group *)bsearch(
+        &key, picture->group_rows, picture->group_row_count, sizeof(key), group_row_compare);
+}
+
+static int group_compare(const void *name, const void *group)
+{
+    return name_order(
+        *(const struct bytes *)name, ((const struct mirror_picture_group *)group)->source->name);
+}
+
+const struct mirror_picture_group *mirror_picture_group(
+    const struct mirror_picture *picture, struct bytes name)
+{
+    return (const struct mirror_picture_group *)bsearch(
+        &name, picture->groups, picture->group_count, sizeof(*picture->groups), group_compare);
+}
+
+/* ---- lanes ----------------------------------------------------------------------------------- */
+
+/* Returns the cursors of one topic. They are borrowed from the picture. */
+static struct mirror_cursors cursors_of(const struct mirror_picture *picture, struct topic_id topic)
+{
+    const struct mirror_cursors *all = &picture->cursors;
+    const struct mirror_cursor *first = mirror_target_cursor_from(all, topic, 0);
+    const struct mirror_cursor *end =
+        mirror_target_cursor_from(all, (struct topic_id){ topic.value + 1 }, 0);
+
+    return (struct mirror_cursors){ all->all + (first - all->all), (uint32_t)(end - first) };
+}
+
+static const struct mirror_cursor *cursor_find(
+    const struct mirror_picture *picture, const struct mirror_lane *lane)
+{
+    const struct mirror_cursors own = cursors_of(picture, lane->topic);
+    const struct mirror_cursor *found = mirror_target_cursor_from(&own, lane->topic, lane->key);
+
+    return found < own.all + own.count && found->lane.key == lane->key ? found : NULL;
+}
+
+/* A queue of a topic has only one lane. Returns its cursor, whatever key that has, or NULL. */
+static const struct mirror_cursor *cursor_of_queue(
+    const struct mirror_picture *picture, const struct mirror_lane *lane)
+{
+    const struct mirror_cursors own = cursors_of(picture, lane->topic);
+
+    for (uint32_t i = 0; i < own.count; i++) {
+        if (own.all[i].lane.queue == lane->queue)
+            return &own.all[i];
+    }
+    return NULL;
+}
+
+static int lane_compare(const void *left, const void *right)
+{
+    const struct mirror_lane *a = &((const struct mirror_picture_lane *)left)->lane;
+    const struct mirror_lane *b = &((const struct mirror_picture_lane *)right)->lane;
+
+    if (a->queue != b->queue)
+        return a->queue < b->queue ? -1 : 1;
+    return (a->key > b->key) - (a->key < b->key);
+}
+
+static void lane_place(const struct mirror_picture *picture, uint32_t shard_count,
+    struct mirror_picture_topic *topic, uint32_t index)
+{
+    struct mirror_picture_lane *lane = &topic->lanes[index];
+    const struct meta_topic *row = topic->row;
+    uint32_t place;
+
+    lane->source = &topic->source->queues[index];
+    if (topic->group != NULL)
+        lane->lane = mirror_layout_group_lane(topic->source, topic->group->id, shard_count, index);
+    else if (row != NULL && row->mirror != META_MIRROR_NONE &&
+             topic->verdict != MIRROR_OTHER_SOURCE &&
+             mirror_layout_place(row->mirror_queues, lane->source, &place))
+        lane->lane = mirror_layout_topic_lane(row, shard_count, place, lane->source->key);
+    else
+        return;
+    lane->cursor = cursor_find(picture, &lane->lane);
+    if (lane->cursor == NULL && topic->kind == MIRROR_TOPIC) {
+        lane->cursor = cursor_of_queue(picture, &lane->lane);
+        if (lane->cursor != NULL)
+            topic->verdict = MIRROR_REPLACED;
+    }
+    if (lane->cursor != NULL)
+        lane->lane = lane->cursor->lane;
+}
+
+/* `id` is the topic whose cursors are listed even without a queue at the source, or 0. */
+static void lanes_make(struct mirror_picture *picture, uint32_t shard_count,
+    struct mirror_picture_topic *topic, struct topic_id id)
+{
+    const struct mirror_cursors own = cursors_of(picture, id);
+    uint32_t queue_count = topic->source == NULL ? 0 : topic->source->queue_count;
+    bool *is_used = ARRAY_OF(bool, picture, own.count);
+
+    topic->lanes = ARRAY_OF(struct mirror_picture_lane, picture, queue_count + own.count);
+    topic->lane_count = queue_count;
+    for (uint32_t i = 0; i < queue_count; i++) {
+        lane_place(picture, shard_count, topic, i);
+        if (own.count > 0 && topic->lanes[i].cursor != NULL)
+            is_used[topic->lanes[i].cursor - own.all] = true;
+    }
+    for (uint32_t i = 0; i < own.count; i++) {
+        if (!is_used[i])
+            topic->lanes[topic->lane_count++] =
+                (struct mirror_picture_lane){ .lane = own.all[i].lane, .cursor = &own.all[i] };
+    }
+    for (uint32_t i = 0; i < topic->lane_count; i++)
+        topic->lanes[i].is_asked = picture->source != NULL;
+    qsort(topic->lanes + queue_count, topic->lane_count - queue_count, sizeof(*topic->lanes),
+        lane_compare);
+}
+
+uint64_t mirror_picture_left(const struct mirror_picture_lane *lane)
+{
+    const struct mirror_queue *queue = lane->source;
+    uint64_t end = queue != NULL ? queue->max_offset : 0;
+    uint64_t next = queue != NULL ? queue->min_offset : 0;
+
+    if (lane->cursor != NULL) {
+        next = lane->cursor->next;
+        if (queue == NULL || !queue->is_seen)
+            end = u64_max(end, lane->cursor->source_end);
+    }
+    return end - u64_min(next, end);
+}
+
+/* ---- verdicts -------------------------------------------------------------------------------- */
+
+static const char *topic_refusal(
+    const struct mirror_topic *topic, const struct mirror_target *target)
+{
+    uint32_t format = mirror_target_has_settings(target) ? FORMAT_SETTINGS : FORMAT_MIRROR;
+    const char *refusal = name_rule_topic(topic->name, format);
+    struct meta_topic settings = topic->settings;
+    char map[MIRROR_MAP_BYTES];
+
+    settings.queue_count = topic->queue_count;
+    if (refusal == NULL && settings.type == META_TOPIC_LITE)
+        refusal = "a mirror does not copy lite topics";
+    if (refusal == NULL)
+        refusal = row_rule_topic(&settings);
+    if (refusal == NULL && !mirror_layout_map(topic, map))
+        refusal = "the list of a topic's brokers has at most 4096 characters and no name with ','";
+    return refusal;
+}
+
+static void groups_relate(struct mirror_picture *picture)
+{
+    picture->group_count = picture->catalog.group_count;
+    picture->groups = ARRAY_OF(struct mirror_picture_group, picture, picture->group_count);
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        struct mirror_picture_group *group = &picture->groups[i];
+
+        group->source = &picture->catalog.groups[i];
+        group->row = group_row(picture, group->source->name);
+        if (group->row == NULL)
+            group->refusal = name_rule_group(group->source->name, FORMAT_MIRROR);
+        if (group->row == NULL && group->refusal == NULL)
+            group->refusal = row_rule_group(&group->source->settings);
+    }
+}
+
+static void group_topic_relate(
+    struct mirror_picture *picture, uint32_t shard_count, struct mirror_picture_topic *topic)
+{
+    struct bytes name = topic->source->group;
+    const struct mirror_picture_group *group = mirror_picture_group(picture, name);
+
+    topic->group = group_row(picture, name);
+    topic->is_deferred =
+        mirror_layout_is_deferred(topic->source, picture->source->is_tidemq, shard_count);
+    topic->refusal = group != NULL ? group->refusal : NULL;
+    if (topic->group != NULL)
+        topic->verdict = MIRROR_RESUMABLE;
+    else
+        topic->verdict = topic->refusal != NULL ? MIRROR_NOT_ALLOWED : MIRROR_NEW;
+    lanes_make(picture, shard_count, topic, (struct topic_id){ 0 });
+}
+
+static bool topic_relate(struct mirror_picture *picture, struct mirror_target *target,
+    struct mirror_picture_topic *topic, struct mirror_problem *problem)
+{
+    const struct meta_topic *row = mirror_picture_row(picture, topic->name);
+    bool is_marked = row != NULL && row->mirror != META_MIRROR_NONE;
+    struct mirror_facts facts = { .source = topic->source,
+        .row = row,
+        .identity = picture->catalog.identity,
+        .has_silent_brokers = picture->catalog.silent_brokers.size_bytes > 0 };
+
+    topic->row = row;
+    if (topic->source != NULL && !is_marked)
+        topic->refusal = topic_refusal(topic->source, target);
+    facts.is_allowed = topic->refusal == NULL;
+    if (row != NULL && !is_marked &&
+        !mirror_target_has_messages(target, row, &facts.has_messages, problem))
+        return false;
+    topic->verdict = picture->source == NULL ? MIRROR_RESUMABLE : mirror_layout_verdict(&facts);
+    bool is_ours = is_marked && topic->verdict != MIRROR_OTHER_SOURCE;
+    lanes_make(picture, target->shard_count, topic, is_ours ? row->id : (struct topic_id){ 0 });
+    return true;
+}
+
+/* Adds a group's dead letters or retries, as the target alone knows them. */
+static void group_topic_add(struct mirror_picture *picture, uint32_t shard_count,
+    const struct meta_group *group, enum mirror_kind kind)
+{
+    struct topic_id id = kind == MIRROR_DEAD ? topic_dead(group->id) : topic_retry(group->id);
+    char name[NAME_BYTES_MAX + 16];
+
+    if (cursors_of(picture, id).count == 0)
+        return;
+    struct mirror_picture_topic *topic = &picture->topics[picture->topic_count++];
+
+    (void)text_format(name, sizeof(name), "%s%.*s", kind == MIRROR_DEAD ? "%DLQ%" : "%RETRY%",
+        MIRROR_TEXT(group->name));
+    *topic = (struct mirror_picture_topic){ .kind = kind,
+        .name = arena_copy(&picture->arena, bytes_from_text(name)),
+        .group = group,
+        .verdict = MIRROR_RESUMABLE };
+    lanes_make(picture, shard_count, topic, id);
+}
+
+static bool is_mirror_of_source(const struct mirror_picture *picture, const struct meta_topic *row)
+{
+    const struct mirror_selection *selection = &picture->selection;
+
+    return row->mirror != META_MIRROR_NONE &&
+           (picture->source == NULL ||
+               bytes_equal(row->mirror_source, picture->catalog.identity)) &&
+           (selection->has == NULL || selection->has(selection->context, row->name));
+}
+
+static bool topics_relate(
+    struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+    bool *is_listed = ARRAY_OF(bool, picture, picture->topic_row_count);
+    uint32_t group_count = picture->source == NULL ? picture->group_row_count : 0;
+
+    picture->topics = ARRAY_OF(struct mirror_picture_topic, picture,
+        catalog->topic_count + picture->topic_row_count + 2 * group_count);
+    for (uint32_t i = 0; i < catalog->topic_count; i++) {
+        struct mirror_picture_topic *topic = &picture->topics[picture->topic_count++];
+
+        topic->source = &catalog->topics[i];
+        topic->name = topic->source->name;
+        topic->kind = topic->source->kind;
+        if (topic->kind != MIRROR_TOPIC)
+            group_topic_relate(picture, target->shard_count, topic);
+        else if (!topic_relate(picture, target, topic, problem))
+            return false;
+        if (topic->row != NULL)
+            is_listed[topic->row - picture->topic_rows] = true;
+    }
+    for (uint32_t i = 0; i < picture->topic_row_count; i++) {
+        if (is_listed[i] || !is_mirror_of_source(picture, &picture->topic_rows[i]))
+            continue;
+        struct mirror_picture_topic *topic = &picture->topics[picture->topic_count++];
+
+        topic->name = picture->topic_rows[i].name;
+        if (!topic_relate(picture, target, topic, problem))
+            return false;
+    }
+    for (uint32_t i = 0; i < group_count; i++) {
+        group_topic_add(picture, target->shard_count, &picture->group_rows[i], MIRROR_DEAD);
+        group_topic_add(picture, target->shard_count, &picture->group_rows[i], MIRROR_RETRY);
+    }
+    return true;
+}
+
+/* ---- positions ------------------------------------------------------------------------------- */
+
+static struct mirror_position position_question(const struct mirror_picture *picture,
+    const struct mirror_picture_group *group, const struct mirror_commit *commit)
+{
+    const struct mirror_picture_topic *topic = &picture->topics[commit->topic];
+    const struct mirror_picture_lane *lane = &topic->lanes[commit->queue];
+    struct mirror_position position = {
+        .lane = lane->lane, .source_offset = commit->offset, .offset = MIRROR_NO_OFFSET
+    };
+
+    if (topic->kind == MIRROR_DEAD || topic->is_deferred)
+        return position;
+    position.outcome = MIRROR_POSITION_NO_LANE;
+    if (group->row != NULL && lane->cursor != NULL) {
+        position.group = group->row->id;
+        position.is_question = 1;
+    }
+    return position;
+}
+
+bool mirror_picture_ask_positions(
+    struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem)
+{
+    size_t count = 0;
+    uint32_t asked_count = 0;
+
+    for (uint32_t i = 0; i < picture->group_count; i++)
+        count += picture->groups[i].source->commit_count;
+    struct mirror_position *all = ARRAY_OF(struct mirror_position, picture, count), *next = all;
+    struct mirror_position *asked = ARRAY_OF(struct mirror_position, picture, count);
+
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        struct mirror_picture_group *group = &picture->groups[i];
+
+        group->positions = next;
+        for (uint32_t k = 0; k < group->source->commit_count; k++, next++) {
+            *next = position_question(picture, group, &group->source->commits[k]);
+            if (next->is_question)
+                asked[asked_count++] = *next;
+        }
+    }
+    if (!mirror_target_positions(target, asked, asked_count, problem))
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        if (all[i].is_question)
+            all[i] = *asked++;
+    }
+    return true;
+}
+
+/* ---- the whole ------------------------------------------------------------------------------- */
+
+bool mirror_picture_has_mirrors(const struct mirror_picture *picture)
+{
+    for (uint32_t i = 0; i < picture->topic_row_count; i++) {
+        if (picture->topic_rows[i].mirror != META_MIRROR_NONE)
+            return true;
+    }
+    return false;
+}
+
+bool mirror_picture_has_switched(const struct mirror_picture *picture)
+{
+    for (uint32_t i = 0; i < picture->topic_row_count; i++) {
+        if (picture->topic_rows[i].mirror == META_MIRROR_SWITCHED)
+            return true;
+    }
+    return false;
+}
+
+bool mirror_picture_has_settings(const struct mirror_picture *picture)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+
+    for (uint32_t i = 0; i < catalog->topic_count; i++) {
+        if (catalog->topics[i].settings.write_queue_count != 0)
+            return true;
+    }
+    for (uint32_t i = 0; i < catalog->group_count; i++) {
+        if (catalog->groups[i].settings.is_paused)
+            return true;
+    }
+    return (catalog->delay_levels[0] != 0 &&
+               strcmp(catalog->delay_levels, DELAY_LEVELS_DEFAULT) != 0) ||
+           (catalog->max_pull_messages != 0 && catalog->max_pull_messages != PULL_MESSAGES_DEFAULT);
+}
+
+static bool is_registered(const struct mirror_catalog *catalog, struct bytes broker)
+{
+    for (uint32_t i = 0; i < catalog->broker_count; i++) {
+        if (bytes_equal(catalog->brokers[i], broker))
+            return true;
+    }
+    return false;
+}
+
+static void absent_brokers_find(struct mirror_picture *picture)
+{
+    const struct mirror_catalog *catalog = &picture->catalog;
+
+    (void)text_copy(
+        picture->absent_brokers, sizeof(picture->absent_brokers), catalog->silent_brokers);
+    for (uint32_t i = 0; catalog->broker_count > 0 && i < picture->topic_row_count; i++) {
+        struct bytes map = picture->topic_rows[i].mirror_queues, broker;
+
+        if (!is_mirror_of_source(picture, &picture->topic_rows[i]))
+            continue;
+        while (mirror_layout_next_broker(&map, &broker)) {
+            if (!is_registered(catalog, broker))
+                mirror_problem_list(picture->absent_brokers, broker);
+        }
+    }
+}
+
+bool mirror_picture_retake_target(
+    struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem)
+{
+    struct mem *mem = target->meta->admin->mem;
+
+    arena_reset(&picture->arena);
+    mem_free(mem, picture->cursors.all);
+    picture->cursors = (struct mirror_cursors){ 0 };
+    picture->topic_count = picture->group_count = 0;
+    if (!mirror_target_look(target, problem))
+        return false;
+    rows_copy(picture, target);
+    absent_brokers_find(picture);
+    /* An instance without mirrors and groups has no cursors, and a question would wake it. */
+    if (!mirror_picture_has_mirrors(picture) && picture->group_row_count == 0)
+        picture->cursors.all =
+            (struct mirror_cursor *)mem_alloc(mem, sizeof(*picture->cursors.all));
+    else if (!mirror_target_cursors(target, NULL, 0, &picture->cursors, problem))
+        return false;
+    groups_relate(picture);
+    return topics_relate(picture, target, problem);
+}
+
+static bool source_look(
+    struct mirror_picture *picture, unsigned parts, struct mirror_problem *problem)
+{
+    struct mirror_source *source = picture->source;
+    struct mirror_catalog *catalog = &picture->catalog;
+
+    if (!source->ops->catalog(source, &picture->selection, catalog, problem) ||
+        !source->ops->look(source, catalog, problem))
+        return false;
+    if ((parts & (MIRROR_PICTURE_GROUPS | MIRROR_PICTURE_POSITIONS)) != 0 &&
+        !source->ops->look_groups(source, catalog, problem))
+        return false;
+    return (parts & MIRROR_PICTURE_SURVEY) == 0 || source->ops->survey(source, catalog, problem);
+}
+
+bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *source,
+    struct mirror_target *target, const struct mirror_selection *selection, unsigned parts,
+    struct mirror_problem *problem)
+{
+    struct mem *mem = target->meta->admin->mem;
+
+    *picture = (struct mirror_picture){ .source = source, .selection = *selection };
+    arena_init(&picture->arena, mem, ARENA_BYTES);
+    arena_init(&picture->catalog.arena, mem, ARENA_BYTES);
+    if (source != NULL && !source_look(picture, parts, problem))
+        return false;
+    picture->has_source = source != NULL;
+    return mirror_picture_retake_target(picture, target, problem) &&
+           ((parts & MIRROR_PICTURE_POSITIONS) == 0 ||
+               mirror_picture_ask_positions(picture, target, problem));
+}
+
+void mirror_picture_free(struct mirror_picture *picture, struct mem *mem)
+{
+    arena_deinit(&picture->catalog.arena);
+    arena_deinit(&picture->arena);
+    mem_free(mem, picture->cursors.all);
+    picture->cursors.all = NULL;
+}

@@ -1,0 +1,17 @@
+/* Fills in and prints a struct mirror_problem. */
+#pragma once
+
+#include "tools/mirror/mirror_source.h"
+
+/* The arguments of "%.*s" for a struct bytes. */
+#define MIRROR_TEXT(text) (int)(text).size_bytes, (const char *)(text).base
+
+/* Returns false, so that a failing function can return its result. `hint` may be NULL. */
+bool mirror_problem_set(struct mirror_problem *problem, enum admin_code code, const char *hint,
+    const char *why, ...) PRINTF_LIKE(4, 5);
+/* Replaces the hint with one that needs formatting. Returns false. */
+bool mirror_problem_hint(struct mirror_problem *problem, const char *hint, ...) PRINTF_LIKE(2, 3);
+/* Prints the problem about `what` ("topic orders") as tool_fail() does. Returns its exit code. */
+int mirror_problem_print(const struct mirror_problem *problem, const char *what);
+/* Adds a name to a list such as "a, b", unless it is there. A long list ends with "...". */
+void mirror_problem_list(char list[MIRROR_TEXT_BYTES], struct bytes name);

@@ -1,0 +1,47 @@
+/* What the files of a run share. mirror_run.c has the rounds, mirror_run_rows.c follows the topics
+ * and groups of the source, mirror_run_settings.c follows their settings, mirror_run_flows.c begins
+ * lanes, mirror_run_positions.c copies the groups' positions, and mirror_run_outage.c decides how
+ * long to wait for a cluster. */
+#pragma once
+
+#include "tools/mirror/mirror_run.h"
+
+#define MIRROR_GOES_ON (-1) /* instead of an exit code */
+
+/* Notes that the outage is present in this round. `since_ms` is when it began, or 0 for now. */
+void mirror_run_outage(struct mirror_run *run, struct mirror_outage *outage,
+    const struct mirror_problem *problem, uint64_t since_ms);
+
+/* The same for the failure of a call. Returns MIRROR_GOES_ON if it is an outage. Any other failure
+ * is printed, and its exit code is returned. */
+int mirror_run_failure(struct mirror_run *run, struct mirror_outage *outage,
+    const struct mirror_problem *problem, uint64_t since_ms);
+/* Ends a round. Returns MIRROR_GOES_ON, or the exit code for an outage that has lasted too long. */
+int mirror_run_outages_judge(struct mirror_run *run);
+
+/* Returns the subject "KIND NAME", and creates it if there is none. `kind` may be empty. */
+struct mirror_subject *mirror_run_subject(
+    struct mirror_run *run, const char *kind, struct bytes name);
+void mirror_run_subject_remove(struct mirror_run *run, struct mirror_subject *subject);
+
+/* Creates the picture's missing topics and groups, and takes its target's side again if it has
+ * changed any. Precondition: the picture is not run->picture, which the flows use meanwhile. */
+bool mirror_run_rows_create(
+    struct mirror_run *run, struct mirror_picture *picture, struct mirror_problem *problem);
+/* Returns false for a group whose positions are all in topics that are not copied. */
+bool mirror_run_wants_group(const struct mirror_picture *picture, const struct mirror_group *group);
+/* Precondition: this is the run's first picture, and its rows are not created yet. */
+void mirror_run_settings_begin(struct mirror_run *run, const struct mirror_picture *picture);
+/* Takes over the settings that have changed at the source. Returns false only for an outage. */
+bool mirror_run_settings_follow(
+    struct mirror_run *run, struct mirror_picture *picture, struct mirror_problem *problem);
+/* Holds, stops and removes tracks by the verdicts of a new run->picture. */
+void mirror_run_rows_judge(struct mirror_run *run);
+/* Gives the last look at the source to the flows, and adds the flows that have become necessary. */
+void mirror_run_flows_feed(struct mirror_run *run);
+
+/* Sends the positions that have changed. */
+bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *problem);
+void mirror_run_positions_forget(struct mirror_run *run);
+/* Returns true if the group has left the source, so that its deferred retries may be copied. */
+bool mirror_run_has_left(struct mirror_run *run, const struct mirror_picture_group *group);

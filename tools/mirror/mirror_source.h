@@ -1,0 +1,208 @@
+/* The cluster that a mirror copies from: Apache RocketMQ, or another TideMQ cluster. The rest of
+ * the mirror sees a source only through this interface. A source is only read, never changed.
+ *
+ * Reads of messages are asynchronous. The other functions run the loop until they are done, and
+ * reads continue meanwhile. No function prints anything: a failure is described in a problem. */
+#pragma once
+
+#include "net/proto/delay_levels.h"
+#include "net/proto/mirror.h"
+#include "tools/admin/admin_meta.h"
+
+#define MIRROR_TEXT_BYTES 384
+
+/* What went wrong, and what the operator can do about it. */
+struct mirror_problem {
+    enum admin_code code; /* ADMIN_UNREACHABLE is the only one that a running mirror retries */
+    char why[MIRROR_TEXT_BYTES];
+    char hint[MIRROR_TEXT_BYTES];
+};
+
+/* ---- the catalog: what the source has -------------------------------------------------------- */
+
+enum mirror_kind {
+    MIRROR_TOPIC,
+    MIRROR_DEAD,  /* a group's dead letters */
+    MIRROR_RETRY, /* a group's retries; a group can have several such topics at the source */
+};
+
+struct mirror_queue {
+    struct bytes broker; /* its broker's name; empty at a TideMQ source */
+    uint32_t id;         /* at that broker */
+    /* For struct mirror_lane. It is unique among all queues of a group's retries. If the source can
+     * tell, the queues of a topic that was created again have new keys. */
+    uint64_t key;
+
+    /* These are set by look(). */
+    bool is_seen; /* false: its broker did not answer, and the rest is from an earlier look */
+    uint64_t min_offset, max_offset;
+    uint64_t last_time_ms; /* the store time of its newest message; 0: not known */
+};
+
+struct mirror_topic {
+    struct bytes name; /* at the source */
+    enum mirror_kind kind;
+    struct bytes group;         /* of DEAD and RETRY */
+    struct meta_topic settings; /* of TOPIC: its type, permission, caps and write queues */
+    /* Sorted by broker and id. Queue i of a TOPIC becomes queue i here. */
+    struct mirror_queue *queues;
+    uint32_t queue_count;
+    uint64_t message_bytes; /* an estimate of one message's size, set by survey(); 0: not known */
+};
+
+/* The first offset of a queue that a group has not consumed. */
+struct mirror_commit {
+    uint32_t topic, queue; /* indexes in the catalog */
+    uint64_t offset;
+};
+
+struct mirror_group {
+    struct bytes name;
+    struct meta_group settings; /* for its row here */
+
+    /* These are set by look_groups(). */
+    bool is_seen; /* false: a broker did not answer, so commits or members may be missing */
+    struct mirror_commit *commits;
+    uint32_t commit_count;
+    uint32_t member_count; /* consumers that are connected to the source */
+    /* Topics that it consumes at the source but that are not in the catalog, as "a, b". */
+    struct bytes other_topics;
+};
+
+struct mirror_client {
+    bool is_producer;
+    struct bytes group, id, address, language, version;
+};
+
+/* Something that cannot be carried over. */
+struct mirror_note {
+    const char *code;     /* for scripts, such as "broadcast_offsets" */
+    struct bytes subject; /* "group billing" */
+    struct bytes text;    /* whole sentences: what is not copied, and what to do */
+};
+
+/* It has the selected topics, the groups that consume them, and the dead letters and retries of
+ * those groups. If all topics are selected it has all groups. It has nothing that the source made
+ * for itself. Everything lives in its arena, and repeated looks do not make the arena grow. */
+struct mirror_catalog {
+    struct arena arena;
+    /* What identifies the source even when its address changes: "rocketmq DefaultCluster", or
+     * "tidemq UUID/INSTANCE". It is stored in the rows of the mirrored topics. */
+    struct bytes identity;
+    struct bytes version; /* for people, such as "Apache RocketMQ 5.5.1" */
+    /* Brokers that are registered but did not answer, as "a, b". The catalog may lack their part. */
+    struct bytes silent_brokers;
+    struct bytes *brokers; /* the names of all that are registered; a TideMQ source has none */
+    uint32_t broker_count;
+    /* The settings that become those of the instance. Empty or 0: the source's is not known, or
+     * cannot be carried over. */
+    char delay_levels[DELAY_LEVELS_TEXT_BYTES]; /* as delay_levels_format() writes them, with ',' */
+    uint32_t max_pull_messages;
+    struct mirror_topic *topics; /* by name */
+    struct mirror_group *groups; /* by name */
+    uint32_t topic_count, group_count;
+
+    /* These are set by survey(). */
+    struct mirror_client *clients;
+    struct mirror_note *notes;
+    uint32_t client_count, note_count;
+};
+
+struct mirror_selection {
+    bool (*has)(const void *context, struct bytes topic); /* NULL: all topics */
+    const void *context;
+};
+
+/* ---- reading messages ------------------------------------------------------------------------ */
+
+/* Reads consecutive messages of one queue from `offset` on. The source fetches as much as it can
+ * within the limits, if need be with several requests at once, and ends the read as soon as it has
+ * what was there. A queue has one read at a time. Thousands of reads may be waiting. */
+struct mirror_read {
+    /* in; the source copies what it needs, so the catalog may be replaced during the read */
+    const struct mirror_topic *topic;
+    uint32_t queue; /* its index there */
+    uint64_t offset;
+    uint32_t bytes_max;   /* about; at least one message is read */
+    uint32_t message_max; /* at least 1 */
+    /* If nothing is there, wait so long for a message. A read that has waited may end with few
+     * messages or none, and only a higher max_offset, so that waiting reads take little memory. */
+    uint32_t wait_ms;
+    void (*done)(struct mirror_read *read); /* never called from inside read() */
+    void *context;
+
+    /* out. OK: any number of messages. NOT_FOUND: `offset` is outside [min_offset, max_offset].
+     * TOO_LARGE or CORRUPT: the message at `offset` cannot be stored here. Else see `problem`. */
+    enum status status;
+    const struct mirror_problem
+        *problem;                    /* of all but OK and NOT_FOUND; valid until done returns */
+    uint64_t min_offset, max_offset; /* of the queue; valid with OK and NOT_FOUND */
+    /* Valid until done returns. Each has its source offset and store time, and is ready to be
+     * stored as it is: a delayed or transactional message has become visible, and stays so. A retry
+     * or dead letter names its first topic in origin_topic. */
+    const struct record_message *messages;
+    uint32_t message_count;
+
+    void *work; /* private to the source */
+};
+
+/* ---- the source ------------------------------------------------------------------------------ */
+
+/* A mirrored topic, for the parts that only a TideMQ source has. */
+struct mirror_pair {
+    const struct mirror_topic *source;
+    const struct meta_topic *target;
+};
+
+struct mirror_source;
+
+/* Functions that return bool fill in `problem` when they return false. */
+struct mirror_source_ops {
+    /* The caller deinitializes out->arena, also after a failure. */
+    bool (*catalog)(struct mirror_source *source, const struct mirror_selection *selection,
+        struct mirror_catalog *out, struct mirror_problem *problem);
+    /* Refreshes the bounds of all queues. It fails only if no broker answers, or one refuses. */
+    bool (*look)(struct mirror_source *source, struct mirror_catalog *catalog,
+        struct mirror_problem *problem);
+    /* Refreshes the commits and members of all groups. A running mirror calls it every second. */
+    bool (*look_groups)(struct mirror_source *source, struct mirror_catalog *catalog,
+        struct mirror_problem *problem);
+    /* For `plan` and `switch`, after look(): clients, sizes, and what cannot be carried over. */
+    bool (*survey)(struct mirror_source *source, struct mirror_catalog *catalog,
+        struct mirror_problem *problem);
+    void (*read)(struct mirror_source *source, struct mirror_read *read);
+    /* Drops the read; its done() is not called. */
+    void (*cancel)(struct mirror_source *source, struct mirror_read *read);
+    /* Copies a bounded step of what only TideMQ has: users, access rules and waiting delayed
+     * messages. A running mirror calls it in each round, and again at once while *has_more is set.
+     * NULL at an Apache source. */
+    bool (*copy_extras)(struct mirror_source *source, struct admin_meta *target,
+        const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
+        struct mirror_problem *problem);
+    /* Precondition: no read is open. */
+    void (*close)(struct mirror_source *source);
+};
+
+struct mirror_source {
+    const struct mirror_source_ops *ops;
+    bool is_tidemq;
+    bool has_refused_user; /* copy_extras() reports such a user once, but this stays set */
+};
+
+/* How to reach Apache RocketMQ. All but `name_servers` may be NULL. */
+struct mirror_apache_options {
+    const char *name_servers; /* "host:port", several of them separated by ',' or ';' */
+    const char *access_key, *secret_key;
+    bool is_tls;
+    const char *tls_ca;   /* a file; NULL: the system's authorities */
+    const char *tls_name; /* the name that certificates must have; NULL: the dialled host */
+    const char *tls_cert, *tls_key; /* files, if the source wants a client certificate */
+    bool is_tls_unverified;         /* for the self-signed certificates of RocketMQ's test mode */
+};
+
+/* These return NULL and fill in `problem` if the options are wrong. Nothing is sent yet. */
+struct mirror_source *mirror_apache_open(struct admin *admin,
+    const struct mirror_apache_options *options, struct mirror_problem *problem);
+/* `cluster` is open and is borrowed. `status --verify` reads its own target with this, too. */
+struct mirror_source *mirror_tidemq_open(
+    struct admin_meta *cluster, const char *instance, struct mirror_problem *problem);

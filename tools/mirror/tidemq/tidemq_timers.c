@@ -1,0 +1,473 @@
+/* Copies the waiting delayed messages of a TideMQ source, and their recalls
+ * (net/proto/mirror_timers.h). It keeps nothing about single timers: only a position for each topic
+ * and source shard, which it loads from the target after a start or a failure.
+ *
+ * One question reads a shard's log for all topics. A topic that is far behind, such as a new one,
+ * is asked for separately, so that it does not delay the others. */
+#include "base/checksum.h"
+#include "net/proto/mirror_timers.h"
+#include "tools/mirror/tidemq/tidemq_private.h"
+#include "tools/tidectl/tool.h"
+
+#define SHARDS_AT_ONCE  8u /* of the source; this limits the memory of a step */
+#define SAVE_NS         (10000 * TIDEMQ_NS_PER_MS) /* a cursor without events moves so often */
+#define LISTS_BYTES_MAX (1u << 20)                 /* for the keys and properties of one message */
+
+/* A topic, or the retries of a group. */
+struct track {
+    struct topic_id source, target;
+    uint32_t queue_count, shard_base; /* at the target */
+    uint64_t is_switched;
+};
+
+/* How far a track is in the log of one source shard. */
+struct place {
+    uint64_t next;    /* the target has the timers of all earlier blocks */
+    uint64_t recalls; /* and their recalls up to here; MIRROR_TIMERS_NONE: it has no timers */
+    uint64_t saved;   /* all shards of the target have a cursor here or later */
+    uint64_t saved_ns;
+    uint32_t cursor_count;     /* while loading */
+    bool is_current;           /* the last answer reached the end of the log */
+    bool has_events, has_adds; /* in the answer that is being copied */
+};
+
+struct tidemq_timers {
+    struct mirror_link link;     /* to the target */
+    uint32_t shard_count;        /* of the target */
+    struct tidemq_buffer tracks; /* by source id */
+    uint64_t tracks_hash;
+    struct place *places; /* for each track and source shard; NULL: they have to be loaded */
+    uint32_t turn;        /* the source shard with which the next step begins */
+    bool is_behind;       /* an answer of this round did not reach the end of its log */
+};
+
+static struct track *tracks_of(const struct tidemq *source, uint32_t *out_count)
+{
+    *out_count = (uint32_t)(source->timers->tracks.used_bytes / sizeof(struct track));
+    return (struct track *)(void *)source->timers->tracks.base;
+}
+
+static const struct track *track_find(const struct tidemq *source, struct topic_id topic)
+{
+    return (const struct track *)tidemq_buffer_find(
+        &source->timers->tracks, sizeof(struct track), topic.value);
+}
+
+static struct place *place_of(
+    const struct tidemq *source, const struct track *track, uint32_t shard)
+{
+    uint32_t count;
+    size_t index = (size_t)(track - tracks_of(source, &count));
+
+    return &source->timers->places[index * source->shard_count + shard];
+}
+
+static void places_drop(struct tidemq *source)
+{
+    mem_free(source->admin->mem, source->timers->places);
+    source->timers->places = NULL;
+}
+
+/* ---- what is copied -------------------------------------------------------------------------- */
+
+/* Waiting retries can be copied only where queue i of the source's retries is queue i here. */
+static void retries_track(struct tidemq *source, const struct admin_meta *target)
+{
+    const struct admin_view *view = &source->meta->view;
+    struct mem *mem = source->admin->mem;
+    struct tidemq_buffer groups = { 0 }; /* of the target: the hash of a name, and an id */
+    const struct meta_row *row = NULL;
+
+    if (source->shard_count > source->timers->shard_count)
+        return;
+    while ((row = admin_view_next_of(&target->view, META_TABLE_GROUP, target->instance.id, row)) !=
+           NULL) {
+        const uint64_t entry[2] = { checksum_xxh3(row->group.name), row->group.id.value };
+
+        tidemq_buffer_add(&groups, mem, entry, sizeof(entry));
+    }
+    tidemq_buffer_sort(&groups, 2 * sizeof(uint64_t));
+    while ((row = admin_view_next_of(view, META_TABLE_GROUP, source->instance, row)) != NULL) {
+        const uint64_t *entry = (const uint64_t *)tidemq_buffer_find(
+            &groups, 2 * sizeof(uint64_t), checksum_xxh3(row->group.name));
+
+        if (entry == NULL ||
+            tidemq_buffer_find(&source->group_ids, sizeof(uint64_t), row->group.id.value) == NULL)
+            continue;
+        const struct track track = { topic_retry(row->group.id),
+            topic_retry((struct group_id){ entry[1] }), source->shard_count, 0, 0 };
+        tidemq_buffer_add(&source->timers->tracks, mem, &track, sizeof(track));
+    }
+    tidemq_buffer_free(&groups, mem);
+}
+
+static void tracks_make(struct tidemq *source, const struct admin_meta *target,
+    const struct mirror_pair *pairs, uint32_t pair_count)
+{
+    struct tidemq_timers *timers = source->timers;
+
+    timers->tracks.used_bytes = 0;
+    for (const struct mirror_pair *pair = pairs; pair_count > 0; pair++, pair_count--) {
+        const struct meta_topic *from = &pair->source->settings, *to = pair->target;
+        const struct track track = { from->id, to->id, to->queue_count, to->shard_base,
+            to->mirror == META_MIRROR_SWITCHED };
+
+        if (from->type == META_TOPIC_DELAY || from->type == META_TOPIC_MIXED)
+            tidemq_buffer_add(&timers->tracks, source->admin->mem, &track, sizeof(track));
+    }
+    retries_track(source, target);
+    tidemq_buffer_sort(&timers->tracks, sizeof(struct track));
+    uint64_t hash = checksum_xxh3(tidemq_buffer_bytes(&timers->tracks));
+    if (hash != timers->tracks_hash)
+        places_drop(source);
+    timers->tracks_hash = hash;
+}
+
+/* ---- loading the places ---------------------------------------------------------------------- */
+
+struct target_entry {
+    uint64_t id; /* at the target */
+    const struct track *track;
+};
+
+static void cursors_take(
+    struct tidemq *source, const struct tidemq_buffer *by_target, struct bytes answer)
+{
+    struct reader in = { answer };
+    struct mirror_timer_cursor cursor;
+
+    while (reader_copy(&in, &cursor, sizeof(cursor)) == STATUS_OK) {
+        const struct target_entry *entry = (const struct target_entry *)tidemq_buffer_find(
+            by_target, sizeof(*entry), cursor.topic.value);
+
+        if (entry == NULL || cursor.shard >= source->shard_count)
+            continue;
+        struct place *place = place_of(source, entry->track, cursor.shard);
+        place->saved =
+            place->cursor_count++ == 0 ? cursor.position : u64_min(place->saved, cursor.position);
+        if (cursor.has_timers != 0)
+            place->recalls = u64_min(place->recalls, cursor.position);
+    }
+}
+
+static bool places_load(struct tidemq *source, struct mirror_problem *problem)
+{
+    struct tidemq_timers *timers = source->timers;
+    struct mem *mem = source->admin->mem;
+    struct tidemq_ask *asks = tidemq_asks_create(mem, timers->shard_count);
+    struct tidemq_buffer by_target = { 0 };
+    uint32_t track_count;
+    const struct track *tracks = tracks_of(source, &track_count);
+    size_t count = (size_t)track_count * source->shard_count;
+
+    for (uint32_t i = 0; i < timers->shard_count; i++)
+        asks[i] = (struct tidemq_ask){ .verb = ASK_MIRROR_TIMER_CURSORS, .shard = i };
+    bool is_fine = tidemq_asks_run(&timers->link, "target", asks, timers->shard_count, problem);
+    timers->places = (struct place *)mem_alloc(mem, (count + 1) * sizeof(*timers->places));
+    for (size_t i = 0; i < count; i++)
+        timers->places[i].recalls = MIRROR_TIMERS_NONE;
+    for (uint32_t i = 0; i < track_count; i++)
+        tidemq_buffer_add(&by_target, mem,
+            &(struct target_entry){ tracks[i].target.value, &tracks[i] },
+            sizeof(struct target_entry));
+    tidemq_buffer_sort(&by_target, sizeof(struct target_entry));
+    for (uint32_t i = 0; i < timers->shard_count; i++)
+        cursors_take(source, &by_target, tidemq_buffer_bytes(&asks[i].answer));
+    for (struct place *place = timers->places; place < timers->places + count; place++) {
+        if (place->cursor_count < timers->shard_count)
+            place->saved = 0;
+        place->next = place->saved;
+        place->is_current = place->saved > 0;
+    }
+    tidemq_buffer_free(&by_target, mem);
+    tidemq_asks_destroy(mem, asks, timers->shard_count);
+    return is_fine;
+}
+
+/* ---- copying one answer ---------------------------------------------------------------------- */
+
+struct copying {
+    struct tidemq *source;
+    struct admin_meta *target;
+    struct mirror_timer_span span;
+    struct bytes wishes, events; /* of the source's question and its answer */
+    struct tidemq_ask *asks;     /* one for each shard of the target */
+    struct topic_id lost;        /* a topic of the event LOST, or 0 */
+};
+
+static void event_add(
+    struct copying *copying, uint32_t shard, const struct mirror_timer *event, struct bytes body)
+{
+    struct tidemq_buffer *request = &copying->asks[shard].request;
+    struct mem *mem = copying->source->admin->mem;
+    uint8_t length[10];
+    struct writer out = writer_make(length, sizeof(length));
+
+    writer_varint(&out, body.size_bytes);
+    tidemq_buffer_add(request, mem, event, sizeof(*event));
+    tidemq_buffer_add(request, mem, length, out.used_bytes);
+    tidemq_buffer_add(request, mem, body.base, body.size_bytes);
+}
+
+/* A retry names the topic that it was first sent to by an id, which is another one here. */
+static enum status retry_add(struct copying *copying, uint32_t shard,
+    const struct mirror_timer *event, struct bytes body, struct arena *arena)
+{
+    const struct admin_meta *target = copying->target;
+    const struct meta_row *row = NULL;
+    struct record_message message;
+
+    arena_reset(arena);
+    TRY(record_message_decode(body, arena, &message));
+    do
+        row = admin_view_next_of(&target->view, META_TABLE_TOPIC, target->instance.id, row);
+    while (row != NULL && !bytes_equal(row->topic.name, message.origin_topic));
+    message.classic.origin = row == NULL ? (struct topic_id){ 0 } : row->topic.id;
+    size_t size_bytes = record_message_bytes(&message);
+    struct writer out = writer_make(mem_realloc(target->admin->mem, NULL, size_bytes), size_bytes);
+    record_message_encode(&out, &message);
+    event_add(copying, shard, event, bytes_after(writer_slice(&out), RECORD_HEADER_BYTES));
+    mem_free(target->admin->mem, out.base);
+    return STATUS_OK;
+}
+
+static enum status events_mark(struct copying *copying)
+{
+    struct reader in = { copying->events };
+    struct mirror_timer event;
+    struct bytes body;
+    enum status status;
+
+    while ((status = mirror_timer_next(&in, &event, &body)) == STATUS_OK) {
+        const struct track *track = track_find(copying->source, event.topic);
+
+        if (track == NULL)
+            return STATUS_INVALID;
+        struct place *place = place_of(copying->source, track, copying->span.shard);
+        if (event.kind == MIRROR_TIMER_LOST)
+            copying->lost = event.topic;
+        else if (event.kind == MIRROR_TIMER_WAITS)
+            place->has_events = place->has_adds = true;
+        else if (place->recalls != MIRROR_TIMERS_NONE)
+            place->has_events = true;
+    }
+    return status == STATUS_END ? STATUS_OK : status;
+}
+
+/* A recall does not say which queue its timer had, so it goes to all shards. */
+static enum status events_add(struct copying *copying, struct arena *arena)
+{
+    uint32_t shard_count = copying->source->timers->shard_count;
+    struct reader in = { copying->events };
+    struct mirror_timer event;
+    struct bytes body;
+
+    while (mirror_timer_next(&in, &event, &body) == STATUS_OK) {
+        const struct track *track = track_find(copying->source, event.topic);
+
+        if (track == NULL || !place_of(copying->source, track, copying->span.shard)->has_events)
+            continue;
+        uint32_t shard = (track->shard_base + event.queue) % shard_count;
+        event.topic = track->target;
+        for (uint32_t i = 0; event.kind == MIRROR_TIMER_RECALLED && i < shard_count; i++)
+            event_add(copying, i, &event, BYTES_NONE);
+        /* The queues of a topic that has grown at the source are not copied: that topic stops. */
+        if (event.kind != MIRROR_TIMER_WAITS || event.queue >= track->queue_count)
+            continue;
+        if (topic_is_retry(track->target))
+            TRY(retry_add(copying, shard, &event, body, arena));
+        else
+            event_add(copying, shard, &event, body);
+    }
+    return STATUS_OK;
+}
+
+static void heads_add(struct copying *copying, struct tidemq_buffer *wishes)
+{
+    struct mem *mem = copying->source->admin->mem;
+
+    tidemq_buffer_sort(wishes, sizeof(struct mirror_timer_wish));
+    copying->span.topic_count = (uint16_t)(wishes->used_bytes / sizeof(struct mirror_timer_wish));
+    for (uint32_t i = 0; wishes->used_bytes > 0 && i < copying->source->timers->shard_count; i++) {
+        struct tidemq_ask *ask = &copying->asks[i];
+
+        *ask = (struct tidemq_ask){ .verb = ASK_MIRROR_TIMERS_COPY, .shard = i };
+        tidemq_buffer_add(&ask->request, mem, &copying->span, sizeof(copying->span));
+        tidemq_buffer_add(&ask->request, mem, wishes->base, wishes->used_bytes);
+    }
+}
+
+/* The target may have timers whose recalls can no longer be read, so it starts that topic anew. */
+static void prepare_clearing(struct copying *copying, const struct track *track)
+{
+    struct tidemq_buffer wishes = { 0 };
+    const struct mirror_timer_wish wish = { .topic = track->target };
+    const struct mirror_timer event = { .topic = track->target, .kind = MIRROR_TIMER_LOST };
+
+    copying->span.begin = copying->span.end = 0;
+    tidemq_buffer_add(&wishes, copying->source->admin->mem, &wish, sizeof(wish));
+    heads_add(copying, &wishes);
+    for (uint32_t i = 0; i < copying->source->timers->shard_count; i++)
+        event_add(copying, i, &event, BYTES_NONE);
+    tidemq_buffer_free(&wishes, copying->source->admin->mem);
+}
+
+/* Moves the places on. If the target then fails, they are loaded again. */
+static enum status prepare_copying(struct copying *copying)
+{
+    struct tidemq *source = copying->source;
+    uint64_t now_ns = env_now_ns(source->admin->env), end = copying->span.end;
+    struct tidemq_buffer wishes = { 0 };
+    struct mirror_timer_wish wish;
+    struct arena arena;
+
+    for (struct reader in = { copying->wishes };
+        reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;) {
+        const struct track *track = track_find(source, wish.topic);
+        struct place *place = place_of(source, track, copying->span.shard);
+        bool has_timers = place->recalls != MIRROR_TIMERS_NONE;
+
+        place->is_current = copying->span.has_more == 0;
+        place->next = u64_max(place->next, end);
+        if (place->has_adds || has_timers)
+            place->recalls = place->has_adds ? end : u64_max(place->recalls, end);
+        if (!place->has_events &&
+            (!has_timers || end <= place->saved || now_ns - place->saved_ns < SAVE_NS))
+            continue;
+        wish = (struct mirror_timer_wish){
+            .topic = track->target, .from = place->saved, .is_switched = track->is_switched
+        };
+        tidemq_buffer_add(&wishes, source->admin->mem, &wish, sizeof(wish));
+        place->saved = u64_max(place->saved, end);
+        place->saved_ns = now_ns;
+    }
+    heads_add(copying, &wishes);
+    tidemq_buffer_free(&wishes, source->admin->mem);
+    arena_init(&arena, source->admin->mem, LISTS_BYTES_MAX);
+    enum status status = events_add(copying, &arena);
+    arena_deinit(&arena);
+    for (struct reader in = { copying->wishes };
+        reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;) {
+        struct place *place = place_of(source, track_find(source, wish.topic), copying->span.shard);
+
+        place->has_events = place->has_adds = false;
+    }
+    return status;
+}
+
+static bool answer_copy(struct tidemq *source, struct admin_meta *target,
+    const struct tidemq_ask *ask, struct mirror_problem *problem)
+{
+    struct tidemq_timers *timers = source->timers;
+    struct reader in = { tidemq_buffer_bytes(&ask->answer) };
+    struct copying copying = { source, target, .wishes = tidemq_buffer_bytes(&ask->request) };
+
+    if (reader_copy(&in, &copying.span, sizeof(copying.span)) != STATUS_OK ||
+        copying.span.shard != ask->shard)
+        return tidemq_explain_answer("source", ask->shard, problem);
+    copying.events = in.rest;
+    copying.asks = tidemq_asks_create(source->admin->mem, timers->shard_count);
+    enum status status = events_mark(&copying);
+    const struct track *lost = track_find(source, copying.lost);
+    if (status == STATUS_OK && lost != NULL)
+        prepare_clearing(&copying, lost);
+    else if (status == STATUS_OK)
+        status = prepare_copying(&copying);
+    bool is_fine = status == STATUS_OK ? tidemq_asks_run(&timers->link, "target", copying.asks,
+                                             timers->shard_count, problem)
+                                       : tidemq_explain_answer("source", ask->shard, problem);
+    tidemq_asks_destroy(source->admin->mem, copying.asks, timers->shard_count);
+    timers->is_behind = timers->is_behind || copying.span.has_more != 0 || lost != NULL;
+    if (is_fine && lost != NULL) {
+        tool_say(
+            "note: shard %u of the source no longer has the log that its delayed messages were "
+            "copied from, so they are copied again",
+            ask->shard);
+        places_drop(source);
+    }
+    return is_fine;
+}
+
+/* ---- the step -------------------------------------------------------------------------------- */
+
+/* Adds the questions for those tracks of a shard that are current, or for the others. */
+static void questions_add(struct tidemq *source, uint32_t shard, bool is_current,
+    struct tidemq_ask *asks, uint32_t *ask_count)
+{
+    uint32_t track_count, count = 0;
+    const struct track *tracks = tracks_of(source, &track_count);
+
+    for (uint32_t i = 0; i < track_count; i++) {
+        const struct place *place = place_of(source, &tracks[i], shard);
+        const struct mirror_timer_wish wish = {
+            .topic = tracks[i].source, .from = place->next, .recalls_from = place->recalls
+        };
+
+        if (place->is_current != is_current)
+            continue;
+        if (count++ % MIRROR_TIMERS_TOPICS_MAX == 0)
+            asks[(*ask_count)++] = (struct tidemq_ask){ .verb = ASK_MIRROR_TIMERS, .shard = shard };
+        tidemq_buffer_add(&asks[*ask_count - 1].request, source->admin->mem, &wish, sizeof(wish));
+    }
+}
+
+static bool step(struct tidemq *source, struct admin_meta *target, struct mirror_problem *problem)
+{
+    struct tidemq_timers *timers = source->timers;
+    uint32_t end = (uint32_t)u64_min(timers->turn + SHARDS_AT_ONCE, source->shard_count);
+    uint32_t track_count, count = 0;
+
+    (void)tracks_of(source, &track_count);
+    struct tidemq_ask *asks = tidemq_asks_create(
+        source->admin->mem, SHARDS_AT_ONCE * (2 + track_count / MIRROR_TIMERS_TOPICS_MAX));
+    for (uint32_t shard = timers->turn; shard < end; shard++) {
+        questions_add(source, shard, true, asks, &count);
+        questions_add(source, shard, false, asks, &count);
+    }
+    timers->turn = end == source->shard_count ? 0 : end;
+    bool is_fine = tidemq_asks_run(&source->link, "source", asks, count, problem);
+    for (uint32_t i = 0; i < count && timers->places != NULL; i++) {
+        /* One shard that is down does not hold up the timers of the others. */
+        if (asks[i].answer.used_bytes > 0 && !answer_copy(source, target, &asks[i], problem)) {
+            is_fine = false;
+            places_drop(source);
+        }
+    }
+    tidemq_asks_destroy(source->admin->mem, asks, count);
+    return is_fine;
+}
+
+bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
+    const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
+    struct mirror_problem *problem)
+{
+    if (source->timers == NULL) {
+        source->timers =
+            (struct tidemq_timers *)mem_alloc(source->admin->mem, sizeof(*source->timers));
+        source->timers->shard_count = target->instance.shard_count;
+        mirror_link_init(&source->timers->link, target, target->instance.id);
+    }
+    struct tidemq_timers *timers = source->timers;
+    tracks_make(source, target, pairs, pair_count);
+    if (timers->tracks.used_bytes == 0)
+        return true;
+    if (timers->places == NULL && !places_load(source, problem)) {
+        places_drop(source);
+        return false;
+    }
+    if (timers->turn == 0)
+        timers->is_behind = false;
+    if (!step(source, target, problem))
+        return false;
+    *has_more = *has_more || timers->is_behind || timers->turn != 0;
+    return true;
+}
+
+void tidemq_timers_close(struct tidemq *source)
+{
+    if (source->timers == NULL)
+        return;
+    places_drop(source);
+    tidemq_buffer_free(&source->timers->tracks, source->admin->mem);
+    mem_free(source->admin->mem, source->timers);
+}
