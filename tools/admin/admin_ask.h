@@ -12,8 +12,9 @@ struct admin_asked {
 
 /* An enum admin_code: can this cluster be asked? If not, that was said. */
 int admin_ask_check_format(const struct admin_meta *meta, const char *what);
-/* Asks until the command's deadline; `meta` has a view. An enum admin_code: ADMIN_DONE if the shards
- * were asked, whatever each said. Else what is wrong was said of `what` ("group billing"). */
+/* Asks until the command's deadline; `meta` has a view. An enum admin_code: ADMIN_DONE if the
+ * shards were asked, whatever each said. Else what is wrong was said of `what` ("group
+ * billing"). */
 int admin_ask(struct admin_meta *meta, const struct ask_request *request, const char *what,
     struct admin_asked *out);
 /* Says what is wrong with the first shard that answered neither OK nor `fine`. An enum

@@ -1,5 +1,6 @@
 /* The public gRPC port, as a client of it: one connection to the endpoint of client.json, signed
- * calls. Calls end in callbacks (a load keeps many in flight); admin_client_call() waits for one. */
+ * calls. Calls end in callbacks (a load keeps many in flight); admin_client_call() waits for
+ * one. */
 #pragma once
 
 #include "net/grpc/grpc_client.h"

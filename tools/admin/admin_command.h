@@ -38,7 +38,8 @@ struct admin_flag {
     const char *value; /* how help calls the value: "N" */
     const char *help;
     char letter; /* 0: none */
-    /* The HTTP API has it as a parameter. Never set this on a flag that names a file or a cluster. */
+    /* The HTTP API has it as a parameter. Never set this on a flag that names a file or a
+     * cluster. */
     bool is_http;
 
     /* A flag that the command could not follow is refused, so that no input is ignored. */

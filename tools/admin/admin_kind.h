@@ -18,8 +18,8 @@ struct admin_kind {
 extern const struct admin_flag admin_kind_flags[];         /* that one alone */
 extern const struct admin_flag admin_kind_figures_flags[]; /* and --settings */
 
-/* Opens admin->service with a view, unless it is open. Its instance is the one that the command names: by
- * --instance if the kind is of one, by its first word if the kind is the instances. */
+/* Opens admin->service with a view, unless it is open. Its instance is the one that the command
+ * names: by --instance if the kind is of one, by its first word if the kind is the instances. */
 int admin_kind_begin(
     struct admin *admin, const struct admin_args *args, const struct admin_kind *kind);
 /* The row of the command's kind that its first word names. */

@@ -1,7 +1,7 @@
 /* The time limit of a whole command, which an explicit --timeout sets.
  *
- * At the limit a command starts nothing new. Calls that are under way get ADMIN_LIMIT_GRACE_MS more,
- * so that a healthy cluster leaves no outcome unknown. If tidectl is still running a little
+ * At the limit a command starts nothing new. Calls that are under way get ADMIN_LIMIT_GRACE_MS
+ * more, so that a healthy cluster leaves no outcome unknown. If tidectl is still running a little
  * later, because it is blocked outside the event loop, it ends itself with exit code 8. */
 #pragma once
 

@@ -85,7 +85,8 @@ void admin_meta_call_id(struct admin_meta *meta, uint16_t method, uint64_t id, u
  * TIMEOUT: it is not there. */
 MUST_USE enum status admin_meta_call_node(struct admin_meta *meta, const struct meta_node *node,
     uint16_t method, struct bytes payload, uint64_t timeout_ms, struct bytes *answer);
-/* True if the last connection of admin_meta_call_node() to that node failed in its TLS handshake. */
+/* True if the last connection of admin_meta_call_node() to that node failed in its TLS
+ * handshake. */
 bool admin_meta_is_refused(const struct admin_meta *meta, const struct meta_node *node);
 /* True if that connection was accepted and is still open, so a process listens there. */
 bool admin_meta_is_accepted(const struct admin_meta *meta, const struct meta_node *node);

@@ -32,7 +32,8 @@ void tool_attach(struct admin *admin);
 /* Prints the session's error and advice, if it has any, and clears them. */
 void tool_report(struct admin *admin);
 
-/* Prints `tidectl: WHAT: WHY (hint: NEXT STEP)` on stderr, and returns `code`. `hint` may be NULL. */
+/* Prints `tidectl: WHAT: WHY (hint: NEXT STEP)` on stderr, and returns `code`. `hint` may be
+ * NULL. */
 int tool_fail(enum admin_code code, const char *what, const char *hint, const char *why, ...)
     PRINTF_LIKE(4, 5);
 /* Prints progress or a remark on stderr, so that stdout has only what scripts read. */
