@@ -1,6 +1,9 @@
 # The rules of elasticity: tidectl runs them, too.
 tide_library(tide_elastic SOURCES elastic/core/elastic.c USES tide_proto)
 
+# The health rules: the console and tidectl run them.
+tide_library(tide_health SOURCES health/core/*.c USES tide_proto)
+
 # The rules of the bill: tidectl runs them, too.
 tide_library(tide_billing
     SOURCES billing/core/*.c billing/price_file.c USES tide_proto)
@@ -41,9 +44,9 @@ tide_library(tide_api_json SOURCES console/api_json.c USES tide_billing tide_jso
 tide_library(tide_console
     SOURCES console/*.c
     EXCEPT console/api_json.c
-    USES tide_meta tide_http_admin tide_api_json)
+    USES tide_meta tide_health tide_http_admin tide_api_json)
 tide_test(console_tests
-    SOURCES console/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
+    SOURCES console/tests/*.c health/core/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
 tide_fuzz(fuzz_console SOURCES fuzz/fuzz_console.c CORPUS fuzz/corpus_console USES tide_console)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program)

@@ -23,9 +23,10 @@ struct console_health {
     struct health_request *waiting;
     uint64_t fresh_until_ns;
     uint32_t call_count; /* in flight */
-    uint32_t report_count, before_count;
-    struct console_report reports[LEASE_NODES_MAX];
-    struct console_report before[LEASE_NODES_MAX]; /* of the round before, if that was recent */
+    uint32_t report_count, open_count, before_count;
+    struct health_node reports[LEASE_NODES_MAX];
+    struct uuid open[LEASE_NODES_MAX];   /* the nodes that have reported no closed shard */
+    struct uuid before[LEASE_NODES_MAX]; /* the same of the round before, if that was recent */
 };
 
 static void answer(
@@ -67,29 +68,27 @@ static void round_end(struct console *console)
     }
 }
 
-/* While the page is open, a closed shard counts only if two rounds in a row have seen one. */
-static void confirm(const struct console_health *health, struct console_report *report)
+/* While the page is open, a closed shard counts only if two rounds in a row have seen one, because
+ * each move closes a shard for a moment. */
+static void confirm(struct console_health *health, struct health_node *report)
 {
-    for (uint32_t i = 0; i < health->before_count && report->has_closed_shard; i++) {
-        const struct console_report *before = &health->before[i];
+    bool *is_closed = &report->detects[HEALTH_SHARD_CLOSED];
 
-        if (uuid_equal(before->node, report->node) && !before->has_closed_shard &&
-            !before->is_opening) {
-            report->has_closed_shard = false;
-            report->is_opening = true;
-        }
-    }
+    if (!*is_closed)
+        health->open[health->open_count++] = report->row.uuid;
+    for (uint32_t i = 0; i < health->before_count && *is_closed; i++)
+        *is_closed = !uuid_equal(health->before[i], report->row.uuid);
 }
 
 static void on_gauges(struct rpc_call *call)
 {
     struct health_call *op = CONTAINER_OF(call, struct health_call, call);
     struct console *console = op->console;
-    struct console_report *report = &console->health->reports[op->index];
+    struct health_node *report = &console->health->reports[op->index];
     struct probe probe;
 
     if (call->status == STATUS_OK && probe_decode(call->answer, &probe) == STATUS_OK)
-        console_report_read(&probe, report);
+        health_node_read(&probe, report);
     confirm(console->health, report);
     mem_free(console->env->mem, op);
     if (--console->health->call_count == 0)
@@ -115,7 +114,7 @@ static bool node_visit(void *context, const struct meta_row *row)
     struct health_call *op = (struct health_call *)mem_alloc(console->env->mem, sizeof(*op));
     *op = (struct health_call){ { .method = PROBE_GAUGES, .done = on_gauges }, console,
         health->report_count };
-    health->reports[health->report_count++] = (struct console_report){ .node = node->uuid };
+    health->reports[health->report_count++] = (struct health_node){ .row.uuid = node->uuid };
     health->call_count++;
     console_node_call(console, node, &op->call, CALL_NS);
     return health->report_count < LEASE_NODES_MAX;
@@ -131,10 +130,9 @@ void console_health(
     struct console_health *health = console->health;
     uint64_t now_ns = env_now_ns(console->env);
     if (health->call_count == 0 && now_ns >= health->fresh_until_ns) {
-        health->before_count =
-            now_ns < health->fresh_until_ns + FRESH_NS ? health->report_count : 0;
-        memcpy(health->before, health->reports, health->before_count * sizeof(health->before[0]));
-        health->report_count = 0;
+        health->before_count = now_ns < health->fresh_until_ns + FRESH_NS ? health->open_count : 0;
+        memcpy(health->before, health->open, health->before_count * sizeof(health->before[0]));
+        health->report_count = health->open_count = 0;
         if (store_all(console->store, META_TABLE_NODE, node_visit, console) != STATUS_OK) {
             console_refuse_unreadable(console, request);
             return;

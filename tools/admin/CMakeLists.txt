@@ -7,7 +7,7 @@ tide_fuzz(fuzz_json SOURCES ../../net/fuzz/fuzz_json.c CORPUS ../../net/fuzz/cor
 tide_sources_below(sources)
 tide_library(tide_admin
     SOURCES ${sources} ../../compute/broker/refusal.c ../../compute/broker/validate.c ../../compute/broker/validate_import.c
-    USES tide_body_codec tide_api_json tide_billing tide_elastic tide_node_files tide_grpc tide_env_uv tide_shard
+    USES tide_body_codec tide_api_json tide_billing tide_elastic tide_health tide_node_files tide_grpc tide_env_uv tide_shard
         tide_row_rules PkgConfig::yaml_0_1 ${CMAKE_DL_LIBS})
 # Only libcurl's headers are used here: admin_http.c loads the library when a command needs it.
 pkg_check_modules(libcurl REQUIRED libcurl>=7.85)

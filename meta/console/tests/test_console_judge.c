@@ -1,4 +1,5 @@
 /* Goal: the console reports an outage, invents none, and tells a user only about their instance.
+ * It judges a cluster as `tidectl cluster health` does.
  * Method: rows put into a real store, and nodes' reports made by hand. */
 #include "meta/console/console_judge.h"
 
@@ -11,19 +12,14 @@ enum { SHOP = 1, TRIAL = 2 }; /* with three replicas, and with one */
 static struct meta_fixture fixture;
 static struct store *store;
 static struct meta_row nodes[NODE_COUNT], instances[2], shards[2], segment;
-static struct console_report reports[NODE_COUNT];
+static struct health_node reports[NODE_COUNT];
 static bool has_leader;
 
-static void setup(void)
+static void make_well(void)
 {
     static const char *const names[NODE_COUNT] = { "meta-1", "meta-2", "meta-3", "storage-1",
         "storage-2", "storage-3", "compute-1", "compute-2" };
 
-    meta_fixture_init(&fixture, 1);
-    const struct store_options options = {
-        .mem = fixture.client_env->mem, .vfs = env_sql_vfs(fixture.client_env), .path = "/state.db"
-    };
-    cr_assert_eq(store_open(&options, &store), STATUS_OK);
     for (uint32_t i = 0; i < NODE_COUNT; i++) {
         nodes[i] = (struct meta_row){ .table = META_TABLE_NODE,
             .node = { .id = i + 1,
@@ -31,8 +27,8 @@ static void setup(void)
                 .role = (uint8_t)(META_ROLE_META + i / 3),
                 .state = META_NODE_ACTIVE,
                 .name = bytes_from_text(names[i]) } };
-        reports[i] = (struct console_report){
-            .node = nodes[i].node.uuid, .has_answered = true, .voter_count = i < 3 ? 3 : 0
+        reports[i] = (struct health_node){
+            .row.uuid = nodes[i].node.uuid, .has_answered = true, .voter_count = i < 3 ? 3 : 0
         };
     }
     for (uint32_t i = 0; i < 2; i++) {
@@ -55,6 +51,16 @@ static void setup(void)
             .replica_count = 1,
             .replicas = { nodes[STORAGE_3].node.uuid } } };
     has_leader = true;
+}
+
+static void setup(void)
+{
+    meta_fixture_init(&fixture, 1);
+    const struct store_options options = {
+        .mem = fixture.client_env->mem, .vfs = env_sql_vfs(fixture.client_env), .path = "/state.db"
+    };
+    cr_assert_eq(store_open(&options, &store), STATUS_OK);
+    make_well();
 }
 
 static void teardown(void)
@@ -82,17 +88,25 @@ static void rows_put(void)
     cr_assert_eq(store_commit(store, store_applied_index(store) + 1, 1), STATUS_OK);
 }
 
-/* `wanted` is "STATUS ID:SUBJECT ...". */
-static void expect(uint64_t user, const char *wanted)
+static struct json_value *console_findings(uint64_t user)
 {
     struct arena arena;
     const struct console_facts facts = { store, &arena, has_leader, reports, NODE_COUNT };
     struct json_value *health = NULL;
-    char found[1024];
 
     rows_put();
-    arena_init(&arena, fixture.client_env->mem, MIB(1));
+    arena_init(&arena, fixture.client_env->mem, MIB(2));
     cr_assert_eq(console_judge(&facts, (struct instance_id){ user }, &health), STATUS_OK);
+    arena_deinit(&arena);
+    return health;
+}
+
+/* `wanted` is "STATUS ID:SUBJECT ...". */
+static void expect(uint64_t user, const char *wanted)
+{
+    struct json_value *health = console_findings(user);
+    char found[1024];
+
     (void)text_format(found, sizeof(found), "%s", json_get_text(health, "status", ""));
     for (size_t i = 0; i < json_count(json_get(health, "findings")); i++) {
         const struct json_value *finding = json_at(json_get(health, "findings"), i);
@@ -103,20 +117,19 @@ static void expect(uint64_t user, const char *wanted)
     }
     cr_expect_str_eq(found, wanted, "found \"%s\", not \"%s\"", found, wanted);
     json_release(health);
-    arena_deinit(&arena);
 }
 
 static void lose(unsigned node)
 {
     nodes[node].node.state = META_NODE_LOST;
-    reports[node] = (struct console_report){ .node = nodes[node].node.uuid };
+    reports[node] = (struct health_node){ .row.uuid = nodes[node].node.uuid };
 }
 
 Test(console_judge, lost_storage_nodes)
 {
     expect(0, "ok");
     lose(STORAGE_1);
-    reports[META_1].has_short_segments = true;
+    reports[META_1].detects[HEALTH_SHORT] = true;
     expect(0, "warning storage.lost:storage-1");
     expect(SHOP, "ok");
     lose(STORAGE_3);
@@ -162,7 +175,7 @@ Test(console_judge, shards)
     expect(0, "ok");
     shards[0].shard.is_asleep = false;
     shards[0].shard.desired = nodes[COMPUTE_1].node.uuid;
-    reports[COMPUTE_1].has_closed_shard = true;
+    reports[COMPUTE_1].detects[HEALTH_SHARD_CLOSED] = true;
     expect(0, "critical shard.closed:compute-1");
     expect(SHOP, "critical shard.closed:shop");
     expect(TRIAL, "ok");
@@ -180,7 +193,7 @@ Test(console_judge, reads_the_gauges)
 {
     uint8_t bytes[512];
     struct writer out = writer_make(bytes, sizeof(bytes));
-    struct console_report report = { 0 };
+    struct health_node report = { 0 };
     struct probe probe;
 
     writer_u64_le(&out, 1);
@@ -188,7 +201,180 @@ Test(console_judge, reads_the_gauges)
     probe_gauge_encode(&out, "tidemq_storage_write_pending_seconds", NULL, 1);
     probe_gauge_encode(&out, "tidemq_storage_disk_failed", NULL, 1);
     cr_assert_eq(probe_decode(writer_slice(&out), &probe), STATUS_OK);
-    console_report_read(&probe, &report);
-    cr_expect(report.has_answered && report.has_expired_certificate && report.is_failed);
-    cr_expect_not(report.is_hung || report.is_full || report.is_stale);
+    health_node_read(&probe, &report);
+    cr_expect(report.has_answered && health_is_expired(&report, HEALTH_OF_CA) && report.is_failed);
+    cr_expect_not(report.is_hung || report.is_full || report.detects[HEALTH_STALE]);
+}
+
+Test(console_judge, a_nearly_full_disk_is_left_to_the_list_of_nodes)
+{
+    nodes[STORAGE_1].node.state = META_NODE_DRAINING;
+    expect(0, "ok");
+}
+
+Test(console_judge, an_unverified_voter_counts_if_it_stops_the_service)
+{
+    reports[META_1].is_unverified = true;
+    expect(0, "ok");
+    reports[META_1].voter_count = 1;
+    expect(0, "critical meta.unverified:meta-1");
+}
+
+/* ---- the console against tidectl ------------------------------------------------------------- */
+
+/* The findings that both judge from the same facts. For the others, tidectl asks the voters or the
+ * shards. */
+static const enum health_kind common_kinds[] = { HEALTH_VOTER_LOST, HEALTH_NO_TOLERANCE,
+    HEALTH_META_FULL, HEALTH_META_HUNG, HEALTH_UNCHECKED, HEALTH_NO_QUORUM, HEALTH_DISK_FAILED,
+    HEALTH_DISK_HUNG, HEALTH_STORAGE_LOST, HEALTH_STORAGE_FULL, HEALTH_BLOCKS_LOST,
+    HEALTH_UNREADABLE, HEALTH_NO_COMPUTE, HEALTH_COMPUTE_LOST, HEALTH_NO_OWNER,
+    HEALTH_INSTANCE_FULL, HEALTH_EXPIRED };
+
+enum { FAULT_COUNT = 19 };
+
+static void add_fault(unsigned fault)
+{
+    switch (fault) {
+    case 0:
+        lose(META_3);
+        break;
+    case 1:
+        lose(STORAGE_1);
+        break;
+    case 2:
+        lose(STORAGE_3);
+        break;
+    case 3:
+        lose(COMPUTE_1);
+        break;
+    case 4:
+        lose(COMPUTE_2);
+        break;
+    case 5:
+        nodes[COMPUTE_2].node.mark = META_MARK_DRAIN;
+        break;
+    case 6:
+        nodes[STORAGE_3].node.state = META_NODE_REMOVED;
+        break;
+    case 7:
+        reports[META_1].is_full = true;
+        break;
+    case 8:
+        reports[META_2].is_hung = true;
+        break;
+    case 9:
+        reports[STORAGE_2].is_full = true;
+        break;
+    case 10:
+        reports[STORAGE_2].is_failed = true;
+        break;
+    case 11:
+        reports[STORAGE_2].is_hung = true;
+        break;
+    case 12:
+        reports[STORAGE_2].lost_blocks = 1;
+        break;
+    case 13:
+        reports[META_2].has_certificate[HEALTH_OF_CA] = true;
+        break;
+    case 14:
+        reports[STORAGE_1].has_answered = false;
+        break;
+    case 15:
+        nodes[STORAGE_1].node.role = META_ROLE_COMPUTE; /* too few for three replicas */
+        break;
+    case 16:
+        instances[1].instance.is_full = true;
+        break;
+    case 17:
+        nodes[COMPUTE_2].node.name = nodes[COMPUTE_1].node.name;
+        break;
+    default:
+        segment.segment.state = META_SEGMENT_SEALED;
+    }
+}
+
+/* Judges the same rows and reports as tidectl does. */
+static void tool_findings(struct health_report *out)
+{
+    struct health_node known[NODE_COUNT];
+    struct voters_member members[3];
+    const struct meta_instance both[] = { instances[0].instance, instances[1].instance };
+    const struct health_shard owned[] = { { .row = shards[0].shard, .instance = &both[0] },
+        { .row = shards[1].shard, .instance = &both[1] } };
+    struct health_facts facts = { .has_leader = true,
+        .refusal = "",
+        .members = members,
+        .nodes = known,
+        .instances = both,
+        .instance_count = 2,
+        .shards = owned,
+        .shard_count = 2,
+        .segments = &segment.segment,
+        .segment_count = 1 };
+
+    for (unsigned i = 0; i < NODE_COUNT; i++) {
+        const struct meta_node *row = &nodes[i].node;
+
+        if (row->state == META_NODE_REMOVED) {
+            facts.removed_storage_count++;
+            continue;
+        }
+        struct health_node *node = &known[facts.node_count++];
+        *node = reports[i];
+        node->row = *row;
+        node->is_silent = !node->has_answered;
+        if (row->role == META_ROLE_META)
+            members[facts.member_count++] = (struct voters_member){ .role = VOTERS_ROLE_VOTER,
+                .node = row->uuid,
+                .name = row->name,
+                .is_alive = row->state != META_NODE_LOST };
+    }
+    health_judge(&facts, out);
+}
+
+/* Returns true if both have found that kind. */
+static bool expect_same(enum health_kind kind, const struct json_value *console,
+    const struct health_report *tool, const char *state)
+{
+    const struct health_rule *rule = &health_rules[kind];
+    bool is_in_console = false, is_in_tool = false;
+
+    for (size_t i = 0; i < json_count(console); i++) {
+        if (strcmp(json_get_text(json_at(console, i), "id", ""), rule->id) != 0)
+            continue;
+        is_in_console = true;
+        cr_expect_str_eq(
+            json_get_text(json_at(console, i), "severity", ""), health_severities[rule->severity]);
+    }
+    for (uint32_t i = 0; i < tool->count; i++)
+        is_in_tool |= tool->findings[i].kind == kind;
+    cr_expect_eq(is_in_console, is_in_tool, "%s: only %s finds %s", state,
+        is_in_tool ? "tidectl" : "the console", rule->id);
+    return is_in_console && is_in_tool;
+}
+
+Test(console_judge, agrees_with_tidectl_on_each_pair_of_faults)
+{
+    static struct health_report tool;
+    bool is_seen[ARRAY_COUNT(common_kinds)] = { false };
+    char state[32];
+
+    for (unsigned first = 0; first < FAULT_COUNT; first++) {
+        for (unsigned second = first; second < FAULT_COUNT; second++) {
+            make_well();
+            add_fault(first);
+            add_fault(second);
+            reports[META_1].detects[HEALTH_SHORT] = true; /* the console then reads the segments */
+            (void)text_format(state, sizeof(state), "faults %u and %u", first, second);
+            tool_findings(&tool);
+            struct json_value *console = console_findings(0);
+            for (size_t i = 0; i < ARRAY_COUNT(common_kinds); i++)
+                is_seen[i] |=
+                    expect_same(common_kinds[i], json_get(console, "findings"), &tool, state);
+            json_release(console);
+        }
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(common_kinds); i++)
+        cr_expect(is_seen[i], "no fault shows %s", health_rules[common_kinds[i]].id);
 }

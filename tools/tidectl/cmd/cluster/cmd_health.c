@@ -10,10 +10,6 @@
 
 #define AGAIN_MS 1500u /* a failover or an election fits */
 
-static const char *const severities[] = {
-    [HEALTH_INFO] = "info", [HEALTH_WARNING] = "warning", [HEALTH_CRITICAL] = "critical"
-};
-
 static const enum cli_color colors[] = {
     [HEALTH_INFO] = CLI_PLAIN, [HEALTH_WARNING] = CLI_YELLOW, [HEALTH_CRITICAL] = CLI_RED
 };
@@ -34,7 +30,7 @@ static struct json_value *report_json(const struct health_report *report)
         struct json_value *one = json_make_object();
 
         json_put_text(one, "id", rule->id);
-        json_put_text(one, "severity", severities[rule->severity]);
+        json_put_text(one, "severity", health_severities[rule->severity]);
         json_put_text(one, "subject", or_null(finding->subject));
         json_put_text(one, "problem", finding->problem);
         json_put_text(one, "advice", finding->advice);
@@ -43,7 +39,7 @@ static struct json_value *report_json(const struct health_report *report)
         json_put_text(one, "see", rule->runbook);
         json_append(findings, one);
     }
-    json_put_text(object, "status", worst == HEALTH_INFO ? "ok" : severities[worst]);
+    json_put_text(object, "status", worst == HEALTH_INFO ? "ok" : health_severities[worst]);
     json_put(object, "findings", findings);
     json_put_u64(object, "omitted", report->omitted_count);
     return object;
@@ -51,7 +47,7 @@ static struct json_value *report_json(const struct health_report *report)
 
 static void report_print(const struct health_report *report)
 {
-    uint32_t counts[ARRAY_COUNT(severities)] = { 0 };
+    uint32_t counts[HEALTH_SEVERITY_COUNT] = { 0 };
 
     for (uint32_t i = 0; i < report->count; i++) {
         const struct health_finding *finding = &report->findings[i];
@@ -60,7 +56,7 @@ static void report_print(const struct health_report *report)
 
         counts[rule->severity]++;
         printf("%s%-8s%s  %s%s%s\n          %s\n          %s\n          %s$ %s\n\n",
-            cli_terminal_color_on(stdout, color), severities[rule->severity],
+            cli_terminal_color_on(stdout, color), health_severities[rule->severity],
             cli_terminal_color_off(stdout, color), rule->id, finding->subject[0] != 0 ? "  " : "",
             finding->subject, finding->problem, finding->advice, finding->host, finding->command);
     }

@@ -11,14 +11,12 @@
 #include "tools/admin/admin_voters.h"
 #include "tools/tidectl/cmd/cluster/health_mirrors.h"
 #include "tools/tidectl/cmd/cluster/lost_blocks.h"
+#include "tools/tidectl/core/rollout.h"
 
 #define LEADER_MS        4000u /* an election fits */
 #define NODE_MS          2000u
 #define LOST_MS          500u /* for a node that the leader has given up: it is usually down */
 #define LOST_COMPUTE_MAX 4u   /* of them are asked */
-#define HUNG_SECONDS     2u
-#define META_FULL_BYTES  MIB(64) /* below it a voter logs disk.full */
-#define CERTIFICATE      "tidemq_certificate_expires_seconds"
 
 static uint64_t after_ms(const struct admin_meta *meta, uint64_t ms)
 {
@@ -88,6 +86,8 @@ static void copy_rows(
             facts->cluster = row->cluster;
         else if (row->table == META_TABLE_NODE && row->node.state != META_NODE_REMOVED)
             nodes[facts->node_count++].row = row->node;
+        else if (row->table == META_TABLE_NODE)
+            facts->removed_storage_count += row->node.role == META_ROLE_STORAGE;
         else if (row->table == META_TABLE_INSTANCE)
             instances[facts->instance_count++] = row->instance;
         else if (row->table == META_TABLE_SEGMENT && row->segment.state != META_SEGMENT_TRIMMED)
@@ -95,6 +95,8 @@ static void copy_rows(
         else if (row->table == META_TABLE_GROUP && row->group.is_paused)
             paused[facts->paused_count++] = row->group;
     }
+    for (uint32_t i = 0; i < facts->node_count; i++)
+        nodes[i].row.format = rollout_format_of(&nodes[i].row);
     facts->paused_groups = paused;
     facts->nodes = nodes;
     facts->instances = instances;
@@ -126,39 +128,6 @@ static bool ask_shard(
             shard->awaited = replica->node;
     }
     return true;
-}
-
-static void read_gauges(const struct probe *probe, struct health_node *node)
-{
-    static const char *const labels[HEALTH_CERTIFICATES] = { "certificate=\"node\"",
-        "certificate=\"public\"", "certificate=\"ca\"" };
-
-    for (unsigned i = 0; i < HEALTH_CERTIFICATES; i++) {
-        node->seconds_left[i] = probe_gauge(probe, CERTIFICATE, labels[i], UINT64_MAX);
-        node->has_certificate[i] = node->seconds_left[i] != UINT64_MAX;
-    }
-    node->is_full = probe_gauge(probe, "tidemq_storage_disk_full", "", 0) != 0 ||
-                    probe_gauge(probe, "tidemq_meta_free_bytes", "", UINT64_MAX) < META_FULL_BYTES;
-    node->is_failed = probe_gauge(probe, "tidemq_storage_disk_failed", "", 0) != 0;
-    node->is_hung =
-        probe_gauge(probe, "tidemq_meta_disk_hung", "", 0) != 0 ||
-        probe_gauge(probe, "tidemq_storage_write_pending_seconds", "", 0) >= HUNG_SECONDS;
-    node->limbo_segments = probe_gauge(probe, "tidemq_storage_unverified_segments_count", "", 0);
-    node->lacks_key = probe_gauge(probe, "tidemq_meta_seal_key_missing", "", 0) != 0;
-    node->bad_segments = probe_gauge(probe, "tidemq_storage_corrupt_segments_count", "", 0);
-    node->lost_blocks = probe_gauge(probe, "tidemq_storage_scrub_lost_blocks_count", "", 0);
-    node->unfinished_segments = probe_gauge(probe, "tidemq_storage_short_segments_count", "", 0) +
-                                probe_gauge(probe, "tidemq_storage_incoming_segments_count", "", 0);
-    node->scrub_overdue_seconds = probe_gauge(probe, "tidemq_storage_scrub_overdue_seconds", "", 0);
-    node->mirror_lag_ms = probe_gauge(probe, "tidemq_compute_mirror_lag_max_milliseconds", "", 0);
-    node->has_stable_address = probe_gauge(probe, "tidemq_compute_stable_address", "", 0) != 0;
-    node->unreadable_pages = probe_gauge(probe, "tidemq_storage_unreadable_pages_count", "", 0);
-    node->one_way = (struct health_one_way){
-        .overflow_count = probe_gauge(probe, "tidemq_compute_one_way_recent_overflow_count", "", 0),
-        .invalid_count = probe_gauge(probe, "tidemq_compute_one_way_recent_invalid_count", "", 0),
-        .expired_count = probe_gauge(probe, "tidemq_compute_one_way_recent_expired_count", "", 0),
-        .late_count = probe_gauge(probe, "tidemq_compute_one_way_late_queues_count", "", 0),
-    };
 }
 
 /* The reason of a failed handshake is kept for the whole tool, and other connections may be failing
@@ -201,7 +170,7 @@ static bool ask_node(struct admin_meta *meta, struct health_node *node, struct h
     struct bytes answer;
     struct probe probe = { 0 };
 
-    if (rollout_format_of(&node->row) < PROBE_FORMAT)
+    if (node->row.format < PROBE_FORMAT)
         return false;
     uint64_t limit_ms = node->row.state == META_NODE_LOST || !facts->has_leader ? LOST_MS : NODE_MS;
     node->is_silent = admin_meta_call_node(meta, &node->row, PROBE_GAUGES, BYTES_NONE, limit_ms,
@@ -211,15 +180,14 @@ static bool ask_node(struct admin_meta *meta, struct health_node *node, struct h
     node->is_blocked = node->is_silent && admin_meta_is_accepted(meta, &node->row);
     if (node->is_silent)
         return true;
-    node->has_answered = node->has_clock = true;
+    node->has_clock = true;
     node->clock_error_ms = (env_now_ns(env) - begun_ns) / 2000000u + 1;
     node->clock_ahead_ms = (int64_t)(probe.wall_ms - begun_ms - node->clock_error_ms);
-    read_gauges(&probe, node);
+    health_node_read(&probe, node);
     read_peers(&probe, node, nodes, facts->node_count);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
     facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
-    return probe_gauge(&probe, "tidemq_compute_shards_closed_count", "", 0) == 0 &&
-           probe_gauge(&probe, "tidemq_compute_shards_stalled_count", "", 0) == 0;
+    return !node->detects[HEALTH_SHARD_CLOSED] && !node->detects[HEALTH_SHARD_STALLED];
 }
 
 static void ask_nodes(struct admin_meta *meta, struct health_node *nodes,
@@ -311,7 +279,7 @@ static void ask_voters(struct admin_meta *meta, struct health_facts *facts)
 
     for (uint32_t i = 0; i < facts->node_count; i++)
         is_listed &= facts->nodes[i].row.role != META_ROLE_META ||
-                     rollout_format_of(&facts->nodes[i].row) >= PROBE_FORMAT;
+                     facts->nodes[i].row.format >= PROBE_FORMAT;
     if (is_listed)
         admin_meta_call(
             meta, VOTERS_LIST, bytes_make(&is_any, 1), after_ms(meta, NODE_MS), &answer);
@@ -332,7 +300,7 @@ static void ask_voters(struct admin_meta *meta, struct health_facts *facts)
     }
     struct witness_answer *standings = (struct witness_answer *)mem_alloc(
         meta->admin->mem, VOTERS_LISTED_MAX * sizeof(*standings));
-    if (!facts->has_leader || facts->rollout.newest_format >= FORMAT_PARTITIONS)
+    if (!facts->has_leader || facts->newest_format >= FORMAT_PARTITIONS)
         admin_voters_standings(meta, list, standings);
     facts->standings = standings;
     facts->members = list->members;
@@ -395,8 +363,10 @@ void health_gather(struct admin_meta *meta, struct health_facts *out)
     struct health_shard *shards =
         (struct health_shard *)array_for(meta, META_TABLE_SHARD, sizeof(*shards));
 
-    rollout_plan(&rollout, &out->rollout);
-    out->rollout.node = NULL; /* a row of the view */
+    struct rollout plan;
+    rollout_plan(&rollout, &plan);
+    out->has_mixed_versions = plan.is_mixed;
+    out->newest_format = plan.newest_format;
     copy_rows(meta, nodes, out);
     copy_shards(meta, shards, out);
     ask_voters(meta, out);

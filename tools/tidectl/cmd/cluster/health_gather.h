@@ -2,8 +2,8 @@
  * does not answer is a fact too, so it never fails. */
 #pragma once
 
+#include "meta/health/core/health.h"
 #include "tools/admin/admin_meta.h"
-#include "tools/tidectl/core/health.h"
 
 /* `meta` is open. What *out points to lives as long as the run. */
 void health_gather(struct admin_meta *meta, struct health_facts *out);

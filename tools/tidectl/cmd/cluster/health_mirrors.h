@@ -1,8 +1,8 @@
 /* Finds the instances whose mirror is behind, for `tidectl cluster health`. */
 #pragma once
 
+#include "meta/health/core/health.h"
 #include "tools/admin/admin_meta.h"
-#include "tools/tidectl/core/health.h"
 
 /* Fills in facts->mirrors. It calls the shards of every instance that has a following topic, and
  * waits at most `limit_ms` for each instance. Precondition: the facts have their instances. */

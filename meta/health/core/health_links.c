@@ -1,8 +1,6 @@
 /* The judge's rules for links between nodes. A node that runs and is not heard needs its network
  * repaired; advice to start it would mislead. */
-#include "tools/tidectl/core/health_private.h"
-
-#define NAMES_BYTES (HEALTH_TEXT_BYTES / 2)
+#include "meta/health/core/health_private.h"
 
 /* A node that is down has no links to speak of. */
 static bool is_running(const struct health_node *node)
@@ -37,15 +35,14 @@ static uint32_t cut_count(const struct health_facts *facts, const struct health_
 static void say_cut(struct health_judge *judge, const struct health_node *node, const char *peers,
     const struct health_node *first)
 {
-    struct health_finding *finding = health_add(judge, HEALTH_LINK_CUT, node->row.name);
-
-    SAY(finding->problem, "%.*s is running, but requests between it and %s get no response.",
-        TEXT(node->row.name), peers);
-    SAY(finding->advice, "Check the firewall, the routes and the MTU between these hosts, in both"
-                         " directions. A restart does not help.");
+    FIND(judge, HEALTH_LINK_CUT, node->row.name,
+        "%.*s is running, but requests between it and %s get no response.", TEXT(node->row.name),
+        peers);
+    ADVISE(judge, "Check the firewall, the routes and the MTU between these hosts, in both "
+                  "directions. A restart does not help.");
     /* Of the size of a full Ethernet packet, so that it also shows a wrong MTU. */
-    SAY(finding->command, "ping -c 3 -M do -s 1472 %.*s", TEXT(health_host(first->row.rpc)));
-    SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
+    COMMAND(judge, "ping -c 3 -M do -s 1472 %.*s", TEXT(health_host(first->row.rpc)));
+    health_say_host(judge, &node->row);
 }
 
 /* Each link is reported once, at the end that has more cut links: that end is the likely cause. */

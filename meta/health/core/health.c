@@ -1,48 +1,8 @@
-/* See health.h. Here are the rules for any node, for compute and shards, time and versions. */
-#include "tools/tidectl/core/health_private.h"
+/* See health.h. Here are the findings for any node, for compute and shards, time and versions. */
+#include "meta/health/core/health_private.h"
 
 #define EXPIRES_SECONDS (7u * 86400u) /* as the nodes' own warning */
 #define CLOCK_APART_MS  5000u
-#define TIME_STEP_MS    60000 /* nearer clocks are followed by themselves */
-
-const struct health_node *health_node_of(const struct health_facts *facts, struct uuid uuid)
-{
-    for (uint32_t i = 0; i < facts->node_count; i++) {
-        if (uuid_equal(facts->nodes[i].row.uuid, uuid))
-            return &facts->nodes[i];
-    }
-    return NULL;
-}
-
-const struct health_shard *health_shard_of(const struct health_facts *facts, struct shard_id id)
-{
-    uint32_t low = 0, high = facts->shard_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (facts->shards[middle].row.id.value == id.value)
-            return &facts->shards[middle];
-        if (facts->shards[middle].row.id.value < id.value)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return NULL;
-}
-
-bool health_is_there(const struct health_node *node)
-{
-    return node != NULL &&
-           (node->row.state == META_NODE_ACTIVE || node->row.state == META_NODE_DRAINING ||
-               (node->row.role == META_ROLE_STORAGE &&
-                   health_is_unheard(node))); /* owners use it */
-}
-
-bool health_is_unheard(const struct health_node *node)
-{
-    return node->row.state == META_NODE_LOST && node->has_answered;
-}
 
 /* ---- any node -------------------------------------------------------------------------------- */
 
@@ -63,226 +23,185 @@ static void judge_certificates(struct health_judge *judge, const struct health_n
 
         if (!node->has_certificate[i] || seconds >= seconds_wanted(judge->facts, i))
             continue;
-        struct health_finding *finding =
-            health_add(judge, seconds == 0 ? HEALTH_EXPIRED : HEALTH_EXPIRES, node->row.name);
-        if (seconds == 0)
-            SAY(finding->problem,
+        if (health_is_expired(node, i))
+            FIND(judge, HEALTH_EXPIRED, node->row.name,
                 "The certificate %s of this node has expired, so new connections fail.", files[i]);
         else
-            SAY(finding->problem, "The certificate %s of this node expires in %llu h %llu min.",
-                files[i], (unsigned long long)(seconds / 3600),
-                (unsigned long long)(seconds % 3600 / 60));
-        SAY(finding->advice, "%s",
+            FIND(judge, HEALTH_EXPIRES, node->row.name,
+                "The certificate %s of this node expires in %llu h %llu min.", files[i],
+                (unsigned long long)(seconds / 3600), (unsigned long long)(seconds % 3600 / 60));
+        ADVISE(judge, "%s",
             i == HEALTH_OF_CA
                 ? "Install a new CA next to the old one on every node. Then renew all certificates."
                 : "If the cluster issued the certificate, the node's log says why the renewal "
                   "fails. If you issued it yourself, install a new one.");
-        health_say_log(judge, finding, &node->row);
+        health_say_log(judge, &node->row);
     }
 }
 
 /* A node does small writes on its event loop (ADR 0014). If one of those hangs, the node cannot
  * report that, and from outside it looks like a paused process. */
-void health_say_blocked(struct health_finding *finding, const struct health_node *node)
+void health_say_blocked(struct health_judge *judge, const struct health_node *node)
 {
     if (node == NULL || !node->is_blocked)
         return;
-    SAY(finding->problem,
+    SAY(judge->finding->problem,
         "This node accepts connections at %.*s, but does not respond to requests. Its disk hangs, "
         "or its process is paused.",
         TEXT(node->row.rpc));
-    SAY(finding->advice, "Check the state of the process: D means that it waits for the disk, and "
-                         "T means that it is paused. The node continues automatically when the "
-                         "disk responds or the process is resumed.");
-    SAY(finding->command, "ps -C tidemq-%s -o pid,stat,wchan,args",
+    ADVISE(judge, "Check the state of the process: D means that it waits for the disk, and T means "
+                  "that it is paused. The node continues automatically when the disk responds or "
+                  "the process is resumed.");
+    COMMAND(judge, "ps -C tidemq-%s -o pid,stat,wchan,args",
         node->row.role == META_ROLE_META ? "meta" : "storage");
-    SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
+    health_say_host(judge, &node->row);
 }
 
-void health_judge_hung(struct health_judge *judge, const struct health_node *node)
+static void judge_hung(
+    struct health_judge *judge, const struct health_node *node, enum health_kind kind)
 {
-    if (!node->is_hung)
+    if (!health_node_has(judge->facts, node, kind))
         return;
-    struct health_finding *finding = health_add(judge,
-        node->row.role == META_ROLE_META ? HEALTH_META_HUNG : HEALTH_DISK_HUNG, node->row.name);
-    SAY(finding->problem,
+    FIND(judge, kind, node->row.name,
         "The disk of %.*s hangs: a write has been pending for seconds, so the node does not count "
         "toward any quorum.",
         TEXT(node->row.name));
-    SAY(finding->advice, "Look for a frozen file system, a failing device or an unreachable "
-                         "network disk. The node continues automatically when the disk responds.");
-    SAY(finding->command, "dmesg --ctime | tail -n 50");
-    SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
+    ADVISE(judge, "Look for a frozen file system, a failing device or an unreachable network disk. "
+                  "The node continues automatically when the disk responds.");
+    COMMAND(judge, "dmesg --ctime | tail -n 50");
+    health_say_host(judge, &node->row);
 }
 
 static void judge_node(struct health_judge *judge, const struct health_node *node)
 {
     const struct meta_node *row = &node->row;
-    struct health_finding *finding;
 
     if (row->state == META_NODE_JOINING && row->role != META_ROLE_META) {
-        finding = health_add(judge, HEALTH_JOIN_UNFINISHED, row->name);
-        SAY(finding->problem, "This node has registered, but does not serve yet.");
-        SAY(finding->advice, "The node's log says what it is waiting for.");
-        health_say_log(judge, finding, row);
-    } else if (node->is_silent && row->state != META_NODE_LOST) {
-        finding = health_add(judge, HEALTH_UNCHECKED, row->name);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_JOIN_UNFINISHED, row->name,
+            "This node has registered, but does not serve yet.");
+        ADVISE(judge, "The node's log says what it is waiting for.");
+        health_say_log(judge, row);
+    } else if (health_node_has(judge->facts, node, HEALTH_UNCHECKED)) {
+        FIND(judge, HEALTH_UNCHECKED, row->name,
             "This host gets no response from the node at %.*s. The node's disk, clock, "
             "certificates and shards were not checked.",
             TEXT(row->rpc));
-        SAY(finding->advice,
-            "Run the check on a host that can reach the internal ports of the nodes.");
-        SAY(finding->command, "tidectl cluster health");
+        ADVISE(judge, "Run the check on a host that can reach the internal ports of the nodes.");
+        COMMAND(judge, "tidectl cluster health");
     }
-    if (row->role == META_ROLE_META && node->is_full) {
-        finding = health_add(judge, HEALTH_META_FULL, row->name);
-        SAY(finding->problem,
+    if (health_node_has(judge->facts, node, HEALTH_META_FULL)) {
+        FIND(judge, HEALTH_META_FULL, row->name,
             "This metadata node has less than 64 MiB of free disk space. If it is the leader, it "
             "hands over to a voter that can write. If no voter can take over, the leader creates "
             "nothing new, and below 16 MiB it accepts no commands.");
-        SAY(finding->advice,
+        ADVISE(judge,
             "Free space on the disk that holds the node's data directory. No restart is needed.");
-        SAY(finding->command, "df -h");
-        SAY(finding->host, "%.*s", TEXT(health_host(row->rpc)));
+        COMMAND(judge, "df -h");
+        health_say_host(judge, row);
     }
     if (node->lacks_key) {
-        finding = health_add(judge, HEALTH_KEY_MISSING, row->name);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_KEY_MISSING, row->name,
             "This metadata node does not have the key that encrypts the cluster's secrets.");
-        SAY(finding->advice, "The node normally fetches the key from a voter that has it. The "
-                             "node's log says why that fails.");
-        health_say_log(judge, finding, row);
+        ADVISE(judge, "The node normally fetches the key from a voter that has it. The node's log "
+                      "says why that fails.");
+        health_say_log(judge, row);
     }
     judge_certificates(judge, node);
 }
 
 /* ---- compute nodes and shards ---------------------------------------------------------------- */
 
-static bool has_successor(const struct health_facts *facts, const struct health_node *lost)
-{
-    for (uint32_t i = 0; i < facts->node_count; i++) {
-        if (facts->nodes[i].row.state != META_NODE_LOST &&
-            bytes_equal(facts->nodes[i].row.name, lost->row.name))
-            return true;
-    }
-    return false;
-}
-
-/* Not one that was drained or not needed, nor where a provisioner starts others. */
-static bool is_missed(const struct health_facts *facts, const struct health_node *node)
-{
-    return node->row.state == META_NODE_LOST && node->row.mark == META_MARK_NONE &&
-           node->row.surplus == META_SURPLUS_NONE && facts->cluster.provisioner == POOL_NONE &&
-           !has_successor(facts, node);
-}
-
-/* False: none is there. */
-static bool judge_compute(struct health_judge *judge)
+static void judge_compute(struct health_judge *judge)
 {
     const struct health_facts *facts = judge->facts;
     const struct health_node *lost = NULL;
-    struct health_finding *finding;
-    uint32_t there_count = 0;
 
     for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
         node++) {
-        if (node->row.role != META_ROLE_COMPUTE)
-            continue;
-        there_count += health_is_there(node);
-        if (!is_missed(facts, node) || node->has_answered || node->is_refusing)
+        if (!health_node_has(facts, node, HEALTH_COMPUTE_LOST))
             continue;
         lost = node;
-        finding = health_add(judge, HEALTH_COMPUTE_LOST, node->row.name);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_COMPUTE_LOST, node->row.name,
             "The metadata leader gets no heartbeat from this compute node (%.*s).",
             TEXT(node->row.rpc));
-        SAY(finding->advice,
+        ADVISE(judge,
             "Start the node. If it is permanently lost, run `tidectl compute remove %.*s`.",
             TEXT(node->row.name));
-        health_say_start(judge, finding, "start", &node->row);
+        health_say_start(judge, "start", &node->row);
     }
     if (facts->is_provisioner_late) {
-        finding = health_add(judge, HEALTH_PROVISIONER, BYTES_NONE);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_PROVISIONER, BYTES_NONE,
             "The number of compute nodes should be %u, but is %u. The missing nodes have not "
             "started in time.",
-            meta_cluster_nodes_wanted(&facts->cluster), there_count);
-        SAY(finding->advice,
+            meta_cluster_nodes_wanted(&facts->cluster), judge->census.compute_count);
+        ADVISE(judge,
             "The provisioner `%s` has not started the nodes. Read its log and the logs of the new "
             "nodes.",
             pool_provisioner_name((enum pool_provisioner)facts->cluster.provisioner));
-        SAY(finding->command, "tidectl compute list");
+        COMMAND(judge, "tidectl compute list");
     }
-    if (there_count > 0)
-        return true;
-    finding = health_add(judge, HEALTH_NO_COMPUTE, BYTES_NONE);
-    SAY(finding->problem, "No compute node is serving, so clients cannot connect.");
-    SAY(finding->advice, "Start a compute node, or add a new one.");
+    if (judge->census.compute_count > 0)
+        return;
+    FIND(judge, HEALTH_NO_COMPUTE, BYTES_NONE,
+        "No compute node is serving, so clients cannot connect.");
+    ADVISE(judge, "Start a compute node, or add a new one.");
     if (lost != NULL)
-        health_say_start(judge, finding, "start", &lost->row);
+        health_say_start(judge, "start", &lost->row);
     else
-        health_say_add(judge, finding, META_ROLE_COMPUTE);
-    return false;
+        health_say_add(judge, META_ROLE_COMPUTE);
 }
 
 static void judge_shard(struct health_judge *judge, const struct health_shard *shard)
 {
     const struct health_node *desired = health_node_of(judge->facts, shard->row.desired);
     const struct health_node *awaited = health_node_of(judge->facts, shard->awaited);
-    struct health_finding *finding;
     char text[NAME_BYTES_MAX + 16];
 
     SAY(text, "%.*s-s%u", TEXT(shard->instance->name), shard->row.number);
     struct bytes name = bytes_from_text(text);
     if (!health_is_there(desired)) {
-        finding = health_add(judge, HEALTH_NO_OWNER, name);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_NO_OWNER, name,
             "No running compute node is assigned to this shard, so its requests wait or fail.");
-        SAY(finding->advice,
-            "Fix the other findings first. Then check whether the compute nodes are down, draining "
-            "or cut off from the network. Start a compute node, or add a new one.");
-        SAY(finding->command, "tidectl compute list");
+        ADVISE(judge,
+            "Fix the other findings first. Then check whether the compute nodes are down, "
+            "draining or cut off from the network. Start a compute node, or add a new one.");
+        COMMAND(judge, "tidectl compute list");
     } else if (shard->state == SHARD_REPORT_WAITS && awaited != NULL) {
-        finding = health_add(judge, HEALTH_SHARD_WAITS, name);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_SHARD_WAITS, name,
             "This shard waits for %.*s, which may have the only copy of some blocks.",
             TEXT(awaited->row.name));
-        SAY(finding->advice,
+        ADVISE(judge,
             "Start that node, and no data is lost. If its disk is permanently lost, run `tidectl "
             "shard accept-loss %s --dry-run`.",
             text);
-        health_say_start(judge, finding, "start", &awaited->row);
+        health_say_start(judge, "start", &awaited->row);
     } else if (shard->state == SHARD_REPORT_LOST || shard->state == SHARD_REPORT_DIFFERS) {
         bool is_lost = shard->state == SHARD_REPORT_LOST;
 
-        finding = health_add(judge, is_lost ? HEALTH_SHARD_LOSS : HEALTH_SHARD_DIFFERS, name);
-        SAY(finding->problem, "%s",
+        FIND(judge, is_lost ? HEALTH_SHARD_LOSS : HEALTH_SHARD_DIFFERS, name, "%s",
             is_lost ? "Some blocks of this shard are on no replica, or the shard cannot prove that "
                       "it has all its blocks."
                     : "The replicas of this shard hold different blocks at the same position. The "
                       "shard is closed.");
-        SAY(finding->advice, "%s",
+        ADVISE(judge, "%s",
             is_lost ? "This command shows what is lost. Without --dry-run, it accepts the loss "
                       "permanently, and the shard continues without those blocks."
                     : "Keep all data directories. Stop the storage node whose data is wrong, and "
                       "remove it. This command shows what each replica has:");
-        SAY(finding->command, "tidectl shard accept-loss %s --dry-run", text);
+        COMMAND(judge, "tidectl shard accept-loss %s --dry-run", text);
     } else if (shard->state != 0 && shard->state != SHARD_REPORT_SERVES) {
-        finding = health_add(judge, HEALTH_SHARD_CLOSED, name);
-        SAY(finding->problem, "%.*s has not opened this shard, so its requests wait or fail.",
+        FIND(judge, HEALTH_SHARD_CLOSED, name,
+            "%.*s has not opened this shard, so its requests wait or fail.",
             TEXT(desired->row.name));
-        SAY(finding->advice,
-            "Fix the storage findings first. Then read the log of that compute node.");
-        health_say_log(judge, finding, &desired->row);
+        ADVISE(judge, "Fix the storage findings first. Then read the log of that compute node.");
+        health_say_log(judge, &desired->row);
     } else if (shard->is_stalled) {
-        finding = health_add(judge, HEALTH_SHARD_STALLED, name);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_SHARD_STALLED, name,
             "This shard is open on %.*s but cannot write, so its sends wait or fail.",
             TEXT(desired->row.name));
-        SAY(finding->advice, "Too few of the shard's replicas respond or have space. Repair the "
-                             "network links and disks that the other findings name.");
-        health_say_log(judge, finding, &desired->row);
+        ADVISE(judge, "Too few of the shard's replicas respond or have space. Repair the network "
+                      "links and disks that the other findings name.");
+        health_say_log(judge, &desired->row);
     }
 }
 
@@ -291,10 +210,10 @@ static void judge_silent_owner(struct health_judge *judge, const struct health_n
 {
     if (!node->is_stalled || !node->is_silent)
         return;
-    struct health_finding *finding = health_add(judge, HEALTH_SHARD_STALLED, node->row.name);
-    SAY(finding->problem, "A shard on this compute node cannot write, so its sends wait or fail.");
-    SAY(finding->advice, "The node's log names the storage nodes that do not respond.");
-    health_say_log(judge, finding, &node->row);
+    FIND(judge, HEALTH_SHARD_STALLED, node->row.name,
+        "A shard on this compute node cannot write, so its sends wait or fail.");
+    ADVISE(judge, "The node's log names the storage nodes that do not respond.");
+    health_say_log(judge, &node->row);
 }
 
 /* Its owner need not know of them, and it need not have one. */
@@ -305,49 +224,46 @@ static void judge_lost_blocks(struct health_judge *judge, const struct health_sh
     if (!shard->has_lost_blocks || shard->state == SHARD_REPORT_LOST)
         return;
     SAY(text, "%.*s-s%u", TEXT(shard->instance->name), shard->row.number);
-    struct health_finding *finding = health_add(judge, HEALTH_SHARD_BLOCKS, bytes_from_text(text));
-    SAY(finding->problem, "Some blocks of this shard are on no replica. Their segments cannot be "
-                          "copied, so a drain or a repair of those segments cannot finish.");
-    SAY(finding->advice, "This command shows what is lost. Without --dry-run, it accepts the loss "
-                         "permanently, and copying continues.");
-    SAY(finding->command, "tidectl shard accept-loss %s --dry-run", text);
+    FIND(judge, HEALTH_SHARD_BLOCKS, bytes_from_text(text),
+        "Some blocks of this shard are on no replica. Their segments cannot be copied, so a drain "
+        "or a repair of those segments cannot finish.");
+    ADVISE(judge, "This command shows what is lost. Without --dry-run, it accepts the loss "
+                  "permanently, and copying continues.");
+    COMMAND(judge, "tidectl shard accept-loss %s --dry-run", text);
 }
 
 static void judge_instance(struct health_judge *judge, const struct meta_instance *instance)
 {
     if (!instance->is_full)
         return;
-    struct health_finding *finding = health_add(judge, HEALTH_INSTANCE_FULL, instance->name);
-    SAY(finding->problem,
+    FIND(judge, HEALTH_INSTANCE_FULL, instance->name,
         "This instance has reached its storage limit, so its sends are refused.%s",
         instance->is_reserve_used ? " Its reserve for retries and dead letters is used up too, so "
                                     "failed messages hold up its consumers."
                                   : "");
-    SAY(finding->advice,
+    ADVISE(judge,
         "Raise --max-storage, or shorten --retention. A shorter retention deletes older messages.");
     if (instance->max_storage_bytes == 0)
-        SAY(finding->command, "tidectl instance show %.*s", TEXT(instance->name));
+        COMMAND(judge, "tidectl instance show %.*s", TEXT(instance->name));
     else
-        SAY(finding->command, "tidectl instance update %.*s --max-storage %lluMiB",
-            TEXT(instance->name), (unsigned long long)(instance->max_storage_bytes >> 19));
+        COMMAND(judge, "tidectl instance update %.*s --max-storage %lluMiB", TEXT(instance->name),
+            (unsigned long long)(instance->max_storage_bytes >> 19));
 }
 
 static void judge_mirror(struct health_judge *judge, const struct health_mirror *mirror)
 {
-    struct health_finding *finding = health_add(judge, HEALTH_MIRROR_LAG, mirror->instance->name);
-
-    SAY(finding->problem,
+    FIND(judge, HEALTH_MIRROR_LAG, mirror->instance->name,
         "The copy of topic %.*s is %llu s behind its source%s. Topics that are more than %u s "
         "behind: %u.",
         TEXT(mirror->topic), (unsigned long long)(mirror->lag_ms / 1000),
         mirror->is_stopped ? ", and no mirror reports on it" : "", HEALTH_MIRROR_LAG_MS / 1000,
         mirror->topic_count);
-    SAY(finding->advice, "%s",
+    ADVISE(judge, "%s",
         mirror->is_stopped
             ? "Read the log of `tidectl mirror run`, and start it again if it has ended."
             : "This is normal during the first copy. If the lag grows, check the source, the "
               "network and the mirror's --rate.");
-    SAY(finding->command, "tidectl mirror status --instance %.*s", TEXT(mirror->instance->name));
+    COMMAND(judge, "tidectl mirror status --instance %.*s", TEXT(mirror->instance->name));
 }
 
 /* No node knows whether the tool is still at work, nor from which directory. */
@@ -355,12 +271,12 @@ static void judge_restore(struct health_judge *judge)
 {
     if (!judge->facts->is_restoring)
         return;
-    struct health_finding *finding = health_add(judge, HEALTH_RESTORE, BYTES_NONE);
-    SAY(finding->problem, "A restore is still running or was interrupted. Instances or users may "
-                          "be missing, and no instance can be created or deleted.");
-    SAY(finding->advice, "If the restore was interrupted, run it again with the same flags to "
-                         "resume it. To cancel it, run `tidectl cluster restore --abort`.");
-    SAY(finding->command, "tidectl cluster restore DIR");
+    FIND(judge, HEALTH_RESTORE, BYTES_NONE,
+        "A restore is still running or was interrupted. Instances or users may be missing, and no "
+        "instance can be created or deleted.");
+    ADVISE(judge, "If the restore was interrupted, run it again with the same flags to resume it. "
+                  "To cancel it, run `tidectl cluster restore --abort`.");
+    COMMAND(judge, "tidectl cluster restore DIR");
 }
 
 /* ---- time and versions ----------------------------------------------------------------------- */
@@ -393,18 +309,16 @@ static void judge_clocks(struct health_judge *judge)
 {
     const struct health_facts *facts = judge->facts;
     const struct health_node *median = median_of(facts);
-    struct health_finding *finding;
 
-    if (distance(facts->time_apart_ms, 0) > TIME_STEP_MS) {
-        finding = health_add(judge, HEALTH_TIME_WAITS, BYTES_NONE);
-        SAY(finding->problem,
+    if (health_time_waits(distance(facts->time_apart_ms, 0))) {
+        FIND(judge, HEALTH_TIME_WAITS, BYTES_NONE,
             "The clocks of most nodes are %llu s %s cluster time. Cluster time does not follow "
             "such a large jump automatically.",
             (unsigned long long)(distance(facts->time_apart_ms, 0) / 1000),
             facts->time_apart_ms < 0 ? "behind" : "ahead of");
-        SAY(finding->advice, "If the clocks are wrong, correct them. Run this command only if the "
-                             "clocks are right:");
-        SAY(finding->command, "tidectl cluster time accept");
+        ADVISE(judge, "If the clocks are wrong, correct them. Run this command only if the clocks "
+                      "are right:");
+        COMMAND(judge, "tidectl cluster time accept");
     }
     for (uint32_t i = 0; median != NULL && i < facts->node_count; i++) {
         const struct health_node *node = &facts->nodes[i];
@@ -414,60 +328,61 @@ static void judge_clocks(struct health_judge *judge)
                 ? apart_ms <= CLOCK_APART_MS + node->clock_error_ms + median->clock_error_ms
                 : !node->is_refusing)
             continue;
-        finding = health_add(judge, HEALTH_CLOCK_APART, node->row.name);
         if (node->has_clock)
-            SAY(finding->problem,
+            FIND(judge, HEALTH_CLOCK_APART, node->row.name,
                 "The clock of this node is %llu s %s the clocks of the other nodes.",
                 (unsigned long long)(apart_ms / 1000),
                 node->clock_ahead_ms < median->clock_ahead_ms ? "behind" : "ahead of");
         else
-            SAY(finding->problem, "The clock of this node is far ahead. The node treats valid "
-                                  "certificates as expired, and so refuses new connections.");
-        SAY(finding->advice, "Synchronize the clock of the node's host with a time server.");
-        SAY(finding->command, "timedatectl set-ntp true");
-        SAY(finding->host, "%.*s", TEXT(health_host(node->row.rpc)));
+            FIND(judge, HEALTH_CLOCK_APART, node->row.name,
+                "The clock of this node is far ahead. The node treats valid certificates as "
+                "expired, and so refuses new connections.");
+        ADVISE(judge, "Synchronize the clock of the node's host with a time server.");
+        COMMAND(judge, "timedatectl set-ntp true");
+        health_say_host(judge, &node->row);
     }
 }
 
 static void judge_versions(struct health_judge *judge)
 {
-    const struct rollout *rollout = &judge->facts->rollout;
-    struct health_finding *finding;
+    const struct health_facts *facts = judge->facts;
 
-    if (rollout->is_mixed) {
-        finding = health_add(judge, HEALTH_MIXED, BYTES_NONE);
-        SAY(finding->problem, "The nodes run different versions.");
-        SAY(finding->advice,
+    if (facts->has_mixed_versions) {
+        FIND(judge, HEALTH_MIXED, BYTES_NONE, "The nodes run different versions.");
+        ADVISE(judge,
             "Finish the upgrade, or roll it back. This command names the next node to restart:");
-        SAY(finding->command, "tidectl cluster upgrade status");
-    } else if (rollout->format < rollout->newest_format) {
-        finding = health_add(judge, HEALTH_NOT_FINALIZED, BYTES_NONE);
-        SAY(finding->problem,
+        COMMAND(judge, "tidectl cluster upgrade status");
+    } else if (facts->cluster.format < facts->newest_format) {
+        FIND(judge, HEALTH_NOT_FINALIZED, BYTES_NONE,
             "The upgrade is not finalized: the nodes support format %u, but the cluster still uses "
             "format %u. Features that need the new format are refused.",
-            rollout->newest_format, rollout->format);
-        SAY(finding->advice, "Finalize the upgrade when the new version works well. You cannot "
-                             "roll back afterwards.");
-        SAY(finding->command, "tidectl cluster upgrade finalize");
+            facts->newest_format, facts->cluster.format);
+        ADVISE(judge, "Finalize the upgrade when the new version works well. You cannot roll back "
+                      "afterwards.");
+        COMMAND(judge, "tidectl cluster upgrade finalize");
     }
 }
 
 /* Within a severity, a cause stands before what follows from it. */
 void health_judge(const struct health_facts *facts, struct health_report *out)
 {
-    struct health_judge judge = { .facts = facts, .report = out };
+    struct health_judge judge = {
+        .facts = facts, .report = out, .census = health_census_of(facts)
+    };
 
     out->count = out->omitted_count = 0;
     health_judge_voters(&judge);
     health_judge_links(&judge);
-    for (uint32_t i = 0; i < facts->node_count; i++)
-        health_judge_hung(&judge, &facts->nodes[i]);
+    for (uint32_t i = 0; i < facts->node_count; i++) {
+        judge_hung(&judge, &facts->nodes[i], HEALTH_META_HUNG);
+        judge_hung(&judge, &facts->nodes[i], HEALTH_DISK_HUNG);
+    }
     if (!facts->has_leader) { /* the rows may be stale, so only what the nodes say counts */
         judge_clocks(&judge);
         return;
     }
     health_judge_storage(&judge);
-    bool has_compute = judge_compute(&judge);
+    judge_compute(&judge);
     for (uint32_t i = 0; i < facts->node_count; i++) {
         judge_node(&judge, &facts->nodes[i]);
         judge_silent_owner(&judge, &facts->nodes[i]);
@@ -478,7 +393,7 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
         judge_instance(&judge, &facts->instances[i]);
     for (uint32_t i = 0; i < facts->shard_count; i++)
         judge_lost_blocks(&judge, &facts->shards[i]);
-    for (uint32_t i = 0; i < facts->shard_count && has_compute; i++) {
+    for (uint32_t i = 0; i < facts->shard_count && judge.census.compute_count > 0; i++) {
         if (!facts->shards[i].row.is_asleep)
             judge_shard(&judge, &facts->shards[i]);
     }

@@ -1,8 +1,8 @@
 /* The judge's rules for storage nodes, for the copies of segments, and for zones. */
-#include "net/proto/format.h"
-#include "tools/tidectl/core/health_private.h"
+#include <stdlib.h>
 
-#define NAMES_BYTES           (HEALTH_TEXT_BYTES / 2)
+#include "meta/health/core/health_private.h"
+
 #define SCRUB_OVERDUE_SECONDS 86400u
 
 static bool is_storage(const struct health_node *node)
@@ -10,51 +10,38 @@ static bool is_storage(const struct health_node *node)
     return node->row.role == META_ROLE_STORAGE;
 }
 
-/* DRAINING alone does not refuse blocks: such a node is chosen last. */
-static bool takes_blocks(const struct health_node *node)
-{
-    return is_storage(node) && health_is_there(node) && !node->is_full && !node->is_failed &&
-           !node->is_hung;
-}
-
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
 static void judge_node(struct health_judge *judge, const struct health_node *node)
 {
     const struct meta_node *row = &node->row;
-    struct health_finding *finding;
 
-    if (node->is_hung || node->is_refusing)
-        return; /* the cause has a finding of its own */
-    if (row->state == META_NODE_LOST && !node->has_answered) {
-        finding = health_add(judge, HEALTH_STORAGE_LOST, row->name);
-        SAY(finding->problem,
+    if (health_node_has(judge->facts, node, HEALTH_STORAGE_LOST)) {
+        FIND(judge, HEALTH_STORAGE_LOST, row->name,
             "The metadata leader gets no heartbeat from this storage node (%.*s).", TEXT(row->rpc));
-        SAY(finding->advice,
+        ADVISE(judge,
             "Start the node. If its disk is lost, add a new node and run `tidectl storage replace "
             "%.*s NEW`.",
             TEXT(row->name));
-        health_say_start(judge, finding, "start", row);
-        health_say_blocked(finding, node);
-    } else if (node->is_failed) {
-        finding = health_add(judge, HEALTH_DISK_FAILED, row->name);
-        SAY(finding->problem,
+        health_say_start(judge, "start", row);
+        health_say_blocked(judge, node);
+    } else if (health_node_has(judge->facts, node, HEALTH_DISK_FAILED)) {
+        FIND(judge, HEALTH_DISK_FAILED, row->name,
             "A write to the disk of this storage node failed. The node accepts no more writes.");
-        SAY(finding->advice,
+        ADVISE(judge,
             "Repair the disk and restart the node. Or add a new node and run `tidectl storage "
             "replace %.*s NEW`.",
             TEXT(row->name));
-        health_say_start(judge, finding, "restart", row);
-    } else if (node->is_full || row->state == META_NODE_DRAINING) {
-        finding = health_add(judge, HEALTH_STORAGE_FULL, row->name);
-        SAY(finding->problem, "%s",
+        health_say_start(judge, "restart", row);
+    } else if (health_node_has(judge->facts, node, HEALTH_STORAGE_FULL)) {
+        FIND(judge, HEALTH_STORAGE_FULL, row->name, "%s",
             node->is_full ? "The disk of this storage node is full. The node accepts no new blocks."
                           : "The disk of this storage node is nearly full or slow. New segments go "
                             "to other nodes.");
-        SAY(finding->advice, "Free space on the disk, or add a storage node. You can also shorten "
-                             "the retention of an instance, which deletes older messages: `tidectl "
-                             "instance update NAME --retention 24h`.");
-        health_say_add(judge, finding, META_ROLE_STORAGE);
+        ADVISE(judge, "Free space on the disk, or add a storage node. You can also shorten the "
+                      "retention of an instance, which deletes older messages: `tidectl instance "
+                      "update NAME --retention 24h`.");
+        health_say_add(judge, META_ROLE_STORAGE);
     }
 }
 
@@ -62,45 +49,41 @@ static void judge_limbo(struct health_judge *judge, const struct health_node *no
 {
     if (node->limbo_segments == 0 || node->is_failed)
         return;
-    struct health_finding *finding = health_add(judge, HEALTH_STALE_COPY, node->row.name);
-    SAY(finding->problem,
+    FIND(judge, HEALTH_STALE_COPY, node->row.name,
         "The data directory of %.*s is an old copy, or may have lost writes. The node does not "
         "count toward the ack quorum of %llu open segments, so these segments cannot tolerate "
         "another failure.",
         TEXT(node->row.name), (unsigned long long)node->limbo_segments);
-    SAY(finding->advice, "Do not stop any other storage node now. If the metadata service has a "
-                         "leader, the shards switch to new segments within seconds.");
-    health_say_log(judge, finding, &node->row);
+    ADVISE(judge, "Do not stop any other storage node now. If the metadata service has a leader, "
+                  "the shards switch to new segments within seconds.");
+    health_say_log(judge, &node->row);
 }
 
 static void judge_blocks(struct health_judge *judge, const struct health_node *node)
 {
     const struct meta_node *row = &node->row;
-    struct health_finding *finding;
 
-    if (node->lost_blocks > 0) {
-        finding = health_add(judge, HEALTH_BLOCKS_LOST, row->name);
-        SAY(finding->problem,
+    if (health_node_has(judge->facts, node, HEALTH_BLOCKS_LOST)) {
+        FIND(judge, HEALTH_BLOCKS_LOST, row->name,
             "The last scrub of this node found corrupt blocks that no other replica has: %llu.",
             (unsigned long long)node->lost_blocks);
-        SAY(finding->advice,
+        ADVISE(judge,
             "The node's log names the affected shards. Run `tidectl shard accept-loss SHARD "
             "--dry-run` to see what is lost. Then accept the loss, and scrub the node again.");
-        health_say_log(judge, finding, row);
+        health_say_log(judge, row);
         return;
     }
     if (node->bad_segments == 0 && node->unreadable_pages == 0)
         return;
-    finding = health_add(judge, HEALTH_BAD_BLOCKS, row->name);
-    SAY(finding->problem,
+    FIND(judge, HEALTH_BAD_BLOCKS, row->name,
         "On this node, %llu segments have a corrupt block, and %llu disk pages cannot be read.",
         (unsigned long long)node->bad_segments, (unsigned long long)node->unreadable_pages);
-    SAY(finding->advice, "%s",
+    ADVISE(judge, "%s",
         node->unreadable_pages > 0
             ? "The disk is failing. Add a new storage node, drain this node, and then remove it."
             : "A scrub repairs the blocks from other replicas. If corrupt blocks keep appearing, "
               "replace the disk.");
-    SAY(finding->command, "tidectl storage %s %.*s", node->unreadable_pages > 0 ? "drain" : "scrub",
+    COMMAND(judge, "tidectl storage %s %.*s", node->unreadable_pages > 0 ? "drain" : "scrub",
         TEXT(row->name));
 }
 
@@ -108,47 +91,25 @@ static void judge_scrub(struct health_judge *judge, const struct health_node *no
 {
     if (node->scrub_overdue_seconds < SCRUB_OVERDUE_SECONDS)
         return;
-    struct health_finding *finding = health_add(judge, HEALTH_SCRUB_OVERDUE, node->row.name);
-    SAY(finding->problem,
+    FIND(judge, HEALTH_SCRUB_OVERDUE, node->row.name,
         "The scrub of this node should have finished %llu hours ago, so corruption may stay "
         "undetected.",
         (unsigned long long)(node->scrub_overdue_seconds / 3600));
-    SAY(finding->advice,
-        "Start a scrub now; it runs at the repair rate. If this finding returns, raise the node's "
-        "--scrub-rate or --scrub-period, or check whether its disk is slow.");
-    SAY(finding->command, "tidectl storage scrub %.*s", TEXT(node->row.name));
-}
-
-/* Compute and metadata nodes from before version 0.12 do not report stalled shards. */
-static bool are_stalls_reported(const struct health_facts *facts)
-{
-    for (uint32_t i = 0; i < facts->node_count; i++) {
-        const struct health_node *node = &facts->nodes[i];
-
-        if (!is_storage(node) && health_is_there(node) &&
-            rollout_format_of(&node->row) < FORMAT_PARTITIONS)
-            return false;
-    }
-    return true;
+    ADVISE(judge, "Start a scrub now; it runs at the repair rate. If this finding returns, raise "
+                  "the node's --scrub-rate or --scrub-period, or check whether its disk is slow.");
+    COMMAND(judge, "tidectl storage scrub %.*s", TEXT(node->row.name));
 }
 
 static void judge_number(struct health_judge *judge)
 {
     const struct health_facts *facts = judge->facts;
     char refused[NAMES_BYTES] = "", short_of[NAMES_BYTES] = "";
-    uint32_t member_count = 0, taking_count = 0, replicas = 0;
-    const struct health_node *lost = NULL, *hung = NULL, *unheard = NULL;
-    /* Owners may still reach a node that the leader does not hear. Only their reports show that. */
-    bool unheard_counts = are_stalls_reported(facts);
-    struct health_finding *finding;
+    const struct health_census *census = &judge->census;
+    const struct health_node *lost = NULL, *hung = NULL, *unheard = census->unheard;
+    uint32_t replicas = 0;
 
     for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
         node++) {
-        member_count += is_storage(node) && !meta_node_is_leaving(&node->row);
-        if (takes_blocks(node) && health_is_unheard(node) && !unheard_counts)
-            unheard = node;
-        else
-            taking_count += takes_blocks(node);
         if (lost == NULL && is_storage(node) && node->row.state == META_NODE_LOST &&
             !node->has_answered && !node->is_blocked)
             lost = node;
@@ -157,41 +118,39 @@ static void judge_number(struct health_judge *judge)
     for (uint32_t i = 0; i < facts->instance_count; i++) {
         const struct meta_instance *instance = &facts->instances[i];
 
-        if (taking_count < instance->ack_quorum)
+        if (health_lacks_quorum(census, instance))
             health_list_add(refused, sizeof(refused), instance->name);
-        if (member_count < instance->replicas)
+        if (census->member_count < instance->replicas)
             health_list_add(short_of, sizeof(short_of), instance->name);
         replicas = u32_max(replicas, instance->replicas);
     }
     if (refused[0] != 0) {
-        finding = health_add(judge, HEALTH_NO_QUORUM, BYTES_NONE);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_NO_QUORUM, BYTES_NONE,
             "Too few storage nodes (%u) accept writes to form an ack quorum. Sends fail for these "
             "instances: %s.",
-            taking_count, refused);
-        SAY(finding->advice, "%s",
+            census->taking_count, refused);
+        ADVISE(judge, "%s",
             hung != NULL && lost == NULL
                 ? "Repair the disks that hang, or resume the nodes that are paused."
             : unheard != NULL && lost == NULL
                 ? "Repair the network between the storage nodes and the other nodes."
                 : "Start the storage nodes that are down, free disk space, or add nodes.");
         if (lost != NULL)
-            health_say_start(judge, finding, "start", &lost->row);
+            health_say_start(judge, "start", &lost->row);
         else if (hung != NULL)
-            health_say_log(judge, finding, &hung->row);
+            health_say_log(judge, &hung->row);
         else if (unheard != NULL)
-            health_say_log(judge, finding, &unheard->row);
+            health_say_log(judge, &unheard->row);
         else
-            health_say_add(judge, finding, META_ROLE_STORAGE);
+            health_say_add(judge, META_ROLE_STORAGE);
     }
     if (short_of[0] == 0)
         return;
-    finding = health_add(judge, HEALTH_STORAGE_FEW, BYTES_NONE);
-    SAY(finding->problem,
+    FIND(judge, HEALTH_STORAGE_FEW, BYTES_NONE,
         "The cluster has fewer storage nodes (%u) than these instances have replicas: %s.",
-        member_count, short_of);
-    SAY(finding->advice, "Add storage nodes until there are %u.", replicas);
-    health_say_add(judge, finding, META_ROLE_STORAGE);
+        census->member_count, short_of);
+    ADVISE(judge, "Add storage nodes until there are %u.", replicas);
+    health_say_add(judge, META_ROLE_STORAGE);
 }
 
 /* ---- copies ---------------------------------------------------------------------------------- */
@@ -209,7 +168,7 @@ static bool has_taker(const struct health_facts *facts, const struct meta_segmen
 {
     for (const struct health_node *node = facts->nodes; node < facts->nodes + facts->node_count;
         node++) {
-        if (takes_blocks(node) && node->row.state == META_NODE_ACTIVE &&
+        if (health_takes_blocks(node) && node->row.state == META_NODE_ACTIVE &&
             !meta_node_is_leaving(&node->row) && meta_segment_place(segment, node->row.uuid) < 0)
             return true;
     }
@@ -223,10 +182,8 @@ static void shortage_add(
     uint32_t there_count = 0;
     bool must_move = false;
 
-    if (segment->state == META_SEGMENT_SEALED &&
-        (segment->length == 0 ||
-            (segment->lost_first == 0 && segment->lost_end >= segment->length)))
-        return; /* nothing is in it, or a person gave it up */
+    if (!health_needs_replica(segment))
+        return;
     for (uint8_t i = 0; i < segment->replica_count; i++) {
         const struct health_node *node = health_node_of(facts, segment->replicas[i]);
 
@@ -234,7 +191,7 @@ static void shortage_add(
         must_move |= node == NULL || meta_node_is_leaving(&node->row);
         lost = node != NULL && !health_is_there(node) ? node : lost;
     }
-    if (there_count == 0) {
+    if (health_is_unreadable(facts, segment)) {
         out->unreadable_count++;
         out->unreadable = segment;
         out->needed = lost != NULL ? lost : out->needed;
@@ -249,20 +206,18 @@ static void shortage_add(
 
 static void judge_unreadable(struct health_judge *judge, const struct shortage *shortage)
 {
-    struct health_finding *finding = health_add(judge, HEALTH_UNREADABLE, BYTES_NONE);
-
-    SAY(finding->problem, "Some segments (%llu) have no available replica, so they cannot be read.",
+    FIND(judge, HEALTH_UNREADABLE, BYTES_NONE,
+        "Some segments (%llu) have no available replica, so they cannot be read.",
         (unsigned long long)shortage->unreadable_count);
     if (shortage->needed != NULL) {
-        SAY(finding->advice,
-            "Start %.*s, which has some of these segments. Do not remove that node.",
+        ADVISE(judge, "Start %.*s, which has some of these segments. Do not remove that node.",
             TEXT(shortage->needed->row.name));
-        health_say_start(judge, finding, "start", &shortage->needed->row);
+        health_say_start(judge, "start", &shortage->needed->row);
         return;
     }
-    SAY(finding->advice, "All nodes that held these segments were removed. This command shows what "
-                         "is lost. Without --dry-run, it accepts the loss permanently.");
-    SAY(finding->command, "tidectl shard accept-loss %llu --dry-run",
+    ADVISE(judge, "All nodes that held these segments were removed. This command shows what is "
+                  "lost. Without --dry-run, it accepts the loss permanently.");
+    COMMAND(judge, "tidectl shard accept-loss %llu --dry-run",
         (unsigned long long)shortage->unreadable->id.shard.value);
 }
 
@@ -270,7 +225,6 @@ static void judge_copies(struct health_judge *judge)
 {
     const struct health_facts *facts = judge->facts;
     struct shortage shortage = { 0 };
-    struct health_finding *finding;
 
     for (uint32_t i = 0; i < facts->segment_count; i++)
         shortage_add(facts, &facts->segments[i], &shortage);
@@ -279,25 +233,25 @@ static void judge_copies(struct health_judge *judge)
     if (shortage.blocked_count > 0) {
         bool is_early = facts->cluster.format < META_ZONE_FORMAT;
 
-        finding = health_add(judge, HEALTH_REPAIR_BLOCKED, BYTES_NONE);
-        SAY(finding->problem, "Some segments (%llu) need a new replica, but repair is blocked. %s",
+        FIND(judge, HEALTH_REPAIR_BLOCKED, BYTES_NONE,
+            "Some segments (%llu) need a new replica, but repair is blocked. %s",
             (unsigned long long)shortage.blocked_count,
             is_early ? "Repair needs cluster format 9."
                      : "No other storage node can take the replicas.");
-        SAY(finding->advice, "%s. Repair then continues automatically.",
+        ADVISE(judge, "%s. Repair then continues automatically.",
             is_early ? "Finish the upgrade" : "Add a storage node, or free space on one");
         if (is_early)
-            SAY(finding->command, "tidectl cluster upgrade status");
+            COMMAND(judge, "tidectl cluster upgrade status");
         else
-            health_say_add(judge, finding, META_ROLE_STORAGE);
+            health_say_add(judge, META_ROLE_STORAGE);
     } else if (shortage.short_count > 0) {
-        finding = health_add(judge, HEALTH_SHORT, BYTES_NONE);
-        SAY(finding->problem, "Segments with too few replicas: %llu. Being copied now: %llu.",
+        FIND(judge, HEALTH_SHORT, BYTES_NONE,
+            "Segments with too few replicas: %llu. Being copied now: %llu.",
             (unsigned long long)shortage.short_count, (unsigned long long)shortage.copying_count);
-        SAY(finding->advice,
+        ADVISE(judge,
             "Repair starts automatically if another storage node can take the replicas: "
             "immediately for a removed node, and after `repair-after` for a node that is down.");
-        SAY(finding->command, "tidectl storage list");
+        COMMAND(judge, "tidectl storage list");
     }
 }
 
@@ -360,6 +314,14 @@ static bool closes_segment(const struct health_facts *facts, const struct meta_s
     return left_count < needed && there_count >= needed;
 }
 
+static int by_id(const void *id, const void *shard)
+{
+    uint64_t wanted = ((const struct shard_id *)id)->value;
+    uint64_t found = ((const struct health_shard *)shard)->row.id.value;
+
+    return (wanted > found) - (wanted < found);
+}
+
 static void list_closed(
     const struct health_facts *facts, struct bytes zone, char names[NAMES_BYTES])
 {
@@ -367,7 +329,8 @@ static void list_closed(
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < facts->segment_count && count < ARRAY_COUNT(listed); i++) {
-        const struct health_shard *shard = health_shard_of(facts, facts->segments[i].id.shard);
+        const struct health_shard *shard = (const struct health_shard *)bsearch(
+            &facts->segments[i].id.shard, facts->shards, facts->shard_count, sizeof(*shard), by_id);
         bool is_new = shard != NULL;
 
         for (uint32_t k = 0; k < count && is_new; k++)
@@ -388,15 +351,14 @@ static void judge_zone(struct health_judge *judge, struct bytes zone)
     list_closed(facts, zone, names);
     if (!is_metadata && names[0] == 0)
         return;
-    struct health_finding *finding = health_add(judge, HEALTH_ZONE, zone);
-    SAY(finding->problem, "The loss of this zone would stop %s%s%s%s.",
+    FIND(judge, HEALTH_ZONE, zone, "The loss of this zone would stop %s%s%s%s.",
         is_metadata ? "the metadata service" : "", is_metadata && names[0] != 0 ? ", and " : "",
         names[0] != 0 ? "the shards of these instances: " : "", names);
-    SAY(finding->advice, "%s",
+    ADVISE(judge, "%s",
         is_metadata ? "Run voters and storage nodes in three zones (--zone)."
                     : "Run storage nodes in three zones (--zone). The cluster then spreads the "
                       "three replicas of each segment over the zones automatically.");
-    health_say_add(judge, finding, is_metadata ? META_ROLE_META : META_ROLE_STORAGE);
+    health_say_add(judge, is_metadata ? META_ROLE_META : META_ROLE_STORAGE);
 }
 
 static bool holds_data(const struct health_node *node)

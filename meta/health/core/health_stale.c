@@ -1,13 +1,13 @@
 /* The judge's rules for voters that lack commands (docs/internals/recovery.md, "Stale
  * metadata"). */
-#include "tools/tidectl/core/health_private.h"
+#include "meta/health/core/health_private.h"
 
-#define NAMES_BYTES (HEALTH_TEXT_BYTES / 4)
+#define LIST_BYTES (HEALTH_TEXT_BYTES / 4)
 
 struct census {
-    uint32_t voter_count, stale_count, waiting_count, led_count;
+    uint32_t voter_count, stale_count, waiting_count;
     bool is_leader_stale, is_forked;
-    char stale[NAMES_BYTES], waiting[NAMES_BYTES], absent[NAMES_BYTES];
+    char stale[LIST_BYTES], waiting[LIST_BYTES], absent[LIST_BYTES];
     const struct voters_member *first_absent;
     uint64_t missing_count; /* of entries, at the voter that lacks the fewest; 0: not known */
 };
@@ -43,47 +43,44 @@ static struct census census_of(const struct health_facts *facts)
 
 static void say_stale(struct health_judge *judge, const struct census *census)
 {
-    struct health_finding *finding = health_add(judge, HEALTH_STALE, BYTES_NONE);
     char count[48] = "";
 
     if (census->missing_count > 0 && !census->is_forked)
         SAY(count, " (%llu or more)", (unsigned long long)census->missing_count);
-    SAY(finding->problem,
+    FIND(judge, HEALTH_STALE, BYTES_NONE,
         "Other nodes have seen metadata changes%s that these voters lack: %s. A data directory was "
         "probably restored from an old copy. Open shards continue to serve. Commands and failovers "
         "are refused, so that no message is lost.",
         count, census->stale);
     if (census->first_absent == NULL) {
-        SAY(finding->advice, "%s",
+        ADVISE(judge, "%s",
             census->is_forked ? "The voters have different histories. Recover the metadata from "
                                 "one of them (--keep chooses the voter):"
                               : "If you have a newer copy of a voter's directory, start that voter "
                                 "with it. Otherwise, recover the metadata from the storage nodes:");
-        SAY(finding->command, "tidectl meta recover --dry-run");
+        COMMAND(judge, "tidectl meta recover --dry-run");
         return;
     }
     const struct voters_member *absent = census->first_absent;
-    SAY(finding->advice,
+    ADVISE(judge,
         "Start %s, which may have the missing changes. Do not replace it or empty its directory. "
         "If it is permanently lost, run `tidectl meta recover --dry-run`.",
         census->absent);
-    health_say_start(judge, finding, "start",
+    health_say_start(judge, "start",
         &(struct meta_node){ .role = META_ROLE_META, .name = absent->name, .rpc = absent->rpc });
 }
 
 static void say_waiting(struct health_judge *judge, const struct census *census)
 {
-    struct health_finding *finding = health_add(judge, HEALTH_UNVERIFIED, BYTES_NONE);
-
-    SAY(finding->problem,
-        "These voters have restarted, and too few other nodes have confirmed that their data is"
-        " current: %s. No shard can be opened until then.",
+    FIND(judge, HEALTH_UNVERIFIED, BYTES_NONE,
+        "These voters have restarted, and too few other nodes have confirmed that their data is "
+        "current: %s. No shard can be opened until then.",
         census->waiting);
-    SAY(finding->advice,
+    ADVISE(judge,
         "Start the storage nodes%s%s. If they are all permanently lost, run `tidectl meta recover "
         "--force --dry-run`.",
         census->absent[0] != 0 ? ", or " : "", census->absent);
-    SAY(finding->command, "%s",
+    COMMAND(judge, "%s",
         judge->facts->is_dev ? "tidectl dev status" : "systemctl start tidemq-storage");
 }
 
@@ -98,7 +95,7 @@ bool health_judge_stale(struct health_judge *judge)
         judge->is_stale = true;
         return true;
     }
-    if (census.waiting_count == 0 || (judge->facts->has_leader && census.voter_count > 1))
+    if (census.waiting_count == 0 || !health_wait_blocks(judge->facts, census.voter_count))
         return false;
     say_waiting(judge, &census);
     return true;
@@ -117,20 +114,20 @@ bool health_judge_restored(struct health_judge *judge, uint32_t member)
         has_forgotten |= facts->standings[i].has_answered && facts->standings[i].told.is_restored;
     if (!told->is_forked && !(has_forgotten && told->is_lacking))
         return false;
-    struct health_finding *finding = health_add(judge, HEALTH_VOTER_RESTORED, name);
     if (told->is_forked) {
-        SAY(finding->problem, "This voter has applied different metadata changes than the leader, "
-                              "so it does not take part in the metadata service.");
-        SAY(finding->advice, "Keep a copy of its data directory. Then remove the voter, and add a "
-                             "new metadata node.");
-        SAY(finding->command, "tidectl meta remove %.*s", TEXT(name));
+        FIND(judge, HEALTH_VOTER_RESTORED, name,
+            "This voter has applied different metadata changes than the leader, so it does not "
+            "take part in the metadata service.");
+        ADVISE(judge, "Keep a copy of its data directory. Then remove the voter, and add a new "
+                      "metadata node.");
+        COMMAND(judge, "tidectl meta remove %.*s", TEXT(name));
     } else {
-        SAY(finding->problem,
+        FIND(judge, HEALTH_VOTER_RESTORED, name,
             "This voter lacks metadata changes that it had acknowledged, so its data directory is "
             "an old copy. The current leader does not count it toward a majority.");
-        SAY(finding->advice, "Transfer the leadership. The next leader sends the missing changes "
-                             "to this voter again.");
-        SAY(finding->command, "tidectl meta transfer");
+        ADVISE(judge, "Transfer the leadership. The next leader sends the missing changes to this "
+                      "voter again.");
+        COMMAND(judge, "tidectl meta transfer");
     }
     return true;
 }

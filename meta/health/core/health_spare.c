@@ -1,6 +1,6 @@
 /* Suggests a spare broker for instances whose classic producers could retry at a second node. */
 #include "net/proto/spare_broker.h"
-#include "tools/tidectl/core/health_private.h"
+#include "meta/health/core/health_private.h"
 
 static bool would_help(const struct health_facts *facts, const struct meta_instance *instance)
 {
@@ -20,15 +20,12 @@ void health_judge_spares(struct health_judge *judge)
 
         if (instance->spare_broker != META_SPARE_OFF || !would_help(judge->facts, instance))
             continue;
-        struct health_finding *finding = health_add(judge, HEALTH_NO_SPARE, instance->name);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_NO_SPARE, instance->name,
             "This instance has no spare broker. If a compute node dies, the sends of its classic "
             "producers fail for up to 30 s, although another node could take them.");
-        SAY(finding->advice,
-            "Give the compute nodes one stable address (--remoting-advertise), or turn the spare "
-            "broker on. The spare doubles each producer's list of queues, so first stop ordered "
-            "producers that use a consistent hash.");
-        SAY(finding->command, "tidectl instance update %.*s --spare-broker true",
-            TEXT(instance->name));
+        ADVISE(judge, "Give the compute nodes one stable address (--remoting-advertise), or turn "
+                      "the spare broker on. The spare doubles each producer's list of queues, so "
+                      "first stop ordered producers that use a consistent hash.");
+        COMMAND(judge, "tidectl instance update %.*s --spare-broker true", TEXT(instance->name));
     }
 }

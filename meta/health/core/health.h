@@ -1,17 +1,44 @@
-/* Core: judges a cluster. Facts go in; findings come out, each with what is wrong and the command
- * that mends it. health.def lists them. All that the facts point to is borrowed. */
+/* Core: judges a cluster. Facts go in; findings come out. health.def lists them. All that the facts
+ * point to is borrowed.
+ *
+ * `tidectl cluster health` calls health_judge(), which says what is wrong and names the command
+ * that mends it. The console has fewer facts and its own texts, and calls the shared rules. */
 #pragma once
 
+#include "net/proto/meta_rpc.h"
+#include "net/proto/probe.h"
 #include "net/proto/shard_report.h"
 #include "net/proto/voters.h"
 #include "net/proto/witness.h"
-#include "tools/tidectl/core/rollout.h"
 
 #define HEALTH_FINDINGS_MAX 200u
 #define HEALTH_CUTS_MAX     32u /* of one node */
 #define HEALTH_TEXT_BYTES   640u
 
-#define HEALTH_MIRROR_LAG_MS 60000u /* the same as in the alert */
+#define HEALTH_MIRROR_LAG_MS 60000u /* tools/lint/monitoring compares it with the alert */
+
+enum health_severity {
+    HEALTH_INFO,     /* worth knowing; nobody is needed */
+    HEALTH_WARNING,  /* a person is needed, in daylight */
+    HEALTH_CRITICAL, /* clients are affected, or will be with one more fault */
+    HEALTH_SEVERITY_COUNT
+};
+
+enum health_kind {
+#define FINDING(NAME, ...) HEALTH_##NAME,
+#include "meta/health/core/health.def"
+#undef FINDING
+    HEALTH_KIND_COUNT
+};
+
+struct health_rule {
+    const char *id;
+    enum health_severity severity;
+    bool passes;
+    const char *runbook; /* page#heading, from the root of the repository */
+};
+extern const struct health_rule health_rules[HEALTH_KIND_COUNT];
+extern const char *const health_severities[HEALTH_SEVERITY_COUNT];
 
 /* ---- facts ----------------------------------------------------------------------------------- */
 
@@ -25,6 +52,7 @@ struct health_one_way {
 /* A node that was not removed, and what it says of itself. */
 struct health_node {
     struct meta_node row;
+    bool is_skipped;         /* the console could not ask it */
     bool is_silent;          /* it was asked, and did not answer */
     bool is_refusing;        /* ... because by its clock the tool's valid certificate has expired */
     bool is_blocked;         /* ... although its process exists: its port accepts connections */
@@ -39,7 +67,7 @@ struct health_node {
     uint64_t limbo_segments; /* open ones for which it does not count */
     bool has_certificate[HEALTH_CERTIFICATES];
     uint64_t seconds_left[HEALTH_CERTIFICATES];
-    bool is_full, is_failed, lacks_key;
+    bool is_full, is_failed, lacks_key, is_unverified;
     bool has_stable_address; /* remoting-advertise is set */
     uint64_t bad_segments, unreadable_pages;
     uint64_t lost_blocks; /* of the last scrub: no replica had them */
@@ -47,6 +75,10 @@ struct health_node {
     uint64_t mirror_lag_ms;       /* the largest in its shards */
     uint64_t unfinished_segments; /* that it has to fetch, or the end of which */
     struct health_one_way one_way;
+    uint32_t voter_count;
+    /* What the node has detected itself. The console has only this summary, while tidectl asks the
+     * voters and the shards for details. */
+    bool detects[HEALTH_KIND_COUNT];
 };
 
 struct health_shard {
@@ -77,6 +109,7 @@ struct health_facts {
     struct meta_cluster cluster;
     const struct health_node *nodes;
     uint32_t node_count;
+    uint32_t removed_storage_count;
     const struct meta_instance *instances;
     uint32_t instance_count;
     const struct meta_group *paused_groups;
@@ -91,31 +124,59 @@ struct health_facts {
     bool is_provisioner_late;
     bool is_restoring;
     uint64_t certificate_life_ms; /* of those that the cluster issues; 0: it issues none */
-    struct rollout rollout;
+    bool has_mixed_versions;
+    uint32_t newest_format; /* that any node supports */
 };
+
+/* ---- shared rules ---------------------------------------------------------------------------- */
+
+/* Stores the gauges that a node has answered with. */
+void health_node_read(const struct probe *probe, struct health_node *node);
+/* NULL: it was removed. */
+const struct health_node *health_node_of(const struct health_facts *facts, struct uuid uuid);
+bool health_is_there(const struct health_node *node); /* NULL is not */
+/* The leader has given it up, but it answers the tool. */
+bool health_is_unheard(const struct health_node *node);
+bool health_takes_blocks(const struct health_node *node);
+/* Returns true if the node's row and gauges show that finding. */
+bool health_node_has(
+    const struct health_facts *facts, const struct health_node *node, enum health_kind kind);
+bool health_time_waits(uint64_t apart_ms);
+/* Returns false if the segment is trimmed or empty, or if an operator has accepted its loss. */
+bool health_needs_replica(const struct meta_segment *segment);
+bool health_is_unreadable(const struct health_facts *facts, const struct meta_segment *segment);
+
+/* Counts storage nodes, except in `compute_count`. */
+struct health_census {
+    uint32_t known_count; /* with removed nodes, which still fill up a replica set */
+    uint32_t member_count, there_count, taking_count, compute_count;
+    const struct health_node *unheard; /* one that is not counted as taking blocks; or NULL */
+};
+struct health_census health_census_of(const struct health_facts *facts);
+
+static inline bool health_lacks_quorum(
+    const struct health_census *census, const struct meta_instance *instance)
+{
+    return census->taking_count < instance->ack_quorum || census->known_count < instance->replicas;
+}
+
+static inline bool health_lacks_tolerance(uint32_t alive_count, uint32_t voter_count)
+{
+    return alive_count < voter_count && alive_count <= voter_count / 2 + 1;
+}
+
+/* Returns true if an unverified voter stops the service. A sole voter leads while it waits. */
+static inline bool health_wait_blocks(const struct health_facts *facts, uint32_t voter_count)
+{
+    return !facts->has_leader || voter_count == 1;
+}
+
+static inline bool health_is_expired(const struct health_node *node, unsigned certificate)
+{
+    return node->has_certificate[certificate] && node->seconds_left[certificate] == 0;
+}
 
 /* ---- findings -------------------------------------------------------------------------------- */
-
-enum health_severity {
-    HEALTH_INFO,     /* worth knowing; nobody is needed */
-    HEALTH_WARNING,  /* a person is needed, in daylight */
-    HEALTH_CRITICAL, /* clients are affected, or will be with one more fault */
-};
-
-enum health_kind {
-#define FINDING(NAME, ...) HEALTH_##NAME,
-#include "tools/tidectl/core/health.def"
-#undef FINDING
-    HEALTH_KIND_COUNT
-};
-
-struct health_rule {
-    const char *id;
-    enum health_severity severity;
-    bool passes;
-    const char *runbook; /* page#heading, from the root of the repository */
-};
-extern const struct health_rule health_rules[HEALTH_KIND_COUNT];
 
 struct health_finding {
     enum health_kind kind;

@@ -3,7 +3,7 @@
 
 #include "base/text.h"
 #include "net/proto/format.h"
-#include "tools/tidectl/core/health.h"
+#include "meta/health/core/health.h"
 
 enum { M1, M2, M3, S1, S2, S3, C1, C2, S4, NODES_MAX };
 
@@ -74,7 +74,7 @@ static void make_well(void)
         .shard_count = 1,
         .segments = segments,
         .segment_count = 2,
-        .rollout = { .format = 9, .newest_format = 9 } };
+        .newest_format = 9 };
 }
 
 #define LOSE(node)                                                                                 \
@@ -191,8 +191,13 @@ static struct meta_group paused;
         "$ tidectl storage scrub s2")                                                              \
     X(drained, nodes[S3].row.mark = META_MARK_DRAIN, "storage.too_few segments.repair_blocked",    \
         "$ tidectl token create --role storage")                                                   \
+    X(never_enough, shop.replicas = 4, "storage.no_quorum storage.too_few",                        \
+        "$ tidectl token create --role storage")                                                   \
+    X(once_enough, (shop.replicas = 4, facts.removed_storage_count = 1), "storage.too_few",        \
+        "$ tidectl token create --role storage")                                                   \
     X(repairs, segments[0].replicas[1] = GONE, "segments.short", "$ tidectl storage list")         \
-    X(repair_too_early, (segments[0].replicas[1] = GONE, facts.cluster.format = 8),                \
+    X(repair_too_early,                                                                            \
+        (segments[0].replicas[1] = GONE, facts.cluster.format = facts.newest_format = 8),          \
         "segments.repair_blocked", "$ tidectl cluster upgrade status")                             \
     X(nobody_takes, (segments[0].replicas[1] = GONE, nodes[S2].is_full = true),                    \
         "storage.full:s2 segments.repair_blocked", "$ tidectl token create --role storage")        \
@@ -242,9 +247,9 @@ static struct meta_group paused;
     X(slow_answer, (nodes[M1].clock_ahead_ms = 5500, nodes[M1].clock_error_ms = 900), "", "")      \
     X(time_waits, facts.time_apart_ms = -60001, "clock.time_waits",                                \
         "$ tidectl cluster time accept")                                                           \
-    X(mixed, (facts.rollout.is_mixed = true, facts.rollout.format = 8), "upgrade.mixed_versions",  \
-        "$ tidectl cluster upgrade status")                                                        \
-    X(not_finalized, facts.rollout.format = 8, "upgrade.not_finalized",                            \
+    X(mixed, (facts.has_mixed_versions = true, facts.newest_format = 10),                          \
+        "upgrade.mixed_versions", "$ tidectl cluster upgrade status")                              \
+    X(not_finalized, facts.newest_format = 10, "upgrade.not_finalized",                            \
         "$ tidectl cluster upgrade finalize")
 
 static bool is_seen[HEALTH_KIND_COUNT];
@@ -357,7 +362,7 @@ Test(health, at_the_limit_the_least_severe_are_left_out)
 {
     make_well();
     LOSE(C2);
-    facts.rollout.is_mixed = true;
+    facts.has_mixed_versions = true;
     facts.shard_count = ARRAY_COUNT(shards);
     for (uint32_t i = 0; i < facts.shard_count; i++)
         shards[i] = (struct health_shard){ .row = { .id = { i + 1 } }, .instance = &shop };

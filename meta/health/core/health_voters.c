@@ -1,5 +1,6 @@
 /* The judge's rules for the metadata service. */
-#include "tools/tidectl/core/health_private.h"
+#include "base/assert.h"
+#include "meta/health/core/health_private.h"
 
 static struct meta_node node_of(const struct voters_member *member)
 {
@@ -10,7 +11,7 @@ struct tally {
     uint32_t voter_count, alive_count;
     const struct voters_member *lost;  /* the first voter that is */
     const struct voters_member *spare; /* one that could vote */
-    char lost_names[HEALTH_TEXT_BYTES / 2];
+    char lost_names[NAMES_BYTES];
 };
 
 static struct tally tally_of(const struct health_facts *facts)
@@ -37,13 +38,12 @@ static struct tally tally_of(const struct health_facts *facts)
 static void judge_no_leader(struct health_judge *judge, const struct tally *tally)
 {
     const struct health_facts *facts = judge->facts;
-    struct health_finding *finding = health_add(judge, HEALTH_NO_LEADER, BYTES_NONE);
     uint32_t majority = tally->voter_count / 2 + 1;
     const struct voters_member *member = tally->lost != NULL ? tally->lost : facts->members;
     const struct meta_node node =
         facts->member_count > 0 ? node_of(member) : (struct meta_node){ .role = META_ROLE_META };
 
-    SAY(finding->problem,
+    FIND(judge, HEALTH_NO_LEADER, BYTES_NONE,
         "The metadata service has no leader: %u of %u voters respond, and %u are needed.%s%s%s "
         "Open shards continue to serve, but commands and failovers wait. Shards and segments were "
         "not checked.",
@@ -51,18 +51,17 @@ static void judge_no_leader(struct health_judge *judge, const struct tally *tall
         tally->lost != NULL ? " Not responding: " : "", tally->lost_names,
         tally->lost != NULL ? "." : "");
     if (facts->refusal[0] != 0) {
-        SAY(finding->advice, "The voters may be healthy, but requests from this host fail: %s",
+        ADVISE(judge, "The voters may be healthy, but requests from this host fail: %s",
             facts->refusal);
-        SAY(finding->command, "tidectl cluster status -v");
+        COMMAND(judge, "tidectl cluster status -v");
     } else if (tally->alive_count < majority) {
-        SAY(finding->advice,
+        ADVISE(judge,
             "Start voters until a majority is running. Never empty the data directory of a voter.");
-        health_say_start(judge, finding, "start", &node);
+        health_say_start(judge, "start", &node);
     } else {
-        SAY(finding->advice,
-            "Enough voters run, but they elect no leader. Repair the network links and disks that "
-            "the other findings name. Then read the logs of the voters.");
-        health_say_log(judge, finding, &node);
+        ADVISE(judge, "Enough voters run, but they elect no leader. Repair the network links and "
+                      "disks that the other findings name. Then read the logs of the voters.");
+        health_say_log(judge, &node);
     }
 }
 
@@ -78,14 +77,13 @@ static bool judge_leader_away(struct health_judge *judge, const struct tally *ta
     if (tally->lost == NULL || led_count == 0 || led_count < tally->voter_count / 2)
         return false;
     const struct meta_node node = node_of(tally->lost);
-    struct health_finding *finding = health_add(judge, HEALTH_LEADER_AWAY, tally->lost->name);
-    SAY(finding->problem,
+    FIND(judge, HEALTH_LEADER_AWAY, tally->lost->name,
         "The other voters have a leader, but this host gets no response from it at %.*s. Commands "
         "from this host fail, and shards and segments were not checked.",
         TEXT(node.rpc));
-    SAY(finding->advice, "If no other finding names the cause, check the network link from this "
-                         "host. If you restart that voter, another voter becomes the leader.");
-    health_say_log(judge, finding, &node);
+    ADVISE(judge, "If no other finding names the cause, check the network link from this host. If "
+                  "you restart that voter, another voter becomes the leader.");
+    health_say_log(judge, &node);
     return true;
 }
 
@@ -101,90 +99,84 @@ static void judge_member(struct health_judge *judge, const struct voters_member 
 {
     const struct meta_node node = node_of(member);
     bool is_voter = member->role == VOTERS_ROLE_VOTER;
-    struct health_finding *finding;
 
     if (health_judge_restored(judge, (uint32_t)(member - judge->facts->members)) ||
         (is_voter && !member->is_alive && is_running(judge->facts, member)))
         return;
     if (!member->is_alive && (is_voter || !judge->facts->has_leader)) {
-        finding = health_add(judge, HEALTH_VOTER_LOST, member->name);
-        SAY(finding->problem, "This metadata node does not respond at %.*s.", TEXT(member->rpc));
-        SAY(finding->advice, "Start the node.");
+        FIND(judge, HEALTH_VOTER_LOST, member->name, "This metadata node does not respond at %.*s.",
+            TEXT(member->rpc));
+        ADVISE(judge, "Start the node.");
         if (judge->facts->has_leader)
-            SAY(finding->advice,
+            ADVISE(judge,
                 "Start the node. If its disk is lost, run `tidectl meta remove %.*s` and add a new "
                 "node.",
                 TEXT(member->name));
-        health_say_start(judge, finding, "start", &node);
-        health_say_blocked(finding, health_node_of(judge->facts, member->node));
+        health_say_start(judge, "start", &node);
+        health_say_blocked(judge, health_node_of(judge->facts, member->node));
     } else if (!judge->facts->has_leader) {
         return;
     } else if (member->is_alive && member->hash == VOTERS_HASH_DIFFERS) {
-        finding = health_add(judge, HEALTH_STATE_DIFFERS, member->name);
-        SAY(finding->problem, "The state of this metadata node differs from the state of the "
-                              "leader, although both applied the same commands.");
-        SAY(finding->advice,
-            "Find the node that differs from the majority. Keep its data directory and report a "
-            "bug. Then remove that node, and add a new one.");
-        SAY(finding->command, "tidectl meta list");
+        FIND(judge, HEALTH_STATE_DIFFERS, member->name,
+            "The state of this metadata node differs from the state of the leader, although both "
+            "applied the same commands.");
+        ADVISE(judge, "Find the node that differs from the majority. Keep its data directory and "
+                      "report a bug. Then remove that node, and add a new one.");
+        COMMAND(judge, "tidectl meta list");
     } else if (!is_voter && (!member->is_alive || !member->is_caught_up)) {
-        finding = health_add(judge, HEALTH_JOIN_UNFINISHED, member->name);
-        SAY(finding->problem, "This metadata node is not a voter, and it %s.",
+        FIND(judge, HEALTH_JOIN_UNFINISHED, member->name,
+            "This metadata node is not a voter, and it %s.",
             member->is_alive ? "has not caught up" : "does not respond");
-        SAY(finding->advice, "The node's log says why. If you start the node again, it continues "
-                             "to join. To cancel the join instead, run:");
-        SAY(finding->command, "tidectl meta remove %.*s", TEXT(member->name));
+        ADVISE(judge, "The node's log says why. If you start the node again, it continues to join. "
+                      "To cancel the join instead, run:");
+        COMMAND(judge, "tidectl meta remove %.*s", TEXT(member->name));
     } else if (!member->is_caught_up) {
-        finding = health_add(judge, HEALTH_VOTER_BEHIND, member->name);
-        SAY(finding->problem, "This voter is %llu log entries behind the leader.",
-            (unsigned long long)member->lag);
-        SAY(finding->advice, "Check the voter's disk and its network link to the leader.");
-        health_say_log(judge, finding, &node);
+        FIND(judge, HEALTH_VOTER_BEHIND, member->name,
+            "This voter is %llu log entries behind the leader.", (unsigned long long)member->lag);
+        ADVISE(judge, "Check the voter's disk and its network link to the leader.");
+        health_say_log(judge, &node);
     }
 }
 
 static void judge_number(struct health_judge *judge, const struct tally *tally)
 {
-    struct health_finding *finding;
-
-    if (tally->lost != NULL && tally->alive_count <= tally->voter_count / 2 + 1) {
+    if (health_lacks_tolerance(tally->alive_count, tally->voter_count)) {
+        ASSERT(tally->lost != NULL);
         const struct meta_node node = node_of(tally->lost);
 
-        finding = health_add(judge, HEALTH_NO_TOLERANCE, BYTES_NONE);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_NO_TOLERANCE, BYTES_NONE,
             "Only %u of %u voters are available. If one more fails, the metadata service has no "
             "leader.",
             tally->alive_count, tally->voter_count);
         if (is_running(judge->facts, tally->lost)) {
-            SAY(finding->advice,
+            ADVISE(judge,
                 "Do not restart any voter. The leader gets no response from %s, and another "
                 "finding says why.",
                 tally->lost_names);
-            health_say_log(judge, finding, &node);
+            health_say_log(judge, &node);
         } else {
-            SAY(finding->advice, "Do not restart any other voter. Start or replace: %s.",
-                tally->lost_names);
-            health_say_start(judge, finding, "start", &node);
+            ADVISE(
+                judge, "Do not restart any other voter. Start or replace: %s.", tally->lost_names);
+            health_say_start(judge, "start", &node);
         }
     }
     if (tally->voter_count == 1) {
-        finding = health_add(judge, HEALTH_SOLE_VOTER, BYTES_NONE);
-        SAY(finding->problem, "The cluster has only one voter, so a single disk holds the only "
-                              "copy of the metadata.");
-        SAY(finding->advice, "For production, add two more metadata nodes.");
+        FIND(judge, HEALTH_SOLE_VOTER, BYTES_NONE,
+            "The cluster has only one voter, so a single disk holds the only copy of the "
+            "metadata.");
+        ADVISE(judge, "For production, add two more metadata nodes.");
     } else if (tally->voter_count % 2 == 0) {
-        finding = health_add(judge, HEALTH_VOTERS_EVEN, BYTES_NONE);
-        SAY(finding->problem,
+        FIND(judge, HEALTH_VOTERS_EVEN, BYTES_NONE,
             "The number of voters is even: %u voters tolerate no more failures than %u would.",
             tally->voter_count, tally->voter_count - 1);
-        SAY(finding->advice, "Add a voter, or remove one.");
+        ADVISE(judge, "Add a voter, or remove one.");
     } else {
         return;
     }
     if (tally->spare != NULL)
-        SAY(finding->command, "tidectl meta promote %.*s", TEXT(tally->spare->name));
+        COMMAND(judge, "tidectl meta promote %.*s", TEXT(tally->spare->name));
     else
-        health_say_add(judge, finding, META_ROLE_META);
+        health_say_add(judge, META_ROLE_META);
 }
 
 void health_judge_voters(struct health_judge *judge)

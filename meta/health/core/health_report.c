@@ -1,17 +1,9 @@
 /* The judge's report: findings in order and within their limit, and the commands that they name. */
-#include "tools/tidectl/core/health_private.h"
+#include "meta/health/core/health_private.h"
 
-#define PASSES true
-#define STAYS  false
+#include "net/proto/enrol.h"
 
-const struct health_rule health_rules[HEALTH_KIND_COUNT] = {
-#define FINDING(NAME, id, severity, lasts, runbook) { id, HEALTH_##severity, lasts, runbook },
-#include "tools/tidectl/core/health.def"
-#undef FINDING
-};
-
-struct health_finding *health_add(
-    struct health_judge *judge, enum health_kind kind, struct bytes subject)
+void health_add(struct health_judge *judge, enum health_kind kind, struct bytes subject)
 {
     struct health_report *report = judge->report;
     struct health_finding *finding = &judge->omitted;
@@ -30,7 +22,7 @@ struct health_finding *health_add(
     }
     *finding = (struct health_finding){ .kind = kind };
     (void)text_copy(finding->subject, sizeof(finding->subject), subject);
-    return finding;
+    judge->finding = finding;
 }
 
 bool health_may_pass(const struct health_report *report)
@@ -77,11 +69,6 @@ enum health_severity health_worst(const struct health_report *report)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static const char *role_name(uint8_t role)
-{
-    return role == META_ROLE_META ? "meta" : role == META_ROLE_STORAGE ? "storage" : "compute";
-}
-
 struct bytes health_host(struct bytes address)
 {
     while (address.size_bytes > 0 && address.base[--address.size_bytes] != ':') {
@@ -89,37 +76,40 @@ struct bytes health_host(struct bytes address)
     return address;
 }
 
-void health_say_start(const struct health_judge *judge, struct health_finding *finding,
-    const char *verb, const struct meta_node *node)
+void health_say_host(struct health_judge *judge, const struct meta_node *node)
+{
+    SAY(judge->finding->host, "%.*s", TEXT(health_host(node->rpc)));
+}
+
+void health_say_start(struct health_judge *judge, const char *verb, const struct meta_node *node)
 {
     if (!judge->facts->is_dev) {
-        SAY(finding->command, "systemctl %s tidemq-%s", verb, role_name(node->role));
-        SAY(finding->host, "%.*s", TEXT(health_host(node->rpc)));
+        COMMAND(judge, "systemctl %s tidemq-%s", verb, enrol_role_name(node->role));
+        health_say_host(judge, node);
     } else if (bytes_equal(node->name, node->rpc)) { /* nobody could tell its name */
-        SAY(finding->command, "tidectl dev status");
+        COMMAND(judge, "tidectl dev status");
     } else if (strcmp(verb, "start") == 0) {
-        SAY(finding->command, "tidectl dev start %.*s", TEXT(node->name));
+        COMMAND(judge, "tidectl dev start %.*s", TEXT(node->name));
     } else {
-        SAY(finding->command, "tidectl dev kill %.*s && tidectl dev start %.*s", TEXT(node->name),
+        COMMAND(judge, "tidectl dev kill %.*s && tidectl dev start %.*s", TEXT(node->name),
             TEXT(node->name));
     }
 }
 
-void health_say_log(
-    const struct health_judge *judge, struct health_finding *finding, const struct meta_node *node)
+void health_say_log(struct health_judge *judge, const struct meta_node *node)
 {
     if (judge->facts->is_dev) {
-        SAY(finding->command, "tidectl dev logs %.*s", TEXT(node->name));
+        COMMAND(judge, "tidectl dev logs %.*s", TEXT(node->name));
         return;
     }
-    SAY(finding->command, "journalctl -u tidemq-%s -n 100", role_name(node->role));
-    SAY(finding->host, "%.*s", TEXT(health_host(node->rpc)));
+    COMMAND(judge, "journalctl -u tidemq-%s -n 100", enrol_role_name(node->role));
+    health_say_host(judge, node);
 }
 
-void health_say_add(const struct health_judge *judge, struct health_finding *finding, uint8_t role)
+void health_say_add(struct health_judge *judge, uint8_t role)
 {
-    SAY(finding->command, "tidectl %s %s", judge->facts->is_dev ? "dev add" : "token create --role",
-        role_name(role));
+    COMMAND(judge, "tidectl %s %s", judge->facts->is_dev ? "dev add" : "token create --role",
+        enrol_role_name(role));
 }
 
 void health_list_add(char *list, size_t list_bytes, struct bytes name)

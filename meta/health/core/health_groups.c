@@ -1,10 +1,10 @@
 /* Names the paused groups, because a forgotten pause loses messages when the retention ends. */
-#include "tools/tidectl/core/health_private.h"
+#include "meta/health/core/health_private.h"
 
 static void judge_instance(struct health_judge *judge, const struct meta_instance *instance)
 {
     const struct meta_group *first = NULL;
-    char names[HEALTH_TEXT_BYTES / 2] = "";
+    char names[NAMES_BYTES] = "";
 
     for (uint32_t i = 0; i < judge->facts->paused_count; i++) {
         const struct meta_group *group = &judge->facts->paused_groups[i];
@@ -16,12 +16,11 @@ static void judge_instance(struct health_judge *judge, const struct meta_instanc
     }
     if (first == NULL)
         return;
-    struct health_finding *finding = health_add(judge, HEALTH_PAUSED, instance->name);
-    SAY(finding->problem, "These groups are paused, so their consumers get no messages: %s.",
-        names);
-    SAY(finding->advice, "Resume each group before retention deletes its unread messages.");
+    FIND(judge, HEALTH_PAUSED, instance->name,
+        "These groups are paused, so their consumers get no messages: %s.", names);
+    ADVISE(judge, "Resume each group before retention deletes its unread messages.");
     /* The quotes are for the shell, because a group's name may contain a |. */
-    SAY(finding->command, "tidectl group resume '%.*s' --instance %.*s", TEXT(first->name),
+    COMMAND(judge, "tidectl group resume '%.*s' --instance %.*s", TEXT(first->name),
         TEXT(instance->name));
 }
 
