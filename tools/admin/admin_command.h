@@ -37,7 +37,8 @@ struct admin_flag {
     enum admin_flag_kind kind;
     const char *value; /* how help calls the value: "N" */
     const char *help;
-    char letter; /* 0: none */
+    const char *choices; /* the values that completion offers: "read|write"; may be NULL */
+    char letter;         /* 0: none */
     /* The HTTP API has it as a parameter. Never set this on a flag that names a file or a
      * cluster. */
     bool is_http;

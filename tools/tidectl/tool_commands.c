@@ -26,7 +26,7 @@
         "metadata nodes, separated by commas (default: TIDEMQ_META)"), \
     ADMIN_FLAG(TEXT, "tls", "DIR", \
         "directory with an operator's node.pem, node.key and ca.pem (default: TIDEMQ_TLS)"), \
-    ADMIN_FLAG(TEXT, "output", "FORMAT", "table, wide or json", .letter = 'o'), \
+    ADMIN_FLAG(TEXT, "output", "FORMAT", "table, wide or json", .letter = 'o', .choices = "table|wide|json"), \
     ADMIN_FLAG(DURATION, "timeout", "TIME", \
         "time limit of the whole command (default: 10s for each wait; dev up: 30s)"), \
     ADMIN_FLAG(BOOL, "yes", "", "do not ask for confirmation"), \

@@ -5,9 +5,11 @@
 #include "tools/admin/admin_kind.h"
 
 #define CAPACITY_TEXT_FLAGS                                                                        \
-    ADMIN_FLAG(TEXT, "mode", "MODE", "quota mode: unlimited, cumulative, reserved or dedicated"),  \
-        ADMIN_FLAG(                                                                                \
-            TEXT, "policy", "POLICY", "scaling speed: instant (seconds) or standard (minutes)"),   \
+    ADMIN_FLAG(TEXT, "mode", "MODE", "quota mode: unlimited, cumulative, reserved or dedicated",   \
+        .choices = "unlimited|cumulative|reserved|dedicated"),                                     \
+        ADMIN_FLAG(TEXT, "policy", "POLICY",                                                       \
+            "scaling speed: instant (seconds) or standard (minutes)",                              \
+            .choices = "instant|standard"),                                                        \
         ADMIN_FLAG(                                                                                \
             NUMBER, "reserved", "TPS", "reserved TPS, for the modes reserved and dedicated"),      \
         ADMIN_FLAG(TEXT, "ratio", "R", "fraction of the threshold for sends, 0.05 to 0.95"),       \

@@ -28,40 +28,6 @@ struct line {
     bool is_terminated;              /* by `--` */
 };
 
-/* A flag is known by its name and by what help calls its value. */
-static const struct {
-    const char *flag, *value, *choices;
-} enumerations[] = {
-    { "action", "ACTION", "pub|sub|get|create|update|delete" },
-    { "actions", "LIST", "pub|sub|get|create|update|delete|all" },
-    { "auto-create-topics", "BOOL", "true|false" },
-    { "spare-broker", "BOOL", "true|false" },
-    { "from", "WHERE", "earliest|latest" },
-    { "lite", "HOW", "shared|exclusive" },
-    { "mode", "MODE", "unlimited|cumulative|reserved|dedicated" },
-    { "open-routes", "BOOL", "true|false" },
-    { "order", "ORDER", "concurrent|fifo" },
-    { "output", "FORMAT", "table|wide|json" },
-    { "permission", "P", "read|write|read-write" },
-    { "policy", "POLICY", "instant|standard" },
-    { "retry", "HOW", "ladder|exponential|fixed:10s" },
-    { "role", "ROLE", "compute|storage|meta|operator" },
-    { "route", "KIND", "direct|access-point" },
-    { "signal", "NAME", "KILL|TERM|STOP|CONT" },
-    { "to", "WHERE", "earliest|latest" },
-    { "type", "TYPE", "normal|fifo|delay|transaction|priority|lite|mixed" },
-};
-
-const char *cli_complete_choices(const struct admin_flag *flag)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(enumerations); i++) {
-        if (strcmp(flag->name, enumerations[i].flag) == 0 &&
-            strcmp(flag->value, enumerations[i].value) == 0)
-            return enumerations[i].choices;
-    }
-    return NULL;
-}
-
 /* ---- candidates ------------------------------------------------------------------------------ */
 
 /* `about` may be NULL. Nodes choose their own names, so a word may be anything. */
@@ -224,8 +190,8 @@ static int complete_value(const struct line *line, const struct admin_flag *flag
 {
     if (is_path(flag->value))
         return CLI_COMPLETE_FILES;
-    if (cli_complete_choices(flag) != NULL)
-        offer_choices(line, cli_complete_choices(flag));
+    if (flag->choices != NULL)
+        offer_choices(line, flag->choices);
     else if (strcmp(flag->name, "from-context") == 0)
         offer_contexts(line);
     else if (flag->kind == ADMIN_FLAG_TEXT)

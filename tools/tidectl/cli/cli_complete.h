@@ -14,6 +14,3 @@
 /* Prints a line for each candidate: the word, and after a tab its description if it has one.
  * Returns 0 or CLI_COMPLETE_FILES. It reorders `argv`, and prints no errors. */
 int cli_complete_run(struct admin *admin, int argc, char **argv);
-
-/* Returns the values of an enumerated flag, separated by |, or NULL. */
-const char *cli_complete_choices(const struct admin_flag *flag);

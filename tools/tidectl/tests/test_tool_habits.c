@@ -91,7 +91,7 @@ static unsigned flags_check(const struct admin_command *command, const struct ad
     unsigned count = 0;
 
     for (; flag != NULL && flag->kind != ADMIN_FLAG_END; flag++) {
-        const char *choices = cli_complete_choices(flag);
+        const char *choices = flag->choices;
         char word[32];
 
         /* The help of `acl revoke` does not repeat the actions of `acl grant`. */

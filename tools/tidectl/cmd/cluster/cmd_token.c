@@ -167,7 +167,8 @@ static int revoke_one(struct admin *admin, const struct admin_args *args)
 }
 
 static const struct admin_flag create_flags[] = {
-    ADMIN_FLAG(TEXT, "role", "ROLE", "compute, storage, meta or operator"),
+    ADMIN_FLAG(TEXT, "role", "ROLE", "compute, storage, meta or operator",
+        .choices = "compute|storage|meta|operator"),
     ADMIN_FLAG(DURATION, "ttl", "TIME", "how long the token is valid (default 15m)"),
     ADMIN_FLAG(NUMBER, "uses", "N", "how many times the token can be used (default 1)"),
     { 0 },

@@ -409,7 +409,7 @@ static const struct admin_flag down_flags[] = {
     { 0 },
 };
 static const struct admin_flag kill_flags[] = {
-    ADMIN_FLAG(TEXT, "signal", "NAME", "KILL (default), TERM, STOP or CONT"),
+    ADMIN_FLAG(TEXT, "signal", "NAME", "KILL (default), TERM, STOP or CONT", .choices = "KILL|TERM|STOP|CONT"),
     { 0 },
 };
 static const struct admin_flag start_flags[] = {

@@ -53,7 +53,8 @@ static const struct admin_flag recall_flags[] = {
 static const struct admin_flag tail_flags[] = {
     ADMIN_FLAG(TEXT, "from", "WHERE",
         "where to start: latest (default), earliest, -10 (the last 10 of each queue), -15m (15 "
-        "minutes ago), a time, or an offset"),
+        "minutes ago), a time, or an offset",
+        .choices = "earliest|latest"),
     ADMIN_FLAG(NUMBER, "count", "N", "stop after N messages (default: 0, no limit)"),
     ADMIN_FLAG(
         DURATION, "wait", "TIME", "stop when no message arrives for this long (default: no limit)"),

@@ -191,17 +191,17 @@ static int show(struct admin *admin, const struct admin_args *args)
 }
 
 static const struct admin_flag create_flags[] = {
-    ADMIN_FLAG(TEXT, "order", "ORDER", "delivery order: concurrent (default) or fifo"),
+    ADMIN_FLAG(TEXT, "order", "ORDER", "delivery order: concurrent (default) or fifo", .choices = "concurrent|fifo"),
     ADMIN_FLAG(NUMBER, "max-attempts", "N",
         "deliveries before a message becomes a dead letter (default: 17)", .is_positive = true),
     ADMIN_FLAG(TEXT, "retry", "HOW",
         "retry schedule: ladder, exponential, or a delay such as fixed:10s (default: ladder; "
-        "fixed:3s for fifo)"),
+        "fixed:3s for fifo)", .choices = "ladder|exponential|fixed:10s"),
     ADMIN_FLAG(DURATION, "max-renew", "TIME",
         "how long the server extends the invisible time of a push delivery (default: 3h)",
         .is_positive = true),
     ADMIN_FLAG(TEXT, "lite", "HOW",
-        "shared (default), or exclusive to allow only one subscriber per lite topic"),
+        "shared (default), or exclusive to allow only one subscriber per lite topic", .choices = "shared|exclusive"),
     ADMIN_FLAG(
         NUMBER, "max-receive-tps", "N", "limit on receives, in units per second; 0 means no limit"),
     ADMIN_FLAG_INSTANCE,
@@ -221,7 +221,7 @@ static const struct admin_flag show_flags[] = {
 
 static const struct admin_flag reset_flags[] = {
     ADMIN_FLAG(TEXT, "to", "WHERE",
-        "new position: earliest, latest, or a time such as 2026-12-18T12:00:00Z or -15m"),
+        "new position: earliest, latest, or a time such as 2026-12-18T12:00:00Z or -15m", .choices = "earliest|latest"),
     ADMIN_FLAG(TEXT, "topic", "NAME",
         "reset only this topic (default: all topics that the group has read)"),
     ADMIN_FLAG_INSTANCE,

@@ -680,7 +680,7 @@ static const struct admin_flag usage_flags[] = {
             "most messages that a classic pull returns, 1 to 1024 (default: 32)"),                 \
         ADMIN_FLAG(TEXT, "open-routes", "BOOL",                                                    \
             "true: classic route queries need no credentials, as Go's pull consumer requires "     \
-            "(default: false)")
+            "(default: false)", .choices = "true|false")
 
 static const struct admin_flag flags[] = {
     ADMIN_FLAG(NUMBER, "shards", "N",
@@ -691,7 +691,7 @@ static const struct admin_flag flags[] = {
         "number of copies of the data, 1 to 3 (default: 3, from the setting default-replicas)"),
     ADMIN_FLAG(TEXT, "route", "KIND",
         "direct (default): clients connect to each compute node; access-point: only to their "
-        "endpoint, such as a load balancer"),
+        "endpoint, such as a load balancer", .choices = "direct|access-point"),
     ADMIN_FLAG(DURATION, "retention", "TIME",
         "how long messages are kept (default: 72h, from the setting default-retention)",
         .is_positive = true),
@@ -702,10 +702,10 @@ static const struct admin_flag flags[] = {
     ADMIN_FLAG(TEXT, "broker-name", "NAME",
         "broker name that classic clients see (default: the instance's name)"),
     ADMIN_FLAG(TEXT, "auto-create-topics", "BOOL",
-        "true: a classic client's send creates a missing topic (default: false)"),
+        "true: a classic client's send creates a missing topic (default: false)", .choices = "true|false"),
     ADMIN_FLAG(TEXT, "spare-broker", "BOOL",
         "true: classic producers can retry at a second broker (default: true; false in a local "
-        "cluster that was started with one compute node and without --elastic)"),
+        "cluster that was started with one compute node and without --elastic)", .choices = "true|false"),
     BROKER_FLAGS,
     CAPACITY_TEXT_FLAGS,
     { 0 },
@@ -720,10 +720,10 @@ static const struct admin_flag update_flags[] = {
     ADMIN_FLAG(TEXT, "broker-name", "NAME",
         "broker name that classic clients see (default: the instance's name)"),
     ADMIN_FLAG(TEXT, "auto-create-topics", "BOOL",
-        "true: a classic client's send creates a missing topic (default: false)"),
+        "true: a classic client's send creates a missing topic (default: false)", .choices = "true|false"),
     ADMIN_FLAG(TEXT, "spare-broker", "BOOL",
         "true: classic producers can retry at a second broker; false: they have only one; a change "
-        "doubles or halves their list of queues"),
+        "doubles or halves their list of queues", .choices = "true|false"),
     BROKER_FLAGS,
     CAPACITY_TEXT_FLAGS,
     { 0 },
