@@ -1,0 +1,102 @@
+"""Replaces the parts of an output that differ between two runs of the same programs. Everything else is compared.
+
+The first item of each entry is a pattern for the cases to which the entry applies.
+"""
+import re
+
+NUMBER = r"-?\d+(?:\.\d+)?(?:e-?\d+)?"
+SAMPLED = "storage|topics-and-groups|clients"
+
+# The numbers in these columns of a table become `#`, with their units. The other columns keep their alignment.
+COLUMNS = [
+    ("", "PID|POSITION|SILENT|MEMBER|CLIENT|SENT/S|RECEIVED/S"),
+    ("storage list", "USED|FREE"),
+    ("", "LAG AGE|IN FLIGHT AGE|READY AGE"),
+    ("group show|mirror", "ADDRESS"),
+    ("mirror", "LAG"),
+    ("bill lines", "TO"),
+    ("cluster (backup|restore)", "BYTES"),
+]
+
+# The numbers in these JSON members become `#`. A null stays, and so does the type.
+MEMBERS = [
+    ("", "seconds|perSecond|p50Ms|p99Ms|elapsedMs|tookMs|sendRate|receiveRate|lagMs|inflightMs|readyMs|silentMs|liveMs|clocksAheadMs"),
+    ("", "pid|supervisor|index|commit|commitIndex|appliedIndex|position|usedBytes|freeBytes|peakTps"),
+    ("cluster (backup|restore)", "blocks|bytes|copiedBytes"),
+]
+
+# The first group of each pattern is replaced.
+TEXTS = [
+    # Years from 2090 on and before 2020 come from the cases.
+    ("", r"\b(20[2-8]\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)", "<time>"),
+    ("", r"\b(?!2026-12-18|2027-01-31T09:00)(20[2-8]\d-\d\d-\d\dT\d\d:\d\d:\d\dZ)", "<second>"),
+    ("bill", r"""(?<=[ "])(20[2-8]\d-\d\d-\d\d)(?: \(UTC|")""", "<day>"),
+    ("", r"\b(tidectl@\d+@0@[0-9a-f]+)", "<client>"),
+    ("", r"\b(01[0-9A-F]{32})\b", "<id>"),
+    ("", r"\b(?!0f0{30})([0-9a-f]{32})\b", "<hex32>"),
+    ("mirror|meta|token|storage join", r"\b(?!1f0c9a2e7b3d4c55)([0-9a-f]{16})\b", "<hex16>"),
+    ("", r"""(?:secret key +|(?:secretKey"|SECRET_KEY"?)[:=] ?["'])([A-Za-z0-9]{32})\b""", "<secret>"),
+    ("", r"\b(tide1\.[\w-]{92})", "<token>"),
+    ("", r'(?:recallHandle": ?"|recall handle: )([\w-]+)', "<handle>"),
+    ("", r'"transactionId": ?"[0-9A-F]{36}([0-9A-F]{24})"', "<random>"),
+    ("", r'(?:"bornHost": ?"|^bornHost +|"address": ?")127\.0\.0\.1:(\d+)', "<port>"),
+    ("", r'(?:"place": ?"|^place +)\d+\.(\d+\.\d+)', "#.#"),
+    ("message show", r"^position +(\d+)", "#"),
+    ("tail", r'(?:"cursor": ?"|^cursor: )([\w-]+)', "<cursor>"),
+    ("endpoints", r"BEGIN CERTIFICATE-----([^-]+)", "<base64>"),
+    ("", r"delivery time is (\d+) s ahead", "#"),
+    ("bill", r"peak (\d+) TPS", "#"),
+    ("bill", r'"epoch": ?\d+, ?"from": ?0, ?"to": ?(\d+)', "#"),
+    # These items are sampled once a minute. Their amounts stay 0.
+    ("bill", rf'"item": ?"(?:{SAMPLED})",[^{{}}]*?"quantity": ?(\d+)', "#"),
+    ("bill", rf'"(?:{SAMPLED})","[\w-]+","USD",(\d+)', "#"),
+    ("bill", rf"^(?:{SAMPLED}) +(\d+ +)", "#  "),
+    ("compute drain", r" moved in (\d+) ms", "#"),
+    ("version", r"^commit +(.*(?:\n.+)*)", "<commit and libraries>"),
+    ("message send", rf" in ({NUMBER} s \({NUMBER}/s, p50 {NUMBER} ms, p99 {NUMBER} ms\))", "# s (#/s, p50 # ms, p99 # ms)"),
+    ("mirror run", rf" in ({NUMBER}) s", "#"),
+    ("tidectl dev", r"( +\d+) ms$", " #"),
+    ("", r"\bprocess (\d+)", "#"),
+    ("status|meta snapshot", r"\bindex (\d+)", "#"),
+    ("cluster time", r"within (-?\d+) ms", "#"),
+    ("cluster backup", r"\b([1-9]\d*) bytes copied", "#"),
+]
+
+
+def names_for(case: str, entries: list[tuple[str, str]]) -> str:
+    return "|".join(names for scope, names in entries if re.search(scope, case))
+
+
+def mask_columns(text: str, names: str) -> str:
+    lines = []
+    columns: list[tuple[int, int | None]] = []  # Where the masked columns of the current table begin and end.
+    for line in text.split("\n"):
+        is_heading = re.fullmatch(r"[A-Z][A-Z/ -]*  [A-Z/ -]+", line)
+        if is_heading:
+            cells = list(re.finditer(r"\S+(?: \S+)*", line))
+            ends = [cell.start() for cell in cells[1:]]
+            columns = [(cell.start(), end) for cell, end in zip(cells, [*ends, None], strict=True) if re.fullmatch(names, cell[0])]
+        elif not all(start == 0 or line[start - 2:start] == "  " for start, _ in columns) or "  " not in line:
+            columns = []
+        for start, end in reversed(columns):
+            cell = line[start:end].rstrip()
+            line = line[:start] + ("#" if re.search(r"\d", cell) else cell) + ("  " + line[end:] if end else "")
+        lines.append(line)
+    return "\n".join(lines)
+
+
+def replace_group(pattern: str, replacement: str, text: str) -> str:
+    return re.sub(pattern, lambda match: text[match.start():match.start(1)] + replacement + text[match.end(1):match.end()],
+                  text, flags=re.M)
+
+
+def apply(case: str, text: str, variables: dict[str, str]) -> str:
+    text = mask_columns(text, names_for(case, COLUMNS))
+    text = replace_group(rf'"(?:{names_for(case, MEMBERS)})": ?({NUMBER})', "#", text)
+    for name, value in sorted(variables.items(), key=lambda item: -len(item[1])):
+        if value in text:
+            text = re.sub(rf"(?:(?<=:)|(?<=port )){value}\b" if "_port" in name else re.escape(value), "$" + name, text)
+    for scope, pattern, replacement in TEXTS:
+        if re.search(scope, case):
+            text = replace_group(pattern, replacement, text)
+    return text

@@ -1,0 +1,268 @@
+"""Runs one file of cases in a temporary directory, and writes the transcript.
+
+A line is split into words as a shell does. `<a|b>` repeats the line for each alternative, and `$NAME` is a variable.
+
+    ARGS...                      records `tidectl ARGS...`; leading NAME=VALUE words set the environment,
+                                 and a last word @FILE is the standard input
+    both ARGS...                 records the command twice: as it is, and with `-o json`
+    api CALLER METHOD PATH BODY  records a request; `~` is instances/shop, and the caller `all` means each of CALLERS
+    quietly ARGS...              runs a command that must succeed, and does not record it
+    until REGEX ARGS...          repeats a command until its output matches, and does not record it
+    start NAME ARGS...           starts a command in the background
+    stop NAME                    ends that command
+    up NAME ARGS...              starts a cluster in the directory NAME, and sets the variables $NAME_port0 to $NAME_port9;
+                                 nothing listens on the last two. Commands use the cluster `main` by default
+    ports NAME                   sets these variables, and starts nothing
+    let NAME REGEX               sets a variable to the first group of REGEX in the last output; the transcript shows its name
+    mask REGEX                   hides the first group of REGEX in the later cases of this file
+    save FILE                    writes the last standard output to a file
+    file FILE TEXT               writes a file, with backslash escapes; the following lines that begin with `| ` are added
+    show FILE                    records a file
+    digests DIR                  records a digest of each file in a directory
+    usage                        records the help and the usage errors of every command
+
+In the transcript, `|` begins a line of standard output, and `!` a line of standard error. Indented JSON is folded into one
+line that begins with `{}`, but only if the line gives back the same bytes.
+"""
+import contextlib
+import fcntl
+import hashlib
+import json
+import os
+import re
+import shlex
+import socket
+import subprocess
+import tempfile
+import threading
+import time
+import urllib.parse
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import masks
+
+CALLERS = ("operator", "admin", "limited")  # The last two are users that the cases create.
+WAIT_SECONDS = 120
+interrupted = threading.Event()
+
+
+class Stopped(Exception):
+    """A step failed on which the later cases depend."""
+
+
+def commands_of(programs: Path) -> list[str]:
+    text = subprocess.check_output([programs / "tidectl", "help"], text=True)
+    return [name for name in re.findall(r"^  ([a-z]+(?: [a-z-]+)?) {2,}\S", text, re.M) if name not in ("help mqadmin", "version")]
+
+
+def expand(line: str) -> Iterator[str]:
+    match = re.search(r"<([^<>]*\|[^<>]*)>", line)
+    if match is None:
+        yield line
+        return
+    for choice in match[1].split("|"):
+        yield from expand(line[:match.start()] + choice + line[match.end():])
+
+
+def is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+    return True
+
+
+def take_ports(stack: contextlib.ExitStack) -> int:
+    """Returns the first port of a cluster. It uses the locks of take_ports in cluster-tests/lib/lib.sh."""
+    first, last = map(int, os.environ.get("TIDE_PORTS", "18000-27999").split("-"))
+    locks = Path(os.environ.get("TIDE_E2E_CACHE", "/var/tmp/tidemq-e2e")) / "ports"
+    locks.mkdir(parents=True, exist_ok=True)
+    for base in (block + slot for block in range(first, last - 998, 1000) for slot in range(0, 100, 10)):
+        lock = (locks / str(base)).open("w")
+        with contextlib.suppress(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if all(is_free(base + node + port) for node in range(0, 1000, 100) for port in range(10)):
+                stack.enter_context(lock)
+                return base
+        lock.close()
+    raise Stopped(f"no free ports from {first} to {last}")
+
+
+def folded(text: str) -> str | None:
+    with contextlib.suppress(ValueError):
+        value = json.loads(text)
+        if json.dumps(value, indent=2, ensure_ascii=False) + "\n" == text:
+            return json.dumps(value, ensure_ascii=False)
+    return None
+
+
+def quoted(mark: str, text: str) -> str:
+    """Escapes control characters, and marks trailing spaces and a missing last newline."""
+    *lines, rest = re.sub(r"[\x00-\x08\x0b-\x1f\x7f]", lambda match: f"\\x{ord(match[0]):02x}", text).split("\n")
+    lines += [rest + "<no newline>"] if rest else []
+    return "".join(f"{mark} {line}{'<end>' if line[-1].isspace() else ''}\n" if line else mark + "\n" for line in lines)
+
+
+class Session(contextlib.ExitStack):
+    def __init__(self, programs: Path) -> None:
+        super().__init__()
+        self.programs = programs
+        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="tidemq-outputs-", dir="/tmp")))
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "TZ": "UTC",
+                            "TIDEMQ_DIR": str(self.folder / "main"), "TIDEMQ_CONFIG": str(self.folder / "config.toml")}
+        version = subprocess.check_output([programs / "tidectl", "version"], text=True).split()[1]
+        self.variables = {"dir": str(self.folder), "bin": str(programs), "version": version}
+        self.background: dict[str, subprocess.Popen[bytes]] = {}
+        self.hidden: list[str] = []
+        self.transcript: list[str] = []
+        self.out = self.err = ""
+
+    def run_cases(self, path: Path) -> str:
+        """Returns the reason if the cases stopped early."""
+        steps: dict[str, Callable[..., None]] = {
+            "both": self.both, "api": self.api, "quietly": self.quietly, "until": self.until, "start": self.start,
+            "stop": self.stop, "up": self.up, "ports": self.ports, "let": self.let, "save": self.save,
+            "mask": self.hidden.append, "show": self.show, "digests": self.digests, "usage": self.usage}
+        for entry in re.finditer(r"^([^#|\n].*)\n((?:\|.*\n)*)", path.read_text("utf-8"), re.M):
+            for line in expand(entry[1]):
+                words = shlex.split(line)
+                try:
+                    if interrupted.is_set():
+                        raise Stopped("the test was interrupted")
+                    if words[0] == "file":
+                        self.file(words[1], "".join(words[2:]), re.sub(r"^\| ?", "", entry[2], flags=re.M))
+                    elif words[0] in steps:
+                        steps[words[0]](*words[1:])
+                    else:
+                        self.record(*words)
+                except (Stopped, subprocess.TimeoutExpired, OSError) as error:
+                    return f"`{line}`: {error}"
+        return ""
+
+    # ---- running tidectl ----
+
+    def fill(self, text: str) -> str:
+        return re.sub(r"\$(\w+)", lambda match: self.variables.get(match[1], match[0]), text)
+
+    def run(self, *words: str, given: bytes | None = None) -> int:
+        arguments, environment = [self.fill(word) for word in words], dict(self.environment)
+        while arguments and re.match(r"[A-Z_]+=", arguments[0]):
+            name, _, environment[name] = arguments.pop(0).partition("=")
+        if arguments and arguments[-1].startswith("@"):
+            given = (self.folder / arguments.pop()[1:]).read_bytes()
+        # A session of its own has no terminal, so tidectl cannot ask for a confirmation or a passphrase.
+        result = subprocess.run([self.programs / "tidectl", *arguments], cwd=self.folder, env=environment, input=given,
+                                stdin=subprocess.DEVNULL if given is None else None, capture_output=True,
+                                timeout=WAIT_SECONDS, start_new_session=True, check=False)
+        self.out, self.err = (stream.decode("utf-8", "backslashreplace") for stream in (result.stdout, result.stderr))
+        return result.returncode
+
+    def quietly(self, *words: str) -> None:
+        if self.run(*words) != 0:
+            raise Stopped(self.err.strip())
+
+    def until(self, pattern: str, *words: str) -> None:
+        deadline, pause = time.monotonic() + WAIT_SECONDS, 0.02
+        while self.run(*words) < 0 or not re.search(self.fill(pattern), self.out + self.err, re.M | re.S):
+            if time.monotonic() > deadline or interrupted.wait(pause):
+                raise Stopped("the last output was: " + self.out + self.err)
+            pause = min(pause * 1.5, 0.3)
+
+    def start(self, name: str, *words: str) -> None:
+        self.background[name] = subprocess.Popen(
+            [self.programs / "tidectl", *map(self.fill, words)], cwd=self.folder, env=self.environment,
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.callback(self.background[name].wait)
+        self.callback(self.background[name].kill)
+
+    def stop(self, name: str) -> None:
+        self.background[name].terminate()
+        self.background[name].wait(WAIT_SECONDS)
+
+    def ports(self, name: str) -> None:
+        base = take_ports(self)
+        self.variables |= {f"{name}_port{index}": str(base + index) for index in range(10)}
+        self.variables |= {f"{name}_port{node + index}": str(base + node + index) for node in (100, 200, 300) for index in range(8)}
+        self.callback(self.run, "dev", "down", "--dir", name)
+
+    def up(self, name: str, *words: str) -> None:
+        self.ports(name)
+        self.quietly("dev", "up", "--detach", "--dir", name, "--port-base", f"${name}_port0", "--timeout", "90s", *words)
+
+    # ---- variables and files ----
+
+    def let(self, name: str, pattern: str) -> None:
+        match = re.search(pattern, self.out + self.err, re.M | re.S)
+        if match is None:
+            raise Stopped("the last output was: " + self.out + self.err)
+        self.variables[name] = match[1]
+
+    def save(self, name: str) -> None:
+        (self.folder / name).write_text(self.out, encoding="utf-8")
+
+    def file(self, name: str, escaped: str, lines: str) -> None:
+        path = self.folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(self.fill(escaped).encode().decode("unicode_escape").encode("latin-1") + self.fill(lines).encode())
+
+    # ---- recording ----
+
+    def note(self, case: str, head: str, out: str, err: str = "") -> None:
+        line = folded(out)
+        out, err = (masks.apply(case, text, self.variables) for text in (line or out, err))
+        for pattern in self.hidden:
+            out, err = (masks.replace_group(pattern, "<varies>", text) for text in (out, err))
+        self.transcript.append(f"$ {case}\n{head}\n" + (f"{{}} {out}\n" if line else quoted("|", out)) + quoted("!", err))
+
+    def record(self, *words: str) -> None:
+        code = self.run(*words)
+        case = " ".join(word if re.fullmatch(r"[^\s'\"*]+", word) else shlex.quote(word) for word in ("tidectl", *words))
+        self.note(case, f"exit {code}", self.out, self.err)
+
+    def both(self, *words: str) -> None:
+        self.record(*words)
+        self.record(*words, "-o", "json")
+
+    def api(self, caller: str, method: str, target: str, body: str = "") -> None:
+        if caller == "all":
+            for each in CALLERS:
+                self.api(each, method, target, body)
+            return
+        path, _, query = self.fill(target).replace("~", "instances/shop").partition("?")
+        user = "" if caller == "operator" else caller
+        head = {"method": method, "path": "/api/v1/" + path, "query": dict(urllib.parse.parse_qsl(query, True)),
+                "user": user, "actor": user or "@operator", "peer": "127.0.0.1"}
+        # The metadata node starts this command with its own keys, because only it may name the user of a change.
+        code = self.run("dev", "console-api", "--meta", "127.0.0.1:$main_port6", "--tls", "main/meta-1/tls",
+                        given=f"{json.dumps(head)}\n{self.fill(body)}".encode())
+        first, _, answer = self.out.partition("\n")
+        status = re.sub(r'^\{"status":(\d+),"type":"([^"]*)"\}$', r"status \1 \2", masks.apply("", first, self.variables))
+        self.note(f"{caller} {method} {target} {body}".strip(), status + (f", exit {code}" if code else ""), answer, self.err)
+
+    def show(self, name: str) -> None:
+        self.note(f"cat {name}", "exit 0", (self.folder / name).read_text("utf-8", "backslashreplace"))
+
+    def digests(self, name: str) -> None:
+        for path in sorted((self.folder / name).iterdir()):
+            text = masks.apply("man", path.read_text("utf-8"), self.variables)
+            self.transcript.append(f"$ digest {name}/{path.name}\n{hashlib.sha256(text.encode()).hexdigest()[:16]}\n")
+
+    def usage(self) -> None:
+        commands = commands_of(self.programs)
+        for noun in dict.fromkeys(command.split()[0] for command in commands if " " in command):
+            self.record(noun)
+        seen: set[str] = set()
+        for command in commands:
+            self.record(*command.split(), "-h")
+            needs_argument = re.match(rf"usage: tidectl {command} [A-Za-z]", self.out)
+            # Most commands end their help alike, so the transcript has each ending only once.
+            own, heading, ending = self.transcript[-1].partition("| global flags:\n")
+            digest = hashlib.sha256(ending.encode()).hexdigest()[:8]
+            self.transcript[-1] = own + (f"global flags {digest}\n" if heading else "") + ("" if digest in seen else ending)
+            seen.add(digest)
+            self.record(*command.split(), *"abcd")
+            if needs_argument:
+                self.record(*command.split())
