@@ -11,6 +11,7 @@
 
 struct json_value;
 struct admin_client;
+struct Apache__Rocketmq__V2__MessageQueue;
 struct ProtobufCMessage;
 struct ProtobufCMessageDescriptor;
 
@@ -53,6 +54,15 @@ void admin_client_run(struct admin_client *client, struct admin_client_call *cal
 enum admin_code admin_client_code(int code);
 /* The next message id (34 characters, form V1). */
 void admin_client_message_id(struct admin_client *client, char *out);
+
+/* The queue is borrowed until return. */
+typedef void (*admin_client_queue_cb)(
+    void *context, const struct Apache__Rocketmq__V2__MessageQueue *queue);
+
+/* Asks for a topic's route. ADMIN_DONE: somebody would take a message now, and `on_queue` (may be
+ * NULL) was told the queues. Else `text` (256 bytes) says why. */
+enum admin_code admin_client_route(struct admin_client *client, const char *topic,
+    uint64_t timeout_ms, admin_client_queue_cb on_queue, void *context, char *text);
 
 /* ---- for tests ------------------------------------------------------------------------------- */
 

@@ -3,10 +3,10 @@
 
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
+#include "tools/admin/admin_client.h"
 #include "tools/dev/dev_count.h"
 #include "tools/dev/dev_supervisor.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/cmd/messages/cmd_message.h"
 
 #define POLL_NS          (4u * 1000 * 1000)
 #define ASK_NS           UINT64_C(3000000000)
@@ -216,7 +216,7 @@ static enum admin_code ask_route(struct admin *admin, const struct admin_client_
     if (*client == NULL)
         (void)admin_client_open(admin, config, deadline_ns, true, client);
     if (*client != NULL)
-        outcome = cmd_message_route(*client, config->topic, 3000, NULL, NULL, text);
+        outcome = admin_client_route(*client, config->topic, 3000, NULL, NULL, text);
     if (*client != NULL && outcome == ADMIN_UNREACHABLE) {
         admin_client_close(*client);
         *client = NULL;

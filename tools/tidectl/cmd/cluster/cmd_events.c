@@ -7,9 +7,9 @@
 #include "base/text.h"
 #include "net/proto/enrol.h"
 #include "net/proto/events.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/cluster/events_text.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/tool_print.h"
 
 #define LIMIT_DEFAULT 100u

@@ -15,16 +15,6 @@ int cmd_message_recall(struct admin *admin, const struct admin_args *args);
 int cmd_message_due(const struct admin_args *args, uint64_t wall_ms, uint64_t *out_ms);
 
 struct Apache__Rocketmq__V2__Message;
-struct Apache__Rocketmq__V2__MessageQueue;
-
-/* The queue is borrowed until return. */
-typedef void (*cmd_message_queue_cb)(
-    void *context, const struct Apache__Rocketmq__V2__MessageQueue *queue);
-
-/* Asks for a topic's route. ADMIN_DONE: somebody would take a message now, and `on_queue` (may be
- * NULL) was told the queues. Else `text` (256 bytes) says why. */
-enum admin_code cmd_message_route(struct admin_client *client, const char *topic,
-    uint64_t timeout_ms, cmd_message_queue_cb on_queue, void *context, char *text);
 
 /* Whether a queue of a route belongs to a topic of type LITE. */
 bool cmd_message_is_lite(const struct Apache__Rocketmq__V2__MessageQueue *queue);

@@ -80,65 +80,6 @@ struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2_
     return object;
 }
 
-/* ---- route ----------------------------------------------------------------------------------- */
-
-struct routing {
-    int code;
-    cmd_message_queue_cb on_queue;
-    void *context;
-    char *text;
-};
-
-static void on_route(void *context, const void *message)
-{
-    struct routing *routing = (struct routing *)context;
-    const Apache__Rocketmq__V2__QueryRouteResponse *answer =
-        (const Apache__Rocketmq__V2__QueryRouteResponse *)message;
-
-    if (answer->status == NULL)
-        return;
-    routing->code = (int)answer->status->code;
-    (void)text_copy(routing->text, 256, bytes_from_text(answer->status->message));
-    for (size_t i = 0; routing->on_queue != NULL && i < answer->n_message_queues; i++)
-        routing->on_queue(routing->context, answer->message_queues[i]);
-}
-
-enum admin_code cmd_message_route(struct admin_client *client, const char *topic,
-    uint64_t timeout_ms, cmd_message_queue_cb on_queue, void *context, char *text)
-{
-    Apache__Rocketmq__V2__QueryRouteRequest request =
-        APACHE__ROCKETMQ__V2__QUERY_ROUTE_REQUEST__INIT;
-    Apache__Rocketmq__V2__Resource resource = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
-    Apache__Rocketmq__V2__Endpoints endpoints = APACHE__ROCKETMQ__V2__ENDPOINTS__INIT;
-    Apache__Rocketmq__V2__Address address = APACHE__ROCKETMQ__V2__ADDRESS__INIT;
-    Apache__Rocketmq__V2__Address *addresses[] = { &address };
-    struct routing routing = { .on_queue = on_queue, .context = context, .text = text };
-    struct admin_client_call call = { .method = "QueryRoute",
-        .request = &request.base,
-        .timeout_ms = timeout_ms,
-        .answer = &apache__rocketmq__v2__query_route_response__descriptor,
-        .on_message = on_route,
-        .context = &routing };
-    char host[] = "127.0.0.1";
-
-    resource.name = (char *)(uintptr_t)topic;
-    address.host = host;
-    address.port = 80;
-    endpoints.scheme = APACHE__ROCKETMQ__V2__ADDRESS_SCHEME__IPv4;
-    endpoints.n_addresses = 1;
-    endpoints.addresses = addresses;
-    request.topic = &resource;
-    request.endpoints = &endpoints;
-    text[0] = 0;
-    admin_client_run(client, &call);
-    if (call.status != STATUS_OK || routing.code == 0) {
-        (void)text_format(
-            text, 256, "%s", call.text[0] != 0 ? call.text : "the server did not respond");
-        return ADMIN_UNREACHABLE;
-    }
-    return admin_client_code(routing.code);
-}
-
 bool cmd_message_is_lite(const Apache__Rocketmq__V2__MessageQueue *queue)
 {
     return queue->n_accept_message_types == 1 &&

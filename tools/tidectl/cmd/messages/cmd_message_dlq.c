@@ -32,10 +32,10 @@ struct letters {
 struct dead_letters {
     struct admin *admin;
     const char *name;
-    char what[TOOL_SEARCH_NAME_BYTES];
+    char what[ADMIN_SEARCH_NAME_BYTES];
     struct group_id group;
     struct topic_id living; /* the last one that was found in the view */
-    struct tool_search search;
+    struct admin_search search;
     uint64_t floors[SHARDS_PER_INSTANCE_MAX]; /* 1 + position of the first that was found */
     struct letters found, resent;
     struct message_list list;
@@ -142,7 +142,7 @@ static uint64_t identity_of(const struct search_hit *hit, const struct record *m
     return hash;
 }
 
-static bool on_letter(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+static bool on_letter(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
     struct dead_letters *dead = (struct dead_letters *)search->context;
@@ -163,7 +163,7 @@ static bool on_letter(struct tool_search *search, uint32_t shard, const struct s
     return dead->list.shard_counts[shard] <= dead->limit;
 }
 
-static bool on_resend(struct tool_search *search, uint32_t shard,
+static bool on_resend(struct admin_search *search, uint32_t shard,
     UNUSED const struct search_hit *hit, const struct record *record)
 {
     struct dead_letters *dead = (struct dead_letters *)search->context;
@@ -175,7 +175,7 @@ static bool on_resend(struct tool_search *search, uint32_t shard,
 
 static int resent_find(struct dead_letters *dead)
 {
-    struct tool_search *search = &dead->search;
+    struct admin_search *search = &dead->search;
     int code = ADMIN_DONE;
 
     search->on_hit = on_resend;
@@ -188,7 +188,7 @@ static int resent_find(struct dead_letters *dead)
             .hit_max = SEARCH_HITS_MAX,
             .place_count = 1,
             .places = { { topic_dead(dead->group), k, SEARCH_WHOLE_QUEUE } } };
-        code = tool_search_run(search);
+        code = admin_search_run(search);
     }
     letters_sort(&dead->resent);
     if (code != ADMIN_DONE || u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
@@ -200,13 +200,13 @@ static int resent_find(struct dead_letters *dead)
 /* ---- list ------------------------------------------------------------------------------------ */
 
 static const struct tool_column list_columns[] = {
-    { "MESSAGE", "messageId", tool_search_cell_text },
+    { "MESSAGE", "messageId", message_cell_text },
     { "DEAD SINCE", "stored", NULL },
-    { "FROM", "originTopic", tool_search_cell_text },
+    { "FROM", "originTopic", message_cell_text },
     { "ATTEMPTS", "attempts", NULL },
     { "RESENT", "resent", NULL },
-    { "KEY", "keys", tool_search_cell_keys },
-    { "BODY", "body", tool_search_cell_body },
+    { "KEY", "keys", message_cell_keys },
+    { "BODY", "body", message_cell_body },
     { 0 },
 };
 
@@ -218,11 +218,11 @@ static int list(struct dead_letters *dead, const struct admin_args *args)
         return tool_fail(ADMIN_USAGE, "message dlq list",
             "use --limit N or --time to choose what is listed",
             "this command does not accept message ids or --all");
-    tool_search_limit_bodies(&dead->search, args);
+    admin_search_limit_bodies(&dead->search, args);
     dead->list.is_bounded = dead->search.has_body_limit;
     dead->search.query.hit_max = (uint32_t)u64_min(dead->limit + 1, SEARCH_HITS_MAX);
     if (code == ADMIN_DONE)
-        code = tool_search_run(&dead->search);
+        code = admin_search_run(&dead->search);
     if (code == ADMIN_DONE)
         code = resent_find(dead);
     if (code != ADMIN_DONE)
@@ -239,7 +239,7 @@ static int list(struct dead_letters *dead, const struct admin_args *args)
     code = tool_print(dead->admin, list_columns, found, "messages");
     if (has_more)
         tool_say("note: there are more dead letters; raise --limit or use a shorter --time range");
-    return tool_search_check(&dead->search, code);
+    return admin_search_check(&dead->search, code);
 }
 
 /* ---- resend ---------------------------------------------------------------------------------- */
@@ -356,10 +356,10 @@ static int named_find(struct dead_letters *dead, const struct admin_args *args)
         if (is_repeated)
             continue;
         dead->search.query.text = bytes_from_text(args->words[i]);
-        code = tool_search_run(&dead->search);
+        code = admin_search_run(&dead->search);
         (void)text_format(none, sizeof(none), "no dead letter has the id %.100s", args->words[i]);
         if (code == ADMIN_DONE && dead->found.count == count)
-            code = tool_search_none(&dead->search, none, "tidectl message dlq list GROUP");
+            code = admin_search_none(&dead->search, none, "tidectl message dlq list GROUP");
     }
     return code;
 }
@@ -385,9 +385,9 @@ static int resend(struct dead_letters *dead, const struct admin_args *args)
     for (unsigned i = 2; i < args->word_count; i++)
         (void)text_format(detail + strlen(detail), sizeof(detail) - strlen(detail), "%s%.100s",
             i > 2 ? "," : "", args->words[i]);
-    ADMIN_TRY(is_all ? tool_search_run(&dead->search) : named_find(dead, args));
+    ADMIN_TRY(is_all ? admin_search_run(&dead->search) : named_find(dead, args));
     ADMIN_TRY(resent_find(dead));
-    return tool_search_check(&dead->search, resend_report(dead, orders_give(dead, detail)));
+    return admin_search_check(&dead->search, resend_report(dead, orders_give(dead, detail)));
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
@@ -407,7 +407,7 @@ int cmd_message_dlq(struct admin *admin, const struct admin_args *args)
         return admin_meta_unknown(admin, "group", dead.name);
     (void)text_format(dead.what, sizeof(dead.what), "group %s", dead.name);
     dead.group = row->group.id;
-    dead.search = (struct tool_search){ .meta = meta,
+    dead.search = (struct admin_search){ .meta = meta,
         .what = dead.what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_TIME,
@@ -416,7 +416,7 @@ int cmd_message_dlq(struct admin *admin, const struct admin_args *args)
             .body_bytes_max = MESSAGE_LISTED_BYTES },
         .on_hit = on_letter,
         .context = &dead };
-    int code = tool_search_time(admin, args, &dead.search.query);
+    int code = admin_search_time(admin, args, &dead.search.query);
     if (code == ADMIN_DONE)
         code = is_list ? list(&dead, args) : resend(&dead, args);
     mem_free(admin->mem, dead.found.letters);
@@ -429,7 +429,7 @@ const struct admin_flag cmd_message_dlq_flags[] = {
     ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
         "only messages that became dead letters in this time range, such as -2h"),
     ADMIN_FLAG(NUMBER, "limit", "N", "list at most N dead letters, oldest first (default: 32)"),
-    TOOL_FLAG_BODY_LIMIT,
+    ADMIN_FLAG_BODY_LIMIT,
     ADMIN_FLAG_INSTANCE,
     { 0 },
 };

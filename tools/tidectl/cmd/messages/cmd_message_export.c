@@ -25,7 +25,7 @@ struct window_line {
 
 struct exporting {
     struct admin *admin;
-    struct tool_search search;
+    struct admin_search search;
     struct admin_progress progress;
     FILE *out; /* NULL: a dry run only counts */
     int error; /* errno of the first write that failed */
@@ -81,7 +81,7 @@ static uint64_t total_of(struct exporting *exporting, uint64_t time_ms)
                       (double)(time_ms - exporting->first_ms));
 }
 
-static bool on_hit(struct tool_search *search, UNUSED uint32_t shard,
+static bool on_hit(struct admin_search *search, UNUSED uint32_t shard,
     UNUSED const struct search_hit *hit, const struct record *record)
 {
     struct exporting *exporting = (struct exporting *)search->context;
@@ -195,7 +195,7 @@ static int export_run(struct exporting *exporting, const char *path)
 {
     exporting->begun_ms = env_wall_ms(exporting->admin->env);
     admin_progress_start(&exporting->progress, exporting->admin, "exporting", "messages");
-    int code = tool_search_run(&exporting->search);
+    int code = admin_search_run(&exporting->search);
     window_write(exporting);
     admin_progress_end(&exporting->progress);
     output_close(exporting);
@@ -203,7 +203,7 @@ static int export_run(struct exporting *exporting, const char *path)
         return tool_fail(ADMIN_FAILED, path == NULL ? "standard output" : path, NULL,
             "the export is incomplete: %s", strerror(exporting->error));
     if (code == ADMIN_DONE)
-        return tool_search_check(&exporting->search, report(exporting, path));
+        return admin_search_check(&exporting->search, report(exporting, path));
     tool_say("note: the export is incomplete; it has %" PRIu64 " messages", exporting->count);
     return code;
 }
@@ -216,16 +216,16 @@ int cmd_message_export(struct admin *admin, const struct admin_args *args)
     if (strcmp(path, "-") == 0)
         path = NULL;
     exporting->admin = admin;
-    exporting->search = (struct tool_search){ .meta = admin->service,
+    exporting->search = (struct admin_search){ .meta = admin->service,
         .what = args->words[0],
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_TIME, .hit_max = SEARCH_HITS_MAX, .body_bytes_max = UINT32_MAX },
         .on_hit = on_hit,
         .context = exporting,
         .is_quiet = true };
-    int code = tool_search_time(admin, args, &exporting->search.query);
+    int code = admin_search_time(admin, args, &exporting->search.query);
     if (code == ADMIN_DONE)
-        code = tool_search_topic(admin->service, args->words[0], &exporting->search.query.topic);
+        code = admin_search_topic(admin->service, args->words[0], &exporting->search.query.topic);
     if (code == ADMIN_DONE && !admin_args_has(args, "time"))
         code = total_ask(exporting);
     if (code == ADMIN_DONE)

@@ -75,11 +75,12 @@ static void list_trim(struct message_list *list)
         json_release(list->rows[--list->count].json);
 }
 
-struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
-    uint32_t shard, const struct search_hit *hit, const struct record *record)
+struct json_value *cmd_message_list_add(struct message_list *list,
+    const struct admin_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
 {
     const struct record_message *message = &record->message;
-    struct message_row row = { tool_search_message(search, shard, hit, message),
+    struct message_row row = { admin_search_message(search, shard, hit, message),
         message->store_time_ms, hit->position, checksum_xxh3(message->message_id), shard,
         hit->number, search_is_readable(message->topic), search_named_place(record), false, 0 };
 
@@ -89,7 +90,7 @@ struct json_value *cmd_message_list_add(struct message_list *list, const struct 
         row.size_bytes = row_bytes(list->mem, row.json, message);
     list->size_bytes += row.size_bytes;
     list->has_waiting |= !row.is_readable;
-    if (!row.is_readable && tool_search_is_deleted(search->meta, message->topic))
+    if (!row.is_readable && admin_search_is_deleted(search->meta, message->topic))
         json_put_text(row.json, "state", "topic-deleted");
     else if (topic_is_timers(message->topic) &&
              message->delivery_time_ms > env_wall_ms(search->meta->admin->env))
@@ -135,7 +136,7 @@ struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limi
     return object;
 }
 
-static bool on_end(struct tool_search *search, uint32_t shard, UNUSED const struct search_hit *hit,
+static bool on_end(struct admin_search *search, uint32_t shard, UNUSED const struct search_hit *hit,
     const struct record *record)
 {
     const struct message_list *list = (const struct message_list *)search->context;
@@ -154,7 +155,7 @@ static bool on_end(struct tool_search *search, uint32_t shard, UNUSED const stru
 
 /* A timer or a half message stays in the log after its recall or rollback, which is a record of its
  * own. This finds those records, and gives the rows their "state". The search's query is used up. */
-static int ends_find(struct tool_search *search, struct message_list *list)
+static int ends_find(struct admin_search *search, struct message_list *list)
 {
     struct search_query *query = &search->query;
     int code = ADMIN_DONE;
@@ -177,7 +178,7 @@ static int ends_find(struct tool_search *search, struct message_list *list)
             query->floor = u64_min(query->floor, row->position);
             query->places[query->place_count++] = row->place;
         }
-        code = tool_search_run(search);
+        code = admin_search_run(search);
     }
     return code;
 }
@@ -203,22 +204,22 @@ int cmd_message_limit(const struct admin_args *args, uint32_t *out)
 /* ---- by id ----------------------------------------------------------------------------------- */
 
 int cmd_message_by_id(
-    struct admin *admin, const struct admin_args *args, char *what, struct tool_search *out)
+    struct admin *admin, const struct admin_args *args, char *what, struct admin_search *out)
 {
     (void)text_format(what, 128, "message %.*s", ID_SHOWN_BYTES, args->words[0]);
-    *out = (struct tool_search){ .meta = admin->service,
+    *out = (struct admin_search){ .meta = admin->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_ID,
             .text = bytes_from_text(args->words[0]),
             .hit_max = COPIES_MAX },
         .may_lack_shards = true };
-    ADMIN_TRY(
-        tool_search_topic(admin->service, admin_args_text(args, "topic", NULL), &out->query.topic));
-    return tool_search_time(admin, args, &out->query);
+    ADMIN_TRY(admin_search_topic(
+        admin->service, admin_args_text(args, "topic", NULL), &out->query.topic));
+    return admin_search_time(admin, args, &out->query);
 }
 
-void cmd_message_narrow(struct tool_search *search, const struct record *record)
+void cmd_message_narrow(struct admin_search *search, const struct record *record)
 {
     uint64_t time_ms = record->message.store_time_ms;
 
@@ -226,16 +227,16 @@ void cmd_message_narrow(struct tool_search *search, const struct record *record)
         search->query.from_ms = u64_max(search->query.from_ms, time_ms - SENT_AGAIN_MS);
 }
 
-int cmd_message_no_id(const struct tool_search *search)
+int cmd_message_no_id(const struct admin_search *search)
 {
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
 
-    return tool_search_none(search,
+    return admin_search_none(search,
         is_timed ? "no message in this time range has this id" : "no message has this id",
         "the message may have expired; to search another instance, use --instance");
 }
 
-static bool show_on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+static bool show_on_hit(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
     struct message_list *list = (struct message_list *)search->context;
@@ -259,7 +260,7 @@ static void show_print(struct admin *admin, const struct json_value *message)
 
         if (printed != NULL && strcmp(printed, "null") != 0) {
             printf("%-14s ", keys[i]);
-            tool_search_print_text(json_get_text(message, keys[i], printed));
+            message_print_text(json_get_text(message, keys[i], printed));
             printf("\n");
         }
         mem_free(admin->mem, printed);
@@ -300,7 +301,7 @@ struct raw_body {
 };
 
 /* Clients choose ids, so several messages may have one. Without a place, the first is written. */
-static bool raw_on_hit(struct tool_search *search, UNUSED uint32_t shard,
+static bool raw_on_hit(struct admin_search *search, UNUSED uint32_t shard,
     const struct search_hit *hit, const struct record *record)
 {
     struct raw_body *raw = (struct raw_body *)search->context;
@@ -313,14 +314,14 @@ static bool raw_on_hit(struct tool_search *search, UNUSED uint32_t shard,
         return true;
     raw->is_found = true;
     cmd_message_narrow(search, record);
-    struct bytes body = tool_search_plain_body(mem, &record->message, &owned);
+    struct bytes body = admin_search_plain_body(mem, &record->message, &owned);
     if (fwrite(body.base, 1, body.size_bytes, stdout) != body.size_bytes || fflush(stdout) != 0)
         raw->error = errno;
     mem_free(mem, owned);
     return false;
 }
 
-static int raw_show(struct tool_search *search, const char *place)
+static int raw_show(struct admin_search *search, const char *place)
 {
     struct raw_body raw = { .has_place = place != NULL };
     uint64_t numbers[3];
@@ -340,12 +341,12 @@ static int raw_show(struct tool_search *search, const char *place)
     }
     search->on_hit = raw_on_hit;
     search->context = &raw;
-    int code = tool_search_run(search);
+    int code = admin_search_run(search);
     if (raw.error != 0)
         return tool_fail(ADMIN_FAILED, "standard output", NULL, "cannot write the body: %s",
             strerror(raw.error));
     if (code == ADMIN_DONE && !raw.is_found && raw.has_place && search->silent_count == 0)
-        return tool_search_check(
+        return admin_search_check(
             search, tool_fail(ADMIN_NOT_FOUND, search->what, "the message may have expired",
                         "no message at this place has this id"));
     return code == ADMIN_DONE && !raw.is_found ? cmd_message_no_id(search) : code;
@@ -354,12 +355,12 @@ static int raw_show(struct tool_search *search, const char *place)
 int cmd_message_show(struct admin *admin, const struct admin_args *args)
 {
     struct message_list list = { .mem = admin->mem };
-    struct tool_search search;
+    struct admin_search search;
     char what[128];
     int code = cmd_message_by_id(admin, args, what, &search);
 
     search.query.body_bytes_max = UINT32_MAX;
-    tool_search_limit_bodies(&search, args);
+    admin_search_limit_bodies(&search, args);
     if (code == ADMIN_DONE && admin_args_has(args, "raw"))
         return raw_show(&search, admin_args_text(args, "place", NULL));
     if (code == ADMIN_DONE && admin_args_has(args, "place"))
@@ -367,7 +368,7 @@ int cmd_message_show(struct admin *admin, const struct admin_args *args)
     search.on_hit = show_on_hit;
     search.context = &list;
     if (code == ADMIN_DONE)
-        code = tool_search_run(&search);
+        code = admin_search_run(&search);
     if (code == ADMIN_DONE)
         code = ends_find(&search, &list);
     if (code != ADMIN_DONE)
@@ -380,13 +381,13 @@ int cmd_message_show(struct admin *admin, const struct admin_args *args)
     if (json_get_bool(found, "more", false))
         tool_say("note: the message has more than %u copies; the rest are not shown", COPIES_MAX);
     if (tool_is_json())
-        return tool_search_check(&search, tool_print_json(admin, found));
+        return admin_search_check(&search, tool_print_json(admin, found));
     for (size_t i = 0; i < json_count(messages); i++) {
         printf("%s", i > 0 ? "\n" : "");
         show_print(admin, json_at(messages, i));
     }
     json_release(found);
-    return tool_search_check(&search, ADMIN_DONE);
+    return admin_search_check(&search, ADMIN_DONE);
 }
 
 /* ---- by key and time ------------------------------------------------------------------------- */
@@ -397,7 +398,7 @@ struct querying {
 };
 
 /* Each shard gives one more than the limit: then it is known whether there are more. */
-static bool query_on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+static bool query_on_hit(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
     struct querying *querying = (struct querying *)search->context;
@@ -432,18 +433,18 @@ static void cell_queue(struct tool_table *table, const struct json_value *row, c
 }
 
 const struct tool_column cmd_message_query_columns[] = {
-    { "MESSAGE", "messageId", tool_search_cell_text },
+    { "MESSAGE", "messageId", message_cell_text },
     { "STORED", "stored", NULL },
     { "TOPIC", "topic", NULL },
     { "QUEUE", "queue", cell_queue },
     { "OFFSET", "offset", cell_offset },
-    { "TAG", "tag", tool_search_cell_text },
-    { "KEY", "keys", tool_search_cell_keys },
-    { "BODY", "body", tool_search_cell_body },
+    { "TAG", "tag", message_cell_text },
+    { "KEY", "keys", message_cell_keys },
+    { "BODY", "body", message_cell_body },
     { 0 },
 };
 
-static int query_print(struct admin *admin, struct tool_search *search, struct querying *querying)
+static int query_print(struct admin *admin, struct admin_search *search, struct querying *querying)
 {
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
     char none[96];
@@ -453,14 +454,14 @@ static int query_print(struct admin *admin, struct tool_search *search, struct q
             search->query.topic.value != 0 ? " of this topic" : "",
             search->query.by == SEARCH_BY_KEY ? " with this key" : "",
             is_timed ? " was found in this time range" : " was found");
-        return tool_search_none(search, none, "older messages may have expired");
+        return admin_search_none(search, none, "older messages may have expired");
     }
     struct json_value *found = cmd_message_list_end(&querying->list, querying->limit);
     bool has_more = json_get_bool(found, "more", false);
     int code = tool_print(admin, cmd_message_query_columns, found, "messages");
     if (has_more)
         tool_say("note: there are more messages; raise --limit or use a shorter --time range");
-    return tool_search_check(search, code);
+    return admin_search_check(search, code);
 }
 
 int cmd_message_query(struct admin *admin, const struct admin_args *args)
@@ -469,7 +470,7 @@ int cmd_message_query(struct admin *admin, const struct admin_args *args)
     const char *key = admin_args_text(args, "key", NULL);
     struct querying querying = { .list = { .mem = admin->mem } };
     char what[128];
-    struct tool_search search = { .meta = admin->service,
+    struct admin_search search = { .meta = admin->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = key != NULL ? SEARCH_BY_KEY : SEARCH_BY_TIME,
@@ -485,16 +486,16 @@ int cmd_message_query(struct admin *admin, const struct admin_args *args)
             "give --key, or a topic and --time");
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
         key != NULL ? key : topic);
-    tool_search_limit_bodies(&search, args);
+    admin_search_limit_bodies(&search, args);
     querying.list.is_bounded = search.has_body_limit;
     int code = cmd_message_limit(args, &querying.limit);
     if (code == ADMIN_DONE)
-        code = tool_search_time(admin, args, &search.query);
+        code = admin_search_time(admin, args, &search.query);
     if (code == ADMIN_DONE)
-        code = tool_search_topic(admin->service, topic, &search.query.topic);
+        code = admin_search_topic(admin->service, topic, &search.query.topic);
     search.query.hit_max = (uint32_t)u64_min(querying.limit + 1, SEARCH_HITS_MAX);
     if (code == ADMIN_DONE)
-        code = tool_search_run(&search);
+        code = admin_search_run(&search);
     if (code == ADMIN_DONE && key != NULL) /* a search by time finds none that has ended */
         code = ends_find(&search, &querying.list);
     return code == ADMIN_DONE ? query_print(admin, &search, &querying)
@@ -507,7 +508,7 @@ const struct admin_flag cmd_message_show_flags[] = {
     ADMIN_FLAG(TEXT, "topic", "TOPIC", "search only this topic"),
     ADMIN_FLAG(BOOL, "raw", "", "write only the whole body, decompressed, to standard output"),
     ADMIN_FLAG(TEXT, "place", "PLACE", "with --raw, choose among messages with the same id"),
-    TOOL_FLAG_BODY_LIMIT,
+    ADMIN_FLAG_BODY_LIMIT,
     ADMIN_FLAG_INSTANCE,
     { 0 },
 };
@@ -525,7 +526,7 @@ const struct admin_flag cmd_message_query_flags[] = {
     ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
         "search only this time range; a time is earliest, -15m or an RFC 3339 time"),
     ADMIN_FLAG(NUMBER, "limit", "N", "show at most N messages (default: 32)"),
-    TOOL_FLAG_BODY_LIMIT,
+    ADMIN_FLAG_BODY_LIMIT,
     ADMIN_FLAG_INSTANCE,
     { 0 },
 };

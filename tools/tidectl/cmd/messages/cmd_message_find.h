@@ -1,8 +1,8 @@
 /* The verbs of `tidectl message` that read the logs. They ask as an operator, not as a client. */
 #pragma once
 
-#include "tools/tidectl/tool_print.h"
-#include "tools/tidectl/tool_search.h"
+#include "tools/admin/messages/admin_search.h"
+#include "tools/tidectl/cmd/messages/message_print.h"
 
 #define MESSAGE_LIMIT_DEFAULT 32u
 #define MESSAGE_LIMIT_MAX     10000u
@@ -50,15 +50,16 @@ struct message_list {
 
 /* Returns its JSON, borrowed until the next call. A timer or a half message has one row with the
  * later records of its message: that of the last. */
-struct json_value *cmd_message_list_add(struct message_list *list, const struct tool_search *search,
-    uint32_t shard, const struct search_hit *hit, const struct record *record);
+struct json_value *cmd_message_list_add(struct message_list *list,
+    const struct admin_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record);
 /* An object: "messages", the oldest `limit`, and "more". The list is gone after it. */
 struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limit);
 /* These give an enum admin_code. The flag --limit. */
 int cmd_message_limit(const struct admin_args *args, uint32_t *out);
 /* A search by the id that is the first word, with cmd_message_id_flags. `what` has 128 bytes. */
 int cmd_message_by_id(
-    struct admin *admin, const struct admin_args *args, char *what, struct tool_search *out);
+    struct admin *admin, const struct admin_args *args, char *what, struct admin_search *out);
 /* Of a hit of such a search: where it was sent, older logs need not be read. */
-void cmd_message_narrow(struct tool_search *search, const struct record *record);
-int cmd_message_no_id(const struct tool_search *search);
+void cmd_message_narrow(struct admin_search *search, const struct record *record);
+int cmd_message_no_id(const struct admin_search *search);

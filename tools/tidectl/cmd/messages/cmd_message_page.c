@@ -18,7 +18,7 @@
 
 struct paging {
     struct admin *admin;
-    struct tool_search search;
+    struct admin_search search;
     struct tail_cursor cursor;
     struct message_list list;
     uint32_t limit;
@@ -29,7 +29,7 @@ struct paging {
     uint64_t ends[SHARDS_PER_INSTANCE_MAX]; /* of the shards with news */
 };
 
-static bool on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+static bool on_hit(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
     struct paging *paging = (struct paging *)search->context;
@@ -122,7 +122,7 @@ static int news_read(struct paging *paging)
         paging->search.query.floor = cursor->positions[i];
         paging->search.query.hit_max =
             (uint32_t)u64_min((uint64_t)share + 1 + cursor->numbers[i], SEARCH_HITS_MAX);
-        int code = tool_search_run(&paging->search);
+        int code = admin_search_run(&paging->search);
         if (code != ADMIN_DONE)
             return code;
         paging->has_more |= paging->is_cut;
@@ -182,7 +182,7 @@ static int page_print(struct paging *paging, struct json_value *page)
     int code = tool_print(paging->admin, cmd_message_query_columns, page, "messages");
     if (!tool_is_json())
         printf("cursor: %s\n", cursor);
-    return tool_search_check(&paging->search, code);
+    return admin_search_check(&paging->search, code);
 }
 
 static int page_fill(struct paging *paging, const struct admin_args *args)
@@ -190,7 +190,7 @@ static int page_fill(struct paging *paging, const struct admin_args *args)
     struct admin *admin = paging->admin;
     uint64_t wait_ms = u64_min(admin_args_number(args, "wait", WAIT_MS_DEFAULT), WAIT_MS_MAX);
     uint64_t until_ns = env_now_ns(admin->env) + wait_ms * NS_PER_MS;
-    int code = tool_search_topic(admin->service, args->words[0], &paging->search.query.topic);
+    int code = admin_search_topic(admin->service, args->words[0], &paging->search.query.topic);
 
     if (code == ADMIN_DONE)
         code = message_sender_check_format(admin->service, paging->search.what);
@@ -211,7 +211,7 @@ static int page_fill(struct paging *paging, const struct admin_args *args)
 int cmd_message_page(struct admin *admin, const struct admin_args *args)
 {
     ADMIN_TRY(flags_check(args));
-    ADMIN_TRY(admin_kind_begin(admin, args, &tool_search_kind));
+    ADMIN_TRY(admin_kind_begin(admin, args, &admin_search_kind));
     struct paging paging = { .admin = admin,
         .search = { .meta = admin->service,
             .what = args->words[0],
@@ -220,7 +220,7 @@ int cmd_message_page(struct admin *admin, const struct admin_args *args)
             .context = &paging },
         .list.mem = admin->mem,
         .limit = (uint32_t)admin_args_number(args, "count", COUNT_DEFAULT) };
-    tool_search_limit_bodies(&paging.search, args);
+    admin_search_limit_bodies(&paging.search, args);
     int code = page_fill(&paging, args);
     struct json_value *page = cmd_message_list_end(&paging.list, paging.limit);
     if (code == ADMIN_DONE)

@@ -6,9 +6,9 @@
 #include "compute/shard/core/sent_ids.h"
 #include "net/proto/limits.h"
 #include "tools/admin/admin_ask.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/cmd/messages/message_sender.h"
 
 #define TIMERS_MAX 64u /* delayed messages with one id; a producer's retries can store several */
@@ -41,7 +41,7 @@ static int recalled_print(struct admin *admin, const char *id)
 {
     if (!tool_is_json()) {
         printf("%s ", admin->is_dry_run ? "would recall" : "recalled");
-        tool_search_print_text(id);
+        message_print_text(id);
         printf("\n");
         return ADMIN_DONE;
     }
@@ -67,7 +67,7 @@ struct timers {
     bool is_queued; /* a message with the id is in a queue already */
 };
 
-static bool on_timer(struct tool_search *search, uint32_t shard,
+static bool on_timer(struct admin_search *search, uint32_t shard,
     UNUSED const struct search_hit *hit, const struct record *record)
 {
     struct timers *timers = (struct timers *)search->context;
@@ -92,7 +92,7 @@ static bool on_timer(struct tool_search *search, uint32_t shard,
 
 /* Sets `*is_late` if the timer's time has come. */
 static int timer_recall(
-    const struct tool_search *search, const char *topic, const struct timer *timer, bool *is_late)
+    const struct admin_search *search, const char *topic, const struct timer *timer, bool *is_late)
 {
     struct admin *admin = search->meta->admin;
     uint8_t bytes[4 * sizeof(uint64_t)];
@@ -126,8 +126,8 @@ static int recall_by_id(struct admin *admin, const struct admin_args *args)
     struct timers timers = { 0 };
     char what[128];
     bool is_late = false;
-    int code = admin_kind_begin(admin, args, &tool_search_kind);
-    struct tool_search search = { .meta = admin->service,
+    int code = admin_kind_begin(admin, args, &admin_search_kind);
+    struct admin_search search = { .meta = admin->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_ID,
@@ -141,14 +141,14 @@ static int recall_by_id(struct admin *admin, const struct admin_args *args)
     if (code == ADMIN_DONE)
         code = message_sender_check_format(admin->service, what);
     if (code == ADMIN_DONE)
-        code = tool_search_topic(admin->service, args->words[0], &search.query.topic);
+        code = admin_search_topic(admin->service, args->words[0], &search.query.topic);
     if (code == ADMIN_DONE)
-        code = tool_search_run(&search);
+        code = admin_search_run(&search);
     if (code == ADMIN_DONE && timers.has_more)
         return tool_fail(ADMIN_REFUSED, what, "recall each by its handle",
             "more than %u delayed messages have this id, so none was recalled", TIMERS_MAX);
     if (code == ADMIN_DONE && timers.count == 0 && !timers.is_queued)
-        return tool_search_none(&search, "no delayed message of this topic has this id",
+        return admin_search_none(&search, "no delayed message of this topic has this id",
             "with --instance, give the message id and not the recall handle");
     for (uint32_t i = 0; code == ADMIN_DONE && i < timers.count; i++)
         code = timer_recall(&search, args->words[0], &timers.found[i], &is_late);
@@ -157,7 +157,7 @@ static int recall_by_id(struct admin *admin, const struct admin_args *args)
     if (is_late || timers.is_queued)
         return tool_fail(ADMIN_CONFLICT, what, NULL,
             "too late to recall the message: its delivery time has come");
-    return tool_search_check(&search, recalled_print(admin, args->words[1]));
+    return admin_search_check(&search, recalled_print(admin, args->words[1]));
 }
 
 /* ---- by handle, as a client ------------------------------------------------------------------ */

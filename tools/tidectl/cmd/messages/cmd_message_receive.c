@@ -185,7 +185,7 @@ static bool is_lite_topic(struct receiving *receiving)
     char text[sizeof(receiving->text)];
 
     if (!admin_limit_is_over(receiving->admin))
-        (void)cmd_message_route(
+        (void)admin_client_route(
             receiving->client, receiving->topic, ROUTE_TIMEOUT_MS, on_queue, receiving, text);
     return receiving->is_lite;
 }

@@ -39,7 +39,7 @@ static bool is_of_other_topic(const struct telling *telling, const struct record
            topic_owner_group(topic).value == 0 && topic.value != telling->topic.value;
 }
 
-static bool on_hit(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+static bool on_hit(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
     struct telling *telling = (struct telling *)search->context;
@@ -58,7 +58,7 @@ static bool on_hit(struct tool_search *search, uint32_t shard, const struct sear
 }
 
 static void on_standing(
-    struct tool_search *search, uint32_t shard, const struct search_standing *standing)
+    struct admin_search *search, uint32_t shard, const struct search_standing *standing)
 {
     struct telling *telling = (struct telling *)search->context;
 
@@ -74,7 +74,7 @@ static void place_put(const struct telling *telling, struct json_value *object, 
 {
     if (story_is_resent(&telling->story, shard, place))
         place.queue = QUEUE_RESENT_FIRST;
-    tool_search_put_place(telling->admin->service, object, place);
+    admin_search_put_place(telling->admin->service, object, place);
 }
 
 /* Of an object with place_put(). */
@@ -188,8 +188,8 @@ static struct json_value *event_json(const struct telling *telling, const struct
     json_put_text(object, "event", story_word(event->kind));
     json_put_text(object, "node", event->owner.name[0] == 0 ? NULL : event->owner.name);
     json_put_u64(object, "epoch", event->owner.epoch);
-    tool_search_put_position(meta, object, event->shard, event->position);
-    tool_search_put_group(meta, object, event->group);
+    admin_search_put_position(meta, object, event->shard, event->position);
+    admin_search_put_group(meta, object, event->group);
     place_put(telling, object, event->shard, event->place);
     if (event->attempt != 0)
         json_put_u64(object, "attempt", event->attempt);
@@ -205,7 +205,7 @@ static struct json_value *event_json(const struct telling *telling, const struct
         detail_text(event, place, detail);
     if ((event->kind == STORY_WAITING || event->kind == STORY_CARRIED ||
             event->kind == STORY_HALF) &&
-        tool_search_is_deleted(meta, event->place.topic))
+        admin_search_is_deleted(meta, event->place.topic))
         (void)text_format(detail + strlen(detail), sizeof(detail) - strlen(detail),
             "; its topic was deleted later");
     json_put_text(object, "detail", detail);
@@ -263,7 +263,7 @@ static struct json_value *standing_json(
     struct json_value *object = json_make_object();
     char detail[DETAIL_BYTES] = "";
 
-    tool_search_put_group(telling->admin->service, object, at->standing.group);
+    admin_search_put_group(telling->admin->service, object, at->standing.group);
     place_put(telling, object, at->shard, at->standing.place);
     json_put_text(object, "state", standing_text(&telling->story, at, detail));
     if (at->standing.state != SEARCH_DONE && is_paused(telling->admin->service, at->standing.group))
@@ -292,7 +292,7 @@ static const char *no_standing_text(const struct telling *telling)
     bool was_delivered = false;
 
     for (uint32_t i = 0; i < story->event_count; i++) {
-        if (tool_search_is_deleted(telling->admin->service, story->events[i].place.topic))
+        if (admin_search_is_deleted(telling->admin->service, story->events[i].place.topic))
             return "The message's topic was deleted, so no group can receive the message any more.";
         was_delivered |= story->events[i].kind == STORY_DELIVERED;
     }
@@ -309,10 +309,10 @@ static const struct tool_column event_columns[] = {
     { "TIME", "at", NULL },
     { "EVENT", "event", NULL },
     { "GROUP", "group", NULL },
-    { "NODE", "node", tool_search_cell_text },
+    { "NODE", "node", message_cell_text },
     { "SHARD", "shard", NULL },
     { "POSITION", "position", NULL },
-    { "DETAIL", "detail", tool_search_cell_text },
+    { "DETAIL", "detail", message_cell_text },
     { 0 },
 };
 
@@ -358,7 +358,7 @@ static int print(const struct telling *telling)
 int cmd_message_story(struct admin *admin, const struct admin_args *args)
 {
     struct telling telling = { .admin = admin };
-    struct tool_search search;
+    struct admin_search search;
     char what[128];
     int code = cmd_message_by_id(admin, args, what, &search);
 
@@ -373,15 +373,15 @@ int cmd_message_story(struct admin *admin, const struct admin_args *args)
     telling.topic = search.query.topic;
     search.query.topic = (struct topic_id){ 0 };
     if (code == ADMIN_DONE)
-        code = tool_search_run(&search);
+        code = admin_search_run(&search);
     search.query.to_ms = telling.to_ms;
     if (code == ADMIN_DONE && !telling.is_in_time)
         code = cmd_message_no_id(&search);
     while (code == ADMIN_DONE && story_next(&telling.story, &search.shard, &search.query))
-        code = tool_search_run(&search);
+        code = admin_search_run(&search);
     story_finish(&telling.story);
     if (code == ADMIN_DONE)
-        code = tool_search_check(&search, print(&telling));
+        code = admin_search_check(&search, print(&telling));
     story_deinit(&telling.story);
     mem_free(admin->mem, telling.standings);
     return code;

@@ -15,9 +15,9 @@
 #include "base/text.h"
 #include "net/proto/limits.h"
 #include "tools/admin/admin_text.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/cmd_message_find.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
 
 #define CODE_ILLEGAL_OFFSET 40019
 #define CODE_UNSUPPORTED    50500
@@ -395,7 +395,7 @@ static bool tail_prepare(struct tail *tail)
         return true;
     }
     enum admin_code outcome =
-        cmd_message_route(tail->client, tail->topic, GRACE_MS, queue_note, tail, tail->text);
+        admin_client_route(tail->client, tail->topic, GRACE_MS, queue_note, tail, tail->text);
     tail->is_lost = outcome == ADMIN_UNREACHABLE;
     if (outcome == ADMIN_DONE)
         tail->route_ns = now;

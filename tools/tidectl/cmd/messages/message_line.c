@@ -12,7 +12,7 @@
 #include "net/body_codec.h"
 #include "net/json.h"
 #include "net/proto/lite.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/admin/messages/message_from.h"
 
 #define ENCODING_IDENTITY 1
 #define ENCODING_GZIP     2

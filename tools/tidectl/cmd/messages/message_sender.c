@@ -6,8 +6,8 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "tools/admin/admin_ask.h"
+#include "tools/admin/messages/admin_search.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
-#include "tools/tidectl/tool_search.h"
 
 #define CALL_MS  8000u /* a node gives up sooner, unless it hangs */
 #define PAUSE_MS 100u
@@ -26,7 +26,7 @@ int message_sender_check_format(const struct admin_meta *meta, const char *what)
 int message_sender_open(struct message_sender *sender, struct admin *admin,
     const struct admin_args *args, const char *topic, const char *detail)
 {
-    ADMIN_TRY(admin_kind_begin(admin, args, &tool_search_kind));
+    ADMIN_TRY(admin_kind_begin(admin, args, &admin_search_kind));
     const struct meta_row *row = admin_view_find(
         &admin->service->view, META_TABLE_TOPIC, admin->service->instance.id, topic);
     if (row == NULL)

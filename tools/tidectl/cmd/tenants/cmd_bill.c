@@ -8,8 +8,8 @@
 #include "base/text.h"
 #include "meta/billing/price_file.h"
 #include "tools/admin/admin_kind.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
 
 /* ---- which hour ------------------------------------------------------------------------------ */
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/tenants/cmd_bill.h"
 
 #define DAY_MS         UINT64_C(86400000)

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "tools/admin/admin_kind.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 
 #define FUTURE_MS  60000u /* more than clocks differ by */

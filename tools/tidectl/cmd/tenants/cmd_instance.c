@@ -7,11 +7,11 @@
 #include "net/proto/space.h"
 #include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_usable.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/admin/tenants/capacity_text.h"
 #include "tools/admin/tenants/row_settings.h"
 #include "tools/dev/dev_first.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
 #include "tools/tidectl/tool_print.h"
 
 #define STORED_NS           1500000000u /* storage nodes report each second */

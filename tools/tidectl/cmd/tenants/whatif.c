@@ -2,8 +2,8 @@
 #include "tools/tidectl/cmd/tenants/whatif.h"
 
 #include "base/text.h"
+#include "tools/admin/messages/message_from.h"
 #include "tools/admin/tenants/capacity_text.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
 
 static MUST_USE enum status units_get(
     const struct json_value *object, const char *key, uint64_t *out, const char **bad)

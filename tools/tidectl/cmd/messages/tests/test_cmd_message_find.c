@@ -155,7 +155,9 @@ static int run(int (*command)(struct admin *admin, const struct admin_args *args
                                       : cmd_message_id_flags,
         NULL, argc, (const char *const *)argv);
     cr_assert(dup2(fileno(file), STDOUT_FILENO) >= 0 && dup2(fileno(file), STDERR_FILENO) >= 0);
+    tool_attach(&admin);
     int code = command(&admin, &args);
+    tool_report(&admin);
     cr_assert_eq(fflush(stdout), 0);
     cr_assert(dup2(out, STDOUT_FILENO) >= 0 && dup2(err, STDERR_FILENO) >= 0);
     ssize_t got = pread(fileno(file), said, sizeof(said) - 1, 0);
@@ -190,13 +192,13 @@ Test(message_find, a_shard_that_does_not_answer_hides_only_its_own)
 /* A resend that did not know what was resent before would do it twice. */
 Test(message_find, other_searches_need_every_shard)
 {
-    struct tool_search search = { .meta = &meta,
+    struct admin_search search = { .meta = &meta,
         .what = "group g",
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_TIME, .topic = { 5 }, .hit_max = 1 } };
 
     statuses[1] = STATUS_UNAVAILABLE;
-    cr_expect_eq(tool_search_run(&search), ADMIN_UNREACHABLE);
+    cr_expect_eq(admin_search_run(&search), ADMIN_UNREACHABLE);
 }
 
 Test(message_find, a_limit_counts_messages_and_not_their_records)

@@ -1,5 +1,5 @@
 /* See message_from.h. */
-#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/admin/messages/message_from.h"
 
 #include <string.h>
 #include <time.h>

@@ -1,7 +1,7 @@
 /* Where a tail begins. */
 #include <criterion/criterion.h>
 
-#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/admin/messages/message_from.h"
 
 #define NOW_MS UINT64_C(1766032922123) /* 2025-12-18T04:42:02.123Z */
 

@@ -1,26 +1,22 @@
-/* See tool_search.h. */
-#include "tools/tidectl/tool_search.h"
+/* See admin_search.h. */
+#include "tools/admin/messages/admin_search.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/body_codec.h"
 #include "tools/admin/admin_ask.h"
-#include "tools/admin/admin_text.h"
-#include "tools/tidectl/cmd/messages/message_from.h"
+#include "tools/admin/messages/message_from.h"
 
 #define ARENA_BYTES_MAX (256u << 20)
 #define PROGRESS_MS     5000u
-#define CELL_BYTES      257
-#define BODY_CELL_BYTES 61
 #define DEAD_PREFIX     "%DLQ%"
 #define RETRY_PREFIX    "%RETRY%"
 #define ENCODING_GZIP   2
 #define PACKED_BYTES    (256u << 10) /* a list decompresses bodies of up to this stored size */
 
-const struct admin_kind tool_search_kind = { "message", META_TABLE_TOPIC, true, NULL };
+const struct admin_kind admin_search_kind = { "message", META_TABLE_TOPIC, true, NULL };
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
@@ -38,7 +34,7 @@ static void effort_add(struct search_effort *sum, const struct search_effort *st
     sum->unread_count += step->unread_count;
 }
 
-static enum status page_take(struct tool_search *search, const struct ask_answer *answer,
+static enum status page_take(struct admin_search *search, const struct ask_answer *answer,
     struct arena *arena, struct kept_cursor *cursors)
 {
     struct search_page page;
@@ -63,7 +59,7 @@ static enum status page_take(struct tool_search *search, const struct ask_answer
     return reader_copy(&(struct reader){ page.cursor }, kept->bytes, kept->size_bytes);
 }
 
-static int answer_take(struct tool_search *search, const struct ask_request *request,
+static int answer_take(struct admin_search *search, const struct ask_request *request,
     struct ask_answer *answer, struct arena *arena, struct kept_cursor *cursors)
 {
     bool is_silent = answer->status == STATUS_UNAVAILABLE ||
@@ -79,13 +75,14 @@ static int answer_take(struct tool_search *search, const struct ask_request *req
         return admin_ask_report(search->meta->admin, request, &(struct admin_asked){ answer, 1 },
             STATUS_OK, search->what);
     if (page_take(search, answer, arena, cursors) != STATUS_OK)
-        return tool_fail(ADMIN_FAILED, search->what, "use the tidectl of the cluster's version",
-            "the answer of shard %u cannot be read", answer->shard);
+        return admin_fail(search->meta->admin, ADMIN_FAILED, search->what,
+            "use the tidectl of the cluster's version", "the answer of shard %u cannot be read",
+            answer->shard);
     return ADMIN_DONE;
 }
 
 static int step(
-    struct tool_search *search, uint32_t shard, struct bytes cursor, struct kept_cursor *cursors)
+    struct admin_search *search, uint32_t shard, struct bytes cursor, struct kept_cursor *cursors)
 {
     struct mem *mem = search->meta->admin->mem;
     struct search_query query = search->query;
@@ -114,7 +111,7 @@ static int step(
     return code;
 }
 
-int tool_search_run(struct tool_search *search)
+int admin_search_run(struct admin_search *search)
 {
     struct admin *admin = search->meta->admin;
     uint64_t told_ns = env_now_ns(admin->env);
@@ -122,8 +119,8 @@ int tool_search_run(struct tool_search *search)
     if (search->query.by <= SEARCH_BY_KEY &&
         (search->query.text.size_bytes == 0 ||
             search->query.text.size_bytes > RECORD_TEXT_BYTES_MAX))
-        return tool_fail(ADMIN_USAGE, "message", NULL, "an id or a key must have 1 to %u bytes",
-            RECORD_TEXT_BYTES_MAX);
+        return admin_fail(search->meta->admin, ADMIN_USAGE, "message", NULL,
+            "an id or a key must have 1 to %u bytes", RECORD_TEXT_BYTES_MAX);
     struct kept_cursor *cursors =
         (struct kept_cursor *)mem_alloc(admin->mem, SHARDS_PER_INSTANCE_MAX * sizeof(*cursors));
     int code = step(search, search->shard, BYTES_NONE, cursors);
@@ -135,14 +132,15 @@ int tool_search_run(struct tool_search *search)
         if (search->is_quiet || env_now_ns(admin->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
             continue;
         told_ns = env_now_ns(admin->env);
-        tool_say("searching: %" PRIu64 " filters and %" PRIu64 " blocks so far",
+        admin_note(search->meta->admin,
+            "searching: %" PRIu64 " filters and %" PRIu64 " blocks so far",
             search->effort.filter_count, search->effort.block_count);
     }
     mem_free(admin->mem, cursors);
     return code;
 }
 
-int tool_search_check(const struct tool_search *search, int code)
+int admin_search_check(const struct admin_search *search, int code)
 {
     const struct bytes name = search->meta->instance.name;
     char count[32] = "shard";
@@ -150,37 +148,37 @@ int tool_search_check(const struct tool_search *search, int code)
     if (search->silent_count > 1)
         (void)text_format(count, sizeof(count), "%u shards such as", search->silent_count);
     if (search->silent_count > 0)
-        code = tool_fail(ADMIN_UNREACHABLE, search->what,
+        code = admin_fail(search->meta->admin, ADMIN_UNREACHABLE, search->what,
             "run `tidectl cluster health` to find the cause",
             "%s %.*s-s%u did not answer in time, so something may be missing", count,
             (int)name.size_bytes, (const char *)name.base, search->silent_shard);
     if (search->effort.unread_count == 0)
         return code;
-    return tool_fail(ADMIN_FAILED, search->what,
+    return admin_fail(search->meta->admin, ADMIN_FAILED, search->what,
         "run `tidectl cluster health` to find the corrupt blocks",
         "%" PRIu64 " blocks could not be read, so something may be missing",
         search->effort.unread_count);
 }
 
-int tool_search_none(const struct tool_search *search, const char *none, const char *hint)
+int admin_search_none(const struct admin_search *search, const char *none, const char *hint)
 {
     const struct bytes name = search->meta->instance.name;
     char time[TEXT_TIME_BYTES], kept[80] = "which hold no message";
 
     if (search->silent_count > 0)
-        return tool_search_check(search, ADMIN_UNREACHABLE);
+        return admin_search_check(search, ADMIN_UNREACHABLE);
     text_time(search->effort.oldest_ms, time);
     if (search->effort.oldest_ms != 0)
         (void)text_format(kept, sizeof(kept), "which hold messages from %s on", time);
-    return tool_search_check(
-        search, tool_fail(ADMIN_NOT_FOUND, search->what, hint,
+    return admin_search_check(
+        search, admin_fail(search->meta->admin, ADMIN_NOT_FOUND, search->what, hint,
                     "%s; searched the logs of all %u shards of instance %.*s, %s", none,
                     search->shard_count, (int)name.size_bytes, (const char *)name.base, kept));
 }
 
 /* ---- arguments ------------------------------------------------------------------------------- */
 
-int tool_search_topic(const struct admin_meta *meta, const char *name, struct topic_id *out)
+int admin_search_topic(const struct admin_meta *meta, const char *name, struct topic_id *out)
 {
     *out = (struct topic_id){ 0 };
     if (name == NULL)
@@ -213,7 +211,8 @@ static bool time_parse(struct bytes text, uint64_t wall_ms, uint64_t *out)
     return from.kind == MESSAGE_FROM_TIME || from.kind == MESSAGE_FROM_EARLIEST;
 }
 
-int tool_search_time(struct admin *admin, const struct admin_args *args, struct search_query *query)
+int admin_search_time(
+    struct admin *admin, const struct admin_args *args, struct search_query *query)
 {
     const char *text = admin_args_text(args, "time", "");
     const char *dots = strstr(text, "..");
@@ -222,14 +221,15 @@ int tool_search_time(struct admin *admin, const struct admin_args *args, struct 
     if (!time_parse(bytes_make(text, dots == NULL ? strlen(text) : (size_t)(dots - text)), wall_ms,
             &query->from_ms) ||
         !time_parse(bytes_from_text(dots == NULL ? "" : dots + 2), wall_ms, &query->to_ms))
-        return tool_fail(ADMIN_USAGE, "--time", "-15m, or 2026-12-18T04:42:00Z..-1h",
+        return admin_fail(admin, ADMIN_USAGE, "--time", "-15m, or 2026-12-18T04:42:00Z..-1h",
             "%s is neither FROM nor FROM..TO", text);
     if (query->to_ms != 0 && query->to_ms < query->from_ms)
-        return tool_fail(ADMIN_USAGE, "--time", "FROM..TO", "%s ends before it begins", text);
+        return admin_fail(
+            admin, ADMIN_USAGE, "--time", "FROM..TO", "%s ends before it begins", text);
     return ADMIN_DONE;
 }
 
-void tool_search_limit_bodies(struct tool_search *search, const struct admin_args *args)
+void admin_search_limit_bodies(struct admin_search *search, const struct admin_args *args)
 {
     search->has_body_limit = admin_args_has(args, "body-limit");
     search->body_limit_bytes = u64_min(admin_args_number(args, "body-limit", 0), BODY_BYTES_MAX);
@@ -241,21 +241,21 @@ void tool_search_limit_bodies(struct tool_search *search, const struct admin_arg
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
 static void name_of(const struct admin_meta *meta, enum meta_table table, uint64_t id,
-    const char *prefix, char out[TOOL_SEARCH_NAME_BYTES])
+    const char *prefix, char out[ADMIN_SEARCH_NAME_BYTES])
 {
-    (void)text_format(out, TOOL_SEARCH_NAME_BYTES, "%s(deleted, id %" PRIu64 ")", prefix, id);
+    (void)text_format(out, ADMIN_SEARCH_NAME_BYTES, "%s(deleted, id %" PRIu64 ")", prefix, id);
     for (const struct meta_row *row = admin_view_next(&meta->view, table, NULL); row != NULL;
         row = admin_view_next(&meta->view, table, row)) {
         bool is_topic = table == META_TABLE_TOPIC;
         struct bytes name = is_topic ? row->topic.name : row->group.name;
 
         if ((is_topic ? row->topic.id.value : row->group.id.value) == id)
-            (void)text_format(out, TOOL_SEARCH_NAME_BYTES, "%s%.*s", prefix, (int)name.size_bytes,
+            (void)text_format(out, ADMIN_SEARCH_NAME_BYTES, "%s%.*s", prefix, (int)name.size_bytes,
                 (const char *)name.base);
     }
 }
 
-bool tool_search_is_deleted(const struct admin_meta *meta, struct topic_id topic)
+bool admin_search_is_deleted(const struct admin_meta *meta, struct topic_id topic)
 {
     const struct meta_row *row = NULL;
 
@@ -268,20 +268,20 @@ bool tool_search_is_deleted(const struct admin_meta *meta, struct topic_id topic
     return row == NULL;
 }
 
-void tool_search_put_group(
+void admin_search_put_group(
     const struct admin_meta *meta, struct json_value *object, struct group_id group)
 {
-    char name[TOOL_SEARCH_NAME_BYTES];
+    char name[ADMIN_SEARCH_NAME_BYTES];
 
     name_of(meta, META_TABLE_GROUP, group.value, "", name);
     json_put_text(object, "group", group.value == 0 ? NULL : name);
 }
 
-void tool_search_put_place(
+void admin_search_put_place(
     const struct admin_meta *meta, struct json_value *object, struct search_place place)
 {
     struct topic_id topic = search_topic_of(place.topic);
-    char name[TOOL_SEARCH_NAME_BYTES];
+    char name[ADMIN_SEARCH_NAME_BYTES];
 
     if (topic_is_dead(topic))
         name_of(meta, META_TABLE_GROUP, topic.value & ~TOPIC_DEAD_BIT, DEAD_PREFIX, name);
@@ -298,10 +298,10 @@ void tool_search_put_place(
     json_put_u64(object, "offset", place.offset);
 }
 
-void tool_search_put_position(
+void admin_search_put_position(
     const struct admin_meta *meta, struct json_value *object, uint32_t shard, uint64_t position)
 {
-    char name[TOOL_SEARCH_NAME_BYTES];
+    char name[ADMIN_SEARCH_NAME_BYTES];
 
     (void)text_format(name, sizeof(name), "%.*s-s%u", (int)meta->instance.name.size_bytes,
         (const char *)meta->instance.name.base, shard);
@@ -336,7 +336,7 @@ static void put_body(struct mem *mem, struct json_value *object, struct bytes bo
         put_base64(mem, object, "bodyBase64Url", body);
 }
 
-struct bytes tool_search_plain_body(
+struct bytes admin_search_plain_body(
     struct mem *mem, const struct record_message *message, uint8_t **owned)
 {
     struct body_buffer plain;
@@ -349,12 +349,12 @@ struct bytes tool_search_plain_body(
     return bytes_make(plain.base, plain.size_bytes);
 }
 
-static void put_limited(const struct tool_search *search, struct json_value *object,
+static void put_limited(const struct admin_search *search, struct json_value *object,
     const struct search_hit *hit, const struct record_message *message)
 {
     struct mem *mem = search->meta->admin->mem;
     uint8_t *owned;
-    struct bytes body = tool_search_plain_body(mem, message, &owned);
+    struct bytes body = admin_search_plain_body(mem, message, &owned);
     uint64_t true_bytes = owned != NULL ? body.size_bytes : hit->body_bytes;
 
     if (owned != NULL)
@@ -406,7 +406,7 @@ static bool put_unpacked(
     return true;
 }
 
-struct json_value *tool_search_message(const struct tool_search *search, uint32_t shard,
+struct json_value *admin_search_message(const struct admin_search *search, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message)
 {
     static const char *const types[] = { NULL, "normal", "fifo", "delay", "transaction", "lite",
@@ -415,8 +415,8 @@ struct json_value *tool_search_message(const struct tool_search *search, uint32_
     struct json_value *object = json_make_object();
 
     json_put_bytes(object, "messageId", message->message_id);
-    tool_search_put_place(meta, object, search_place_of(message));
-    tool_search_put_position(meta, object, shard, hit->position);
+    admin_search_put_place(meta, object, search_place_of(message));
+    admin_search_put_position(meta, object, shard, hit->position);
     json_put_text(object, "type", api_json_word(types, ARRAY_COUNT(types), message->message_type));
     api_json_put_time(object, "stored", message->store_time_ms);
     api_json_put_time(object, "born", message->born_time_ms);
@@ -430,7 +430,7 @@ struct json_value *tool_search_message(const struct tool_search *search, uint32_
         json_put_bytes(object, "originTopic", message->origin_topic);
     } else if (topic_owner_group(search_topic_of(message->topic)).value != 0 &&
                message->classic.origin.value != 0) {
-        char name[TOOL_SEARCH_NAME_BYTES]; /* a resent retry has only the id */
+        char name[ADMIN_SEARCH_NAME_BYTES]; /* a resent retry has only the id */
 
         name_of(meta, META_TABLE_TOPIC, message->classic.origin.value, "", name);
         json_put_text(object, "originTopic", name);
@@ -454,68 +454,4 @@ struct json_value *tool_search_message(const struct tool_search *search, uint32_
         json_put_text(object, "bodyEncoding", "gzip");
     put_body(meta->admin->mem, object, message->body, message->body.size_bytes == hit->body_bytes);
     return object;
-}
-
-/* ---- tables ---------------------------------------------------------------------------------- */
-
-/* Of ASCII, or of the second block of Latin-1. `text` is UTF-8. */
-static bool is_control(const char *text)
-{
-    const unsigned char *at = (const unsigned char *)text;
-
-    return at[0] < 0x20 || at[0] == 0x7F || (at[0] == 0xC2 && at[1] < 0xA0);
-}
-
-static size_t character_bytes(const char *text)
-{
-    return u64_max(1, text_utf8_size(bytes_make(text, strnlen(text, 4))));
-}
-
-static void cell_add(struct tool_table *table, const char *text, size_t limit_bytes, bool is_cut)
-{
-    char cell[CELL_BYTES + 4];
-    size_t used = 0;
-
-    for (; *text != 0 && used + 1 < limit_bytes; text += character_bytes(text)) {
-        size_t size_bytes = is_control(text) ? 1 : character_bytes(text);
-
-        memcpy(cell + used, is_control(text) ? " " : text, size_bytes);
-        used += size_bytes;
-    }
-    tool_table_cell(table, "%.*s%s", (int)used, cell, is_cut || *text != 0 ? "..." : "");
-}
-
-void tool_search_print_text(const char *text)
-{
-    for (; *text != 0; text += character_bytes(text)) {
-        char character[8], escaped[16] = " ";
-
-        (void)text_copy(character, sizeof(character), bytes_make(text, character_bytes(text)));
-        if (!is_control(text) || *text == '\n' || *text == '\t')
-            admin_text_escape(character, true, escaped, sizeof(escaped));
-        (void)fputs(escaped, stdout);
-    }
-}
-
-void tool_search_cell_text(struct tool_table *table, const struct json_value *row, const char *key)
-{
-    cell_add(table, json_get_text(row, key, ""), CELL_BYTES, false);
-}
-
-void tool_search_cell_keys(struct tool_table *table, const struct json_value *row, const char *key)
-{
-    const struct json_value *keys = json_get(row, key);
-
-    cell_add(table, json_at_text(keys, 0, ""), CELL_BYTES, json_count(keys) > 1);
-}
-
-void tool_search_cell_body(struct tool_table *table, const struct json_value *row, const char *key)
-{
-    const char *whole = json_get_text(row, key, NULL);
-    const char *text = json_get_text(row, "bodyBegin", whole);
-
-    if (text != NULL)
-        cell_add(table, text, BODY_CELL_BYTES, whole == NULL);
-    else
-        tool_table_cell(table, "(%" PRIu64 " bytes)", json_get_u64(row, "bodyBytes", 0));
 }

@@ -4,28 +4,27 @@
 
 #include "net/proto/search.h"
 #include "tools/admin/admin_kind.h"
-#include "tools/tidectl/tool_print.h"
 
-#define TOOL_SEARCH_NAME_BYTES (NAME_BYTES_MAX + 32)
+#define ADMIN_SEARCH_NAME_BYTES (NAME_BYTES_MAX + 32)
 
-extern const struct admin_kind tool_search_kind; /* for a command's line in its table */
+extern const struct admin_kind admin_search_kind; /* for a command's line in its table */
 
-struct tool_search {
+struct admin_search {
     struct admin_meta *meta;   /* in: with a view and an instance */
     const char *what;          /* in: "message 01AB" */
     uint32_t shard;            /* in: its number, or ASK_EVERY_SHARD */
     struct search_query query; /* in: on_hit may narrow its times */
     /* in. The record lives until return. False: no more of this shard is wanted. */
-    bool (*on_hit)(struct tool_search *search, uint32_t shard, const struct search_hit *hit,
+    bool (*on_hit)(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
         const struct record *record);
     /* in: may be NULL */
     void (*on_standing)(
-        struct tool_search *search, uint32_t shard, const struct search_standing *standing);
+        struct admin_search *search, uint32_t shard, const struct search_standing *standing);
     void *context; /* in */
-    /* in: it goes on without a shard that does not answer; tool_search_check() tells of that */
+    /* in: it goes on without a shard that does not answer; admin_search_check() tells of that */
     bool may_lack_shards;
     bool is_quiet;       /* in: the caller shows the progress */
-    bool has_body_limit; /* in: see tool_search_limit_bodies() */
+    bool has_body_limit; /* in: see admin_search_limit_bodies() */
     uint64_t body_limit_bytes;
 
     uint32_t shard_count;        /* out: that were asked */
@@ -36,45 +35,39 @@ struct tool_search {
 
 /* Shards take turns, a step each; --timeout holds for one step. An enum admin_code: what is wrong
  * was said. */
-int tool_search_run(struct tool_search *search);
+int admin_search_run(struct admin_search *search);
 /* After a run that found nothing: says what was searched, and gives the exit code. `none`: "no
  * message has this id". */
-int tool_search_none(const struct tool_search *search, const char *none, const char *hint);
+int admin_search_none(const struct admin_search *search, const char *none, const char *hint);
 /* After a run: `code`, or a failure if blocks could not be read or shards were left out. */
-int tool_search_check(const struct tool_search *search, int code);
+int admin_search_check(const struct admin_search *search, int code);
 
 /* These two give an enum admin_code. A topic by its name, "%DLQ%" and a group's too; NULL: 0. */
-int tool_search_topic(const struct admin_meta *meta, const char *name, struct topic_id *out);
+int admin_search_topic(const struct admin_meta *meta, const char *name, struct topic_id *out);
 /* The flag --time, FROM or FROM..TO, into the query. */
-int tool_search_time(
+int admin_search_time(
     struct admin *admin, const struct admin_args *args, struct search_query *query);
-/* Applies the flag --body-limit, if it is given: tool_search_message() then decompresses each body
+/* Applies the flag --body-limit, if it is given: admin_search_message() then decompresses each body
  * and cuts it to that size. */
-void tool_search_limit_bodies(struct tool_search *search, const struct admin_args *args);
-#define TOOL_FLAG_BODY_LIMIT                                                                       \
+void admin_search_limit_bodies(struct admin_search *search, const struct admin_args *args);
+#define ADMIN_FLAG_BODY_LIMIT                                                                      \
     ADMIN_FLAG(SIZE, "body-limit", "SIZE", "decompress bodies, and cut them to this size")
 
 /* Whether the topic that a sender named is gone. It is false for a topic of dead letters. */
-bool tool_search_is_deleted(const struct admin_meta *meta, struct topic_id topic);
+bool admin_search_is_deleted(const struct admin_meta *meta, struct topic_id topic);
 /* Puts names; of what was deleted, its id. */
-void tool_search_put_group(
+void admin_search_put_group(
     const struct admin_meta *meta, struct json_value *object, struct group_id group);
 /* "topic", "queue", "offset". The last two are null in a queue that no route names. */
-void tool_search_put_place(
+void admin_search_put_place(
     const struct admin_meta *meta, struct json_value *object, struct search_place place);
 /* "shard", "position" */
-void tool_search_put_position(
+void admin_search_put_position(
     const struct admin_meta *meta, struct json_value *object, uint32_t shard, uint64_t position);
 /* With its body if that is whole, and else as "bodyBegin" what there is of it. */
-struct json_value *tool_search_message(const struct tool_search *search, uint32_t shard,
+struct json_value *admin_search_message(const struct admin_search *search, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message);
 /* Returns the body as the application wrote it. The caller frees `*owned` from `mem`, which is NULL
  * if the body is not compressed, or is cut or corrupt. */
-struct bytes tool_search_plain_body(
+struct bytes admin_search_plain_body(
     struct mem *mem, const struct record_message *message, uint8_t **owned);
-
-/* Cells of tables. What a client wrote has no control character there. */
-void tool_search_cell_text(struct tool_table *table, const struct json_value *row, const char *key);
-void tool_search_cell_keys(struct tool_table *table, const struct json_value *row, const char *key);
-void tool_search_cell_body(struct tool_table *table, const struct json_value *row, const char *key);
-void tool_search_print_text(const char *text);
