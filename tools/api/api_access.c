@@ -133,3 +133,19 @@ int api_access_check(struct api_call *call)
         admin_meta_narrow(meta, admits, call);
     return code;
 }
+
+void api_access_put_rights(struct api_call *call)
+{
+    enum access_resource resource =
+        call->route->right == API_RIGHT_TOPIC ? ACCESS_TOPIC : ACCESS_GROUP;
+    struct json_value *list = json_make_array();
+
+    for (unsigned action = 1; action < ACCESS_ALL; action *= 2) {
+        char name[ACCESS_ACTIONS_TEXT_BYTES];
+
+        access_actions_format(action, name);
+        if (api_access_allows(call, resource, call->subject, action))
+            json_append_bytes(list, bytes_from_text(name));
+    }
+    json_put(call->answer, "may", list);
+}

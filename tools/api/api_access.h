@@ -3,7 +3,7 @@
  * A right is checked by name, before anything is looked up, so a refusal does not say whether the
  * thing exists. Then the topics and groups that a user may not see are removed from the view. For
  * the commands they do not exist, so lists, sums and errors leave them out. Names that come from
- * clients or from the logs are not in the view: the filters below remove them from an answer. */
+ * clients or from the logs are not in the view: api_view.h leaves them out of an answer. */
 #pragma once
 
 #include "tools/api/api_call.h"
@@ -20,13 +20,5 @@ bool api_access_allows(
 /* The same, with a refusal that names the missing right. */
 int api_access_require(
     struct api_call *call, enum access_resource resource, const char *name, unsigned actions);
-
-/* api_filter.c */
-/* Keeps the elements of the array object[key] for which `keeps` is true. It may change them. */
-void api_filter_rows(const struct api_call *call, struct json_value *object, const char *key,
-    bool (*keeps)(const struct api_call *call, struct json_value *row));
-void api_filter_topic(struct api_call *call);
-void api_filter_group(struct api_call *call);
-void api_filter_messages(struct api_call *call);
-void api_filter_story(struct api_call *call);
-void api_filter_audit(struct api_call *call);
+/* Adds "may" to the answer: the caller's actions on the route's topic or group. */
+void api_access_put_rights(struct api_call *call);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tools/api/api_access.h"
+#include "tools/api/api_view.h"
 
 /* api_messages.c */
 int api_messages_send(struct api_call *call);

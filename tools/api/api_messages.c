@@ -21,15 +21,19 @@ static uint64_t number_of(const struct api_call *call, const char *name, uint64_
                : fallback;
 }
 
-/* Cuts the answer's array to `limit` rows. Returns how many it had. */
-static size_t rows_cut(struct api_call *call, const char *key, uint64_t limit)
+/* Cuts the answer's array to the first `limit` rows that `keeps` (NULL: all). Returns how many such
+ * rows it had. */
+static size_t rows_cut(struct api_call *call, const char *key, uint64_t limit,
+    bool (*keeps)(const struct api_call *call, const struct json_value *row))
 {
     const struct json_value *rows = json_get(call->answer, key);
     struct json_value *kept = json_make_array();
-    size_t count = json_count(rows);
+    size_t count = 0;
 
-    for (size_t i = 0; i < count && i < limit; i++)
-        json_append(kept, json_share(json_at(rows, i)));
+    for (size_t i = 0; i < json_count(rows); i++) {
+        if ((keeps == NULL || keeps(call, json_at(rows, i))) && ++count <= limit)
+            json_append(kept, json_share(json_at(rows, i)));
+    }
     json_put(call->answer, key, kept);
     return count;
 }
@@ -128,8 +132,9 @@ int api_messages_search(struct api_call *call)
     if (call->answer != NULL && is_sifted) {
         bool is_cut = json_get_bool(call->answer, "more", false);
 
-        api_filter_messages(call);
-        json_put_bool(call->answer, "more", rows_cut(call, "messages", limit) > limit || is_cut);
+        api_view_apply(call, "Messages");
+        json_put_bool(
+            call->answer, "more", rows_cut(call, "messages", limit, NULL) > limit || is_cut);
     }
     return code;
 }
@@ -173,16 +178,15 @@ int api_messages_resend(struct api_call *call)
 
 /* ---- one message ----------------------------------------------------------------------------- */
 
-/* Runs a search by id and filters its answer, whose member `key` lists what was found. */
+/* Runs a search by id with an answer of this schema, whose member `key` lists what was found. */
 static int find(struct api_call *call, const char *command, const struct api_line *line,
-    void (*filter)(struct api_call *call), const char *key)
+    const char *schema, const char *key)
 {
     int code = api_call_run(call, command, line);
 
     if (call->caller.is_operator)
         return code;
-    if (call->answer != NULL)
-        filter(call);
+    api_view_apply(call, schema);
     if (json_count(json_get(call->answer, key)) > 0)
         return code;
     json_release(api_call_take(call));
@@ -198,7 +202,7 @@ int api_messages_show(struct api_call *call)
 
     api_call_line(call, &line);
     api_call_flag(call, &line, "body-limit", SHOWN_BODY);
-    return find(call, "message show", &line, api_filter_messages, "messages");
+    return find(call, "message show", &line, "Messages", "messages");
 }
 
 int api_messages_story(struct api_call *call)
@@ -208,8 +212,7 @@ int api_messages_story(struct api_call *call)
     int code = call->caller.sees_all ? ADMIN_DONE : api_messages_show(call);
 
     api_call_line(call, &line);
-    return code != ADMIN_DONE ? code
-                              : find(call, call->route->command, &line, api_filter_story, "events");
+    return code != ADMIN_DONE ? code : find(call, call->route->command, &line, "Story", "events");
 }
 
 /* Several messages may have the id, so the download names the record that was checked and shown. */
@@ -249,7 +252,7 @@ static const char *topic_of(const struct api_call *call, const struct json_value
     return id.topic.value == topic->topic.id.value ? name : NULL;
 }
 
-static bool is_visible(const struct api_call *call, struct json_value *row)
+static bool is_visible(const struct api_call *call, const struct json_value *row)
 {
     return api_access_allows(call, ACCESS_TOPIC, topic_of(call, row), API_SEE_TOPIC);
 }
@@ -265,9 +268,8 @@ int api_messages_transactions(struct api_call *call)
     int code = api_call_run(call, call->route->command, &line);
     if (call->answer == NULL || call->caller.sees_all)
         return code;
-    api_filter_rows(call, call->answer, "transactions", is_visible);
     json_put_u64(call->answer, "open",
-        rows_cut(call, "transactions", number_of(call, "count", SHOWN_DEFAULT)));
+        rows_cut(call, "transactions", number_of(call, "count", SHOWN_DEFAULT), is_visible));
     return code;
 }
 

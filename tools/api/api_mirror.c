@@ -16,37 +16,22 @@ static bool has_mirror(const struct admin_meta *meta, const char *name)
     return false;
 }
 
-/* Only listed fields pass, so that a new field of the command cannot show a host to a user. */
-static struct json_value *topic_json(const struct api_call *call, const struct json_value *status)
-{
-    static const char *const keys[] = { "topic", "state", "mirror", "source", "queues", "copied",
-        "left", "skipped", "lagMs", "lastMessage" };
-    struct json_value *object = json_make_object();
-
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        if (json_get(status, keys[i]) != NULL)
-            json_put(object, keys[i], json_share(json_get(status, keys[i])));
-    }
-    if (call->caller.is_operator)
-        json_put_text(object, "runner", json_get_text(status, "runner", NULL));
-    return object;
-}
-
 int api_mirror_status(struct api_call *call)
 {
     /* The name of an existing topic has no character that is special in the command's pattern. */
-    if (has_mirror(call->admin->service, api_request_text(&call->request, "topic", NULL))) {
-        int code = api_call_forward(call);
-
-        if (code != ADMIN_DONE)
-            return code;
-    }
+    if (has_mirror(call->admin->service, api_request_text(&call->request, "topic", NULL)))
+        ADMIN_TRY(api_call_forward(call));
     struct json_value *status = api_call_take(call);
     const struct json_value *topics = json_get(status, "topics");
 
     call->answer = json_make_array();
-    for (size_t i = 0; i < json_count(topics); i++)
-        json_append(call->answer, topic_json(call, json_at(topics, i)));
+    for (size_t i = 0; i < json_count(topics); i++) {
+        struct json_value *topic = api_view_of(call, "Mirror", json_at(topics, i));
+
+        /* An operator gets a user's fields and this one. */
+        json_put_text(topic, "runner", json_get_text(json_at(topics, i), "runner", NULL));
+        json_append(call->answer, topic);
+    }
     json_release(status);
     return ADMIN_DONE;
 }

@@ -39,15 +39,14 @@ struct api_route {
     const char *id;   /* OpenAPI's operationId */
     const char *summary;
     const char *command; /* "message dlq list" */
-    const char *schema;  /* of the answer, in openapi.json; "[]Topic": an array */
+    const char *schema;  /* of the answer, in openapi.json and api_view.c; "[]Topic": an array */
     const struct api_parameter *parameters; /* may be NULL */
     enum api_right right;
     unsigned actions;    /* enum access_action */
     bool is_destructive; /* the parameter `confirm` must repeat the subject */
+    bool tells_rights;   /* the answer has "may", so that a page knows which buttons would work */
     /* Answers in place of api_call_forward(). Returns an enum admin_code. May be NULL. */
     int (*handle)(struct api_call *call);
-    /* Removes from the answer what the caller may not see. May be NULL. */
-    void (*filter)(struct api_call *call);
 };
 
 extern const struct api_route api_route_table[]; /* closed by a route without a method */

@@ -6,6 +6,7 @@
 #include "base/env_uv/env_uv_child.h"
 #include "base/text.h"
 #include "tools/api/api_access.h"
+#include "tools/api/api_view.h"
 #include "tools/tidectl/tool_print.h"
 
 #define HTTP_OK          200u
@@ -85,8 +86,9 @@ static unsigned serve(struct api_call *call, struct arena *arena)
         code = api_call_confirm(call);
     if (code == ADMIN_DONE)
         code = route->handle != NULL ? route->handle(call) : api_call_forward(call);
-    if (call->answer != NULL && route->filter != NULL)
-        route->filter(call);
+    if (call->answer != NULL && route->tells_rights)
+        api_access_put_rights(call);
+    api_view_apply(call, route->schema != NULL ? route->schema : "");
     if (code == ADMIN_DONE && call->answer == NULL && call->type == NULL)
         code = api_call_fail(call, ADMIN_FAILED, "the command gave no answer");
     failure_hide(call, code);

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "tools/api/api_access.h"
+#include "tools/api/api_view.h"
 #include "tools/tidectl/tool_commands.h"
 
 #define HEAD(method, path, query)                                                                  \
@@ -138,10 +139,43 @@ Test(api, members_do_not_show_hidden_topics)
                                  "{\"topic\":\"orders\"},{\"topic\":null}]}]}"),
             &call.answer, error),
         STATUS_OK);
-    api_filter_group(&call);
+    api_view_apply(&call, "Group");
     const struct json_value *left =
         json_get(json_at(json_get(call.answer, "members"), 0), "subscriptions");
     cr_assert_eq(json_count(left), 1);
     cr_assert_str_eq(json_get_text(json_at(left, 0), "topic", ""), "orders");
     json_release(call.answer);
+}
+
+Test(api, a_field_that_is_not_listed_reaches_no_user)
+{
+    struct api_call call = { .caller.sees_all = true };
+    char error[JSON_ERROR_BYTES];
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    cr_assert_eq(
+        json_parse(
+            BYTES_LITERAL(
+                "[{\"host\":\"a\",\"topic\":\"t\",\"type\":{\"host\":\"b\"},"
+                "\"owners\":[{\"owner\":\"c\",\"queue\":1}],\"groups\":null,\"may\":[\"pub\"]}]"),
+            &call.answer, error),
+        STATUS_OK);
+    api_view_apply(&call, "[]Topic");
+    char *text = json_print(&mem, call.answer, JSON_STYLE_WIRE);
+    cr_expect_str_eq(text, "[{\"topic\":\"t\",\"type\":{},\"owners\":[{\"queue\":1}],\"groups\":"
+                           "null,\"may\":[\"pub\"]}]");
+    api_view_apply(&call, "Nodes");
+    cr_expect_null(json_get(json_at(call.answer, 0), "topic"), "an unknown schema has no fields");
+    mem_free(&mem, text);
+    json_release(call.answer);
+    mem_deinit(&mem);
+}
+
+Test(api, every_route_of_users_lists_its_fields)
+{
+    for (const struct api_route *route = api_route_table; route->method != NULL; route++) {
+        if (route->right != API_RIGHT_OPERATOR && route->schema != NULL)
+            cr_expect(api_view_is_complete(route->schema), "%s", route->id);
+    }
 }

@@ -1,0 +1,236 @@
+/* See api_view.h. The schemas have the names that they have in tools/console/openapi.json. */
+#include "tools/api/api_view.h"
+
+#include "base/text.h"
+#include "tools/api/api_access.h"
+
+/* ---- visible rows ---------------------------------------------------------------------------- */
+
+static bool has_visible_topic(const struct api_call *call, const struct json_value *row)
+{
+    return api_access_allows(call, ACCESS_TOPIC, json_get_text(row, "topic", NULL), API_SEE_TOPIC);
+}
+
+static bool has_visible_group(const struct api_call *call, const struct json_value *row)
+{
+    return api_access_allows(call, ACCESS_GROUP, json_get_text(row, "group", NULL), API_SEE_GROUP);
+}
+
+/* A dead letter or a retry has the body of a message in another topic. */
+static bool is_readable(const struct api_call *call, const struct json_value *row)
+{
+    const char *origin = json_get_text(row, "originTopic", NULL);
+
+    return api_access_allows(call, ACCESS_TOPIC, json_get_text(row, "topic", NULL), ACCESS_SUB) &&
+           (origin == NULL || api_access_allows(call, ACCESS_TOPIC, origin, ACCESS_SUB));
+}
+
+static bool is_told(const struct api_call *call, const struct json_value *row)
+{
+    const char *event = json_get_text(row, "event", "");
+
+    if (strcmp(event, "moved") == 0 || strcmp(event, "reopened") == 0)
+        return false; /* these events are about nodes */
+    return is_readable(call, row) &&
+           (json_get_text(row, "group", NULL) == NULL || has_visible_group(call, row));
+}
+
+/* The audit names an instance, and an earlier instance of that name was another tenant's. Commands
+ * on shards and segments name nodes. */
+static bool is_of_tenant(const struct api_call *call, const struct json_value *row)
+{
+    static const char *const hidden[] = { "shard_", "segment_", "restore" };
+    const char *command = json_get_text(row, "command", "");
+    char created[TEXT_TIME_BYTES];
+
+    for (size_t i = 0; i < ARRAY_COUNT(hidden); i++) {
+        if (strncmp(command, hidden[i], strlen(hidden[i])) == 0)
+            return false;
+    }
+    text_time(call->admin->service->instance.created_ms, created);
+    return strcmp(json_get_text(row, "at", ""), created) >= 0;
+}
+
+/* The fields are required, so they stay, but they do not say which operator it was. */
+static void put_anonymous_operator(struct json_value *entry)
+{
+    json_put_text(entry, "operator", NULL);
+    json_put_text(entry, "operatorName", NULL);
+    if (json_get_text(entry, "user", NULL) == NULL)
+        json_put_text(entry, "user", "@operator");
+}
+
+/* ---- fields ---------------------------------------------------------------------------------- */
+
+struct view {
+    const char *schema;
+    /* Names, each followed by a space. A field that holds objects is NAME:SCHEMA, or NAME:* if all
+     * of its content is the user's own. */
+    const char *fields;
+    bool (*is_visible)(const struct api_call *call, const struct json_value *row); /* in an array */
+    void (*finish)(struct json_value *copy);
+};
+
+#define CHANGE "outcome dryRun subject wouldBe "
+#define COUNTS "inflight ready lag lagMs inflightMs readyMs "
+
+/* clang-format off */
+static const struct view views[] = {
+    { "Outcome", .fields = CHANGE "user restricted keptDenyRules " },
+    { "Overview", .fields = "instance topics mirroredTopics groups sendRate receiveRate storedBytes lag "
+        "deadLetters behind:Group busiest:Topic " },
+    { "Mirror", .fields = "topic state mirror source queues copied left skipped lagMs lastMessage " },
+
+    { "Topic", .fields = CHANGE "topic id type queues writeQueues permission created maxSendTps number "
+        "liteTtlMs orderedQueues mirror mirrorSource sendRate receiveRate storedBytes messages "
+        "groupCount owners:TopicQueue groups:TopicGroup may " },
+    { "TopicQueue", .fields = "queue broker brokerQueue minOffset maxOffset lastMessage " },
+    { "TopicGroup", .fields = "group lag lagMs ", has_visible_group },
+
+    { "Group", .fields = CHANGE COUNTS "group id order maxAttempts retry orderedRetryMs maxRenewMs created "
+        "maxReceiveTps lite paused deadLetters receiveRate complete topics:GroupTopic "
+        "members:Member subscriptionsDiffer differingFilters:Filters locks:Lock may " },
+    { "GroupTopic", .fields = COUNTS "topic queues:GroupQueue " },
+    { "GroupQueue", .fields = COUNTS "queue shard minOffset maxOffset consumed delivered " },
+    { "Member", .fields = "clientId protocol type language version address hostname connected silentMs "
+        "subscriptions:Subscription broadcasting duplicate addresses " },
+    { "Subscription", .fields = "topic filterType filter ", has_visible_topic },
+    { "Filters", .fields = "topic filters:Filter " },
+    { "Filter", .fields = "filterType filter liveMs " },
+    { "Lock", .fields = "topic queue clientId expiresMs " },
+    { "Reset", .fields = "group to dryRun complete topics:ResetTopic " },
+    { "ResetTopic", .fields = "topic queueCount lagBefore lag queues:ResetQueue " },
+    { "ResetQueue", .fields = "queue from to maxOffset lagBefore lag " },
+
+    { "Sent", .fields = CHANGE "sent failed uncertain inDoubt seconds perSecond p50Ms p99Ms "
+        "receipts:Receipt " },
+    { "Receipt", .fields = "messageId queue offset " },
+    { "Messages", .fields = "messages:Message more cursor " },
+    { "Message", .fields = "messageId topic queue offset shard position type state stored born bornHost tag "
+        "keys properties:* messageGroup originTopic deliveryTime priority liteTopic bodyBytes "
+        "plainBytes bodyEncoding body bodyBase64Url bodyBegin bodyBeginBase64Url attempts resent "
+        "place ", is_readable },
+    { "Story", .fields = "messageId events:StoryEvent groups:Standing more " },
+    { "StoryEvent", .fields = "at event shard position group topic queue offset attempt until from detail ",
+        is_told },
+    { "Standing", .fields = "group topic queue offset state detail ", is_told },
+    { "Resent", .fields = CHANGE "group resent resentBefore expired topicDeleted ofLiteTopics pending "
+        "duplicates " },
+    { "Recalled", .fields = "messageId recalled dryRun " },
+    { "Transactions", .fields = "open transactions:Transaction " },
+    { "Transaction", .fields = "messageId transactionId topic queue stored checks nextCheck outcome dryRun " },
+
+    { "User", .fields = CHANGE "accessKey enabled admin restricted from created " },
+    { "Secret", .fields = CHANGE "accessKey secretKey " },
+    { "Rule", .fields = "user effect resource pattern actions from " },
+    { "AuditEntry", .fields = "id at index operator operatorName user command object instance arguments "
+        "outcome ", is_of_tenant, put_anonymous_operator },
+
+    { "Bills", .fields = "instance period from to total currency totals:BillItem closed examplePrices "
+        "items:BillItem hours:Bill " },
+    { "BillItem", .fields = "item currency unit quantity amount total " },
+    { "Bill", .fields = "instance hour lines:Line total currency closed examplePrices silentShards "
+        "usage:BillUsage " },
+    { "BillUsage", .fields = "sent received peakTps " },
+    { "Line", .fields = "item quantity unit unitPrice per amount from to " },
+};
+/* clang-format on */
+
+static const struct view *view_find(struct bytes schema)
+{
+    static const struct view nothing = { "", .fields = "" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(views); i++) {
+        if (bytes_equal_text(schema, views[i].schema))
+            return &views[i];
+    }
+    return &nothing;
+}
+
+/* Takes the next field from *rest. *schema is empty for a field without one. */
+static bool field_next(const char **rest, struct bytes *name, struct bytes *schema)
+{
+    *name = bytes_make(*rest, strcspn(*rest, ": "));
+    *rest += name->size_bytes + ((*rest)[name->size_bytes] == ':');
+    *schema = bytes_make(*rest, strcspn(*rest, " "));
+    *rest += schema->size_bytes + ((*rest)[schema->size_bytes] == ' ');
+    return name->size_bytes > 0;
+}
+
+/* ---- copying --------------------------------------------------------------------------------- */
+
+struct copying {
+    const struct api_call *call;
+    const struct view *view;
+    struct json_value *copy;
+};
+
+static struct json_value *copy_of(
+    const struct api_call *call, const struct view *view, const struct json_value *value);
+
+static void on_member(const char *key, const struct json_value *child, void *context)
+{
+    const struct copying *copying = (const struct copying *)context;
+    struct bytes name, schema;
+
+    for (const char *rest = copying->view->fields; field_next(&rest, &name, &schema);) {
+        if (!bytes_equal_text(name, key))
+            continue;
+        json_put(copying->copy, key,
+            bytes_equal_text(schema, "*") ? json_share((struct json_value *)(uintptr_t)child)
+                                          : copy_of(copying->call, view_find(schema), child));
+        return;
+    }
+}
+
+static struct json_value *copy_of(
+    const struct api_call *call, const struct view *view, const struct json_value *value)
+{
+    if (json_is_map(value)) {
+        struct copying copying = { call, view, json_make_object() };
+
+        json_each_member(value, on_member, &copying);
+        if (view->finish != NULL)
+            view->finish(copying.copy);
+        return copying.copy;
+    }
+    if (!json_is_list(value))
+        return json_share((struct json_value *)(uintptr_t)value);
+    struct json_value *rows = json_make_array();
+    for (size_t i = 0; i < json_count(value); i++) {
+        if (view->is_visible == NULL || view->is_visible(call, json_at(value, i)))
+            json_append(rows, copy_of(call, view, json_at(value, i)));
+    }
+    return rows;
+}
+
+struct json_value *api_view_of(
+    const struct api_call *call, const char *schema, const struct json_value *value)
+{
+    return copy_of(call, view_find(bytes_from_text(schema + strspn(schema, "[]"))), value);
+}
+
+void api_view_apply(struct api_call *call, const char *schema)
+{
+    if (call->answer == NULL || call->caller.is_operator)
+        return;
+    struct json_value *whole = api_call_take(call);
+    call->answer = api_view_of(call, schema, whole);
+    json_release(whole);
+}
+
+static bool is_complete(struct bytes wanted)
+{
+    const char *rest = view_find(wanted)->fields;
+    struct bytes name, schema;
+    bool is_listed = rest[0] != 0;
+
+    while (is_listed && field_next(&rest, &name, &schema))
+        is_listed = schema.size_bytes == 0 || bytes_equal_text(schema, "*") || is_complete(schema);
+    return is_listed;
+}
+
+bool api_view_is_complete(const char *schema)
+{
+    return is_complete(bytes_from_text(schema + strspn(schema, "[]")));
+}
