@@ -1,4 +1,4 @@
-/* Formats the table of commands with the macros of man(7); see cli_man.h. */
+/* Formats the table of commands with the macros of man(7), or as Markdown; see cli_man.h. */
 #include "tools/tidectl/cli/cli_man.h"
 
 #include <errno.h>
@@ -30,6 +30,28 @@ static const char *const variables[][2] = {
     { "TIDEMQ_CONFIG", "The file with the contexts (default: ~/.config/tidemq/config.toml)." },
     { "NO_COLOR", "If it is set and not empty, the output has no colours." },
 };
+
+/* `noun` is the first command of the noun to which `command` belongs. */
+typedef void (*entry_writer)(
+    FILE *page, const struct tool_command *noun, const struct tool_command *command);
+
+static void entries_write(FILE *page, entry_writer write)
+{
+    const struct tool_command *noun;
+
+    for (unsigned i = 0; (noun = tool_commands_at(i)) != NULL; i++) {
+        for (const struct tool_command *command = noun; command->declared != NULL; command++)
+            write(page, noun, command);
+    }
+}
+
+/* Returns the global flags, with those that only a view has. */
+static const struct admin_flag *shared_flags(void)
+{
+    return tool_commands_shared_flags(tool_commands_find("cluster", "status")->declared);
+}
+
+/* ---- man pages ------------------------------------------------------------------------------- */
 
 /* Writes text so that the formatter takes none of it for a request, and so that a command that is
  * copied from the page has the ASCII characters. */
@@ -127,11 +149,20 @@ static void noun_page_write(FILE *page, const struct tool_command *commands, con
     (void)fputs(".SH SEE ALSO\n.BR tidectl (1)\n", page);
 }
 
-static void main_page_write(FILE *page, const char *date)
+static void summary_write(
+    FILE *page, const struct tool_command *noun, const struct tool_command *command)
 {
-    const struct tool_command *command;
     char name[ADMIN_COMMAND_NAME_BYTES];
 
+    if (command == noun)
+        put(page, ".SS tidectl\\-", noun->declared->noun, "(1)\n");
+    admin_command_name(command->declared, name);
+    put(page, ".TP\n.B ", name, "\n");
+    put(page, "", command->declared->about, ".\n");
+}
+
+static void main_page_write(FILE *page, const char *date)
+{
     head_write(page, NULL, date);
     (void)fputs("tidectl \\- operate a TideMQ cluster\n"
                 ".SH SYNOPSIS\n.B tidectl\n.I NOUN VERB\n[arguments] [flags]\n"
@@ -139,19 +170,11 @@ static void main_page_write(FILE *page, const char *date)
                 "is the command\\-line tool of TideMQ, a message queue for RocketMQ clients.\n"
                 "It prints tables for people, and JSON for scripts.\n.SH COMMANDS\n",
         page);
-    for (unsigned i = 0; (command = tool_commands_at(i)) != NULL; i++) {
-        put(page, ".SS tidectl\\-", command->declared->noun, "(1)\n");
-        for (; command->declared != NULL; command++) {
-            admin_command_name(command->declared, name);
-            put(page, ".TP\n.B ", name, "\n");
-            put(page, "", command->declared->about, ".\n");
-        }
-    }
+    entries_write(page, summary_write);
     (void)fputs(".SH OPTIONS\nEvery command takes these flags.\n"
                 "Only commands that show a state take \\-\\-watch and \\-\\-interval.\n",
         page);
-    flags_write(
-        page, tool_commands_shared_flags(tool_commands_find("cluster", "status")->declared));
+    flags_write(page, shared_flags());
     (void)fputs(".SH ENVIRONMENT\n", page);
     for (size_t i = 0; i < ARRAY_COUNT(variables); i++) {
         put(page, ".TP\n.B ", variables[i][0], "\n");
@@ -200,4 +223,71 @@ int cli_man_write(struct admin *admin, const struct admin_args *args)
     for (unsigned i = 0; code == ADMIN_DONE && tool_commands_at(i) != NULL; i++)
         code = page_write(args->words[0], tool_commands_at(i), date);
     return code;
+}
+
+/* ---- Markdown -------------------------------------------------------------------------------- */
+
+static void markdown_flag_write(FILE *page, const struct admin_flag *flag)
+{
+    (void)fputs("- ", page);
+    if (flag->letter != 0)
+        (void)fprintf(page, "`-%c`, ", flag->letter);
+    (void)fprintf(page, "`--%s%s%s`: %s\n", flag->name, flag->value[0] != 0 ? " " : "", flag->value,
+        flag->help);
+}
+
+/* Returns true if the nearest earlier command that has a flag of this name describes it in the same
+ * words. Only the commands from `noun` on are considered. */
+static bool is_as_above(const struct tool_command *noun, const struct tool_command *command,
+    const struct admin_flag *flag)
+{
+    while (command != noun) {
+        for (const struct admin_flag *other = (--command)->declared->flags;
+            other != NULL && other->kind != ADMIN_FLAG_END; other++) {
+            if (strcmp(other->name, flag->name) == 0)
+                return strcmp(other->help, flag->help) == 0;
+        }
+    }
+    return false;
+}
+
+static void markdown_command_write(
+    FILE *page, const struct tool_command *noun, const struct tool_command *entry)
+{
+    const struct admin_command *command = entry->declared;
+    char name[ADMIN_COMMAND_NAME_BYTES];
+    unsigned repeated_count = 0;
+
+    if (entry == noun)
+        (void)fprintf(page, "\n## %s\n", command->noun);
+    admin_command_name(command, name);
+    (void)fprintf(page, "\n**`%s%s%s`**\n\n%s.", name, command->synopsis[0] != 0 ? " " : "",
+        command->synopsis, command->about);
+    if (command->view_word != NULL)
+        (void)fprintf(page, " `%s` takes `--watch`.", command->view_word);
+    else if (command->is_view)
+        (void)fputs(" Takes `--watch`.", page);
+    (void)fprintf(page, " Example: `%s`\n", command->example);
+    if (command->flags == NULL)
+        return;
+    (void)fputc('\n', page);
+    for (const struct admin_flag *flag = command->flags; flag->kind != ADMIN_FLAG_END; flag++) {
+        if (!is_as_above(noun, entry, flag))
+            markdown_flag_write(page, flag);
+    }
+    for (const struct admin_flag *flag = command->flags; flag->kind != ADMIN_FLAG_END; flag++) {
+        if (is_as_above(noun, entry, flag))
+            (void)fprintf(page, "%s`--%s`", repeated_count++ == 0 ? "- " : ", ", flag->name);
+    }
+    (void)fputs(repeated_count > 0 ? ": as above\n" : "", page);
+}
+
+int cli_man_print_reference(UNUSED struct admin *admin, UNUSED const struct admin_args *args)
+{
+    printf(
+        "\n## Global flags\n\nOnly the commands that say so take `--watch` and `--interval`.\n\n");
+    for (const struct admin_flag *flag = shared_flags(); flag->kind != ADMIN_FLAG_END; flag++)
+        markdown_flag_write(stdout, flag);
+    entries_write(stdout, markdown_command_write);
+    return ADMIN_DONE;
 }

@@ -467,5 +467,8 @@ const struct tool_command tool_cmd_hidden[] = {
     TOOL_COMMAND(cli_man_write, "dev", "man", "DIR",
         "Write the man pages into DIR (internal: `cmake --install` runs it)",
         "tidectl dev man /usr/local/share/man/man1", NULL, 1, 1),
+    TOOL_COMMAND(cli_man_print_reference, "dev", "reference", "",
+        "Print the commands and flags as Markdown (internal: tools/gendocs runs it)",
+        "tidectl dev reference", NULL, 0, 0),
     { 0 },
 };
