@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "net/proto/storage_rpc.h"
-#include "tools/tidectl/tool.h"
 
 #define AGAIN_MS 100u
 
@@ -187,7 +186,7 @@ static int job_stalled(struct job *job, uint64_t deadline_ns)
                         (job->row.state != META_SEGMENT_OPEN && job->index >= job->row.length);
     if (job->is_overtaken || admin_pause(meta->admin, AGAIN_MS, deadline_ns))
         return ADMIN_DONE;
-    return tool_fail(ADMIN_UNREACHABLE, "backup",
+    return admin_fail(job->copy->dir->admin, ADMIN_UNREACHABLE, "backup",
         "check `tidectl cluster status`, then run the command again to resume; the last complete "
         "backup is intact",
         "cannot read block %" PRIu64 " of shard %" PRIu64 " from any replica: %s", position,
@@ -212,10 +211,7 @@ static int job_fetch(struct job *job)
         } else if (is_absent && index >= job->row.lost_first && index < job->row.lost_end) {
             piece_lose(job->piece, index, ++job->index);
         } else {
-            int code = job_stalled(job, deadline_ns);
-
-            if (code != ADMIN_DONE)
-                return code;
+            ADMIN_TRY(job_stalled(job, deadline_ns));
             continue;
         }
         deadline_ns = admin_deadline_ns(copy->meta->admin);
@@ -292,7 +288,7 @@ static int check_unconfirmed(const struct backup_copy *copy, struct catalog *cat
             keep_confirmed(copy, shard, &pieces[shard->piece_count - 1]);
         for (uint32_t k = 0; k < before->shard_count; k++) {
             if (before->shards[k].id == shard->id && before->shards[k].end > shard->end)
-                return tool_fail(ADMIN_UNREACHABLE, "backup",
+                return admin_fail(copy->dir->admin, ADMIN_UNREACHABLE, "backup",
                     "check `tidectl cluster status`, then run the command again; the last complete "
                     "backup is intact",
                     "shard %" PRIu64 " has no owner, and its replicas return less data than the "
@@ -340,9 +336,7 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
 
     if (copy->known == NULL)
         known_set(copy, &copy->dir->catalog);
-    int code = check_unconfirmed(copy, catalog);
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(check_unconfirmed(copy, catalog));
     copy->is_overtaken = false;
     work_count(copy, catalog);
     for (uint32_t i = 0; i < catalog->shard_count; pieces += catalog->shards[i++].piece_count) {
@@ -350,9 +344,7 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
 
         for (uint64_t k = 0; k < shard->piece_count; k++) {
             copy->pace.block_known -= known_block_count(copy, &pieces[k], shard->first);
-            code = copy_piece(copy, &pieces[k], shard->first, &cut->is_overtaken[i]);
-            if (code != ADMIN_DONE)
-                return code;
+            ADMIN_TRY(copy_piece(copy, &pieces[k], shard->first, &cut->is_overtaken[i]));
         }
         /* What waited below the trim was written again, perhaps behind the cut's end. */
         cut->is_overtaken[i] |= cut->is_trimmed[i] && (catalog->head.format >= FORMAT_TYPES ||

@@ -3,8 +3,7 @@
 
 #include <stdlib.h>
 
-#include "net/proto/storage_rpc.h"
-#include "tools/tidectl/tool.h"
+#include "tools/admin/cluster/admin_storage.h"
 
 #define ASK_MS   2000u
 #define READ_MS  10000u
@@ -111,37 +110,35 @@ static const struct meta_segment *last_segment(const struct snapshot *snapshot, 
 
 /* ---- where the logs end ---------------------------------------------------------------------- */
 
-/* Nobody waits for a node that is known to be gone. */
-static MUST_USE enum status node_call(struct admin_meta *meta, struct uuid uuid, uint16_t method,
-    struct bytes payload, uint64_t timeout_ms, struct reader *answer)
+/* Returns NULL for a node that is known to be gone, so that no call waits for it. */
+static const struct meta_node *node_alive(const struct admin_meta *meta, struct uuid uuid)
 {
     const struct meta_node *node = admin_view_node(&meta->view, uuid);
 
-    if (node == NULL || node->state >= META_NODE_LOST)
-        return STATUS_UNAVAILABLE;
-    return admin_meta_call_node(meta, node, method, payload, timeout_ms, &answer->rest);
+    return node == NULL || node->state >= META_NODE_LOST ? NULL : node;
 }
 
 enum status backup_cut_ask_owner(
     struct admin_meta *meta, const struct meta_shard *shard, struct backup_committed *out)
 {
+    const struct meta_node *owner = node_alive(meta, shard->owner.node);
     const uint64_t id = shard->id.value;
     struct reader in;
 
-    TRY(node_call(meta, shard->owner.node, BACKUP_COMMITTED, BACKUP_BYTES(id), ASK_MS, &in));
+    if (owner == NULL)
+        return STATUS_UNAVAILABLE;
+    TRY(admin_meta_call_node(meta, owner, BACKUP_COMMITTED, BACKUP_BYTES(id), ASK_MS, &in.rest));
     return BACKUP_TAKE(&in, *out);
 }
 
 enum status backup_cut_read(struct admin_meta *meta, struct uuid node, struct segment_id segment,
     uint64_t index, uint32_t bytes_max, struct storage_read_result *out)
 {
-    uint8_t payload[64];
-    struct writer request = writer_make(payload, sizeof(payload));
-    struct reader in;
+    const struct storage_read_request request = { segment, index, bytes_max };
+    const struct meta_node *replica = node_alive(meta, node);
 
-    storage_read_encode(&request, &(struct storage_read_request){ segment, index, bytes_max });
-    TRY(node_call(meta, node, STORAGE_READ, writer_slice(&request), READ_MS, &in));
-    return storage_read_result_decode(&in, out);
+    return replica == NULL ? STATUS_UNAVAILABLE
+                           : admin_storage_read(meta, replica, request, READ_MS, out);
 }
 
 static int mark_compare(const void *a, const void *b)
@@ -323,10 +320,11 @@ int backup_cut_take(struct admin_meta *meta, struct backup_cut *cut)
     for (bool is_over = false; code == ADMIN_DONE && !is_over;) {
         marks_ask(meta, &snapshot, &marks);
         is_over = marks.open_count == 0 || !admin_pause(admin, AGAIN_MS, deadline_ns);
-        code = marks.has_old_node
-                   ? tool_fail(ADMIN_FAILED, "backup", "upgrade all compute nodes first",
-                         "a compute node runs a version that does not support backups")
-                   : snapshot_take(meta, &snapshot);
+        code =
+            marks.has_old_node
+                ? admin_fail(meta->admin, ADMIN_FAILED, "backup", "upgrade all compute nodes first",
+                      "a compute node runs a version that does not support backups")
+                : snapshot_take(meta, &snapshot);
     }
     if (code == ADMIN_DONE)
         build(meta, &snapshot, &marks, cut);

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_file.h"
 #include "tools/backup/backup_manifest.h"
-#include "tools/tidectl/tool.h"
 
 #define MANIFEST           "manifest.json"
 #define MANIFEST_BYTES_MAX (64u << 20)
@@ -27,8 +27,8 @@ int backup_dir_fail(const struct backup_dir *dir, const char *name)
                              "complete backup is intact"
                            : NULL;
 
-    return tool_fail(
-        is_denied ? ADMIN_DENIED : ADMIN_FAILED, dir->path, hint, "%s: %s", name, strerror(errno));
+    return admin_fail(dir->admin, is_denied ? ADMIN_DENIED : ADMIN_FAILED, dir->path, hint,
+        "%s: %s", name, strerror(errno));
 }
 
 void backup_dir_piece_name(const struct catalog_piece *piece, char out[BACKUP_NAME_BYTES])
@@ -73,11 +73,12 @@ static bool is_ours(const char *name)
 static int unreadable(const struct backup_dir *dir, const char *name, enum status status)
 {
     if (status == STATUS_VERSION)
-        return tool_fail(ADMIN_FAILED, dir->path, "use the tidectl of that version",
+        return admin_fail(dir->admin, ADMIN_FAILED, dir->path, "use the tidectl of that version",
             "a later version of TideMQ wrote this backup");
     if (status == STATUS_DENIED)
-        return tool_fail(ADMIN_DENIED, dir->path, NULL, "%s: %s", name, status_text(status));
-    return tool_fail(ADMIN_CHECK_FAILED, dir->path,
+        return admin_fail(
+            dir->admin, ADMIN_DENIED, dir->path, NULL, "%s: %s", name, status_text(status));
+    return admin_fail(dir->admin, ADMIN_CHECK_FAILED, dir->path,
         "use another copy of this backup, or take a new backup into an empty directory", "%s is %s",
         name, status == STATUS_NOT_FOUND ? "missing" : "damaged");
 }
@@ -96,8 +97,9 @@ static int check_unused(const struct backup_dir *dir)
 
         if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, "lost+found") != 0 &&
             !is_ours(name))
-            code = tool_fail(ADMIN_CONFLICT, dir->path, "use an empty or new directory",
-                "the directory is not a backup and is not empty: it contains %s", name);
+            code =
+                admin_fail(dir->admin, ADMIN_CONFLICT, dir->path, "use an empty or new directory",
+                    "the directory is not a backup and is not empty: it contains %s", name);
     }
     (void)closedir(folder);
     return code;
@@ -115,7 +117,7 @@ static int load(struct backup_dir *dir, bool to_write)
     if (status == STATUS_NOT_FOUND && to_write)
         return check_unused(dir);
     if (status == STATUS_NOT_FOUND)
-        return tool_fail(ADMIN_NOT_FOUND, dir->path,
+        return admin_fail(dir->admin, ADMIN_NOT_FOUND, dir->path,
             "`tidectl cluster backup DIR` takes a backup, or finishes an interrupted one",
             "the directory contains no complete backup: it has no " MANIFEST);
     if (status == STATUS_OK) {
@@ -152,17 +154,18 @@ int backup_dir_open(struct backup_dir *dir, struct admin *admin, const char *pat
 {
     *dir = (struct backup_dir){ .admin = admin, .path = path, .descriptor = -1 };
     if (strlen(path) + BACKUP_NAME_BYTES >= ADMIN_PATH_BYTES)
-        return tool_fail(ADMIN_USAGE, "backup", NULL, "the path of the directory is too long");
+        return admin_fail(
+            admin, ADMIN_USAGE, "backup", NULL, "the path of the directory is too long");
     if (to_write && mkdir(path, 0700) != 0 && errno != EEXIST)
         return backup_dir_fail(dir, "cannot create the directory");
     dir->descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir->descriptor < 0 && errno == ENOENT)
-        return tool_fail(ADMIN_NOT_FOUND, path, NULL, "there is no such directory");
+        return admin_fail(admin, ADMIN_NOT_FOUND, path, NULL, "there is no such directory");
     if (dir->descriptor < 0)
         return backup_dir_fail(dir, "cannot open the directory");
     if (flock(dir->descriptor, (to_write ? LOCK_EX : LOCK_SH) | LOCK_NB) != 0 &&
         errno == EWOULDBLOCK)
-        return tool_fail(ADMIN_CONFLICT, path, "wait until that command has finished",
+        return admin_fail(admin, ADMIN_CONFLICT, path, "wait until that command has finished",
             "another backup, verification or restore is using this directory");
     int code = load(dir, to_write);
     if (code == ADMIN_DONE && to_write && (fchmod(dir->descriptor, 0700) != 0 || !sync_parent(dir)))
@@ -221,8 +224,8 @@ static int replace(const struct backup_dir *dir, const char *name, struct bytes 
     path_of(dir, name, path);
     enum status status = admin_file_replace(path, content, 0600);
     if (status != STATUS_OK)
-        return tool_fail(
-            ADMIN_FAILED, path, "the last complete backup is intact", "%s", status_text(status));
+        return admin_fail(dir->admin, ADMIN_FAILED, path, "the last complete backup is intact",
+            "%s", status_text(status));
     return fsync(dir->descriptor) == 0 ? ADMIN_DONE : backup_dir_fail(dir, name);
 }
 
@@ -240,7 +243,7 @@ int backup_dir_commit(
     catalog_name(catalog->head.generation, name);
     if (size_bytes > CATALOG_BYTES_MAX || strlen(manifest) > MANIFEST_BYTES_MAX ||
         catalog_decode(mem, bytes_make(encoded, size_bytes), &again) != STATUS_OK) {
-        code = tool_fail(ADMIN_FAILED, dir->path, "the last complete backup is intact",
+        code = admin_fail(dir->admin, ADMIN_FAILED, dir->path, "the last complete backup is intact",
             "the metadata is too large or inconsistent, so this backup could not be restored");
     } else {
         catalog_deinit(&again, mem);

@@ -8,7 +8,7 @@
  * replaces the manifest, and only then deletes what the new catalog does not name. So there is a
  * whole backup at every moment. One run writes at a time, and none reads meanwhile (flock).
  *
- * Functions that give an int give an enum admin_code, and have said what is wrong. */
+ * A function that returns an int returns an enum admin_code. */
 #pragma once
 
 #include "tools/admin/admin.h"
@@ -33,7 +33,7 @@ void backup_dir_close(struct backup_dir *dir);
 int backup_dir_commit(
     struct backup_dir *dir, const struct catalog *catalog, uint64_t *out_dropped_bytes);
 void backup_dir_piece_name(const struct catalog_piece *piece, char out[BACKUP_NAME_BYTES]);
-/* Says errno's words. */
+/* Fails with errno's words. */
 int backup_dir_fail(const struct backup_dir *dir, const char *name);
 
 /* Reads the blocks of one file after the other. */

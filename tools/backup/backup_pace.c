@@ -3,8 +3,6 @@
 
 #include <inttypes.h>
 
-#include "tools/tidectl/tool.h"
-
 #define STEP_BYTES_MAX (2u << 20)
 #define SECOND_NS      UINT64_C(1000000000)
 #define SAY_NS         (10 * SECOND_NS)
@@ -33,8 +31,8 @@ void backup_pace_add(struct backup_pace *pace, uint64_t bytes, uint64_t block_co
     }
     if (now_ns - pace->said_ns >= SAY_NS) {
         pace->said_ns = now_ns;
-        tool_say("%" PRIu64 " of %" PRIu64 " blocks done; %" PRIu64 " MiB copied", pace->block_done,
-            pace->block_total, pace->bytes >> 20);
+        admin_note(pace->admin, "%" PRIu64 " of %" PRIu64 " blocks done; %" PRIu64 " MiB copied",
+            pace->block_done, pace->block_total, pace->bytes >> 20);
     }
     /* Blocks that need no copy take no time, so they count neither as done nor as work. */
     uint64_t left_count =

@@ -7,7 +7,6 @@
 #include "base/checksum.h"
 #include "net/proto/storage_rpc.h"
 #include "tools/backup/backup_cut.h"
-#include "tools/tidectl/tool.h"
 
 #define AGAIN_MS     100u
 #define APPEND_MS    30000u
@@ -31,16 +30,16 @@ static void ask(
     while (out->status == STATUS_AGAIN && admin_pause(meta->admin, AGAIN_MS, deadline_ns));
 }
 
-static int refused(const struct admin_answer *answer)
+static int refused(struct admin *admin, const struct admin_answer *answer)
 {
     if (answer->status == STATUS_OK)
         return ADMIN_DONE;
     if (answer->status == STATUS_IN_USE)
-        return tool_fail(ADMIN_CONFLICT, "restore",
+        return admin_fail(admin, ADMIN_CONFLICT, "restore",
             "restore into a new cluster; or, if no instance in `tidectl instance list` is needed, "
             "delete them all with `tidectl instance delete`",
             "%s", answer->text);
-    return tool_fail(admin_code_of(answer->status), "restore",
+    return admin_fail(admin, admin_code_of(answer->status), "restore",
         status_class(answer->status) == STATUS_CLASS_FINAL ? NULL : GOES_ON, "%s",
         answer->text[0] != 0 ? answer->text : status_text(answer->status));
 }
@@ -51,7 +50,7 @@ static int submit(struct backup_restore *restore, struct meta_command command)
 
     command.epoch = restore->id;
     ask(restore->meta, &command, &answer);
-    return refused(&answer);
+    return refused(restore->dir->admin, &answer);
 }
 
 int backup_restore_check(struct admin_meta *meta, const struct catalog *catalog)
@@ -63,12 +62,13 @@ int backup_restore_check(struct admin_meta *meta, const struct catalog *catalog)
     struct admin_answer answer;
 
     if (cluster != NULL && cluster->cluster.format < catalog->head.format)
-        return tool_fail(ADMIN_CONFLICT, "restore",
+        return admin_fail(meta->admin, ADMIN_CONFLICT, "restore",
             "upgrade the cluster's nodes, then run `tidectl cluster upgrade finalize`",
             "the backup has format %" PRIu64 ", and this cluster has format %u",
             catalog->head.format, cluster->cluster.format);
     ask(meta, &command, &answer);
-    return answer.status == STATUS_CONFLICT ? ADMIN_DONE : refused(&answer); /* it may be ours */
+    return answer.status == STATUS_CONFLICT ? ADMIN_DONE
+                                            : refused(meta->admin, &answer); /* it may be ours */
 }
 
 /* Of all that a later run cannot change: the segments, and the instances' keys. */
@@ -115,7 +115,7 @@ int backup_restore_begin(struct backup_restore *restore)
     restore->first_instance = answer.row.shard.instance.value;
     restore->first_shard = answer.row.shard.id.value;
     restore->is_resumed = strcmp(answer.text, "unchanged") == 0;
-    return refused(&answer);
+    return refused(restore->dir->admin, &answer);
 }
 
 int backup_restore_end(struct backup_restore *restore)
@@ -166,7 +166,8 @@ static int append(struct backup_restore *restore, struct uuid node,
     if (status == STATUS_OK && *length >= part->first + part->count)
         return ADMIN_DONE;
     struct bytes name = admin_view_node_name(&restore->meta->view, node);
-    return tool_fail(status == STATUS_OK ? ADMIN_FAILED : admin_code_of(status), "restore",
+    return admin_fail(restore->dir->admin,
+        status == STATUS_OK ? ADMIN_FAILED : admin_code_of(status), "restore",
         "repair or stop that node, then " GOES_ON, "cannot write blocks to %.*s: %s",
         (int)name.size_bytes, (const char *)name.base, status_text(status));
 }
@@ -218,23 +219,22 @@ static int write_blocks(struct backup_restore *restore, struct backup_dir_file *
         .replica_count = segment->replica_count };
     struct walk to = { .segment = segment->id, .base = segment->base };
     uint64_t lengths[REPLICAS_MAX] = { 0 };
-    int code = ADMIN_DONE;
 
     memcpy(part.replicas, segment->replicas, sizeof(part.replicas));
-    for (uint8_t i = 0; code == ADMIN_DONE && i < segment->replica_count; i++)
-        code = append(restore, segment->replicas[i], &part, &lengths[i]); /* what is there? */
-    while (code == ADMIN_DONE && to.next < segment->length) {
+    for (uint8_t i = 0; i < segment->replica_count; i++)
+        ADMIN_TRY(append(restore, segment->replicas[i], &part, &lengths[i])); /* what is there? */
+    while (to.next < segment->length) {
         bool is_sent = false;
 
         if (!batch_fill(restore, file, &to, segment->length, &part))
-            return tool_fail(ADMIN_CHECK_FAILED, restore->dir->path,
+            return admin_fail(restore->dir->admin, ADMIN_CHECK_FAILED, restore->dir->path,
                 "check the backup with --verify",
                 "a file has changed since the restore began, or cannot be read");
-        for (uint8_t i = 0; code == ADMIN_DONE && i < segment->replica_count; i++) {
+        for (uint8_t i = 0; i < segment->replica_count; i++) {
             if (lengths[i] >= to.next)
                 continue;
             const struct storage_append_part rest = batch_from(part, lengths[i]);
-            code = append(restore, segment->replicas[i], &rest, &lengths[i]);
+            ADMIN_TRY(append(restore, segment->replicas[i], &rest, &lengths[i]));
             is_sent = true;
         }
         if (is_sent)
@@ -242,7 +242,7 @@ static int write_blocks(struct backup_restore *restore, struct backup_dir_file *
         else
             restore->pace.block_done += part.count;
     }
-    return code;
+    return ADMIN_DONE;
 }
 
 static int write_run(
@@ -261,7 +261,7 @@ static int write_run(
         answer.status = STATUS_INVALID;
     if (answer.status != STATUS_OK || answer.row.segment.state == META_SEGMENT_SEALED) {
         restore->pace.block_done += run->count;
-        return refused(&answer);
+        return refused(restore->dir->admin, &answer);
     }
     memcpy(segment.replicas, answer.row.segment.replicas, sizeof(segment.replicas));
     segment.base = run->position;
@@ -304,12 +304,10 @@ static int write_shard(struct backup_restore *restore, const struct catalog_part
     const struct shard_id id = { restore->first_shard + part->first_shard + number };
 
     for (uint32_t i = 0; i < log->run_count; i++) {
-        int code = write_run(restore, &restore->survey->runs[log->first_run + i],
-            (struct meta_segment){
-                .id = { id, RESTORE_EPOCH, i + 1 }, .replica_count = instance->replicas });
+        const struct meta_segment segment = { .id = { id, RESTORE_EPOCH, i + 1 },
+            .replica_count = instance->replicas };
 
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(write_run(restore, &restore->survey->runs[log->first_run + i], segment));
     }
     return submit(
         restore, (struct meta_command){ .type = META_RESTORE_SHARD,
@@ -355,7 +353,7 @@ static int write_user(struct backup_restore *restore, const struct meta_user *sa
         json_put_text(object, "secretKey", drawn);
         json_append(restore->new_secrets, object);
     }
-    return refused(&answer);
+    return refused(restore->dir->admin, &answer);
 }
 
 static int write_instance(
@@ -363,31 +361,29 @@ static int write_instance(
 {
     const struct meta_row *rows = restore->dir->catalog.rows;
     struct meta_instance instance = backup_restore_instance(restore, part->instance);
-    int code = ADMIN_DONE;
 
     instance.id.value = id;
-    for (uint32_t i = part->first_row; code == ADMIN_DONE && i < part->end_row; i++) {
+    for (uint32_t i = part->first_row; i < part->end_row; i++) {
         struct meta_command command = { .type = META_RESTORE_TOPIC, .row = rows[i] };
 
         if (rows[i].table == META_TABLE_TOPIC) {
             command.row.topic.instance = instance.id;
-            code = submit(restore, command);
+            ADMIN_TRY(submit(restore, command));
         } else if (rows[i].table == META_TABLE_GROUP) {
             command.type = META_RESTORE_GROUP;
             command.row.group.instance = instance.id;
-            code = submit(restore, command);
+            ADMIN_TRY(submit(restore, command));
         }
     }
-    for (uint32_t k = 0; code == ADMIN_DONE && k < instance.shard_count; k++)
-        code = write_shard(restore, part, &instance, k);
-    if (code == ADMIN_DONE)
-        code = submit(restore, (struct meta_command){ .type = META_RESTORE_INSTANCE,
-                                   .row = { .table = META_TABLE_INSTANCE, .instance = instance } });
-    for (uint32_t i = part->first_row; code == ADMIN_DONE && i < part->end_row; i++) {
+    for (uint32_t k = 0; k < instance.shard_count; k++)
+        ADMIN_TRY(write_shard(restore, part, &instance, k));
+    ADMIN_TRY(submit(restore, (struct meta_command){ .type = META_RESTORE_INSTANCE,
+                                  .row = { .table = META_TABLE_INSTANCE, .instance = instance } }));
+    for (uint32_t i = part->first_row; i < part->end_row; i++) {
         if (rows[i].table == META_TABLE_USER)
-            code = write_user(restore, &rows[i].user, &instance);
+            ADMIN_TRY(write_user(restore, &rows[i].user, &instance));
     }
-    return code;
+    return ADMIN_DONE;
 }
 
 int backup_restore_write(struct backup_restore *restore)

@@ -1,14 +1,11 @@
 /* See backup_secrets.h. */
 #include "tools/backup/backup_secrets.h"
 
-#include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/text.h"
 #include "meta/security/seal.h"
-#include "tools/tidectl/tool.h"
 
 #define ENTRY_BYTES_MIN 9u
 
@@ -20,62 +17,6 @@ struct purpose {
 static struct purpose purpose_of(struct uuid cluster)
 {
     return (struct purpose){ { 'b', 'a', 'c', 'k', 'u', 'p', '/' }, cluster };
-}
-
-/* getpass() turns the echo off, and on again. */
-static bool ask(const char *prompt, struct backup_passphrase *out)
-{
-    char *typed = getpass(prompt);
-
-    if (typed == NULL)
-        return false;
-    (void)text_copy(out->text, sizeof(out->text), bytes_from_text(typed));
-    explicit_bzero(typed, strlen(typed));
-    return true;
-}
-
-static int read_line(const char *path, struct backup_passphrase *out)
-{
-    FILE *file = fopen(path, "re"); /* a pipe will do */
-
-    if (file == NULL)
-        return tool_fail(ADMIN_USAGE, "--passphrase-file", NULL, "%s cannot be read", path);
-    if (fgets(out->text, sizeof(out->text), file) == NULL)
-        out->text[0] = 0;
-    (void)fclose(file);
-    out->text[strcspn(out->text, "\r\n")] = 0;
-    return ADMIN_DONE;
-}
-
-int backup_secrets_passphrase(UNUSED struct admin *admin, const struct admin_args *args,
-    bool is_new, struct backup_passphrase *out)
-{
-    const char *path = admin_args_text(args, "passphrase-file", NULL);
-    struct backup_passphrase again = { "" };
-
-    if (path != NULL) {
-        int code = read_line(path, out);
-
-        if (code != ADMIN_DONE)
-            return code;
-    } else if (!isatty(STDIN_FILENO) || !ask("Passphrase of the backup: ", out)) {
-        return tool_fail(ADMIN_USAGE, "passphrase",
-            is_new ? "use --passphrase-file FILE"
-                   : "use --passphrase-file FILE; if the passphrase is lost, restore with "
-                     "--new-secrets",
-            "the secrets need a passphrase, but there is no terminal to ask for it");
-    } else if (is_new &&
-               (!ask("Repeat the passphrase: ", &again) || strcmp(again.text, out->text) != 0)) {
-        return tool_fail(ADMIN_USAGE, "passphrase", NULL, "the two passphrases do not match");
-    }
-    explicit_bzero(&again, sizeof(again));
-    size_t size_bytes = strlen(out->text);
-    if (is_new &&
-        (size_bytes < BACKUP_PASSPHRASE_BYTES_MIN || size_bytes > BACKUP_PASSPHRASE_BYTES_MAX))
-        return tool_fail(ADMIN_USAGE, "passphrase", NULL,
-            "the passphrase must have %d to %d characters", BACKUP_PASSPHRASE_BYTES_MIN,
-            BACKUP_PASSPHRASE_BYTES_MAX);
-    return ADMIN_DONE;
 }
 
 struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase *passphrase,
@@ -134,18 +75,16 @@ enum status backup_secrets_open(struct mem *mem, const struct backup_passphrase 
     return status;
 }
 
-int backup_secrets_unlock(struct admin *admin, const struct admin_args *args,
+int backup_secrets_unlock(struct admin *admin, struct backup_passphrase *passphrase,
     const struct catalog *catalog, struct backup_secrets *out)
 {
-    struct backup_passphrase passphrase;
+    enum status status = backup_secrets_open(admin->mem, passphrase, catalog, out);
 
-    ADMIN_TRY(backup_secrets_passphrase(admin, args, false, &passphrase));
-    enum status status = backup_secrets_open(admin->mem, &passphrase, catalog, out);
-    explicit_bzero(&passphrase, sizeof(passphrase));
+    explicit_bzero(passphrase, sizeof(*passphrase));
     if (status == STATUS_OK)
         return ADMIN_DONE;
-    return tool_fail(status == STATUS_DENIED ? ADMIN_DENIED : ADMIN_CHECK_FAILED, "passphrase",
-        "if the passphrase is lost, restore with --new-secrets", "%s",
+    return admin_fail(admin, status == STATUS_DENIED ? ADMIN_DENIED : ADMIN_CHECK_FAILED,
+        "passphrase", "if the passphrase is lost, restore with --new-secrets", "%s",
         status == STATUS_DENIED ? "wrong passphrase for this backup"
                                 : "cannot decrypt the secrets of this backup");
 }

@@ -8,7 +8,6 @@
 #pragma once
 
 #include "tools/admin/admin.h"
-#include "tools/admin/admin_command.h"
 #include "tools/backup/core/catalog.h"
 
 #define BACKUP_PASSPHRASE_BYTES_MIN 12
@@ -30,9 +29,6 @@ struct backup_secrets {
     size_t plain_bytes;
 };
 
-/* The first line of --passphrase-file, or what is typed at the terminal. An enum admin_code. */
-int backup_secrets_passphrase(
-    struct admin *admin, const struct admin_args *args, bool is_new, struct backup_passphrase *out);
 /* From env->mem. */
 struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase *passphrase,
     struct uuid cluster, struct bytes plain);
@@ -40,8 +36,8 @@ struct bytes backup_secrets_seal(struct env *env, const struct backup_passphrase
 MUST_USE enum status backup_secrets_open(struct mem *mem,
     const struct backup_passphrase *passphrase, const struct catalog *catalog,
     struct backup_secrets *out);
-/* Both of these. An enum admin_code. */
-int backup_secrets_unlock(struct admin *admin, const struct admin_args *args,
+/* Calls backup_secrets_open(), and wipes the passphrase. Returns an enum admin_code. */
+int backup_secrets_unlock(struct admin *admin, struct backup_passphrase *passphrase,
     const struct catalog *catalog, struct backup_secrets *out);
 /* Empty: it has none of this user. */
 struct bytes backup_secrets_find(const struct backup_secrets *secrets, struct user_id user);

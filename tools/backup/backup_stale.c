@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "tools/admin/admin_context.h"
-#include "tools/tidectl/tool.h"
+#include "tools/admin/admin_file.h"
 
 /* Instances whose waiting messages cannot be recalled. */
 static struct json_value *stale_handles(
@@ -57,7 +57,11 @@ static void look_at_client(const struct backup_restore *restore, struct json_val
 
     if (admin->place.meta != NULL) /* the context may be of another cluster */
         return;
-    if (admin_context_client(admin, &context) != ADMIN_DONE || context.client[0] == 0 ||
+    if (admin_context_client(admin, &context) != ADMIN_DONE) {
+        admin_warn(admin);
+        return;
+    }
+    if (context.client[0] == 0 ||
         admin_file_json(admin, context.client, &client, error) != STATUS_OK)
         return;
     if (json_get_text(client, "accessKey", "")[0] != 0 && !is_restored_user(restore, client))
@@ -88,18 +92,20 @@ void backup_stale_say(const struct backup_restore *restore, const struct json_va
     const char *client = json_get_text(report, "staleClient", NULL);
 
     for (size_t i = 0; i < json_count(names); i++)
-        tool_say("warning: the restore makes the recall handles of instance %s stale. Its delayed "
-                 "messages cannot be recalled and will be delivered when due, so consumers must "
-                 "skip those that are no longer wanted. To keep the handles, %s",
+        admin_note(restore->dir->admin,
+            "warning: the restore makes the recall handles of instance %s stale. Its delayed "
+            "messages cannot be recalled and will be delivered when due, so consumers must "
+            "skip those that are no longer wanted. To keep the handles, %s",
             json_at_text(names, i, ""), how_to_keep_handles(restore));
     if (secret_count > 0)
-        tool_say("warning: the restore makes the secrets of %" PRIu64
-                 " users stale, so their clients will be refused. Give each client its new secret "
-                 "from the report, or generate another with `tidectl user rotate`. A backup taken "
-                 "with --with-secrets keeps the secrets",
+        admin_note(restore->dir->admin,
+            "warning: the restore makes the secrets of %" PRIu64
+            " users stale, so their clients will be refused. Give each client its new secret "
+            "from the report, or generate another with `tidectl user rotate`. A backup taken "
+            "with --with-secrets keeps the secrets",
             secret_count);
     if (client != NULL)
-        tool_say(
+        admin_note(restore->dir->admin,
             "warning: the credentials in %s are stale after the restore, so `tidectl message` "
             "is refused. Put the accessKey and secretKey of a restored user into that file, or "
             "those of a new one from `tidectl user create`",

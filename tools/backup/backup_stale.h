@@ -6,5 +6,5 @@
 
 /* Adds `staleRecallHandles`, `staleSecrets` and `staleClient` to the restore's report. */
 void backup_stale_json(const struct backup_restore *restore, struct json_value *report);
-/* A warning with its remedy for each of them, on stderr. */
+/* Notes a warning with its remedy for each of them. */
 void backup_stale_say(const struct backup_restore *restore, const struct json_value *report);

@@ -11,7 +11,6 @@
 #include "compute/shard/core/state/timer_fold.h"
 #include "tools/admin/admin_progress.h"
 #include "tools/backup/backup_manifest.h"
-#include "tools/tidectl/tool.h"
 
 #define LINES_MAX 20u /* of each list, for people */
 
@@ -312,22 +311,23 @@ struct json_value *backup_survey_json(
     return report;
 }
 
-void backup_survey_say(const struct json_value *report)
+void backup_survey_say(struct admin *admin, const struct json_value *report)
 {
     const struct json_value *files = json_get(report, "damagedFiles");
     const struct json_value *missing = json_get(report, "missing");
 
     for (size_t i = 0; i < u64_min(json_count(files), LINES_MAX); i++)
-        tool_say("damaged: %s", json_at_text(files, i, ""));
+        admin_note(admin, "damaged: %s", json_at_text(files, i, ""));
     for (size_t i = 0; i < u64_min(json_count(missing), LINES_MAX); i++) {
         const struct json_value *entry = json_at(missing, i);
         char end[32] = "on";
 
         if (json_get(entry, "to") != NULL)
             (void)text_format(end, sizeof(end), "to %" PRIu64, json_get_u64(entry, "to", 1) - 1);
-        tool_say("missing: %s, blocks from %" PRIu64 " %s: %s", json_get_text(entry, "shard", ""),
-            json_get_u64(entry, "from", 0), end, json_get_text(entry, "why", ""));
+        admin_note(admin, "missing: %s, blocks from %" PRIu64 " %s: %s",
+            json_get_text(entry, "shard", ""), json_get_u64(entry, "from", 0), end,
+            json_get_text(entry, "why", ""));
     }
     if (u64_max(json_count(files), json_count(missing)) > LINES_MAX)
-        tool_say("note: the list is incomplete; -o json shows all entries");
+        admin_note(admin, "note: the list is incomplete; -o json shows all entries");
 }

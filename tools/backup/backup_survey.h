@@ -41,5 +41,5 @@ void backup_survey_deinit(struct backup_survey *survey, struct mem *mem);
  * `missing`: what of the logs is not there, and why. */
 struct json_value *backup_survey_json(
     const struct backup_dir *dir, const struct backup_survey *survey);
-/* These two lists as lines on stderr. */
-void backup_survey_say(const struct json_value *report);
+/* Notes the first entries of these two lists. */
+void backup_survey_say(struct admin *admin, const struct json_value *report);

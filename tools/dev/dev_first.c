@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
 #include "tools/admin/admin_client.h"
+#include "tools/admin/cluster/admin_cluster.h"
 #include "tools/dev/dev_count.h"
 #include "tools/dev/dev_supervisor.h"
 #include "tools/tidectl/cmd/cmd.h"
@@ -148,7 +149,7 @@ static int set_region(struct admin_meta *meta, const char *name, uint64_t deadli
     struct meta_command command;
     struct admin_answer answer;
 
-    ADMIN_TRY(cmd_cluster_region_command(name, &command));
+    ADMIN_TRY(admin_cluster_region_command(meta->admin, name, &command));
     for (;;) { /* after an upgrade the cluster has the format for it within seconds */
         uint64_t again_ns = env_now_ns(meta->admin->env) + REFUSED_NS / 10;
 

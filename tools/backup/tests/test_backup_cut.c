@@ -128,6 +128,8 @@ Test(backup_cut, a_cluster_of_an_earlier_format_takes_no_restore)
     rows[CLUSTER].cluster.format = FORMAT_TYPES - 1;
     cr_expect_eq(backup_restore_check(&meta, &(struct catalog){ .head.format = FORMAT_TYPES }),
         ADMIN_CONFLICT);
+    cr_expect_not_null(strstr(admin.error.text, "restore: the backup has format "));
+    cr_expect_not_null(strstr(admin.error.hint, "upgrade finalize"));
     cr_expect_eq(command_count, 0);
     for (uint32_t format = FORMAT_TYPES - 2; format < FORMAT_TYPES; format++)
         cr_expect_eq(

@@ -19,22 +19,12 @@ int cmd_events(struct admin *admin, const struct admin_args *args);
 int cmd_health(struct admin *admin, const struct admin_args *args);
 int cmd_upgrade(struct admin *admin, const struct admin_args *args);
 
-/* The command that names the region; it borrows `name`. An enum admin_code. */
-int cmd_cluster_region_command(const char *name, struct meta_command *out);
 /* Until meta->view, which has been taken, shows all its shards served. */
 MUST_USE enum status cmd_instance_wake_up(
     struct admin_meta *meta, struct instance_id instance, uint64_t deadline_ns);
 
 /* After a topic of meta->instance was deleted: prints a note if that instance is full. */
 void cmd_instance_say_after_deletion(struct admin_meta *meta);
-
-#define SHARD_NAME_BYTES (NAME_BYTES_MAX + 16)
-
-/* "<instance>-s<k>", as clients see it. */
-void cmd_shard_name(
-    const struct admin_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES]);
-/* By name or id; NULL: none. */
-const struct meta_row *cmd_shard_find(const struct admin_view *view, const char *wanted);
 
 int cmd_message_transactions(struct admin *admin, const struct admin_args *args);
 int cmd_message_resolve(struct admin *admin, const struct admin_args *args);

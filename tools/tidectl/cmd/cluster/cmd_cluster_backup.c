@@ -1,15 +1,16 @@
 /* tidectl cluster backup: takes a cut of a running cluster, copies what the directory lacks of it,
  * and makes that the backup. Or checks one. */
-#include "tools/tidectl/cmd/cluster/cmd_cluster_backup.h"
-
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
+#include "base/text.h"
 #include "meta/billing/core/ledger.h"
 #include "tools/backup/backup_copy.h"
 #include "tools/backup/backup_manifest.h"
 #include "tools/backup/backup_secrets.h"
 #include "tools/backup/backup_survey.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/tenants/cmd_bill.h"
 
 #define CUTS_MAX 16u /* each copies only what the one before has not */
@@ -47,6 +48,70 @@ struct run {
     uint64_t dropped_bytes;
 };
 
+/* ---- the passphrase -------------------------------------------------------------------------- */
+
+/* getpass() turns the echo off, and on again. */
+static bool ask(const char *prompt, struct backup_passphrase *out)
+{
+    char *typed = getpass(prompt);
+
+    if (typed == NULL)
+        return false;
+    (void)text_copy(out->text, sizeof(out->text), bytes_from_text(typed));
+    explicit_bzero(typed, strlen(typed));
+    return true;
+}
+
+static int read_line(const char *path, struct backup_passphrase *out)
+{
+    FILE *file = fopen(path, "re"); /* a pipe will do */
+
+    if (file == NULL)
+        return tool_fail(ADMIN_USAGE, "--passphrase-file", NULL, "%s cannot be read", path);
+    if (fgets(out->text, sizeof(out->text), file) == NULL)
+        out->text[0] = 0;
+    (void)fclose(file);
+    out->text[strcspn(out->text, "\r\n")] = 0;
+    return ADMIN_DONE;
+}
+
+/* Takes the first line of --passphrase-file, or what is typed at the terminal. */
+static int passphrase_get(const struct admin_args *args, bool is_new, struct backup_passphrase *out)
+{
+    const char *path = admin_args_text(args, "passphrase-file", NULL);
+    struct backup_passphrase again = { "" };
+
+    if (path != NULL) {
+        ADMIN_TRY(read_line(path, out));
+    } else if (!isatty(STDIN_FILENO) || !ask("Passphrase of the backup: ", out)) {
+        return tool_fail(ADMIN_USAGE, "passphrase",
+            is_new ? "use --passphrase-file FILE"
+                   : "use --passphrase-file FILE; if the passphrase is lost, restore with "
+                     "--new-secrets",
+            "the secrets need a passphrase, but there is no terminal to ask for it");
+    } else if (is_new &&
+               (!ask("Repeat the passphrase: ", &again) || strcmp(again.text, out->text) != 0)) {
+        return tool_fail(ADMIN_USAGE, "passphrase", NULL, "the two passphrases do not match");
+    }
+    explicit_bzero(&again, sizeof(again));
+    size_t size_bytes = strlen(out->text);
+    if (is_new &&
+        (size_bytes < BACKUP_PASSPHRASE_BYTES_MIN || size_bytes > BACKUP_PASSPHRASE_BYTES_MAX))
+        return tool_fail(ADMIN_USAGE, "passphrase", NULL,
+            "the passphrase must have %d to %d characters", BACKUP_PASSPHRASE_BYTES_MIN,
+            BACKUP_PASSPHRASE_BYTES_MAX);
+    return ADMIN_DONE;
+}
+
+int cmd_cluster_backup_unlock(
+    const struct admin_args *args, const struct backup_dir *dir, struct backup_secrets *out)
+{
+    struct backup_passphrase passphrase;
+
+    ADMIN_TRY(passphrase_get(args, false, &passphrase));
+    return backup_secrets_unlock(dir->admin, &passphrase, &dir->catalog, out);
+}
+
 /* ---- --verify -------------------------------------------------------------------------------- */
 
 static int verify(struct admin *admin, const struct admin_args *args, const struct backup_dir *dir)
@@ -58,7 +123,7 @@ static int verify(struct admin *admin, const struct admin_args *args, const stru
     if (admin_args_has(args, "passphrase-file") || admin_args_has(args, "with-secrets"))
         code = dir->catalog.secrets.size_bytes == 0
                    ? tool_fail(ADMIN_CHECK_FAILED, dir->path, NULL, "this backup has no secrets")
-                   : backup_secrets_unlock(admin, args, &dir->catalog, &secrets);
+                   : cmd_cluster_backup_unlock(args, dir, &secrets);
     backup_secrets_deinit(&secrets, admin->mem);
     if (code != ADMIN_DONE)
         return code;
@@ -69,7 +134,7 @@ static int verify(struct admin *admin, const struct admin_args *args, const stru
         struct json_value *report = backup_survey_json(dir, &survey);
 
         json_put_bool(report, "whole", is_whole);
-        backup_survey_say(report);
+        backup_survey_say(admin, report);
         if (!tool_is_json())
             printf("backup of %s: %s\n", json_get_text(report, "taken", ""),
                 is_whole ? "whole" : "damaged");
@@ -161,12 +226,10 @@ static int take_cut(struct run *run)
 static int copy_all(struct run *run)
 {
     for (uint32_t count = 0; count < CUTS_MAX; count++) {
-        int code = take_cut(run);
-
-        if (code == ADMIN_DONE)
-            code = backup_copy_run(&run->copy, &run->cut);
-        if (code != ADMIN_DONE || !run->copy.is_overtaken)
-            return code;
+        ADMIN_TRY(take_cut(run));
+        ADMIN_TRY(backup_copy_run(&run->copy, &run->cut));
+        if (!run->copy.is_overtaken)
+            return ADMIN_DONE;
         tool_say("the cluster trimmed or deleted data during the backup: catching up");
     }
     return tool_fail(ADMIN_FAILED, "backup", "raise --rate; the previous backup is still intact",
@@ -229,7 +292,6 @@ int cmd_cluster_backup(struct admin *admin, const struct admin_args *args)
 {
     struct run *run = (struct run *)mem_alloc(admin->mem, sizeof(*run)); /* ends with the program */
     bool is_verify = admin_args_has(args, "verify");
-    int code = ADMIN_DONE;
 
     run->with_secrets = admin_args_has(args, "with-secrets");
     if (admin->is_dry_run && !is_verify)
@@ -239,12 +301,10 @@ int cmd_cluster_backup(struct admin *admin, const struct admin_args *args)
         return tool_fail(ADMIN_USAGE, "--passphrase-file", "add --with-secrets",
             "the passphrase encrypts only the secrets, and this backup would include none");
     if (!is_verify && run->with_secrets)
-        code = backup_secrets_passphrase(admin, args, true, &run->passphrase);
-    if (code == ADMIN_DONE && !is_verify)
-        code = admin_meta_begin(admin, &run->meta);
-    if (code != ADMIN_DONE)
-        return code;
-    code = backup_dir_open(&run->dir, admin, args->words[0], !is_verify);
+        ADMIN_TRY(passphrase_get(args, true, &run->passphrase));
+    if (!is_verify)
+        ADMIN_TRY(admin_meta_begin(admin, &run->meta));
+    int code = backup_dir_open(&run->dir, admin, args->words[0], !is_verify);
     if (code == ADMIN_DONE)
         code = is_verify ? verify(admin, args, &run->dir) : take(run, args);
     backup_dir_close(&run->dir);

@@ -12,7 +12,7 @@
 
 #include "base/text.h"
 #include "net/address.h"
-#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
 #include "tools/tidectl/tool.h"
 #include "tools/tidectl/tool_print.h"

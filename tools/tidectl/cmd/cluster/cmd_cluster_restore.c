@@ -4,8 +4,9 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/admin/cluster/admin_cluster.h"
 #include "tools/backup/backup_stale.h"
-#include "tools/tidectl/cmd/cluster/cmd_cluster_backup.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define MINUTE_MS 60000u
 
@@ -130,10 +131,8 @@ static int check_instances(struct run *run, const struct admin_args *args)
     for (struct catalog_part part = { 0 }; catalog_next_part(&run->dir.catalog, &part); at++) {
         const struct meta_instance instance = backup_restore_instance(&run->restore, part.instance);
         struct json_value *entry = json_at(json_get(run->report, "instances"), at);
-        int code = check_nodes(run, &instance);
 
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(check_nodes(run, &instance));
         json_put_u64(entry, "replicas", instance.replicas);
         json_put_u64(entry, "retentionMs", instance.retention_ms);
         is_expired |= look_at_age(run, &part, &instance, entry);
@@ -184,22 +183,19 @@ static void report_print(struct run *run, uint32_t unserved_count)
 static int write_all(struct run *run)
 {
     struct backup_restore *restore = &run->restore;
-    int code = backup_restore_begin(restore);
 
-    if (code == ADMIN_DONE && run->meta.admin->is_dry_run) {
+    ADMIN_TRY(backup_restore_begin(restore));
+    if (run->meta.admin->is_dry_run) {
         report_print(run, 0);
         return ADMIN_DONE;
     }
-    if (code == ADMIN_DONE)
-        code = backup_restore_write(restore);
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(backup_restore_write(restore));
     uint32_t unserved_count = backup_restore_wait(restore);
     report_print(run, unserved_count);
     if (fflush(stdout) != 0)
         return tool_fail(
             ADMIN_FAILED, "restore", "run the command again", "the report cannot be written");
-    code = backup_restore_end(restore);
+    int code = backup_restore_end(restore);
     if (code != ADMIN_DONE || unserved_count == 0)
         return code;
     return tool_fail(ADMIN_CHECK_FAILED, "restore",
@@ -214,9 +210,8 @@ static int restore_from(struct run *run, const struct admin_args *args)
     ADMIN_TRY(backup_restore_check(&run->meta, &run->dir.catalog));
     if (run->dir.catalog.secrets.size_bytes > 0 &&
         (!admin_args_has(args, "new-secrets") || admin_args_has(args, "passphrase-file")))
-        ADMIN_TRY(backup_secrets_unlock(admin, args, &run->dir.catalog, &run->secrets));
+        ADMIN_TRY(cmd_cluster_backup_unlock(args, &run->dir, &run->secrets));
     ADMIN_TRY(backup_survey_take(&run->dir, &run->survey));
-    const struct meta_row *cluster = admin_view_next(&run->meta.view, META_TABLE_CLUSTER, NULL);
     run->report = backup_survey_json(&run->dir, &run->survey);
     run->restore = (struct backup_restore){ .meta = &run->meta,
         .dir = &run->dir,
@@ -226,16 +221,14 @@ static int restore_from(struct run *run, const struct admin_args *args)
         .replicas = (uint8_t)admin_args_number(args, "replicas", 0),
         .retention_ms = admin_args_number(args, "retention", 0),
         .has_new_secrets = admin_args_has(args, "new-secrets"),
-        .takes_keys = cluster != NULL && cluster->cluster.format >= FORMAT_MESSAGING,
+        .takes_keys = admin_cluster_format(&run->meta.view) >= FORMAT_MESSAGING,
         .new_secrets = json_make_array() };
     json_put(run->report, "newSecrets", run->restore.new_secrets);
-    backup_survey_say(run->report);
-    int code = check_backup(run, args);
-    if (code == ADMIN_DONE)
-        code = admin_meta_look(&run->meta, "restore"); /* the survey may have taken long */
-    if (code == ADMIN_DONE)
-        code = check_instances(run, args);
-    return code == ADMIN_DONE ? write_all(run) : code;
+    backup_survey_say(run->dir.admin, run->report);
+    ADMIN_TRY(check_backup(run, args));
+    ADMIN_TRY(admin_meta_look(&run->meta, "restore")); /* the survey may have taken long */
+    ADMIN_TRY(check_instances(run, args));
+    return write_all(run);
 }
 
 /* It takes nothing that the backup has not, so nobody is asked. */
@@ -254,20 +247,15 @@ static int give_up(struct admin_meta *meta)
                                          : answer.status == STATUS_OK && answer.text[0] == 0;
     if (!was_running && answer.status != STATUS_OK && answer.status != STATUS_IN_USE)
         return admin_meta_report(meta->admin, answer.status, "restore", answer.text);
-    if (tool_is_json()) {
-        struct json_value *object = json_make_object();
-
-        json_put_bool(object, "aborted", was_running);
-        json_put_bool(object, "dryRun", admin->is_dry_run);
-        return tool_print_json(admin, object);
-    }
-    if (was_running)
-        printf("the restore %s cancelled; completely restored instances are kept: see `tidectl "
-               "instance list`\n",
-            admin->is_dry_run ? "would be" : "is");
-    else
-        printf("no restore is in progress\n");
-    return ADMIN_DONE;
+    struct json_value *object = json_make_object();
+    json_put_bool(object, "aborted", was_running);
+    json_put_bool(object, "dryRun", admin->is_dry_run);
+    if (!was_running)
+        return cmd_cluster_print(admin, object, "no restore is in progress\n");
+    return cmd_cluster_print(admin, object,
+        "the restore %s cancelled; completely restored instances are kept: see `tidectl instance "
+        "list`\n",
+        admin->is_dry_run ? "would be" : "is");
 }
 
 int cmd_cluster_restore(struct admin *admin, const struct admin_args *args)
@@ -285,9 +273,8 @@ int cmd_cluster_restore(struct admin *admin, const struct admin_args *args)
     if (admin_args_number(args, "retention", 0) > RESTORE_NUMBER_MAX)
         return tool_fail(ADMIN_USAGE, "--retention", NULL, "the value is too large");
     if (is_abort) {
-        int code = admin_meta_begin(admin, &run->meta);
-
-        return code == ADMIN_DONE ? give_up(&run->meta) : code;
+        ADMIN_TRY(admin_meta_begin(admin, &run->meta));
+        return give_up(&run->meta);
     }
     int code = backup_dir_open(&run->dir, admin, args->words[0], false);
     if (code == ADMIN_DONE)

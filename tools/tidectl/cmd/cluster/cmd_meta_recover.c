@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "net/rpc/frame.h"
 #include "tools/admin/admin_voters.h"
+#include "tools/admin/cluster/admin_storage.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_print.h"
 
@@ -104,16 +105,13 @@ static void holdings_add_peers(struct recovery *run, bool pauses)
 static int holdings_gather(struct recovery *run, bool pauses)
 {
     const struct admin_flag_value *named = admin_args_value(run->args, "storage");
+    struct admin_storage_members members;
 
     run->holdings.used_bytes = run->asked_count = 0;
-    for (unsigned i = 0; i < run->meta.view.count; i++) {
-        const struct meta_row row = run->meta.view.rows[i]; /* the view may move during a call */
-
-        if (row.table == META_TABLE_NODE && row.node.role == META_ROLE_STORAGE &&
-            row.node.state != META_NODE_REMOVED)
-            holdings_add(run, &row.node, pauses);
-    }
-    for (unsigned i = 0; named != NULL && i < named->list_count; i++)
+    admin_storage_members(&run->meta.view, &members);
+    for (uint32_t i = 0; i < members.count; i++)
+        holdings_add(run, &members.nodes[i], pauses);
+    for (unsigned i = 0; i < named->list_count; i++)
         holdings_add(run,
             &(struct meta_node){
                 .role = META_ROLE_STORAGE, .rpc = bytes_from_text(named->list[i]) },
@@ -170,15 +168,12 @@ static int choose(struct recovery *run)
     for (uint32_t i = 0; i < run->list.count; i++) {
         const struct voters_member *member = &run->list.members[i];
         const struct witness_standing *told = &run->standings[i].told;
-        int code = ADMIN_DONE;
 
         if (!run->standings[i].has_answered || member->role != VOTERS_ROLE_VOTER ||
             witness_vouches(told) || (wanted != NULL && !bytes_equal_text(member->name, wanted)))
             continue;
         if (is_forked)
-            code = order_give(run, member, true);
-        if (code != ADMIN_DONE)
-            return code;
+            ADMIN_TRY(order_give(run, member, true));
         uint64_t missing = is_forked ? run->outcome.missing_count : 0;
         if (best != NULL && (missing != best_missing ? missing > best_missing
                                                      : !witness_is_before(best->last, told->last)))

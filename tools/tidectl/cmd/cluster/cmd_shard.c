@@ -2,20 +2,10 @@
 #include <inttypes.h>
 
 #include "base/text.h"
-#include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_list.h"
+#include "tools/admin/cluster/admin_shard.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_print.h"
-
-void cmd_shard_name(
-    const struct admin_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES])
-{
-    const struct meta_instance *instance = admin_view_instance(view, shard->shard.instance);
-    struct bytes of = instance == NULL ? BYTES_LITERAL("?") : instance->name;
-
-    (void)text_format(name, SHARD_NAME_BYTES, "%.*s-s%u", (int)of.size_bytes, (const char *)of.base,
-        shard->shard.number);
-}
 
 static const char *shard_state(const struct meta_shard *shard)
 {
@@ -49,7 +39,7 @@ static struct json_value *shard_json(const struct admin_view *view, const struct
     const struct meta_row *row = NULL;
     char name[SHARD_NAME_BYTES];
 
-    cmd_shard_name(view, shard, name);
+    admin_shard_name(view, shard, name);
     json_put_text(object, "shard", name);
     api_json_put_id(object, "id", shard->shard.id.value);
     json_put_text(object, "state", shard_state(&shard->shard));
@@ -125,24 +115,10 @@ static const struct tool_column segment_columns[] = {
 
 static const struct admin_kind shards = { "shard", META_TABLE_SHARD, false, shard_json };
 
-const struct meta_row *cmd_shard_find(const struct admin_view *view, const char *wanted)
-{
-    const struct meta_row *row = NULL;
-    char name[SHARD_NAME_BYTES], id[24];
-
-    while ((row = admin_view_next(view, META_TABLE_SHARD, row)) != NULL) {
-        cmd_shard_name(view, row, name);
-        (void)text_format(id, sizeof(id), "%" PRIu64, row->shard.id.value);
-        if (strcmp(name, wanted) == 0 || strcmp(id, wanted) == 0)
-            return row;
-    }
-    return NULL;
-}
-
 static int show(struct admin *admin, const struct admin_args *args)
 {
     const struct admin_view *view = &admin->service->view;
-    const struct meta_row *shard = cmd_shard_find(view, args->words[0]);
+    const struct meta_row *shard = admin_shard_find(view, args->words[0]);
 
     if (shard == NULL)
         return admin_meta_unknown(admin, "shard", args->words[0]);

@@ -6,10 +6,11 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "net/proto/shard_report.h"
-#include "tools/tidectl/cmd/cluster/lost_blocks.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/admin/cluster/admin_shard.h"
+#include "tools/admin/cluster/admin_storage.h"
+#include "tools/admin/cluster/cluster_json.h"
+#include "tools/admin/cluster/lost_blocks.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define AGAIN_MS   300u
 #define LOOK_MS    2000u /* an owner that has just begun has not heard all replicas yet */
@@ -38,15 +39,11 @@ static const char *const state_names[] = { [SHARD_REPORT_SERVES] = "serves",
 /* One question to the owner as metadata names it now. */
 static enum status ask(struct look *look)
 {
-    uint8_t bytes[sizeof(uint64_t)];
-    struct writer out = writer_make(bytes, sizeof(bytes));
-    struct bytes answer;
-
     TRY(admin_meta_view(look->meta, admin_deadline_ns(look->admin)));
-    const struct meta_row *shard = cmd_shard_find(&look->meta->view, look->wanted);
+    const struct meta_row *shard = admin_shard_find(&look->meta->view, look->wanted);
     if (shard == NULL)
         return STATUS_NOT_FOUND;
-    cmd_shard_name(&look->meta->view, shard, look->name);
+    admin_shard_name(&look->meta->view, shard, look->name);
     const struct meta_node *owner = admin_view_node(&look->meta->view, shard->shard.desired);
     if (shard->shard.is_asleep) { /* only an owner finds out what is lost */
         struct admin_answer woken;
@@ -56,10 +53,7 @@ static enum status ask(struct look *look)
     }
     if (owner == NULL)
         return STATUS_NOT_OWNER;
-    writer_u64_le(&out, shard->shard.id.value);
-    TRY(admin_meta_call_node(
-        look->meta, owner, SHARD_REPORT, writer_slice(&out), CALL_MS, &answer));
-    return shard_report_decode(answer, &look->report);
+    return admin_shard_report(look->meta, owner, shard->shard.id, &look->report);
 }
 
 /* Until there is a finding that further answers of replicas will not change. */
@@ -102,29 +96,18 @@ static void look_at_storage(struct look *look)
 static bool read_header(struct look *look, const struct shard_report_loss *loss, uint64_t index,
     struct block_header *header)
 {
-    struct storage_read_request request = {
-        .segment = loss->segment, .index = index, .bytes_max = 1
-    };
-    uint8_t bytes[64];
-    bool is_read = false;
+    const struct storage_read_request request = { loss->segment, index, 1 };
 
-    for (uint8_t i = 0; i < loss->replica_count && !is_read; i++) {
+    for (uint8_t i = 0; i < loss->replica_count; i++) {
         const struct meta_node *node = admin_view_node(&look->meta->view, loss->replicas[i].node);
-        struct writer out = writer_make(bytes, sizeof(bytes));
         struct storage_read_result result;
-        struct bytes answer;
 
-        if (node == NULL || !loss->replicas[i].is_there)
-            continue;
-        storage_read_encode(&out, &request);
-        if (admin_meta_call_node(
-                look->meta, node, STORAGE_READ, writer_slice(&out), CALL_MS, &answer) != STATUS_OK)
-            continue;
-        struct reader in = { answer };
-        is_read = storage_read_result_decode(&in, &result) == STATUS_OK &&
-                  block_header_decode(result.blocks, header) == STATUS_OK;
+        if (node != NULL && loss->replicas[i].is_there &&
+            admin_storage_read(look->meta, node, request, CALL_MS, &result) == STATUS_OK &&
+            block_header_decode(result.blocks, header) == STATUS_OK)
+            return true;
     }
-    return is_read;
+    return false;
 }
 
 /* When what is lost was stored, by what stands before and behind it in its segment. */
@@ -142,15 +125,6 @@ static void look_at_times(struct look *look)
 }
 
 /* ---- words --------------------------------------------------------------------------- */
-
-/* Null for 0. */
-static void put_time(struct json_value *object, const char *key, uint64_t time_ms)
-{
-    if (time_ms == 0)
-        json_put_text(object, key, NULL);
-    else
-        api_json_put_time(object, key, time_ms);
-}
 
 static const char *replica_state(
     const struct shard_report_loss *loss, const struct shard_report_replica *replica)
@@ -173,8 +147,8 @@ static struct json_value *loss_json(const struct look *look, uint8_t number)
     json_put_bool(object, "open", loss->is_open);
     json_put_u64(object, "position", loss->base + loss->first);
     json_put_u64(object, "knownLost", loss->end - loss->first);
-    put_time(object, "storedAfter", look->after_ms[number]);
-    put_time(object, "storedBefore", look->before_ms[number]);
+    cluster_json_time(object, "storedAfter", look->after_ms[number]);
+    cluster_json_time(object, "storedBefore", look->before_ms[number]);
     for (uint8_t i = 0; i < loss->replica_count; i++) {
         const struct shard_report_replica *replica = &loss->replicas[i];
         struct json_value *one = json_make_object();
@@ -239,7 +213,7 @@ static void print_loss(const struct look *look, uint8_t number)
 static void print_need(const struct look *look)
 {
     const struct admin_view *view = &look->meta->view;
-    const struct meta_row *row = NULL, *shard = cmd_shard_find(view, look->wanted);
+    const struct meta_row *row = NULL, *shard = admin_shard_find(view, look->wanted);
     const struct meta_instance *instance =
         shard == NULL ? NULL : admin_view_instance(view, shard->shard.instance);
     unsigned live = 0, wanted = instance == NULL ? 0 : instance->ack_quorum;
@@ -326,10 +300,8 @@ static int accept_each(struct look *look)
             if (!loss->replicas[k].is_there && !loss->replicas[k].is_removed)
                 command.row.segment.lost_without |= (uint8_t)(1u << k);
         }
-        int code =
-            admin_meta_submit(look->meta, &command, admin_deadline_ns(look->admin), look->name);
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(
+            admin_meta_submit(look->meta, &command, admin_deadline_ns(look->admin), look->name));
     }
     return ADMIN_DONE;
 }

@@ -5,10 +5,10 @@
 
 #include "base/text.h"
 #include "tools/admin/admin_progress.h"
-#include "tools/tidectl/cmd/cluster/cmd_storage.h"
-#include "tools/tidectl/cmd/cluster/lost_blocks.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/admin/cluster/admin_shard.h"
+#include "tools/admin/cluster/admin_storage.h"
+#include "tools/admin/cluster/lost_blocks.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define LOOK_MS    250u
 #define TELL_MS    2000u   /* between two lines of progress */
@@ -62,18 +62,17 @@ static int look_for_losses(const struct progress *progress)
     const struct admin_view *view = &progress->meta->view;
     struct lost_blocks search = { .replica = progress->node,
         .is_moving = uuid_is_zero(progress->node) };
-    char id[24], name[SHARD_NAME_BYTES], hint[SHARD_NAME_BYTES + 128];
+    char name[SHARD_NAME_BYTES], hint[SHARD_NAME_BYTES + 128];
 
     lost_blocks_find(progress->meta, &search);
     if (search.lost.loss_count + search.awaited.loss_count == 0)
         return ADMIN_DONE;
     const struct shard_report_loss *loss =
         search.lost.loss_count > 0 ? search.lost.losses : search.awaited.losses;
-    (void)text_format(id, sizeof(id), "%" PRIu64, loss->segment.shard.value);
-    const struct meta_row *shard = cmd_shard_find(view, id);
+    const struct meta_row *shard = admin_shard_by_id(view, loss->segment.shard);
     if (shard == NULL)
         return ADMIN_DONE;
-    cmd_shard_name(view, shard, name);
+    admin_shard_name(view, shard, name);
     if (search.lost.loss_count == 0) {
         tool_say("%s: segment %u of shard %s waits for a replica that is down: `tidectl shard"
                  " accept-loss %s --dry-run` names it",
@@ -111,10 +110,7 @@ static int progress_step(struct progress *progress, uint64_t count, const char *
     uint64_t now_ms = env_now_ms(admin->env);
 
     if (now_ms >= progress->search_ms) {
-        int code = look_for_losses(progress);
-
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(look_for_losses(progress));
         progress->search_ms =
             env_now_ms(admin->env) + u64_min(now_ms - progress->begun_ms, BLOCKED_MS);
     }
@@ -154,13 +150,13 @@ static int refuse_last_copies(const char *what, uint64_t count)
 }
 
 /* What it waits for. Segments that are lost with a removed node never go. */
-static uint64_t left_count(const struct meta_node *node, struct cmd_storage_holding holding)
+static uint64_t left_count(const struct meta_node *node, struct admin_storage_holding holding)
 {
     return holding.count + holding.incoming_count -
            (node->state == META_NODE_REMOVED ? holding.only_count : 0);
 }
 
-static const char *left_words(const struct meta_node *node, struct cmd_storage_holding holding)
+static const char *left_words(const struct meta_node *node, struct admin_storage_holding holding)
 {
     if (node->state == META_NODE_LOST && holding.alone_count > 0)
         return "are left, some of them on no serving node";
@@ -185,7 +181,7 @@ static int wait_empty(struct progress *progress, struct uuid uuid)
         if (!is_leaving && is_confirmed)
             return tool_fail(
                 ADMIN_CONFLICT, progress->what, NULL, "another command cancelled the drain");
-        struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, uuid);
+        struct admin_storage_holding holding = admin_storage_holding(&meta->view, uuid);
         count = is_leaving ? left_count(node, holding) : 0;
         if (count == 0 && !is_confirmed)
             continue;
@@ -194,7 +190,8 @@ static int wait_empty(struct progress *progress, struct uuid uuid)
         const char *words = left_words(node, holding);
         if (env_now_ms(meta->admin->env) >= ask_ms) {
             ask_ms += BLOCKED_MS;
-            if (cmd_storage_copies(meta, &copies) && copies.is_settled && copies.blocked_count > 0)
+            if (admin_storage_copies(meta, &copies) && copies.is_settled &&
+                copies.blocked_count > 0)
                 return refuse_blocked(progress->what, copies.blocked_count);
         }
         total = u64_max(total, count);
@@ -215,7 +212,7 @@ static int tell_outcome(
         printf("%s %s (%" PRIu64 " segments)\n", progress->what, outcome, count);
         return ADMIN_DONE;
     }
-    struct json_value *object = cmd_storage_json(&meta->view, node);
+    struct json_value *object = admin_storage_json(&meta->view, node);
     json_put_u64(object, "segmentsBefore", count);
     json_put_u64(object, "tookMs", env_now_ms(meta->admin->env) - progress->begun_ms);
     json_put_text(object, "outcome", outcome);
@@ -231,7 +228,7 @@ static int set_mark(struct admin *admin, const struct admin_args *args, struct m
     const struct words *words)
 {
     struct admin_meta *meta = admin->service;
-    struct cmd_storage_holding holding = cmd_storage_holding(&meta->view, node.uuid);
+    struct admin_storage_holding holding = admin_storage_holding(&meta->view, node.uuid);
     const struct meta_command command = { .type = META_STORAGE_DRAIN,
         .epoch = admin->is_dry_run,
         .row = { .table = META_TABLE_NODE,
@@ -263,7 +260,7 @@ int cmd_storage_drain(struct admin *admin, const struct admin_args *args)
 {
     static const struct words words = { "would be drained", "draining", "drained" };
     struct meta_node node = { 0 };
-    int code = cmd_storage_find(&admin->service->view, args->words[0], true, &node);
+    int code = admin_storage_find(admin->service, args->words[0], true, &node);
 
     node.mark = META_MARK_DRAIN; /* a replacement that is under way stays one */
     return code != ADMIN_DONE ? code : set_mark(admin, args, node, &words);
@@ -273,7 +270,7 @@ int cmd_storage_undrain(struct admin *admin, const struct admin_args *args)
 {
     static const struct words words = { "would stay", "stays", "stays" };
     struct meta_node node = { 0 };
-    int code = cmd_storage_find(&admin->service->view, args->words[0], true, &node);
+    int code = admin_storage_find(admin->service, args->words[0], true, &node);
 
     node.mark = META_MARK_NONE;
     return code != ADMIN_DONE ? code : set_mark(admin, args, node, &words);
@@ -284,8 +281,8 @@ int cmd_storage_replace(struct admin *admin, const struct admin_args *args)
     static const struct words words = { "would be replaced", "replacing", "replaced" };
     struct meta_node old = { 0 }, successor = { 0 };
 
-    ADMIN_TRY(cmd_storage_find(&admin->service->view, args->words[0], false, &old));
-    ADMIN_TRY(cmd_storage_find(&admin->service->view, args->words[1], true, &successor));
+    ADMIN_TRY(admin_storage_find(admin->service, args->words[0], false, &old));
+    ADMIN_TRY(admin_storage_find(admin->service, args->words[1], true, &successor));
     old.mark = META_MARK_DRAIN;
     old.replaced_by = successor.uuid;
     return set_mark(admin, args, old, &words);
@@ -304,7 +301,7 @@ static uint64_t uneven_bytes(const struct admin_view *view, const struct copies 
             (row = admin_view_next(view, META_TABLE_NODE, row)) != NULL;) {
             struct copies_node space;
 
-            if (!cmd_storage_is_there(&row->node) || meta_node_is_leaving(&row->node) ||
+            if (!admin_storage_is_there(&row->node) || meta_node_is_leaving(&row->node) ||
                 !copies_node_find(copies, row->node.uuid, &space))
                 continue;
             if (pass == 0) {
@@ -324,33 +321,33 @@ static int wait_even(struct progress *progress)
     struct copies copies = { 0 };
     int code = ADMIN_DONE;
 
-    while (code == ADMIN_DONE && !(cmd_storage_copies(meta, &copies) && copies.is_settled)) {
+    while (code == ADMIN_DONE && !(admin_storage_copies(meta, &copies) && copies.is_settled)) {
         if (meta->view.is_whole) {
             uint64_t done_bytes = moved_bytes(&meta->view) - progress->moved_bytes;
 
             admin_progress_update(
                 &progress->meter, done_bytes, done_bytes + uneven_bytes(&meta->view, &copies));
         }
-        code = progress_step(progress, cmd_storage_repairing(&meta->view), "are being moved");
+        code = progress_step(progress, admin_storage_repairing(&meta->view), "are being moved");
     }
     admin_progress_end(&progress->meter);
-    if (code == ADMIN_DONE)
-        code = admin_meta_look(meta, progress->what);
-    if (code == ADMIN_DONE && copies.blocked_count > 0)
+    ADMIN_TRY(code);
+    ADMIN_TRY(admin_meta_look(meta, progress->what));
+    if (copies.blocked_count > 0)
         return refuse_blocked(progress->what, copies.blocked_count);
-    if (code == ADMIN_DONE && !copies.rebalances)
+    if (!copies.rebalances)
         return tool_fail(
             ADMIN_CONFLICT, progress->what, NULL, "another command disabled rebalancing");
     for (const struct meta_row *row = NULL;
-        code == ADMIN_DONE && (row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
+        (row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
         if (row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
-            !cmd_storage_is_there(&row->node))
+            !admin_storage_is_there(&row->node))
             return tool_fail(ADMIN_CONFLICT, progress->what,
                 "start, replace or remove that node; rebalancing then continues",
                 "rebalancing waits while %.*s is down", (int)row->node.name.size_bytes,
                 (const char *)row->node.name.base);
     }
-    return code;
+    return ADMIN_DONE;
 }
 
 int cmd_storage_rebalance(struct admin *admin, const struct admin_args *args)
@@ -360,22 +357,17 @@ int cmd_storage_rebalance(struct admin *admin, const struct admin_args *args)
     const struct meta_command command = { .type = META_STORAGE_REBALANCE, .position = is_on };
     struct progress progress = progress_begin(admin, args, "rebalance", ADMIN_PROGRESS_BYTES);
     const char *outcome = is_on ? "on" : "off";
-    int code = ADMIN_DONE;
 
     if (admin->is_dry_run)
         outcome = is_on ? "would be on" : "would be off";
     else
-        code = admin_meta_submit(admin->service, &command, admin_deadline_ns(admin), progress.what);
-    if (code == ADMIN_DONE && waits)
-        code = wait_even(&progress);
-    if (code != ADMIN_DONE)
-        return code;
-    if (!tool_is_json()) {
-        printf("rebalance %s%s\n", outcome, waits ? ": no more segments need to move" : "");
-        return ADMIN_DONE;
-    }
+        ADMIN_TRY(
+            admin_meta_submit(admin->service, &command, admin_deadline_ns(admin), progress.what));
+    if (waits)
+        ADMIN_TRY(wait_even(&progress));
     struct json_value *object = json_make_object();
     json_put_text(object, "outcome", waits ? "even" : outcome);
     json_put_u64(object, "tookMs", env_now_ms(admin->env) - progress.begun_ms);
-    return tool_print_json(admin, object);
+    return cmd_cluster_print(
+        admin, object, "rebalance %s%s\n", outcome, waits ? ": no more segments need to move" : "");
 }

@@ -1,13 +1,11 @@
 /* tidectl storage scrub: storage nodes check all their blocks now. The nodes do the work, so a
  * command that is interrupted stops nothing, and the same one again waits for the same scrub. */
-#include "tools/tidectl/cmd/cluster/cmd_storage_scrub.h"
-
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cmd/cluster/cmd_storage.h"
-#include "tools/tidectl/tool.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/admin/cluster/admin_shard.h"
+#include "tools/admin/cluster/admin_storage.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define CALL_MS         3000u
 #define POLL_MS         200u
@@ -39,26 +37,6 @@ struct run {
     struct disk_scrub injected; /* action 0: nothing */
 };
 
-static MUST_USE enum status ask(struct admin_meta *meta, const struct meta_node *node,
-    const struct disk_scrub *scrub, struct disk_state *out)
-{
-    uint8_t bytes[DISK_REQUEST_BYTES];
-    struct writer request = writer_make(bytes, sizeof(bytes));
-    struct bytes answer;
-
-    if (node->format < DISK_FORMAT)
-        return STATUS_VERSION;
-    disk_scrub_encode(&request, scrub);
-    TRY(admin_meta_call_node(meta, node, DISK_SCRUB, writer_slice(&request), CALL_MS, &answer));
-    return disk_state_decode(answer, out);
-}
-
-enum status cmd_storage_state(
-    struct admin_meta *meta, const struct meta_node *node, struct disk_state *out)
-{
-    return ask(meta, node, &(struct disk_scrub){ .action = DISK_LOOK }, out);
-}
-
 static bool is_done(const struct target *target)
 {
     return target->number != 0 && target->state.last.number >= target->number;
@@ -75,22 +53,17 @@ static const struct disk_pass *pass_of(const struct target *target)
 static bool is_everywhere(
     struct admin_meta *meta, const struct meta_segment *segment, uint64_t index)
 {
-    uint8_t bytes[DISK_REQUEST_BYTES];
-    struct writer request = writer_make(bytes, sizeof(bytes));
+    const struct storage_read_request request = { segment->id, index, 1 };
     uint32_t chain = 0;
 
-    storage_read_encode(&request, &(struct storage_read_request){ segment->id, index, 1 });
     for (uint8_t i = 0; i < segment->replica_count; i++) {
         const struct meta_node *node = admin_view_node(&meta->view, segment->replicas[i]);
         struct storage_read_result result;
         struct block_header header;
-        struct reader answer;
         size_t block_bytes;
 
         if (node == NULL || node->state == META_NODE_LOST || node->state == META_NODE_REMOVED ||
-            admin_meta_call_node(meta, node, STORAGE_READ, writer_slice(&request), CALL_MS,
-                &answer.rest) != STATUS_OK ||
-            storage_read_result_decode(&answer, &result) != STATUS_OK ||
+            admin_storage_read(meta, node, request, CALL_MS, &result) != STATUS_OK ||
             block_verify(result.blocks, &header, &block_bytes) != STATUS_OK ||
             (i > 0 && header.chain != chain))
             return false;
@@ -101,12 +74,9 @@ static bool is_everywhere(
 
 static uint64_t first_kept(const struct admin_view *view, const struct meta_segment *segment)
 {
-    for (const struct meta_row *row = admin_view_next(view, META_TABLE_SHARD, NULL); row != NULL;
-        row = admin_view_next(view, META_TABLE_SHARD, row)) {
-        if (row->shard.id.value == segment->id.shard.value)
-            return row->shard.trim - u64_min(row->shard.trim, segment->base);
-    }
-    return 0;
+    const struct meta_row *row = admin_shard_by_id(view, segment->id.shard);
+
+    return row == NULL ? 0 : row->shard.trim - u64_min(row->shard.trim, segment->base);
 }
 
 /* An old one: the scrub comes to it early. */
@@ -150,7 +120,7 @@ static int inject(struct run *run, const struct admin_args *args)
         "one copy of a block on this node's disk would be corrupted",
         "Corrupt this copy of the block"));
     do
-        target->status = ask(admin->service, &target->node, block, &target->state);
+        target->status = admin_storage_scrub(admin->service, &target->node, block, &target->state);
     while (target->status == STATUS_AGAIN && admin_pause(admin, POLL_MS, deadline_ns));
     target->number = target->state.running.number;
     if (target->status == STATUS_IN_USE || target->status == STATUS_CONFLICT)
@@ -176,9 +146,8 @@ static void poll_target(struct run *run, struct target *target)
     bool starts = !is_running && !run->admin->is_dry_run;
     struct admin_meta *meta = run->admin->service;
 
-    target->status = starts ? ask(meta, &target->node, &(struct disk_scrub){ .action = DISK_START },
-                                  &target->state)
-                            : cmd_storage_state(meta, &target->node, &target->state);
+    target->status = admin_storage_scrub(meta, &target->node,
+        &(struct disk_scrub){ .action = starts ? DISK_START : DISK_LOOK }, &target->state);
     if (target->status != STATUS_OK)
         return;
     target->heard_ns = env_now_ns(run->admin->env);
@@ -296,20 +265,20 @@ static int judge(const struct target *target, bool waits)
 
 static int find_targets(struct run *run, const char *name)
 {
-    const struct admin_view *view = &run->admin->service->view;
+    struct admin_meta *meta = run->admin->service;
+    struct admin_storage_members members;
     struct meta_node named = { 0 };
 
-    ADMIN_TRY(name == NULL ? ADMIN_DONE : cmd_storage_find(view, name, true, &named));
-    for (const struct meta_row *row = admin_view_next(view, META_TABLE_NODE, NULL);
-        row != NULL && run->count < ADMIN_META_NODES_MAX;
-        row = admin_view_next(view, META_TABLE_NODE, row)) {
-        if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED ||
-            (name != NULL && !uuid_equal(row->node.uuid, named.uuid)))
+    ADMIN_TRY(name == NULL ? ADMIN_DONE : admin_storage_find(meta, name, true, &named));
+    admin_storage_members(&meta->view, &members);
+    for (const struct meta_node *node = members.nodes; node < members.nodes + members.count;
+        node++) {
+        if (name != NULL && !uuid_equal(node->uuid, named.uuid))
             continue;
         struct target *target = &run->targets[run->count++];
-        target->node = row->node;
+        target->node = *node;
         target->heard_ns = env_now_ns(run->admin->env);
-        (void)text_copy(target->name, sizeof(target->name), row->node.name);
+        (void)text_copy(target->name, sizeof(target->name), node->name);
     }
     if (run->count > 0)
         return ADMIN_DONE;

@@ -7,7 +7,7 @@
 #include "net/tls_certificate.h"
 #include "tools/admin/admin_list.h"
 #include "tools/admin/admin_token.h"
-#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_print.h"
 

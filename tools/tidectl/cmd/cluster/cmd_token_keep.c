@@ -9,7 +9,7 @@
 #include "net/tls_certificate.h"
 #include "net/tls_context.h"
 #include "tools/admin/admin_token.h"
-#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
 #include "tools/tidectl/tool_print.h"
 

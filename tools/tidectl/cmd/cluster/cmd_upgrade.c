@@ -1,12 +1,10 @@
-/* tidectl cluster upgrade, or tidectl upgrade: which node is next (core/rollout.h), and the word
+/* tidectl cluster upgrade, or tidectl upgrade: which node is next (rollout.h), and the word
  * that ends an upgrade (meta/upgrade.h). `status` works with a leader of any version. */
 #include <stdio.h>
 
-#include "tools/tidectl/cmd/cluster/cmd_container.h"
-#include "tools/tidectl/cmd/cluster/cmd_storage_scrub.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/core/rollout.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/admin/cluster/admin_storage.h"
+#include "tools/admin/cluster/core/rollout.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define VOTER_MS   2000u
 #define BEHIND_MAX 64u /* entries: a follower hears of a commit a little later */
@@ -41,14 +39,16 @@ static void ask_voters(struct admin_meta *meta, struct rollout_facts *facts)
 /* One that has just come back fetches what was sealed without it: until then a copy is missing. */
 static void ask_storage(struct admin_meta *meta, struct rollout_facts *facts)
 {
-    for (unsigned i = 0; i < meta->view.count; i++) {
-        const struct meta_row row = meta->view.rows[i];
-        struct disk_state state;
+    const struct disk_scrub look = { .action = DISK_LOOK };
+    struct admin_storage_members members;
+    struct disk_state state;
 
-        if (row.table == META_TABLE_NODE && row.node.role == META_ROLE_STORAGE &&
-            row.node.state == META_NODE_ACTIVE &&
-            cmd_storage_state(meta, &row.node, &state) == STATUS_OK && state.short_segments > 0)
-            facts->behind_id = row.node.id;
+    admin_storage_members(&meta->view, &members);
+    for (const struct meta_node *node = members.nodes; node < members.nodes + members.count;
+        node++) {
+        if (node->state == META_NODE_ACTIVE &&
+            admin_storage_scrub(meta, node, &look, &state) == STATUS_OK && state.short_segments > 0)
+            facts->behind_id = node->id;
     }
 }
 
@@ -164,22 +164,16 @@ static int status(struct admin *admin, UNUSED const struct admin_args *args)
 static int finalize_print(struct admin *admin, uint32_t from, uint32_t to)
 {
     const char *done = admin->is_dry_run ? "would be finalized" : "finalized";
+    struct json_value *object = json_make_object();
 
-    if (tool_is_json()) {
-        struct json_value *object = json_make_object();
-
-        json_put_u64(object, "from", from);
-        json_put_u64(object, "format", to);
-        json_put_text(object, "outcome", from == to ? "unchanged" : done);
-        return tool_print_json(admin, object);
-    }
+    json_put_u64(object, "from", from);
+    json_put_u64(object, "format", to);
+    json_put_text(object, "outcome", from == to ? "unchanged" : done);
     if (from == to)
-        printf(
+        return cmd_cluster_print(admin, object,
             "upgrade unchanged: the cluster has format %u, and no node supports a newer one\n", to);
-    else
-        printf("upgrade %s: format %u to %u, after which older versions cannot start\n", done, from,
-            to);
-    return ADMIN_DONE;
+    return cmd_cluster_print(admin, object,
+        "upgrade %s: format %u to %u, after which older versions cannot start\n", done, from, to);
 }
 
 /* The leader checks the nodes again. But one of an earlier version could not say what is wrong. */

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cmd/cluster/cmd_container.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
 #include "tools/tidectl/cmd/cluster/pod_json.h"
 #include "tools/tidectl/tool_print.h"

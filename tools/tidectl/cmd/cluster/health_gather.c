@@ -10,8 +10,8 @@
 #include "net/tls_context.h"
 #include "tools/admin/admin_voters.h"
 #include "tools/tidectl/cmd/cluster/health_mirrors.h"
-#include "tools/tidectl/cmd/cluster/lost_blocks.h"
-#include "tools/tidectl/core/rollout.h"
+#include "tools/admin/cluster/lost_blocks.h"
+#include "tools/admin/cluster/core/rollout.h"
 
 #define LEADER_MS        4000u /* an election fits */
 #define NODE_MS          2000u

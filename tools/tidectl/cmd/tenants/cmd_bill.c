@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "meta/billing/price_file.h"
 #include "tools/admin/admin_kind.h"
+#include "tools/admin/cluster/admin_shard.h"
 #include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/cmd.h"
 
@@ -72,9 +73,9 @@ static int choose(
 static const char *shard_name(const struct cmd_bill *bill, uint64_t id, char name[SHARD_NAME_BYTES])
 {
     (void)text_format(name, SHARD_NAME_BYTES, "%" PRIu64, id);
-    const struct meta_row *row = cmd_shard_find(&bill->meta->view, name);
+    const struct meta_row *row = admin_shard_find(&bill->meta->view, name);
     if (row != NULL)
-        cmd_shard_name(&bill->meta->view, row, name);
+        admin_shard_name(&bill->meta->view, row, name);
     return name;
 }
 

@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "tools/tidectl/core/rollout.h"
+#include "tools/admin/cluster/core/rollout.h"
 
 #define ROWS_MAX 16
 

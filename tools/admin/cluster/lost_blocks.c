@@ -1,7 +1,8 @@
 /* See lost_blocks.h. The view changes during each call, so a search has copies of its rows. */
-#include "tools/tidectl/cmd/cluster/lost_blocks.h"
+#include "tools/admin/cluster/lost_blocks.h"
 
 #include "net/proto/disk.h"
+#include "tools/admin/cluster/admin_storage.h"
 
 #define CALL_MS      2000u
 #define SUSPECTS_MAX 1024u
@@ -16,9 +17,8 @@ struct suspect {
 struct search {
     struct admin_meta *meta;
     struct lost_blocks *out;
-    struct meta_node nodes[ADMIN_META_NODES_MAX]; /* storage, not removed */
+    struct admin_storage_members members;
     bool is_away[ADMIN_META_NODES_MAX];
-    uint32_t node_count;
     struct suspect suspects[SUSPECTS_MAX];
     uint32_t suspect_count;
 };
@@ -27,27 +27,9 @@ struct search {
 
 static void copy_nodes(struct search *search)
 {
-    const struct meta_row *row = NULL;
-
-    search->node_count = 0;
-    while ((row = admin_view_next(&search->meta->view, META_TABLE_NODE, row)) != NULL &&
-           search->node_count < ADMIN_META_NODES_MAX) {
-        if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED)
-            continue;
-        search->is_away[search->node_count] =
-            row->node.state == META_NODE_LOST || row->node.state == META_NODE_JOINING;
-        search->nodes[search->node_count++] = row->node;
-    }
-}
-
-/* node_count: it was removed. */
-static uint32_t node_at(const struct search *search, struct uuid uuid)
-{
-    uint32_t at = 0;
-
-    while (at < search->node_count && !uuid_equal(search->nodes[at].uuid, uuid))
-        at++;
-    return at;
+    admin_storage_members(&search->meta->view, &search->members);
+    for (uint32_t i = 0; i < search->members.count; i++)
+        search->is_away[i] = !admin_storage_is_there(&search->members.nodes[i]);
 }
 
 static bool is_wanted(const struct lost_blocks *wanted, const struct meta_segment *segment)
@@ -99,7 +81,7 @@ static void list_without_replica(struct search *search)
                           (segment->lost_first > 0 || segment->lost_end < segment->length);
 
         for (uint8_t i = 0; i < segment->replica_count && is_suspect; i++)
-            is_suspect = node_at(search, segment->replicas[i]) == search->node_count;
+            is_suspect = admin_storage_member(&search->members, segment->replicas[i]) == NULL;
         if (is_suspect)
             suspect_add(search, (struct disk_lack){ segment->id, 0 });
     }
@@ -113,9 +95,9 @@ static void list_lacks(struct search *search, uint32_t at)
     struct disk_lack lack;
 
     writer_u64_le(&request, search->out->shard.value);
-    if (search->is_away[at] || search->nodes[at].format < DISK_FORMAT ||
-        admin_meta_call_node(search->meta, &search->nodes[at], DISK_LACKS, writer_slice(&request),
-            CALL_MS, &answer.rest) != STATUS_OK)
+    if (search->is_away[at] || search->members.nodes[at].format < DISK_FORMAT ||
+        admin_meta_call_node(search->meta, &search->members.nodes[at], DISK_LACKS,
+            writer_slice(&request), CALL_MS, &answer.rest) != STATUS_OK)
         return;
     while (disk_lack_decode(&answer, &lack) == STATUS_OK)
         suspect_add(search, lack);
@@ -132,22 +114,19 @@ struct answers {
 static struct answers ask_replicas(
     struct search *search, const struct meta_segment *segment, uint64_t index)
 {
-    uint8_t bytes[DISK_REQUEST_BYTES];
-    struct writer request = writer_make(bytes, sizeof(bytes));
+    const struct storage_read_request request = { segment->id, index, 1 };
     struct answers answers = { .is_given = false };
 
-    storage_read_encode(&request, &(struct storage_read_request){ segment->id, index, 1 });
     for (uint8_t i = 0; i < segment->replica_count && !answers.is_given; i++) {
-        uint32_t at = node_at(search, segment->replicas[i]);
-        enum status status = STATUS_UNAVAILABLE;
-        struct bytes answer;
+        const struct meta_node *node = admin_storage_member(&search->members, segment->replicas[i]);
 
-        if (at == search->node_count)
+        if (node == NULL)
             continue;
-        if (!search->is_away[at])
-            status = admin_meta_call_node(search->meta, &search->nodes[at], STORAGE_READ,
-                writer_slice(&request), CALL_MS, &answer);
-        search->is_away[at] = status == STATUS_UNAVAILABLE || status == STATUS_TIMEOUT;
+        bool *is_away = &search->is_away[node - search->members.nodes];
+        enum status status = *is_away
+                                 ? STATUS_UNAVAILABLE
+                                 : admin_storage_read(search->meta, node, request, CALL_MS, NULL);
+        *is_away = status == STATUS_UNAVAILABLE || status == STATUS_TIMEOUT;
         answers.is_given = status == STATUS_OK;
         answers.is_damaged |= status == STATUS_CORRUPT;
         if (status != STATUS_CORRUPT && status != STATUS_AGAIN && status != STATUS_NOT_FOUND)
@@ -229,7 +208,7 @@ static void examine(struct search *search, const struct suspect *suspect)
         .end = index + 1,
         .replica_count = segment->replica_count };
     for (uint8_t i = 0; i < segment->replica_count; i++) {
-        bool is_removed = node_at(search, segment->replicas[i]) == search->node_count;
+        bool is_removed = admin_storage_member(&search->members, segment->replicas[i]) == NULL;
 
         loss->replicas[i] = (struct shard_report_replica){ .node = segment->replicas[i],
             .is_there = !is_removed && (answers.awaited >> i & 1) == 0,
@@ -265,7 +244,7 @@ static MUST_USE enum status find(struct search *search)
     copy_nodes(search);
     if (out->shard.value != 0)
         list_without_replica(search);
-    for (uint32_t i = 0; i < search->node_count; i++)
+    for (uint32_t i = 0; i < search->members.count; i++)
         list_lacks(search, i);
     if (search->suspect_count == 0)
         return STATUS_OK;

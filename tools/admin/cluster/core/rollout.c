@@ -1,5 +1,5 @@
 /* See rollout.h. */
-#include "tools/tidectl/core/rollout.h"
+#include "tools/admin/cluster/core/rollout.h"
 
 #include "base/text.h"
 
