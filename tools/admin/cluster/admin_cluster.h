@@ -1,9 +1,11 @@
-/* The cluster as a whole: its status, its format and its region. */
+/* The cluster as a whole: its status, its health, its format and its region. */
 #pragma once
 
 #include "tools/admin/admin_kind.h"
 
 extern const struct admin_command admin_cluster_status;
+/* A problem in the cluster is a finding of this operation, and not a failure. */
+extern const struct admin_command admin_cluster_health;
 extern const struct admin_kind admin_cluster_nodes; /* for a command that needs only a view */
 
 /* Returns 0 if the view has no cluster yet. */

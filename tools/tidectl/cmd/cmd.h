@@ -14,7 +14,6 @@ extern const struct tool_command tool_cmd_audit[], tool_cmd_mirror[], tool_cmd_u
 extern const struct tool_command tool_cmd_completion[], tool_cmd_context[];
 
 /* Verbs of `cluster` that have a file of their own. */
-extern const struct admin_flag cmd_events_flags[];
 int cmd_events(struct admin *admin, const struct admin_args *args);
 int cmd_health(struct admin *admin, const struct admin_args *args);
 int cmd_upgrade(struct admin *admin, const struct admin_args *args);

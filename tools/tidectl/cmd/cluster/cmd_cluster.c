@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "tools/admin/cluster/admin_cluster.h"
+#include "tools/admin/cluster/admin_events.h"
 
 #define STEP_MS  60000 /* clocks that are nearer are followed by themselves */
 #define AGAIN_MS 300
@@ -188,12 +189,8 @@ const struct tool_command tool_cmd_cluster[] = {
         "Give the CA key to a cluster that was created without `init`, so that nodes can join",
         "tidectl cluster adopt-ca --ca-key ca.key", cmd_cluster_adopt_flags, 0, 0),
     { &admin_cluster_status, .print = status_print },
-    TOOL_COMMAND(cmd_health, "cluster", "health", "",
-        "Check the cluster and print each problem with its fix; exit with 9 if action is needed",
-        "tidectl cluster health -o json", NULL, 0, 0, .is_view = true),
-    TOOL_COMMAND(cmd_events, "cluster", "events", "[-f] [--since TIME] [--limit N]",
-        "List cluster events, such as node failures, leader changes, upgrades and scaling",
-        "tidectl cluster events --since -2h", cmd_events_flags, 0, 0),
+    { &admin_cluster_health, .run = cmd_health },
+    { &admin_cluster_events, .run = cmd_events },
     TOOL_COMMAND(cmd_upgrade, "cluster", "upgrade", "status|finalize",
         "Show the next step of an upgrade, or finalize the upgrade (this cannot be undone)",
         "tidectl cluster upgrade finalize --dry-run", NULL, 1, 1, .is_view = true,

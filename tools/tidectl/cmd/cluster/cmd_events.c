@@ -1,279 +1,49 @@
-/* tidectl cluster events, and tidectl audit list: reads the rings (net/proto/events.h) and prints
- * their records in order. Without a leader it shows what a voter has, and says so. */
+/* tidectl cluster events and audit list: prints the entries, and follows them with -f. */
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "base/config/config.h"
-#include "base/text.h"
-#include "net/proto/enrol.h"
-#include "net/proto/events.h"
-#include "tools/admin/messages/message_from.h"
-#include "tools/tidectl/cmd/cluster/events_text.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/admin/cluster/admin_events.h"
+#include "tools/admin/cluster/events_text.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
-#define LIMIT_DEFAULT 100u
-#define LEADER_MS     3000u /* an election fits */
-#define FOLLOW_MS     500u
-#define RECORDS_MAX   65536u /* more than all rings hold */
+#define FOLLOW_MS 500u
 
-#define OPERATORS_MAX 2048u /* as many as have an event */
-
-struct operator_name {
-    struct uuid identity;
-    char name[ENROL_NAME_BYTES_MAX + 1];
-};
-
-struct reading {
-    struct admin_meta meta;
-    const char *what;
-    const char *instance; /* NULL: the entries of all instances, and of the cluster */
-    enum events_ring first, last;
-    uint64_t since_ms;
-    uint64_t after[EVENTS_RING_COUNT];
-    struct events_record *records; /* RECORDS_MAX; slices are in meta.arena */
-    uint32_t count;
-    bool is_leaderless;
-    struct operator_name operators[OPERATORS_MAX];
-    uint32_t operator_count;
-};
-
-/* clang-format off */
-#define READING_FLAGS \
-    ADMIN_FLAG(BOOL, "follow", "", \
-        "keep printing new entries; with -o json, one object per line", .letter = 'f'), \
-    ADMIN_FLAG(TEXT, "since", "TIME", \
-        "start at this time, such as -15m or 2026-12-18T04:42:00Z"), \
-    ADMIN_FLAG(NUMBER, "limit", "N", \
-        "print only the newest N entries (default 100; all with --since)")
-/* clang-format on */
-
-const struct admin_flag cmd_events_flags[] = {
-    READING_FLAGS,
-    { 0 },
-};
-
-static const struct admin_flag audit_flags[] = {
-    READING_FLAGS,
-    ADMIN_FLAG(TEXT, "instance", "NAME", "list only the changes in this instance"),
-    { 0 },
-};
-
-static int parse_since(struct admin *admin, const char *text, uint64_t *out)
+/* Prints one line for each entry, also with -o json. Releases `entries`. */
+static void lines_print(struct admin *admin, struct json_value *entries)
 {
-    uint64_t wall_ms = env_wall_ms(admin->env), ago_ms;
-    struct message_from from;
-
-    if (message_from_parse(text, wall_ms, &from) == STATUS_OK && from.kind == MESSAGE_FROM_TIME)
-        *out = from.value;
-    else if (config_parse_duration_ms(text, &ago_ms) == STATUS_OK)
-        *out = wall_ms - u64_min(ago_ms, wall_ms);
-    else
-        return tool_fail(ADMIN_USAGE, "--since",
-            "use a relative time such as -15m, or a time such as 2026-12-18T04:42:00Z",
-            "\"%s\" is not a valid time", text);
-    return ADMIN_DONE;
-}
-
-/* Records beyond `index` are left for the next turn: another ring may have older ones by then. */
-static MUST_USE enum status read_ring(
-    struct reading *reading, uint8_t ring, uint64_t since_ms, uint64_t index)
-{
-    uint8_t has_more = 1;
-
-    while (has_more != 0) {
-        const struct events_request request = { ring, reading->after[ring], since_ms, index };
-        uint8_t bytes[32];
-        struct writer out = writer_make(bytes, sizeof(bytes));
-        struct events_record record;
-        struct admin_answer answer;
-        enum status status;
-
-        events_request_encode(&out, &request);
-        admin_meta_call(&reading->meta, EVENTS_READ, writer_slice(&out),
-            admin_deadline_ns(reading->meta.admin), &answer);
-        TRY(answer.status);
-        struct reader page = { answer.result };
-        TRY(reader_u8(&page, &has_more));
-        while ((status = events_page_next(&page, &record)) == STATUS_OK) {
-            if (index != 0 && record.index > index)
-                return STATUS_OK;
-            if (record.key <= reading->after[ring] || reading->count == RECORDS_MAX)
-                return STATUS_INVALID;
-            reading->after[ring] = record.key;
-            reading->records[reading->count++] = record;
-        }
-        if (status != STATUS_END || (has_more != 0 && reading->after[ring] == request.after))
-            return STATUS_INVALID;
-    }
-    return STATUS_OK;
-}
-
-/* For the audit: the names of those who came by `tidectl login`. */
-static MUST_USE enum status read_operators(struct reading *reading, uint64_t index)
-{
-    enum status status = read_ring(reading, EVENTS_LASTING, 0, index);
-
-    for (uint32_t i = 0; i < reading->count && reading->operator_count < OPERATORS_MAX; i++) {
-        const struct events_record *record = &reading->records[i];
-        struct operator_name *known = &reading->operators[reading->operator_count];
-
-        if (record->type != EVENTS_OPERATOR_JOINED ||
-            record->detail.size_bytes != sizeof(struct uuid))
-            continue;
-        memcpy(known->identity.bytes, record->detail.base, sizeof(struct uuid));
-        (void)text_copy(known->name, sizeof(known->name), record->subject);
-        reading->operator_count++;
-    }
-    reading->count = 0;
-    return status;
-}
-
-static const char *operator_name(const struct reading *reading, struct uuid identity)
-{
-    for (uint32_t i = 0; i < reading->operator_count; i++) {
-        if (uuid_equal(reading->operators[i].identity, identity))
-            return reading->operators[i].name;
-    }
-    return NULL;
-}
-
-static int by_key(const void *a, const void *b)
-{
-    uint64_t of_a = ((const struct events_record *)a)->key;
-    uint64_t of_b = ((const struct events_record *)b)->key;
-
-    return (of_a > of_b) - (of_a < of_b);
-}
-
-static void keep_instance(struct reading *reading)
-{
-    uint32_t kept = 0;
-
-    for (uint32_t i = 0; i < reading->count; i++) {
-        if (bytes_equal_text(reading->records[i].instance, reading->instance))
-            reading->records[kept++] = reading->records[i];
-    }
-    reading->count = kept;
-}
-
-/* What has come since the last call. */
-static MUST_USE enum status read_all(struct reading *reading)
-{
-    struct admin *admin = reading->meta.admin;
-    struct admin_answer barrier;
-    enum status status = STATUS_OK;
-
-    arena_reset(&reading->meta.arena);
-    reading->count = 0;
-    admin_meta_call(&reading->meta, META_BARRIER, BYTES_NONE,
-        u64_min(admin_deadline_ns(admin), env_now_ns(admin->env) + LEADER_MS * 1000000ull),
-        &barrier);
-    bool is_leaderless = barrier.status != STATUS_OK;
-    uint64_t index = is_leaderless ? 0 : barrier.barrier_index;
-    if (reading->first == EVENTS_AUDIT)
-        status = read_operators(reading, index);
-    for (unsigned ring = reading->first; ring <= reading->last && status == STATUS_OK; ring++)
-        status = read_ring(reading, (uint8_t)ring, reading->since_ms, index);
-    if (reading->first == EVENTS_AUDIT && status == STATUS_OK) {
-        status = read_ring(reading, EVENTS_USERS, reading->since_ms, index);
-        if (status == STATUS_INVALID && reading->after[EVENTS_USERS] == 0)
-            status = STATUS_OK; /* a voter of a version that has no such ring */
-    }
-    if (reading->instance != NULL)
-        keep_instance(reading);
-    qsort(reading->records, reading->count, sizeof(reading->records[0]), by_key);
-    if (status == STATUS_OK && is_leaderless && !reading->is_leaderless)
-        tool_say("no metadata leader responds: these entries are from one voter, and the newest "
-                 "may be missing");
-    reading->is_leaderless = is_leaderless;
-    return status;
-}
-
-static void print(struct reading *reading, uint64_t limit, bool follows)
-{
-    struct admin *admin = reading->meta.admin;
-    struct json_value *array = json_make_array();
     char line[EVENTS_LINE_BYTES];
 
-    for (uint32_t i = reading->count - (uint32_t)u64_min(limit, reading->count); i < reading->count;
-        i++)
-        json_append(array, events_text_json(&reading->records[i],
-                               operator_name(reading, reading->records[i].caller)));
-    if (tool_is_json() && !follows) {
-        (void)tool_print_json(admin, array);
-        return;
-    }
-    for (size_t i = 0; i < json_count(array); i++) {
-        char *json = json_print(admin->mem, json_at(array, i), JSON_STYLE_LINE);
+    for (size_t i = 0; i < json_count(entries); i++) {
+        char *json = json_print(admin->mem, json_at(entries, i), JSON_STYLE_LINE);
 
-        events_text_line(json_at(array, i), line);
+        events_text_line(json_at(entries, i), line);
         printf("%s\n", tool_is_json() ? json : line);
         mem_free(admin->mem, json);
     }
-    json_release(array);
+    json_release(entries);
 }
 
-/* It outlasts elections and outages; it ends at --timeout, or when its output is closed. */
-static int follow(struct reading *reading)
+/* Following ends at --timeout, or when the output is closed. */
+int cmd_events(struct admin *admin, const struct admin_args *args)
 {
-    bool is_cut_off = false;
+    bool follows = admin_args_has(args, "follow");
+    struct admin_events *reading;
+    struct json_value *entries;
 
-    while (fflush(stdout) == 0 && admin_pause(reading->meta.admin, FOLLOW_MS, UINT64_MAX)) {
-        enum status status = read_all(reading);
+    ADMIN_TRY(admin_events_begin(admin, args, &reading, &entries));
+    if (tool_is_json() && !follows)
+        return tool_print_json(admin, entries);
+    lines_print(admin, entries);
+    while (follows && fflush(stdout) == 0 && admin_pause(admin, FOLLOW_MS, UINT64_MAX)) {
+        int code = admin_events_next(reading, &entries);
 
-        print(reading, UINT64_MAX, true);
-        if (status_class(status) == STATUS_CLASS_FINAL)
-            return admin_meta_report(reading->meta.admin, status, reading->what, NULL);
-        if (status != STATUS_OK && !is_cut_off)
-            tool_say("the metadata service is not reachable: retrying");
-        is_cut_off = status != STATUS_OK;
+        lines_print(admin, entries);
+        ADMIN_TRY(code);
+        tool_report(admin);
     }
     return ADMIN_DONE;
 }
 
-static int list(struct admin *admin, const struct admin_args *args, enum events_ring first,
-    enum events_ring last)
-{
-    struct reading *reading = (struct reading *)mem_alloc(admin->mem, sizeof(*reading));
-    const char *since = admin_args_text(args, "since", NULL);
-    bool follows = admin_args_has(args, "follow");
-
-    ADMIN_TRY(since == NULL ? ADMIN_DONE : parse_since(admin, since, &reading->since_ms));
-    ADMIN_TRY(admin_meta_open(admin, &reading->meta));
-    reading->what = first == EVENTS_AUDIT ? "audit" : "events";
-    reading->instance = first == EVENTS_AUDIT ? admin_args_text(args, "instance", NULL) : NULL;
-    reading->first = first;
-    reading->last = last;
-    reading->records =
-        (struct events_record *)mem_alloc(admin->mem, RECORDS_MAX * sizeof(reading->records[0]));
-    enum status status = read_all(reading);
-    if (status == STATUS_UNSUPPORTED)
-        return tool_fail(ADMIN_FAILED, reading->what, "tidectl cluster upgrade status",
-            "the metadata service runs an older version that does not record these entries");
-    if (status != STATUS_OK)
-        return admin_meta_report(admin, status, reading->what, NULL);
-    if (reading->count == 0 && since == NULL && reading->instance == NULL)
-        tool_say("nothing is recorded yet; an upgraded cluster starts recording after `tidectl "
-                 "upgrade finalize`");
-    print(reading, admin_args_number(args, "limit", since == NULL ? LIMIT_DEFAULT : UINT64_MAX),
-        follows);
-    return follows ? follow(reading) : ADMIN_DONE;
-}
-
-int cmd_events(struct admin *admin, const struct admin_args *args)
-{
-    return list(admin, args, EVENTS_LASTING, EVENTS_SCALING);
-}
-
-static int audit_list(struct admin *admin, const struct admin_args *args)
-{
-    return list(admin, args, EVENTS_AUDIT, EVENTS_AUDIT);
-}
-
 const struct tool_command tool_cmd_audit[] = {
-    TOOL_COMMAND(audit_list, "audit", "list", "[-f] [--since TIME] [--limit N]",
-        "List the changes that operators and admin users made, with their outcomes",
-        "tidectl audit list --since -24h", audit_flags, 0, 0),
+    { &admin_audit_list, .run = cmd_events },
     { 0 },
 };

@@ -1,106 +1,55 @@
-/* tidectl cluster health: gathers facts (health_gather.h), has them judged (core/health.h), and
- * prints the findings. Exit 9: a person is needed. */
+/* tidectl cluster health: prints the findings. Exit 9: a person is needed. */
+#include <inttypes.h>
 #include <stdio.h>
 
-#include "tools/admin/admin_limit.h"
+#include "tools/admin/cluster/admin_cluster.h"
 #include "tools/tidectl/cli/cli_terminal.h"
-#include "tools/tidectl/cmd/cluster/health_gather.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
-#define AGAIN_MS 1500u /* a failover or an election fits */
-
-static const enum cli_color colors[] = {
-    [HEALTH_INFO] = CLI_PLAIN, [HEALTH_WARNING] = CLI_YELLOW, [HEALTH_CRITICAL] = CLI_RED
-};
-
-static const char *or_null(const char *text)
+static bool has_word(const struct json_value *object, const char *key, const char *word)
 {
-    return text[0] != 0 ? text : NULL;
+    return strcmp(json_get_text(object, key, ""), word) == 0;
 }
 
-static struct json_value *report_json(const struct health_report *report)
+static void report_print(UNUSED struct admin *admin, UNUSED const struct admin_args *args,
+    const struct json_value *report)
 {
-    struct json_value *object = json_make_object(), *findings = json_make_array();
-    enum health_severity worst = health_worst(report);
+    const struct json_value *findings = json_get(report, "findings");
+    uint64_t omitted_count = json_get_u64(report, "omitted", 0);
+    uint32_t critical_count = 0, warning_count = 0;
 
-    for (uint32_t i = 0; i < report->count; i++) {
-        const struct health_finding *finding = &report->findings[i];
-        const struct health_rule *rule = &health_rules[finding->kind];
-        struct json_value *one = json_make_object();
+    for (size_t i = 0; i < json_count(findings); i++) {
+        const struct json_value *one = json_at(findings, i);
+        const char *subject = json_get_text(one, "subject", "");
+        enum cli_color color = has_word(one, "severity", "critical")  ? CLI_RED
+                               : has_word(one, "severity", "warning") ? CLI_YELLOW
+                                                                      : CLI_PLAIN;
 
-        json_put_text(one, "id", rule->id);
-        json_put_text(one, "severity", health_severities[rule->severity]);
-        json_put_text(one, "subject", or_null(finding->subject));
-        json_put_text(one, "problem", finding->problem);
-        json_put_text(one, "advice", finding->advice);
-        json_put_text(one, "command", finding->command);
-        json_put_text(one, "host", or_null(finding->host));
-        json_put_text(one, "see", rule->runbook);
-        json_append(findings, one);
-    }
-    json_put_text(object, "status", worst == HEALTH_INFO ? "ok" : health_severities[worst]);
-    json_put(object, "findings", findings);
-    json_put_u64(object, "omitted", report->omitted_count);
-    return object;
-}
-
-static void report_print(const struct health_report *report)
-{
-    uint32_t counts[HEALTH_SEVERITY_COUNT] = { 0 };
-
-    for (uint32_t i = 0; i < report->count; i++) {
-        const struct health_finding *finding = &report->findings[i];
-        const struct health_rule *rule = &health_rules[finding->kind];
-        enum cli_color color = colors[rule->severity];
-
-        counts[rule->severity]++;
+        critical_count += color == CLI_RED;
+        warning_count += color == CLI_YELLOW;
         printf("%s%-8s%s  %s%s%s\n          %s\n          %s\n          %s$ %s\n\n",
-            cli_terminal_color_on(stdout, color), health_severities[rule->severity],
-            cli_terminal_color_off(stdout, color), rule->id, finding->subject[0] != 0 ? "  " : "",
-            finding->subject, finding->problem, finding->advice, finding->host, finding->command);
+            cli_terminal_color_on(stdout, color), json_get_text(one, "severity", ""),
+            cli_terminal_color_off(stdout, color), json_get_text(one, "id", ""),
+            subject[0] != 0 ? "  " : "", subject, json_get_text(one, "problem", ""),
+            json_get_text(one, "advice", ""), json_get_text(one, "host", ""),
+            json_get_text(one, "command", ""));
     }
-    if (report->omitted_count > 0)
-        printf("and %u more findings of the same or lower severity\n\n", report->omitted_count);
-    if (health_worst(report) == HEALTH_INFO)
+    if (omitted_count > 0)
+        printf("and %" PRIu64 " more findings of the same or lower severity\n\n", omitted_count);
+    if (has_word(report, "status", "ok"))
         printf("ok: no action is needed\n");
     else
-        printf("a person is needed: %u critical, %u warning; see %s\n", counts[HEALTH_CRITICAL],
-            counts[HEALTH_WARNING], health_rules[report->findings[0].kind].runbook);
-}
-
-/* False: --timeout cut it short, so nodes that are well may have seemed silent. */
-static bool look(struct admin_meta *meta, struct health_facts *facts, struct health_report *out)
-{
-    health_gather(meta, facts);
-    health_judge(facts, out);
-    return !admin_limit_is_over(meta->admin);
+        printf("a person is needed: %u critical, %u warning; see %s\n", critical_count,
+            warning_count, json_get_text(json_at(findings, 0), "see", ""));
 }
 
 int cmd_health(struct admin *admin, const struct admin_args *args)
 {
-    static struct health_report first, second;
-    const struct health_report *report = &first;
-    struct health_facts facts;
-    struct admin_meta meta;
+    struct json_value *report;
 
-    ADMIN_TRY(admin_meta_open(admin, &meta));
     if (admin_args_has(args, "timeout")) /* the wait for a leader must leave time for the others */
         admin->timeout_ms /= 2;
-    bool is_whole = look(&meta, &facts, &first);
-    if (is_whole && facts.has_leader && health_may_pass(&first)) {
-        /* Without a leader there is no second look: the first one has waited for it. */
-        is_whole = admin_pause(admin, AGAIN_MS, UINT64_MAX) && look(&meta, &facts, &second);
-        if (is_whole) {
-            health_confirm(&first, &second);
-            report = &second;
-        }
-    }
-    if (!is_whole)
-        tool_say("note: --timeout was too short to confirm these findings");
-    if (tool_is_json())
-        (void)tool_print_json(admin, report_json(report));
-    else
-        report_print(report);
-    return health_worst(report) == HEALTH_INFO ? ADMIN_DONE : ADMIN_CHECK_FAILED;
+    ADMIN_TRY(admin_command_run(admin, &admin_cluster_health, args, &report));
+    int code = has_word(report, "status", "ok") ? ADMIN_DONE : ADMIN_CHECK_FAILED;
+    return tool_print_result(admin, args, code, report, report_print);
 }

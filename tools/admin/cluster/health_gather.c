@@ -1,5 +1,5 @@
 /* See health_gather.h. */
-#include "tools/tidectl/cmd/cluster/health_gather.h"
+#include "tools/admin/cluster/health_gather.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -9,9 +9,10 @@
 #include "net/proto/probe.h"
 #include "net/tls_context.h"
 #include "tools/admin/admin_voters.h"
-#include "tools/tidectl/cmd/cluster/health_mirrors.h"
-#include "tools/admin/cluster/lost_blocks.h"
+#include "tools/admin/cluster/admin_shard.h"
 #include "tools/admin/cluster/core/rollout.h"
+#include "tools/admin/cluster/health_mirrors.h"
+#include "tools/admin/cluster/lost_blocks.h"
 
 #define LEADER_MS        4000u /* an election fits */
 #define NODE_MS          2000u
@@ -109,15 +110,10 @@ static void copy_rows(
 static bool ask_shard(
     struct admin_meta *meta, const struct meta_node *owner, struct health_shard *shard)
 {
-    uint8_t bytes[sizeof(uint64_t)];
-    struct writer out = writer_make(bytes, sizeof(bytes));
     struct shard_report report;
-    struct bytes answer;
+    enum status status = admin_shard_report(meta, owner, shard->row.id, &report);
 
-    writer_u64_le(&out, shard->row.id.value);
-    enum status status =
-        admin_meta_call_node(meta, owner, SHARD_REPORT, writer_slice(&out), NODE_MS, &answer);
-    if (status != STATUS_OK || shard_report_decode(answer, &report) != STATUS_OK)
+    if (status != STATUS_OK)
         return status == STATUS_NOT_OWNER; /* it has moved on meanwhile */
     shard->state = report.state;
     shard->is_stalled = report.is_stalled;

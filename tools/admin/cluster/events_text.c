@@ -1,13 +1,13 @@
 /* See events_text.h. */
-#include "tools/tidectl/cmd/cluster/events_text.h"
+#include "tools/admin/cluster/events_text.h"
 
 #include <inttypes.h>
 
 #include "base/text.h"
-#include "meta/console/api_json.h"
 #include "net/proto/access_rule.h"
 #include "net/proto/ask.h"
 #include "net/proto/enrol.h"
+#include "tools/admin/cluster/cluster_json.h"
 
 #define TEXT(slice)     (int)(slice).size_bytes, (const char *)(slice).base
 #define SAY(...)        (void)text_format(out, out_bytes, __VA_ARGS__)
@@ -162,14 +162,6 @@ static void arguments(const struct events_record *record, char *out, size_t out_
     }
 }
 
-static void put_name(struct json_value *object, const char *key, struct bytes name)
-{
-    if (name.size_bytes > 0)
-        json_put_bytes(object, key, name);
-    else
-        json_put_text(object, key, NULL);
-}
-
 struct json_value *events_text_json(const struct events_record *record, const char *name)
 {
     struct json_value *object = json_make_object();
@@ -180,7 +172,7 @@ struct json_value *events_text_json(const struct events_record *record, const ch
     json_put_u64(object, "index", record->index);
     if (uuid_is_zero(record->caller) && record->user.size_bytes == 0) {
         json_put_text(object, "event", events_name(record->type));
-        put_name(object, "subject", record->subject);
+        cluster_json_name(object, "subject", record->subject);
         sentence(record, text, sizeof(text));
         json_put_text(object, "message", text);
         return object;
@@ -188,10 +180,10 @@ struct json_value *events_text_json(const struct events_record *record, const ch
     text_hex(record->caller.bytes, sizeof(record->caller.bytes), false, text);
     json_put_text(object, "operator", uuid_is_zero(record->caller) ? NULL : text);
     json_put_text(object, "operatorName", name);
-    put_name(object, "user", record->user);
+    cluster_json_name(object, "user", record->user);
     json_put_text(object, "command", events_command_name(record->type));
-    put_name(object, "object", record->subject);
-    put_name(object, "instance", record->instance);
+    cluster_json_name(object, "object", record->subject);
+    cluster_json_name(object, "instance", record->instance);
     arguments(record, text, sizeof(text));
     json_put_text(object, "arguments", text);
     json_put_text(object, "outcome",

@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "net/proto/meta_rpc.h"
-#include "tools/tidectl/cmd/cluster/events_text.h"
+#include "tools/admin/cluster/events_text.h"
 
 #define AT "1970-01-01T00:00:01.000Z  "
 

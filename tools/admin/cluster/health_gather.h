@@ -1,4 +1,4 @@
-/* Collects the facts that core/health.h judges: the rows, the voters, and each node's gauges. What
+/* Collects the facts that health.h judges: the rows, the voters, and each node's gauges. What
  * does not answer is a fact too, so it never fails. */
 #pragma once
 

@@ -1,0 +1,76 @@
+/* The operation `cluster health`: gathers facts (health_gather.h), has them judged
+ * (meta/health/core/health.h), and gives the findings. */
+#include "tools/admin/admin_limit.h"
+#include "tools/admin/cluster/admin_cluster.h"
+#include "tools/admin/cluster/cluster_json.h"
+#include "tools/admin/cluster/health_gather.h"
+
+#define AGAIN_MS 1500u /* a failover or an election fits */
+
+/* It ends with the session, because its connections do. */
+struct check {
+    struct admin_meta meta; /* not admin->service, which cannot be opened without a leader */
+    struct health_report first, second;
+};
+
+static struct json_value *report_json(const struct health_report *report)
+{
+    struct json_value *object = json_make_object(), *findings = json_make_array();
+    enum health_severity worst = health_worst(report);
+
+    for (uint32_t i = 0; i < report->count; i++) {
+        const struct health_finding *finding = &report->findings[i];
+        const struct health_rule *rule = &health_rules[finding->kind];
+        struct json_value *one = json_make_object();
+
+        json_put_text(one, "id", rule->id);
+        json_put_text(one, "severity", health_severities[rule->severity]);
+        cluster_json_name(one, "subject", bytes_from_text(finding->subject));
+        json_put_text(one, "problem", finding->problem);
+        json_put_text(one, "advice", finding->advice);
+        json_put_text(one, "command", finding->command);
+        cluster_json_name(one, "host", bytes_from_text(finding->host));
+        json_put_text(one, "see", rule->runbook);
+        json_append(findings, one);
+    }
+    json_put_text(object, "status", worst == HEALTH_INFO ? "ok" : health_severities[worst]);
+    json_put(object, "findings", findings);
+    json_put_u64(object, "omitted", report->omitted_count);
+    return object;
+}
+
+/* False: --timeout cut it short, so nodes that are well may have seemed silent. */
+static bool look(struct admin_meta *meta, struct health_facts *facts, struct health_report *out)
+{
+    health_gather(meta, facts);
+    health_judge(facts, out);
+    return !admin_limit_is_over(meta->admin);
+}
+
+static int health(
+    struct admin *admin, UNUSED const struct admin_args *args, struct json_value **out)
+{
+    struct check *check = (struct check *)mem_alloc(admin->mem, sizeof(*check));
+    const struct health_report *report = &check->first;
+    struct health_facts facts;
+
+    ADMIN_TRY(admin_meta_open(admin, &check->meta));
+    bool is_whole = look(&check->meta, &facts, &check->first);
+    if (is_whole && facts.has_leader && health_may_pass(&check->first)) {
+        /* Without a leader there is no second look: the first one has waited for it. */
+        is_whole =
+            admin_pause(admin, AGAIN_MS, UINT64_MAX) && look(&check->meta, &facts, &check->second);
+        if (is_whole) {
+            health_confirm(&check->first, &check->second);
+            report = &check->second;
+        }
+    }
+    if (!is_whole)
+        admin_note(admin, "note: --timeout was too short to confirm these findings");
+    *out = report_json(report);
+    return ADMIN_DONE;
+}
+
+const struct admin_command admin_cluster_health = ADMIN_COMMAND("cluster", "health", "",
+    "Check the cluster and print each problem with its fix; exit with 9 if action is needed",
+    "tidectl cluster health -o json", NULL, 0, 0, .is_view = true, .run = health);

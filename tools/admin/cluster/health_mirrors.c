@@ -1,0 +1,91 @@
+/* See health_mirrors.h. */
+#include "tools/admin/cluster/health_mirrors.h"
+
+#include "net/proto/mirror.h"
+#include "tools/admin/admin_ask.h"
+
+static bool is_following(const struct meta_row *row)
+{
+    return row->topic.mirror == META_MIRROR_FOLLOWING;
+}
+
+static bool has_following_topic(const struct admin_view *view, struct instance_id instance)
+{
+    const struct meta_row *row = NULL;
+
+    do
+        row = admin_view_next_of(view, META_TABLE_TOPIC, instance, row);
+    while (row != NULL && !is_following(row));
+    return row != NULL;
+}
+
+/* Returns the topic's cursor with the largest lag; its lag is 0 if the topic has none. */
+static struct mirror_cursor worst_cursor(const struct admin_asked *asked, struct topic_id topic)
+{
+    struct mirror_cursor worst = { .lag_ms = 0 }, cursor;
+
+    for (uint32_t i = 0; i < asked->count; i++) {
+        struct reader in = { asked->answers[i].bytes };
+
+        while (reader_copy(&in, &cursor, sizeof(cursor)) == STATUS_OK) {
+            if (cursor.lane.topic.value == topic.value && cursor.lag_ms > worst.lag_ms)
+                worst = cursor;
+        }
+    }
+    return worst;
+}
+
+static void add_topic(
+    const struct admin_asked *asked, const struct meta_topic *topic, struct health_mirror *out)
+{
+    const struct mirror_cursor worst = worst_cursor(asked, topic->id);
+
+    if (worst.lag_ms <= HEALTH_MIRROR_LAG_MS)
+        return;
+    out->topic_count++;
+    if (worst.lag_ms <= out->lag_ms)
+        return;
+    out->topic = topic->name;
+    out->lag_ms = worst.lag_ms;
+    out->is_stopped = worst.runner.id == 0 || worst.silent_ms >= MIRROR_LEASE_MS;
+}
+
+/* An instance whose shards do not answer is left out, because other findings report those. */
+static void ask_instance(struct admin_meta *meta, uint64_t limit_ms, struct health_mirror *out)
+{
+    const struct ask_request request = {
+        .instance = out->instance->id, .shard = ASK_EVERY_SHARD, .verb = ASK_MIRROR_CURSORS
+    };
+    struct admin *admin = meta->admin;
+    const uint64_t timeout_ms = admin->timeout_ms;
+    const struct meta_row *row = NULL;
+    struct admin_asked asked;
+
+    admin->timeout_ms = limit_ms;
+    bool is_answered = admin_ask(meta, &request, "mirror", &asked) == ADMIN_DONE &&
+                       admin_ask_report(admin, &request, &asked, STATUS_OK, "mirror") == ADMIN_DONE;
+    admin->timeout_ms = timeout_ms;
+    admin->error.code = ADMIN_DONE;
+    while (is_answered && (row = admin_view_next_of(
+                               &meta->view, META_TABLE_TOPIC, request.instance, row)) != NULL) {
+        if (is_following(row))
+            add_topic(&asked, &row->topic, out);
+    }
+    admin_ask_free(meta, &asked);
+}
+
+void health_mirrors_gather(struct admin_meta *meta, uint64_t limit_ms, struct health_facts *facts)
+{
+    struct health_mirror *mirrors = (struct health_mirror *)mem_alloc(
+        meta->admin->mem, (facts->instance_count + 1) * sizeof(*mirrors));
+
+    facts->mirrors = mirrors;
+    for (uint32_t i = 0; i < facts->instance_count; i++) {
+        struct health_mirror mirror = { .instance = &facts->instances[i] };
+
+        if (has_following_topic(&meta->view, mirror.instance->id))
+            ask_instance(meta, limit_ms, &mirror);
+        if (mirror.topic_count > 0)
+            mirrors[facts->mirror_count++] = mirror;
+    }
+}
