@@ -5,23 +5,24 @@ The first item of each entry is a pattern for the cases to which the entry appli
 import re
 
 NUMBER = r"-?\d+(?:\.\d+)?(?:e-?\d+)?"
+DURATIONS = "LAG AGE|IN FLIGHT AGE|READY AGE|SILENT|EXPIRES IN"  # These columns show a duration of 0 as `-`.
 SAMPLED = "storage|topics-and-groups|clients"
 
 # The numbers in these columns of a table become `#`, with their units. The other columns keep their alignment.
 COLUMNS = [
-    ("", "PID|POSITION|SILENT|MEMBER|CLIENT|SENT/S|RECEIVED/S"),
+    ("", "PID|POSITION|MEMBER|CLIENT|SENT/S|RECEIVED/S|" + DURATIONS),
     ("storage list", "USED|FREE"),
-    ("", "LAG AGE|IN FLIGHT AGE|READY AGE"),
     ("group show|mirror", "ADDRESS"),
-    ("mirror", "LAG"),
+    ("mirror status", "LAG"),
     ("bill lines", "TO"),
     ("cluster (backup|restore)", "BYTES"),
 ]
 
 # The numbers in these JSON members become `#`. A null stays, and so does the type.
 MEMBERS = [
-    ("", "seconds|perSecond|p50Ms|p99Ms|elapsedMs|tookMs|sendRate|receiveRate|lagMs|inflightMs|readyMs|silentMs|liveMs|clocksAheadMs"),
+    ("", "seconds|perSecond|p50Ms|p99Ms|elapsedMs|tookMs|sendRate|receiveRate|lagMs|inflightMs|readyMs|silentMs|expiresMs|liveMs|clocksAheadMs"),
     ("", "pid|supervisor|index|commit|commitIndex|appliedIndex|position|usedBytes|freeBytes|peakTps"),
+    ("bill", "topicsAndGroups|clients|storedBytes"),
     ("cluster (backup|restore)", "blocks|bytes|copiedBytes"),
 ]
 
@@ -30,7 +31,7 @@ TEXTS = [
     # Years from 2090 on and before 2020 come from the cases.
     ("", r"\b(20[2-8]\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)", "<time>"),
     ("", r"\b(?!2026-12-18|2027-01-31T09:00)(20[2-8]\d-\d\d-\d\dT\d\d:\d\d:\d\dZ)", "<second>"),
-    ("bill", r"""(?<=[ "])(20[2-8]\d-\d\d-\d\d)(?: \(UTC|")""", "<day>"),
+    ("bill", r"""(?<=[ "])(?!2026-12-18)(20[2-8]\d-\d\d-\d\d)(?: \(UTC|")""", "<day>"),
     ("", r"\b(tidectl@\d+@0@[0-9a-f]+)", "<client>"),
     ("", r"\b(01[0-9A-F]{32})\b", "<id>"),
     ("", r"\b(?!0f0{30})([0-9a-f]{32})\b", "<hex32>"),
@@ -39,7 +40,7 @@ TEXTS = [
     ("", r"\b(tide1\.[\w-]{92})", "<token>"),
     ("", r'(?:recallHandle": ?"|recall handle: )([\w-]+)', "<handle>"),
     ("", r'"transactionId": ?"[0-9A-F]{36}([0-9A-F]{24})"', "<random>"),
-    ("", r'(?:"bornHost": ?"|^bornHost +|"address": ?")127\.0\.0\.1:(\d+)', "<port>"),
+    ("", r'(?:"bornHost": ?"|^bornHost +|"address": ?"|"addresses": ?\[")127\.0\.0\.1:(\d+)', "<port>"),
     ("", r'(?:"place": ?"|^place +)\d+\.(\d+\.\d+)', "#.#"),
     ("message show", r"^position +(\d+)", "#"),
     ("tail", r'(?:"cursor": ?"|^cursor: )([\w-]+)', "<cursor>"),
@@ -51,6 +52,7 @@ TEXTS = [
     ("bill", rf'"item": ?"(?:{SAMPLED})",[^{{}}]*?"quantity": ?(\d+)', "#"),
     ("bill", rf'"(?:{SAMPLED})","[\w-]+","USD",(\d+)', "#"),
     ("bill", rf"^(?:{SAMPLED}) +(\d+ +)", "#  "),
+    ("group show", r"active for another (\d+) s", "#"),
     ("compute drain", r" moved in (\d+) ms", "#"),
     ("version", r"^commit +(.*(?:\n.+)*)", "<commit and libraries>"),
     ("message send", rf" in ({NUMBER} s \({NUMBER}/s, p50 {NUMBER} ms, p99 {NUMBER} ms\))", "# s (#/s, p50 # ms, p99 # ms)"),
@@ -69,18 +71,18 @@ def names_for(case: str, entries: list[tuple[str, str]]) -> str:
 
 def mask_columns(text: str, names: str) -> str:
     lines = []
-    columns: list[tuple[int, int | None]] = []  # Where the masked columns of the current table begin and end.
+    columns: list[tuple[str, int, int | None]] = []  # The masked columns of the current table: name, start and end.
     for line in text.split("\n"):
-        is_heading = re.fullmatch(r"[A-Z][A-Z/ -]*  [A-Z/ -]+", line)
-        if is_heading:
+        if re.fullmatch(r"[A-Z][A-Z/ -]*  [A-Z/ -]+", line):
             cells = list(re.finditer(r"\S+(?: \S+)*", line))
             ends = [cell.start() for cell in cells[1:]]
-            columns = [(cell.start(), end) for cell, end in zip(cells, [*ends, None], strict=True) if re.fullmatch(names, cell[0])]
-        elif not all(start == 0 or line[start - 2:start] == "  " for start, _ in columns) or "  " not in line:
+            columns = [(cell[0], cell.start(), end) for cell, end in zip(cells, [*ends, None], strict=True) if re.fullmatch(names, cell[0])]
+        elif not all(start == 0 or line[start - 2:start] == "  " for _, start, _ in columns) or "  " not in line:
             columns = []
-        for start, end in reversed(columns):
+        for name, start, end in reversed(columns):
             cell = line[start:end].rstrip()
-            line = line[:start] + ("#" if re.search(r"\d", cell) else cell) + ("  " + line[end:] if end else "")
+            varies = re.search(r"\d", cell) or (cell == "-" and re.fullmatch(DURATIONS, name))
+            line = line[:start] + ("#" if varies else cell) + ("  " + line[end:] if end else "")
         lines.append(line)
     return "\n".join(lines)
 

@@ -8,6 +8,7 @@ A line is split into words as a shell does. `<a|b>` repeats the line for each al
     api CALLER METHOD PATH BODY  records a request; `~` is instances/shop, and the caller `all` means each of CALLERS
     quietly ARGS...              runs a command that must succeed, and does not record it
     until REGEX ARGS...          repeats a command until its output matches, and does not record it
+    classic CODE BODY            sends a request of the classic protocol on a new connection, which stays open
     start NAME ARGS...           starts a command in the background
     stop NAME                    ends that command
     up NAME ARGS...              starts a cluster in the directory NAME, and sets the variables $NAME_port0 to $NAME_port9;
@@ -16,7 +17,8 @@ A line is split into words as a shell does. `<a|b>` repeats the line for each al
     let NAME REGEX               sets a variable to the first group of REGEX in the last output; the transcript shows its name
     mask REGEX                   hides the first group of REGEX in the later cases of this file
     save FILE                    writes the last standard output to a file
-    file FILE TEXT               writes a file, with backslash escapes; the following lines that begin with `| ` are added
+    file FILE TEXT [COUNT]       writes TEXT, which can have backslash escapes, COUNT times to a file; the following
+                                 lines that begin with `| ` are added
     show FILE                    records a file
     digests DIR                  records a digest of each file in a directory
     usage                        records the help and the usage errors of every command
@@ -41,6 +43,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import masks
+import wire
 
 CALLERS = ("operator", "admin", "limited")  # The last two are users that the cases create.
 WAIT_SECONDS = 120
@@ -125,7 +128,7 @@ class Session(contextlib.ExitStack):
         steps: dict[str, Callable[..., None]] = {
             "both": self.both, "api": self.api, "quietly": self.quietly, "until": self.until, "start": self.start,
             "stop": self.stop, "up": self.up, "ports": self.ports, "let": self.let, "save": self.save,
-            "mask": self.hidden.append, "show": self.show, "digests": self.digests, "usage": self.usage}
+            "mask": self.hidden.append, "classic": self.classic, "show": self.show, "digests": self.digests, "usage": self.usage}
         for entry in re.finditer(r"^([^#|\n].*)\n((?:\|.*\n)*)", path.read_text("utf-8"), re.M):
             for line in expand(entry[1]):
                 words = shlex.split(line)
@@ -133,7 +136,7 @@ class Session(contextlib.ExitStack):
                     if interrupted.is_set():
                         raise Stopped("the test was interrupted")
                     if words[0] == "file":
-                        self.file(words[1], "".join(words[2:]), re.sub(r"^\| ?", "", entry[2], flags=re.M))
+                        self.file(re.sub(r"^\| ?", "", entry[2], flags=re.M), *words[1:])
                     elif words[0] in steps:
                         steps[words[0]](*words[1:])
                     else:
@@ -182,6 +185,12 @@ class Session(contextlib.ExitStack):
         self.background[name].terminate()
         self.background[name].wait(WAIT_SECONDS)
 
+    def classic(self, code: str, body: str) -> None:
+        connection = self.enter_context(wire.Connection(self.fill("127.0.0.1:$main_port0"), None))
+        answer = connection.call(int(code), body.encode())
+        if answer["code"] != 0:
+            raise Stopped(str(answer))
+
     def ports(self, name: str) -> None:
         base = take_ports(self)
         self.variables |= {f"{name}_port{index}": str(base + index) for index in range(10)}
@@ -203,10 +212,10 @@ class Session(contextlib.ExitStack):
     def save(self, name: str) -> None:
         (self.folder / name).write_text(self.out, encoding="utf-8")
 
-    def file(self, name: str, escaped: str, lines: str) -> None:
+    def file(self, lines: str, name: str, escaped: str = "", count: str = "1") -> None:
         path = self.folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(self.fill(escaped).encode().decode("unicode_escape").encode("latin-1") + self.fill(lines).encode())
+        path.write_bytes(self.fill(escaped).encode().decode("unicode_escape").encode("latin-1") * int(count) + self.fill(lines).encode())
 
     # ---- recording ----
 
