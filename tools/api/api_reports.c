@@ -1,4 +1,5 @@
 /* The routes that sum up or join the answers of several commands, and the bill as a download. */
+#include "tools/admin/billing/admin_bill.h"
 #include "tools/api/api_handlers.h"
 
 #define TOP_ROWS 10u
@@ -134,20 +135,42 @@ int api_reports_findings(struct api_call *call)
 
 /* ---- the bill -------------------------------------------------------------------------------- */
 
+static int bills_as_csv(struct api_call *call)
+{
+    struct admin *admin = call->admin;
+    char error[ADMIN_ARGS_ERROR_BYTES];
+    struct admin_args args;
+
+    admin_args_init(&args, admin_bill_list.flags, NULL);
+    for (unsigned i = 0; i < args.flag_count; i++) {
+        const struct admin_flag *flag = args.flags[i];
+        const char *text = strcmp(flag->name, "instance") == 0 ? call->instance
+                           : flag->is_http ? api_request_text(&call->request, flag->name, NULL)
+                                           : NULL;
+
+        if (text != NULL && admin_args_set_at(&args, i, text, error) != STATUS_OK)
+            return api_call_fail(call, ADMIN_USAGE, "%s", error);
+    }
+    int code = admin_bill_csv(admin, &args, &call->printed);
+    if (code != ADMIN_DONE) {
+        call->error = admin->error.text;
+        call->hint = admin->error.hint[0] != 0 ? admin->error.hint : NULL;
+        admin->error.code = ADMIN_DONE;
+    }
+    return code;
+}
+
 int api_reports_bills(struct api_call *call)
 {
     const struct api_request *request = &call->request;
     const char *format = api_request_text(request, "format", "json");
-    struct api_line line;
 
     if (strcmp(format, "json") == 0)
         return api_call_forward(call);
     if (strcmp(format, "csv") != 0)
         return api_call_fail(call, ADMIN_USAGE, "format must be json or csv");
-    api_call_line(call, &line);
-    api_call_flag(call, &line, "csv", "true");
     call->type = "text/csv; charset=utf-8";
     call->filename = api_request_format(&call->request, "bill-%s-%.10s.csv", call->instance,
         api_request_text(request, "day", api_request_text(request, "month", "today")));
-    return api_call_run(call, call->route->command, &line);
+    return bills_as_csv(call);
 }

@@ -37,43 +37,6 @@ static struct json_value *topic_json(const struct admin_view *view, const struct
 
 static const struct admin_kind topics = { "topic", META_TABLE_TOPIC, true, topic_json };
 
-/* A count of 0 gets the leader's setting. But tidectl 0.12 ignored that setting, so the command
- * that made a topic with its built-in count has to stay a repeat, not a conflict. */
-static void keep_former_default(
-    const struct admin_meta *meta, const char *name, struct meta_topic *wanted)
-{
-    const struct meta_row *found =
-        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
-
-    if (found != NULL && found->topic.queue_count == FORMER_QUEUES)
-        wanted->queue_count = FORMER_QUEUES;
-}
-
-/* A message stays in the queue that it got at its send. Returns how many levels a PRIORITY topic
- * has before this update adds some, or else 0. */
-static uint32_t levels_before_growth(
-    const struct admin_meta *meta, const char *name, const struct meta_command *command)
-{
-    const struct meta_row *found =
-        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
-
-    if (command->type != META_TOPIC_UPDATE || found == NULL ||
-        found->topic.type != META_TOPIC_PRIORITY ||
-        command->row.topic.queue_count <= found->topic.queue_count)
-        return 0;
-    return found->topic.queue_count;
-}
-
-/* A repeated create of a topic that exists stays valid. */
-static int check_sendable(const struct admin_meta *meta, const char *name)
-{
-    if (row_settings_is_sendable(name) ||
-        admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name) != NULL)
-        return ADMIN_DONE;
-    return admin_fail(meta->admin, ADMIN_USAGE, "topic create", "choose another name",
-        "the topic name %s is reserved for the system", name);
-}
-
 static void advise_if_draining(struct admin *admin, const struct meta_topic *topic)
 {
     if (topic->write_queue_count == 0)
@@ -94,24 +57,36 @@ static int change(struct admin *admin, const struct admin_args *args, struct met
 
     ADMIN_TRY(admin_kind_begin(admin, args, &topics));
     struct admin_meta *meta = admin->service;
-    if (command->type == META_TOPIC_CREATE)
-        ADMIN_TRY(check_sendable(meta, name));
-    command->row.topic.name = bytes_from_text(name);
-    command->row.topic.instance = meta->instance.id;
-    if (command->type == META_TOPIC_CREATE && command->row.topic.queue_count == 0)
-        keep_former_default(meta, name, &command->row.topic);
-    const struct meta_row *found =
+    const struct meta_row *row =
         admin_view_find(&meta->view, META_TABLE_TOPIC, meta->instance.id, name);
-    row_settings_count_write_queues(&command->row.topic, found == NULL ? NULL : &found->topic);
-    uint32_t level_count = levels_before_growth(meta, name, command);
+    const struct meta_topic *found = row == NULL ? NULL : &row->topic;
+    struct meta_topic *wanted = &command->row.topic;
+
+    /* A repeated create of a topic that exists stays valid. */
+    if (command->type == META_TOPIC_CREATE && found == NULL && !row_settings_is_sendable(name))
+        return admin_fail(admin, ADMIN_USAGE, "topic create", "choose another name",
+            "the topic name %s is reserved for the system", name);
+    wanted->name = bytes_from_text(name);
+    wanted->instance = meta->instance.id;
+    /* A count of 0 gets the leader's setting. But tidectl 0.12 ignored that setting, so the command
+     * that made a topic with its built-in count has to stay a repeat, not a conflict. */
+    if (command->type == META_TOPIC_CREATE && wanted->queue_count == 0 && found != NULL &&
+        found->queue_count == FORMER_QUEUES)
+        wanted->queue_count = FORMER_QUEUES;
+    row_settings_count_write_queues(wanted, found);
+    /* A message stays in the queue that it got at its send, also if the topic gets more levels. */
+    bool adds_levels = command->type == META_TOPIC_UPDATE && found != NULL &&
+                       found->type == META_TOPIC_PRIORITY &&
+                       wanted->queue_count > found->queue_count;
+    uint32_t top_level = adds_levels ? found->queue_count - 1 : 0;
     ADMIN_TRY(admin_kind_change(meta, &topics, command, name, done, out));
-    if (level_count > 0)
+    if (adds_levels)
         admin_advise(admin,
             "note: stored messages with a priority above %u stay at level %u, so new messages "
             "of the added levels are delivered before them",
-            level_count - 1, level_count - 1);
+            top_level, top_level);
     if (command->type != META_TOPIC_DELETE && !admin->is_dry_run)
-        advise_if_draining(admin, &command->row.topic);
+        advise_if_draining(admin, wanted);
     return ADMIN_DONE;
 }
 
@@ -120,27 +95,34 @@ static int create(struct admin *admin, const struct admin_args *args, struct jso
     struct meta_command command = { .type = META_TOPIC_CREATE,
         .row = row_settings_defaults(META_TABLE_TOPIC) };
 
-    ADMIN_TRY(row_settings_read_flags(admin, row_settings_topic, args, &command.row));
+    ADMIN_TRY(row_settings_read_flags(admin, row_settings_topic, args, &command));
     ADMIN_TRY(change(admin, args, &command, "created", out));
     admin_usable_instance(admin->service, &admin->service->instance);
     return ADMIN_DONE;
+}
+
+static int refuse_empty_update(struct admin *admin)
+{
+    char hint[ADMIN_HINT_BYTES] = "use";
+
+    /* The last flag is --instance, which is no setting. */
+    for (const struct admin_flag *flag = admin->command->flags; flag[1].name != NULL; flag++) {
+        const char *joint = flag == admin->command->flags ? "" : flag[2].name == NULL ? " or" : ",";
+        size_t used = strlen(hint);
+
+        (void)text_format(hint + used, sizeof(hint) - used, "%s --%s", joint, flag->name);
+    }
+    return admin_fail(
+        admin, ADMIN_USAGE, "topic update", hint, "give at least one setting to change");
 }
 
 static int update(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct meta_command command = { .type = META_TOPIC_UPDATE }; /* zero: as it is */
 
-    if (!admin_args_has(args, "queues") && !admin_args_has(args, "permission") &&
-        !admin_args_has(args, "max-send-tps") && !admin_args_has(args, "lite-ttl") &&
-        !admin_args_has(args, "write-queues"))
-        return admin_fail(admin, ADMIN_USAGE, "topic update",
-            "use --queues, --write-queues, --permission, --max-send-tps or --lite-ttl",
-            "give at least one setting to change");
-    ADMIN_TRY(row_settings_read_flags(admin, row_settings_topic, args, &command.row));
-    if (admin_args_has(args, "max-send-tps") && command.row.topic.max_send_tps == 0)
-        command.row.topic.max_send_tps = CAPACITY_TPS_NONE;
-    if (admin_args_has(args, "lite-ttl") && command.row.topic.lite_ttl_ms == 0)
-        command.row.topic.lite_ttl_ms = META_LITE_TTL_NONE;
+    if (!row_settings_has_any(admin, args))
+        return refuse_empty_update(admin);
+    ADMIN_TRY(row_settings_read_flags(admin, row_settings_topic, args, &command));
     return change(admin, args, &command, "updated", out);
 }
 
@@ -221,47 +203,10 @@ static int show(struct admin *admin, const struct admin_args *args, struct json_
     return ADMIN_DONE;
 }
 
-static const struct admin_flag create_flags[] = {
-    ADMIN_FLAG(TEXT, "type", "TYPE",
-        "message type: normal (default), fifo, delay, transaction, priority, lite, or mixed, which "
-        "accepts the first four",
-        .is_http = true, .choices = "normal|fifo|delay|transaction|priority|lite|mixed"),
-    ADMIN_FLAG(NUMBER, "queues", "N",
-        "number of queues (default: 8, from the setting default-queues)", .is_positive = true,
-        .is_http = true),
-    ADMIN_FLAG(TEXT, "write-queues", "N", "producers use only the first N queues (default: all)",
-        .is_http = true),
-    ADMIN_FLAG(TEXT, "permission", "P", "what clients may do: read, write or read-write (default)",
-        .is_http = true, .choices = "read|write|read-write"),
-    ADMIN_FLAG(NUMBER, "max-send-tps", "N",
-        "limit on sends, in units per second (default: no limit)", .is_http = true),
-    ADMIN_FLAG(DURATION, "lite-ttl", "TIME",
-        "a lite topic expires after this time without a new message; 0s means never",
-        .is_http = true),
-    ADMIN_FLAG_INSTANCE,
-    { 0 },
-};
-static const struct admin_flag update_flags[] = {
-    ADMIN_FLAG(NUMBER, "queues", "N",
-        "new number of queues, which can only grow; message groups stay in their queues",
-        .is_positive = true, .is_http = true),
-    ADMIN_FLAG(TEXT, "write-queues", "N",
-        "producers use only the first N queues, so that the others drain; all ends that",
-        .is_http = true),
-    ADMIN_FLAG(TEXT, "permission", "P", "what clients may do: read, write or read-write",
-        .is_http = true, .choices = "read|write|read-write"),
-    ADMIN_FLAG(NUMBER, "max-send-tps", "N", "limit on sends, in units per second; 0 means no limit",
-        .is_http = true),
-    ADMIN_FLAG(DURATION, "lite-ttl", "TIME",
-        "a lite topic expires after this time without a new message; 0s means never",
-        .is_http = true),
-    ADMIN_FLAG_INSTANCE,
-    { 0 },
-};
-
-const struct admin_command admin_topic_create = ADMIN_COMMAND("topic", "create",
-    "NAME [--type T] [--queues N]", "Create a topic, unless an identical one exists",
-    "tidectl topic create orders --queues 16", create_flags, 1, 1, .run = create);
+const struct admin_command admin_topic_create =
+    ADMIN_COMMAND("topic", "create", "NAME [--type T] [--queues N]",
+        "Create a topic, unless an identical one exists", "tidectl topic create orders --queues 16",
+        row_settings_topic_create_flags, 1, 1, .run = create);
 const struct admin_command admin_topic_list = ADMIN_COMMAND("topic", "list", "[PATTERN]",
     "List the topics of an instance, with their rates and sizes",
     "tidectl topic list 'orders*' -o json", admin_kind_figures_flags, 0, 1, .kind = &topics,
@@ -272,7 +217,8 @@ const struct admin_command admin_topic_show = ADMIN_COMMAND("topic", "show", "NA
     .is_view = true);
 const struct admin_command admin_topic_update = ADMIN_COMMAND("topic", "update",
     "NAME [--queues N] [--permission P]", "Add queues to a topic, or change its settings",
-    "tidectl topic update orders --permission read", update_flags, 1, 1, .run = update);
+    "tidectl topic update orders --permission read", row_settings_topic_update_flags, 1, 1,
+    .run = update);
 const struct admin_command admin_topic_delete =
     ADMIN_COMMAND("topic", "delete", "NAME", "Delete a topic and its messages",
         "tidectl topic delete orders", admin_kind_flags, 1, 1, .run = remove_one);

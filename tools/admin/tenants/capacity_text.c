@@ -60,13 +60,6 @@ int capacity_text_cap(struct admin *admin, const struct admin_args *args, const 
     return ADMIN_DONE;
 }
 
-bool capacity_text_is_asked(const struct admin_args *args)
-{
-    return admin_args_has(args, "mode") || admin_args_has(args, "policy") ||
-           admin_args_has(args, "reserved") || admin_args_has(args, "ratio") ||
-           admin_args_has(args, "max-tps");
-}
-
 /* The service reads 0 as "as it is", so what would arrive as 0 has to be refused here. */
 int capacity_text_wanted(
     struct admin *admin, const struct admin_args *args, uint32_t no_bound, struct capacity *out)
@@ -90,12 +83,10 @@ int capacity_text_wanted(
         return admin_fail(admin, ADMIN_USAGE, "--reserved",
             "for a quota without a reservation, use --mode cumulative",
             "the reservation must be 1 TPS or more");
-    int code = capacity_text_cap(admin, args, "reserved", 0, &wanted.reserved);
-    if (code == ADMIN_DONE)
-        code = capacity_text_cap(admin, args, "max-tps", no_bound, &wanted.max_tps);
-    if (code == ADMIN_DONE)
-        *out = wanted;
-    return code;
+    ADMIN_TRY(capacity_text_cap(admin, args, "reserved", 0, &wanted.reserved));
+    ADMIN_TRY(capacity_text_cap(admin, args, "max-tps", no_bound, &wanted.max_tps));
+    *out = wanted;
+    return ADMIN_DONE;
 }
 
 /* ---- JSON ------------------------------------------------------------------------------------ */

@@ -20,8 +20,6 @@
  * --max-tps 0. An enum admin_code: what is wrong was said. */
 int capacity_text_wanted(
     struct admin *admin, const struct admin_args *args, uint32_t no_bound, struct capacity *out);
-/* Is any of them given? */
-bool capacity_text_is_asked(const struct admin_args *args);
 /* A cap in TPS, with `no_cap` for 0; `out` is untouched without the flag. An enum admin_code. */
 int capacity_text_cap(struct admin *admin, const struct admin_args *args, const char *flag,
     uint32_t no_cap, uint32_t *out);

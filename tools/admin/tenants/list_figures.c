@@ -233,23 +233,29 @@ static enum status ask_node(struct admin_meta *meta, const struct meta_node *nod
     return list_figures_add(figures, answer);
 }
 
+struct meta_node *list_figures_nodes(const struct admin_meta *meta, uint32_t *out_count)
+{
+    struct meta_node *nodes =
+        (struct meta_node *)mem_alloc(meta->admin->mem, (meta->view.count + 1) * sizeof(*nodes));
+    const struct meta_row *row = NULL;
+
+    *out_count = 0;
+    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
+        if (row->node.role == META_ROLE_COMPUTE && api_json_is_running(&row->node))
+            nodes[(*out_count)++] = row->node;
+    }
+    return nodes;
+}
+
 void list_figures_ask(struct admin_meta *meta, struct topic_id only, struct list_figures *out)
 {
     struct admin *admin = meta->admin;
-    struct meta_node *nodes =
-        (struct meta_node *)mem_alloc(admin->mem, ADMIN_META_NODES_MAX * sizeof(*nodes));
+    uint32_t count;
+    struct meta_node *nodes = list_figures_nodes(meta, &count);
     uint64_t until_ns = env_now_ns(admin->env) + admin->timeout_ms / 2 * 1000000u;
-    const struct meta_row *row = NULL;
-    uint32_t count = 0;
     bool has_every_node = true;
 
     *out = (struct list_figures){ .mem = admin->mem };
-    while (count < ADMIN_META_NODES_MAX &&
-           (row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
-        if (row->node.role == META_ROLE_COMPUTE &&
-            (row->node.state == META_NODE_ACTIVE || row->node.state == META_NODE_DRAINING))
-            nodes[count++] = row->node;
-    }
     for (uint32_t i = 0; i < count; i++) {
         enum status status = env_now_ns(admin->env) < until_ns
                                  ? ask_node(meta, &nodes[i], only, out)
@@ -273,7 +279,8 @@ void list_figures_ask(struct admin_meta *meta, struct topic_id only, struct list
 
 /* ---- output ---------------------------------------------------------------------------------- */
 
-static void put_count(struct json_value *object, const char *key, bool is_known, uint64_t count)
+void list_figures_put_count(
+    struct json_value *object, const char *key, bool is_known, uint64_t count)
 {
     if (is_known)
         json_put_u64(object, key, count);
@@ -296,9 +303,10 @@ void list_figures_put_topic(
 
     put_rate(object, "sendRate", figures->knows_traffic, sum->row.topic.sent_per_1000_s);
     put_rate(object, "receiveRate", figures->knows_traffic, sum->row.topic.received_per_1000_s);
-    put_count(object, "storedBytes", figures->knows_stored, sum->row.topic.stored_bytes);
-    put_count(object, "messages", figures->knows_stored, sum->row.topic.message_count);
-    put_count(object, "groupCount", figures->knows_lag, sum->reader_count);
+    list_figures_put_count(
+        object, "storedBytes", figures->knows_stored, sum->row.topic.stored_bytes);
+    list_figures_put_count(object, "messages", figures->knows_stored, sum->row.topic.message_count);
+    list_figures_put_count(object, "groupCount", figures->knows_lag, sum->reader_count);
 }
 
 void list_figures_put_queue(const struct list_figures *figures, struct topic_id topic,
@@ -308,8 +316,8 @@ void list_figures_put_queue(const struct list_figures *figures, struct topic_id 
         &sum_or_zero(figures, (struct figures_key){ topic, FIGURES_QUEUE, queue })->row;
     bool is_known = figures_shards_has(&figures->answered.served, shard);
 
-    put_count(object, "minOffset", is_known, row->queue.min_offset);
-    put_count(object, "maxOffset", is_known, row->queue.max_offset);
+    list_figures_put_count(object, "minOffset", is_known, row->queue.min_offset);
+    list_figures_put_count(object, "maxOffset", is_known, row->queue.max_offset);
     if (row->queue.last_time_ms != 0)
         api_json_put_time(object, "lastMessage", row->queue.last_time_ms);
     else
@@ -321,8 +329,8 @@ void list_figures_put_lag(
 {
     const struct figures_row *row = &sum_or_zero(figures, key_of_group(group))->row;
 
-    put_count(object, "lag", figures->knows_lag, row->group.lag);
-    put_count(object, "lagMs", figures->knows_lag, row->group.lag_ms);
+    list_figures_put_count(object, "lag", figures->knows_lag, row->group.lag);
+    list_figures_put_count(object, "lagMs", figures->knows_lag, row->group.lag_ms);
 }
 
 void list_figures_put_group(
@@ -331,7 +339,7 @@ void list_figures_put_group(
     const struct figures_row *row = &sum_or_zero(figures, key_of_group(group))->row;
 
     list_figures_put_lag(figures, group, object);
-    put_count(object, "deadLetters", figures->knows_stored,
+    list_figures_put_count(object, "deadLetters", figures->knows_stored,
         sum_or_zero(figures, key_of_topic(topic_dead(group)))->row.topic.message_count);
     put_rate(object, "receiveRate", figures->knows_traffic, row->group.received_per_1000_s);
 }

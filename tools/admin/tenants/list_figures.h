@@ -19,6 +19,8 @@ struct list_figures {
     struct list_sum *sums;
 };
 
+/* Returns copies of the compute nodes that may have clients. The caller frees them. */
+struct meta_node *list_figures_nodes(const struct admin_meta *meta, uint32_t *out_count);
 /* Asks about meta->instance, and gives a note if something stays unknown. `only` is a topic, or 0
  * for all. The view may change meanwhile. */
 void list_figures_ask(struct admin_meta *meta, struct topic_id only, struct list_figures *out);
@@ -30,6 +32,9 @@ MUST_USE enum status list_figures_add(struct list_figures *figures, struct bytes
 void list_figures_finish(struct list_figures *figures, const struct admin_view *view,
     const struct meta_instance *instance, bool has_every_node);
 
+/* Puts null if the count is not known. */
+void list_figures_put_count(
+    struct json_value *object, const char *key, bool is_known, uint64_t count);
 /* Puts sendRate, receiveRate, storedBytes, messages and groupCount. */
 void list_figures_put_topic(
     const struct list_figures *figures, struct topic_id topic, struct json_value *object);

@@ -1,5 +1,12 @@
 /* The settings of topics, groups and instances as text. The flags of `create` and `update`, and the
- * fields in the files of `apply` and `export`, are read and written by the same table. */
+ * fields in the files of `apply` and `export`, are read and written by the same table.
+ *
+ * topic_settings.def and group_settings.def declare each setting once:
+ *
+ *     SETTING(KIND, flag, name of the value, help of create, help of update,
+ *         (further members of struct admin_flag), field, further members of struct row_setting)
+ *
+ * `update` has no flag for a FIXED_SETTING. */
 #pragma once
 
 #include "net/proto/delay_levels.h"
@@ -17,17 +24,23 @@
 #define ROW_SETTINGS_ALL_QUEUES UINT32_MAX
 
 struct row_setting {
-    const char *flag;  /* "max-attempts"; NULL ends a table */
-    const char *field; /* "maxAttempts" */
+    const char *flag;  /* "max-attempts"; NULL in the last entries, which only files have */
+    const char *field; /* "maxAttempts"; NULL ends a table */
     const char *hint;  /* what a valid value looks like */
-    /* False: the text is no value of this setting. meta/state/rules/row_rule.h checks ranges. */
-    bool (*read)(const char *text, struct meta_row *row);
-    /* `out` has ROW_SETTINGS_TEXT_BYTES. Two rows have the same setting if the texts are equal. */
-    void (*write)(const struct meta_row *row, char *out);
+    size_t member_position, member_bytes; /* in struct meta_row */
+    /* Either the member is one byte, whose values have these names, or two functions convert it. */
+    const char *const *words;
+    unsigned word_count;
+    bool (*read)(const char *text, void *member);
+    void (*write)(const void *member, char *out);
     const char *none; /* the text of a setting that is turned off; NULL if it cannot be */
-    bool is_cap;      /* in units per second */
+    /* In an update, 0 keeps the stored value, and the largest value turns the setting off. */
+    bool is_none_sent_as_max;
+    bool is_cap; /* in units per second */
 };
 
+extern const struct admin_flag row_settings_topic_create_flags[], row_settings_topic_update_flags[],
+    row_settings_group_create_flags[], row_settings_group_update_flags[];
 extern const struct row_setting row_settings_topic[], row_settings_group[];
 /* Only an instance's settings for classic clients. The row borrows the text of its delay levels,
  * and has 0 for a setting that was not read. */
@@ -36,9 +49,16 @@ extern const struct row_setting row_settings_instance[];
 /* A topic or a group as `create` makes it without flags. A topic has 0 queues, which the metadata
  * service replaces with its setting default-queues. */
 struct meta_row row_settings_defaults(enum meta_table table);
-/* Reads the flags that were given. Returns an enum admin_code, and has said what is wrong. */
+/* Returns false if the text is no value of this setting. meta/state/rules/row_rule.h checks
+ * ranges. */
+bool row_settings_read(const struct row_setting *setting, const char *text, struct meta_row *row);
+/* `out` has ROW_SETTINGS_TEXT_BYTES. Two rows have the same setting if the texts are equal. */
+void row_settings_write(const struct row_setting *setting, const struct meta_row *row, char *out);
+/* Reads the flags that were given into the command's row. Returns an enum admin_code. */
 int row_settings_read_flags(struct admin *admin, const struct row_setting *settings,
-    const struct admin_args *args, struct meta_row *row);
+    const struct admin_args *args, struct meta_command *command);
+/* Returns true if a flag of the running command was given, other than --instance. */
+bool row_settings_has_any(const struct admin *admin, const struct admin_args *args);
 
 /* Replaces "all" with the number of queues that the topic will have. `before` is NULL for a new
  * topic. */

@@ -18,10 +18,6 @@ int cmd_events(struct admin *admin, const struct admin_args *args);
 int cmd_health(struct admin *admin, const struct admin_args *args);
 int cmd_upgrade(struct admin *admin, const struct admin_args *args);
 
-/* Until meta->view, which has been taken, shows all its shards served. */
-MUST_USE enum status cmd_instance_wake_up(
-    struct admin_meta *meta, struct instance_id instance, uint64_t deadline_ns);
-
 /* After a topic of meta->instance was deleted: prints a note if that instance is full. */
 void cmd_instance_say_after_deletion(struct admin_meta *meta);
 

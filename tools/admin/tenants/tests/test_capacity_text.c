@@ -20,7 +20,6 @@ static int wanted(const char *flag, struct capacity *out)
     char *words[] = { (char *)(uintptr_t)flag };
 
     args_from(&args, flags, NULL, flag != NULL, (const char *const *)words);
-    cr_expect_eq(capacity_text_is_asked(&args), flag != NULL);
     return capacity_text_wanted(&admin, &args, CAPACITY_TPS_NONE, out);
 }
 

@@ -6,12 +6,12 @@
 
 #include "base/text.h"
 #include "meta/billing/core/ledger.h"
+#include "tools/admin/billing/admin_bill.h"
 #include "tools/backup/backup_copy.h"
 #include "tools/backup/backup_manifest.h"
 #include "tools/backup/backup_secrets.h"
 #include "tools/backup/backup_survey.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
-#include "tools/tidectl/cmd/tenants/cmd_bill.h"
 
 #define CUTS_MAX 16u /* each copies only what the one before has not */
 
@@ -218,7 +218,7 @@ static int take_cut(struct run *run)
     int code = ask_leader(run);
     if (code != ADMIN_DONE || catalog->head.format < BILL_FORMAT)
         return code;
-    return cmd_bill_rows(&run->meta,
+    return admin_bill_rows(&run->meta,
         (struct bill_keys){ LEDGER_PRICES, LEDGER_PRICES_NOW, LEDGER_PRICES_NEXT + 1 },
         prices_visit, catalog);
 }

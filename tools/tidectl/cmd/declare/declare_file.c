@@ -181,7 +181,7 @@ static void read_setting(struct declare_file *file, const struct row_setting *se
     struct meta_row changed = *row;
     char lower[VALUE_BYTES];
 
-    if (!setting->read(lower_case(text, lower), &changed)) {
+    if (!row_settings_read(setting, lower_case(text, lower), &changed)) {
         INVALID(file, line, "%s cannot be \"%.64s\": %s", setting->field, text, setting->hint);
         return;
     }
@@ -480,7 +480,7 @@ static void read_instance(struct declare_file *file, const struct yaml_tree *nod
 
         out->is_given[i] = text != NULL;
         out->setting_lines[i] = fields.lines[i];
-        if (text != NULL && !setting->read(text, &out->row))
+        if (text != NULL && !row_settings_read(setting, text, &out->row))
             INVALID(file, fields.lines[i], "%s cannot be \"%.64s\": %s", setting->field, text,
                 setting->hint);
     }

@@ -87,8 +87,8 @@ static struct json_value *differences(
         setting->field != NULL; setting++) {
         char from[ROW_SETTINGS_TEXT_BYTES], to[ROW_SETTINGS_TEXT_BYTES];
 
-        setting->write(before, from);
-        setting->write(after, to);
+        row_settings_write(setting, before, from);
+        row_settings_write(setting, after, to);
         if (strcmp(from, to) != 0)
             add_field(fields, setting->field, is_new ? NULL : from, to);
     }
@@ -423,8 +423,8 @@ static void plan_instance(struct planning *planning)
         if (!wanted->is_given[i])
             continue;
         line = wanted->setting_lines[i];
-        row_settings_instance[i].write(&found, from);
-        row_settings_instance[i].write(&row, to);
+        row_settings_write(&row_settings_instance[i], &found, from);
+        row_settings_write(&row_settings_instance[i], &row, to);
         if (strcmp(from, to) != 0)
             add_field(fields, row_settings_instance[i].field, from, to);
     }

@@ -2,8 +2,8 @@
 #include "tools/tidectl/cmd/declare/declare_write.h"
 
 #include "base/text.h"
+#include "tools/admin/tenants/admin_acl.h"
 #include "tools/tidectl/cmd/declare/declare_file.h"
-#include "tools/tidectl/cmd/tenants/cmd_acl.h"
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
@@ -14,7 +14,7 @@ static void put_settings(
         char text[ROW_SETTINGS_TEXT_BYTES];
         uint64_t number;
 
-        setting->write(row, text);
+        row_settings_write(setting, row, text);
         if (setting->none != NULL && strcmp(text, setting->none) == 0)
             continue;
         if (text_parse_u64(bytes_from_text(text), &number) == STATUS_OK)
@@ -58,21 +58,14 @@ static void put_instance(struct json_value *document, const struct meta_instance
 
 static struct json_value *rule_json(const struct meta_user *user, const struct access_rule *rule)
 {
-    struct json_value *object = json_make_object(), *actions = json_make_array();
+    struct json_value *object = json_make_object();
 
-    for (unsigned action = 1; action <= rule->actions; action *= 2) {
-        char name[ACCESS_ACTIONS_TEXT_BYTES];
-
-        access_actions_format(action, name);
-        if ((rule->actions & action) != 0)
-            json_append_bytes(actions, bytes_from_text(name));
-    }
     json_put_bytes(object, "user", user->access_key);
     json_put_text(object, "effect", rule->is_deny ? "deny" : "allow");
     json_put_bytes(object, access_resource_name(rule->resource), rule->pattern);
-    json_put(object, "actions", actions);
+    json_put(object, "actions", admin_acl_actions_json(rule));
     if (rule->networks.size_bytes > 0)
-        json_put(object, "from", cmd_acl_networks_json(rule->networks));
+        json_put(object, "from", admin_acl_networks_json(rule->networks));
     return object;
 }
 

@@ -4,8 +4,8 @@
 #include <inttypes.h>
 
 #include "base/text.h"
+#include "tools/admin/tenants/admin_group_query.h"
 #include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/tenants/cmd_group.h"
 
 /* ---- lanes ----------------------------------------------------------------------------------- */
 
@@ -210,26 +210,23 @@ struct mirror_safety_group mirror_summary_positions(const struct mirror_picture 
 int mirror_summary_members(struct admin_meta *target, const struct meta_group *group,
     uint32_t *count, struct json_value **locks)
 {
-    struct json_value *object = json_make_object(), *classic = json_make_array();
-    struct group_members members = { 0 };
-    char what[CMD_GROUP_WHAT_BYTES];
-    struct arena arena;
+    struct json_value *object = json_make_object();
+    struct admin_group_query query;
 
-    (void)text_format(what, sizeof(what), "group %.*s", MIRROR_TEXT(group->name));
-    arena_init(&arena, target->admin->mem, CMD_GROUP_ARENA_BYTES);
-    json_put(object, "members", classic);
-    int code = cmd_group_members_ask(target, group, what, &arena, &members);
+    admin_group_query_init(&query, target, group);
+    int code = admin_group_members_grpc(&query, object);
     if (code == ADMIN_DONE)
-        code = cmd_group_classic_put(target, group, (struct topic_id){ 0 }, what, object);
+        code = admin_group_members_classic(&query, object);
+    if (code == ADMIN_DONE)
+        code = admin_group_members_locks(&query, object);
+    const struct json_value *members = json_get(object, "members");
     *count = 0;
-    for (uint32_t i = 0; i < members.count; i++)
-        *count += members.members[i].is_connected;
-    for (size_t i = 0; i < json_count(classic); i++)
-        *count += json_get_bool(json_at(classic, i), "connected", false);
+    for (size_t i = 0; i < json_count(members); i++)
+        *count += json_get_bool(json_at(members, i), "connected", false);
     if (locks != NULL)
         *locks = code == ADMIN_DONE ? json_share(json_get(object, "locks")) : NULL;
     json_release(object);
-    arena_deinit(&arena);
+    arena_deinit(&query.arena);
     return code;
 }
 

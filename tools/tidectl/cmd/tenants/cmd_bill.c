@@ -7,7 +7,6 @@
 
 #include "base/text.h"
 #include "meta/billing/price_file.h"
-#include "tools/admin/admin_kind.h"
 #include "tools/admin/cluster/admin_shard.h"
 #include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/cmd.h"
@@ -38,7 +37,7 @@ static bool time_parse(struct admin *admin, const char *text, uint64_t *out)
 /* Opens the books and says which hour is meant. Without --hour the last one. A
  * time that was set back may be in several: the latest is meant. */
 static int choose(
-    struct admin *admin, const struct admin_args *args, struct cmd_bill **out, uint32_t *index)
+    struct admin *admin, const struct admin_args *args, struct admin_bill **out, uint32_t *index)
 {
     const char *text = admin_args_text(args, "hour", NULL);
     bool is_last = text != NULL && strcmp(text, "last") == 0;
@@ -48,14 +47,11 @@ static int choose(
         return tool_fail(ADMIN_USAGE, "--hour",
             "use a time such as 2026-12-18T04:00:00Z or -2h, or the word last",
             "\"%s\" is not a time", text);
-    ADMIN_TRY(cmd_bill_open(admin, args, out));
-    struct cmd_bill *bill = *out;
+    ADMIN_TRY(admin_bill_open(admin, args, out));
+    struct admin_bill *bill = *out;
     const struct ledger_hour *hour = &bill->hour;
     for (*index = bill->hour_count; (*index)-- > 0;) {
-        enum status status = ledger_hour_decode(bill->hours[*index], &bill->hour);
-
-        if (status != STATUS_OK)
-            return cmd_bill_unreadable(status);
+        ADMIN_TRY(admin_bill_decode(bill, *index));
         if (text == NULL ||
             (is_last ? hour->head.seq < bill->account.head.unsettled_seq
                      : time_ms >= hour->head.start_ms && time_ms < hour->head.end_ms))
@@ -70,7 +66,8 @@ static int choose(
 
 /* ---- printing -------------------------------------------------------------------------------- */
 
-static const char *shard_name(const struct cmd_bill *bill, uint64_t id, char name[SHARD_NAME_BYTES])
+static const char *shard_name(
+    const struct admin_bill *bill, uint64_t id, char name[SHARD_NAME_BYTES])
 {
     (void)text_format(name, SHARD_NAME_BYTES, "%" PRIu64, id);
     const struct meta_row *row = admin_shard_find(&bill->meta->view, name);
@@ -84,7 +81,7 @@ static bool is_from_log(const struct rate_line *line)
     return line->item == RATE_MESSAGES || line->item == RATE_ELASTIC;
 }
 
-static struct json_value *ranges_json(const struct cmd_bill *bill, const struct rate_line *line)
+static struct json_value *ranges_json(const struct admin_bill *bill, const struct rate_line *line)
 {
     struct json_value *array = json_make_array();
     char name[SHARD_NAME_BYTES];
@@ -103,7 +100,7 @@ static struct json_value *ranges_json(const struct cmd_bill *bill, const struct 
 }
 
 /* What the console shows, and what it was counted from. */
-static struct json_value *bill_json(const struct cmd_bill *bill, const struct rate_bill *lines)
+static struct json_value *bill_json(const struct admin_bill *bill, const struct rate_bill *lines)
 {
     const struct rate_samples *samples = &bill->hour.head.samples;
     struct json_value *object =
@@ -121,48 +118,42 @@ static struct json_value *bill_json(const struct cmd_bill *bill, const struct ra
     return object;
 }
 
-static void ranges_print(struct cmd_bill *bill, const struct rate_bill *lines)
+/* The tiers of an item have the same ranges, so only its first line is shown. */
+static void ranges_print(struct admin *admin, const struct json_value *lines)
 {
-    static const struct tool_column heads[] = { { .head = "ITEM" }, { .head = "SHARD" },
-        { .head = "EPOCH" }, { .head = "FROM" }, { .head = "TO" }, { 0 } };
-    char name[SHARD_NAME_BYTES];
-    struct tool_table table;
+    static const struct tool_column columns[] = { { "ITEM", "item", NULL },
+        { "SHARD", "shard", NULL }, { "EPOCH", "epoch", NULL }, { "FROM", "from", NULL },
+        { "TO", "to", NULL }, { 0 } };
+    struct json_value *rows = json_make_array();
+    const char *before = "";
 
-    printf("\n");
-    tool_table_init(&table, bill->meta->admin, heads);
-    for (const struct rate_line *line = lines->lines; line < lines->lines + lines->line_count;
-         line++) {
-        if (!is_from_log(line) || (line > lines->lines && line[-1].item == line->item))
-            continue;
-        for (uint32_t i = 0; i < bill->hour.range_count; i++) {
-            const struct ledger_range *range = &bill->hour.ranges[i];
+    for (size_t i = 0; i < json_count(lines); i++) {
+        const char *item = json_get_text(json_at(lines, i), "item", "");
+        const struct json_value *ranges = json_get(json_at(lines, i), "ranges");
 
-            tool_table_cell(&table, "%s", rate_kind(line->item)->name);
-            tool_table_cell(&table, "%s", shard_name(bill, range->shard, name));
-            tool_table_cell(&table, "%" PRIu64, range->epoch);
-            tool_table_cell(
-                &table, "%" PRIu64, line->item == RATE_ELASTIC ? range->peak_from : range->from);
-            tool_table_cell(&table, "%" PRIu64, range->to);
+        for (size_t k = 0; k < json_count(ranges) && strcmp(item, before) != 0; k++) {
+            json_put_text(json_at(ranges, k), "item", item);
+            json_append(rows, json_share(json_at(ranges, k)));
         }
+        before = item;
     }
-    tool_table_print(&table);
+    printf("\n");
+    (void)tool_print(admin, columns, rows, NULL);
 }
 
-const char *cmd_bill_money(uint64_t billionths, char *out)
+static void total_print(uint64_t total, const struct json_value *sum, bool is_example)
 {
-    (void)text_format(out, BILL_MONEY_BYTES, "%" PRIu64 ".%09" PRIu64, billionths / RATE_MONEY,
-        billionths % RATE_MONEY);
-    size_t end = strlen(out);
-    while (out[end - 1] == '0' && out[end - 3] != '.')
-        out[--end] = 0;
-    return out;
+    char money[ADMIN_BILL_MONEY_BYTES];
+
+    printf("\ntotal %s %s%s\n", admin_bill_money(total, money), json_get_text(sum, "currency", ""),
+        is_example ? ", using example prices (see `tidectl bill prices`)" : "");
 }
 
 void cmd_bill_money_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
-    char money[BILL_MONEY_BYTES];
+    char money[ADMIN_BILL_MONEY_BYTES];
 
-    tool_table_cell(table, "%s", cmd_bill_money(json_get_u64(row, key, 0), money));
+    tool_table_cell(table, "%s", admin_bill_money(json_get_u64(row, key, 0), money));
 }
 
 static const struct tool_column columns[] = {
@@ -175,11 +166,10 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool with_ranges)
+static int bill_print(struct admin_bill *bill, const struct rate_bill *lines, bool with_ranges)
 {
     struct json_value *object = bill_json(bill, lines);
     struct admin *admin = bill->meta->admin;
-    char money[BILL_MONEY_BYTES];
 
     if (bill->silent_count > 0)
         tool_say(
@@ -192,18 +182,49 @@ static int bill_print(struct cmd_bill *bill, const struct rate_bill *lines, bool
     printf("%" PRIu64 " units sent, %" PRIu64 " received, peak %" PRIu64 " TPS\n\n",
         lines->usage.sent, lines->usage.delivered, lines->usage.peak);
     tool_print_table(admin, columns, json_get(object, "lines"));
-    printf("\ntotal %s %s%s\n", cmd_bill_money(rate_total(lines), money),
-        json_get_text(object, "currency", ""),
-        bill->hour.prices.head.is_example != 0
-            ? ", using example prices (see `tidectl bill prices`)"
-            : "");
+    total_print(rate_total(lines), object, bill->hour.prices.head.is_example != 0);
     if (with_ranges)
-        ranges_print(bill, lines);
+        ranges_print(admin, json_get(object, "lines"));
     json_release(object);
     return ADMIN_DONE;
 }
 
+static void list_print(
+    struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *object)
+{
+    static const struct tool_column hour_columns[] = { { "HOUR", "hour", NULL },
+        { "AMOUNT", "total", cmd_bill_money_cell }, { "CURRENCY", "currency", NULL },
+        { "CLOSED", "closed", NULL }, { 0 } };
+    const struct json_value *totals = json_get(object, "totals");
+
+    printf("instance %s, %s (UTC)\n\n", json_get_text(object, "instance", ""),
+        json_get_text(object, "period", ""));
+    if (json_count(totals) == 0) {
+        printf("The ledger has no hour of this period.\n");
+        return;
+    }
+    tool_print_table(admin, hour_columns, json_get(object, "hours"));
+    for (size_t i = 0; i < json_count(totals); i++)
+        total_print(json_get_u64(json_at(totals, i), "total", 0), json_at(totals, i),
+            json_get_bool(object, "examplePrices", false));
+}
+
 /* ---- verbs ----------------------------------------------------------------------------------- */
+
+static int list(struct admin *admin, const struct admin_args *args)
+{
+    struct json_value *result;
+    struct bytes csv;
+
+    if (!admin_args_has(args, "csv")) {
+        ADMIN_TRY(admin_command_run(admin, admin->command, args, &result));
+        return tool_print_result(admin, args, ADMIN_DONE, result, list_print);
+    }
+    ADMIN_TRY(admin_bill_csv(admin, args, &csv));
+    (void)fwrite(csv.base, 1, csv.size_bytes, stdout);
+    mem_free(admin->mem, (void *)(uintptr_t)csv.base);
+    return ADMIN_DONE;
+}
 
 static int not_retained(void)
 {
@@ -215,33 +236,28 @@ static int not_retained(void)
 static int show(struct admin *admin, const struct admin_args *args)
 {
     bool is_replay = strcmp(admin->command->verb, "replay") == 0;
-    struct cmd_bill *bill = NULL;
+    struct admin_bill *bill = NULL;
     struct rate_bill lines;
     uint32_t index = 0;
-    int code = choose(admin, args, &bill, &index);
 
-    if (code == ADMIN_DONE)
-        code = cmd_bill_look(bill, index);
-    if (code == ADMIN_DONE && is_replay)
-        code = cmd_bill_is_retained(bill) ? cmd_bill_replay(bill, &lines) : not_retained();
-    else if (code == ADMIN_DONE)
-        code = cmd_bill_booked(bill, &lines);
-    return code != ADMIN_DONE
-               ? code
-               : bill_print(bill, &lines, strcmp(admin->command->verb, "lines") == 0);
+    ADMIN_TRY(choose(admin, args, &bill, &index));
+    ADMIN_TRY(admin_bill_look(bill, index));
+    if (is_replay && !admin_bill_is_retained(bill))
+        return not_retained();
+    ADMIN_TRY(is_replay ? admin_bill_replay(bill, &lines) : admin_bill_booked(bill, &lines));
+    return bill_print(bill, &lines, strcmp(admin->command->verb, "lines") == 0);
 }
 
 /* Adds the hour to `differences` if the logs give something else. */
-static int compare(struct cmd_bill *bill, struct json_value *differences)
+static int compare(struct admin_bill *bill, struct json_value *differences)
 {
     struct rate_bill booked, again;
     char start[TEXT_TIME_BYTES];
-    int code = cmd_bill_booked(bill, &booked);
 
-    if (code == ADMIN_DONE)
-        code = cmd_bill_replay(bill, &again);
-    if (code != ADMIN_DONE || rate_is_same(&booked, &again))
-        return code;
+    ADMIN_TRY(admin_bill_booked(bill, &booked));
+    ADMIN_TRY(admin_bill_replay(bill, &again));
+    if (rate_is_same(&booked, &again))
+        return ADMIN_DONE;
     struct json_value *object = json_make_object();
     json_put(object, "ledger", bill_json(bill, &booked));
     json_put(object, "replay", bill_json(bill, &again));
@@ -259,7 +275,7 @@ static int verify(struct admin *admin, const struct admin_args *args)
 {
     bool is_one = admin_args_has(args, "hour");
     uint32_t last = 0, compared_count = 0, gone_count = 0;
-    struct cmd_bill *bill = NULL;
+    struct admin_bill *bill = NULL;
     int code = choose(admin, args, &bill, &last);
 
     if (code != ADMIN_DONE)
@@ -268,8 +284,8 @@ static int verify(struct admin *admin, const struct admin_args *args)
     json_put_bytes(object, "instance", bill->account.name);
     json_put(object, "differences", differences);
     for (uint32_t i = is_one ? last : 0; i <= last && code == ADMIN_DONE; i++) {
-        code = cmd_bill_look(bill, i);
-        if (code == ADMIN_DONE && !cmd_bill_is_retained(bill)) {
+        code = admin_bill_look(bill, i);
+        if (code == ADMIN_DONE && !admin_bill_is_retained(bill)) {
             gone_count++;
             code = is_one ? not_retained() : ADMIN_DONE;
         } else if (code == ADMIN_DONE) {
@@ -331,7 +347,7 @@ static struct json_value *prices_json(const struct rate_prices *prices)
 /* As a file that --set reads. */
 static void prices_print(const struct rate_prices *prices)
 {
-    char currency[4], money[BILL_MONEY_BYTES];
+    char currency[4], money[ADMIN_BILL_MONEY_BYTES];
 
     rate_currency(prices, currency);
     printf("item,from,to,price,free,currency,per\n");
@@ -342,7 +358,7 @@ static void prices_print(const struct rate_prices *prices)
         printf("%s,%" PRIu64 ",", kind->name, tier->from);
         if (tier_end(prices, i) != 0)
             printf("%" PRIu64, tier_end(prices, i));
-        printf(",%s,%" PRIu64 ",%s,%" PRIu64 " %s\n", cmd_bill_money(tier->price, money),
+        printf(",%s,%" PRIu64 ",%s,%" PRIu64 " %s\n", admin_bill_money(tier->price, money),
             tier->free, currency, kind->per, kind->unit);
     }
 }
@@ -366,19 +382,17 @@ static int prices_set(struct admin *admin, const char *path, struct admin_meta *
 {
     struct bill_buffer groups = { .mem = admin->mem };
     struct rate_prices prices = { 0 };
-    int code = cmd_bill_prices_read(admin, path, &prices);
 
-    if (code == ADMIN_DONE && !admin->is_dry_run)
-        code = admin_meta_open(admin, meta);
-    if (code == ADMIN_DONE && !admin->is_dry_run) {
+    ADMIN_TRY(cmd_bill_prices_read(admin, path, &prices));
+    if (!admin->is_dry_run) {
+        ADMIN_TRY(admin_meta_open(admin, meta));
         rate_prices_encode(&groups, &prices);
         struct meta_command command = { .type = META_BILL_PRICES,
             .payload = bill_buffer_bytes(&groups) };
-        code = admin_meta_submit(meta, &command, admin_deadline_ns(admin), "prices");
+        int code = admin_meta_submit(meta, &command, admin_deadline_ns(admin), "prices");
         bill_buffer_free(&groups);
+        ADMIN_TRY(code);
     }
-    if (code != ADMIN_DONE)
-        return code;
     if (tool_is_json())
         return tool_print_json(admin, prices_json(&prices));
     printf("# %svalid from the next hour\n", admin->is_dry_run ? "would be: " : "");
@@ -409,15 +423,11 @@ static int prices_show(struct admin *admin, const struct admin_args *args)
     if (admin_args_has(args, "set"))
         return prices_set(admin, admin_args_text(args, "set", ""), &meta);
     rate_example(now);
-    int code = admin_meta_open(admin, &meta);
-    if (code == ADMIN_DONE)
-        code = admin_meta_look(&meta, "prices");
-    if (code == ADMIN_DONE)
-        code =
-            cmd_bill_rows(&meta, (struct bill_keys){ LEDGER_PRICES, 0, ARRAY_COUNT(tables.prices) },
-                table_visit, &tables);
-    if (code != ADMIN_DONE || tables.status != STATUS_OK)
-        return code != ADMIN_DONE ? code : cmd_bill_unreadable(tables.status);
+    ADMIN_TRY(admin_meta_open(admin, &meta));
+    ADMIN_TRY(admin_meta_look(&meta, "prices"));
+    ADMIN_TRY(admin_bill_rows(&meta,
+        (struct bill_keys){ LEDGER_PRICES, 0, ARRAY_COUNT(tables.prices) }, table_visit, &tables));
+    ADMIN_TRY(admin_bill_report(admin, tables.status));
     if (tool_is_json()) {
         struct json_value *object = prices_json(now);
 
@@ -444,14 +454,6 @@ static const struct admin_flag hour_flags[] = {
     { 0 },
 };
 
-static const struct admin_flag period_flags[] = {
-    ADMIN_FLAG_INSTANCE,
-    ADMIN_FLAG(TEXT, "day", "DAY", "a day in UTC, such as 2026-12-18 (default: today)"),
-    ADMIN_FLAG(TEXT, "month", "MONTH", "a month in UTC, such as 2026-12"),
-    ADMIN_FLAG(BOOL, "csv", "", "print every line of every hour, and the total, as CSV"),
-    { 0 },
-};
-
 static const struct admin_flag price_flags[] = {
     ADMIN_FLAG(
         TEXT, "set", "FILE.csv", "set the price table from this file, valid from the next hour"),
@@ -462,10 +464,7 @@ const struct tool_command tool_cmd_bill[] = {
     TOOL_COMMAND(show, "bill", "show", "[--instance NAME] [--hour T]",
         "Show the bill for one hour (default: the current hour)", "tidectl bill show --hour last",
         hour_flags, 0, 0, .is_view = true),
-    TOOL_COMMAND(cmd_bill_list, "bill", "list",
-        "[--instance NAME] [--day DAY|--month MONTH] [--csv]",
-        "List the hours of a day or a month with their total",
-        "tidectl bill list --month 2026-12 --csv", period_flags, 0, 0, .is_view = true),
+    { &admin_bill_list, .run = list },
     TOOL_COMMAND(show, "bill", "lines", "[--instance NAME] [--hour T]",
         "Show an hour's bill and the log positions from which it was counted",
         "tidectl bill lines --hour -2h", hour_flags, 0, 0),

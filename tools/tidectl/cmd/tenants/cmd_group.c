@@ -1,32 +1,15 @@
-/* tidectl group: create, list, show, update, pause, resume, reset, delete. */
-#include <stdio.h>
-
-#include "net/proto/group_defaults.h"
-#include "tools/admin/admin_kind.h"
-#include "tools/admin/tenants/list_figures.h"
-#include "tools/admin/tenants/row_settings.h"
+/* Prints the results of `tidectl group`. */
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
 
-static struct json_value *group_json(const struct admin_view *view, const struct meta_row *row)
-{
-    struct json_value *object = json_make_object();
-    char fixed[ROW_SETTINGS_TEXT_BYTES];
+#include <inttypes.h>
+#include <stdio.h>
 
-    (void)view;
-    json_put_bytes(object, "group", row->group.name);
-    api_json_put_id(object, "id", row->group.id.value);
-    json_put_text(object, "order", row->group.fifo ? "fifo" : "concurrent");
-    json_put_u64(object, "maxAttempts", row->group.max_attempts);
-    json_put_text(object, "retry", row_settings_retry_text(&row->group, fixed));
-    if (row->group.fifo)
-        json_put_u64(object, "orderedRetryMs", group_retry_fixed_ms(&row->group));
-    json_put_u64(object, "maxRenewMs", row_settings_renew_ms(&row->group));
-    api_json_put_time(object, "created", row->group.created_ms);
-    json_put_u64(object, "maxReceiveTps", row->group.max_receive_tps);
-    json_put_text(object, "lite", row->group.is_lite_exclusive ? "exclusive" : "shared");
-    json_put_bool(object, "paused", row->group.is_paused);
-    return object;
-}
+#include "base/text.h"
+#include "tools/admin/tenants/admin_group.h"
+#include "tools/admin/tenants/row_settings.h"
+#include "tools/tidectl/cmd/cmd.h"
+
+#define CELL_BYTES 200u
 
 static void retry_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
@@ -52,205 +35,224 @@ static const struct tool_column list_columns[] = {
     { 0 },
 };
 
-static const struct admin_kind groups = { "group", META_TABLE_GROUP, true, group_json };
-
-/* This is not an error, because earlier versions accepted any policy for an ordered group. */
-static void say_if_retry_differs(const struct meta_group *group)
+void cmd_group_cell_age(struct tool_table *table, const struct json_value *row, const char *key)
 {
-    const struct meta_group used = { .retry = group_retry(group),
-        .retry_fixed_ms = group_retry_fixed_ms(group) };
-    char used_text[ROW_SETTINGS_TEXT_BYTES], stored_text[ROW_SETTINGS_TEXT_BYTES];
+    uint64_t ms = json_get_u64(row, key, 0), s = ms / 1000;
 
-    if (used.retry != group->retry || used.retry_fixed_ms != group->retry_fixed_ms)
-        tool_say("note: an ordered group retries at a fixed interval of 1 to 600 s, so this group "
-                 "uses %s instead of %s while it is ordered",
-            row_settings_retry_text(&used, used_text), row_settings_retry_text(group, stored_text));
+    if (ms < 1000)
+        tool_table_cell(table, "%.0" PRIu64 "%s", ms, ms > 0 ? "ms" : "");
+    else if (s < 60)
+        tool_table_cell(table, "%" PRIu64 "s", s);
+    else if (s < 3600)
+        tool_table_cell(table, "%" PRIu64 "m%02" PRIu64 "s", s / 60, s % 60);
+    else
+        tool_table_cell(table, "%" PRIu64 "h%02" PRIu64 "m", s / 3600, s / 60 % 60);
 }
 
-/* Earlier versions read `--max-renew 15m` as three hours. Repeating the command that created such a
- * group has to stay a success, not become a conflict. */
-static void keep_former_renewal(
-    const struct admin_meta *meta, const char *name, struct meta_group *wanted)
+/* Clients choose these texts, so they must not be able to control the terminal. */
+static char cleaned(char character)
 {
-    const struct meta_row *found =
-        admin_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, name);
-
-    if (wanted->max_renew_ms != ROW_SETTINGS_RENEW_MS_15_MINUTES || found == NULL ||
-        group_renew_ms(found->group.max_renew_ms) != GROUP_RENEW_MS_DEFAULT)
-        return;
-    wanted->max_renew_ms = GROUP_RENEW_MS_DEFAULT;
-    tool_say("note: group %s exists and keeps its renewal of 3h; `tidectl group update %s "
-             "--max-renew 15m` changes it",
-        name, name);
+    return character >= ' ' && character <= '~' ? character : (char)'?';
 }
 
-static bool has_setting(const struct admin_args *args)
+static void print_clean(const char *text)
 {
-    return admin_args_has(args, "order") || admin_args_has(args, "max-attempts") ||
-           admin_args_has(args, "retry") || admin_args_has(args, "max-renew") ||
-           admin_args_has(args, "lite") || admin_args_has(args, "max-receive-tps");
+    for (; *text != 0; text++)
+        putchar(cleaned(*text));
 }
 
-static int create(struct admin *admin, const struct admin_args *args)
+static void cell_clean(struct tool_table *table, char *text)
 {
-    struct meta_command command = { .type = META_GROUP_CREATE,
-        .row = row_settings_defaults(META_TABLE_GROUP) };
-
-    command.row.group.name = bytes_from_text(args->words[0]);
-    ADMIN_TRY(row_settings_read_flags(admin, row_settings_group, args, &command.row));
-    ADMIN_TRY(admin_kind_begin(admin, args, &groups));
-    command.row.group.instance = admin->service->instance.id;
-    keep_former_renewal(admin->service, args->words[0], &command.row.group);
-    int code = tool_print_change(admin->service, &groups, &command, args->words[0], "created");
-    if (code == ADMIN_DONE && admin_args_has(args, "retry"))
-        say_if_retry_differs(&command.row.group);
-    return code;
+    for (char *at = text; *at != 0; at++)
+        *at = cleaned(*at);
+    tool_table_cell(table, "%s", text);
 }
 
-/* update and delete: both send the row that is there. */
-static int change(struct admin *admin, const struct admin_args *args)
+static void cell_told(struct tool_table *table, const struct json_value *row, const char *key)
 {
-    bool is_update = strcmp(admin->command->verb, "update") == 0;
-    struct meta_command command = { .type = is_update ? META_GROUP_UPDATE : META_GROUP_DELETE };
-    bool was_ordered = command.row.group.fifo;
+    char text[NAME_BYTES_MAX + 1];
 
-    ADMIN_TRY(admin_kind_find(admin, args, &command.row));
-    if (is_update)
-        ADMIN_TRY(row_settings_read_flags(admin, row_settings_group, args, &command.row));
-    const struct meta_row *cluster =
-        admin_view_next(&admin->service->view, META_TABLE_CLUSTER, NULL);
-    bool is_reordered = command.row.group.fifo != was_ordered;
-    if (is_reordered && cluster != NULL && cluster->cluster.format < FORMAT_MESSAGING)
-        tool_say(
-            "note: a group's order can be changed only after `tidectl cluster upgrade finalize`");
-    const char *done = is_update ? "updated" : "deleted";
-    if (is_update && !has_setting(args)) { /* no error: earlier versions accepted it */
-        tool_say("note: no setting was given; `tidectl group update -h` lists them");
-        done = "unchanged";
+    (void)text_format(text, sizeof(text), "%s", json_get_text(row, key, ""));
+    cell_clean(table, text);
+}
+
+static void cell_subscriptions(
+    struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *list = json_get(row, key);
+    char text[CELL_BYTES] = "";
+
+    for (size_t i = 0; i < json_count(list); i++) {
+        size_t used = strlen(text);
+
+        if (!text_format(text + used, sizeof(text) - used, "%s%s (%s)", i == 0 ? "" : ", ",
+                json_get_text(json_at(list, i), "topic", "?"),
+                json_get_text(json_at(list, i), "filter", "?")))
+            memcpy(text + sizeof(text) - sizeof("..."), "...", sizeof("..."));
     }
-    int code = tool_print_change(admin->service, &groups, &command, args->words[0], done);
-    if (code == ADMIN_DONE && is_update && (is_reordered || admin_args_has(args, "retry")))
-        say_if_retry_differs(&command.row.group);
-    if (code == ADMIN_DONE && is_reordered)
-        tool_say("note: restart the group's push consumers; they choose between ordered and "
-                 "concurrent work when they start");
-    return code;
+    cell_clean(table, text);
 }
 
-static int pause_or_resume(struct admin *admin, const struct admin_args *args)
+static void print_duplicate(const struct json_value *member)
 {
-    bool is_pause = strcmp(admin->command->verb, "pause") == 0;
-    struct meta_command command = { .type = META_GROUP_UPDATE };
+    const struct json_value *addresses = json_get(member, "addresses");
 
-    ADMIN_TRY(admin_kind_find(admin, args, &command.row));
-    const char *done = command.row.group.is_paused == is_pause ? "unchanged"
-                       : is_pause                              ? "paused"
-                                                               : "resumed";
-    command.row.group.is_paused = is_pause;
-    int code = tool_print_change(admin->service, &groups, &command, args->words[0], done);
-    if (code == ADMIN_DONE && is_pause && !admin->is_dry_run)
-        tool_say("note: its consumers finish the messages that they already have. Retention "
-                 "continues to delete old messages, also unread ones");
-    return code;
+    printf("\nWarning: duplicate client id. Consumers on one or several hosts use the id\n");
+    print_clean(json_get_text(member, "clientId", "?"));
+    for (size_t i = 0; i < json_count(addresses); i++) {
+        printf("%s", i == 0 ? " (" : ", ");
+        print_clean(json_at_text(addresses, i, "?"));
+    }
+    printf("). They count as one member, so they\nconsume the same queues. Give each its own "
+           "instance name.\n");
+}
+
+static void print_classic_faults(const struct json_value *object)
+{
+    const struct json_value *members = json_get(object, "members");
+
+    if (json_get_bool(object, "subscriptionsDiffer", false))
+        printf("\nThe subscriptions of the classic members differ. Each queue belongs to one "
+               "member, so messages\ncan stay unread or be skipped. Give each application its own "
+               "group.\n");
+    for (size_t i = 0; i < json_count(members); i++) {
+        if (json_get_bool(json_at(members, i), "duplicate", false))
+            print_duplicate(json_at(members, i));
+    }
+}
+
+static void print_filters(const struct json_value *object)
+{
+    const struct json_value *topics = json_get(object, "differingFilters");
+
+    for (size_t i = 0; i < json_count(topics); i++) {
+        const struct json_value *filters = json_get(json_at(topics, i), "filters");
+
+        printf("\nThe members' filters for topic %s differ. A message waits for a member whose "
+               "filter matches it:\n",
+            json_get_text(json_at(topics, i), "topic", "?"));
+        for (size_t k = 0; k < json_count(filters); k++) {
+            const struct json_value *filter = json_at(filters, k);
+
+            printf("  %s ", json_get_text(filter, "filterType", "?"));
+            print_clean(json_get_text(filter, "filter", "?"));
+            printf(
+                "  (active for another %" PRIu64 " s)\n", json_get_u64(filter, "liveMs", 0) / 1000);
+        }
+    }
+}
+
+#define COUNT_COLUMNS                                                                              \
+    { "LAG", "lag", NULL }, { "IN FLIGHT", "inflight", NULL }, { "READY", "ready", NULL },         \
+        { "LAG AGE", "lagMs", cmd_group_cell_age },                                                \
+        { "IN FLIGHT AGE", "inflightMs", cmd_group_cell_age },                                     \
+    {                                                                                              \
+        "READY AGE", "readyMs", cmd_group_cell_age                                                 \
+    }
+
+static void print_group(
+    struct admin *admin, const struct admin_args *args, const struct json_value *object)
+{
+    static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL }, COUNT_COLUMNS,
+        { 0 } };
+    static const struct tool_column queue_columns[] = { { "QUEUE", "queue", NULL },
+        { "SHARD", "shard", NULL }, { "MIN", "minOffset", NULL }, { "CONSUMED", "consumed", NULL },
+        { "MAX", "maxOffset", NULL }, COUNT_COLUMNS, { 0 } };
+    static const struct tool_column member_columns[] = { { "MEMBER", "clientId", cell_told },
+        { "TYPE", "type", NULL }, { "ADDRESS", "address", cell_told },
+        { "LANGUAGE", "language", cell_told }, { "VERSION", "version", cell_told },
+        { "CONNECTED", "connected", NULL }, { "SILENT", "silentMs", cmd_group_cell_age },
+        { "SUBSCRIPTIONS", "subscriptions", cell_subscriptions }, { 0 } };
+    static const struct tool_column lock_columns[] = { { "LOCKED TOPIC", "topic", NULL },
+        { "QUEUE", "queue", NULL }, { "MEMBER", "clientId", cell_told },
+        { "EXPIRES IN", "expiresMs", cmd_group_cell_age }, { 0 } };
+    const struct json_value *topics = json_get(object, "topics"),
+                            *members = json_get(object, "members");
+    bool is_complete = json_get_bool(object, "complete", false);
+    bool with_queues = admin_args_has(args, "topic");
+
+    tool_print_table(admin, columns, object);
+    if (topics == NULL)
+        return;
+    printf("\n");
+    if (json_count(topics) > 0)
+        tool_print_table(admin, topic_columns, topics);
+    else if (is_complete)
+        printf("The group has not read %s yet.\n", with_queues ? "this topic" : "any topic");
+    for (size_t i = 0; with_queues && i < json_count(topics); i++) {
+        printf("\n");
+        tool_print_table(admin, queue_columns, json_get(json_at(topics, i), "queues"));
+    }
+    printf("\nDead letters: %" PRIu64 "\n\n", json_get_u64(object, "deadLetters", 0));
+    if (json_count(members) > 0)
+        tool_print_table(admin, member_columns, members);
+    else
+        printf("The group has no known members.\n");
+    if (json_count(json_get(object, "locks")) > 0) {
+        printf("\n");
+        tool_print_table(admin, lock_columns, json_get(object, "locks"));
+    }
+    print_classic_faults(object);
+    print_filters(object);
+    if (!is_complete)
+        printf("\nThis output is incomplete: some shards or nodes did not respond.\n");
 }
 
 /* Scripts read the table's columns, so a pause is told beside it. */
-static void say_if_paused(const struct meta_group *group)
+static void say_paused(const char *name)
 {
-    if (!group->is_paused || tool_is_json())
-        return;
     (void)fflush(stdout);
-    tool_say("note: group %.*s is paused, so its consumers get no messages until `tidectl group "
-             "resume`",
-        (int)group->name.size_bytes, (const char *)group->name.base);
+    tool_say(
+        "note: group %s is paused, so its consumers get no messages until `tidectl group resume`",
+        name);
 }
 
-static int list(struct admin *admin, const struct admin_args *args)
+static void print_list(
+    struct admin *admin, const struct admin_args *args, const struct json_value *groups)
 {
-    struct json_value *rows_json;
-
-    ADMIN_TRY(list_figures_list(admin, args, &rows_json));
-    (void)tool_print(
-        admin, admin_args_has(args, "settings") ? columns : list_columns, rows_json, NULL);
-    const struct meta_row **rows = admin_kind_sorted(
-        admin->service, META_TABLE_GROUP, args->word_count > 0 ? args->words[0] : NULL);
-    for (size_t i = 0; rows[i] != NULL; i++)
-        say_if_paused(&rows[i]->group);
-    mem_free(admin->mem, (void *)rows);
-    return ADMIN_DONE;
+    tool_print_table(admin, admin_args_has(args, "settings") ? columns : list_columns, groups);
+    for (size_t i = 0; i < json_count(groups); i++) {
+        if (json_get_bool(json_at(groups, i), "paused", false))
+            say_paused(json_get_text(json_at(groups, i), "group", ""));
+    }
 }
 
+/* The note on a pause comes first, and also if the operation fails. */
 static int show(struct admin *admin, const struct admin_args *args)
 {
+    struct json_value *result;
     struct meta_row row;
 
     ADMIN_TRY(admin_kind_find(admin, args, &row));
-    say_if_paused(&row.group);
-    return cmd_group_show(
-        admin, args, &row.group, columns, group_json(&admin->service->view, &row));
+    if (row.group.is_paused && !tool_is_json())
+        say_paused(args->words[0]);
+    int code = admin_command_run(admin, admin->command, args, &result);
+    return tool_print_result(admin, args, code, result, print_group);
 }
 
-static const struct admin_flag create_flags[] = {
-    ADMIN_FLAG(TEXT, "order", "ORDER", "delivery order: concurrent (default) or fifo", .choices = "concurrent|fifo"),
-    ADMIN_FLAG(NUMBER, "max-attempts", "N",
-        "deliveries before a message becomes a dead letter (default: 17)", .is_positive = true),
-    ADMIN_FLAG(TEXT, "retry", "HOW",
-        "retry schedule: ladder, exponential, or a delay such as fixed:10s (default: ladder; "
-        "fixed:3s for fifo)", .choices = "ladder|exponential|fixed:10s"),
-    ADMIN_FLAG(DURATION, "max-renew", "TIME",
-        "how long the server extends the invisible time of a push delivery (default: 3h)",
-        .is_positive = true),
-    ADMIN_FLAG(TEXT, "lite", "HOW",
-        "shared (default), or exclusive to allow only one subscriber per lite topic", .choices = "shared|exclusive"),
-    ADMIN_FLAG(
-        NUMBER, "max-receive-tps", "N", "limit on receives, in units per second; 0 means no limit"),
-    ADMIN_FLAG_INSTANCE,
-    { 0 },
-};
+static void print_reset(
+    struct admin *admin, const struct admin_args *args, const struct json_value *reset)
+{
+    static const struct tool_column reset_columns[] = { { "TOPIC", "topic", NULL },
+        { "QUEUES", "queueCount", NULL }, { "LAG BEFORE", "lagBefore", NULL },
+        { "LAG AFTER", "lag", NULL }, { 0 } };
 
-static const struct admin_flag show_flags[] = {
-    ADMIN_FLAG(TEXT, "topic", "NAME", "show only this topic, with one line for each queue",
-        .not_with = "settings"),
-    ADMIN_FLAG(BOOL, "settings", "", "show only the settings, without contacting the shards"),
-    ADMIN_FLAG(BOOL, "lag", "",
-        "wake the instance if it is asleep, and fail if a shard or node does not respond",
-        .not_with = "settings"),
-    ADMIN_FLAG_INSTANCE,
-    { 0 },
-};
-
-static const struct admin_flag reset_flags[] = {
-    ADMIN_FLAG(TEXT, "to", "WHERE",
-        "new position: earliest, latest, or a time such as 2026-12-18T12:00:00Z or -15m", .choices = "earliest|latest"),
-    ADMIN_FLAG(TEXT, "topic", "NAME",
-        "reset only this topic (default: all topics that the group has read)"),
-    ADMIN_FLAG_INSTANCE,
-    { 0 },
-};
+    printf("group %s %s reset to %s%s\n", args->words[0], admin->is_dry_run ? "would be" : "is",
+        json_get_text(reset, "to", ""),
+        json_get_bool(reset, "complete", false)
+            ? ""
+            : ", but not in all queues: run this command again");
+    tool_print_table(admin, reset_columns, json_get(reset, "topics"));
+}
 
 const struct tool_command tool_cmd_group[] = {
-    TOOL_COMMAND(create, "group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
-        "Create a consumer group, unless an identical one exists",
-        "tidectl group create billing --retry fixed:10s", create_flags, 1, 1),
-    TOOL_COMMAND(list, "group", "list", "[PATTERN]",
-        "List the consumer groups of an instance, with their lag", "tidectl group list 'billing*'",
-        admin_kind_figures_flags, 0, 1, .kind = &groups, .is_view = true),
-    TOOL_COMMAND(show, "group", "show", "NAME [--topic T]",
-        "Show a group's settings, lag and members", "tidectl group show billing --topic orders",
-        show_flags, 1, 1, .kind = &groups, .is_view = true),
-    TOOL_COMMAND(cmd_group_reset, "group", "reset", "NAME --to earliest|latest|TIME [--topic T]",
-        "Reset a group's offsets; its consumers can keep running",
-        "tidectl group reset billing --to -2h --dry-run", reset_flags, 1, 1, .kind = &groups),
-    TOOL_COMMAND(change, "group", "update", "NAME [--order O] [--max-attempts N] [--retry HOW]",
-        "Change a group's settings", "tidectl group update billing --max-attempts 5", create_flags,
-        1, 1, .kind = &groups),
-    TOOL_COMMAND(pause_or_resume, "group", "pause", "NAME",
-        "Stop delivering messages to a group; its consumers keep running",
-        "tidectl group pause billing", admin_kind_flags, 1, 1, .kind = &groups),
-    TOOL_COMMAND(pause_or_resume, "group", "resume", "NAME",
-        "Deliver messages to a paused group again", "tidectl group resume billing",
-        admin_kind_flags, 1, 1, .kind = &groups),
-    TOOL_COMMAND(change, "group", "delete", "NAME", "Delete a group and its offsets",
-        "tidectl group delete billing", admin_kind_flags, 1, 1, .kind = &groups),
+    { &admin_group_create, .print = tool_print_outcome },
+    { &admin_group_list, .print = print_list },
+    { &admin_group_show, .run = show },
+    { &admin_group_reset, .print = print_reset },
+    { &admin_group_update, .print = tool_print_outcome },
+    { &admin_group_pause, .print = tool_print_outcome },
+    { &admin_group_resume, .print = tool_print_outcome },
+    { &admin_group_delete, .print = tool_print_outcome },
     { 0 },
 };

@@ -8,26 +8,18 @@
 #include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_usable.h"
 #include "tools/admin/messages/message_from.h"
+#include "tools/admin/tenants/admin_instance.h"
 #include "tools/admin/tenants/capacity_text.h"
+#include "tools/admin/tenants/list_figures.h"
 #include "tools/admin/tenants/row_settings.h"
 #include "tools/dev/dev_first.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/tool_print.h"
 
 #define STORED_NS           1500000000u /* storage nodes report each second */
-#define WAKE_AGAIN_MS       20u
 #define FORMER_SHARDS       4u
 #define FORMER_REPLICAS     3u
 #define FORMER_RETENTION_MS (72ull * 3600 * 1000)
-
-/* Null unless `is_there`. */
-static void put_if(struct json_value *object, const char *key, uint64_t number, bool is_there)
-{
-    if (is_there)
-        json_put_u64(object, key, number);
-    else
-        json_put_text(object, key, NULL);
-}
 
 static struct json_value *instance_json(const struct admin_view *view, const struct meta_row *row)
 {
@@ -48,8 +40,8 @@ static struct json_value *instance_json(const struct admin_view *view, const str
     api_json_put_time(object, "created", instance->created_ms);
     json_put_text(object, "state", instance->is_asleep ? "asleep" : "awake");
     api_json_put_wanted(object, &instance->capacity);
-    put_if(
-        object, "maxStorageBytes", instance->max_storage_bytes, instance->max_storage_bytes != 0);
+    list_figures_put_count(
+        object, "maxStorageBytes", instance->max_storage_bytes != 0, instance->max_storage_bytes);
     json_put_bool(object, "storageFull", instance->is_full);
     json_put_bool(object, "storageReserveUsed", instance->is_reserve_used);
     api_json_put_classic(object, instance);
@@ -112,9 +104,10 @@ static void keep_former_defaults(const struct meta_instance *found, struct meta_
         wanted->retention_ms = FORMER_RETENTION_MS;
 }
 
-static int wanted_classic(struct admin *admin, const struct admin_args *args, struct meta_row *row)
+static int wanted_classic(
+    struct admin *admin, const struct admin_args *args, struct meta_command *command)
 {
-    struct meta_instance *instance = &row->instance;
+    struct meta_instance *instance = &command->row.instance;
     const char *name = admin_args_text(args, "broker-name", NULL);
     const char *creates = admin_args_text(args, "auto-create-topics", "false");
 
@@ -127,7 +120,7 @@ static int wanted_classic(struct admin *admin, const struct admin_args *args, st
             "invalid value \"%s\"", creates);
     instance->broker_name = name == NULL ? BYTES_NONE : bytes_from_text(name);
     instance->auto_create_topics = strcmp(creates, "true") == 0;
-    return row_settings_read_flags(admin, row_settings_instance, args, row);
+    return row_settings_read_flags(admin, row_settings_instance, args, command);
 }
 
 /* A script that predates these flags repeats its create without them, which is no conflict. */
@@ -144,15 +137,6 @@ static void keep_classic(
         wanted->max_pull_messages = found->max_pull_messages;
     if (!admin_args_has(args, "open-routes"))
         wanted->open_routes = found->open_routes;
-}
-
-static bool has_classic(const struct admin_args *args)
-{
-    for (const struct row_setting *at = row_settings_instance; at->flag != NULL; at++) {
-        if (admin_args_has(args, at->flag))
-            return true;
-    }
-    return admin_args_has(args, "broker-name") || admin_args_has(args, "auto-create-topics");
 }
 
 /* This is not an error, because the values are stored for a later change of the mode. */
@@ -183,7 +167,7 @@ static int create(struct admin *admin, const struct admin_args *args)
         return tool_fail(
             ADMIN_USAGE, "--replicas", "use 1, 2 or 3", "invalid value %" PRIu64, replicas);
     ADMIN_TRY(capacity_text_wanted(admin, args, 0, &instance->capacity));
-    ADMIN_TRY(wanted_classic(admin, args, &command.row));
+    ADMIN_TRY(wanted_classic(admin, args, &command));
     ADMIN_TRY(admin_meta_begin(admin, &meta));
     instance->name = bytes_from_text(args->words[0]);
     instance->shard_count = (uint32_t)u64_min(admin_args_number(args, "shards", 0), UINT32_MAX);
@@ -277,22 +261,17 @@ static int update(struct admin *admin, const struct admin_args *args)
     if (admin_args_number(args, "retention", 1) == 0) /* it would be read as "as it is" */
         return tool_fail(
             ADMIN_USAGE, "--retention", NULL, "the retention must be at least one minute");
-    if (command.row.instance.retention_ms == 0 && command.row.instance.max_storage_bytes == 0 &&
-        command.row.instance.max_delay_ms == 0 && !capacity_text_is_asked(args) &&
-        !has_classic(args))
+    if (!row_settings_has_any(admin, args))
         return tool_fail(ADMIN_USAGE, "instance", "tidectl instance update NAME --retention 24h",
             "give at least one setting to change");
-    int code = capacity_text_wanted(admin, args, CAPACITY_TPS_NONE, &command.row.instance.capacity);
+    ADMIN_TRY(capacity_text_wanted(admin, args, CAPACITY_TPS_NONE, &command.row.instance.capacity));
     command.row.instance.name = bytes_from_text(args->words[0]);
     command.position = admin_args_has(args, "auto-create-topics") ? META_SETS_AUTO_CREATE : 0;
-    if (code == ADMIN_DONE)
-        code = wanted_classic(admin, args, &command.row);
-    if (code == ADMIN_DONE)
-        code = admin_meta_open(admin, &meta);
-    if (code == ADMIN_DONE)
-        code = tool_print_change(&meta, &instances, &command, args->words[0], "updated");
-    if (code != ADMIN_DONE || admin->is_dry_run)
-        return code;
+    ADMIN_TRY(wanted_classic(admin, args, &command));
+    ADMIN_TRY(admin_meta_open(admin, &meta));
+    ADMIN_TRY(tool_print_change(&meta, &instances, &command, args->words[0], "updated"));
+    if (admin->is_dry_run)
+        return ADMIN_DONE;
     say_if_unused(args, &command.row.instance);
     if (admin_args_number(args, "max-storage", 0) != 0)
         say_if_full(&meta, &command.row.instance);
@@ -336,9 +315,10 @@ static int show(struct admin *admin, const struct admin_args *args)
     struct json_value *object = instance_json(&admin->service->view, &row);
 
     (void)args;
-    put_if(object, "storedBytes", stored.bytes, stored.is_known);
-    put_if(object, "storageLimitBytes", stored.limit_bytes, stored.limit_bytes != 0);
-    put_if(object, "deletedBytes", stored.deleted_bytes, stored.is_known);
+    list_figures_put_count(object, "storedBytes", stored.is_known, stored.bytes);
+    list_figures_put_count(
+        object, "storageLimitBytes", stored.limit_bytes != 0, stored.limit_bytes);
+    list_figures_put_count(object, "deletedBytes", stored.is_known, stored.deleted_bytes);
     int code = tool_print(admin, columns, object, NULL);
     if (tool_is_json())
         return code;
@@ -480,50 +460,6 @@ static int usage(struct admin *admin, const struct admin_args *args)
 
 /* ---- wake ------------------------------------------------------------------------------------ */
 
-static bool has_open_segment(const struct admin_view *view, const struct meta_shard *shard)
-{
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
-        if (row->segment.id.shard.value == shard->id.value &&
-            row->segment.id.epoch == shard->epoch && row->segment.state == META_SEGMENT_OPEN)
-            return true;
-    }
-    return false;
-}
-
-static const struct meta_shard *first_unserved(
-    const struct admin_view *view, struct instance_id instance)
-{
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next_of(view, META_TABLE_SHARD, instance, row)) != NULL) {
-        if (row->shard.is_asleep || !has_open_segment(view, &row->shard))
-            return &row->shard;
-    }
-    return NULL;
-}
-
-enum status cmd_instance_wake_up(
-    struct admin_meta *meta, struct instance_id instance, uint64_t deadline_ns)
-{
-    const struct meta_shard *shard;
-
-    while ((shard = first_unserved(&meta->view, instance)) != NULL) {
-        uint64_t again_ns = env_now_ns(meta->admin->env) + WAKE_AGAIN_MS * 1000000u;
-        struct admin_answer answer = { .status = STATUS_OK };
-
-        if (again_ns >= deadline_ns)
-            return STATUS_UNAVAILABLE;
-        if (shard->is_asleep)
-            admin_meta_call_id(meta, META_WAKE, shard->id.value, deadline_ns, &answer);
-        TRY(answer.status);
-        (void)admin_wait(meta->admin, again_ns);
-        TRY(admin_meta_view(meta, deadline_ns));
-    }
-    return STATUS_OK;
-}
-
 static int wake(struct admin *admin, const struct admin_args *args)
 {
     struct admin_meta *meta = admin->service;
@@ -533,7 +469,7 @@ static int wake(struct admin *admin, const struct admin_args *args)
                                                     : "woken";
     enum status status =
         meta->instance.is_asleep && !admin->is_dry_run
-            ? cmd_instance_wake_up(meta, meta->instance.id, admin_deadline_ns(admin))
+            ? admin_instance_wake(meta, meta->instance.id, admin_deadline_ns(admin))
             : STATUS_OK;
     if (status == STATUS_UNAVAILABLE)
         return tool_fail(ADMIN_UNREACHABLE, "instance",
@@ -672,15 +608,26 @@ static const struct admin_flag usage_flags[] = {
     { 0 },
 };
 
-#define BROKER_FLAGS                                                                               \
-    ADMIN_FLAG(TEXT, "delay-levels", "LIST",                                                       \
-        "delays of the levels that classic messages and retries use, such as 1s,30s,5m,1d; "       \
-        "default means Apache's 18 levels"),                                                       \
-        ADMIN_FLAG(TEXT, "max-pull-messages", "N",                                                 \
-            "most messages that a classic pull returns, 1 to 1024 (default: 32)"),                 \
-        ADMIN_FLAG(TEXT, "open-routes", "BOOL",                                                    \
-            "true: classic route queries need no credentials, as Go's pull consumer requires "     \
-            "(default: false)", .choices = "true|false")
+/* The flags that `create` and `update` share. Only the help of --spare-broker differs. */
+/* clang-format off */
+#define SETTING_FLAGS(spare_help) \
+    ADMIN_FLAG(SIZE, "max-storage", "SIZE", "storage limit, above which sends are refused; 0 " \
+        "means the default: half of the cluster's space if other instances store data"), \
+    ADMIN_FLAG(DURATION, "max-delay", "TIME", "longest delay of a DELAY message (default: 40d)"), \
+    ADMIN_FLAG(TEXT, "broker-name", "NAME", \
+        "broker name that classic clients see (default: the instance's name)"), \
+    ADMIN_FLAG(TEXT, "auto-create-topics", "BOOL", \
+        "true: a classic client's send creates a missing topic (default: false)", \
+        .choices = "true|false"), \
+    ADMIN_FLAG(TEXT, "spare-broker", "BOOL", spare_help, .choices = "true|false"), \
+    ADMIN_FLAG(TEXT, "delay-levels", "LIST", "delays of the levels that classic messages and " \
+        "retries use, such as 1s,30s,5m,1d; default means Apache's 18 levels"), \
+    ADMIN_FLAG(TEXT, "max-pull-messages", "N", \
+        "most messages that a classic pull returns, 1 to 1024 (default: 32)"), \
+    ADMIN_FLAG(TEXT, "open-routes", "BOOL", "true: classic route queries need no credentials, " \
+        "as Go's pull consumer requires (default: false)", .choices = "true|false"), \
+    CAPACITY_TEXT_FLAGS
+/* clang-format on */
 
 static const struct admin_flag flags[] = {
     ADMIN_FLAG(NUMBER, "shards", "N",
@@ -691,41 +638,22 @@ static const struct admin_flag flags[] = {
         "number of copies of the data, 1 to 3 (default: 3, from the setting default-replicas)"),
     ADMIN_FLAG(TEXT, "route", "KIND",
         "direct (default): clients connect to each compute node; access-point: only to their "
-        "endpoint, such as a load balancer", .choices = "direct|access-point"),
+        "endpoint, such as a load balancer",
+        .choices = "direct|access-point"),
     ADMIN_FLAG(DURATION, "retention", "TIME",
         "how long messages are kept (default: 72h, from the setting default-retention)",
         .is_positive = true),
-    ADMIN_FLAG(SIZE, "max-storage", "SIZE",
-        "storage limit, above which sends are refused; 0 means the default: half of the cluster's "
-        "space if other instances store data"),
-    ADMIN_FLAG(DURATION, "max-delay", "TIME", "longest delay of a DELAY message (default: 40d)"),
-    ADMIN_FLAG(TEXT, "broker-name", "NAME",
-        "broker name that classic clients see (default: the instance's name)"),
-    ADMIN_FLAG(TEXT, "auto-create-topics", "BOOL",
-        "true: a classic client's send creates a missing topic (default: false)", .choices = "true|false"),
-    ADMIN_FLAG(TEXT, "spare-broker", "BOOL",
+    SETTING_FLAGS(
         "true: classic producers can retry at a second broker (default: true; false in a local "
-        "cluster that was started with one compute node and without --elastic)", .choices = "true|false"),
-    BROKER_FLAGS,
-    CAPACITY_TEXT_FLAGS,
+        "cluster that was started with one compute node and without --elastic)"),
     { 0 },
 };
 
 static const struct admin_flag update_flags[] = {
     ADMIN_FLAG(DURATION, "retention", "TIME", "how long messages are kept"),
-    ADMIN_FLAG(SIZE, "max-storage", "SIZE",
-        "storage limit, above which sends are refused; 0 means the default: half of the cluster's "
-        "space if other instances store data"),
-    ADMIN_FLAG(DURATION, "max-delay", "TIME", "longest delay of a DELAY message (default: 40d)"),
-    ADMIN_FLAG(TEXT, "broker-name", "NAME",
-        "broker name that classic clients see (default: the instance's name)"),
-    ADMIN_FLAG(TEXT, "auto-create-topics", "BOOL",
-        "true: a classic client's send creates a missing topic (default: false)", .choices = "true|false"),
-    ADMIN_FLAG(TEXT, "spare-broker", "BOOL",
+    SETTING_FLAGS(
         "true: classic producers can retry at a second broker; false: they have only one; a change "
-        "doubles or halves their list of queues", .choices = "true|false"),
-    BROKER_FLAGS,
-    CAPACITY_TEXT_FLAGS,
+        "doubles or halves their list of queues"),
     { 0 },
 };
 

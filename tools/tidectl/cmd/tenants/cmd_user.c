@@ -1,27 +1,33 @@
-/* tidectl user: create, list, update, rotate, delete. A secret is shown once, when it is drawn. */
+/* Prints the results of `tidectl user` and `tidectl acl`, and handles the files with secret keys.
+ * `acl check` decides here, with the code and the rules that the compute nodes use. */
 #include <stdio.h>
 
 #include "base/text.h"
 #include "tools/admin/admin_usable.h"
-#include "tools/tidectl/cmd/tenants/cmd_acl.h"
+#include "tools/admin/tenants/admin_acl.h"
+#include "tools/admin/tenants/admin_user.h"
+#include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/tool_print.h"
 
+#define EXPLANATION_BYTES 1536
 #define SECRET_BYTES_MIN 8u
 
-static struct json_value *user_json(const struct admin_view *view, const struct meta_row *row)
+/* Shows an array of texts with commas between them. */
+static void list_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
-    struct json_value *object = json_make_object();
+    const struct json_value *array = json_get(row, key);
+    char text[ACCESS_NETWORKS_TEXT_BYTES] = "";
 
-    (void)view;
-    json_put_bytes(object, "accessKey", row->user.access_key);
-    if (row->user.secret_key.size_bytes > 0)
-        json_put_bytes(object, "secretKey", row->user.secret_key);
-    json_put_bool(object, "enabled", row->user.enabled);
-    json_put_bool(object, "admin", row->user.is_admin);
-    json_put_bool(object, "restricted", row->user.is_restricted);
-    json_put(object, "from", cmd_acl_networks_json(row->user.networks));
-    api_json_put_time(object, "created", row->user.created_ms);
-    return object;
+    for (size_t i = 0; i < json_count(array); i++) {
+        size_t used = strlen(text);
+
+        (void)text_format(text + used, sizeof(text) - used, "%s%s", i == 0 ? "" : ",",
+            json_at_text(array, i, ""));
+    }
+    tool_table_cell(table, "%s", text);
 }
+
+/* ---- users ----------------------------------------------------------------------------------- */
 
 static void yes_cell(struct tool_table *table, const struct json_value *row, const char *key)
 {
@@ -34,32 +40,9 @@ static const struct tool_column columns[] = {
     { "CREATED", "created", NULL },
     { "ADMIN", "admin", yes_cell },
     { "RESTRICTED", "restricted", yes_cell },
-    { "FROM", "from", cmd_acl_list_cell },
+    { "FROM", "from", list_cell },
     { 0 },
 };
-
-static const struct admin_kind users = { "user", META_TABLE_USER, true, user_json };
-
-/* An access key names one user of the whole cluster, so a command about a user of this instance
- * must not reach one of another. An enum admin_code. */
-static int check_owner(const struct admin_meta *meta, const char *what, const char *access_key,
-    enum meta_command_type type)
-{
-    const struct meta_row *row =
-        admin_view_find(&meta->view, META_TABLE_USER, (struct instance_id){ 0 }, access_key);
-    bool is_here = row != NULL && row->user.instance.value == meta->instance.id.value;
-
-    if (type == META_USER_CREATE && row != NULL)
-        return tool_fail(ADMIN_CONFLICT, what,
-            is_here ? "`tidectl user rotate` gives the user a new secret key"
-                    : "choose another access key",
-            is_here ? "the user already exists" : "the access key is in use in another instance");
-    if (type != META_USER_CREATE && !is_here)
-        return tool_fail(ADMIN_NOT_FOUND, what, "tidectl user list --instance NAME",
-            "instance %.*s has no such user", (int)meta->instance.name.size_bytes,
-            (const char *)meta->instance.name.base);
-    return ADMIN_DONE;
-}
 
 /* For --save, before there is a secret that could be lost. An enum admin_code. */
 static int save_check(const struct admin_meta *meta, struct bytes *endpoint)
@@ -133,63 +116,16 @@ static int secret_load(struct admin *admin, const char *path, char *out)
         NAME_BYTES_MAX);
 }
 
-/* `secret` is NULL where the operator has given it. */
-static int print_secret(struct admin *admin, const char *key, const char *secret, const char *done)
+static void print_secret(
+    struct admin *admin, const struct admin_args *args, const struct json_value *result)
 {
-    if (!tool_is_json()) {
-        printf("user %s %s\naccess key  %s\n", key, done, key);
-        if (secret != NULL)
-            printf("secret key  %s   (shown only now)\n", secret);
-        return ADMIN_DONE;
-    }
-    struct json_value *object = json_make_object();
-    json_put_text(object, "accessKey", key);
-    json_put_text(object, "secretKey", secret);
-    json_put_text(object, "outcome", done);
-    return tool_print_json(admin, object);
-}
+    const char *secret = json_get_text(result, "secretKey", NULL);
 
-static int change(struct admin *admin, const struct admin_args *args, enum meta_command_type type,
-    const char *done)
-{
-    struct meta_command command = { .type = type, .row = { .table = META_TABLE_USER } };
-    const char *key = args->words[0];
-    struct admin_meta *meta = admin->service;
-    char what[NAME_BYTES_MAX + 16], secret[NAME_BYTES_MAX + 1];
-    const bool has_secret = type == META_USER_CREATE || type == META_USER_ROTATE;
-    const bool is_saved = has_secret && admin_args_has(args, "save");
-    const char *file = has_secret ? admin_args_text(args, "secret-file", NULL) : NULL;
-    struct bytes endpoint = BYTES_NONE;
-    struct networks networks;
-
-    (void)text_format(what, sizeof(what), "user %s", key);
-    ADMIN_TRY(check_owner(meta, what, key, type));
-    if ((type == META_USER_CREATE || type == META_USER_ACCESS))
-        ADMIN_TRY(cmd_acl_read_networks(args, &networks, &command.row.user.networks));
-    if (is_saved)
-        ADMIN_TRY(save_check(meta, &endpoint));
-    if (file != NULL)
-        ADMIN_TRY(secret_load(admin, file, secret));
-    if (type == META_USER_ACCESS)
-        command.position = ACCESS_CHANGE_NETWORKS;
-    command.row.user.instance = meta->instance.id;
-    command.row.user.access_key = bytes_from_text(key);
-    command.row.user.is_admin =
-        (type == META_USER_CREATE || type == META_USER_UPDATE) && admin_args_has(args, "admin");
-    if (!has_secret || admin->is_dry_run)
-        return tool_print_change(meta, &users, &command, key, done);
-    if (file == NULL)
-        admin_secret_draw(admin, secret);
-    command.row.user.secret_key = bytes_from_text(secret);
-    ADMIN_TRY(admin_meta_submit(meta, &command, admin_deadline_ns(admin), what));
-    if (is_saved)
-        ADMIN_TRY(save(meta, endpoint, key, secret));
-    return print_secret(admin, key, file == NULL ? secret : NULL, done);
-}
-
-static int create(struct admin *admin, const struct admin_args *args)
-{
-    return change(admin, args, META_USER_CREATE, "created");
+    tool_print_outcome(admin, args, result);
+    if (!admin->is_dry_run)
+        printf("access key  %s\n", args->words[0]);
+    if (secret != NULL)
+        printf("secret key  %s   (shown only now)\n", secret);
 }
 
 static bool is_in_client_file(const struct admin *admin, const struct admin_args *args)
@@ -200,86 +136,171 @@ static bool is_in_client_file(const struct admin *admin, const struct admin_args
            bytes_equal_text(user->user.access_key, args->words[0]);
 }
 
-static int rotate(struct admin *admin, const struct admin_args *args)
+static int set_secret(struct admin *admin, const struct admin_args *args)
 {
-    bool is_left_stale = is_in_client_file(admin, args) && !admin_args_has(args, "save");
-    int code = change(admin, args, META_USER_ROTATE, "has a new secret");
+    const char *file = admin_args_text(args, "secret-file", NULL);
+    bool is_saved = admin_args_has(args, "save");
+    bool is_left_stale =
+        admin->command == &admin_user_rotate && !is_saved && is_in_client_file(admin, args);
+    char secret[NAME_BYTES_MAX + 1];
+    struct bytes endpoint = BYTES_NONE;
+    struct json_value *result;
 
-    if (code == ADMIN_DONE && is_left_stale)
+    ADMIN_TRY(admin_user_check(admin, args));
+    if (is_saved)
+        ADMIN_TRY(save_check(admin->service, &endpoint));
+    if (file != NULL)
+        ADMIN_TRY(secret_load(admin, file, secret));
+    ADMIN_TRY(admin_user_set_secret(admin, args, file != NULL ? secret : NULL, &result));
+    if (is_saved && !admin->is_dry_run)
+        ADMIN_TRY(save(
+            admin->service, endpoint, args->words[0], json_get_text(result, "secretKey", secret)));
+    if (is_left_stale)
         admin_usable_say_client(admin->service, false);
-    return code;
+    return tool_print_result(admin, args, ADMIN_DONE, result, print_secret);
 }
 
 static int remove_one(struct admin *admin, const struct admin_args *args)
 {
     bool is_left_stale = is_in_client_file(admin, args);
-    int code = change(admin, args, META_USER_DELETE, "deleted");
+    struct json_value *result;
 
-    if (code == ADMIN_DONE && is_left_stale)
+    ADMIN_TRY(admin_command_run(admin, admin->command, args, &result));
+    if (is_left_stale)
         admin_usable_say_client(admin->service, true);
-    return code;
+    return tool_print_result(admin, args, ADMIN_DONE, result, tool_print_outcome);
 }
-
-static int update(struct admin *admin, const struct admin_args *args)
-{
-    bool has_from = admin_args_has(args, "from");
-
-    if (admin_args_has(args, "admin") + admin_args_has(args, "no-admin") + has_from != 1)
-        return tool_fail(ADMIN_USAGE, "user update", "make one change with each command",
-            "give either --admin or --no-admin, or --from");
-    return change(admin, args, has_from ? META_USER_ACCESS : META_USER_UPDATE, "updated");
-}
-
-#define FLAG_SAVE                                                                                  \
-    ADMIN_FLAG(                                                                                    \
-        BOOL, "save", "", "save the credentials, so that `tidectl message` acts as this user")
-#define FLAG_SECRET_FILE                                                                           \
-    ADMIN_FLAG(TEXT, "secret-file", "FILE",                                                        \
-        "read the secret key from this file instead of generating one")
-#define FLAG_ADMIN                                                                                 \
-    ADMIN_FLAG(BOOL, "admin", "", "allow the user's clients to create and change topics and groups")
-#define FLAG_FROM                                                                                  \
-    ADMIN_FLAG(TEXT, "from", "CIDR,...",                                                           \
-        "let clients without credentials in these networks act as this user, or none")
-
-static const struct admin_flag create_flags[] = {
-    ADMIN_FLAG_INSTANCE,
-    FLAG_ADMIN,
-    FLAG_FROM,
-    FLAG_SECRET_FILE,
-    FLAG_SAVE,
-    { 0 },
-};
-
-static const struct admin_flag update_flags[] = {
-    ADMIN_FLAG_INSTANCE,
-    FLAG_ADMIN,
-    ADMIN_FLAG(BOOL, "no-admin", "", "remove the user's admin rights"),
-    FLAG_FROM,
-    { 0 },
-};
-
-static const struct admin_flag rotate_flags[] = {
-    ADMIN_FLAG_INSTANCE,
-    FLAG_SECRET_FILE,
-    FLAG_SAVE,
-    { 0 },
-};
 
 const struct tool_command tool_cmd_user[] = {
-    TOOL_COMMAND(create, "user", "create", "ACCESS_KEY", "Create a user and print its secret key",
-        "tidectl user create shop", create_flags, 1, 1, .kind = &users),
-    { &(const struct admin_command)ADMIN_COMMAND("user", "list", "[PATTERN]",
-          "List the users of an instance", "tidectl user list", admin_kind_flags, 0, 1,
-          .kind = &users, .is_view = true, .run = admin_kind_list),
-        .columns = columns },
-    TOOL_COMMAND(update, "user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...",
-        "Change a user's admin rights or its networks", "tidectl user update shop --admin",
-        update_flags, 1, 1, .kind = &users),
-    TOOL_COMMAND(rotate, "user", "rotate", "ACCESS_KEY",
-        "Replace a user's secret key and print the new one", "tidectl user rotate shop",
-        rotate_flags, 1, 1, .kind = &users),
-    TOOL_COMMAND(remove_one, "user", "delete", "ACCESS_KEY", "Delete a user",
-        "tidectl user delete shop", admin_kind_flags, 1, 1, .kind = &users),
+    { &admin_user_create, .run = set_secret },
+    { &admin_user_list, .columns = columns },
+    { &admin_user_update, .print = tool_print_outcome },
+    { &admin_user_rotate, .run = set_secret },
+    { &admin_user_delete, .run = remove_one },
+    { 0 },
+};
+
+/* ---- access rules ---------------------------------------------------------------------------- */
+
+static const struct tool_column rule_columns[] = {
+    { "USER", "user", NULL },
+    { "EFFECT", "effect", NULL },
+    { "RESOURCE", "resource", NULL },
+    { "PATTERN", "pattern", NULL },
+    { "ACTIONS", "actions", list_cell },
+    { "FROM", "from", list_cell },
+    { 0 },
+};
+
+static void print_change(
+    struct admin *admin, const struct admin_args *args, const struct json_value *result)
+{
+    const char *outcome = json_get_text(result, "outcome", "");
+    bool is_done = strcmp(outcome, "added") == 0 || strcmp(outcome, "removed") == 0;
+    char change[ADMIN_ACL_CHANGE_BYTES];
+
+    admin_acl_describe(admin, args, change);
+    printf("%suser %s %s\n", admin->is_dry_run ? "would be: " : "", args->words[0],
+        is_done || admin->is_dry_run ? change : outcome);
+}
+
+static int read_question(const struct admin_args *args, struct access_question *out)
+{
+    if (admin_args_has(args, "topic") == admin_args_has(args, "group"))
+        return tool_fail(ADMIN_USAGE, "acl check", NULL, "give either --topic or --group");
+    out->resource = admin_args_has(args, "group") ? ACCESS_GROUP : ACCESS_TOPIC;
+    const char *name = admin_args_text(args, access_resource_name(out->resource), "");
+    out->name = bytes_from_text(name);
+    if (access_pattern_fault(ACCESS_GROUP, out->name) != NULL || strchr(name, '*') != NULL)
+        return tool_fail(
+            ADMIN_USAGE, "acl check", NULL, "\"%s\" is not the name of a topic or a group", name);
+    if (access_actions_parse(admin_args_text(args, "action", ""), &out->actions) != STATUS_OK ||
+        (out->actions & (out->actions - 1)) != 0)
+        return tool_fail(ADMIN_USAGE, "--action", NULL, "give one of " ADMIN_ACL_ACTION_WORDS);
+    access_source_parse(admin_args_text(args, "from", ""), &out->source);
+    if (admin_args_has(args, "from") && !out->source.is_known)
+        return tool_fail(ADMIN_USAGE, "--from", NULL, "give the IP address of one client");
+    access_question_resolve(out);
+    return ADMIN_DONE;
+}
+
+/* Says why the question is allowed. */
+static void explain_allowed(
+    struct bytes rules, const struct access_question *question, char out[EXPLANATION_BYTES])
+{
+    (void)text_copy(out, EXPLANATION_BYTES, BYTES_LITERAL("the user is not restricted"));
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        char text[ACCESS_RULE_TEXT_BYTES];
+
+        if ((rule.actions & question->actions) == 0 || !access_rule_matches(&rule, question))
+            continue;
+        access_rule_format(&rule, text);
+        (void)text_format(out, EXPLANATION_BYTES, "by the rule \"%s\"", text);
+        return;
+    }
+}
+
+static bool depends_on_source(struct bytes rules, const struct access_question *question)
+{
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        bool has_networks = rule.networks.size_bytes > 0;
+
+        rule.networks = BYTES_NONE;
+        if (has_networks && (rule.actions & question->actions) != 0 &&
+            access_rule_matches(&rule, question))
+            return true;
+    }
+    return false;
+}
+
+static int check(struct admin *admin, const struct admin_args *args)
+{
+    struct access_question question = { .actions = 0 };
+    char reason[EXPLANATION_BYTES];
+    struct meta_row row;
+
+    ADMIN_TRY(read_question(args, &question));
+    ADMIN_TRY(admin_kind_find(admin, args, &row));
+    const struct access_policy policy = { row.user.rules, row.user.is_restricted,
+        row.user.is_admin };
+    bool is_allowed = access_policy_allows(&policy, question);
+    if (is_allowed)
+        explain_allowed(policy.rules, &question, reason);
+    else
+        access_policy_explain(&policy, question, args->words[0],
+            admin_args_text(args, "instance", "default"), reason, sizeof(reason));
+    if (!question.source.is_known && depends_on_source(policy.rules, &question))
+        tool_say("note: this result is for a client outside the networks that the rules name; "
+                 "check a client's address with --from");
+    if (tool_is_json()) {
+        struct json_value *object = json_make_object();
+
+        json_put_bool(object, "allowed", is_allowed);
+        json_put_text(object, "reason", reason);
+        (void)tool_print_json(admin, object);
+    } else {
+        printf("%s: %s\n", is_allowed ? "allowed" : "denied", reason);
+    }
+    return is_allowed ? ADMIN_DONE : ADMIN_CHECK_FAILED;
+}
+
+static const struct admin_flag check_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(TEXT, "topic", "NAME", "name of the topic"),
+    ADMIN_FLAG(TEXT, "group", "NAME", "name of the group"),
+    ADMIN_FLAG(TEXT, "action", "ACTION", "one of " ADMIN_ACL_ACTION_WORDS,
+        .choices = "pub|sub|get|create|update|delete"),
+    ADMIN_FLAG(TEXT, "from", "ADDRESS", "IP address of the client"),
+    { 0 },
+};
+
+const struct tool_command tool_cmd_acl[] = {
+    { &admin_acl_grant, .print = print_change },
+    { &admin_acl_revoke, .print = print_change },
+    { &admin_acl_list, .columns = rule_columns },
+    TOOL_COMMAND(check, "acl", "check", "USER --topic|--group NAME --action ACTION",
+        "Check whether a user has a right, and say why",
+        "tidectl acl check shop --topic orders --action pub", check_flags, 1, 1,
+        .kind = &admin_user_kind),
     { 0 },
 };

@@ -106,7 +106,7 @@ static void print_sums(struct admin *admin, const struct outcome *outcome)
 {
     const struct whatif_bill *bill = &outcome->bill;
     struct json_value *sums = json_make_array();
-    char money[BILL_MONEY_BYTES], currency[4];
+    char money[ADMIN_BILL_MONEY_BYTES], currency[4];
 
     printf("\nsends: %" PRIu64 " units admitted, %" PRIu64 " throttled\n", outcome->sent,
         outcome->throttled_sent);
@@ -121,7 +121,7 @@ static void print_sums(struct admin *admin, const struct outcome *outcome)
     (void)tool_print(admin, sum_columns, sums, NULL);
     rate_currency(&bill->prices, currency);
     printf("\nestimated bill for this traffic: %s %s for %" PRIu64 " h%s\n",
-        cmd_bill_money(bill->total, money), currency, bill->hour_count,
+        admin_bill_money(bill->total, money), currency, bill->hour_count,
         bill->prices.head.is_example != 0
             ? ", using example prices (set your own with --prices FILE.csv)"
             : "");
@@ -156,15 +156,12 @@ static int run(struct admin *admin, const struct admin_args *args)
     struct rate_prices prices;
     struct capacity wanted;
     char why[ELASTIC_WHY_BYTES];
-    int code = capacity_text_wanted(admin, args, CAPACITY_TPS_NONE, &wanted);
 
+    ADMIN_TRY(capacity_text_wanted(admin, args, CAPACITY_TPS_NONE, &wanted));
     rate_example(&prices);
-    if (code == ADMIN_DONE && admin_args_has(args, "prices"))
-        code = cmd_bill_prices_read(admin, admin_args_text(args, "prices", ""), &prices);
-    if (code == ADMIN_DONE)
-        code = load_file(admin, args->words[0], &load);
-    if (code != ADMIN_DONE)
-        return code;
+    if (admin_args_has(args, "prices"))
+        ADMIN_TRY(cmd_bill_prices_read(admin, admin_args_text(args, "prices", ""), &prices));
+    ADMIN_TRY(load_file(admin, args->words[0], &load));
     struct capacity capacity = load.recorded; /* no threshold yet: it begins at the lossless one */
     if (!elastic_specify(&rules, &wanted, &capacity, why))
         return tool_fail(ADMIN_USAGE, "whatif run", NULL, "%s", why);
@@ -174,7 +171,7 @@ static int run(struct admin *admin, const struct admin_args *args)
         .seconds = json_make_array(), .history = json_make_array(), .bill.prices = prices
     };
     replay(&load, &capacity, &outcome);
-    code = tool_print_with_history(admin, columns, outcome_json(&capacity, &outcome));
+    int code = tool_print_with_history(admin, columns, outcome_json(&capacity, &outcome));
     if (!tool_is_json())
         print_sums(admin, &outcome);
     return code;

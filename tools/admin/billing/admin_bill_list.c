@@ -1,16 +1,19 @@
-/* tidectl bill list: the hours of a day or a month in UTC, and their sums. An hour belongs to the
+/* Lists the hours of a day or a month in UTC, and their sums. An hour belongs to the
  * period in which it begins. Amounts in different currencies are never added. */
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 
+#include "base/assert.h"
 #include "base/text.h"
+#include "tools/admin/billing/admin_bill.h"
 #include "tools/admin/messages/message_from.h"
-#include "tools/tidectl/cmd/tenants/cmd_bill.h"
 
 #define DAY_MS         UINT64_C(86400000)
 #define DAY_BYTES      10u /* 2026-12-18 */
 #define MONTH_BYTES    7u
 #define MONTH_DAYS_MAX 31u
+#define PIECE_BYTES    256u /* of what is added to a CSV text at once */
 
 struct period {
     char name[DAY_BYTES + 1];
@@ -32,7 +35,7 @@ static int period_parse(struct admin *admin, const struct admin_args *args, stru
     struct message_from from;
 
     if (is_month && admin_args_has(args, "day"))
-        return tool_fail(ADMIN_USAGE, "bill list", NULL, "give either --day or --month");
+        return admin_fail(admin, ADMIN_USAGE, "bill list", NULL, "give either --day or --month");
     text_time(env_wall_ms(admin->env), today);
     today[DAY_BYTES] = 0;
     const char *text = admin_args_text(args, is_month ? "month" : "day", today);
@@ -41,7 +44,7 @@ static int period_parse(struct admin *admin, const struct admin_args *args, stru
     if (strlen(text) != (is_month ? MONTH_BYTES : DAY_BYTES) ||
         message_from_parse(start, 0, &from) != STATUS_OK || from.kind != MESSAGE_FROM_TIME ||
         !is_in(out, from.value))
-        return tool_fail(ADMIN_USAGE, is_month ? "--month" : "--day",
+        return admin_fail(admin, ADMIN_USAGE, is_month ? "--month" : "--day",
             is_month ? "write it as 2026-12" : "write it as 2026-12-18", "\"%s\" is not a %s", text,
             is_month ? "month" : "day");
     out->from_ms = out->to_ms = from.value;
@@ -66,44 +69,37 @@ static void booked_visit(void *context, uint64_t key, struct bytes row)
 }
 
 static int hour_append(
-    struct cmd_bill *bill, uint32_t index, struct booked *booked, struct json_value *hours)
+    struct admin_bill *bill, uint32_t index, struct booked *booked, struct json_value *hours)
 {
     uint64_t key = ledger_key(bill->instance, bill->hour.head.seq);
-    int code = cmd_bill_look(bill, index);
-    struct rate_bill lines = bill->draft;
 
-    if (code == ADMIN_DONE && json_count(hours) == 0) {
+    ADMIN_TRY(admin_bill_look(bill, index));
+    if (json_count(hours) == 0) {
         booked->first_key = key;
-        code = cmd_bill_rows(bill->meta,
+        ADMIN_TRY(admin_bill_rows(bill->meta,
             (struct bill_keys){ LEDGER_BILL, key, key + bill->hour_count - index }, booked_visit,
-            booked);
+            booked));
     }
-    if (code != ADMIN_DONE)
-        return code;
-    if (bill->is_closed) {
-        enum status status = key - booked->first_key < ARRAY_COUNT(booked->rows)
-                                 ? ledger_bill_decode(booked->rows[key - booked->first_key], &lines)
-                                 : STATUS_INVALID;
-
-        if (status != STATUS_OK)
-            return cmd_bill_unreadable(status);
-    }
+    struct rate_bill lines = bill->draft;
+    if (bill->is_closed)
+        ADMIN_TRY(admin_bill_report(bill->meta->admin,
+            key - booked->first_key < ARRAY_COUNT(booked->rows)
+                ? ledger_bill_decode(booked->rows[key - booked->first_key], &lines)
+                : STATUS_INVALID));
     json_append(hours,
         api_json_bill(&bill->account, &bill->hour, &lines, bill->is_closed, bill->silent_count));
     return ADMIN_DONE;
 }
 
-static int hours_read(struct cmd_bill *bill, const struct period *period, struct json_value *hours)
+static int hours_read(
+    struct admin_bill *bill, const struct period *period, struct json_value *hours)
 {
     struct booked *booked = (struct booked *)mem_alloc(bill->meta->admin->mem, sizeof(*booked));
     int code = ADMIN_DONE;
 
     for (uint32_t i = 0; i < bill->hour_count && code == ADMIN_DONE; i++) {
-        enum status status = ledger_hour_decode(bill->hours[i], &bill->hour);
-
-        if (status != STATUS_OK)
-            code = cmd_bill_unreadable(status);
-        else if (is_in(period, bill->hour.head.start_ms))
+        code = admin_bill_decode(bill, i);
+        if (code == ADMIN_DONE && is_in(period, bill->hour.head.start_ms))
             code = hour_append(bill, i, booked, hours);
     }
     mem_free(bill->meta->admin->mem, booked);
@@ -169,100 +165,133 @@ static void put_sums(struct json_value *object, const struct json_value *hours, 
     json_put(object, "items", items);
 }
 
-/* ---- printing -------------------------------------------------------------------------------- */
+static int list(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    struct period period = { .name = "" };
+    struct admin_bill *bill;
+
+    ADMIN_TRY(period_parse(admin, args, &period));
+    struct json_value *hours = json_make_array();
+    int code = admin_bill_open(admin, args, &bill);
+    if (code == ADMIN_DONE)
+        code = hours_read(bill, &period, hours);
+    if (code == ADMIN_DONE) {
+        *out = json_make_object();
+        json_put_bytes(*out, "instance", bill->account.name);
+        json_put_text(*out, "period", period.name);
+        api_json_put_time(*out, "from", period.from_ms);
+        api_json_put_time(*out, "to", period.to_ms);
+        put_sums(*out, hours, period.to_ms <= env_wall_ms(admin->env));
+        json_put(*out, "hours", json_share(hours));
+    }
+    json_release(hours);
+    mem_free(admin->mem, bill);
+    return code;
+}
+
+static const struct admin_flag period_flags[] = {
+    ADMIN_FLAG_INSTANCE,
+    ADMIN_FLAG(
+        TEXT, "day", "DAY", "a day in UTC, such as 2026-12-18 (default: today)", .is_http = true),
+    ADMIN_FLAG(TEXT, "month", "MONTH", "a month in UTC, such as 2026-12", .is_http = true),
+    ADMIN_FLAG(BOOL, "csv", "", "print every line of every hour, and the total, as CSV"),
+    { 0 },
+};
+
+const struct admin_command admin_bill_list = ADMIN_COMMAND("bill", "list",
+    "[--instance NAME] [--day DAY|--month MONTH] [--csv]",
+    "List the hours of a day or a month with their total",
+    "tidectl bill list --month 2026-12 --csv", period_flags, 0, 0, .is_view = true, .run = list);
+
+/* ---- CSV ------------------------------------------------------------------------------------- */
+
+const char *admin_bill_money(uint64_t billionths, char *out)
+{
+    (void)text_format(out, ADMIN_BILL_MONEY_BYTES, "%" PRIu64 ".%09" PRIu64,
+        billionths / RATE_MONEY, billionths % RATE_MONEY);
+    size_t end = strlen(out);
+    while (out[end - 1] == '0' && out[end - 3] != '.')
+        out[--end] = 0;
+    return out;
+}
+
+struct csv {
+    struct mem *mem;
+    char *text;
+    size_t used_bytes, space_bytes;
+};
+
+static PRINTF_LIKE(2, 3) void csv_add(struct csv *csv, const char *format, ...)
+{
+    va_list values;
+
+    if (csv->space_bytes - csv->used_bytes < PIECE_BYTES) {
+        csv->space_bytes = 2 * csv->space_bytes + PIECE_BYTES;
+        csv->text = (char *)mem_realloc(csv->mem, csv->text, csv->space_bytes);
+    }
+    va_start(values, format);
+    size_t size_bytes = (size_t)vsnprintf(csv->text + csv->used_bytes, PIECE_BYTES, format, values);
+    va_end(values);
+    ASSERT(size_bytes < PIECE_BYTES);
+    csv->used_bytes += size_bytes;
+}
 
 /* A spreadsheet takes a cell that begins with one of these characters for a formula, even in
  * quotes. An apostrophe before it makes it a text. */
-static void csv_text(const struct json_value *object, const char *key)
+static void csv_text(struct csv *csv, const struct json_value *object, const char *key)
 {
     const char *text = json_get_text(object, key, "");
 
-    printf("\"%s", text[0] != 0 && strchr("=+-@\t\r", text[0]) != NULL ? "'" : "");
+    csv_add(csv, "\"%s", text[0] != 0 && strchr("=+-@\t\r", text[0]) != NULL ? "'" : "");
     for (; *text != 0; text++)
-        printf("%s%c", *text == '"' ? "\"" : "", *text);
-    printf("\",");
+        csv_add(csv, "%s%c", *text == '"' ? "\"" : "", *text);
+    csv_add(csv, "\",");
 }
 
-static void csv_print(const struct json_value *object)
+static void csv_write(struct csv *csv, const struct json_value *object)
 {
     const struct json_value *hours = json_get(object, "hours");
     const struct json_value *totals = json_get(object, "totals");
-    char price[BILL_MONEY_BYTES], amount[BILL_MONEY_BYTES];
+    char price[ADMIN_BILL_MONEY_BYTES], amount[ADMIN_BILL_MONEY_BYTES];
 
-    printf("instance,hour,item,unit,currency,quantity,unit_price,per,amount,closed\r\n");
+    csv_add(csv, "instance,hour,item,unit,currency,quantity,unit_price,per,amount,closed\r\n");
     for (size_t i = 0; i < json_count(hours); i++) {
         const struct json_value *hour = json_at(hours, i), *lines = json_get(hour, "lines");
 
         for (size_t k = 0; k < json_count(lines); k++) {
             const struct json_value *line = json_at(lines, k);
 
-            csv_text(object, "instance");
-            csv_text(hour, "hour");
-            csv_text(line, "item");
-            csv_text(line, "unit");
-            csv_text(hour, "currency");
-            printf("%" PRIu64 ",%s,%" PRIu64 ",%s,%s\r\n", json_get_u64(line, "quantity", 0),
-                cmd_bill_money(json_get_u64(line, "unitPrice", 0), price),
+            csv_text(csv, object, "instance");
+            csv_text(csv, hour, "hour");
+            csv_text(csv, line, "item");
+            csv_text(csv, line, "unit");
+            csv_text(csv, hour, "currency");
+            csv_add(csv, "%" PRIu64 ",%s,%" PRIu64 ",%s,%s\r\n", json_get_u64(line, "quantity", 0),
+                admin_bill_money(json_get_u64(line, "unitPrice", 0), price),
                 json_get_u64(line, "per", 0),
-                cmd_bill_money(json_get_u64(line, "amount", 0), amount),
+                admin_bill_money(json_get_u64(line, "amount", 0), amount),
                 json_get_bool(hour, "closed", false) ? "true" : "false");
         }
     }
     for (size_t i = 0; i < json_count(totals); i++) {
-        csv_text(object, "instance");
-        csv_text(object, "period");
-        printf("\"total\",,");
-        csv_text(json_at(totals, i), "currency");
-        printf(",,,%s,%s\r\n", cmd_bill_money(json_get_u64(json_at(totals, i), "total", 0), amount),
+        csv_text(csv, object, "instance");
+        csv_text(csv, object, "period");
+        csv_add(csv, "\"total\",,");
+        csv_text(csv, json_at(totals, i), "currency");
+        csv_add(csv, ",,,%s,%s\r\n",
+            admin_bill_money(json_get_u64(json_at(totals, i), "total", 0), amount),
             json_get_bool(object, "closed", false) ? "true" : "false");
     }
 }
 
-static void table_print(struct admin *admin, const struct json_value *object)
+int admin_bill_csv(struct admin *admin, const struct admin_args *args, struct bytes *out)
 {
-    static const struct tool_column columns[] = { { "HOUR", "hour", NULL },
-        { "AMOUNT", "total", cmd_bill_money_cell }, { "CURRENCY", "currency", NULL },
-        { "CLOSED", "closed", NULL }, { 0 } };
-    const struct json_value *totals = json_get(object, "totals");
-    char money[BILL_MONEY_BYTES];
+    struct csv csv = { .mem = admin->mem };
+    struct json_value *result;
 
-    printf("instance %s, %s (UTC)\n\n", json_get_text(object, "instance", ""),
-        json_get_text(object, "period", ""));
-    if (json_count(totals) == 0) {
-        printf("The ledger has no hour of this period.\n");
-        return;
-    }
-    tool_print_table(admin, columns, json_get(object, "hours"));
-    for (size_t i = 0; i < json_count(totals); i++)
-        printf("\ntotal %s %s%s\n",
-            cmd_bill_money(json_get_u64(json_at(totals, i), "total", 0), money),
-            json_get_text(json_at(totals, i), "currency", ""),
-            json_get_bool(object, "examplePrices", false)
-                ? ", using example prices (see `tidectl bill prices`)"
-                : "");
-}
-
-int cmd_bill_list(struct admin *admin, const struct admin_args *args)
-{
-    struct period period = { .name = "" };
-    struct cmd_bill *bill = NULL;
-
-    ADMIN_TRY(period_parse(admin, args, &period));
-    ADMIN_TRY(cmd_bill_open(admin, args, &bill));
-    struct json_value *object = json_make_object(), *hours = json_make_array();
-    int code = hours_read(bill, &period, hours);
-    json_put_bytes(object, "instance", bill->account.name);
-    json_put_text(object, "period", period.name);
-    api_json_put_time(object, "from", period.from_ms);
-    api_json_put_time(object, "to", period.to_ms);
-    put_sums(object, hours, period.to_ms <= env_wall_ms(admin->env));
-    json_put(object, "hours", hours);
-    if (code == ADMIN_DONE && admin_args_has(args, "csv"))
-        csv_print(object);
-    else if (code == ADMIN_DONE && tool_is_json())
-        return tool_print_json(admin, object);
-    else if (code == ADMIN_DONE)
-        table_print(admin, object);
-    json_release(object);
-    return code;
+    ADMIN_TRY(admin_command_run(admin, &admin_bill_list, args, &result));
+    csv_write(&csv, result);
+    json_release(result);
+    *out = bytes_make(csv.text, csv.used_bytes);
+    return ADMIN_DONE;
 }

@@ -8,33 +8,34 @@
 #include "meta/billing/core/tallies.h"
 #include "net/proto/sleep.h"
 #include "net/proto/storage_rpc.h"
-#include "tools/admin/admin_kind.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/cmd/tenants/cmd_bill.h"
+#include "tools/admin/billing/admin_bill.h"
+#include "tools/admin/tenants/admin_instance.h"
 
 #define CALL_MS  3000u
 #define AGAIN_MS 200u
 #define READ_BYTES (1u << 20)
 #define TRIES_MAX  3u /* rounds over all replicas, with a newer view each */
 
-int cmd_bill_unreadable(enum status status)
+int admin_bill_report(struct admin *admin, enum status status)
 {
+    if (status == STATUS_OK)
+        return ADMIN_DONE;
     if (status == STATUS_VERSION)
-        return tool_fail(ADMIN_FAILED, "bill", "use the tidectl of that version",
+        return admin_fail(admin, ADMIN_FAILED, "bill", "use the tidectl of that version",
             "a later version of TideMQ wrote the ledger");
-    return tool_fail(
-        ADMIN_FAILED, "bill", NULL, "the ledger cannot be read: %s", status_text(status));
+    return admin_fail(
+        admin, ADMIN_FAILED, "bill", NULL, "the ledger cannot be read: %s", status_text(status));
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
-int cmd_bill_rows(struct admin_meta *meta, struct bill_keys keys,
+int admin_bill_rows(struct admin_meta *meta, struct bill_keys keys,
     void (*visit)(void *context, uint64_t key, struct bytes row), void *context)
 {
     const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
 
     if (cluster != NULL && cluster->cluster.format < BILL_FORMAT)
-        return tool_fail(ADMIN_FAILED, "bill",
+        return admin_fail(meta->admin, ADMIN_FAILED, "bill",
             "upgrade all nodes; the format then rises automatically",
             "billing needs format %u and the cluster is at %u", BILL_FORMAT,
             cluster->cluster.format);
@@ -55,7 +56,7 @@ int cmd_bill_rows(struct admin_meta *meta, struct bill_keys keys,
             if (BILL_TAKE(&in, BILL_KEYS, found) != STATUS_OK || found.first < keys.first ||
                 found.first >= keys.end ||
                 bill_take_text(&in, BILL_ROW_BYTES_MAX, &row) != STATUS_OK)
-                return cmd_bill_unreadable(STATUS_INVALID);
+                return admin_bill_report(meta->admin, STATUS_INVALID);
             visit(context, found.first, row);
         }
     }
@@ -63,7 +64,7 @@ int cmd_bill_rows(struct admin_meta *meta, struct bill_keys keys,
 }
 
 /* Nobody waits for a node that is known to be gone. */
-static MUST_USE enum status node_call(struct cmd_bill *bill, struct uuid uuid, uint16_t method,
+static MUST_USE enum status node_call(struct admin_bill *bill, struct uuid uuid, uint16_t method,
     struct bytes payload, struct bytes *answer)
 {
     const struct meta_node *node = admin_view_node(&bill->meta->view, uuid);
@@ -76,7 +77,7 @@ static MUST_USE enum status node_call(struct cmd_bill *bill, struct uuid uuid, u
 /* ---- the books ------------------------------------------------------------------------------- */
 
 struct search {
-    struct cmd_bill *bill;
+    struct admin_bill *bill;
     const char *name;
     struct bytes row;
 };
@@ -96,7 +97,7 @@ static void account_visit(void *context, uint64_t key, struct bytes row)
 /* Hours that began after the account was read are left out. */
 static void hour_visit(void *context, uint64_t key, struct bytes row)
 {
-    struct cmd_bill *bill = (struct cmd_bill *)context;
+    struct admin_bill *bill = (struct admin_bill *)context;
 
     (void)key;
     if (bill->hour_count < ARRAY_COUNT(bill->hours))
@@ -104,7 +105,7 @@ static void hour_visit(void *context, uint64_t key, struct bytes row)
 }
 
 /* A new instance gets its account within a moment. */
-static int account_find(struct cmd_bill *bill, const char *name)
+static int account_find(struct admin_bill *bill, const char *name)
 {
     struct admin *admin = bill->meta->admin;
     const struct meta_row *live =
@@ -118,46 +119,38 @@ static int account_find(struct cmd_bill *bill, const char *name)
         keys = (struct bill_keys){ LEDGER_ACCOUNT, live->instance.id.value,
             live->instance.id.value + 1 };
     for (;;) {
-        int code = cmd_bill_rows(bill->meta, keys, account_visit, &search);
-
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(admin_bill_rows(bill->meta, keys, account_visit, &search));
         if (search.row.size_bytes > 0)
             break;
         if (!is_live)
-            return admin_meta_unknown(bill->meta->admin, "instance", name);
+            return admin_meta_unknown(admin, "instance", name);
         if (!admin_pause(admin, AGAIN_MS, until_ns))
-            return tool_fail(ADMIN_NOT_FOUND, "bill",
+            return admin_fail(admin, ADMIN_NOT_FOUND, "bill",
                 "billing starts when a compute node is running; see `tidectl cluster status`",
                 "billing has not started for instance %s", name);
     }
-    enum status status = ledger_account_decode(search.row, &bill->account);
-    return status == STATUS_OK ? ADMIN_DONE : cmd_bill_unreadable(status);
+    return admin_bill_report(admin, ledger_account_decode(search.row, &bill->account));
 }
 
-int cmd_bill_open(struct admin *admin, const struct admin_args *args, struct cmd_bill **out)
+int admin_bill_open(struct admin *admin, const struct admin_args *args, struct admin_bill **out)
 {
-    struct cmd_bill *bill = (struct cmd_bill *)mem_alloc(admin->mem, sizeof(*bill));
+    struct admin_bill *bill = (struct admin_bill *)mem_alloc(admin->mem, sizeof(*bill));
     const struct ledger_head *head = &bill->account.head;
     static const struct admin_kind books = { .name = "bill", .table = META_TABLE_CLUSTER };
-    int code = admin_kind_begin(admin, args, &books); /* the instance may have been deleted */
 
-    bill->meta = admin->service;
     *out = bill;
-    if (code == ADMIN_DONE)
-        code = account_find(bill, admin_args_text(args, "instance", "default"));
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(admin_kind_begin(admin, args, &books)); /* the instance may have been deleted */
+    bill->meta = admin->service;
+    ADMIN_TRY(account_find(bill, admin_args_text(args, "instance", "default")));
     uint64_t end = head->open_seq + 1;
     struct bill_keys keys = { LEDGER_HOUR,
         ledger_key(bill->instance, end - u64_min(end, ARRAY_COUNT(bill->hours))),
         ledger_key(bill->instance, end) };
-    code = cmd_bill_rows(bill->meta, keys, hour_visit, bill);
-    return code == ADMIN_DONE && bill->hour_count == 0 ? cmd_bill_unreadable(STATUS_NOT_FOUND)
-                                                       : code;
+    ADMIN_TRY(admin_bill_rows(bill->meta, keys, hour_visit, bill));
+    return bill->hour_count == 0 ? admin_bill_report(admin, STATUS_NOT_FOUND) : ADMIN_DONE;
 }
 
-static enum status ask_owner(struct cmd_bill *bill, const struct meta_shard *shard,
+static enum status ask_owner(struct admin_bill *bill, const struct meta_shard *shard,
     struct ledger_account *account, struct tallies *seconds)
 {
     struct bill_ask ask = ledger_ask(account, &bill->hour, shard->id.value);
@@ -176,7 +169,7 @@ static enum status ask_owner(struct cmd_bill *bill, const struct meta_shard *sha
 
 /* Of the instance, and it may have usage that is not settled. */
 static bool is_asked(
-    const struct cmd_bill *bill, const struct ledger_account *account, const struct meta_row *row)
+    const struct admin_bill *bill, const struct ledger_account *account, const struct meta_row *row)
 {
     return row->table == META_TABLE_SHARD && row->shard.instance.value == bill->instance &&
            row->shard.epoch != 0 &&
@@ -184,7 +177,7 @@ static bool is_asked(
 }
 
 /* One that does not wake in time has silent shards. */
-static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *account)
+static void wake_if_asked(struct admin_bill *bill, const struct ledger_account *account)
 {
     uint64_t deadline_ns = env_now_ns(bill->meta->admin->env) + CALL_MS * UINT64_C(1000000);
     const struct meta_row *row = NULL;
@@ -193,11 +186,11 @@ static void wake_if_asked(struct cmd_bill *bill, const struct ledger_account *ac
         row = admin_view_next(&bill->meta->view, META_TABLE_SHARD, row);
     while (row != NULL && !(row->shard.is_asleep && is_asked(bill, account, row)));
     if (row != NULL &&
-        cmd_instance_wake_up(bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
-        tool_say("note: the instance is asleep and did not wake up in time");
+        admin_instance_wake(bill->meta, row->shard.instance, deadline_ns) != STATUS_OK)
+        admin_note(bill->meta->admin, "note: the instance is asleep and did not wake up in time");
 }
 
-static void draft(struct cmd_bill *bill, struct ledger_account *account)
+static void draft(struct admin_bill *bill, struct ledger_account *account)
 {
     struct tallies seconds = { .mem = bill->meta->admin->mem, .is_sum = true };
 
@@ -214,22 +207,26 @@ static void draft(struct cmd_bill *bill, struct ledger_account *account)
     tallies_clear(&seconds);
 }
 
-int cmd_bill_look(struct cmd_bill *bill, uint32_t index)
+int admin_bill_decode(struct admin_bill *bill, uint32_t index)
+{
+    return admin_bill_report(
+        bill->meta->admin, ledger_hour_decode(bill->hours[index], &bill->hour));
+}
+
+int admin_bill_look(struct admin_bill *bill, uint32_t index)
 {
     struct ledger_account account = bill->account;
-    enum status status = ledger_hour_decode(bill->hours[index], &bill->hour);
 
+    ADMIN_TRY(admin_bill_decode(bill, index));
     bill->is_closed = bill->hour.head.seq < account.head.unsettled_seq;
     bill->silent_count = 0;
-    if (status != STATUS_OK || bill->is_closed)
-        return status == STATUS_OK ? ADMIN_DONE : cmd_bill_unreadable(status);
+    if (bill->is_closed)
+        return ADMIN_DONE;
     /* Those before it that have ended take their part first. */
     for (uint32_t i =
              index - (uint32_t)u64_min(index, bill->hour.head.seq - account.head.unsettled_seq);
          i <= index; i++) {
-        status = ledger_hour_decode(bill->hours[i], &bill->hour);
-        if (status != STATUS_OK)
-            return cmd_bill_unreadable(status);
+        ADMIN_TRY(admin_bill_decode(bill, i));
         draft(bill, &account);
     }
     return ADMIN_DONE;
@@ -241,7 +238,7 @@ static void keep_visit(void *context, uint64_t key, struct bytes row)
     *(struct bytes *)context = row;
 }
 
-int cmd_bill_booked(struct cmd_bill *bill, struct rate_bill *out)
+int admin_bill_booked(struct admin_bill *bill, struct rate_bill *out)
 {
     uint64_t key = ledger_key(bill->instance, bill->hour.head.seq);
     struct bytes row = BYTES_NONE;
@@ -250,15 +247,14 @@ int cmd_bill_booked(struct cmd_bill *bill, struct rate_bill *out)
         *out = bill->draft;
         return ADMIN_DONE;
     }
-    ADMIN_TRY(cmd_bill_rows(
+    ADMIN_TRY(admin_bill_rows(
         bill->meta, (struct bill_keys){ LEDGER_BILL, key, key + 1 }, keep_visit, &row));
-    enum status status = ledger_bill_decode(row, out);
-    return status == STATUS_OK ? ADMIN_DONE : cmd_bill_unreadable(status);
+    return admin_bill_report(bill->meta->admin, ledger_bill_decode(row, out));
 }
 
 /* ---- replay ---------------------------------------------------------------------------------- */
 
-bool cmd_bill_is_retained(const struct cmd_bill *bill)
+bool admin_bill_is_retained(const struct admin_bill *bill)
 {
     for (uint32_t i = 0; i < bill->hour.range_count; i++) {
         const struct ledger_range *range = &bill->hour.ranges[i];
@@ -287,7 +283,7 @@ static bool segment_at(
     return false;
 }
 
-static enum status count_block(struct cmd_bill *bill, const struct block_header *header,
+static enum status count_block(struct admin_bill *bill, const struct block_header *header,
     struct bytes block, struct recount_block *out)
 {
     struct mem *mem = bill->meta->admin->mem;
@@ -306,7 +302,7 @@ static enum status count_block(struct cmd_bill *bill, const struct block_header 
 }
 
 /* One answer of a replica; *position moves over what was counted. */
-static enum status read_some(struct cmd_bill *bill, struct recount *recount,
+static enum status read_some(struct admin_bill *bill, struct recount *recount,
     const struct ledger_range *range, const struct meta_segment *segment, uint8_t replica,
     uint64_t *position)
 {
@@ -339,7 +335,7 @@ static enum status read_some(struct cmd_bill *bill, struct recount *recount,
 }
 
 static int replay_range(
-    struct cmd_bill *bill, struct recount *recount, const struct ledger_range *range)
+    struct admin_bill *bill, struct recount *recount, const struct ledger_range *range)
 {
     uint64_t position = range->from;
     uint32_t try_count = 0;
@@ -353,18 +349,17 @@ static int replay_range(
             status = read_some(bill, recount, range, &segment, i, &position);
         try_count = status == STATUS_OK ? 0 : try_count + 1;
         if (try_count == TRIES_MAX)
-            return tool_fail(ADMIN_UNREACHABLE, "bill",
+            return admin_fail(bill->meta->admin, ADMIN_UNREACHABLE, "bill",
                 "`tidectl cluster status` shows which nodes are running",
                 "cannot read block %" PRIu64 " of shard %" PRIu64 " from any storage node: %s",
                 position, range->shard, status_text(status));
-        int code = status == STATUS_OK ? ADMIN_DONE : admin_meta_look(bill->meta, "bill");
-        if (code != ADMIN_DONE)
-            return code;
+        if (status != STATUS_OK)
+            ADMIN_TRY(admin_meta_look(bill->meta, "bill"));
     }
     return ADMIN_DONE;
 }
 
-int cmd_bill_replay(struct cmd_bill *bill, struct rate_bill *out)
+int admin_bill_replay(struct admin_bill *bill, struct rate_bill *out)
 {
     struct recount recount;
     /* A view that is newer than the ranges: an open segment may hold blocks behind its seal. */

@@ -1,0 +1,108 @@
+/* Finds the topics of a query, and asks for the group's lag; see admin_group_query.h. */
+#include "tools/admin/tenants/admin_group_query.h"
+
+#include "base/text.h"
+
+#define DEAD_PREFIX  "%DLQ%"
+#define RETRY_PREFIX "%RETRY%"
+#define ARENA_BYTES  ((size_t)1 << 30)
+
+void admin_group_query_init(
+    struct admin_group_query *query, struct admin_meta *meta, const struct meta_group *group)
+{
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+
+    *query = (struct admin_group_query){
+        .meta = meta, .group = group->id, .format = cluster == NULL ? 0 : cluster->cluster.format
+    };
+    (void)text_format(query->what, sizeof(query->what), "group %.*s", (int)group->name.size_bytes,
+        (const char *)group->name.base);
+    arena_init(&query->arena, meta->admin->mem, ARENA_BYTES);
+}
+
+/* With a group's row it is the group's retries, or else its dead letters. */
+static void topic_of_row(const struct admin_meta *meta, const struct meta_row *row, bool is_retry,
+    struct admin_group_topic *out)
+{
+    struct bytes name = row->table == META_TABLE_GROUP ? row->group.name : row->topic.name;
+    const char *prefix = "";
+
+    if (row->table == META_TABLE_GROUP) {
+        out->topic =
+            (struct group_topic){ is_retry ? topic_retry(row->group.id) : topic_dead(row->group.id),
+                meta->instance.shard_count, 0 };
+        prefix = is_retry ? RETRY_PREFIX : DEAD_PREFIX;
+    } else {
+        out->topic =
+            (struct group_topic){ row->topic.id, row->topic.queue_count, row->topic.shard_base };
+    }
+    (void)text_format(out->name, sizeof(out->name), "%s%.*s", prefix, (int)name.size_bytes,
+        (const char *)name.base);
+}
+
+bool admin_group_query_topic(
+    const struct admin_group_query *query, struct topic_id id, struct admin_group_topic *out)
+{
+    const struct admin_meta *meta = query->meta;
+    struct group_id group = topic_owner_group(id);
+    enum meta_table table = group.value != 0 ? META_TABLE_GROUP : META_TABLE_TOPIC;
+    const struct meta_row *row = NULL;
+
+    if (query->only.topic.id.value != 0 && query->only.topic.id.value != id.value)
+        return false;
+    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL) {
+        if (group.value != 0 ? row->group.id.value != group.value : row->topic.id.value != id.value)
+            continue;
+        topic_of_row(meta, row, topic_is_retry(id), out);
+        return true;
+    }
+    return false;
+}
+
+int admin_group_query_narrow(struct admin_group_query *query, const struct admin_args *args)
+{
+    const struct admin_meta *meta = query->meta;
+    const char *name = admin_args_text(args, "topic", NULL);
+
+    if (name == NULL)
+        return ADMIN_DONE;
+    bool is_dead = strncmp(name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
+    bool is_retry = strncmp(name, RETRY_PREFIX, strlen(RETRY_PREFIX)) == 0;
+    size_t prefix_bytes = is_dead ? strlen(DEAD_PREFIX) : is_retry ? strlen(RETRY_PREFIX) : 0;
+    const struct meta_row *row =
+        admin_view_find(&meta->view, prefix_bytes > 0 ? META_TABLE_GROUP : META_TABLE_TOPIC,
+            meta->instance.id, name + prefix_bytes);
+    if (row == NULL)
+        return admin_meta_unknown(meta->admin, "topic", name);
+    topic_of_row(meta, row, is_retry, &query->only);
+    return ADMIN_DONE;
+}
+
+struct ask_request admin_group_query_request(
+    const struct admin_group_query *query, enum ask_verb verb)
+{
+    return (struct ask_request){ .instance = query->meta->instance.id,
+        .shard = ASK_EVERY_SHARD,
+        .verb = verb,
+        .bytes = bytes_make(&query->group, sizeof(query->group)) };
+}
+
+int admin_group_query_lag(struct admin_group_query *query, struct group_lag *out,
+    bool is_answered[SHARDS_PER_INSTANCE_MAX])
+{
+    const struct ask_request request = admin_group_query_request(query, ASK_GROUP_LAG);
+    struct admin *admin = query->meta->admin;
+    struct admin_asked asked;
+
+    *out = (struct group_lag){ 0 };
+    ADMIN_TRY(admin_ask(query->meta, &request, query->what, &asked));
+    for (uint32_t i = 0; i < asked.count; i++)
+        is_answered[asked.answers[i].shard] = asked.answers[i].status == STATUS_OK;
+    int code =
+        group_lag_collect(query->group, asked.answers, asked.count, &query->arena, out) == STATUS_OK
+            ? admin_ask_report(admin, &request, &asked, STATUS_OK, query->what)
+            : admin_fail(admin, ADMIN_FAILED, query->what, NULL,
+                  "cannot read the responses of the shards");
+    admin_ask_free(query->meta, &asked);
+    return code;
+}

@@ -1,0 +1,52 @@
+/* Asks shards and compute nodes about a group. Each int is an enum admin_code. */
+#pragma once
+
+#include "net/proto/group.h"
+#include "tools/admin/admin_ask.h"
+#include "tools/admin/admin_command.h"
+
+/* A topic of the view, or a group's dead letters or retries, which have no row. */
+struct admin_group_topic {
+    struct group_topic topic;
+    char name[NAME_BYTES_MAX + 1];
+};
+
+struct admin_group_query {
+    struct admin_meta *meta; /* borrowed */
+    struct group_id group;
+    char what[NAME_BYTES_MAX + 8]; /* "group billing" */
+    uint32_t format;               /* of the cluster */
+    struct admin_group_topic only; /* its id is 0 for all topics */
+    struct arena arena;            /* of the answers; the caller ends with arena_deinit() */
+};
+
+/* admin_group_query.c */
+void admin_group_query_init(
+    struct admin_group_query *query, struct admin_meta *meta, const struct meta_group *group);
+/* Limits the query to the topic of --topic, if that flag is given. */
+int admin_group_query_narrow(struct admin_group_query *query, const struct admin_args *args);
+/* Returns false if the topic is gone, or if the query is limited to another one. */
+bool admin_group_query_topic(
+    const struct admin_group_query *query, struct topic_id id, struct admin_group_topic *out);
+/* Returns a question about the group for every shard. It borrows from `query`. */
+struct ask_request admin_group_query_request(
+    const struct admin_group_query *query, enum ask_verb verb);
+/* Gives the lag of the shards that answered, also after a failure. `is_answered` is by shard
+ * number. */
+int admin_group_query_lag(struct admin_group_query *query, struct group_lag *out,
+    bool is_answered[SHARDS_PER_INSTANCE_MAX]);
+
+/* admin_group_members.c */
+/* Puts the gRPC members at all compute nodes into "members". */
+int admin_group_members_grpc(struct admin_group_query *query, struct json_value *object);
+/* Appends the classic members to "members", and puts "subscriptionsDiffer". */
+int admin_group_members_classic(struct admin_group_query *query, struct json_value *object);
+/* Puts the classic members' queue locks into "locks". */
+int admin_group_members_locks(struct admin_group_query *query, struct json_value *object);
+
+/* admin_group_show.c: adds the lag and the members to the group's settings in `object`. */
+int admin_group_show_state(
+    struct admin_group_query *query, const struct admin_args *args, struct json_value *object);
+/* admin_group_reset.c: the operation of `group reset`. */
+int admin_group_reset_run(
+    struct admin *admin, const struct admin_args *args, struct json_value **out);
