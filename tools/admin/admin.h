@@ -86,7 +86,6 @@ struct admin {
     bool is_dry_run;
     /* The console's user, in whose name changes go into the audit. NULL outside the console. */
     const char *actor;
-    char program_dir[ADMIN_PATH_BYTES]; /* where this program and the roles' programs lie */
     struct json_value **answer;
 
     const struct admin_command *command; /* the one that runs */

@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "net/tls_certificate.h"
 #include "net/tls_context.h"
-#include "tools/tidectl/tool.h"
+#include "tools/admin/admin_file.h"
 
 #define CERTIFICATE_DAYS 30
 
@@ -20,15 +20,16 @@ struct making {
     unsigned issued_count;
 };
 
-static int put(const char *folder, const char *name, const char *text, unsigned mode)
+static int put(
+    struct admin *admin, const char *folder, const char *name, const char *text, unsigned mode)
 {
     char path[DEV_PATH_BYTES + 32];
 
     (void)text_format(path, sizeof(path), "%s/%s", folder, name);
     enum status status = admin_file_replace(path, bytes_from_text(text), mode);
     if (status != STATUS_OK)
-        return tool_fail(admin_code_of(status), path, "choose another directory with --dir", "%s",
-            status_text(status));
+        return admin_fail(admin, admin_code_of(status), path, "choose another directory with --dir",
+            "%s", status_text(status));
     return ADMIN_DONE;
 }
 
@@ -79,13 +80,13 @@ static int issue(
     enum status status = tls_ca_issue(making->ca, issue, &certificate, &key);
 
     if (status != STATUS_OK)
-        return tool_fail(
-            ADMIN_FAILED, folder, NULL, "cannot create a certificate: %s", status_text(status));
+        return admin_fail(making->admin, ADMIN_FAILED, folder, NULL,
+            "cannot create a certificate: %s", status_text(status));
     (void)text_format(file, sizeof(file), "%s.key", name);
-    int code = put(folder, file, key, 0600);
+    int code = put(making->admin, folder, file, key, 0600);
     (void)text_format(file, sizeof(file), "%s.pem", name);
     if (code == ADMIN_DONE)
-        code = put(folder, file, certificate, 0644);
+        code = put(making->admin, folder, file, certificate, 0644);
     mem_free(mem, certificate);
     mem_free(mem, key);
     making->issued_count++;
@@ -96,12 +97,12 @@ static int make_internal(struct making *making, const char *folder, enum tls_rol
     struct uuid uuid, const char *name)
 {
     struct tls_issue wanted = { .role = role, .common_name = name, .days = CERTIFICATE_DAYS };
-    int code = dev_folder_make(folder);
 
-    if (code == ADMIN_DONE && !text_is(making->admin, folder, "ca.pem", making->ca_pem))
-        code = put(folder, "ca.pem", making->ca_pem, 0644);
-    if (code != ADMIN_DONE || (!making->anew && is_fresh(making, folder, "node")))
-        return code;
+    ADMIN_TRY(dev_folder_make(making->admin, folder));
+    if (!text_is(making->admin, folder, "ca.pem", making->ca_pem))
+        ADMIN_TRY(put(making->admin, folder, "ca.pem", making->ca_pem, 0644));
+    if (!making->anew && is_fresh(making, folder, "node"))
+        return ADMIN_DONE;
     memcpy(wanted.cluster_uuid, making->cluster->uuid.bytes, sizeof(wanted.cluster_uuid));
     memcpy(wanted.node_uuid, uuid.bytes, sizeof(wanted.node_uuid));
     return issue(making, folder, "node", &wanted);
@@ -123,7 +124,7 @@ static int make_public(struct making *making, const char *folder)
         return ADMIN_DONE;
     if (advertise[0] != 0 &&
         text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
-        return tool_fail(ADMIN_USAGE, "--advertise", "use HOST:PORT",
+        return admin_fail(making->admin, ADMIN_USAGE, "--advertise", "use HOST:PORT",
             "\"%s\" is not a valid address", advertise);
     if (host[0] != 0 &&
         (inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1)) {
@@ -134,7 +135,7 @@ static int make_public(struct making *making, const char *folder)
         wanted.dns_name_count = 1;
     }
     ADMIN_TRY(issue(making, folder, "public", &wanted));
-    return put(folder, "names", advertise, 0644);
+    return put(making->admin, folder, "names", advertise, 0644);
 }
 
 static const enum tls_role tls_roles[] = { [META_ROLE_META] = TLS_ROLE_META,
@@ -148,15 +149,11 @@ static int make_node(struct making *making, const struct dev_node *node)
 
     for (unsigned i = 0; i < ARRAY_COUNT(folders); i++) {
         dev_path(making->cluster, path, sizeof(path), "%s%s", node->name, folders[i]);
-        int code = dev_folder_make(path);
-
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(dev_folder_make(making->admin, path));
     }
-    int code = make_internal(making, path, tls_roles[node->role], node->uuid, node->name);
-    if (code == ADMIN_DONE && node->role != META_ROLE_STORAGE) /* clients, and the console */
-        code = make_public(making, path);
-    return code;
+    ADMIN_TRY(make_internal(making, path, tls_roles[node->role], node->uuid, node->name));
+    /* Compute nodes serve clients, and metadata nodes the console. */
+    return node->role != META_ROLE_STORAGE ? make_public(making, path) : ADMIN_DONE;
 }
 
 /* The CA that is there. Its certificate may be old, or made while a clock was wrong. */
@@ -175,8 +172,7 @@ static int keep_ca(struct making *making)
             &making->ca) == STATUS_OK;
     mem_free(admin->mem, key);
     if (!is_good)
-        return tool_fail(ADMIN_FAILED, dir,
-            "`tidectl dev up --reset` deletes the cluster and creates a new one",
+        return admin_fail(making->admin, ADMIN_FAILED, dir, DEV_HINT_RESET,
             "the cluster's CA cannot be used: ca.pem or ca.key is missing, or they do not match");
     if (tls_certificate_is_fresh(&certificate, env_wall_ms(admin->env)))
         return ADMIN_DONE;
@@ -184,8 +180,9 @@ static int keep_ca(struct making *making)
     making->ca_pem = NULL;
     if (tls_ca_renew(making->ca) != STATUS_OK ||
         tls_ca_export(making->ca, &making->ca_pem, NULL) != STATUS_OK)
-        return tool_fail(ADMIN_FAILED, dir, NULL, "the CA's certificate cannot be renewed");
-    return put(dir, "ca.pem", making->ca_pem, 0644);
+        return admin_fail(
+            making->admin, ADMIN_FAILED, dir, NULL, "the CA's certificate cannot be renewed");
+    return put(making->admin, dir, "ca.pem", making->ca_pem, 0644);
 }
 
 static int make_ca(struct making *making)
@@ -195,10 +192,10 @@ static int make_ca(struct making *making)
 
     if (tls_ca_create(admin->env, "TideMQ dev CA", &making->ca) != STATUS_OK ||
         tls_ca_export(making->ca, &making->ca_pem, &key) != STATUS_OK)
-        return tool_fail(ADMIN_FAILED, "ca.pem", NULL, "cannot create the CA");
-    int code = put(making->cluster->dir, "ca.key", key, 0600);
+        return admin_fail(making->admin, ADMIN_FAILED, "ca.pem", NULL, "cannot create the CA");
+    int code = put(making->admin, making->cluster->dir, "ca.key", key, 0600);
     if (code == ADMIN_DONE)
-        code = put(making->cluster->dir, "ca.pem", making->ca_pem, 0644);
+        code = put(making->admin, making->cluster->dir, "ca.pem", making->ca_pem, 0644);
     mem_free(admin->mem, key);
     return code;
 }
@@ -251,6 +248,7 @@ unsigned dev_certificate_renew(struct admin *admin, const struct dev_cluster *cl
 {
     struct making making = { .admin = admin, .cluster = cluster };
 
-    (void)make_all(&making); /* what is wrong was said; the next look tries again */
+    if (make_all(&making) != ADMIN_DONE)
+        admin_warn(admin); /* the next look tries again */
     return making.issued_count;
 }

@@ -4,10 +4,10 @@
 
 #include "tools/dev/dev_cluster.h"
 
-int dev_check_programs(struct admin *admin);
-int dev_check_space(const char *dir);
+int dev_check_programs(struct admin *admin, const char *program_dir);
+int dev_check_space(struct admin *admin, const char *dir);
 /* Of all nodes but the elastic ones. */
-int dev_check_ports(const struct dev_cluster *cluster);
+int dev_check_ports(struct admin *admin, const struct dev_cluster *cluster);
 /* Of a node that does not run. Who has one of its ports would be asked whether the node is ready.
  */
-int dev_check_node_ports(const struct dev_node *node, const char *hint);
+int dev_check_node_ports(struct admin *admin, const struct dev_node *node, const char *hint);

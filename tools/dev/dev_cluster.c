@@ -14,7 +14,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/json.h"
-#include "tools/tidectl/tool.h"
+#include "tools/admin/admin_file.h"
 
 #define NODE_STRIDE 100 /* ports between node k and node k + 1 of a role */
 
@@ -53,11 +53,11 @@ void dev_path(
     ASSERT(fits); /* dir was checked when it was made or loaded */
 }
 
-int dev_folder_make(const char *path)
+int dev_folder_make(struct admin *admin, const char *path)
 {
     if (mkdir(path, 0700) == 0 || errno == EEXIST)
         return ADMIN_DONE;
-    return tool_fail(errno == EACCES || errno == EROFS ? ADMIN_DENIED : ADMIN_FAILED, path,
+    return admin_fail(admin, errno == EACCES || errno == EROFS ? ADMIN_DENIED : ADMIN_FAILED, path,
         "choose another directory with --dir", "cannot create the directory: %s", strerror(errno));
 }
 
@@ -355,11 +355,10 @@ int dev_cluster_open(struct admin *admin, struct dev_cluster *out)
     if (status == STATUS_OK)
         return ADMIN_DONE;
     if (status == STATUS_NOT_FOUND)
-        return tool_fail(ADMIN_NOT_FOUND, dir,
+        return admin_fail(admin, ADMIN_NOT_FOUND, dir,
             "create one with `tidectl dev up`, or choose another directory with --dir",
             "this directory contains no cluster");
-    return tool_fail(admin_code_of(status), dir,
-        "`tidectl dev up --reset` deletes the cluster and creates a new one",
+    return admin_fail(admin, admin_code_of(status), dir, DEV_HINT_RESET,
         "cluster.json cannot be used: %s", error[0] != 0 ? error : status_text(status));
 }
 

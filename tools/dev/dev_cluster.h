@@ -14,6 +14,9 @@
 #define DEV_ORDER_BYTES   128
 #define DEV_PATH_BYTES    (ADMIN_PATH_BYTES + 64)
 
+#define DEV_HINT_DOWN  "run `tidectl dev down` first, or omit the flag"
+#define DEV_HINT_RESET "`tidectl dev up --reset` deletes the cluster and creates a new one"
+
 struct dev_node {
     char name[DEV_NAME_BYTES]; /* compute-1 */
     enum meta_role role;
@@ -55,7 +58,8 @@ bool dev_role_parse(const char *name, enum meta_role *out); /* NULL is none */
 unsigned dev_role_count(const struct dev_cluster *cluster, enum meta_role role);
 void dev_path(const struct dev_cluster *cluster, char *out, size_t out_bytes, const char *format,
     ...) PRINTF_LIKE(4, 5);
-int dev_folder_make(const char *path); /* if it is not there; an enum admin_code */
+int dev_folder_make(
+    struct admin *admin, const char *path); /* if it is not there; an enum admin_code */
 struct dev_node *dev_node_find(struct dev_cluster *cluster, const char *name);
 /* The compute node that clients are told first; one without an address if there is none. */
 const struct dev_node *dev_node_endpoint(const struct dev_cluster *cluster);

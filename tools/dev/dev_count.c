@@ -4,9 +4,8 @@
 #include <inttypes.h>
 
 #include "base/text.h"
-#include "tools/tidectl/tool.h"
 
-int dev_count_parse(const struct admin_args *args, struct dev_count *out)
+int dev_count_parse(struct admin *admin, const struct admin_args *args, struct dev_count *out)
 {
     static const unsigned replicated[] = { 0, 3, 3, 2 };
     bool is_replicated = admin_args_has(args, "replicated");
@@ -17,18 +16,18 @@ int dev_count_parse(const struct admin_args *args, struct dev_count *out)
         uint64_t count = admin_args_number(args, flag, is_replicated ? replicated[role] : 1);
 
         if (count == 0 || count > DEV_NODES_MAX)
-            return tool_fail(ADMIN_USAGE, flag, NULL,
+            return admin_fail(admin, ADMIN_USAGE, flag, NULL,
                 "cannot run %" PRIu64 " nodes: the number must be from 1 to %u", count,
                 DEV_NODES_MAX);
         if (role == META_ROLE_META && count != 1 && count != 3 && count != 5)
-            return tool_fail(ADMIN_USAGE, "--meta",
+            return admin_fail(admin, ADMIN_USAGE, "--meta",
                 "an even number of voters adds no fault tolerance",
                 "cannot run %" PRIu64 " metadata nodes: the number must be 1, 3 or 5", count);
         total += count;
         out->roles[role] = (unsigned)count;
     }
     if (total > DEV_NODES_MAX)
-        return tool_fail(ADMIN_USAGE, "dev up", NULL,
+        return admin_fail(admin, ADMIN_USAGE, "dev up", NULL,
             "cannot run %" PRIu64 " nodes: a dev cluster can have at most %u", total,
             DEV_NODES_MAX);
     return ADMIN_DONE;
@@ -42,14 +41,14 @@ void dev_count_make(struct admin *admin, const struct dev_count *count, struct d
     }
 }
 
-int dev_count_compare(const struct admin_args *args, const struct dev_cluster *cluster)
+int dev_count_compare(
+    struct admin *admin, const struct admin_args *args, const struct dev_cluster *cluster)
 {
     struct dev_count wanted = { { 0 } };
     bool is_replicated = admin_args_has(args, "replicated");
-    int code = dev_count_parse(args, &wanted);
+    int code = ADMIN_DONE;
 
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(dev_count_parse(admin, args, &wanted));
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
         const char *flag = dev_role_name((enum meta_role)role);
         unsigned found = dev_role_count(cluster, (enum meta_role)role);
@@ -58,7 +57,7 @@ int dev_count_compare(const struct admin_args *args, const struct dev_cluster *c
         bool is_less = is_replicated && found < wanted.roles[role]; /* more: some were added */
 
         if (is_less || (is_said && wanted.roles[role] != found))
-            code = tool_fail(ADMIN_CONFLICT, cluster->dir,
+            code = admin_fail(admin, ADMIN_CONFLICT, cluster->dir,
                 "omit the flag to resume the existing cluster, or use --reset to delete it and "
                 "create a new one",
                 "the existing cluster has %u %s node%s, not %u", found, flag, found == 1 ? "" : "s",

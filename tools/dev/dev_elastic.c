@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 #include <signal.h>
-#include <stdio.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -13,7 +12,6 @@
 #include "tools/dev/dev_certificate.h"
 #include "tools/dev/dev_count.h"
 #include "tools/dev/dev_supervisor.h"
-#include "tools/tidectl/tool.h"
 
 #define LOOK_NS      500000000u /* at the processes, where the row does not change */
 #define ORDER_MS     5000u
@@ -23,7 +21,8 @@
 
 /* ---- flags ----------------------------------------------------------------------------------- */
 
-int dev_elastic_parse(const struct admin_args *args, struct dev_cluster *cluster)
+int dev_elastic_parse(
+    struct admin *admin, const struct admin_args *args, struct dev_cluster *cluster)
 {
     const struct dev_elastic last = cluster->elastic;
     struct dev_elastic *out = &cluster->elastic;
@@ -31,15 +30,16 @@ int dev_elastic_parse(const struct admin_args *args, struct dev_cluster *cluster
     uint64_t most =
         DEV_NODES_MAX - (cluster->node_count - dev_role_count(cluster, META_ROLE_COMPUTE));
     struct dev_count count;
-    int code = dev_count_parse(args, &count);
 
+    ADMIN_TRY(dev_count_parse(admin, args, &count));
     *out = (struct dev_elastic){ 0 };
     for (size_t i = 0; i < ARRAY_COUNT(flags) && !admin_args_has(args, "elastic"); i++) {
         if (admin_args_has(args, flags[i]))
-            return tool_fail(ADMIN_USAGE, "dev up", NULL, "--%s requires --elastic", flags[i]);
+            return admin_fail(
+                admin, ADMIN_USAGE, "dev up", NULL, "--%s requires --elastic", flags[i]);
     }
-    if (code != ADMIN_DONE || !admin_args_has(args, "elastic"))
-        return code;
+    if (!admin_args_has(args, "elastic"))
+        return ADMIN_DONE;
     out->min_compute = count.roles[META_ROLE_COMPUTE];
     if (!admin_args_has(args, "compute"))
         out->min_compute = u64_max(out->min_compute, last.min_compute);
@@ -48,19 +48,19 @@ int dev_elastic_parse(const struct admin_args *args, struct dev_cluster *cluster
         admin_args_number(args, "max-compute", u64_min(u64_max(usual, out->min_compute), most));
     out->node_tps = admin_args_number(args, "node-tps", last.node_tps);
     if (out->max_compute < out->min_compute || out->max_compute > most)
-        return tool_fail(ADMIN_USAGE, "--max-compute", NULL,
+        return admin_fail(admin, ADMIN_USAGE, "--max-compute", NULL,
             "the value must be from %" PRIu64 " to %" PRIu64
             ": at least --compute, and at most %u nodes in the whole cluster",
             out->min_compute, most, DEV_NODES_MAX);
     if (admin_args_has(args, "node-tps") && (out->node_tps < 1 || out->node_tps > CAPACITY_TPS_MAX))
-        return tool_fail(
-            ADMIN_USAGE, "--node-tps", NULL, "the value must be from 1 to %u", CAPACITY_TPS_MAX);
+        return admin_fail(admin, ADMIN_USAGE, "--node-tps", NULL, "the value must be from 1 to %u",
+            CAPACITY_TPS_MAX);
     return ADMIN_DONE;
 }
 
-int dev_elastic_compare(const struct admin_args *args, const struct dev_elastic *running)
+int dev_elastic_compare(
+    struct admin *admin, const struct admin_args *args, const struct dev_elastic *running)
 {
-    static const char hint[] = "run `tidectl dev down` first, or omit the flag";
     const struct {
         const char *flag;
         uint64_t value;
@@ -71,25 +71,26 @@ int dev_elastic_compare(const struct admin_args *args, const struct dev_elastic 
     if (running->max_compute == 0 &&
         (admin_args_has(args, "elastic") || admin_args_has(args, "max-compute") ||
             admin_args_has(args, "node-tps")))
-        return tool_fail(
-            ADMIN_CONFLICT, "--elastic", hint, "the cluster is already running without this flag");
+        return admin_fail(admin, ADMIN_CONFLICT, "--elastic", DEV_HINT_DOWN,
+            "the cluster is already running without this flag");
     for (size_t i = 0; i < ARRAY_COUNT(numbers) && admin_args_has(args, "elastic"); i++) {
         if (admin_args_number(args, numbers[i].flag, numbers[i].value) != numbers[i].value)
-            code = tool_fail(ADMIN_CONFLICT, "dev up", hint,
+            code = admin_fail(admin, ADMIN_CONFLICT, "dev up", DEV_HINT_DOWN,
                 "the cluster is already running with a different --%s", numbers[i].flag);
     }
     return code;
 }
 
 /* More nodes are not started unasked: clients would have to reach more ports. */
-void dev_elastic_advise(const struct dev_cluster *cluster)
+void dev_elastic_advise(struct admin *admin, const struct dev_cluster *cluster)
 {
     uint64_t used = (uint64_t)CORES_A_NODE * dev_role_count(cluster, META_ROLE_COMPUTE);
     uint64_t cores = env_uv_host_core_count("");
 
     if (cluster->elastic.max_compute == 0 && 2 * used <= cores)
-        tool_say("cores                   %" PRIu64 " of %" PRIu64
-                 " can serve clients; --elastic uses the others when the traffic needs them",
+        admin_note(admin,
+            "cores                   %" PRIu64 " of %" PRIu64
+            " can serve clients; --elastic uses the others when the traffic needs them",
             used, cores);
 }
 
@@ -108,12 +109,12 @@ struct provisioner {
     bool is_changed;
 };
 
-int dev_elastic_spawn(const struct admin *admin, const struct dev_cluster *cluster)
+int dev_elastic_spawn(const char *program_dir, const struct dev_cluster *cluster)
 {
     char program[ADMIN_PATH_BYTES + 16];
     sigset_t none;
 
-    (void)text_format(program, sizeof(program), "%s/tidectl", admin->program_dir);
+    (void)text_format(program, sizeof(program), "%s/tidectl", program_dir);
     pid_t pid = fork();
     if (pid != 0)
         return (int)pid;
@@ -189,9 +190,10 @@ static void bring(struct provisioner *provisioner, const struct json_value *node
     else if (!order(provisioner, start))
         why = "the supervisor did not start the node";
     text_time(env_wall_ms(provisioner->admin->env), at);
+    admin_warn(provisioner->admin);
     if (why != NULL && attempt->pause_ms == PAUSE_MS_MIN)
-        (void)fprintf(
-            stderr, "%s WARN node.not_provisioned node=%s reason=\"%s\"\n", at, name, why);
+        admin_note(provisioner->admin, "%s WARN node.not_provisioned node=%s reason=\"%s\"", at,
+            name, why);
 }
 
 static void bring_all(struct provisioner *provisioner)
@@ -234,20 +236,16 @@ static void on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, void *c
         admin_wake(provisioner->admin);
 }
 
-int dev_elastic_provision(struct admin *admin, const struct admin_args *args)
+int dev_elastic_provision(struct admin *admin, UNUSED const struct admin_args *args)
 {
     struct provisioner *provisioner =
         (struct provisioner *)mem_alloc(admin->mem, sizeof(*provisioner));
     const struct meta_client_watch_handlers handlers = { on_snapshot_begin, on_row, on_index,
         provisioner };
-    int code = dev_cluster_open(admin, &provisioner->cluster);
 
-    (void)args;
     provisioner->admin = admin;
-    if (code == ADMIN_DONE)
-        code = admin_meta_open(admin, &provisioner->meta);
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(dev_cluster_open(admin, &provisioner->cluster));
+    ADMIN_TRY(admin_meta_open(admin, &provisioner->meta));
     meta_client_watch(provisioner->meta.client, &handlers, false);
     for (;;) {
         (void)admin_wait(admin, env_now_ns(admin->env) + LOOK_NS);

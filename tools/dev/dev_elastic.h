@@ -8,12 +8,14 @@
 
 /* cluster->elastic by the flags; numbers that are not given are those of the last start, if that
  * was elastic. An enum admin_code. */
-int dev_elastic_parse(const struct admin_args *args, struct dev_cluster *cluster);
+int dev_elastic_parse(
+    struct admin *admin, const struct admin_args *args, struct dev_cluster *cluster);
 /* CONFLICT with a sentence for each flag that differs from what runs. */
-int dev_elastic_compare(const struct admin_args *args, const struct dev_elastic *running);
+int dev_elastic_compare(
+    struct admin *admin, const struct admin_args *args, const struct dev_elastic *running);
 /* A line, if the cluster's compute nodes cannot use half of this machine's cores. */
-void dev_elastic_advise(const struct dev_cluster *cluster);
+void dev_elastic_advise(struct admin *admin, const struct dev_cluster *cluster);
 /* The provisioner's process id, or -1. */
-int dev_elastic_spawn(const struct admin *admin, const struct dev_cluster *cluster);
+int dev_elastic_spawn(const char *program_dir, const struct dev_cluster *cluster);
 /* The hidden `dev provision`. */
 int dev_elastic_provision(struct admin *admin, const struct admin_args *args);

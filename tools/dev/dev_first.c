@@ -2,20 +2,19 @@
 #include "tools/dev/dev_first.h"
 
 #include "base/text.h"
-#include "net/proto/group_defaults.h"
 #include "tools/admin/admin_client.h"
 #include "tools/admin/cluster/admin_cluster.h"
+#include "tools/admin/tenants/row_settings.h"
 #include "tools/dev/dev_count.h"
 #include "tools/dev/dev_supervisor.h"
-#include "tools/tidectl/cmd/cmd.h"
 
 #define POLL_NS          (4u * 1000 * 1000)
 #define ASK_NS           UINT64_C(3000000000)
 #define REFUSED_NS       UINT64_C(1000000000) /* no node is behind for so long */
 
 /* Fields that stay 0 get the leader's settings. */
-static void choose_replicas(const struct dev_cluster *cluster, const struct dev_settings *settings,
-    struct meta_instance *instance)
+static void choose_replicas(struct admin *admin, const struct dev_cluster *cluster,
+    const struct dev_settings *settings, struct meta_instance *instance)
 {
     uint64_t wanted = dev_settings_number(settings, META_ROLE_META, "default-replicas");
     bool is_set =
@@ -26,8 +25,9 @@ static void choose_replicas(const struct dev_cluster *cluster, const struct dev_
         return;
     dev_count_replicas(cluster, &instance->replicas, &instance->ack_quorum);
     if (is_set)
-        tool_say("note: instance default keeps one replica, because there are too few storage "
-                 "nodes for default-replicas");
+        admin_note(admin,
+            "note: instance default keeps one replica, because there are too few storage "
+            "nodes for default-replicas");
 }
 
 /* The keys of a local cluster's operator lie in the cluster's directory. */
@@ -53,7 +53,7 @@ static int make_instance(struct admin_meta *meta, const struct dev_cluster *clus
 
     command.row.table = META_TABLE_INSTANCE;
     instance->name = BYTES_LITERAL("default");
-    choose_replicas(cluster, settings, instance);
+    choose_replicas(meta->admin, cluster, settings, instance);
     instance->route = META_ROUTE_DIRECT;
     instance->auto_create_topics = true;
     instance->spare_broker = cluster->is_single ? META_SPARE_OFF : META_SPARE_UNSET;
@@ -70,8 +70,8 @@ static int make_instance(struct admin_meta *meta, const struct dev_cluster *clus
     if (answer.status != STATUS_OK)
         return admin_meta_report(meta->admin, answer.status, "instance default", answer.text);
     if (answer.row.table != META_TABLE_INSTANCE)
-        return tool_fail(
-            ADMIN_FAILED, "instance default", NULL, "the response does not contain the instance");
+        return admin_fail(meta->admin, ADMIN_FAILED, "instance default", NULL,
+            "the response does not contain the instance");
     *out = answer.row.instance.id;
     return ADMIN_DONE;
 }
@@ -96,18 +96,15 @@ static int make_user(struct admin_meta *meta, uint64_t deadline_ns, struct insta
 
 static int make_demo(struct admin_meta *meta, uint64_t deadline_ns, struct instance_id instance)
 {
-    struct meta_command topic = { .type = META_TOPIC_CREATE, .row = { .table = META_TABLE_TOPIC } };
-    struct meta_command group = { .type = META_GROUP_CREATE, .row = { .table = META_TABLE_GROUP } };
+    struct meta_command topic = { .type = META_TOPIC_CREATE,
+        .row = row_settings_defaults(META_TABLE_TOPIC) };
+    struct meta_command group = { .type = META_GROUP_CREATE,
+        .row = row_settings_defaults(META_TABLE_GROUP) };
 
     topic.row.topic.instance = instance;
     topic.row.topic.name = BYTES_LITERAL("demo");
-    topic.row.topic.type = META_TOPIC_NORMAL;
-    topic.row.topic.permission = META_PERM_READ_WRITE;
     group.row.group.instance = instance;
     group.row.group.name = BYTES_LITERAL("demo-group");
-    group.row.group.max_attempts = GROUP_ATTEMPTS_DEFAULT;
-    group.row.group.retry = META_RETRY_LADDER;
-    group.row.group.max_renew_ms = GROUP_RENEW_MS_DEFAULT;
     ADMIN_TRY(admin_meta_submit(meta, &topic, deadline_ns, "topic demo"));
     return admin_meta_submit(meta, &group, deadline_ns, "group demo-group");
 }
@@ -127,20 +124,16 @@ int dev_first_make(struct dev_first *first, const struct dev_settings *settings)
 {
     struct dev_client client = { .access_key = "default" };
     struct instance_id instance = { 0 };
-    int code = open_meta(first);
 
+    ADMIN_TRY(open_meta(first));
     admin_secret_draw(first->admin, client.secret_key);
-    if (code == ADMIN_DONE)
-        code = make_instance(&first->meta, first->cluster, settings, first->deadline_ns, &instance);
-    if (code == ADMIN_DONE)
-        code = make_user(&first->meta, first->deadline_ns, instance, &client);
-    if (code == ADMIN_DONE)
-        code = make_demo(&first->meta, first->deadline_ns, instance);
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(make_instance(&first->meta, first->cluster, settings, first->deadline_ns, &instance));
+    ADMIN_TRY(make_user(&first->meta, first->deadline_ns, instance, &client));
+    ADMIN_TRY(make_demo(&first->meta, first->deadline_ns, instance));
     enum status status = dev_client_save(first->admin, first->cluster, &client);
     if (status != STATUS_OK)
-        return tool_fail(admin_code_of(status), "client.json", NULL, "%s", status_text(status));
+        return admin_fail(
+            first->admin, admin_code_of(status), "client.json", NULL, "%s", status_text(status));
     return ADMIN_DONE;
 }
 
@@ -173,18 +166,27 @@ int dev_first_region(struct dev_first *first, const char *name, bool is_running)
     if (bytes_equal_text(region, name))
         return ADMIN_DONE;
     if (is_running)
-        return tool_fail(ADMIN_CONFLICT, "--region",
+        return admin_fail(first->admin, ADMIN_CONFLICT, "--region",
             "`tidectl cluster region NAME` changes the region",
             "the cluster runs with %.*s, not %s", (int)region.size_bytes, (const char *)region.base,
             name);
     return set_region(meta, name, first->deadline_ns);
 }
 
+/* Returns false if there is no view. The start continues without one. */
+static bool try_view(struct dev_first *first, uint64_t deadline_ns)
+{
+    int code = open_meta(first);
+
+    admin_warn(first->admin);
+    return code == ADMIN_DONE && admin_meta_view(&first->meta, deadline_ns) == STATUS_OK;
+}
+
 bool dev_first_is_removed(struct dev_first *first, const struct dev_node *node)
 {
     uint64_t deadline_ns = u64_min(first->deadline_ns, env_now_ns(first->admin->env) + ASK_NS);
 
-    if (open_meta(first) != ADMIN_DONE || admin_meta_view(&first->meta, deadline_ns) != STATUS_OK)
+    if (!try_view(first, deadline_ns))
         return false;
     const struct meta_node *known = admin_view_node(&first->meta.view, node->uuid);
     return known != NULL && known->state == META_NODE_REMOVED;
@@ -195,8 +197,7 @@ void dev_first_ids(struct dev_first *first)
     char order[1024] = "ids", answer[DEV_CONTROL_BYTES];
     const struct meta_row *row = NULL;
 
-    if (open_meta(first) != ADMIN_DONE ||
-        admin_meta_view(&first->meta, first->deadline_ns) != STATUS_OK)
+    if (!try_view(first, first->deadline_ns))
         return;
     while ((row = admin_view_next(&first->meta.view, META_TABLE_NODE, row)) != NULL) {
         size_t used = strlen(order);
@@ -205,7 +206,7 @@ void dev_first_ids(struct dev_first *first)
             (int)row->node.name.size_bytes, (const char *)row->node.name.base, row->node.id);
     }
     if (dev_supervisor_ask(first->cluster->dir, order, 2000, answer) != STATUS_OK)
-        tool_say("note: cluster.json has no node ids yet");
+        admin_note(first->admin, "note: cluster.json has no node ids yet");
 }
 
 /* Is the topic's route given? An enum admin_code; *client is there for the next try, or NULL. */
@@ -246,7 +247,7 @@ int dev_first_reach(struct dev_first *first, bool is_old)
         if (is_refused && refused_ns == 0)
             refused_ns = now_ns;
         if (is_old && is_refused && now_ns - refused_ns >= REFUSED_NS) {
-            tool_say("note: client.json is out of date: %s", text);
+            admin_note(first->admin, "note: client.json is out of date: %s", text);
             outcome = ADMIN_DONE;
         }
         if (outcome == ADMIN_DONE || now_ns >= first->deadline_ns) {
@@ -254,7 +255,8 @@ int dev_first_reach(struct dev_first *first, bool is_old)
                 admin_client_close(client);
             return outcome == ADMIN_DONE
                        ? ADMIN_DONE
-                       : tool_fail(outcome, local, "see `tidectl dev logs compute-1`",
+                       : admin_fail(first->admin, outcome, local,
+                             "see `tidectl dev logs compute-1`",
                              "timed out waiting for the route of topic %s: %s", config.topic, text);
         }
         (void)admin_wait(admin, now_ns + (is_refused ? REFUSED_NS / 10 : POLL_NS));

@@ -2,12 +2,12 @@
  * a node would refuse is refused before anything starts. */
 #include "tools/dev/dev_settings.h"
 
-#include <stdio.h>
 #include <strings.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "tools/admin/admin_file.h"
 
 #define CONFIG_NAME dev_meta_config
 #define CONFIG_DEF  "meta/config.def"
@@ -30,9 +30,7 @@
 #define CONFIG_DEF  "compute/config.def"
 #define CONFIG_IMPLEMENT
 #include "base/config/config_table.h"
-#include "tools/tidectl/tool.h"
 
-#define HINT        "run `tidectl dev down` first, or omit the flag"
 #define ENTRIES_MAX 128 /* of one role */
 #define NAME_BYTES  64
 #define LINE_BYTES  (NAME_BYTES + CONFIG_TEXT_BYTES_MAX + 16)
@@ -93,14 +91,13 @@ static const char *instead_of(const char *name)
     return NULL;
 }
 
-static int refuse(const struct reading *reading, const char *hint, const char *why)
-{
-    return tool_fail(ADMIN_USAGE, reading->path, hint, "line %u: %s", reading->line, why);
-}
+#define REFUSE(reading, hint, why, ...)                                                            \
+    admin_fail((reading)->admin, ADMIN_USAGE, (reading)->path, hint, "line %u: " why,              \
+        (reading)->line, ##__VA_ARGS__)
 
 static int refuse_unknown(const struct reading *reading, const char *typed)
 {
-    char nearest[2 * NAME_BYTES] = "", candidate[2 * NAME_BYTES], why[4 * NAME_BYTES];
+    char nearest[2 * NAME_BYTES] = "", candidate[2 * NAME_BYTES];
     size_t nearest_distance = strlen(typed) / 3 + 2; /* farther is no typing error */
 
     for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
@@ -121,12 +118,11 @@ static int refuse_unknown(const struct reading *reading, const char *typed)
             }
         }
     }
-    (void)text_format(why, sizeof(why), "%s: there is no such setting%s%s%s", typed,
-        nearest[0] == 0 ? "" : "; did you mean ", nearest, nearest[0] == 0 ? "" : "?");
-    return refuse(reading,
+    return REFUSE(reading,
         "docs/reference/config.md lists all settings; the prefix meta., storage. or compute. "
         "selects a role",
-        why);
+        "%s: there is no such setting%s%s%s", typed, nearest[0] == 0 ? "" : "; did you mean ",
+        nearest, nearest[0] == 0 ? "" : "?");
 }
 
 /* The one text that may stand in a file: config.def does not say what is in it. */
@@ -150,35 +146,29 @@ static int take(
     const char *name = table->entries[index].name;
     struct setting *setting = &reading->settings[role][index];
     struct config_error error = { "" };
-    char line[LINE_BYTES], why[sizeof(error.text) + 16];
+    char line[LINE_BYTES];
     char quote =
         value.size_bytes > 0 && memchr(value.base, '"', value.size_bytes) != NULL ? '\'' : '"';
 
-    if (is_managed(name)) {
-        (void)text_format(why, sizeof(why), "%s: `dev up` manages this setting", name);
-        return refuse(reading, "use the flags of `dev up` instead; -h lists them", why);
-    }
-    if (instead_of(name) != NULL) {
-        (void)text_format(why, sizeof(why), "%s: this setting has no effect under `dev up`", name);
-        return refuse(reading, instead_of(name), why);
-    }
-    if (setting->text[0] != 0 && setting->has_role == has_role) {
-        (void)text_format(why, sizeof(why), "%s: this setting is given twice", name);
-        return refuse(reading, NULL, why);
-    }
+    if (is_managed(name))
+        return REFUSE(reading, "use the flags of `dev up` instead; -h lists them",
+            "%s: `dev up` manages this setting", name);
+    if (instead_of(name) != NULL)
+        return REFUSE(
+            reading, instead_of(name), "%s: this setting has no effect under `dev up`", name);
+    if (setting->text[0] != 0 && setting->has_role == has_role)
+        return REFUSE(reading, NULL, "%s: this setting is given twice", name);
     if (!text_format(line, sizeof(line), "%s = %c%.*s%c\n", name, quote, (int)value.size_bytes,
-            (const char *)value.base, quote)) {
-        (void)text_format(why, sizeof(why), "%s: the value is too long", name);
-        return refuse(reading, NULL, why);
-    }
+            (const char *)value.base, quote))
+        return REFUSE(reading, NULL, "%s: the value is too long", name);
     config_defaults(table, &reading->target);
     if (config_parse_text(table, &reading->target, line, &error) != STATUS_OK) {
         const char *sentence = strstr(error.text, ": "); /* behind "line 1" */
 
-        return refuse(reading, NULL, sentence == NULL ? error.text : sentence + 2);
+        return REFUSE(reading, NULL, "%s", sentence == NULL ? error.text : sentence + 2);
     }
     if (strcmp(name, "log-level") == 0 && !is_level(value))
-        return refuse(reading, NULL, "log-level: the value must be debug, info, warn or error");
+        return REFUSE(reading, NULL, "log-level: the value must be debug, info, warn or error");
     if (setting->text[0] != 0 && !has_role)
         return ADMIN_DONE; /* the role's own line wins, wherever it stands */
     (void)text_copy(setting->text, sizeof(setting->text), bytes_from_text(line));
@@ -205,16 +195,15 @@ static int take_line(struct reading *reading, struct bytes line)
     struct bytes typed, value;
     char name[NAME_BYTES];
     bool is_known = false;
-    int code = ADMIN_DONE;
 
     if (config_split_line(line, &typed, &value) != STATUS_OK)
-        return refuse(
+        return REFUSE(
             reading, "for example, storage.volume-bytes = 32MiB", "expected `name = value`");
     if (typed.size_bytes == 0)
         return ADMIN_DONE;
     if (!name_make(typed, name))
         return refuse_unknown(reading, name);
-    for (unsigned role = META_ROLE_META; code == ADMIN_DONE && role <= META_ROLE_COMPUTE; role++) {
+    for (unsigned role = META_ROLE_META; role <= META_ROLE_COMPUTE; role++) {
         const struct config_table *table = tables[role];
         const char *role_name = dev_role_name((enum meta_role)role);
         size_t role_bytes = strlen(role_name);
@@ -222,14 +211,14 @@ static int take_line(struct reading *reading, struct bytes line)
         const char *rest = has_role ? name + role_bytes + 1 : name;
 
         ASSERT(table->count <= ENTRIES_MAX);
-        for (uint32_t i = 0; code == ADMIN_DONE && i < table->count; i++) {
+        for (uint32_t i = 0; i < table->count; i++) {
             if (strcmp(rest, table->entries[i].name) != 0)
                 continue;
             is_known = true;
-            code = take(reading, (enum meta_role)role, i, value, has_role);
+            ADMIN_TRY(take(reading, (enum meta_role)role, i, value, has_role));
         }
     }
-    return is_known ? code : refuse_unknown(reading, name);
+    return is_known ? ADMIN_DONE : refuse_unknown(reading, name);
 }
 
 static char *role_text(const struct reading *reading, enum meta_role role)
@@ -266,7 +255,8 @@ int dev_settings_read(struct admin *admin, const struct admin_args *args, struct
         status = STATUS_INVALID;
     if (status != STATUS_OK) {
         mem_free(admin->mem, text);
-        return tool_fail(admin_code_of(status), path, "--config must name a file of settings", "%s",
+        return admin_fail(admin, admin_code_of(status), path,
+            "--config must name a file of settings", "%s",
             status == STATUS_INVALID ? "the file is not a text file" : status_text(status));
     }
     struct reading *reading = (struct reading *)mem_alloc(admin->mem, sizeof(*reading));
@@ -294,7 +284,8 @@ bool dev_settings_path(
     return access(out, F_OK) == 0;
 }
 
-int dev_settings_write(const struct dev_settings *settings, const struct dev_cluster *cluster)
+int dev_settings_write(
+    struct admin *admin, const struct dev_settings *settings, const struct dev_cluster *cluster)
 {
     char path[DEV_PATH_BYTES];
     bool has_ended = false;
@@ -309,11 +300,12 @@ int dev_settings_write(const struct dev_settings *settings, const struct dev_clu
         }
         enum status status = admin_file_replace(path, bytes_from_text(text), 0600);
         if (status != STATUS_OK)
-            return tool_fail(admin_code_of(status), path, NULL, "%s", status_text(status));
+            return admin_fail(admin, admin_code_of(status), path, NULL, "%s", status_text(status));
     }
     if (has_ended && !settings->is_given)
-        tool_say("note: the settings of the last start no longer apply; use --config FILE to apply "
-                 "them again");
+        admin_note(admin,
+            "note: the settings of the last start no longer apply; use --config FILE to apply "
+            "them again");
     return ADMIN_DONE;
 }
 
@@ -332,36 +324,36 @@ static struct bytes line_of(const char *text, const char *name)
     return BYTES_NONE;
 }
 
-bool dev_settings_choose_ports(const struct dev_cluster *cluster)
+/* Returns false if `text` has no line for that setting. */
+static bool value_of(const char *text, const char *name, struct bytes *out)
 {
-    char path[DEV_PATH_BYTES], text[LINE_BYTES];
-    bool is_chosen = false;
-    FILE *file = dev_settings_path(cluster, META_ROLE_COMPUTE, path, sizeof(path))
-                     ? fopen(path, "re")
-                     : NULL;
+    struct bytes found;
 
-    if (file == NULL)
-        return false;
-    while (fgets(text, sizeof(text), file) != NULL) {
-        struct bytes name, value;
+    return config_split_line(line_of(text, name), &found, out) == STATUS_OK && found.size_bytes > 0;
+}
 
-        if (config_split_line(line_of(text, "remoting-ports"), &name, &value) == STATUS_OK &&
-            name.size_bytes > 0)
-            is_chosen = !bytes_equal_text(value, "auto");
-    }
-    (void)fclose(file);
+bool dev_settings_choose_ports(struct admin *admin, const struct dev_cluster *cluster)
+{
+    char path[DEV_PATH_BYTES], *text = NULL;
+    size_t text_bytes;
+    struct bytes value;
+    bool is_chosen = dev_settings_path(cluster, META_ROLE_COMPUTE, path, sizeof(path)) &&
+                     admin_file_load(admin, path, &text, &text_bytes) == STATUS_OK &&
+                     value_of(text, "remoting-ports", &value) && !bytes_equal_text(value, "auto");
+
+    mem_free(admin->mem, text);
     return is_chosen;
 }
 
 uint64_t dev_settings_number(
     const struct dev_settings *settings, enum meta_role role, const char *name)
 {
-    struct bytes line = line_of(settings->texts[role], name), found, value;
+    struct bytes value;
     char text[CONFIG_NUMBER_BYTES];
     uint64_t number;
 
-    if (config_split_line(line, &found, &value) != STATUS_OK ||
-        !text_copy(text, sizeof(text), value) || config_parse_size(text, &number) != STATUS_OK)
+    if (!value_of(settings->texts[role], name, &value) || !text_copy(text, sizeof(text), value) ||
+        config_parse_size(text, &number) != STATUS_OK)
         return 0;
     return number;
 }
@@ -398,7 +390,7 @@ static int compare_role(
         config_defaults(table, &targets[i]);
         if (texts[i] != NULL &&
             config_parse_text(table, &targets[i], texts[i], &error) != STATUS_OK)
-            code = tool_fail(ADMIN_CONFLICT, "--config", HINT,
+            code = admin_fail(admin, ADMIN_CONFLICT, "--config", DEV_HINT_DOWN,
                 "%s.conf in the cluster's directory: %s", dev_role_name(role), error.text);
     }
     for (uint32_t i = 0; i < table->count; i++) {
@@ -408,9 +400,9 @@ static int compare_role(
         bool is_asked = line.size_bytes > 0;
         if (!is_asked)
             line = line_of(running, table->entries[i].name);
-        code = tool_fail(ADMIN_CONFLICT, "--config", HINT, "the cluster runs with%s %s.%.*s",
-            is_asked ? "out" : "", dev_role_name(role), (int)line.size_bytes,
-            (const char *)line.base);
+        code = admin_fail(admin, ADMIN_CONFLICT, "--config", DEV_HINT_DOWN,
+            "the cluster runs with%s %s.%.*s", is_asked ? "out" : "", dev_role_name(role),
+            (int)line.size_bytes, (const char *)line.base);
     }
     mem_free(admin->mem, targets);
     return code;
@@ -429,7 +421,7 @@ int dev_settings_compare(
         (void)dev_settings_path(cluster, (enum meta_role)role, path, sizeof(path));
         enum status status = admin_file_load(admin, path, &running, &running_bytes);
         if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-            return tool_fail(admin_code_of(status), path, NULL, "%s", status_text(status));
+            return admin_fail(admin, admin_code_of(status), path, NULL, "%s", status_text(status));
         if (compare_role(admin, (enum meta_role)role, settings->texts[role], running) != ADMIN_DONE)
             code = ADMIN_CONFLICT;
         mem_free(admin->mem, running);

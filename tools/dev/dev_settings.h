@@ -14,7 +14,8 @@ struct dev_settings {
 
 /* An enum admin_code; a refusal names the line. */
 int dev_settings_read(struct admin *admin, const struct admin_args *args, struct dev_settings *out);
-int dev_settings_write(const struct dev_settings *settings, const struct dev_cluster *cluster);
+int dev_settings_write(
+    struct admin *admin, const struct dev_settings *settings, const struct dev_cluster *cluster);
 /* CONFLICT with a sentence for each difference to what the cluster runs with. */
 int dev_settings_compare(
     struct admin *admin, const struct dev_settings *settings, const struct dev_cluster *cluster);
@@ -25,4 +26,4 @@ uint64_t dev_settings_number(
 bool dev_settings_path(
     const struct dev_cluster *cluster, enum meta_role role, char *out, size_t out_bytes);
 /* Returns true if the compute nodes' file gives remoting-ports another value than "auto". */
-bool dev_settings_choose_ports(const struct dev_cluster *cluster);
+bool dev_settings_choose_ports(struct admin *admin, const struct dev_cluster *cluster);

@@ -14,7 +14,6 @@
 #include "tools/dev/dev_count.h"
 #include "tools/dev/dev_settings.h"
 #include "tools/dev/dev_supervisor.h"
-#include "tools/tidectl/tool.h"
 
 #define WORDS_MAX   40
 #define WORD_BYTES         DEV_PATH_BYTES
@@ -30,9 +29,9 @@ struct command_line {
     unsigned count;
 };
 
-bool dev_spawn_program(const struct admin *admin, enum meta_role role, char *out, size_t out_bytes)
+bool dev_spawn_program(const char *program_dir, enum meta_role role, char *out, size_t out_bytes)
 {
-    return text_format(out, out_bytes, "%s/tidemq-%s", admin->program_dir, dev_role_name(role)) &&
+    return text_format(out, out_bytes, "%s/tidemq-%s", program_dir, dev_role_name(role)) &&
            access(out, X_OK) == 0;
 }
 
@@ -69,12 +68,12 @@ static bool has_grown(const struct dev_cluster *cluster)
     return false;
 }
 
-static void line_make(struct command_line *line, const struct admin *admin,
+static void line_make(struct command_line *line, struct admin *admin, const char *program_dir,
     const struct dev_cluster *cluster, const struct dev_node *node)
 {
     char text[DEV_PATH_BYTES], meta[DEV_PATH_BYTES];
 
-    (void)dev_spawn_program(admin, node->role, text, sizeof(text));
+    (void)dev_spawn_program(program_dir, node->role, text, sizeof(text));
     word(line, text);
     pair(line, "--name", node->name);
     dev_path(cluster, text, sizeof(text), "%s/tls", node->name);
@@ -119,7 +118,7 @@ static void line_make(struct command_line *line, const struct admin *admin,
         pair(line, "--rpc", node->rpc);
         pair(line, "--advertise", node->grpc);
         /* Listed ports are the first node's. With "auto", each node opens its own VIP port. */
-        if (node->number > 1 && dev_settings_choose_ports(cluster))
+        if (node->number > 1 && dev_settings_choose_ports(admin, cluster))
             pair(line, "--remoting-ports", "none");
         if (cluster->allow_clear)
             word(line, "--allow-clear");
@@ -129,33 +128,42 @@ static void line_make(struct command_line *line, const struct admin *admin,
     }
 }
 
+void dev_spawn_log_to(const char *path)
+{
+    int nothing = open("/dev/null", O_RDONLY);
+    int log = open(path, O_WRONLY | O_APPEND | O_CREAT, 0600);
+
+    if (nothing < 0 || log < 0 || dup2(nothing, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
+        _exit(127);
+    (void)close(nothing);
+    (void)close(log);
+}
+
 NO_RETURN static void child_run(
     const struct dev_cluster *cluster, const struct dev_node *node, struct command_line *line)
 {
     char path[DEV_PATH_BYTES];
     sigset_t none;
-    int nothing = open("/dev/null", O_RDONLY);
 
     dev_path(cluster, path, sizeof(path), "%s/log", node->name);
-    int log = open(path, O_WRONLY | O_APPEND | O_CREAT, 0600);
+    dev_spawn_log_to(path);
     (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     (void)signal(SIGPIPE, SIG_DFL);
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
     (void)setpgid(0, 0); /* a terminal's Ctrl-C is for the supervisor to pass on, in order */
-    if (nothing < 0 || log < 0 || dup2(nothing, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0)
-        _exit(127);
     (void)execv(line->argv[0], line->argv);
     (void)dprintf(2, "%s cannot be started\n", line->argv[0]);
     _exit(127);
 }
 
-int dev_spawn(struct admin *admin, const struct dev_cluster *cluster, const struct dev_node *node)
+int dev_spawn(struct admin *admin, const char *program_dir, const struct dev_cluster *cluster,
+    const struct dev_node *node)
 {
     struct command_line *line = (struct command_line *)mem_alloc(admin->mem, sizeof(*line));
-    char path[DEV_PATH_BYTES], text[16];
+    char path[DEV_PATH_BYTES];
 
-    line_make(line, admin, cluster, node);
+    line_make(line, admin, program_dir, cluster, node);
     pid_t pid = fork();
     if (pid == 0)
         child_run(cluster, node, line);
@@ -163,10 +171,9 @@ int dev_spawn(struct admin *admin, const struct dev_cluster *cluster, const stru
     if (pid < 0)
         return -1;
     dev_path(cluster, path, sizeof(path), "%s/run/pid", node->name);
-    (void)text_format(text, sizeof(text), "%d\n", (int)pid);
     int file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (file >= 0) { /* for people; cluster.json is what counts */
-        (void)!write(file, text, strlen(text));
+        (void)dprintf(file, "%d\n", (int)pid);
         (void)close(file);
     }
     return (int)pid;
@@ -251,12 +258,13 @@ int dev_spawn_end_left(struct admin *admin, struct dev_cluster *cluster)
     bool is_killed = false;
 
     if (left_signal(cluster, SIGTERM) > 0)
-        tool_say("stopping the processes that a killed supervisor left behind");
+        admin_note(admin, "stopping the processes that a killed supervisor left behind");
     while (left_signal(cluster, 0) > 0) {
         uint64_t waited_ns = env_now_ns(admin->env) - begun_ns;
 
         if (waited_ns >= LEFT_GIVE_UP_NS)
-            return tool_fail(ADMIN_FAILED, cluster->dir, "`ps` shows what they are waiting for",
+            return admin_fail(admin, ADMIN_FAILED, cluster->dir,
+                "`ps` shows what they are waiting for",
                 "some processes of this cluster do not exit");
         if (waited_ns >= LEFT_KILL_AFTER_NS && !is_killed) {
             (void)left_signal(cluster, SIGKILL);

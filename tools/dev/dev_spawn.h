@@ -5,9 +5,12 @@
 
 /* The pid, or -1. Its output goes to DIR/NODE/log; its pid to DIR/NODE/run/pid; it gets SIGTERM
  * when its parent dies, so that no node is left behind without a supervisor. */
-int dev_spawn(struct admin *admin, const struct dev_cluster *cluster, const struct dev_node *node);
+int dev_spawn(struct admin *admin, const char *program_dir, const struct dev_cluster *cluster,
+    const struct dev_node *node);
+/* In a child process: appends its output to `path`, and gives it no input. Exits on a failure. */
+void dev_spawn_log_to(const char *path);
 /* Where the role's program lies, and whether it is there. */
-bool dev_spawn_program(const struct admin *admin, enum meta_role role, char *out, size_t out_bytes);
+bool dev_spawn_program(const char *program_dir, enum meta_role role, char *out, size_t out_bytes);
 /* dev_supervisor_lock, but it waits for a holder that was killed and has not ended yet. */
 bool dev_spawn_lock(struct admin *admin, const char *dir, int *lock, int *pid);
 /* Only whoever holds the directory's lock. Asks what is left to stop, waits, kills after 10 s. A

@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
@@ -18,7 +17,6 @@
 #include "tools/dev/dev_elastic.h"
 #include "tools/dev/dev_probe.h"
 #include "tools/dev/dev_spawn.h"
-#include "tools/tidectl/tool.h"
 
 #define VOTER_WAIT_MS   150u
 #define RESTART_MS_MIN  100u
@@ -31,6 +29,12 @@
 #define CLOCK_MS        2000u  /* how often the wall clock is compared with the other one */
 #define CLOCK_STEP_MS   60000u /* ... and from when on it has been set */
 #define LOOK_MS         60000u /* how often certificates are looked at */
+
+/* The answers to an order. */
+#define DONE         "{\"ok\":true}"
+#define UNCHANGED    "{\"ok\":true,\"unchanged\":true}"
+#define LEAVING      "{\"ok\":true,\"leaving\":true}"
+#define REFUSED(why) "{\"ok\":false,\"error\":\"" why "\"}"
 
 enum node_state { RUNNING, AGAIN, HELD, STOPPED };
 static const char *const state_names[] = { "running", "starting-again", "held", "stopped" };
@@ -48,6 +52,7 @@ struct kept {
 
 struct supervisor {
     struct admin *admin;
+    const char *program_dir; /* borrowed */
     struct dev_cluster cluster;
     struct kept kept[DEV_NODES_MAX];
     int listener, signals;
@@ -73,19 +78,9 @@ static void note(const struct supervisor *supervisor, const char *event, const s
     char at[TEXT_TIME_BYTES];
 
     text_time(env_wall_ms(supervisor->admin->env), at);
-    (void)fprintf(stderr, "%s INFO %s node=%s pid=%d %s\n", at, event,
+    admin_note(supervisor->admin, "%s INFO %s node=%s pid=%d %s", at, event,
         kept == NULL ? "-" : kept->node->name, kept == NULL ? (int)getpid() : kept->node->pid,
         detail);
-}
-
-/* Answers an order: it is done, or `why_not` (NULL: none) says why not. */
-static void answer(int connection, const char *why_not)
-{
-    char line[128] = "{\"ok\":true}";
-
-    if (why_not != NULL)
-        (void)text_format(line, sizeof(line), "{\"ok\":false,\"error\":\"%s\"}", why_not);
-    dev_control_answer(connection, line);
 }
 
 static void save(struct supervisor *supervisor)
@@ -114,7 +109,8 @@ static void wait_for_only_voter(struct supervisor *supervisor, const struct dev_
 static void node_start(struct supervisor *supervisor, struct kept *kept)
 {
     kept->since_ms = now_ms(supervisor);
-    kept->node->pid = dev_spawn(supervisor->admin, &supervisor->cluster, kept->node);
+    kept->node->pid =
+        dev_spawn(supervisor->admin, supervisor->program_dir, &supervisor->cluster, kept->node);
     kept->node->is_held = false;
     kept->state = kept->node->pid > 0 ? RUNNING : AGAIN;
     if (kept->state == AGAIN) {
@@ -132,6 +128,13 @@ static bool is_drained(const struct kept *kept)
            WEXITSTATUS(kept->exit_status) == META_DRAINED_EXIT;
 }
 
+static void waiter_answer(struct kept *kept, const char *answer)
+{
+    if (kept->waiter >= 0)
+        dev_control_answer(kept->waiter, answer);
+    kept->waiter = -1;
+}
+
 static void node_died(struct supervisor *supervisor, struct kept *kept, int status)
 {
     uint64_t now = now_ms(supervisor);
@@ -145,10 +148,7 @@ static void node_died(struct supervisor *supervisor, struct kept *kept, int stat
     kept->node->pid = 0;
     kept->exit_count++;
     kept->exit_status = status;
-    if (kept->waiter >= 0) {
-        answer(kept->waiter, NULL);
-        kept->waiter = -1;
-    }
+    waiter_answer(kept, DONE);
     if (supervisor->is_going_down) {
         kept->state = STOPPED;
     } else if (kept->node->is_held || is_drained(kept)) {
@@ -201,13 +201,11 @@ static void again_due(struct supervisor *supervisor)
             node_start(supervisor, kept);
             is_changed = true;
         }
-        if (kept->waiter >= 0 && kept->waiter_until_ms <= now_ms(supervisor)) {
-            if (kept->is_leaving)
-                dev_control_answer(kept->waiter, "{\"ok\":true,\"leaving\":true}");
-            else
-                answer(kept->waiter, "the process has not exited yet: it waits in the kernel");
-            kept->waiter = -1;
-        }
+        if (kept->waiter_until_ms <= now_ms(supervisor))
+            waiter_answer(
+                kept, kept->is_leaving
+                          ? LEAVING
+                          : REFUSED("the process has not exited yet: it waits in the kernel"));
     }
     if (is_changed)
         save(supervisor);
@@ -219,7 +217,7 @@ static void provisioner_keep(struct supervisor *supervisor)
         supervisor->is_going_down || now_ms(supervisor) < supervisor->provisioner_at_ms)
         return;
     supervisor->provisioner_at_ms = now_ms(supervisor) + CLOCK_MS;
-    supervisor->provisioner = dev_elastic_spawn(supervisor->admin, &supervisor->cluster);
+    supervisor->provisioner = dev_elastic_spawn(supervisor->program_dir, &supervisor->cluster);
 }
 
 /* ---- certificates ---------------------------------------------------------------------------- */
@@ -306,6 +304,8 @@ static bool down_step(struct supervisor *supervisor)
 
 /* ---- orders ---------------------------------------------------------------------------------- */
 
+/* A function for an order returns the answer, or NULL if it has taken over the connection. */
+
 static struct kept *kept_find(struct supervisor *supervisor, const char *name)
 {
     const struct dev_node *node = dev_node_find(&supervisor->cluster, name);
@@ -313,7 +313,7 @@ static struct kept *kept_find(struct supervisor *supervisor, const char *name)
     return node == NULL ? NULL : &supervisor->kept[node - supervisor->cluster.nodes];
 }
 
-static void order_status(struct supervisor *supervisor, int connection)
+static const char *order_status(struct supervisor *supervisor, int connection)
 {
     struct json_value *object = json_make_object();
     struct json_value *nodes = json_make_array();
@@ -343,73 +343,55 @@ static void order_status(struct supervisor *supervisor, int connection)
     dev_control_answer(connection, text);
     mem_free(supervisor->admin->mem, text);
     json_release(object);
+    return NULL;
 }
 
-static void order_kill(
+static const char *order_kill(
     struct supervisor *supervisor, int connection, const char *name, const char *signal_name)
 {
     struct kept *kept = kept_find(supervisor, name);
     int signal = dev_control_signal(signal_name);
     bool is_deadly = signal == SIGKILL || signal == SIGTERM;
 
-    if (kept == NULL || signal == 0) {
-        answer(connection, kept == NULL ? "no such node" : "no such signal");
-        return;
-    }
+    if (kept == NULL || signal == 0)
+        return kept == NULL ? REFUSED("no such node") : REFUSED("no such signal");
     if (is_deadly)
         kept->node->is_held = true;
     if (kept->node->pid <= 0) {
         kept->state = is_deadly ? HELD : kept->state;
         save(supervisor);
-        dev_control_answer(
-            connection, is_deadly ? "{\"ok\":true,\"unchanged\":true}"
-                                  : "{\"ok\":false,\"error\":\"the node is not running\"}");
-        return;
+        return is_deadly ? UNCHANGED : REFUSED("the node is not running");
     }
-    if (kill(kept->node->pid, signal) != 0) {
-        answer(connection, "cannot send the signal to the process");
-        return;
-    }
-    if (!is_deadly) {
-        answer(connection, NULL);
-        return;
-    }
+    if (kill(kept->node->pid, signal) != 0)
+        return REFUSED("cannot send the signal to the process");
+    if (!is_deadly)
+        return DONE;
     (void)kill(kept->node->pid, SIGCONT); /* one that was stopped by name hears it too */
-    if (kept->waiter >= 0)
-        answer(kept->waiter, NULL);
+    waiter_answer(kept, DONE);
     kept->waiter = connection;
     kept->is_leaving = signal == SIGTERM;
     kept->waiter_until_ms = now_ms(supervisor) + ANSWER_AFTER_MS;
+    return NULL;
 }
 
-static void order_start(struct supervisor *supervisor, int connection, const char *name)
+/* A node that is still leaving starts when it is gone. */
+static const char *order_start(struct supervisor *supervisor, struct kept *kept)
 {
-    struct kept *kept = kept_find(supervisor, name);
-
-    if (kept == NULL) {
-        answer(connection, "no such node");
-        return;
-    }
-    if (kept->node->pid > 0 && kept->node->is_held) {
-        kept->node->is_held = false; /* it is leaving, and starts when it is gone */
-        kept->restart_ms = 0;
-        save(supervisor);
-        answer(connection, NULL);
-        return;
-    }
-    if (kept->node->pid > 0) {
-        dev_control_answer(connection, "{\"ok\":true,\"unchanged\":true}");
-        return;
-    }
+    if (kept == NULL)
+        return REFUSED("no such node");
+    if (kept->node->pid > 0 && !kept->node->is_held)
+        return UNCHANGED;
+    kept->node->is_held = false;
     kept->restart_ms = 0;
-    node_start(supervisor, kept);
+    if (kept->node->pid <= 0)
+        node_start(supervisor, kept);
     save(supervisor);
-    answer(connection, kept->state == RUNNING ? NULL : "cannot create a process");
+    return kept->node->pid > 0 ? DONE : REFUSED("cannot create a process");
 }
 
 /* One more node of a role, with the certificate that the caller has made for this uuid. */
-static void order_add(
-    struct supervisor *supervisor, int connection, const char *role_name, const char *uuid_hex)
+static const char *order_add(
+    struct supervisor *supervisor, const char *role_name, const char *uuid_hex)
 {
     struct dev_cluster *cluster = &supervisor->cluster;
     enum meta_role role;
@@ -417,15 +399,11 @@ static void order_add(
 
     if (!dev_role_parse(role_name, &role) || uuid_hex == NULL ||
         text_parse_hex(bytes_from_text(uuid_hex), uuid.bytes, sizeof(uuid.bytes)) != STATUS_OK ||
-        cluster->node_count == DEV_NODES_MAX) {
-        answer(connection, "unknown role, or the cluster has reached its maximum number of nodes");
-        return;
-    }
+        cluster->node_count == DEV_NODES_MAX)
+        return REFUSED("unknown role, or the cluster has reached its maximum number of nodes");
     for (unsigned i = 0; i < cluster->node_count; i++) {
-        if (uuid_equal(cluster->nodes[i].uuid, uuid)) {
-            answer(connection, "another command has just added this node");
-            return;
-        }
+        if (uuid_equal(cluster->nodes[i].uuid, uuid))
+            return REFUSED("another command has just added this node");
     }
     struct kept *kept = &supervisor->kept[cluster->node_count];
     struct dev_node *node = dev_node_add(supervisor->admin, cluster, role);
@@ -433,12 +411,10 @@ static void order_add(
     node->is_added = role == META_ROLE_META;
     dev_cluster_place(cluster);
     *kept = (struct kept){ .node = node, .waiter = -1 };
-    node_start(supervisor, kept);
-    save(supervisor);
-    answer(connection, kept->state == RUNNING ? NULL : "cannot create a process");
+    return order_start(supervisor, kept);
 }
 
-static void order_ids(struct supervisor *supervisor, int connection, char *pairs)
+static const char *order_ids(struct supervisor *supervisor, char *pairs)
 {
     char *rest = NULL;
 
@@ -455,47 +431,39 @@ static void order_ids(struct supervisor *supervisor, int connection, char *pairs
             kept->node->id = (uint32_t)id;
     }
     save(supervisor);
-    answer(connection, NULL);
+    return DONE;
 }
 
-static void order_take(struct supervisor *supervisor, int connection, char *line)
+static const char *order_take(struct supervisor *supervisor, int connection, char *line)
 {
     char *rest = NULL;
     const char *verb = strtok_r(line, " ", &rest);
 
     if (verb == NULL)
         verb = "";
-    if (strcmp(verb, "status") == 0) {
-        order_status(supervisor, connection);
-        return;
-    }
+    if (strcmp(verb, "status") == 0)
+        return order_status(supervisor, connection);
     if (strcmp(verb, "down") == 0) {
         down_begin(supervisor);
-        if (supervisor->waiter_count < DOWN_WAITERS)
-            supervisor->waiters[supervisor->waiter_count++] = connection;
-        else
-            answer(connection, NULL);
-        return;
+        if (supervisor->waiter_count == DOWN_WAITERS)
+            return DONE;
+        supervisor->waiters[supervisor->waiter_count++] = connection;
+        return NULL;
     }
-    if (supervisor->is_going_down) {
-        answer(connection, "the cluster is shutting down");
-        return;
-    }
-    if (strcmp(verb, "ids") == 0) {
-        order_ids(supervisor, connection, rest);
-        return;
-    }
+    if (supervisor->is_going_down)
+        return REFUSED("the cluster is shutting down");
+    if (strcmp(verb, "ids") == 0)
+        return order_ids(supervisor, rest);
     char *name = strtok_r(NULL, " ", &rest);
     if (name == NULL)
         name = line;
     if (strcmp(verb, "kill") == 0)
-        order_kill(supervisor, connection, name, strtok_r(NULL, " ", &rest));
-    else if (strcmp(verb, "start") == 0)
-        order_start(supervisor, connection, name);
-    else if (strcmp(verb, "add") == 0)
-        order_add(supervisor, connection, name, strtok_r(NULL, " ", &rest));
-    else
-        answer(connection, "unknown request");
+        return order_kill(supervisor, connection, name, strtok_r(NULL, " ", &rest));
+    if (strcmp(verb, "start") == 0)
+        return order_start(supervisor, kept_find(supervisor, name));
+    if (strcmp(verb, "add") == 0)
+        return order_add(supervisor, name, strtok_r(NULL, " ", &rest));
+    return REFUSED("unknown request");
 }
 
 /* ---- loop ------------------------------------------------------------------------------------ */
@@ -540,10 +508,12 @@ static void connection_take(struct supervisor *supervisor)
         (void)close(connection);
         return;
     }
-    order_take(supervisor, connection, line);
+    const char *answer = order_take(supervisor, connection, line);
+    if (answer != NULL)
+        dev_control_answer(connection, answer);
 }
 
-static int signals_open(void)
+sigset_t dev_supervisor_signals(void)
 {
     sigset_t set;
 
@@ -552,24 +522,27 @@ static int signals_open(void)
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGHUP);
-    (void)sigprocmask(SIG_BLOCK, &set, NULL);
-    return signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+    return set;
 }
 
-int dev_supervisor_run(struct admin *admin, const char *dir, int lock, bool dies_with_parent)
+int dev_supervisor_run(
+    struct admin *admin, const char *program_dir, const char *dir, int lock, bool dies_with_parent)
 {
     struct supervisor *supervisor = (struct supervisor *)mem_alloc(admin->mem, sizeof(*supervisor));
+    const sigset_t signals = dev_supervisor_signals();
     char error[DEV_ERROR_BYTES];
 
     supervisor->admin = admin;
+    supervisor->program_dir = program_dir;
     if (dev_cluster_load(admin, dir, &supervisor->cluster, error) != STATUS_OK)
-        return tool_fail(ADMIN_FAILED, dir, NULL, "cluster.json cannot be read");
+        return admin_fail(admin, ADMIN_FAILED, dir, NULL, "cluster.json cannot be read");
     (void)fcntl(lock, F_SETFD, FD_CLOEXEC);
-    supervisor->signals = signals_open();
+    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    supervisor->signals = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
     supervisor->listener = dev_control_listen(dir);
     if (supervisor->signals < 0 || supervisor->listener < 0)
-        return tool_fail(
-            ADMIN_FAILED, dir, NULL, "cannot create control.sock: %s", strerror(errno));
+        return admin_fail(
+            admin, ADMIN_FAILED, dir, NULL, "cannot create control.sock: %s", strerror(errno));
     if (dies_with_parent)
         (void)prctl(PR_SET_PDEATHSIG, SIGTERM);
     supervisor->cluster.supervisor_pid = (int)getpid();
@@ -601,6 +574,6 @@ int dev_supervisor_run(struct admin *admin, const char *dir, int lock, bool dies
     note(supervisor, "supervisor.ended", NULL, "");
     (void)close(lock); /* whoever waits for the answer may start again at once */
     for (unsigned i = 0; i < supervisor->waiter_count; i++)
-        answer(supervisor->waiters[i], NULL);
+        dev_control_answer(supervisor->waiters[i], DONE);
     return ADMIN_DONE;
 }

@@ -15,13 +15,19 @@
  * are renewed at two thirds of their life; the nodes take them up by themselves. */
 #pragma once
 
+#include <signal.h>
+
 #include "net/json.h"
 #include "tools/dev/dev_cluster.h"
 
 #define DEV_CONTROL_BYTES 16384
 
-/* Runs until `down` or SIGTERM. `lock`: the descriptor that holds DIR/tidemq.lock. */
-int dev_supervisor_run(struct admin *admin, const char *dir, int lock, bool dies_with_parent);
+/* Runs until `down` or SIGTERM. `lock`: the descriptor that holds DIR/tidemq.lock. The log's
+ * lines are notes of the session. */
+int dev_supervisor_run(
+    struct admin *admin, const char *program_dir, const char *dir, int lock, bool dies_with_parent);
+/* Returns the signals that the supervisor waits for, and so does `dev up` in the foreground. */
+sigset_t dev_supervisor_signals(void);
 
 /* Takes DIR/tidemq.lock. False: somebody has it, *pid says who (0: unknown). */
 bool dev_supervisor_lock(const char *dir, int *lock, int *pid);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_file.h"
 #include "tools/dev/dev_certificate.h"
 #include "tools/dev/dev_check.h"
 #include "tools/dev/dev_count.h"
@@ -22,20 +23,18 @@
 #include "tools/dev/dev_settings.h"
 #include "tools/dev/dev_spawn.h"
 #include "tools/dev/dev_supervisor.h"
-#include "tools/tidectl/tool.h"
-#include "tools/tidectl/tool_print.h"
 
 #define UP_TIMEOUT_MS   30000u
 #define STOP_TIMEOUT_MS 90000u
 #define POLL_NS         (4u * 1000 * 1000)
 #define JOIN_POLL_MS    20u
-#define HINT            "run `tidectl dev down` first, or omit the flag"
 #define LOOK_NS         50000000u /* between two looks at the processes */
 #define EXITS_MAX       3  /* a node that ended so often will not come */
 
 struct up {
     struct admin *admin;
     const struct admin_args *args;
+    const char *program_dir;
     struct dev_cluster cluster;
     struct dev_count count; /* of a new one */
     struct dev_first first;
@@ -47,9 +46,13 @@ struct up {
     bool is_new, is_detached, is_running;
 };
 
-static uint64_t ms_since(const struct up *up, uint64_t from_ns)
+/* Reports how long a step has taken since *from_ns, and begins the next step. */
+static void step_end(const struct up *up, const char *step, uint64_t *from_ns)
 {
-    return (env_now_ns(up->admin->env) - from_ns) / 1000000u;
+    uint64_t now_ns = env_now_ns(up->admin->env);
+
+    admin_note(up->admin, "%-23s %5" PRIu64 " ms", step, (now_ns - *from_ns) / 1000000u);
+    *from_ns = now_ns;
 }
 
 /* ---- directory ------------------------------------------------------------------------------- */
@@ -62,25 +65,26 @@ static int wipe_visit(const char *path, const struct stat *found, int kind, stru
     return remove(path);
 }
 
-int dev_up_wipe(const char *dir)
+int dev_up_wipe(struct admin *admin, const char *dir)
 {
     if (nftw(dir, wipe_visit, 32, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0 || errno == ENOENT)
         return ADMIN_DONE;
-    return tool_fail(ADMIN_FAILED, dir, NULL, "cannot delete the directory: %s", strerror(errno));
+    return admin_fail(
+        admin, ADMIN_FAILED, dir, NULL, "cannot delete the directory: %s", strerror(errno));
 }
 
-static int make_parents(const char *dir)
+static int make_parents(struct admin *admin, const char *dir)
 {
     char path[ADMIN_PATH_BYTES];
 
     if (!text_copy(path, sizeof(path) - 64, bytes_from_text(dir)))
-        return tool_fail(ADMIN_USAGE, "--dir", NULL, "the path is too long");
+        return admin_fail(admin, ADMIN_USAGE, "--dir", NULL, "the path is too long");
     for (char *at = path + 1;; at++) {
         if (*at != '/' && *at != 0)
             continue;
         char was = *at;
         *at = 0;
-        int code = dev_folder_make(path);
+        int code = dev_folder_make(admin, path);
         if (code != ADMIN_DONE || was == 0)
             return code;
         *at = was;
@@ -92,8 +96,8 @@ static int take_lock(struct up *up, const char *dir, int *pid)
 {
     if (dev_spawn_lock(up->admin, dir, &up->lock, pid) || *pid > 0)
         return ADMIN_DONE;
-    return tool_fail(ADMIN_DENIED, dir, "choose another directory with --dir", "tidemq.lock: %s",
-        errno == ELOOP ? "the file is a symbolic link" : strerror(errno));
+    return admin_fail(up->admin, ADMIN_DENIED, dir, "choose another directory with --dir",
+        "tidemq.lock: %s", errno == ELOOP ? "the file is a symbolic link" : strerror(errno));
 }
 
 /* ---- a cluster that runs: it is left alone, and the flags are compared with it --------------- */
@@ -112,93 +116,80 @@ static int wait_made(struct up *up, int pid, uint64_t *keeper)
         *keeper = json_get_u64(status, "supervisor", *keeper);
         json_release(status);
         if (is_leaving)
-            return tool_fail(
-                ADMIN_CONFLICT, dir, "try again in a moment", "the cluster is shutting down");
+            return admin_fail(up->admin, ADMIN_CONFLICT, dir, "try again in a moment",
+                "the cluster is shutting down");
         if (*keeper != 0 && dev_cluster_load(up->admin, dir, &up->cluster, error) == STATUS_OK &&
             dev_client_load(up->admin, &up->cluster, &client) == STATUS_OK)
             return ADMIN_DONE;
     } while (admin_pause(up->admin, JOIN_POLL_MS, up->first.deadline_ns));
-    return tool_fail(ADMIN_CONFLICT, dir,
+    return admin_fail(up->admin, ADMIN_CONFLICT, dir,
         "see `tidectl dev status`, or choose another directory with --dir",
         "process %d has locked the directory and was not ready in time", pid);
 }
 
-static int differs(const char *flag, const char *running, const char *asked)
+static int differs(struct admin *admin, const char *flag, const char *running, const char *asked)
 {
-    return tool_fail(ADMIN_CONFLICT, flag, HINT, "the cluster runs with %s, not %s",
-        running[0] == 0 ? "none" : running, asked[0] == 0 ? "none" : asked);
+    return admin_fail(admin, ADMIN_CONFLICT, flag, DEV_HINT_DOWN,
+        "the cluster runs with %s, not %s", running[0] == 0 ? "none" : running,
+        asked[0] == 0 ? "none" : asked);
 }
 
 /* Every difference is said. */
-static int compare(const struct admin_args *args, const struct dev_cluster *cluster)
+static int compare(
+    struct admin *admin, const struct admin_args *args, const struct dev_cluster *cluster)
 {
     const char *advertise = admin_args_text(args, "advertise", cluster->advertise);
     uint64_t port_base = admin_args_number(args, "port-base", cluster->port_base);
     char running[32], asked[32];
-    int code = dev_count_compare(args, cluster);
+    int code = dev_count_compare(admin, args, cluster);
 
     (void)text_format(running, sizeof(running), "%" PRIu64, cluster->port_base);
     (void)text_format(asked, sizeof(asked), "%" PRIu64, port_base);
     if (admin_args_has(args, "reset"))
-        code = tool_fail(
-            ADMIN_CONFLICT, "--reset", "run `tidectl dev down` first", "the cluster is running");
+        code = admin_fail(admin, ADMIN_CONFLICT, "--reset", "run `tidectl dev down` first",
+            "the cluster is running");
     if (port_base != cluster->port_base)
-        code =
-            differs("--port-base", cluster->port_base == 0 ? "the default ports" : running, asked);
+        code = differs(
+            admin, "--port-base", cluster->port_base == 0 ? "the default ports" : running, asked);
     if (strcmp(advertise, cluster->advertise) != 0)
-        code = differs("--advertise", cluster->advertise, advertise);
-    if (dev_elastic_compare(args, &cluster->elastic) != ADMIN_DONE)
+        code = differs(admin, "--advertise", cluster->advertise, advertise);
+    if (dev_elastic_compare(admin, args, &cluster->elastic) != ADMIN_DONE)
         code = ADMIN_CONFLICT;
     if (admin_args_has(args, "allow-clear") && !cluster->allow_clear)
-        code = tool_fail(ADMIN_CONFLICT, "--allow-clear", HINT,
+        code = admin_fail(admin, ADMIN_CONFLICT, "--allow-clear", DEV_HINT_DOWN,
             "the cluster is already running without this flag");
     if (admin_args_has(args, "insecure") && !cluster->is_insecure)
-        code = tool_fail(
-            ADMIN_CONFLICT, "--insecure", HINT, "the cluster is already running without this flag");
+        code = admin_fail(admin, ADMIN_CONFLICT, "--insecure", DEV_HINT_DOWN,
+            "the cluster is already running without this flag");
     return code;
 }
 
-static bool has_further_nodes(const struct dev_cluster *cluster)
-{
-    unsigned count = 0;
-
-    for (unsigned i = 0; i < cluster->node_count; i++)
-        count += cluster->nodes[i].role == META_ROLE_COMPUTE;
-    return count > 1;
-}
-
 /* What is open beyond the default, a line each. */
-static void say_open(const struct dev_cluster *cluster)
+static void say_open(struct admin *admin, const struct dev_cluster *cluster)
 {
     if (cluster->advertise[0] != 0)
-        tool_say("advertised              %s  (kept for later starts; --advertise= removes it)",
+        admin_note(admin,
+            "advertised              %s  (kept for later starts; --advertise= removes it)",
             cluster->advertise);
     if (cluster->elastic.max_compute != 0)
-        tool_say("elastic                 %" PRIu64 " to %" PRIu64
-                 " compute nodes, depending on the traffic",
+        admin_note(admin,
+            "elastic                 %" PRIu64 " to %" PRIu64
+            " compute nodes, depending on the traffic",
             cluster->elastic.min_compute, cluster->elastic.max_compute);
     if (cluster->elastic.max_compute > 1 && !dev_cluster_is_local(cluster))
-        tool_say("further nodes           each adds 100 to the port; clients must be able to reach "
-                 "these ports");
+        admin_note(admin,
+            "further nodes           each adds 100 to the port; clients must be able to reach "
+            "these ports");
     if (cluster->elastic.max_compute == 0 && !dev_cluster_is_local(cluster) &&
-        has_further_nodes(cluster))
-        tool_say("further nodes           on loopback: other machines need --elastic, or an "
-                 "instance with --route access-point");
+        dev_role_count(cluster, META_ROLE_COMPUTE) > 1)
+        admin_note(admin,
+            "further nodes           on loopback: other machines need --elastic, or an "
+            "instance with --route access-point");
     if (cluster->allow_clear)
-        tool_say("allow-clear             credentials may cross the network in clear text");
+        admin_note(
+            admin, "allow-clear             credentials may cross the network in clear text");
     if (cluster->is_insecure)
-        tool_say("insecure                no credentials are required");
-}
-
-static void dir_print(const struct up *up)
-{
-    if (!tool_is_json()) {
-        printf("%s\n", up->cluster.dir);
-        return;
-    }
-    struct json_value *object = json_make_object();
-    json_put_text(object, "dir", up->cluster.dir);
-    (void)tool_print_json(up->admin, object);
+        admin_note(admin, "insecure                no credentials are required");
 }
 
 /* `pid` has the directory's lock: another `dev up`, or a supervisor that may take no orders. */
@@ -209,7 +200,7 @@ static int join(struct up *up, int pid)
     uint64_t keeper = 0;
 
     ADMIN_TRY(wait_made(up, pid, &keeper));
-    int code = compare(up->args, cluster);
+    int code = compare(up->admin, up->args, cluster);
     if (up->settings.is_given &&
         dev_settings_compare(up->admin, &up->settings, cluster) != ADMIN_DONE)
         code = ADMIN_CONFLICT;
@@ -221,14 +212,15 @@ static int join(struct up *up, int pid)
         if (node->role == META_ROLE_COMPUTE && !node->is_held &&
             !dev_node_is_elastic(cluster, node) &&
             !dev_up_wait_ready(up->admin, node->http, up->first.deadline_ns, reason))
-            return tool_fail(ADMIN_UNREACHABLE, node->name, "see `tidectl dev logs NODE`",
+            return admin_fail(up->admin, ADMIN_UNREACHABLE, node->name,
+                "see `tidectl dev logs NODE`",
                 "the cluster is running, but this node is not ready: %s", reason);
     }
-    tool_say("already running         the supervisor is process %" PRIu64
-             "; `tidectl dev down` stops the cluster",
+    admin_note(up->admin,
+        "already running         the supervisor is process %" PRIu64
+        "; `tidectl dev down` stops the cluster",
         keeper);
-    say_open(cluster);
-    dir_print(up);
+    say_open(up->admin, cluster);
     return ADMIN_DONE;
 }
 
@@ -244,29 +236,32 @@ static int apply_flags(struct up *up)
 
     cluster->port_base = admin_args_number(up->args, "port-base", cluster->port_base);
     if (cluster->port_base != 0 && (cluster->port_base < 1024 || cluster->port_base > 65000))
-        return tool_fail(ADMIN_USAGE, "--port-base", NULL, "the value must be from 1024 to 65000");
+        return admin_fail(
+            up->admin, ADMIN_USAGE, "--port-base", NULL, "the value must be from 1024 to 65000");
     if (advertise[0] != 0 &&
         text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
-        return tool_fail(ADMIN_USAGE, "--advertise",
+        return admin_fail(up->admin, ADMIN_USAGE, "--advertise",
             "for example, mq.example.com:8081 or [2001:db8::1]:8081",
             "\"%s\" is not a valid HOST:PORT", advertise);
     if (advertise != cluster->advertise)
         (void)text_copy(cluster->advertise, sizeof(cluster->advertise), bytes_from_text(advertise));
     /* What opens the cluster holds for the start that asks for it. */
     if (cluster->allow_clear && !admin_args_has(up->args, "allow-clear"))
-        tool_say("note: --allow-clear of the last start no longer applies");
+        admin_note(up->admin, "note: --allow-clear of the last start no longer applies");
     cluster->allow_clear = admin_args_has(up->args, "allow-clear");
     cluster->is_insecure = admin_args_has(up->args, "insecure");
     if (cluster->is_insecure && !dev_cluster_is_local(cluster))
-        return tool_fail(ADMIN_USAGE, "--insecure", "--advertise= removes the advertised address",
+        return admin_fail(up->admin, ADMIN_USAGE, "--insecure",
+            "--advertise= removes the advertised address",
             "without credentials, any host that can reach %s could read and write messages",
             cluster->advertise);
     if (cluster->elastic.max_compute != 0 && !admin_args_has(up->args, "elastic"))
-        tool_say("note: --elastic of the last start no longer applies: all compute nodes run");
-    int code = dev_elastic_parse(up->args, cluster);
+        admin_note(up->admin,
+            "note: --elastic of the last start no longer applies: all compute nodes run");
+    int code = dev_elastic_parse(up->admin, up->args, cluster);
     if (dev_settings_number(&up->settings, META_ROLE_META, "node-tps") != 0) {
         if (admin_args_has(up->args, "node-tps"))
-            return tool_fail(ADMIN_USAGE, "--node-tps", "use only one of them",
+            return admin_fail(up->admin, ADMIN_USAGE, "--node-tps", "use only one of them",
                 "the file of --config also sets node-tps");
         cluster->elastic.node_tps = 0; /* a value from an earlier start would override the file */
     }
@@ -281,10 +276,9 @@ static int load_or_make(struct up *up, const char *dir)
     enum status status = dev_cluster_load(up->admin, dir, &up->cluster, error);
 
     if (status == STATUS_OK)
-        return dev_count_compare(up->args, &up->cluster);
+        return dev_count_compare(up->admin, up->args, &up->cluster);
     if (status != STATUS_NOT_FOUND)
-        return tool_fail(ADMIN_FAILED, dir,
-            "`tidectl dev up --reset` deletes the cluster and creates a new one",
+        return admin_fail(up->admin, ADMIN_FAILED, dir, DEV_HINT_RESET,
             "cluster.json cannot be used: %s", error[0] != 0 ? error : status_text(status));
     up->is_new = true;
     up->cluster.uuid = admin_secret_uuid(up->admin);
@@ -300,16 +294,16 @@ static int begin_anew(struct up *up, const char *dir)
     if (dev_cluster_load(up->admin, dir, &up->cluster, error) == STATUS_OK)
         code = dev_spawn_end_left(up->admin, &up->cluster);
     if (code == ADMIN_DONE)
-        code = dev_up_wipe(dir); /* the lock goes with it, and is taken again */
+        code = dev_up_wipe(up->admin, dir); /* the lock goes with it, and is taken again */
     if (code == ADMIN_DONE)
-        code = make_parents(dir);
+        code = make_parents(up->admin, dir);
     (void)close(up->lock);
-    if (code == ADMIN_DONE)
-        code = take_lock(up, dir, &pid);
-    if (code == ADMIN_DONE && pid > 0)
-        return tool_fail(
-            ADMIN_CONFLICT, dir, NULL, "process %d has locked the directory in the meantime", pid);
-    return code;
+    ADMIN_TRY(code);
+    ADMIN_TRY(take_lock(up, dir, &pid));
+    if (pid > 0)
+        return admin_fail(up->admin, ADMIN_CONFLICT, dir, NULL,
+            "process %d has locked the directory in the meantime", pid);
+    return ADMIN_DONE;
 }
 
 static int prepare(struct up *up)
@@ -317,42 +311,32 @@ static int prepare(struct up *up)
     const char *dir = admin_dir(up->admin);
     int pid = 0;
 
-    ADMIN_TRY(dev_count_parse(up->args, &up->count));
+    ADMIN_TRY(dev_count_parse(up->admin, up->args, &up->count));
     ADMIN_TRY(dev_settings_read(up->admin, up->args, &up->settings));
-    ADMIN_TRY(dev_check_programs(up->admin));
-    ADMIN_TRY(make_parents(dir));
+    ADMIN_TRY(dev_check_programs(up->admin, up->program_dir));
+    ADMIN_TRY(make_parents(up->admin, dir));
     ADMIN_TRY(admin_dir_check(up->admin, dir));
     struct admin_contents contents = admin_dir_contents(dir);
     if (contents.has_some && !contents.has_lock) /* even a start that was cut off leaves that */
-        return tool_fail(ADMIN_CONFLICT, dir, "choose an empty directory with --dir",
+        return admin_fail(up->admin, ADMIN_CONFLICT, dir, "choose an empty directory with --dir",
             "the directory is not empty and contains no cluster");
-    int code = take_lock(up, dir, &pid);
+    ADMIN_TRY(take_lock(up, dir, &pid));
     up->is_running = pid > 0;
     if (up->is_running)
         return join(up, pid);
-    if (code != ADMIN_DONE)
-        return code;
     if (admin_args_has(up->args, "reset"))
-        code = begin_anew(up, dir);
-    if (code == ADMIN_DONE)
-        code = load_or_make(up, dir);
-    if (code == ADMIN_DONE)
-        code = dev_spawn_end_left(up->admin, &up->cluster);
-    if (code == ADMIN_DONE)
-        code = apply_flags(up);
-    if (code == ADMIN_DONE)
-        code = dev_check_space(dir);
-    if (code == ADMIN_DONE)
-        code = dev_check_ports(&up->cluster);
-    if (code == ADMIN_DONE)
-        code = dev_certificate_make(up->admin, &up->cluster, up->is_new);
-    if (code == ADMIN_DONE)
-        code = dev_settings_write(&up->settings, &up->cluster);
-    if (code != ADMIN_DONE)
-        return code;
+        ADMIN_TRY(begin_anew(up, dir));
+    ADMIN_TRY(load_or_make(up, dir));
+    ADMIN_TRY(dev_spawn_end_left(up->admin, &up->cluster));
+    ADMIN_TRY(apply_flags(up));
+    ADMIN_TRY(dev_check_space(up->admin, dir));
+    ADMIN_TRY(dev_check_ports(up->admin, &up->cluster));
+    ADMIN_TRY(dev_certificate_make(up->admin, &up->cluster, up->is_new));
+    ADMIN_TRY(dev_settings_write(up->admin, &up->settings, &up->cluster));
     enum status status = dev_cluster_save(up->admin, &up->cluster);
     if (status != STATUS_OK)
-        return tool_fail(admin_code_of(status), dir, NULL, "cluster.json: %s", status_text(status));
+        return admin_fail(
+            up->admin, admin_code_of(status), dir, NULL, "cluster.json: %s", status_text(status));
     return ADMIN_DONE;
 }
 
@@ -361,17 +345,13 @@ static int prepare(struct up *up)
 NO_RETURN static void supervisor_run(struct up *up)
 {
     char path[DEV_PATH_BYTES], program[ADMIN_PATH_BYTES + 16], lock[16];
-    int nothing = open("/dev/null", O_RDONLY);
 
     dev_path(&up->cluster, path, sizeof(path), "supervisor.log");
-    int log = open(path, O_WRONLY | O_APPEND | O_CREAT, 0600);
+    dev_spawn_log_to(path);
     (void)setsid();
-    if (nothing < 0 || log < 0 || dup2(nothing, 0) < 0 || dup2(log, 1) < 0 || dup2(log, 2) < 0 ||
-        fcntl(up->lock, F_SETFD, 0) != 0)
+    if (fcntl(up->lock, F_SETFD, 0) != 0)
         _exit(127);
-    (void)close(nothing);
-    (void)close(log);
-    (void)text_format(program, sizeof(program), "%s/tidectl", up->admin->program_dir);
+    (void)text_format(program, sizeof(program), "%s/tidectl", up->program_dir);
     (void)text_format(lock, sizeof(lock), "%d", up->lock);
     (void)execl(program, "tidectl", "dev", "supervise", "--dir", up->cluster.dir, "--lock", lock,
         up->is_detached ? (char *)NULL : "--with-parent", (char *)NULL);
@@ -380,14 +360,13 @@ NO_RETURN static void supervisor_run(struct up *up)
 
 static int start(struct up *up)
 {
-    (void)fflush(NULL);
     up->supervisor = fork();
     if (up->supervisor == 0)
         supervisor_run(up);
     (void)close(up->lock);
     if (up->supervisor < 0)
-        return tool_fail(
-            ADMIN_FAILED, "dev up", NULL, "cannot create a process: %s", strerror(errno));
+        return admin_fail(up->admin, ADMIN_FAILED, "dev up", NULL, "cannot create a process: %s",
+            strerror(errno));
     return ADMIN_DONE;
 }
 
@@ -423,8 +402,9 @@ static bool hold_if_removed(struct up *up, unsigned index)
     up->is_removed[index] = true;
     (void)text_format(order, sizeof(order), "kill %s KILL", node->name);
     json_release(dev_supervisor_answer(up->cluster.dir, order, STOP_TIMEOUT_MS, NULL));
-    tool_say("note: %s was removed and stays down; `tidectl dev add %s` creates a new node",
-        node->name, node->role == META_ROLE_STORAGE ? "storage" : "compute");
+    admin_note(up->admin,
+        "note: %s was removed and stays down; `tidectl dev add %s` creates a new node", node->name,
+        node->role == META_ROLE_STORAGE ? "storage" : "compute");
     return true;
 }
 
@@ -435,8 +415,8 @@ static int look_at_processes(struct up *up)
     int code = ADMIN_DONE;
 
     if (waitpid(up->supervisor, NULL, WNOHANG) != 0)
-        return tool_fail(ADMIN_FAILED, up->cluster.dir, "supervisor.log in this directory says why",
-            "the supervisor exited");
+        return admin_fail(up->admin, ADMIN_FAILED, up->cluster.dir,
+            "supervisor.log in this directory says why", "the supervisor exited");
     /* Without an answer it is still coming. */
     struct json_value *status = dev_supervisor_answer(up->cluster.dir, "status", 1000, NULL);
     for (unsigned i = 0; code == ADMIN_DONE && i < up->cluster.node_count; i++) {
@@ -446,8 +426,8 @@ static int look_at_processes(struct up *up)
         if (exits == 0 || hold_if_removed(up, i) || exits < EXITS_MAX)
             continue;
         last_words(up, name, words, sizeof(words));
-        code = tool_fail(ADMIN_FAILED, name, "`tidectl dev logs NODE` shows the whole log",
-            "the node keeps exiting: %s", words);
+        code = admin_fail(up->admin, ADMIN_FAILED, name,
+            "`tidectl dev logs NODE` shows the whole log", "the node keeps exiting: %s", words);
     }
     json_release(status);
     return code;
@@ -463,12 +443,10 @@ static int wait_ready(struct up *up, unsigned index)
 
         if (up->is_removed[index] || dev_up_wait_ready(up->admin, node->http, look_ns, reason))
             return ADMIN_DONE;
-        int code = look_at_processes(up);
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(look_at_processes(up));
         if (look_ns == up->first.deadline_ns)
-            return tool_fail(ADMIN_UNREACHABLE, node->name, "see `tidectl dev logs NODE`",
-                "the node was not ready in time: %s", reason);
+            return admin_fail(up->admin, ADMIN_UNREACHABLE, node->name,
+                "see `tidectl dev logs NODE`", "the node was not ready in time: %s", reason);
     }
 }
 
@@ -484,15 +462,13 @@ bool dev_up_wait_ready(struct admin *admin, const char *address, uint64_t deadli
 
 static int wait_role(struct up *up, enum meta_role role)
 {
-    int code = ADMIN_DONE;
-
-    for (unsigned i = 0; code == ADMIN_DONE && i < up->cluster.node_count; i++) {
+    for (unsigned i = 0; i < up->cluster.node_count; i++) {
         const struct dev_node *node = &up->cluster.nodes[i];
 
         if (node->role == role && !dev_node_is_elastic(&up->cluster, node))
-            code = wait_ready(up, i);
+            ADMIN_TRY(wait_ready(up, i));
     }
-    return code;
+    return ADMIN_DONE;
 }
 
 static int wait_all(struct up *up)
@@ -500,37 +476,26 @@ static int wait_all(struct up *up)
     struct dev_client client;
     uint64_t from_ns = env_now_ns(up->admin->env);
     bool is_made = dev_client_load(up->admin, &up->cluster, &client) == STATUS_OK;
-    int code = ADMIN_DONE;
 
     if (is_made && dev_client_save(up->admin, &up->cluster, &client) != STATUS_OK)
-        return tool_fail(ADMIN_FAILED, "client.json", NULL, "cannot write the file");
+        return admin_fail(up->admin, ADMIN_FAILED, "client.json", NULL, "cannot write the file");
     if (!is_made) {
-        code = wait_role(up, META_ROLE_META);
-        if (code == ADMIN_DONE)
-            tool_say("metadata service ready  %5" PRIu64 " ms", ms_since(up, from_ns));
-        from_ns = env_now_ns(up->admin->env);
+        ADMIN_TRY(wait_role(up, META_ROLE_META));
+        step_end(up, "metadata service ready", &from_ns);
     }
-    if (code == ADMIN_DONE)
-        code = wait_role(up, META_ROLE_STORAGE);
-    if (code == ADMIN_DONE)
-        code = wait_role(up, META_ROLE_COMPUTE);
-    if (code == ADMIN_DONE)
-        code = dev_first_region(&up->first, admin_args_text(up->args, "region", NULL), false);
-    if (code == ADMIN_DONE && !is_made) { /* all are there: shards are spread over them */
-        tool_say("storage, compute ready  %5" PRIu64 " ms", ms_since(up, from_ns));
-        from_ns = env_now_ns(up->admin->env);
-        code = dev_first_make(&up->first, &up->settings);
-        if (code == ADMIN_DONE)
-            tool_say("instance, user, topic   %5" PRIu64 " ms", ms_since(up, from_ns));
-        from_ns = env_now_ns(up->admin->env);
+    ADMIN_TRY(wait_role(up, META_ROLE_STORAGE));
+    ADMIN_TRY(wait_role(up, META_ROLE_COMPUTE));
+    ADMIN_TRY(dev_first_region(&up->first, admin_args_text(up->args, "region", NULL), false));
+    if (!is_made) { /* all are there: shards are spread over them */
+        step_end(up, "storage, compute ready", &from_ns);
+        ADMIN_TRY(dev_first_make(&up->first, &up->settings));
+        step_end(up, "instance, user, topic", &from_ns);
     }
-    if (code == ADMIN_DONE)
-        code = dev_first_reach(&up->first, is_made);
-    if (code == ADMIN_DONE)
-        tool_say("shards are served       %5" PRIu64 " ms", ms_since(up, from_ns));
-    if (code == ADMIN_DONE && !is_made)
+    ADMIN_TRY(dev_first_reach(&up->first, is_made));
+    step_end(up, "shards are served", &from_ns);
+    if (!is_made)
         dev_first_ids(&up->first);
-    return code;
+    return ADMIN_DONE;
 }
 
 /* ---- the end of it --------------------------------------------------------------------------- */
@@ -545,35 +510,31 @@ static void remember_context(struct up *up)
     admin_context_write(up->admin, "dev", &context);
 }
 
-static void stop(const struct up *up)
+static void stop(struct admin *admin, const char *dir)
 {
     char answer[DEV_CONTROL_BYTES];
 
-    if (dev_supervisor_ask(up->cluster.dir, "down", STOP_TIMEOUT_MS, answer) != STATUS_OK)
-        tool_say("note: the supervisor did not respond; `tidectl dev status` shows what is still "
-                 "running");
+    if (dev_supervisor_ask(dir, "down", STOP_TIMEOUT_MS, answer) != STATUS_OK)
+        admin_note(admin,
+            "note: the supervisor did not respond; `tidectl dev status` shows what is still "
+            "running");
 }
 
-static int stay(struct up *up)
+void dev_up_stay(struct admin *admin, const struct dev_up_result *result)
 {
-    sigset_t set;
+    const sigset_t set = dev_supervisor_signals();
     int signal = 0;
 
-    (void)sigemptyset(&set);
-    (void)sigaddset(&set, SIGINT);
-    (void)sigaddset(&set, SIGTERM);
-    (void)sigaddset(&set, SIGHUP);
-    (void)sigaddset(&set, SIGCHLD);
-    while (waitpid(up->supervisor, NULL, WNOHANG) == 0) {
+    /* Another process can also end the supervisor, with `dev down`. */
+    while (result->supervisor != 0 && waitpid(result->supervisor, NULL, WNOHANG) == 0) {
         (void)sigwait(&set, &signal);
         if (signal == SIGCHLD)
             continue;
-        tool_say("stopping");
-        stop(up);
-        (void)waitpid(up->supervisor, NULL, 0);
-        return ADMIN_DONE;
+        admin_note(admin, "stopping");
+        stop(admin, result->dir);
+        (void)waitpid(result->supervisor, NULL, 0);
+        return;
     }
-    return ADMIN_DONE; /* somebody else's `dev down` */
 }
 
 static int bring_up(struct up *up)
@@ -590,33 +551,63 @@ static int bring_up(struct up *up)
     if (code == ADMIN_DONE)
         code = wait_all(up);
     if (code != ADMIN_DONE) {
-        stop(up);
+        admin_warn(up->admin); /* stopping can take long */
+        stop(up->admin, up->cluster.dir);
         return code;
     }
     remember_context(up);
-    tool_say("ready                   %5" PRIu64 " ms", ms_since(up, up->begun_ns));
-    tool_say("name server             %s  (also the gRPC endpoint)",
+    step_end(up, "ready", &up->begun_ns);
+    admin_note(up->admin, "name server             %s  (also the gRPC endpoint)",
         dev_node_endpoint(&up->cluster)->grpc);
-    tool_say("console                 http://%s/", up->cluster.nodes[0].http);
-    say_open(&up->cluster);
-    dev_elastic_advise(&up->cluster);
-    dir_print(up);
-    (void)fflush(stdout);
-    return up->is_detached ? ADMIN_DONE : stay(up);
+    admin_note(up->admin, "console                 http://%s/", up->cluster.nodes[0].http);
+    say_open(up->admin, &up->cluster);
+    dev_elastic_advise(up->admin, &up->cluster);
+    return ADMIN_DONE;
 }
 
-int dev_up(struct admin *admin, const struct admin_args *args)
+int dev_up(struct admin *admin, const struct admin_args *args, const char *program_dir,
+    struct dev_up_result *out)
 {
     struct up *up = (struct up *)mem_alloc(admin->mem, sizeof(*up));
 
     up->admin = up->first.admin = admin;
     up->first.cluster = &up->cluster;
     up->args = args;
+    up->program_dir = program_dir;
     up->begun_ns = env_now_ns(admin->env);
     up->is_detached = admin_args_has(args, "detach");
     up->first.deadline_ns =
         up->begun_ns + admin_args_number(args, "timeout", UP_TIMEOUT_MS) * 1000000u;
     int code = bring_up(up);
+    memcpy(out->dir, up->cluster.dir, sizeof(out->dir));
+    out->supervisor = up->is_detached ? 0 : up->supervisor;
     mem_free(admin->mem, up);
     return code;
 }
+
+const struct admin_flag dev_up_flags[] = {
+    ADMIN_FLAG(
+        NUMBER, "port-base", "P", "use ports P to P+7; each further node of a role adds 100"),
+    ADMIN_FLAG(BOOL, "detach", "", "return when the cluster is ready (default: run until Ctrl-C)"),
+    ADMIN_FLAG(TEXT, "advertise", "HOST:PORT", "address at which clients reach the cluster"),
+    ADMIN_FLAG(BOOL, "allow-clear", "", "accept credentials without TLS, also from other machines"),
+    ADMIN_FLAG(BOOL, "insecure", "", "require no credentials from clients"),
+    ADMIN_FLAG(TEXT, "config", "FILE",
+        "file of node settings: NAME = value for all roles, or ROLE.NAME = value"),
+    ADMIN_FLAG(
+        TEXT, "region", "NAME", "region of the cluster, such as cn-hangzhou (default: local)"),
+    ADMIN_FLAG(BOOL, "reset", "",
+        "delete the existing cluster with all its messages, and create a new one"),
+    ADMIN_FLAG(BOOL, "replicated", "",
+        "run 3 metadata, 3 storage and 2 compute nodes, with three replicas"),
+    ADMIN_FLAG(NUMBER, "meta", "N", "number of metadata nodes: 1, 3 or 5 (default 1)"),
+    ADMIN_FLAG(NUMBER, "storage", "N", "number of storage nodes (default 1)"),
+    ADMIN_FLAG(
+        NUMBER, "compute", "N", "number of compute nodes (default 1); with --elastic, the minimum"),
+    ADMIN_FLAG(BOOL, "elastic", "", "start and stop compute nodes as the traffic changes"),
+    ADMIN_FLAG(NUMBER, "max-compute", "N",
+        "with --elastic: maximum number of compute nodes (default: number of cores)"),
+    ADMIN_FLAG(
+        NUMBER, "node-tps", "N", "with --elastic: TPS for each compute node (default 25000)"),
+    { 0 },
+};

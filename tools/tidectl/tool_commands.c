@@ -1,8 +1,6 @@
 /* Lists the nouns, and takes a command from its words to its `run`; see tool_commands.h. */
 #include "tools/tidectl/tool_commands.h"
 
-#include <unistd.h>
-
 #include "base/text.h"
 #include "net/tls_context.h"
 #include "tools/admin/admin_kind.h"
@@ -170,11 +168,6 @@ static int configure(struct admin *admin, const struct admin_args *args)
     admin->timeout_ms =
         u64_min(admin_args_number(args, "timeout", ADMIN_TIMEOUT_MS), ADMIN_TIMEOUT_MS_MAX);
     admin->is_dry_run = admin_args_has(args, "dry-run");
-    ssize_t length = readlink("/proc/self/exe", admin->program_dir, sizeof(admin->program_dir) - 1);
-    if (length > 0) {
-        admin->program_dir[length] = 0;
-        *strrchr(admin->program_dir, '/') = 0;
-    }
     ADMIN_TRY(check_place(admin));
     ADMIN_TRY(check_globals(admin));
     ADMIN_TRY(admin_command_check(admin, args));

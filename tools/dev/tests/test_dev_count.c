@@ -31,7 +31,7 @@ static int counts_of(const char *const *words, struct dev_count *out)
     struct admin_args args;
 
     parse(&args, words);
-    return dev_count_parse(&args, out);
+    return dev_count_parse(&admin, &args, out);
 }
 
 Test(dev_count, flags)
@@ -76,18 +76,19 @@ Test(dev_count, shape_is_kept)
     cr_assert_eq(replicas, 3);
     cr_assert_eq(quorum, 2);
     parse(&args, none);
-    cr_assert_eq(dev_count_compare(&args, &cluster), ADMIN_DONE);
+    cr_assert_eq(dev_count_compare(&admin, &args, &cluster), ADMIN_DONE);
     parse(&args, same);
-    cr_assert_eq(dev_count_compare(&args, &cluster), ADMIN_DONE);
+    cr_assert_eq(dev_count_compare(&admin, &args, &cluster), ADMIN_DONE);
     parse(&args, other);
-    cr_assert_eq(dev_count_compare(&args, &cluster), ADMIN_CONFLICT);
+    cr_assert_eq(dev_count_compare(&admin, &args, &cluster), ADMIN_CONFLICT);
     parse(&args, replicated);
-    cr_assert_eq(dev_count_compare(&args, &cluster), ADMIN_CONFLICT, "one voter is not three");
+    cr_assert_eq(
+        dev_count_compare(&admin, &args, &cluster), ADMIN_CONFLICT, "one voter is not three");
     cluster.node_count = 0;
-    cr_assert_eq(dev_count_parse(&args, &count), ADMIN_DONE);
+    cr_assert_eq(dev_count_parse(&admin, &args, &count), ADMIN_DONE);
     dev_count_make(&admin, &count, &cluster);
     (void)dev_node_add(&admin, &cluster, META_ROLE_COMPUTE);
-    cr_assert_eq(dev_count_compare(&args, &cluster), ADMIN_DONE, "one was added since");
+    cr_assert_eq(dev_count_compare(&admin, &args, &cluster), ADMIN_DONE, "one was added since");
     cluster.node_count = 0;
     count = (struct dev_count){ { 0, 1, 1, 1 } };
     dev_count_make(&admin, &count, &cluster);

@@ -44,28 +44,22 @@ static void teardown(void)
 
 TestSuite(dev_settings, .init = setup, .fini = teardown);
 
-/* What is said on stderr goes to *said (512 bytes). */
+/* The error goes to *said (512 bytes). */
 static int settings_of(const char *text, struct dev_settings *out, char *said)
 {
     char path[128];
     char flag[] = "--config";
     char *words[] = { flag, path };
     struct admin_args args;
-    int ends[2], before = dup(STDERR_FILENO);
+    char line[ADMIN_LINE_BYTES] = "";
 
     (void)snprintf(path, sizeof(path), "%.64s/file", cluster.dir);
     cr_assert_eq(admin_file_replace(path, bytes_from_text(text), 0600), STATUS_OK);
     args_from(&args, flags, NULL, 2, (const char *const *)words);
-    cr_assert_eq(pipe(ends), 0);
-    cr_assert_eq(dup2(ends[1], STDERR_FILENO), STDERR_FILENO);
     int code = dev_settings_read(&admin, &args, out);
-    (void)fputc('\n', stderr);
-    cr_assert_eq(dup2(before, STDERR_FILENO), STDERR_FILENO);
-    ssize_t got = read(ends[0], said, 511);
-    said[got > 0 ? got : 0] = 0;
-    (void)close(ends[0]);
-    (void)close(ends[1]);
-    (void)close(before);
+    if (code != ADMIN_DONE)
+        admin_error_format(&admin.error, line);
+    (void)snprintf(said, 512, "%.511s", line);
     return code;
 }
 
@@ -86,7 +80,7 @@ Test(dev_settings, each_role_gets_its_lines)
     cr_expect_eq(dev_settings_number(&settings, META_ROLE_STORAGE, "volume-bytes"), MIB(32));
     cr_expect_eq(dev_settings_number(&settings, META_ROLE_META, "node-tps"), 0);
     cr_expect_not(dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)));
-    cr_assert_eq(dev_settings_write(&settings, &cluster), ADMIN_DONE);
+    cr_assert_eq(dev_settings_write(&admin, &settings, &cluster), ADMIN_DONE);
     cr_expect(dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)));
     cr_expect_eq(dev_settings_compare(&admin, &settings, &cluster), ADMIN_DONE);
     settings_free(&settings);
@@ -103,7 +97,7 @@ Test(dev_settings, each_role_gets_its_lines)
     cr_assert_eq(settings_of("compute.renew = 60ms\n", &settings, said), ADMIN_DONE);
     cr_expect_eq(dev_settings_compare(&admin, &settings, &cluster), ADMIN_CONFLICT, "another");
     settings_free(&settings);
-    cr_assert_eq(dev_settings_write(&settings, &cluster), ADMIN_DONE);
+    cr_assert_eq(dev_settings_write(&admin, &settings, &cluster), ADMIN_DONE);
     cr_expect_not(
         dev_settings_path(&cluster, META_ROLE_STORAGE, path, sizeof(path)), "ended with its start");
 }
@@ -126,8 +120,9 @@ Test(dev_settings, only_a_list_or_none_chooses_the_further_ports)
 
     for (unsigned i = 0; i < ARRAY_COUNT(rows); i++) {
         cr_assert_eq(settings_of(rows[i].text, &settings, said), ADMIN_DONE, "%s", said);
-        cr_assert_eq(dev_settings_write(&settings, &cluster), ADMIN_DONE);
-        cr_expect_eq(dev_settings_choose_ports(&cluster), rows[i].is_chosen, "%s", rows[i].text);
+        cr_assert_eq(dev_settings_write(&admin, &settings, &cluster), ADMIN_DONE);
+        cr_expect_eq(
+            dev_settings_choose_ports(&admin, &cluster), rows[i].is_chosen, "%s", rows[i].text);
         settings_free(&settings);
     }
 }

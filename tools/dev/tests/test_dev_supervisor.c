@@ -56,7 +56,6 @@ static void setup(void)
     program_write();
     cr_assert_eq(env_uv_create(&options, &admin.env), STATUS_OK);
     admin.mem = admin.env->mem;
-    (void)snprintf(admin.program_dir, sizeof(admin.program_dir), "%s", folder);
     (void)snprintf(cluster.dir, sizeof(cluster.dir), "%s", folder);
     (void)dev_node_add(&admin, &cluster, META_ROLE_STORAGE);
     dev_cluster_place(&cluster);
@@ -65,7 +64,7 @@ static void setup(void)
     cr_assert(dev_supervisor_lock(folder, &lock, &pid));
     keeper = fork();
     if (keeper == 0)
-        _exit(dev_supervisor_run(&admin, folder, lock, true));
+        _exit(dev_supervisor_run(&admin, folder, folder, lock, true));
     cr_assert_eq(close(lock), 0);
     wait_for_node();
 }
@@ -74,7 +73,7 @@ static void teardown(void)
 {
     cr_assert_eq(kill(keeper, SIGTERM), 0);
     cr_assert_eq(waitpid(keeper, NULL, 0), keeper);
-    cr_assert_eq(dev_up_wipe(folder), ADMIN_DONE);
+    cr_assert_eq(dev_up_wipe(&admin, folder), ADMIN_DONE);
     env_uv_destroy(admin.env);
 }
 

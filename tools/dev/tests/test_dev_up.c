@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/env_uv/env_uv.h"
 #include "tools/admin/tests/args_fixture.h"
 #include "tools/dev/dev_cluster.h"
 #include "tools/dev/dev_up.h"
-#include "tools/tidectl/cmd/cmd.h"
 
 static const struct admin_flag global_flags[] = {
     ADMIN_FLAG(DURATION, "timeout", "", ""),
@@ -28,7 +28,6 @@ static void setup(void)
     cr_assert_eq(env_uv_create(&options, &admin.env), STATUS_OK);
     admin.mem = admin.env->mem;
     cr_assert_not_null(mkdtemp(folder));
-    (void)snprintf(admin.program_dir, sizeof(admin.program_dir), "%s", folder);
     (void)snprintf(dir, sizeof(dir), "%s/cluster", folder);
     admin.place.dir = dir;
     for (size_t i = 0; i < ARRAY_COUNT(programs); i++) {
@@ -43,20 +42,11 @@ static void setup(void)
 
 static void teardown(void)
 {
-    cr_assert_eq(dev_up_wipe(folder), ADMIN_DONE);
+    cr_assert_eq(dev_up_wipe(&admin, folder), ADMIN_DONE);
     env_uv_destroy(admin.env); /* asserts that no memory is left */
 }
 
 TestSuite(dev_up, .init = setup, .fini = teardown);
-
-static const struct admin_flag *flags_of_up(void)
-{
-    const struct tool_command *command = tool_cmd_dev;
-
-    while (strcmp(command->declared->verb, "up") != 0)
-        command++;
-    return command->declared->flags;
-}
 
 /* What cluster.json says after a start with that flag (NULL: without one). */
 static const char *advertised_after(const char *flag)
@@ -65,10 +55,11 @@ static const char *advertised_after(const char *flag)
     char ports[32], error[DEV_ERROR_BYTES] = "";
     const char *words[] = { "--detach", ports, flag, NULL };
     struct admin_args args;
+    struct dev_up_result result;
 
     (void)snprintf(ports, sizeof(ports), "--port-base=%d", 28000 + (int)getpid() % 400 * 10);
-    args_from(&args, flags_of_up(), global_flags, flag == NULL ? 2 : 3, (const char *const *)words);
-    cr_assert_neq(dev_up(&admin, &args), ADMIN_DONE);
+    args_from(&args, dev_up_flags, global_flags, flag == NULL ? 2 : 3, (const char *const *)words);
+    cr_assert_neq(dev_up(&admin, &args, folder, &result), ADMIN_DONE);
     cr_assert_eq(dev_cluster_load(&admin, dir, &cluster, error), STATUS_OK, "%s", error);
     return cluster.advertise;
 }

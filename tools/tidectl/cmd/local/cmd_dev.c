@@ -1,4 +1,4 @@
-/* tidectl dev: a cluster on one machine. Here: everything but `up`, by orders to its supervisor. */
+/* tidectl dev: a cluster on one machine. All but `up` give orders to its supervisor. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -71,7 +71,35 @@ static int find_node(
     return ADMIN_DONE;
 }
 
-/* ---- down, status, env ----------------------------------------------------------------------- */
+/* Returns the directory of this program, in which the roles' programs lie too. */
+static const char *program_dir(void)
+{
+    static char path[ADMIN_PATH_BYTES];
+
+    if (path[0] == 0 && readlink("/proc/self/exe", path, sizeof(path) - 1) > 0)
+        *strrchr(path, '/') = 0;
+    return path;
+}
+
+/* ---- up, down, status, env ------------------------------------------------------------------- */
+
+static int up(struct admin *admin, const struct admin_args *args)
+{
+    struct dev_up_result result;
+
+    ADMIN_TRY(dev_up(admin, args, program_dir(), &result));
+    if (tool_is_json()) {
+        struct json_value *object = json_make_object();
+
+        json_put_text(object, "dir", result.dir);
+        (void)tool_print_json(admin, object);
+    } else {
+        printf("%s\n", result.dir);
+    }
+    (void)fflush(stdout);
+    dev_up_stay(admin, &result);
+    return ADMIN_DONE;
+}
 
 /* Without a supervisor: what a killed one left, if nobody is about to start it again. */
 static int end_left(struct admin *admin, struct dev_cluster *cluster)
@@ -93,24 +121,20 @@ static int down(struct admin *admin, const struct admin_args *args)
     struct json_value *answer = NULL;
     char text[DEV_CONTROL_BYTES];
     bool wipes = admin_args_has(args, "wipe");
-    int code = dev_cluster_open(admin, &cluster);
 
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(dev_cluster_open(admin, &cluster));
     if (admin->is_dry_run)
         return tool_print_dry_run(admin, cluster.dir, wipes ? "stopped and removed" : "stopped");
     if (dev_supervisor_ask(cluster.dir, "status", admin_limit_call_ms(admin, 2000), text) ==
         STATUS_UNAVAILABLE)
-        code = end_left(admin, &cluster);
+        ADMIN_TRY(end_left(admin, &cluster));
     else
-        code = order(&cluster, "dev down", "down",
+        ADMIN_TRY(order(&cluster, "dev down", "down",
             admin_limit_call_ms(admin, admin_args_number(args, "timeout", DOWN_TIMEOUT_MS)),
-            &answer);
-    if (code == ADMIN_DONE && wipes)
-        code = dev_up_wipe(cluster.dir);
-    if (code != ADMIN_DONE || !tool_is_json())
-        return code;
-    return outcome_print(admin, NULL, wipes ? "removed" : "stopped");
+            &answer));
+    if (wipes)
+        ADMIN_TRY(dev_up_wipe(admin, cluster.dir));
+    return tool_is_json() ? outcome_print(admin, NULL, wipes ? "removed" : "stopped") : ADMIN_DONE;
 }
 
 /* `kept`: what the supervisor says of it, or NULL. */
@@ -157,14 +181,11 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static int status(struct admin *admin, const struct admin_args *args)
+static int status(struct admin *admin, UNUSED const struct admin_args *args)
 {
     struct dev_cluster cluster;
-    int code = dev_cluster_open(admin, &cluster);
 
-    (void)args;
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(dev_cluster_open(admin, &cluster));
     struct json_value *answer =
         dev_supervisor_answer(cluster.dir, "status", admin_limit_call_ms(admin, 5000), NULL);
     struct json_value *object = json_make_object(), *nodes = json_make_array();
@@ -175,19 +196,16 @@ static int status(struct admin *admin, const struct admin_args *args)
     for (unsigned i = 0; i < cluster.node_count; i++)
         json_append(nodes, node_json(&cluster.nodes[i], json_at(json_get(answer, "nodes"), i)));
     json_put(object, "nodes", nodes);
-    code = tool_print(admin, columns, object, "nodes");
-    return answer != NULL ? code : not_running(&cluster, "dev status");
+    (void)tool_print(admin, columns, object, "nodes");
+    return answer != NULL ? ADMIN_DONE : not_running(&cluster, "dev status");
 }
 
-static int print_environment(struct admin *admin, const struct admin_args *args)
+static int print_environment(struct admin *admin, UNUSED const struct admin_args *args)
 {
     struct dev_cluster cluster;
     struct dev_client client;
-    int code = dev_cluster_open(admin, &cluster);
 
-    (void)args;
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(dev_cluster_open(admin, &cluster));
     if (dev_client_load(admin, &cluster, &client) != STATUS_OK)
         return tool_fail(ADMIN_NOT_FOUND, "client.json", "`tidectl dev up` writes it",
             "the file is missing or invalid: the cluster may never have been ready");
@@ -235,21 +253,21 @@ static int kill_node(struct admin *admin, const struct admin_args *args)
         return tool_print_dry_run(admin, name, text);
     }
     (void)text_format(text, sizeof(text), "kill %s %s", node->name, signal_name);
-    int code = order(&cluster, name, text, order_timeout_ms(admin, args), &answer);
-    if (code == ADMIN_DONE && tool_is_json())
+    ADMIN_TRY(order(&cluster, name, text, order_timeout_ms(admin, args), &answer));
+    bool is_leaving = json_get_bool(answer, "leaving", false);
+    bool is_unchanged = json_get_bool(answer, "unchanged", false);
+    if (tool_is_json())
         return outcome_print(admin, name,
-            json_get_bool(answer, "leaving", false)     ? "leaving"
-            : json_get_bool(answer, "unchanged", false) ? "unchanged"
-                                                        : "signalled");
-    if (code == ADMIN_DONE && json_get_bool(answer, "leaving", false))
+            is_leaving     ? "leaving"
+            : is_unchanged ? "unchanged"
+                           : "signalled");
+    if (is_leaving)
         printf("%s is leaving: it hands over its shards and forwards requests for its remaining "
                "clients; `tidectl dev status` shows when it has stopped\n",
             name);
-    else if (code == ADMIN_DONE)
-        printf("%s %s\n", name,
-            json_get_bool(answer, "unchanged", false) ? "unchanged: the node was not running"
-                                                      : signal_name);
-    return code;
+    else
+        printf("%s %s\n", name, is_unchanged ? "unchanged: the node was not running" : signal_name);
+    return ADMIN_DONE;
 }
 
 /* Has the supervisor start a node, waits until it is ready, and says `done` with the time since
@@ -276,12 +294,14 @@ static int bring(struct admin *admin, const struct admin_args *args,
 }
 
 /* With --no-wait the supervisor tries until the port is free. */
-static int check_ports(const struct admin_args *args, const struct dev_node *node)
+static int check_ports(
+    struct admin *admin, const struct admin_args *args, const struct dev_node *node)
 {
     if (admin_args_has(args, "no-wait"))
         return ADMIN_DONE;
-    return dev_check_node_ports(node, "with --no-wait, the node starts when the port is free; `dev "
-                                      "up --port-base` moves all ports");
+    return dev_check_node_ports(admin, node,
+        "with --no-wait, the node starts when the port is free; `dev "
+        "up --port-base` moves all ports");
 }
 
 /* No process of it has its ports, and none is about to. */
@@ -306,7 +326,7 @@ static int start_node(struct admin *admin, const struct admin_args *args)
 
     ADMIN_TRY(find_node(admin, args->words[0], &cluster, &node));
     if (stays_down(&cluster, node))
-        ADMIN_TRY(check_ports(args, node));
+        ADMIN_TRY(check_ports(admin, args, node));
     if (admin->is_dry_run)
         return tool_print_dry_run(admin, node->name, "started");
     (void)text_format(text, sizeof(text), "start %s", node->name);
@@ -334,12 +354,11 @@ static int add_node(struct admin *admin, const struct admin_args *args)
             META_CLIENT_ADDRESSES_MAX);
     struct dev_node *node = dev_node_add(admin, &cluster, role);
     dev_cluster_place(&cluster);
-    int code = check_ports(args, node);
-    if (code == ADMIN_DONE && admin->is_dry_run)
+    ADMIN_TRY(check_ports(admin, args, node));
+    if (admin->is_dry_run)
         return tool_print_dry_run(admin, node->name, "added");
-    if (code == ADMIN_DONE)
-        code = dev_certificate_join(admin, &cluster, node, text);
-    return code != ADMIN_DONE ? code : bring(admin, args, &cluster, node, text, "added", begun_ns);
+    ADMIN_TRY(dev_certificate_join(admin, &cluster, node, text));
+    return bring(admin, args, &cluster, node, text, "added", begun_ns);
 }
 
 static int logs(struct admin *admin, const struct admin_args *args)
@@ -372,38 +391,12 @@ static int logs(struct admin *admin, const struct admin_args *args)
 
 static int supervise(struct admin *admin, const struct admin_args *args)
 {
-    return dev_supervisor_run(admin, admin_dir(admin), (int)admin_args_number(args, "lock", 0),
-        admin_args_has(args, "with-parent"));
+    return dev_supervisor_run(admin, program_dir(), admin_dir(admin),
+        (int)admin_args_number(args, "lock", 0), admin_args_has(args, "with-parent"));
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static const struct admin_flag up_flags[] = {
-    ADMIN_FLAG(
-        NUMBER, "port-base", "P", "use ports P to P+7; each further node of a role adds 100"),
-    ADMIN_FLAG(BOOL, "detach", "", "return when the cluster is ready (default: run until Ctrl-C)"),
-    ADMIN_FLAG(TEXT, "advertise", "HOST:PORT", "address at which clients reach the cluster"),
-    ADMIN_FLAG(BOOL, "allow-clear", "", "accept credentials without TLS, also from other machines"),
-    ADMIN_FLAG(BOOL, "insecure", "", "require no credentials from clients"),
-    ADMIN_FLAG(TEXT, "config", "FILE",
-        "file of node settings: NAME = value for all roles, or ROLE.NAME = value"),
-    ADMIN_FLAG(
-        TEXT, "region", "NAME", "region of the cluster, such as cn-hangzhou (default: local)"),
-    ADMIN_FLAG(BOOL, "reset", "",
-        "delete the existing cluster with all its messages, and create a new one"),
-    ADMIN_FLAG(BOOL, "replicated", "",
-        "run 3 metadata, 3 storage and 2 compute nodes, with three replicas"),
-    ADMIN_FLAG(NUMBER, "meta", "N", "number of metadata nodes: 1, 3 or 5 (default 1)"),
-    ADMIN_FLAG(NUMBER, "storage", "N", "number of storage nodes (default 1)"),
-    ADMIN_FLAG(
-        NUMBER, "compute", "N", "number of compute nodes (default 1); with --elastic, the minimum"),
-    ADMIN_FLAG(BOOL, "elastic", "", "start and stop compute nodes as the traffic changes"),
-    ADMIN_FLAG(NUMBER, "max-compute", "N",
-        "with --elastic: maximum number of compute nodes (default: number of cores)"),
-    ADMIN_FLAG(
-        NUMBER, "node-tps", "N", "with --elastic: TPS for each compute node (default 25000)"),
-    { 0 },
-};
 static const struct admin_flag down_flags[] = {
     ADMIN_FLAG(BOOL, "wipe", "", "also delete the directory, with all messages"),
     { 0 },
@@ -427,9 +420,9 @@ static const struct admin_flag supervise_flags[] = {
 };
 
 const struct tool_command tool_cmd_dev[] = {
-    TOOL_COMMAND(dev_up, "dev", "up", "[--detach] [--dir D] [--port-base P] [--reset]",
+    TOOL_COMMAND(up, "dev", "up", "[--detach] [--dir D] [--port-base P] [--reset]",
         "Create or resume a cluster on this machine, and wait until it accepts messages",
-        "tidectl dev up --detach", up_flags, 0, 0, .is_unlimited = true,
+        "tidectl dev up --detach", dev_up_flags, 0, 0, .is_unlimited = true,
         .no_dry_run = "`tidectl dev status` shows the running nodes"),
     TOOL_COMMAND(down, "dev", "down", "[--wipe]",
         "Stop the cluster gracefully: first compute, then storage, then metadata nodes",
