@@ -351,7 +351,7 @@ int backup_copy_run(struct backup_copy *copy, struct backup_cut *cut)
                                                           !has_checkpoint(shard, pieces));
         copy->is_overtaken |= cut->is_overtaken[i];
     }
-    backup_pace_end(&copy->pace);
+    admin_progress_end(&copy->pace.progress);
     known_set(copy, catalog);
     return ADMIN_DONE;
 }

@@ -13,11 +13,6 @@ uint32_t backup_pace_step_bytes(const struct backup_pace *pace)
     return pace->rate == 0 ? STEP_BYTES_MAX : (uint32_t)u64_min(pace->rate / 8 + 1, STEP_BYTES_MAX);
 }
 
-void backup_pace_end(struct backup_pace *pace)
-{
-    admin_progress_end(&pace->progress);
-}
-
 void backup_pace_add(struct backup_pace *pace, uint64_t bytes, uint64_t block_count)
 {
     uint64_t now_ns = env_now_ns(pace->admin->env);

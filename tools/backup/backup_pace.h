@@ -14,12 +14,10 @@ struct backup_pace {
     uint64_t block_done;
     uint64_t block_known; /* not yet in block_done, but known to need no copy */
     uint64_t free_ns, said_ns;
-    struct admin_progress progress;
+    struct admin_progress progress; /* the caller ends it, before other output follows */
 };
 
 /* Of one call: small enough that a low rate is an even one. */
 uint32_t backup_pace_step_bytes(const struct backup_pace *pace);
-/* Ends the display of progress, before other output follows. */
-void backup_pace_end(struct backup_pace *pace);
 /* So much was copied: waits as long as it should have taken. */
 void backup_pace_add(struct backup_pace *pace, uint64_t bytes, uint64_t block_count);

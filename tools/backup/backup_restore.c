@@ -398,7 +398,7 @@ int backup_restore_write(struct backup_restore *restore)
     restore->buffer = (uint8_t *)mem_realloc(mem, NULL, BUFFER_BYTES);
     for (struct catalog_part part = { 0 }; code == ADMIN_DONE && catalog_next_part(catalog, &part);)
         code = write_instance(restore, &part, id++);
-    backup_pace_end(&restore->pace);
+    admin_progress_end(&restore->pace.progress);
     mem_free(mem, restore->buffer);
     return code;
 }

@@ -12,6 +12,9 @@ struct backup_secrets;
  * and returns ADMIN_DONE. */
 int cmd_cluster_print(struct admin *admin, struct json_value *object, const char *format, ...)
     PRINTF_LIKE(3, 4);
+/* Writes the addresses of the metadata nodes into a context. */
+void cmd_login_set_addresses(
+    struct admin_context *context, const struct env_address *addresses, uint32_t count);
 
 extern const struct admin_flag cmd_cluster_backup_flags[], cmd_cluster_restore_flags[];
 extern const struct tool_column cmd_cluster_backup_columns[]; /* of a survey's instances */

@@ -3,12 +3,22 @@
 
 #include "base/text.h"
 #include "net/tls_key.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
 
 const struct admin_flag cmd_cluster_init_flags[] = {
-    FIRST_NODE_FLAGS,
+    ADMIN_FLAG(TEXT, "data", "DIR", "data directory of the node; must be empty or not exist"),
+    ADMIN_FLAG(TEXT, "advertise", "HOST[:PORT]",
+        "address at which other nodes reach this node (default port 9701)"),
+    ADMIN_FLAG(TEXT, "name", "NAME", "name of the context on this host (default: default)"),
+    ADMIN_FLAG(TEXT, "zone", "ZONE", "failure domain of the node (default: its host)"),
+    ADMIN_FLAG(TEXT, "listen", "IP:PORT", "RPC listen address (default: from --advertise)"),
+    ADMIN_FLAG(
+        TEXT, "raft", "IP:PORT", "Raft address for other voters (default: the RPC port minus 1)"),
+    ADMIN_FLAG(
+        TEXT, "http", "IP:PORT", "address of the metrics and the console (default 127.0.0.1:9702)"),
+    ADMIN_FLAG(DURATION, "certificate-life", "TIME", "certificate lifetime (default 720h)",
+        .is_positive = true),
     ADMIN_FLAG(TEXT, "region", "NAME", "region of the cluster (default: local)"),
     { 0 },
 };
@@ -46,11 +56,17 @@ static int check_region(const char *region)
 
 int cmd_cluster_init(struct admin *admin, const struct admin_args *args)
 {
-    struct first_node first = first_node_from(args);
+    struct first_node first = { .data = admin_args_text(args, "data", NULL),
+        .advertise = admin_args_text(args, "advertise", NULL),
+        .context = admin_args_text(args, "name", NULL),
+        .zone = admin_args_text(args, "zone", NULL),
+        .listen = admin_args_text(args, "listen", NULL),
+        .raft = admin_args_text(args, "raft", NULL),
+        .http = admin_args_text(args, "http", NULL),
+        .life_ms = admin_args_number(args, "certificate-life", 0),
+        .region = admin_args_text(args, "region", NULL) };
     char id[TEXT_UUID_BYTES];
 
-    first.instance = "default";
-    first.region = admin_args_text(args, "region", NULL);
     ADMIN_TRY(first.region == NULL ? ADMIN_DONE : check_region(first.region));
     ADMIN_TRY(first_node_make(admin, &first));
     text_hex(first.cluster.bytes, sizeof(first.cluster.bytes), false, id);
@@ -107,14 +123,10 @@ void cmd_cluster_say_lacks(const struct admin_view *view)
 
 static int adopt_print(struct admin *admin, const char *outcome)
 {
-    if (tool_is_json()) {
-        struct json_value *object = json_make_object();
+    struct json_value *object = json_make_object();
 
-        json_put_text(object, "ca", outcome);
-        return tool_print_json(admin, object);
-    }
-    printf("CA %s\n", outcome);
-    return ADMIN_DONE;
+    json_put_text(object, "ca", outcome);
+    return cmd_cluster_print(admin, object, "CA %s\n", outcome);
 }
 
 int cmd_cluster_adopt_ca(struct admin *admin, const struct admin_args *args)

@@ -8,14 +8,10 @@
  *   else                                      wait for the token
  *
  * So a first node that has lost its disk makes no second cluster. */
-#include <stdio.h>
-
 #include "base/text.h"
 #include "net/address.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/first_node.h"
-#include "tools/tidectl/tool.h"
-#include "tools/tidectl/tool_print.h"
 
 #define LOOK_MS 200u
 
@@ -29,14 +25,6 @@ const struct admin_flag cmd_container_prepare_flags[] = {
     ADMIN_FLAG(TEXT, "zone", "ZONE", "zone of this node, if it creates the cluster"),
     { 0 },
 };
-
-static bool has_file(const char *directory, const char *name)
-{
-    char path[2 * ADMIN_PATH_BYTES];
-
-    (void)text_format(path, sizeof(path), "%s/%s", directory, name);
-    return env_uv_store_exists(path);
-}
 
 /* The context of this container: every voter keeps an operator's certificate in its directory. */
 static int context_make(const struct admin_args *args, struct admin_context *out, bool *is_first)
@@ -56,12 +44,7 @@ static int context_make(const struct admin_args *args, struct admin_context *out
             ARRAY_COUNT(all), &count) != STATUS_OK)
         return tool_fail(
             ADMIN_USAGE, "--join", "HOST[:PORT],...", "this flag must list the metadata nodes");
-    for (size_t i = 0, used = 0; i < count && used + 2 < sizeof(out->meta); i++) {
-        if (i > 0)
-            out->meta[used++] = ',';
-        address_format(&all[i], out->meta + used, sizeof(out->meta) - used);
-        used = strlen(out->meta);
-    }
+    cmd_login_set_addresses(out, all, count);
     (void)text_format(out->name, sizeof(out->name), "container");
     (void)text_format(out->client, sizeof(out->client), "%s/client.json", out->tls);
     *is_first = strcmp(own.host, all[0].host) == 0 && own.port == all[0].port;
@@ -76,7 +59,7 @@ static int token_wait(struct admin *admin, const struct admin_args *args, const 
     tool_say(
         "waiting for %s/meta, which `tidectl token keep` writes when the first node is running",
         tokens);
-    while (!has_file(tokens, "meta")) {
+    while (!first_node_has_file(tokens, "meta")) {
         if (!admin_pause(admin, LOOK_MS, deadline_ns))
             return tool_fail(ADMIN_UNREACHABLE, tokens,
                 "check that the first metadata node is running",
@@ -90,38 +73,30 @@ int cmd_container_prepare(struct admin *admin, const struct admin_args *args)
     struct first_node first = { .data = admin_args_text(args, "data", NULL),
         .advertise = admin_args_text(args, "advertise", NULL),
         .node_name = admin_args_text(args, "node", NULL),
-        .zone = admin_args_text(args, "zone", NULL),
-        .instance = "default" };
+        .zone = admin_args_text(args, "zone", NULL) };
     const char *tokens = admin_args_text(args, "tokens", "");
     const char *step = "join", *sentence = "the node joins the existing cluster";
     struct admin_context context = { 0 };
     bool is_first = false;
-    int code = context_make(args, &context, &is_first);
 
-    if (code != ADMIN_DONE)
-        return code;
-    if (!has_file(tokens, ".") || tokens[0] == 0) /* a slip here would make a second cluster */
+    ADMIN_TRY(context_make(args, &context, &is_first));
+    /* A slip here would make a second cluster. */
+    if (!first_node_has_file(tokens, ".") || tokens[0] == 0)
         return tool_fail(
             ADMIN_USAGE, "--tokens", NULL, "this flag must name an existing directory");
-    if (has_file(first.data, "node.conf")) {
+    if (first_node_has_file(first.data, "node.conf")) {
         step = "none", sentence = "the node already exists";
-    } else if (is_first && !has_file(tokens, "meta")) {
+    } else if (is_first && !first_node_has_file(tokens, "meta")) {
         step = "init", sentence = "the node creates a new cluster";
-        code = first_node_make(admin, &first);
-    } else if (!has_file(tokens, "meta") && !admin->is_dry_run) {
-        code = token_wait(admin, args, tokens);
+        ADMIN_TRY(first_node_make(admin, &first));
+    } else if (!first_node_has_file(tokens, "meta") && !admin->is_dry_run) {
+        ADMIN_TRY(token_wait(admin, args, tokens));
     }
-    if (code == ADMIN_DONE && !admin->is_dry_run)
-        code = admin_operator_select(admin, &context);
-    if (code != ADMIN_DONE)
-        return code;
-    if (tool_is_json()) {
-        struct json_value *object = json_make_object();
-
-        json_put_text(object, "data", first.data);
-        json_put_text(object, "step", step);
-        return tool_print_json(admin, object);
-    }
-    printf("%s: %s%s\n", first.data, sentence, admin->is_dry_run ? " (dry run)" : "");
-    return ADMIN_DONE;
+    if (!admin->is_dry_run)
+        ADMIN_TRY(admin_operator_select(admin, &context));
+    struct json_value *object = json_make_object();
+    json_put_text(object, "data", first.data);
+    json_put_text(object, "step", step);
+    return cmd_cluster_print(
+        admin, object, "%s: %s%s\n", first.data, sentence, admin->is_dry_run ? " (dry run)" : "");
 }

@@ -1,15 +1,12 @@
 /* tidectl compute: which nodes get shards, how many are wanted, and taking one out of service. */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/text.h"
-#include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_list.h"
 #include "tools/admin/admin_progress.h"
 #include "tools/admin/admin_usable.h"
 #include "tools/admin/tenants/capacity_text.h"
-#include "tools/tidectl/tool.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define LOOK_MS 5u /* between two looks at a node that drains */
 
@@ -187,12 +184,9 @@ static int set_mark(
     struct admin_answer answer;
     char what[NAME_BYTES_MAX + 16];
     uint64_t deadline_ns = admin_deadline_ns(admin);
-    int code = admin_meta_begin(admin, &meta);
 
-    if (code == ADMIN_DONE)
-        code = find(&meta.view, name, &node);
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(admin_meta_begin(admin, &meta));
+    ADMIN_TRY(find(&meta.view, name, &node));
     (void)text_format(what, sizeof(what), "node %s", name);
     if (admin->is_dry_run)
         return tool_print_dry_run(admin, what, done);
@@ -207,28 +201,21 @@ static int set_mark(
     if (answer.row.table == META_TABLE_NODE)
         node = answer.row.node;
     if (mark == META_MARK_DRAIN)
-        code = wait_handed_over(&meta, node.uuid, what, deadline_ns);
-    if (code != ADMIN_DONE)
-        return code;
+        ADMIN_TRY(wait_handed_over(&meta, node.uuid, what, deadline_ns));
     uint64_t took_ms = env_now_ms(admin->env) - asked_ms;
     const char *outcome = answer.text[0] != 0 ? answer.text : done;
-    if (tool_is_json()) {
-        struct json_value *object = node_json(&meta.view, &(struct meta_row){ .node = node });
-
-        if (mark == META_MARK_DRAIN) {
-            json_put_u64(object, "shardsMoved", before_count);
-            json_put_u64(object, "handOverMs", took_ms);
-        }
-        json_put_text(object, "outcome", outcome);
-        return tool_print_json(admin, object);
+    struct json_value *object = node_json(&meta.view, &(struct meta_row){ .node = node });
+    if (mark == META_MARK_DRAIN) {
+        json_put_u64(object, "shardsMoved", before_count);
+        json_put_u64(object, "handOverMs", took_ms);
     }
-    if (mark == META_MARK_DRAIN && node.state == META_NODE_DRAINING && answer.text[0] == 0)
-        printf("%s drained: %u shards moved in %" PRIu64
-               " ms; the node forwards requests for its remaining clients and then stops\n",
-            what, before_count, took_ms);
-    else
-        printf("%s %s\n", what, outcome);
-    return ADMIN_DONE;
+    json_put_text(object, "outcome", outcome);
+    if (mark != META_MARK_DRAIN || node.state != META_NODE_DRAINING || answer.text[0] != 0)
+        return cmd_cluster_print(admin, object, "%s %s\n", what, outcome);
+    return cmd_cluster_print(admin, object,
+        "%s drained: %u shards moved in %" PRIu64
+        " ms; the node forwards requests for its remaining clients and then stops\n",
+        what, before_count, took_ms);
 }
 
 static int cordon(struct admin *admin, const struct admin_args *args)

@@ -1,12 +1,9 @@
 /* tidectl login: an operator enrols as a node does, and gets a context on this host. */
-#include <stdio.h>
-
 #include "base/text.h"
 #include "net/address.h"
 #include "net/tls_certificate.h"
 #include "tools/admin/admin_operator.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define TOKEN_FILE_BYTES 1024
 
@@ -114,30 +111,37 @@ static bool has_context(struct login *login)
 static int login_print(const struct login *login)
 {
     const struct enrol_client *client = &login->client;
+    struct json_value *object = json_make_object();
     char id[TEXT_UUID_BYTES];
 
     text_hex(client->token.cluster.bytes, sizeof(struct uuid), false, id);
-    if (tool_is_json()) {
-        struct json_value *object = json_make_object();
-
-        json_put_text(object, "clusterId", id);
-        json_put_text(object, "context", login->context.name);
-        json_put_text(object, "meta", login->context.meta);
-        if (login->is_kept)
-            json_put_text(object, "name", NULL);
-        else
-            json_put_bytes(object, "name", client->grant.name);
-        return tool_print_json(login->admin, object);
-    }
+    json_put_text(object, "clusterId", id);
+    json_put_text(object, "context", login->context.name);
+    json_put_text(object, "meta", login->context.meta);
     if (login->is_kept)
-        printf("already logged in to cluster %s, with context %s\n", id, login->context.name);
-    else if (login->admin->is_dry_run)
-        printf("would log in to cluster %s\n", id);
+        json_put_text(object, "name", NULL);
     else
-        printf("logged in to cluster %s as %.*s\ncontext %s selected\n", id,
-            (int)client->grant.name.size_bytes, (const char *)client->grant.name.base,
-            login->context.name);
-    return ADMIN_DONE;
+        json_put_bytes(object, "name", client->grant.name);
+    if (login->is_kept)
+        return cmd_cluster_print(login->admin, object,
+            "already logged in to cluster %s, with context %s\n", id, login->context.name);
+    if (login->admin->is_dry_run)
+        return cmd_cluster_print(login->admin, object, "would log in to cluster %s\n", id);
+    return cmd_cluster_print(login->admin, object,
+        "logged in to cluster %s as %.*s\ncontext %s selected\n", id,
+        (int)client->grant.name.size_bytes, (const char *)client->grant.name.base,
+        login->context.name);
+}
+
+void cmd_login_set_addresses(
+    struct admin_context *context, const struct env_address *addresses, uint32_t count)
+{
+    for (size_t i = 0, used = 0; i < count && used + 2 < sizeof(context->meta); i++) {
+        if (i > 0)
+            context->meta[used++] = ',';
+        address_format(&addresses[i], context->meta + used, sizeof(context->meta) - used);
+        used = strlen(context->meta);
+    }
 }
 
 static int login_run(struct admin *admin, const struct admin_args *args)
@@ -145,7 +149,6 @@ static int login_run(struct admin *admin, const struct admin_args *args)
     struct login login = { .admin = admin };
     struct enrol_client *client = &login.client;
     const char *name = admin_args_text(args, "name", NULL);
-    char *meta = login.context.meta;
 
     if (address_parse_list(bytes_from_text(args->words[0]), ADMIN_META_PORT, client->addresses,
             META_CLIENT_ADDRESSES_MAX, &client->address_count) != STATUS_OK)
@@ -156,12 +159,7 @@ static int login_run(struct admin *admin, const struct admin_args *args)
     if (!admin_operator_place(name, client->token.cluster, &login.context))
         return tool_fail(ADMIN_FAILED, "login", "set HOME, XDG_CONFIG_HOME or TIDEMQ_CONFIG",
             "there is no directory in which to save the context");
-    for (size_t i = 0, used = 0; i < client->address_count && used + 2 < ADMIN_PATH_BYTES; i++) {
-        if (i > 0)
-            meta[used++] = ',';
-        address_format(&client->addresses[i], meta + used, ADMIN_PATH_BYTES - used);
-        used = strlen(meta);
-    }
+    cmd_login_set_addresses(&login.context, client->addresses, client->address_count);
     login.is_kept = admin_args_has(args, "if-needed") && has_certificate(&login);
     if (admin->is_dry_run || (login.is_kept && has_context(&login)))
         return login_print(&login);

@@ -7,8 +7,7 @@
 #include "net/tls_context.h"
 #include "tools/admin/admin_list.h"
 #include "tools/admin/admin_voters.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define LOOK_MS     100u
 #define WHAT_BYTES  (NAME_BYTES_MAX + 32)
@@ -18,6 +17,7 @@ struct run {
     struct admin *admin;
     struct admin_meta meta;
     struct voters_list list;
+    struct voters_member member; /* that the first word names; else zero */
     uint64_t deadline_ns;
     bool has_old_leader; /* the lead went to a version that knows none of these calls */
 };
@@ -34,9 +34,7 @@ static int look(struct run *run)
 
 static int begin(struct admin *admin, struct run *run)
 {
-    run->admin = admin;
-    run->has_old_leader = false;
-    run->deadline_ns = admin_deadline_ns(admin);
+    *run = (struct run){ .admin = admin, .deadline_ns = admin_deadline_ns(admin) };
     ADMIN_TRY(admin_meta_open(admin, &run->meta));
     return look(run);
 }
@@ -74,6 +72,12 @@ static int pick(const struct voters_list *list, const char *name, struct voters_
             "%u metadata nodes are named %s", count, name);
     *out = *found;
     return ADMIN_DONE;
+}
+
+static int begin_with_member(struct admin *admin, const struct admin_args *args, struct run *run)
+{
+    ADMIN_TRY(begin(admin, run));
+    return args->word_count > 0 ? pick(&run->list, args->words[0], &run->member) : ADMIN_DONE;
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
@@ -139,17 +143,14 @@ static int list(struct admin *admin, const struct admin_args *args)
 static int print_outcome(
     struct run *run, const struct voters_member *member, const char *role, const char *outcome)
 {
-    if (!tool_is_json()) {
-        printf("%snode %.*s %s\n", run->admin->is_dry_run ? "would be: " : "", NAME(member->name),
-            outcome);
-        return ADMIN_DONE;
-    }
     struct json_value *object = admin_voters_json(&run->list, member);
+
     if (role != NULL && !run->admin->is_dry_run)
         json_put_text(object, "role", role);
     json_put_text(object, "outcome", outcome);
     json_put_bool(object, "dryRun", run->admin->is_dry_run);
-    return tool_print_json(run->admin, object);
+    return cmd_cluster_print(run->admin, object, "%snode %.*s %s\n",
+        run->admin->is_dry_run ? "would be: " : "", NAME(member->name), outcome);
 }
 
 static int report(struct admin *admin, const struct admin_answer *answer, const char *what)
@@ -205,15 +206,13 @@ static void say_even(uint32_t voter_count)
 static int promote(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
-    struct voters_member member = { 0 };
 
-    ADMIN_TRY(begin(admin, &run));
-    ADMIN_TRY(pick(&run.list, args->words[0], &member));
-    ADMIN_TRY(change(&run, VOTERS_PROMOTE, &member));
-    if (member.role == VOTERS_ROLE_VOTER)
-        return print_outcome(&run, &member, NULL, "unchanged");
+    ADMIN_TRY(begin_with_member(admin, args, &run));
+    ADMIN_TRY(change(&run, VOTERS_PROMOTE, &run.member));
+    if (run.member.role == VOTERS_ROLE_VOTER)
+        return print_outcome(&run, &run.member, NULL, "unchanged");
     say_even(admin_voters_count(&run.list).voters + 1);
-    return print_outcome(&run, &member, "voter", "promoted");
+    return print_outcome(&run, &run.member, "voter", "promoted");
 }
 
 /* A removal that is done already is no failure. false: there never was such a node. */
@@ -236,43 +235,37 @@ static bool find_removed(struct run *run, const char *name, struct voters_member
 static int remove_one(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
-    struct voters_member member = { 0 };
-    int code = begin(admin, &run);
 
-    if (code == ADMIN_DONE && find_removed(&run, args->words[0], &member))
-        return print_outcome(&run, &member, "removed", "unchanged");
-    if (code == ADMIN_DONE)
-        code = pick(&run.list, args->words[0], &member);
-    if (code == ADMIN_DONE && !admin->is_dry_run) /* the context learns the others while it can */
+    ADMIN_TRY(begin(admin, &run));
+    if (find_removed(&run, args->words[0], &run.member))
+        return print_outcome(&run, &run.member, "removed", "unchanged");
+    ADMIN_TRY(pick(&run.list, args->words[0], &run.member));
+    if (!admin->is_dry_run) /* the context learns the others while it can */
         (void)(admin_meta_view(&run.meta, run.deadline_ns) == STATUS_OK);
-    if (code == ADMIN_DONE)
-        code = change(&run, VOTERS_REMOVE, &member);
-    if (code != ADMIN_DONE)
-        return code;
-    if (member.role == VOTERS_ROLE_VOTER)
+    ADMIN_TRY(change(&run, VOTERS_REMOVE, &run.member));
+    if (run.member.role == VOTERS_ROLE_VOTER)
         say_even(admin_voters_count(&run.list).voters - 1);
-    return print_outcome(&run, &member, "removed", "removed");
+    return print_outcome(&run, &run.member, "removed", "removed");
 }
 
 static int transfer(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
-    struct voters_member member = { 0 };
 
-    ADMIN_TRY(begin(admin, &run));
-    if (args->word_count > 0)
-        ADMIN_TRY(pick(&run.list, args->words[0], &member));
-    ADMIN_TRY(change(&run, VOTERS_TRANSFER, &member));
+    ADMIN_TRY(begin_with_member(admin, args, &run));
+    ADMIN_TRY(change(&run, VOTERS_TRANSFER, &run.member));
     uint64_t before = run.list.leader_id;
     for (uint32_t i = 0; run.has_old_leader && i < run.list.count; i++) {
         if (run.list.members[i].id == before)
             return print_outcome(
                 &run, &run.list.members[i], "voter", "has handed the lead to an earlier version");
     }
-    if (admin->is_dry_run && member.id != 0)
-        return print_outcome(&run, &member, NULL, member.id == before ? "unchanged" : "leads");
-    int code = admin->is_dry_run ? ADMIN_DONE : look(&run);
-    for (uint32_t i = 0; code == ADMIN_DONE && i < run.list.count; i++) {
+    if (admin->is_dry_run && run.member.id != 0)
+        return print_outcome(
+            &run, &run.member, NULL, run.member.id == before ? "unchanged" : "leads");
+    if (!admin->is_dry_run)
+        ADMIN_TRY(look(&run));
+    for (uint32_t i = 0; i < run.list.count; i++) {
         const struct voters_member *leader = &run.list.members[i];
 
         if (leader->id == run.list.leader_id && leader->id != 0)
@@ -281,27 +274,22 @@ static int transfer(struct admin *admin, const struct admin_args *args)
                 : leader->id == before ? "unchanged"
                                        : "leads");
     }
-    return code != ADMIN_DONE ? code
-                              : admin_meta_report(admin, STATUS_UNAVAILABLE, "meta",
-                                    "the metadata service has no leader");
+    return admin_meta_report(
+        admin, STATUS_UNAVAILABLE, "meta", "the metadata service has no leader");
 }
 
 static int snapshot(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
-    struct voters_member member = { 0 };
-    int code = begin(admin, &run);
+    int code = ADMIN_DONE;
 
-    if (code == ADMIN_DONE && args->word_count > 0)
-        code = pick(&run.list, args->words[0], &member);
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(begin_with_member(admin, args, &run));
     struct voters_change wanted = { .action = VOTERS_SNAPSHOT, .index = run.list.commit_index };
     struct json_value *object = json_make_object(), *names = json_make_array();
     for (uint32_t i = 0; code == ADMIN_DONE && i < run.list.count; i++) {
         const struct voters_member *one = &run.list.members[i];
 
-        if (args->word_count > 0 ? !uuid_equal(one->node, member.node) : !one->is_caught_up)
+        if (args->word_count > 0 ? !uuid_equal(one->node, run.member.node) : !one->is_caught_up)
             continue;
         wanted.id = one->id;
         wanted.node = one->node;
@@ -353,11 +341,11 @@ static int join_explain(struct run *run)
 static int join(struct admin *admin, const struct admin_args *args)
 {
     struct run run;
-    int code = begin(admin, &run);
 
-    if (code == ADMIN_DONE && args->word_count == 0)
+    ADMIN_TRY(begin(admin, &run));
+    if (args->word_count == 0)
         return join_explain(&run);
-    while (code == ADMIN_DONE) {
+    for (;;) {
         const struct voters_member *member = find(&run.list, args->words[0]);
 
         if (member != NULL && member->is_caught_up)
@@ -370,9 +358,8 @@ static int join(struct admin *admin, const struct admin_args *args)
                 member == NULL     ? "no metadata node with this name has asked to join"
                 : member->is_alive ? "the node has not caught up yet"
                                    : "the node started to join, but does not respond");
-        code = look(&run);
+        ADMIN_TRY(look(&run));
     }
-    return code;
 }
 
 const struct tool_command tool_cmd_meta[] = {

@@ -7,8 +7,7 @@
 #include "net/rpc/frame.h"
 #include "tools/admin/admin_voters.h"
 #include "tools/admin/cluster/admin_storage.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define WHAT        "meta recover"
 #define NODE_MS     5000u

@@ -1,13 +1,11 @@
 /* tidectl operator: who may command the cluster, and taking that away. */
-#include <stdio.h>
-
 #include "base/text.h"
 #include "net/proto/operators.h"
 #include "net/tls_context.h"
-#include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_list.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/admin/cluster/admin_cluster.h"
+#include "tools/admin/cluster/cluster_json.h"
+#include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
 #define PREFIX_DIGITS_MIN 8
 
@@ -19,8 +17,6 @@ static const struct tool_column columns[] = {
     { "LAST SEEN", "lastSeen", NULL },
     { 0 },
 };
-
-static const struct admin_kind operators = { "operator", META_TABLE_CLUSTER, false, NULL };
 
 static bool is_self(const struct admin_meta *meta, struct uuid uuid)
 {
@@ -37,31 +33,24 @@ static struct json_value *entry_json(
     char id[TEXT_UUID_BYTES];
 
     text_hex(entry->uuid.bytes, sizeof(entry->uuid.bytes), false, id);
-    if (entry->name.size_bytes > 0)
-        json_put_bytes(object, "name", entry->name);
-    else
-        json_put_text(object, "name", NULL);
+    cluster_json_name(object, "name", entry->name);
     json_put_text(object, "id", id);
     json_put_text(object, "state",
         entry->revoked_ms != 0       ? "revoked"
         : is_self(meta, entry->uuid) ? "you"
                                      : "valid");
     api_json_put_time(object, "since", entry->first_ms);
-    if (entry->seen_ms != 0)
-        api_json_put_time(object, "lastSeen", entry->seen_ms);
-    else
-        json_put_text(object, "lastSeen", NULL);
+    cluster_json_time(object, "lastSeen", entry->seen_ms);
     return object;
 }
 
 /* All of *out can be decoded. An enum admin_code. */
 static int fetch(struct admin_meta *meta, struct reader *out)
 {
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     struct operators_entry entry;
     struct admin_answer answer;
 
-    if (cluster == NULL || cluster->cluster.format < OPERATORS_FORMAT)
+    if (admin_cluster_format(&meta->view) < OPERATORS_FORMAT)
         return tool_fail(ADMIN_CONFLICT, "operator", "tidectl upgrade status",
             "this command needs cluster format %u or later", OPERATORS_FORMAT);
     admin_meta_call(meta, META_OPERATORS, BYTES_NONE, admin_deadline_ns(meta->admin), &answer);
@@ -140,22 +129,18 @@ static int revoke_one(struct admin *admin, const struct admin_args *args)
         tool_say("note: you revoked your own certificate, so this context no longer works. Another "
                  "operator can create a token for `tidectl login`");
     const char *outcome = answer.text[0] != 0 ? answer.text : "revoked";
-    if (!tool_is_json()) {
-        printf("%s %s\n", what, outcome);
-        return ADMIN_DONE;
-    }
     entry.revoked_ms = 1;
     struct json_value *object = entry_json(meta, &entry);
     json_put_text(object, "outcome", outcome);
-    return tool_print_json(admin, object);
+    return cmd_cluster_print(admin, object, "%s %s\n", what, outcome);
 }
 
 const struct tool_command tool_cmd_operator[] = {
     TOOL_COMMAND(list, "operator", "list", "[PATTERN]",
         "List the operators that have logged in or have used an operator certificate",
-        "tidectl operator list -o json", NULL, 0, 1, .kind = &operators, .is_view = true),
+        "tidectl operator list -o json", NULL, 0, 1, .kind = &admin_cluster_nodes, .is_view = true),
     TOOL_COMMAND(revoke_one, "operator", "revoke", "NAME|ID [--dry-run] [--yes]",
         "Revoke an operator's certificate permanently; revoking the last operator needs --yes",
-        "tidectl operator revoke operator-2", NULL, 1, 1, .kind = &operators),
+        "tidectl operator revoke operator-2", NULL, 1, 1, .kind = &admin_cluster_nodes),
     { 0 },
 };

@@ -162,7 +162,7 @@ static struct json_value *loss_json(const struct look *look, uint8_t number)
     return object;
 }
 
-static int print_json(const struct look *look, const char *outcome)
+static struct json_value *result_json(const struct look *look, const char *outcome)
 {
     struct json_value *object = json_make_object();
     struct json_value *losses = json_make_array();
@@ -173,7 +173,7 @@ static int print_json(const struct look *look, const char *outcome)
         json_append(losses, loss_json(look, i));
     json_put(object, "losses", losses);
     json_put_text(object, "outcome", outcome);
-    return tool_print_json(look->admin, object);
+    return object;
 }
 
 static const struct tool_column replica_columns[] = {
@@ -350,7 +350,8 @@ int cmd_shard_accept_loss(struct admin *admin, const struct admin_args *args)
                         (look.report.state == SHARD_REPORT_WAITS && look.is_forced);
 
         if (tool_is_json())
-            return print_json(&look, has_loss ? "would be accepted" : "nothing to accept");
+            return tool_print_json(
+                admin, result_json(&look, has_loss ? "would be accepted" : "nothing to accept"));
         if (has_loss)
             printf("would be: shard %s %s without the missing entries\n", look.name,
                 look.is_served ? "kept in service, and its segments copied," : "opened");
@@ -365,8 +366,6 @@ int cmd_shard_accept_loss(struct admin *admin, const struct admin_args *args)
     struct shard_report shown = look.report;
     const char *outcome = wait_until_served(&look);
     look.report = shown;
-    if (tool_is_json())
-        return print_json(&look, outcome);
-    printf("shard %s: %s\n", look.name, outcome);
-    return ADMIN_DONE;
+    return cmd_cluster_print(
+        admin, result_json(&look, outcome), "shard %s: %s\n", look.name, outcome);
 }

@@ -8,8 +8,6 @@
 #include "tools/admin/admin_list.h"
 #include "tools/admin/admin_token.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
 
 #define TTL_MS_DEFAULT 900000u
 #define ID_BYTES       17
@@ -21,7 +19,7 @@ static const struct tool_column columns[] = { { "ID", "id", NULL }, { "ROLE", "r
 static struct json_value *ticket_json(const struct enrol_ticket *ticket)
 {
     struct json_value *object = json_make_object();
-    char id[ID_BYTES], date[TEXT_TIME_BYTES];
+    char id[ID_BYTES];
 
     (void)text_format(id, sizeof(id), "%016llx", (unsigned long long)enrol_id(ticket->hash));
     json_put_text(object, "id", id);
@@ -29,10 +27,8 @@ static struct json_value *ticket_json(const struct enrol_ticket *ticket)
     json_put_text(object, "state", ticket->used_count < ticket->uses ? "valid" : "used");
     json_put_u64(object, "uses", ticket->uses);
     json_put_u64(object, "used", ticket->used_count);
-    text_time(ticket->created_ms, date);
-    json_put_text(object, "created", date);
-    text_time(ticket->expires_ms, date);
-    json_put_text(object, "expires", date);
+    api_json_put_time(object, "created", ticket->created_ms);
+    api_json_put_time(object, "expires", ticket->expires_ms);
     return object;
 }
 
@@ -100,14 +96,11 @@ static int created_print(
 
 static int outcome_print(struct admin *admin, const char *key, const char *value, const char *what)
 {
-    if (!tool_is_json()) {
-        printf("token %s %s\n", value, what);
-        return ADMIN_DONE;
-    }
     struct json_value *object = json_make_object();
+
     json_put_text(object, key, value);
     json_put_text(object, "state", what);
-    return tool_print_json(admin, object);
+    return cmd_cluster_print(admin, object, "token %s %s\n", value, what);
 }
 
 int cmd_token_create(struct admin *admin, const struct admin_args *args, const char *role)
@@ -149,7 +142,6 @@ static bool id_parse(const char *word, uint64_t *out)
 static int revoke_one(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_TOKEN_REVOKE };
-    struct admin_answer answer;
     struct admin_meta meta;
     char id[ID_BYTES];
 
@@ -160,9 +152,7 @@ static int revoke_one(struct admin *admin, const struct admin_args *args)
     ADMIN_TRY(admin_meta_open(admin, &meta));
     if (admin->is_dry_run)
         return outcome_print(admin, "id", id, "would be revoked");
-    admin_meta_command(&meta, &command, admin_deadline_ns(admin), &answer);
-    if (answer.status != STATUS_OK)
-        return admin_meta_report(admin, answer.status, "token revoke", answer.text);
+    ADMIN_TRY(admin_meta_submit(&meta, &command, admin_deadline_ns(admin), "token revoke"));
     return outcome_print(admin, "id", id, "revoked");
 }
 

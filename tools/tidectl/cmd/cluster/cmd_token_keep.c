@@ -11,7 +11,6 @@
 #include "tools/admin/admin_token.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
-#include "tools/tidectl/tool_print.h"
 
 #define TTL_MS_DEFAULT   (6 * 3600000u)
 #define TTL_MS_MIN       60000u
@@ -160,7 +159,6 @@ static int role_keep(struct keeper *keeper, size_t index, struct reader tickets,
     char path[2 * ADMIN_PATH_BYTES], text[TOKEN_FILE_BYTES];
     struct env *env = keeper->admin->env;
     struct enrol_token token;
-    int code = ADMIN_DONE;
 
     (void)text_format(path, sizeof(path), "%s/%s", keeper->directory, role);
     if (env_uv_store_read(path, text, sizeof(text)) != STATUS_OK)
@@ -175,9 +173,7 @@ static int role_keep(struct keeper *keeper, size_t index, struct reader tickets,
         return ADMIN_DONE;
     }
     if (!is_good(keeper, keeper->made[index], wish.role, tickets, now_ms)) {
-        code = admin_token_create(&keeper->meta, &wish, &token);
-        if (code != ADMIN_DONE)
-            return code;
+        ADMIN_TRY(admin_token_create(&keeper->meta, &wish, &token));
         enrol_token_format(&token, keeper->made[index]);
     } else if (env_now_ns(env) < keeper->shows_ns[index]) {
         return ADMIN_DONE;
@@ -233,16 +229,15 @@ int cmd_container_keep(struct admin *admin, const struct admin_args *args)
             admin_args_text(args, "account", NULL) },
         .ttl_ms = admin_args_number(args, "ttl", TTL_MS_DEFAULT) };
     uint64_t pause_ms = AGAIN_MS;
-    int code = keeper_check(&keeper);
 
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(keeper_check(&keeper));
     if (admin->is_dry_run)
         return round_run(&keeper);
     cmd_container_end_on_signal(admin, ADMIN_DONE);
     /* It outlasts every failure: in a pod its end would take the voter out of service. */
     for (;;) {
-        code = round_run(&keeper);
+        int code = round_run(&keeper);
+
         pause_ms = code == ADMIN_DONE ? LOOK_MS : pause_ms;
         if (!admin_pause(admin, pause_ms, UINT64_MAX))
             return code; /* --timeout leaves no time for another round */

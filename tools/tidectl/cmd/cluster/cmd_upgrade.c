@@ -2,6 +2,7 @@
  * that ends an upgrade (meta/upgrade.h). `status` works with a leader of any version. */
 #include <stdio.h>
 
+#include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/cluster/admin_storage.h"
 #include "tools/admin/cluster/core/rollout.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
@@ -52,18 +53,16 @@ static void ask_storage(struct admin_meta *meta, struct rollout_facts *facts)
     }
 }
 
-static int plan(
-    struct admin *admin, struct admin_meta *meta, struct rollout *out, uint32_t *leader_id)
+static int plan(struct admin *admin, const struct admin_args *args, struct rollout_facts *facts,
+    struct rollout *out)
 {
-    struct rollout_facts facts = { .version = BYTES_LITERAL(TIDE_VERSION) };
-
-    ADMIN_TRY(admin_meta_begin(admin, meta));
-    ask_storage(meta, &facts);
-    ask_voters(meta, &facts);
-    facts.rows = meta->view.rows;
-    facts.row_count = meta->view.count;
-    rollout_plan(&facts, out);
-    *leader_id = facts.leader_id;
+    ADMIN_TRY(admin_kind_begin(admin, args, &admin_cluster_nodes));
+    *facts = (struct rollout_facts){ .version = BYTES_LITERAL(TIDE_VERSION) };
+    ask_storage(admin->service, facts);
+    ask_voters(admin->service, facts);
+    facts->rows = admin->service->view.rows;
+    facts->row_count = admin->service->view.count;
+    rollout_plan(facts, out);
     return ADMIN_DONE;
 }
 
@@ -143,14 +142,13 @@ static const struct tool_column columns[] = {
     { 0 },
 };
 
-static int status(struct admin *admin, UNUSED const struct admin_args *args)
+static int status(struct admin *admin, const struct admin_args *args)
 {
-    struct admin_meta meta;
     struct rollout rollout;
-    uint32_t leader_id;
+    struct rollout_facts facts;
 
-    ADMIN_TRY(plan(admin, &meta, &rollout, &leader_id));
-    struct json_value *object = status_json(&meta.view, &rollout, leader_id);
+    ADMIN_TRY(plan(admin, args, &facts, &rollout));
+    struct json_value *object = status_json(&admin->service->view, &rollout, facts.leader_id);
     if (tool_is_json())
         return tool_print_json(admin, object);
     tool_print_table(admin, columns, json_get(object, "nodes"));
@@ -177,22 +175,21 @@ static int finalize_print(struct admin *admin, uint32_t from, uint32_t to)
 }
 
 /* The leader checks the nodes again. But one of an earlier version could not say what is wrong. */
-static int finalize(struct admin *admin, UNUSED const struct admin_args *args)
+static int finalize(struct admin *admin, const struct admin_args *args)
 {
     const struct meta_command command = { .type = META_CLUSTER_FINALIZE,
         .row = { .table = META_TABLE_CLUSTER } };
     struct admin_answer answer;
-    struct admin_meta meta;
     struct rollout rollout;
-    uint32_t leader_id;
+    struct rollout_facts facts;
 
-    ADMIN_TRY(plan(admin, &meta, &rollout, &leader_id));
+    ADMIN_TRY(plan(admin, args, &facts, &rollout));
     if (rollout.refusal[0] != 0)
         return tool_fail(ADMIN_CONFLICT, WHAT,
             "`tidectl cluster upgrade status` shows the next step", "%s", rollout.refusal);
     if (admin->is_dry_run || rollout.format == rollout.newest_format)
         return finalize_print(admin, rollout.format, rollout.newest_format);
-    admin_meta_command(&meta, &command, admin_deadline_ns(admin), &answer);
+    admin_meta_command(admin->service, &command, admin_deadline_ns(admin), &answer);
     if (answer.status != STATUS_OK)
         return admin_meta_report(admin, answer.status, WHAT, answer.text);
     return finalize_print(admin, rollout.format, answer.row.cluster.format);

@@ -7,7 +7,6 @@
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 #include "tools/tidectl/cmd/cluster/kubernetes.h"
 #include "tools/tidectl/cmd/cluster/pod_json.h"
-#include "tools/tidectl/tool_print.h"
 
 #define LOOK_MS    2000u
 #define PATH_BYTES ((ADMIN_REPEAT_MAX + 1) * (size_t)POD_NAME_BYTES)
@@ -193,20 +192,16 @@ static int restart(struct upgrade *upgrade, struct pod_step *step)
 
 static int round_run(struct upgrade *upgrade, bool *is_done)
 {
-    int code = look(upgrade);
-
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(look(upgrade));
     /* A single look cannot observe a pause, so a dry run shows the step that follows it. */
     if (upgrade->admin->is_dry_run)
         upgrade->view.now_ms = UINT64_MAX;
     struct pod_step step = pod_upgrade_plan(&upgrade->view);
     if (step.pod != NULL && !upgrade->admin->is_dry_run)
-        code = restart(upgrade, &step);
-    if (code == ADMIN_DONE)
-        step_print(upgrade, &step);
+        ADMIN_TRY(restart(upgrade, &step));
+    step_print(upgrade, &step);
     *is_done = step.action == POD_DONE;
-    return code;
+    return ADMIN_DONE;
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */

@@ -23,18 +23,6 @@ struct making {
     char conf[NODE_FILES_CONF_BYTES];
 };
 
-struct first_node first_node_from(const struct admin_args *args)
-{
-    return (struct first_node){ .data = admin_args_text(args, "data", NULL),
-        .advertise = admin_args_text(args, "advertise", NULL),
-        .context = admin_args_text(args, "name", NULL),
-        .zone = admin_args_text(args, "zone", NULL),
-        .listen = admin_args_text(args, "listen", NULL),
-        .raft = admin_args_text(args, "raft", NULL),
-        .http = admin_args_text(args, "http", NULL),
-        .life_ms = admin_args_number(args, "certificate-life", 0) };
-}
-
 /* ---- checks ---------------------------------------------------------------------------------- */
 
 static int check_addresses(struct making *making)
@@ -83,25 +71,28 @@ static int check_settings(struct making *making)
     return check_addresses(making);
 }
 
-static bool is_among(const char *name, const char *const *names)
+static bool is_harmless(const char *name)
 {
-    while (names != NULL && *names != NULL && strcmp(*names, name) != 0)
-        names++;
-    return names != NULL && *names != NULL;
+    static const char *const names[] = { ".", "..", "lost+found", "tls", "node.conf.new" };
+
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        if (strcmp(names[i], name) == 0)
+            return true;
+    }
+    return false;
 }
 
-static bool has_tls_file(const struct making *making, const char *name)
+bool first_node_has_file(const char *directory, const char *name)
 {
-    char path[2 * ENV_PATH_BYTES_MAX];
+    char path[2 * ADMIN_PATH_BYTES];
 
-    (void)text_format(path, sizeof(path), "%s/%s", making->files.directory, name);
+    (void)text_format(path, sizeof(path), "%s/%s", directory, name);
     return env_uv_store_exists(path);
 }
 
 /* Empty, or with what a run has left that was cut off. */
 static int check_directory(const struct making *making)
 {
-    static const char *const harmless[] = { ".", "..", "lost+found", "tls", "node.conf.new", NULL };
     const char *data = making->first->data;
     char found[256] = "";
     const struct dirent *entry;
@@ -111,13 +102,13 @@ static int check_directory(const struct making *making)
         return tool_fail(
             errno == EACCES ? ADMIN_DENIED : ADMIN_FAILED, data, NULL, "%s", strerror(errno));
     while (folder != NULL && found[0] == 0 && (entry = readdir(folder)) != NULL) {
-        if (!is_among(entry->d_name, harmless) &&
-            !is_among(entry->d_name, making->first->own_names))
+        if (!is_harmless(entry->d_name))
             (void)text_format(found, sizeof(found), "%s", entry->d_name);
     }
     if (folder != NULL)
         (void)closedir(folder);
-    if (found[0] == 0 && has_tls_file(making, "node.pem") && !has_tls_file(making, "ca.key"))
+    if (found[0] == 0 && first_node_has_file(making->files.directory, "node.pem") &&
+        !first_node_has_file(making->files.directory, "ca.key"))
         (void)text_format(found, sizeof(found), "tls/node.pem");
     if (found[0] == 0)
         return ADMIN_DONE;
@@ -141,8 +132,7 @@ static MUST_USE enum status certify(
 }
 
 /* Keys and certificates of one holder. Certificates of an attempt before are of another CA. */
-static MUST_USE enum status equip(
-    struct making *making, struct node_files *files, uint8_t role, struct uuid node)
+static MUST_USE enum status equip(struct making *making, struct node_files *files, uint8_t role)
 {
     struct tls_issue own = { .role = (enum tls_role)role, .common_name = enrol_role_name(role) };
     const struct tls_issue of_port = { .role = TLS_ROLE_CLIENT_PORT,
@@ -154,7 +144,7 @@ static MUST_USE enum status equip(
     if (files->has_public)
         TRY(env_uv_store_remove(path));
     TRY(node_files_prepare(files, making->admin->mem));
-    memcpy(own.node_uuid, node.bytes, sizeof(own.node_uuid));
+    env_secret(making->admin->env, own.node_uuid, sizeof(own.node_uuid));
     enum status status = certify(making, own, files->key, &pem);
     if (status == STATUS_OK && files->has_public)
         status = certify(making, of_port, files->public_key, &public_pem);
@@ -180,7 +170,7 @@ static MUST_USE enum status make_certificates(struct making *making)
     TRY(tls_ca_export(making->ca, &making->ca_pem, &making->ca_key));
     TRY(env_uv_store_replace(files->failed, bytes_from_text(making->ca_key)));
     files->has_public = true;
-    return equip(making, files, ENROL_META, making->first->node);
+    return equip(making, files, ENROL_META);
 }
 
 static int make_context(struct making *making)
@@ -197,7 +187,7 @@ static int make_context(struct making *making)
     }
     *files = (struct node_files){ .has_public = false };
     (void)text_format(files->directory, sizeof(files->directory), "%s", first->made.tls);
-    enum status status = equip(making, files, ENROL_OPERATOR, admin_secret_uuid(making->admin));
+    enum status status = equip(making, files, ENROL_OPERATOR);
     if (status != STATUS_OK)
         return admin_operator_fail(making->admin, files->failed, status);
     return admin_operator_select(making->admin, &first->made);
@@ -218,7 +208,7 @@ static int conf_make(struct making *making)
                                          first->node_name != NULL ? first->node_name : "meta-1" },
         { "advertise", first->advertise }, { "listen", first->listen }, { "raft", first->raft },
         { "http", first->http }, { "zone", zone }, { "certificate-renewal", "true" },
-        { "certificate-life", life }, { "first-instance", first->instance },
+        { "certificate-life", life }, { "first-instance", "default" },
         { "first-region", first->region } };
     (void)text_format(making->conf, sizeof(making->conf), NODE_FILES_CONF_HEAD);
     for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
@@ -234,14 +224,10 @@ static int make(struct making *making)
     struct first_node *first = making->first;
     char path[2 * ENV_PATH_BYTES_MAX];
 
-    if (uuid_is_zero(first->cluster))
-        first->cluster = admin_secret_uuid(making->admin);
-    if (uuid_is_zero(first->node))
-        first->node = admin_secret_uuid(making->admin);
+    first->cluster = admin_secret_uuid(making->admin);
     enum status status = make_certificates(making);
     if (status != STATUS_OK)
         return admin_operator_fail(making->admin, making->files.failed, status);
-    ADMIN_TRY(first->fill != NULL ? first->fill(making->admin, first) : ADMIN_DONE);
     ADMIN_TRY(make_context(making));
     (void)text_format(path, sizeof(path), "%s/node.conf", first->data);
     status = env_uv_store_replace(path, bytes_from_text(making->conf));
@@ -251,20 +237,19 @@ static int make(struct making *making)
 int first_node_make(struct admin *admin, struct first_node *first)
 {
     struct making making = { .admin = admin, .first = first };
-    int lock = -1, code = check_settings(&making);
+    int lock = -1;
 
-    if (code == ADMIN_DONE)
-        code = conf_make(&making);
-    if (code == ADMIN_DONE)
-        code = check_directory(&making);
-    if (code != ADMIN_DONE || admin->is_dry_run)
-        return code;
+    ADMIN_TRY(check_settings(&making));
+    ADMIN_TRY(conf_make(&making));
+    ADMIN_TRY(check_directory(&making));
+    if (admin->is_dry_run)
+        return ADMIN_DONE;
     enum status status = env_uv_store_directory(making.files.directory);
     if (status == STATUS_OK)
         status = env_uv_store_lock(making.files.directory, &lock);
     if (status != STATUS_OK)
         return admin_operator_fail(admin, first->data, status);
-    code = check_directory(&making); /* another run may have ended before we had the lock */
+    int code = check_directory(&making); /* another run may have ended before we had the lock */
     if (code == ADMIN_DONE)
         code = make(&making);
     env_uv_store_unlock(lock);
