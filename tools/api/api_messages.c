@@ -2,8 +2,8 @@
  * topic is checked on what a search finds. A hidden message looks like one that does not exist. */
 #include "base/text.h"
 #include "net/proto/transaction.h"
+#include "tools/admin/messages/admin_message.h"
 #include "tools/api/api_handlers.h"
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
 
 #define LISTED_BODY      "1KiB"
 #define SHOWN_BODY       "64KiB"
@@ -215,22 +215,35 @@ int api_messages_story(struct api_call *call)
     return code != ADMIN_DONE ? code : find(call, call->route->command, &line, "Story", "events");
 }
 
+static void text_set(struct admin_args *args, const char *name, const char *text)
+{
+    args->values[admin_args_index(args, name)] =
+        (struct admin_flag_value){ .is_set = text != NULL, .text = text };
+}
+
 /* Several messages may have the id, so the download names the record that was checked and shown. */
 int api_messages_body(struct api_call *call)
 {
     int code = api_messages_show(call);
     const struct json_value *first = json_at(json_get(call->answer, "messages"), 0);
-    struct api_line line;
+    struct admin_args args;
 
     if (first == NULL)
         return code;
-    api_call_line(call, &line);
-    api_call_flag(call, &line, "raw", "true");
-    api_call_flag(call, &line, "place",
-        api_request_format(&call->request, "%s", json_get_text(first, "place", "")));
+    admin_args_init(&args, admin_message_show.flags, NULL);
+    args.words[args.word_count++] = call->subject;
+    text_set(&args, "instance", call->instance);
+    text_set(&args, "topic", api_request_text(&call->request, "topic", NULL));
+    text_set(&args, "place", json_get_text(first, "place", ""));
     call->type = "application/octet-stream";
     call->filename = api_request_format(&call->request, "%.100s.bin", call->subject);
-    return api_call_run(call, call->route->command, &line);
+    code = admin_message_body(call->admin, &args, &call->printed);
+    if (code == ADMIN_DONE)
+        return code;
+    const struct admin_error *error = &call->admin->error;
+    code = api_call_fail(call, error->code, "%s", error->text);
+    call->hint = error->hint[0] != 0 ? error->hint : NULL;
+    return code;
 }
 
 /* ---- transactions ---------------------------------------------------------------------------- */

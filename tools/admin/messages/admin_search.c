@@ -5,18 +5,17 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "net/body_codec.h"
-#include "tools/admin/admin_ask.h"
+#include "tools/admin/messages/admin_message.h"
 #include "tools/admin/messages/message_from.h"
+#include "tools/admin/messages/message_json.h"
 
 #define ARENA_BYTES_MAX (256u << 20)
 #define PROGRESS_MS     5000u
 #define DEAD_PREFIX     "%DLQ%"
 #define RETRY_PREFIX    "%RETRY%"
-#define ENCODING_GZIP   2
 #define PACKED_BYTES    (256u << 10) /* a list decompresses bodies of up to this stored size */
 
-const struct admin_kind admin_search_kind = { "message", META_TABLE_TOPIC, true, NULL };
+const struct admin_kind admin_search_kind = { "topic", META_TABLE_TOPIC, true, NULL };
 
 /* ---- steps ----------------------------------------------------------------------------------- */
 
@@ -188,10 +187,9 @@ int admin_search_topic(const struct admin_meta *meta, const char *name, struct t
     bool is_group = is_dead || is_retry;
     if (is_group)
         name += strlen(is_dead ? DEAD_PREFIX : RETRY_PREFIX);
-    const struct meta_row *row = admin_view_find(
-        &meta->view, is_group ? META_TABLE_GROUP : META_TABLE_TOPIC, meta->instance.id, name);
-    if (row == NULL)
-        return admin_meta_unknown(meta->admin, is_group ? "group" : "topic", name);
+    const struct meta_row *row;
+    ADMIN_TRY(
+        admin_message_named(meta, is_group ? META_TABLE_GROUP : META_TABLE_TOPIC, name, &row));
     if (is_group)
         *out = is_dead ? topic_dead(row->group.id) : topic_retry(row->group.id);
     else
@@ -243,29 +241,20 @@ void admin_search_limit_bodies(struct admin_search *search, const struct admin_a
 static void name_of(const struct admin_meta *meta, enum meta_table table, uint64_t id,
     const char *prefix, char out[ADMIN_SEARCH_NAME_BYTES])
 {
-    (void)text_format(out, ADMIN_SEARCH_NAME_BYTES, "%s(deleted, id %" PRIu64 ")", prefix, id);
-    for (const struct meta_row *row = admin_view_next(&meta->view, table, NULL); row != NULL;
-        row = admin_view_next(&meta->view, table, row)) {
-        bool is_topic = table == META_TABLE_TOPIC;
-        struct bytes name = is_topic ? row->topic.name : row->group.name;
+    const struct meta_row *row = admin_message_row(meta, table, id);
 
-        if ((is_topic ? row->topic.id.value : row->group.id.value) == id)
-            (void)text_format(out, ADMIN_SEARCH_NAME_BYTES, "%s%.*s", prefix, (int)name.size_bytes,
-                (const char *)name.base);
-    }
+    if (row == NULL)
+        (void)text_format(out, ADMIN_SEARCH_NAME_BYTES, "%s(deleted, id %" PRIu64 ")", prefix, id);
+    else
+        (void)text_format(out, ADMIN_SEARCH_NAME_BYTES, "%s%.*s", prefix,
+            (int)meta_row_name(row).size_bytes, (const char *)meta_row_name(row).base);
 }
 
 bool admin_search_is_deleted(const struct admin_meta *meta, struct topic_id topic)
 {
-    const struct meta_row *row = NULL;
-
     topic = search_topic_of(topic);
-    if (topic.value == 0 || topic_owner_group(topic).value != 0)
-        return false;
-    do
-        row = admin_view_next(&meta->view, META_TABLE_TOPIC, row);
-    while (row != NULL && row->topic.id.value != topic.value);
-    return row == NULL;
+    return topic.value != 0 && topic_owner_group(topic).value == 0 &&
+           admin_message_row(meta, META_TABLE_TOPIC, topic.value) == NULL;
 }
 
 void admin_search_put_group(
@@ -309,115 +298,45 @@ void admin_search_put_position(
     json_put_u64(object, "position", position);
 }
 
-static bool is_text(struct bytes body)
-{
-    return body.base == NULL ||
-           (text_is_utf8(body) && memchr(body.base, 0, body.size_bytes) == NULL);
-}
-
-static void put_base64(
-    struct mem *mem, struct json_value *object, const char *key, struct bytes body)
-{
-    size_t text_bytes = body.size_bytes / 3 * 4 + 8;
-    char *text = (char *)mem_alloc(mem, text_bytes);
-
-    if (text_base64_url(body, text, text_bytes) == STATUS_OK)
-        json_put_text(object, key, text);
-    mem_free(mem, text);
-}
-
-static void put_body(struct mem *mem, struct json_value *object, struct bytes body, bool is_whole)
-{
-    for (int i = 0; !is_whole && i < 3 && body.size_bytes > 0 && !is_text(body); i++)
-        body.size_bytes--; /* it may be cut within a character */
-    if (is_text(body))
-        json_put_bytes(object, is_whole ? "body" : "bodyBegin", body);
-    else if (is_whole)
-        put_base64(mem, object, "bodyBase64Url", body);
-}
-
-struct bytes admin_search_plain_body(
-    struct mem *mem, const struct record_message *message, uint8_t **owned)
-{
-    struct body_buffer plain;
-
-    *owned = NULL;
-    if ((message->classic.codec == RECORD_CODEC_NONE && message->body_encoding != ENCODING_GZIP) ||
-        body_codec_unpack(mem, message->body, BODY_BYTES_MAX, &plain) != STATUS_OK)
-        return message->body;
-    *owned = plain.base;
-    return bytes_make(plain.base, plain.size_bytes);
-}
-
-static void put_limited(const struct admin_search *search, struct json_value *object,
+/* A classic client compresses without its application's knowledge, so the body is shown as the
+ * application wrote it. An application's own gzip is decompressed only with --body-limit. */
+static void put_body(const struct admin_search *search, struct json_value *object,
     const struct search_hit *hit, const struct record_message *message)
 {
     struct mem *mem = search->meta->admin->mem;
+    bool is_limited = search->has_body_limit;
     uint8_t *owned;
-    struct bytes body = admin_search_plain_body(mem, message, &owned);
+    struct bytes body = message_json_unpack(mem, message, is_limited, &owned);
     uint64_t true_bytes = owned != NULL ? body.size_bytes : hit->body_bytes;
 
-    if (owned != NULL)
+    if (owned == NULL)
+        message_json_put_encoding(object, message);
+    else if (is_limited)
         json_put_u64(object, "plainBytes", true_bytes);
-    else if (message->classic.codec != RECORD_CODEC_NONE)
-        json_put_text(
-            object, "bodyEncoding", body_codec_name((enum body_codec)message->classic.codec));
-    else if (message->body_encoding == ENCODING_GZIP)
-        json_put_text(object, "bodyEncoding", "gzip");
-    body.size_bytes = u64_min(body.size_bytes, search->body_limit_bytes);
-    put_body(mem, object, body, body.size_bytes == true_bytes);
-    if (body.size_bytes != true_bytes && json_get(object, "bodyBegin") == NULL)
-        put_base64(mem, object, "bodyBeginBase64Url", body);
+    if (is_limited)
+        body.size_bytes = u64_min(body.size_bytes, search->body_limit_bytes);
+    struct bytes text = body;
+    for (int i = 0; body.size_bytes != true_bytes && i < 3 && !message_json_is_text(text); i++)
+        text.size_bytes--; /* it may be cut within a character */
+    if (body.size_bytes == true_bytes)
+        message_json_put_body(mem, object, body);
+    else if (message_json_is_text(text))
+        json_put_bytes(object, "bodyBegin", text);
+    else if (is_limited)
+        message_json_put_base64(mem, object, "bodyBeginBase64Url", body);
     mem_free(mem, owned);
-}
-
-static void put_lists(struct mem *mem, struct json_value *object, const struct record_message *from)
-{
-    struct json_value *keys = json_make_array(), *properties = json_make_object();
-
-    for (uint32_t i = 0; i < from->key_count; i++)
-        json_append_bytes(keys, from->keys[i]);
-    for (uint32_t i = 0; i < from->property_count; i++) {
-        const struct record_property *property = &from->properties[i];
-        char *key = (char *)mem_alloc(mem, property->key.size_bytes + 1);
-
-        if (text_copy(key, property->key.size_bytes + 1, property->key) && is_text(property->key))
-            json_put_bytes(properties, key, property->value);
-        mem_free(mem, key);
-    }
-    json_put(object, "keys", keys);
-    json_put(object, "properties", properties);
-}
-
-/* A classic client compresses without its application's knowledge, so the body is shown as the
- * application wrote it. Returns false if the body is cut or corrupt. */
-static bool put_unpacked(
-    struct mem *mem, struct json_value *object, const struct record_message *message)
-{
-    struct body_buffer plain;
-
-    if (body_codec_unpack(mem, message->body, BODY_BYTES_MAX, &plain) != STATUS_OK) {
-        json_put_text(
-            object, "bodyEncoding", body_codec_name((enum body_codec)message->classic.codec));
-        return false;
-    }
-    put_body(mem, object, bytes_make(plain.base, plain.size_bytes), true);
-    mem_free(mem, plain.base);
-    return true;
 }
 
 struct json_value *admin_search_message(const struct admin_search *search, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message)
 {
-    static const char *const types[] = { NULL, "normal", "fifo", "delay", "transaction", "lite",
-        "priority" };
     const struct admin_meta *meta = search->meta;
     struct json_value *object = json_make_object();
 
     json_put_bytes(object, "messageId", message->message_id);
     admin_search_put_place(meta, object, search_place_of(message));
     admin_search_put_position(meta, object, shard, hit->position);
-    json_put_text(object, "type", api_json_word(types, ARRAY_COUNT(types), message->message_type));
+    json_put_text(object, "type", message_json_type(message->message_type));
     api_json_put_time(object, "stored", message->store_time_ms);
     api_json_put_time(object, "born", message->born_time_ms);
     json_put_bytes(object, "bornHost", message->born_host);
@@ -441,17 +360,8 @@ struct json_value *admin_search_message(const struct admin_search *search, uint3
         json_put_u64(object, "priority", message->priority);
     if (message->lite_topic.size_bytes > 0)
         json_put_bytes(object, "liteTopic", message->lite_topic);
-    put_lists(meta->admin->mem, object, message);
+    message_json_put_lists(meta->admin->mem, object, message);
     json_put_u64(object, "bodyBytes", hit->body_bytes);
-    if (search->has_body_limit) {
-        put_limited(search, object, hit, message);
-        return object;
-    }
-    if (message->classic.codec != RECORD_CODEC_NONE &&
-        put_unpacked(meta->admin->mem, object, message))
-        return object;
-    if (message->body_encoding == ENCODING_GZIP)
-        json_put_text(object, "bodyEncoding", "gzip");
-    put_body(meta->admin->mem, object, message->body, message->body.size_bytes == hit->body_bytes);
+    put_body(search, object, hit, message);
     return object;
 }

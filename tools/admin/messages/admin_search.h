@@ -67,7 +67,3 @@ void admin_search_put_position(
 /* With its body if that is whole, and else as "bodyBegin" what there is of it. */
 struct json_value *admin_search_message(const struct admin_search *search, uint32_t shard,
     const struct search_hit *hit, const struct record_message *message);
-/* Returns the body as the application wrote it. The caller frees `*owned` from `mem`, which is NULL
- * if the body is not compressed, or is cut or corrupt. */
-struct bytes admin_search_plain_body(
-    struct mem *mem, const struct record_message *message, uint8_t **owned);

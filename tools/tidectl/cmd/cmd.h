@@ -21,9 +21,6 @@ int cmd_upgrade(struct admin *admin, const struct admin_args *args);
 /* After a topic of meta->instance was deleted: prints a note if that instance is full. */
 void cmd_instance_say_after_deletion(struct admin_meta *meta);
 
-int cmd_message_transactions(struct admin *admin, const struct admin_args *args);
-int cmd_message_resolve(struct admin *admin, const struct admin_args *args);
-
 extern const struct admin_flag cmd_meta_recover_flags[];
 int cmd_meta_recover(struct admin *admin, const struct admin_args *args);
 

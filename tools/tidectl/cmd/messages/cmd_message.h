@@ -1,18 +1,21 @@
 /* What the verbs of `tidectl message` share. */
 #pragma once
 
-#include "tools/admin/admin_client.h"
+#include "tools/admin/messages/admin_message.h"
+#include "tools/admin/messages/send_run.h"
 #include "tools/tidectl/tool_print.h"
 
 #define CODE_NOTHING 40401
 
-int cmd_message_send(struct admin *admin, const struct admin_args *args);
+extern const struct admin_flag cmd_message_export_flags[], cmd_message_import_flags[];
+int cmd_message_export(struct admin *admin, const struct admin_args *args);
+int cmd_message_import(struct admin *admin, const struct admin_args *args);
+
+/* These act as a gRPC client. */
+int cmd_message_send(struct send_run *sending, struct json_value **out);
+int cmd_message_recall(struct admin *admin, const struct admin_args *args, struct json_value **out);
 int cmd_message_receive(struct admin *admin, const struct admin_args *args);
 int cmd_message_tail(struct admin *admin, const struct admin_args *args);
-int cmd_message_recall(struct admin *admin, const struct admin_args *args);
-/* The time that --delay or --deliver-at gives a message that is sent at `wall_ms`; 0: none. An enum
- * admin_code; what is wrong was said. */
-int cmd_message_due(const struct admin_args *args, uint64_t wall_ms, uint64_t *out_ms);
 
 struct Apache__Rocketmq__V2__Message;
 

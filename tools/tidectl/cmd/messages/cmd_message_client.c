@@ -1,10 +1,11 @@
-/* What the verbs of `tidectl message` share when they act as a gRPC client: exit codes for the
- * protocol's codes, the display of a message, and the route of a topic. See cmd_message.h. */
+/* What the verbs of `tidectl message` share when they act as a gRPC client, and the recall by a
+ * handle. See cmd_message.h. */
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 
 #include <apache/rocketmq/v2/service.pb-c.h>
 
 #include "base/text.h"
+#include "tools/admin/messages/message_json.h"
 
 /* ---- how a message is shown ------------------------------------------------------------------ */
 
@@ -23,22 +24,6 @@ void cmd_message_body(const Apache__Rocketmq__V2__Message *message, char *out, s
         if ((unsigned char)*at < 0x20)
             *at = ' ';
     }
-}
-
-static void put_body(
-    struct mem *mem, struct json_value *object, const Apache__Rocketmq__V2__Message *message)
-{
-    struct bytes body = bytes_make(message->body.data, message->body.len);
-
-    if (text_is_utf8(body) && memchr(body.base, 0, body.size_bytes) == NULL) {
-        json_put_bytes(object, "body", body);
-        return;
-    }
-    size_t text_bytes = body.size_bytes / 3 * 4 + 8;
-    char *text = (char *)mem_alloc(mem, text_bytes);
-    if (text_base64_url(body, text, text_bytes) == STATUS_OK)
-        json_put_text(object, "bodyBase64Url", text);
-    mem_free(mem, text);
 }
 
 struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2__Message *message)
@@ -76,7 +61,7 @@ struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2_
         json_put_text(object, "liteTopic", system->lite_topic);
     json_put(object, "keys", keys);
     json_put(object, "properties", properties);
-    put_body(mem, object, message);
+    message_json_put_body(mem, object, bytes_make(message->body.data, message->body.len));
     return object;
 }
 
@@ -84,4 +69,60 @@ bool cmd_message_is_lite(const Apache__Rocketmq__V2__MessageQueue *queue)
 {
     return queue->n_accept_message_types == 1 &&
            queue->accept_message_types[0] == APACHE__ROCKETMQ__V2__MESSAGE_TYPE__LITE;
+}
+
+/* ---- recall ---------------------------------------------------------------------------------- */
+
+struct recalled {
+    int code;
+    char text[512];
+    char id[NAME_BYTES_MAX + 1];
+};
+
+static void on_answer(void *context, const void *message)
+{
+    struct recalled *recalled = (struct recalled *)context;
+    const Apache__Rocketmq__V2__RecallMessageResponse *answer =
+        (const Apache__Rocketmq__V2__RecallMessageResponse *)message;
+
+    if (answer->status == NULL)
+        return;
+    recalled->code = (int)answer->status->code;
+    (void)text_copy(
+        recalled->text, sizeof(recalled->text), bytes_from_text(answer->status->message));
+    (void)text_copy(recalled->id, sizeof(recalled->id), bytes_from_text(answer->message_id));
+}
+
+int cmd_message_recall(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    Apache__Rocketmq__V2__RecallMessageRequest request =
+        APACHE__ROCKETMQ__V2__RECALL_MESSAGE_REQUEST__INIT;
+    Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
+    struct recalled recalled = { 0 };
+    struct admin_client_call call = { .method = "RecallMessage",
+        .request = &request.base,
+        .timeout_ms = admin->timeout_ms,
+        .answer = &apache__rocketmq__v2__recall_message_response__descriptor,
+        .on_message = on_answer,
+        .context = &recalled };
+    struct admin_client_config config;
+    struct admin_client *client;
+
+    if (admin->is_dry_run)
+        return tool_fail(ADMIN_USAGE, "--dry-run", "-h lists the flags",
+            "this command does not support it without --instance");
+    ADMIN_TRY(admin_client_load(admin, admin_args_text(args, "client", NULL), &config));
+    ADMIN_TRY(admin_client_open(admin, &config, admin_deadline_ns(admin), false, &client));
+    topic.name = (char *)(uintptr_t)args->words[0];
+    request.topic = &topic;
+    request.recall_handle = (char *)(uintptr_t)args->words[1];
+    admin_client_run(client, &call);
+    if (call.status != STATUS_OK)
+        return tool_fail(admin_code_of(call.status), topic.name, NULL, "%s", call.text);
+    if (recalled.code == 0)
+        return tool_fail(ADMIN_UNCERTAIN, topic.name, NULL, "cannot read the server's response");
+    if (recalled.code != CODE_OK)
+        return tool_fail(admin_client_code(recalled.code), topic.name, NULL, "%s", recalled.text);
+    *out = admin_message_recalled(admin, recalled.id);
+    return ADMIN_DONE;
 }

@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "tools/admin/admin_ask.h"
 #include "tools/admin/admin_progress.h"
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+#include "tools/admin/messages/admin_search.h"
+#include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/message_line.h"
 
 #define WINDOW_LINES_MAX 4096u
@@ -116,15 +116,11 @@ static int total_ask(struct exporting *exporting)
     struct admin_asked asked;
 
     writer_u64_le(&out, exporting->search.query.topic.value);
-    const struct ask_request request = { .instance = meta->instance.id,
-        .shard = ASK_EVERY_SHARD,
-        .verb = ASK_QUEUES,
-        .bytes = writer_slice(&out) };
-    int code = admin_ask(meta, &request, exporting->search.what, &asked);
-    if (code == ADMIN_DONE)
-        code =
-            admin_ask_report(exporting->admin, &request, &asked, STATUS_OK, exporting->search.what);
-    for (uint32_t i = 0; code == ADMIN_DONE && i < asked.count; i++) {
+    const struct ask_request request = {
+        .shard = ASK_EVERY_SHARD, .verb = ASK_QUEUES, .bytes = writer_slice(&out)
+    };
+    ADMIN_TRY(admin_message_ask(meta, request, STATUS_OK, exporting->search.what, &asked));
+    for (uint32_t i = 0; i < asked.count; i++) {
         struct reader in = { asked.answers[i].bytes };
         uint32_t queue;
         uint64_t first, next;
@@ -134,7 +130,7 @@ static int total_ask(struct exporting *exporting)
             exporting->total += next - u64_min(first, next);
     }
     admin_ask_free(meta, &asked);
-    return code;
+    return ADMIN_DONE;
 }
 
 /* Messages are private, so only the owner may read a new file. */

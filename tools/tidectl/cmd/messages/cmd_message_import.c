@@ -18,11 +18,12 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "compute/shard/core/sent_ids.h"
+#include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_progress.h"
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+#include "tools/admin/messages/message_sender.h"
+#include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/line_reader.h"
 #include "tools/tidectl/cmd/messages/message_line.h"
-#include "tools/tidectl/cmd/messages/message_sender.h"
 
 #define BATCH_BYTES_MAX  (1u << 20) /* a single message may be larger */
 #define LINE_ARENA_BYTES (32u << 20)

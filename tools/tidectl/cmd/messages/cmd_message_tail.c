@@ -17,7 +17,6 @@
 #include "tools/admin/admin_text.h"
 #include "tools/admin/messages/message_from.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
 
 #define CODE_ILLEGAL_OFFSET 40019
 #define CODE_UNSUPPORTED    50500
@@ -497,9 +496,6 @@ static void on_signal(void *context, int signal)
 
 int cmd_message_tail(struct admin *admin, const struct admin_args *args)
 {
-    if (admin_args_has(args, "cursor") || admin_args_has(args, "instance") ||
-        admin_args_has(args, "body-limit"))
-        return cmd_message_page(admin, args);
     struct tail *tail = (struct tail *)mem_alloc(admin->mem, sizeof(*tail));
     const char *from = admin_args_text(args, "from", "latest");
 

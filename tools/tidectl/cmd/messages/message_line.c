@@ -13,54 +13,9 @@
 #include "net/json.h"
 #include "net/proto/lite.h"
 #include "tools/admin/messages/message_from.h"
+#include "tools/admin/messages/message_json.h"
 
-#define ENCODING_IDENTITY 1
-#define ENCODING_GZIP     2
-
-static const char *const type_names[] = { NULL, "normal", "fifo", "delay", "transaction", "lite",
-    "priority" };
-
-/* ---- base64 ---------------------------------------------------------------------------------- */
-
-static int digit_of(uint8_t letter)
-{
-    if (letter >= 'A' && letter <= 'Z')
-        return letter - 'A';
-    if (letter >= 'a' && letter <= 'z')
-        return letter - 'a' + 26;
-    if (letter >= '0' && letter <= '9')
-        return letter - '0' + 52;
-    if (letter == '+' || letter == '-')
-        return 62;
-    return letter == '/' || letter == '_' ? 63 : -1;
-}
-
-enum status message_line_base64(struct bytes text, uint8_t *out, size_t *out_bytes)
-{
-    uint32_t bits = 0, bit_count = 0, padding_count = 0;
-    size_t used_bytes = 0;
-
-    for (size_t i = 0; i < text.size_bytes; i++) {
-        int digit = digit_of(text.base[i]);
-
-        if (text.base[i] == '\n' || text.base[i] == '\r') /* base64(1) wraps its lines */
-            continue;
-        if (text.base[i] == '=' && ++padding_count <= 2)
-            continue;
-        if (digit < 0 || padding_count > 0)
-            return STATUS_INVALID;
-        bits = (bits & 0xff) << 6 | (uint32_t)digit;
-        bit_count += 6;
-        if (bit_count >= 8) {
-            bit_count -= 8;
-            out[used_bytes++] = (uint8_t)(bits >> bit_count);
-        }
-    }
-    if (bit_count == 6)
-        return STATUS_INVALID;
-    *out_bytes = used_bytes;
-    return STATUS_OK;
-}
+/* ---- writing --------------------------------------------------------------------------------- */
 
 /* In the standard alphabet and with padding, as base64(1) and jq read it. */
 static void put_base64(struct mem *mem, struct json_value *object, struct bytes body)
@@ -79,8 +34,6 @@ static void put_base64(struct mem *mem, struct json_value *object, struct bytes 
     mem_free(mem, text);
 }
 
-/* ---- writing --------------------------------------------------------------------------------- */
-
 /* Other control characters would take six bytes each in JSON. */
 static bool is_plain_text(struct bytes body)
 {
@@ -93,61 +46,33 @@ static bool is_plain_text(struct bytes body)
     return text_is_utf8(body);
 }
 
-static bool is_text(struct bytes text)
-{
-    return text.size_bytes == 0 ||
-           (text_is_utf8(text) && memchr(text.base, 0, text.size_bytes) == NULL);
-}
-
 static bool has_only_texts(const struct record_message *message)
 {
-    bool is_fine = is_text(message->message_id) && is_text(message->tag) &&
-                   is_text(message->message_group) && is_text(message->lite_topic) &&
-                   is_text(message->trace_context) && is_text(message->born_host);
+    bool is_fine =
+        message_json_is_text(message->message_id) && message_json_is_text(message->tag) &&
+        message_json_is_text(message->message_group) && message_json_is_text(message->lite_topic) &&
+        message_json_is_text(message->trace_context) && message_json_is_text(message->born_host);
 
     for (uint32_t i = 0; i < message->key_count; i++)
-        is_fine &= is_text(message->keys[i]);
+        is_fine &= message_json_is_text(message->keys[i]);
     for (uint32_t i = 0; i < message->property_count; i++)
-        is_fine &= is_text(message->properties[i].key) && is_text(message->properties[i].value);
+        is_fine &= message_json_is_text(message->properties[i].key) &&
+                   message_json_is_text(message->properties[i].value);
     return is_fine;
-}
-
-static void put_lists(struct mem *mem, struct json_value *object, const struct record_message *from)
-{
-    struct json_value *keys = json_make_array(), *properties = json_make_object();
-
-    for (uint32_t i = 0; i < from->key_count; i++)
-        json_append_bytes(keys, from->keys[i]);
-    for (uint32_t i = 0; i < from->property_count; i++) {
-        const struct record_property *property = &from->properties[i];
-        char *key = (char *)mem_alloc(mem, property->key.size_bytes + 1);
-
-        (void)text_copy(key, property->key.size_bytes + 1, property->key);
-        json_put_bytes(properties, key, property->value);
-        mem_free(mem, key);
-    }
-    json_put(object, "keys", keys);
-    json_put(object, "properties", properties);
 }
 
 static void put_body(struct mem *mem, struct json_value *object, const struct record_message *from)
 {
-    struct body_buffer plain = { 0 };
-    struct bytes body = from->body;
+    uint8_t *owned;
+    struct bytes body = message_json_unpack(mem, from, false, &owned);
 
-    if (from->classic.codec != RECORD_CODEC_NONE &&
-        body_codec_unpack(mem, body, BODY_BYTES_MAX, &plain) == STATUS_OK)
-        body = bytes_make(plain.base, plain.size_bytes);
-    else if (from->classic.codec != RECORD_CODEC_NONE)
-        json_put_text(
-            object, "bodyEncoding", body_codec_name((enum body_codec)from->classic.codec));
-    else if (from->body_encoding == ENCODING_GZIP)
-        json_put_text(object, "bodyEncoding", "gzip");
+    if (owned == NULL)
+        message_json_put_encoding(object, from);
     if (is_plain_text(body))
         json_put_bytes(object, "body", body);
     else
         put_base64(mem, object, body);
-    mem_free(mem, plain.base);
+    mem_free(mem, owned);
 }
 
 char *message_line_format(struct mem *mem, const struct record_message *message)
@@ -156,8 +81,7 @@ char *message_line_format(struct mem *mem, const struct record_message *message)
         return NULL;
     struct json_value *object = json_make_object();
     json_put_bytes(object, "messageId", message->message_id);
-    json_put_text(
-        object, "type", api_json_word(type_names, ARRAY_COUNT(type_names), message->message_type));
+    json_put_text(object, "type", message_json_type(message->message_type));
     if (message->queue < QUEUES_MAX) /* the number of a lite topic's queue is internal */
         json_put_u64(object, "queue", message->queue);
     json_put_u64(object, "offset", message->offset);
@@ -166,7 +90,7 @@ char *message_line_format(struct mem *mem, const struct record_message *message)
     json_put_bytes(object, "bornHost", message->born_host);
     if (message->has_tag)
         json_put_bytes(object, "tag", message->tag);
-    put_lists(mem, object, message);
+    message_json_put_lists(mem, object, message);
     if (message->has_message_group)
         json_put_bytes(object, "messageGroup", message->message_group);
     if (message->message_type == META_TOPIC_DELAY)
@@ -279,9 +203,9 @@ static void type_read(struct member at)
     const char *text = text_of(at);
 
     at.parsing->line.has_type = true;
-    for (size_t type = META_TOPIC_NORMAL; type < ARRAY_COUNT(type_names); type++) {
-        if (strcasecmp(text, type_names[type]) == 0) {
-            at.parsing->line.message.message_type = (uint8_t)type;
+    for (uint8_t type = META_TOPIC_NORMAL; type <= META_TOPIC_PRIORITY; type++) {
+        if (strcasecmp(text, message_json_type(type)) == 0) {
+            at.parsing->line.message.message_type = type;
             return;
         }
     }
@@ -312,7 +236,7 @@ static void base64_read(struct member at)
     uint8_t *body = (uint8_t *)space(at.parsing, text.size_bytes);
     size_t size_bytes = 0;
 
-    if (body != NULL && message_line_base64(text, body, &size_bytes) != STATUS_OK)
+    if (body != NULL && message_json_base64(text, body, &size_bytes) != STATUS_OK)
         refuse(at.parsing, "\"%s\" is not valid base64", at.key);
     at.parsing->line.message.body = bytes_make(body, size_bytes);
 }
@@ -462,9 +386,9 @@ static void field_check(struct parsing *parsing, uint8_t type, const char *key, 
     uint8_t actual = parsing->line.message.message_type;
 
     if (actual == type && !is_there)
-        refuse(parsing, "a message of type %s needs \"%s\"", type_names[type], key);
+        refuse(parsing, "a message of type %s needs \"%s\"", message_json_type(type), key);
     if (actual != type && is_there && type != META_TOPIC_FIFO)
-        refuse(parsing, "a message of type %s cannot have \"%s\"", type_names[actual], key);
+        refuse(parsing, "a message of type %s cannot have \"%s\"", message_json_type(actual), key);
 }
 
 static void message_check(struct parsing *parsing)

@@ -29,5 +29,3 @@ MUST_USE enum status message_line_parse(
  * its body, is not UTF-8. A body that a classic client has compressed is decompressed. If that
  * fails, the body stays as it is, and the line names its codec. */
 char *message_line_format(struct mem *mem, const struct record_message *message);
-/* Decodes base64 of either alphabet, with or without padding. `out` has text.size_bytes + 1. */
-MUST_USE enum status message_line_base64(struct bytes text, uint8_t *out, size_t *out_bytes);

@@ -3,7 +3,8 @@
 
 #include "base/text.h"
 #include "tools/admin/admin_limit.h"
-#include "tools/tidectl/cmd/messages/send_run.h"
+#include "tools/admin/messages/send_run.h"
+#include "tools/tidectl/cmd/messages/cmd_message.h"
 
 #define SEND_WINDOW 64
 
@@ -46,7 +47,6 @@ static void on_send_answer(void *context, const void *message)
     slot->offset = answer->entries[0]->offset;
     (void)text_copy(
         slot->handle, sizeof(slot->handle), bytes_from_text(answer->entries[0]->recall_handle));
-    memcpy(slot->window->sending->recall_handle, slot->handle, sizeof(slot->handle));
 }
 
 static void on_send_end(struct admin_client_call *call)
@@ -74,22 +74,17 @@ static void on_send_end(struct admin_client_call *call)
     send_more(slot->window);
 }
 
-static void properties_fill(const struct admin_args *args, pb_message *message,
+static void properties_fill(const struct send_run *sending, pb_message *message,
     pb_property *entries, pb_property **list, char (*keys)[SEND_PROPERTY_KEY_BYTES])
 {
-    const struct admin_flag_value *pairs = admin_args_value(args, "property");
-
-    for (unsigned i = 0; i < pairs->list_count; i++) {
-        const char *equals = strchr(pairs->list[i], '=');
-
-        (void)text_copy(keys[i], sizeof(keys[i]),
-            bytes_make(pairs->list[i], (size_t)(equals - pairs->list[i])));
+    for (unsigned i = 0; i < sending->property_count; i++) {
+        (void)text_copy(keys[i], sizeof(keys[i]), sending->properties[i].key);
         apache__rocketmq__v2__message__user_properties_entry__init(&entries[i]);
         entries[i].key = keys[i];
-        entries[i].value = (char *)(uintptr_t)(equals + 1);
+        entries[i].value = (char *)(uintptr_t)sending->properties[i].value.base;
         list[i] = &entries[i];
     }
-    message->n_user_properties = pairs->list_count;
+    message->n_user_properties = sending->property_count;
     message->user_properties = list;
 }
 
@@ -122,9 +117,8 @@ static void type_fill(const struct admin_args *args, Apache__Rocketmq__V2__Syste
 static void due_fill(const struct send_run *sending, Apache__Rocketmq__V2__SystemProperties *system,
     Google__Protobuf__Timestamp *due)
 {
-    uint64_t due_ms;
+    uint64_t due_ms = send_run_delivery_ms(sending);
 
-    (void)cmd_message_due(sending->args, env_wall_ms(sending->admin->env), &due_ms);
     if (due_ms == 0)
         return;
     due->seconds = (int64_t)(due_ms / 1000);
@@ -169,7 +163,7 @@ static void send_one(struct window *window, struct slot *slot)
     message.system_properties = &system;
     message.body.data = (uint8_t *)(uintptr_t)sending->body.base;
     message.body.len = sending->body.size_bytes;
-    properties_fill(sending->args, &message, entries, list, names);
+    properties_fill(sending, &message, entries, list, names);
     request.n_messages = 1;
     request.messages = messages;
     slot->window = window;
@@ -229,14 +223,16 @@ static void send_more(struct window *window)
         admin_wake(sending->admin);
 }
 
-int send_as_client(struct send_run *sending)
+int cmd_message_send(struct send_run *sending, struct json_value **out)
 {
     struct admin *admin = sending->admin;
     struct admin_client_config config;
+    char subject[SEND_SUBJECT_BYTES];
 
     ADMIN_TRY(admin_client_load(admin, admin_args_text(sending->args, "client", NULL), &config));
+    send_run_subject(sending, subject);
     if (admin->is_dry_run)
-        return send_run_print_dry(sending);
+        return tool_print_dry_run(admin, subject, "sent");
     struct window *window = (struct window *)mem_alloc(admin->mem, sizeof(*window));
     window->sending = sending;
     ADMIN_TRY(admin_client_open(admin, &config, admin_deadline_ns(admin), false, &window->client));
@@ -244,5 +240,5 @@ int send_as_client(struct send_run *sending)
     send_more(window);
     while (busy_count(window) > 0 || (!sending->is_stopped && sending->started < sending->count))
         (void)admin_wait(admin, 0);
-    return send_run_report(sending, env_now_ns(admin->env) - sending->begun_ns);
+    return send_run_end(sending, out);
 }

@@ -7,9 +7,9 @@
 
 #include "base/assert.h"
 #include "net/proto/operator_message.h"
+#include "tools/admin/messages/tail_cursor.h"
 #include "tools/tidectl/cmd/messages/line_reader.h"
 #include "tools/tidectl/cmd/messages/message_line.h"
-#include "tools/tidectl/cmd/messages/tail_cursor.h"
 
 #define LINE_BYTES_MAX 2048u /* small, so that the fuzzer reaches the limit */
 

@@ -1,7 +1,5 @@
 /* Goal: `message show`, `query` and `story` tell what the shards have, and say exactly when that is
  * not all. Method: a compute node of our own in clear, whose shards answer from a list. */
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
-
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -10,7 +8,10 @@
 #include "net/proto/ask.h"
 #include "net/proto/lite.h"
 #include "net/rpc/rpc_server.h"
+#include "tools/admin/messages/admin_message.h"
+#include "tools/admin/messages/admin_search.h"
 #include "tools/admin/tests/args_fixture.h"
+#include "tools/tidectl/tool_commands.h"
 
 #define SHARDS     2u
 #define HOUR_MS    UINT64_C(3600000)
@@ -18,7 +19,7 @@
 
 static struct admin admin = { .host = { .run = env_uv_run, .stop = env_uv_stop } };
 static struct admin_meta meta;
-static struct meta_row rows[4];
+static struct meta_row rows[5];
 static struct rpc_server *server;
 static char address[32], said[1 << 16];
 
@@ -113,9 +114,11 @@ static void set_up(void)
         .topic = { .id = { 5 }, .instance = { 1 }, .name = BYTES_LITERAL("orders") } };
     rows[3] = (struct meta_row){ .table = META_TABLE_GROUP,
         .group = { .id = { 7 }, .instance = { 1 }, .name = BYTES_LITERAL("billing") } };
+    rows[4] = (struct meta_row){ .table = META_TABLE_INSTANCE,
+        .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } };
     meta = (struct admin_meta){ .admin = &admin,
         .view = { .rows = rows, .count = ARRAY_COUNT(rows) },
-        .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } };
+        .instance = rows[4].instance };
 }
 
 static void on_closed(UNUSED void *context)
@@ -138,8 +141,9 @@ static void tear_down(void)
 TestSuite(message_find, .init = set_up, .fini = tear_down);
 
 /* What it prints and says is in `said`. */
-static int run(int (*command)(struct admin *admin, const struct admin_args *args), const char *line)
+static int run(const char *verb, const char *line)
 {
+    const struct tool_command *command = tool_commands_find("message", verb);
     static struct admin_args args;
     char words[128], *argv[8], *rest;
     int argc = 0, out = dup(STDOUT_FILENO), err = dup(STDERR_FILENO);
@@ -148,15 +152,11 @@ static int run(int (*command)(struct admin *admin, const struct admin_args *args
     cr_assert(text_copy(words, sizeof(words), bytes_from_text(line)));
     for (char *word = strtok_r(words, " ", &rest); word; word = strtok_r(NULL, " ", &rest))
         argv[argc++] = word;
-    args_from(&args,
-        command == cmd_message_query  ? cmd_message_query_flags
-        : command == cmd_message_show ? cmd_message_show_flags
-        : command == cmd_message_dlq  ? cmd_message_dlq_flags
-                                      : cmd_message_id_flags,
-        NULL, argc, (const char *const *)argv);
+    admin.command = command->declared;
+    args_from(&args, admin.command->flags, NULL, argc, (const char *const *)argv);
     cr_assert(dup2(fileno(file), STDOUT_FILENO) >= 0 && dup2(fileno(file), STDERR_FILENO) >= 0);
     tool_attach(&admin);
-    int code = command(&admin, &args);
+    int code = tool_commands_perform(&admin, command, &args);
     tool_report(&admin);
     cr_assert_eq(fflush(stdout), 0);
     cr_assert(dup2(out, STDOUT_FILENO) >= 0 && dup2(err, STDERR_FILENO) >= 0);
@@ -173,20 +173,20 @@ Test(message_find, a_shard_that_does_not_answer_hides_only_its_own)
 {
     store(1, 1, RECORD_MESSAGE, "ID1");
     statuses[0] = STATUS_UNAVAILABLE;
-    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_UNREACHABLE);
+    cr_expect_eq(run("show", "ID1"), ADMIN_UNREACHABLE);
     SAYS("default-s1");
     SAYS("default-s0 did not answer in time, so something may be missing");
-    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_UNREACHABLE);
+    cr_expect_eq(run("story", "ID1"), ADMIN_UNREACHABLE);
     SAYS("to orders, queue 0, offset 1");
-    cr_expect_eq(run(cmd_message_query, "--key k"), ADMIN_UNREACHABLE);
+    cr_expect_eq(run("query", "--key k"), ADMIN_UNREACHABLE);
     SAYS("ID1");
 
     statuses[1] = STATUS_TIMEOUT;
-    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_UNREACHABLE);
+    cr_expect_eq(run("show", "ID1"), ADMIN_UNREACHABLE);
     SAYS("2 shards");
     LACKS("no message has this id");
     statuses[0] = STATUS_CORRUPT;
-    cr_expect_eq(run(cmd_message_show, "ID1"), (int)admin_code_of(STATUS_CORRUPT));
+    cr_expect_eq(run("show", "ID1"), (int)admin_code_of(STATUS_CORRUPT));
 }
 
 /* A resend that did not know what was resent before would do it twice. */
@@ -208,12 +208,12 @@ Test(message_find, a_limit_counts_messages_and_not_their_records)
     store(0, 4, RECORD_DUE, "ID2");
     store(0, 2, RECORD_TIMER, "ID2");
     store(0, 5, RECORD_TIMER, "ID3");
-    cr_expect_eq(run(cmd_message_query, "--key k --limit 3"), ADMIN_DONE);
+    cr_expect_eq(run("query", "--key k --limit 3"), ADMIN_DONE);
     SAYS("ID1      1970-01-01T03");
     SAYS("ID2      1970-01-01T04");
     SAYS("ID3      1970-01-01T05");
     LACKS("there are more");
-    cr_expect_eq(run(cmd_message_query, "--key k --limit 2"), ADMIN_DONE);
+    cr_expect_eq(run("query", "--key k --limit 2"), ADMIN_DONE);
     LACKS("ID3");
     SAYS("there are more");
 }
@@ -222,13 +222,13 @@ Test(message_find, a_timer_is_shown_as_waiting_or_recalled)
 {
     store(0, 1, RECORD_TIMER, "ID1");
     stored[0].record.message.delivery_time_ms = env_wall_ms(admin.env) + 100 * HOUR_MS;
-    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("show", "ID1"), ADMIN_DONE);
     SAYS("state          waiting");
     store(0, 2, RECORD_RECALL, "");
     stored[1].record.timer_end = (struct record_timer_end){ .topic = { 5 }, .number = 1 };
-    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("show", "ID1"), ADMIN_DONE);
     SAYS("state          recalled");
-    cr_expect_eq(run(cmd_message_query, "--key k"), ADMIN_DONE);
+    cr_expect_eq(run("query", "--key k"), ADMIN_DONE);
     SAYS("recalled");
 }
 
@@ -236,12 +236,12 @@ Test(message_find, a_timer_of_a_deleted_topic_does_not_wait)
 {
     store(0, 1, RECORD_TIMER, "ID1");
     stored[0].record.message.delivery_time_ms = env_wall_ms(admin.env) + 100 * HOUR_MS;
-    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("story", "ID1"), ADMIN_DONE);
     LACKS("deleted");
     rows[2].topic.id.value = 6; /* a new topic has the name */
-    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("show", "ID1"), ADMIN_DONE);
     SAYS("state          topic-deleted");
-    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("story", "ID1"), ADMIN_DONE);
     SAYS("its topic was deleted later");
     SAYS("no group can receive the message");
 }
@@ -253,7 +253,7 @@ Test(message_find, a_lite_topic_is_named_and_may_have_expired)
     stored[0].record.message.message_type = META_TOPIC_LITE;
     stored[0].record.message.queue = LITE_QUEUE_FIRST;
     stored[0].record.message.lite_topic = BYTES_LITERAL("chat-1");
-    cr_expect_eq(run(cmd_message_query, "--key k"), ADMIN_DONE);
+    cr_expect_eq(run("query", "--key k"), ADMIN_DONE);
     SAYS(" lite:chat-1 ");
     stored[stored_count++] = (struct stored){ 0, 2,
         { .type = RECORD_DELIVERY,
@@ -262,7 +262,7 @@ Test(message_find, a_lite_topic_is_named_and_may_have_expired)
                 .queue = LITE_QUEUE_FIRST,
                 .count = 1,
                 .entries = { { 1, 1 } } } } };
-    cr_expect_eq(run(cmd_message_story, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("story", "ID1"), ADMIN_DONE);
     SAYS("delivered");
     SAYS("The message's lite topic has expired");
 }
@@ -279,7 +279,7 @@ Test(message_find, a_message_with_two_dead_letters_is_resent_once)
     }
     stored[2].record.message.body = BYTES_LITERAL("y");
     admin.is_dry_run = true;
-    cr_expect_eq(run(cmd_message_dlq, "resend billing --all"), ADMIN_DONE);
+    cr_expect_eq(run("dlq", "resend billing --all"), ADMIN_DONE);
     SAYS("would resend 2 dead letters");
     SAYS("1 were skipped");
 }
@@ -288,10 +288,10 @@ Test(message_find, show_says_when_it_leaves_copies_out)
 {
     for (uint64_t hour = 1; hour <= 64; hour++)
         store(0, hour, RECORD_DUE, "ID1");
-    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("show", "ID1"), ADMIN_DONE);
     LACKS("are not shown");
     store(0, 65, RECORD_DUE, "ID1");
-    cr_expect_eq(run(cmd_message_show, "ID1"), ADMIN_DONE);
+    cr_expect_eq(run("show", "ID1"), ADMIN_DONE);
     SAYS("are not shown");
 }
 
@@ -299,11 +299,10 @@ Test(message_find, a_story_goes_on_behind_the_time_of_its_send)
 {
     store(0, 100, RECORD_DUE, "ID1");
     store(0, 2, RECORD_TIMER, "ID1");
-    cr_expect_eq(run(cmd_message_story, "ID1 --time 1970-01-01T01:00:00Z..1970-01-01T03:00:00Z"),
-        ADMIN_DONE);
+    cr_expect_eq(run("story", "ID1 --time 1970-01-01T01:00:00Z..1970-01-01T03:00:00Z"), ADMIN_DONE);
     SAYS("to be delivered at");
     SAYS("now in orders");
     SAYS("not in a queue that any group has started to read");
-    cr_expect_eq(run(cmd_message_story, "ID1 --time ..1970-01-01T01:00:00Z"), ADMIN_NOT_FOUND);
+    cr_expect_eq(run("story", "ID1 --time ..1970-01-01T01:00:00Z"), ADMIN_NOT_FOUND);
     SAYS("no message in this time range has this id");
 }

@@ -1,40 +1,27 @@
 /* See message_sender.h. */
-#include "tools/tidectl/cmd/messages/message_sender.h"
+#include "tools/admin/messages/message_sender.h"
 
 #include <inttypes.h>
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "tools/admin/admin_ask.h"
+#include "tools/admin/messages/admin_message.h"
 #include "tools/admin/messages/admin_search.h"
-#include "tools/tidectl/cmd/messages/cmd_message.h"
 
 #define CALL_MS  8000u /* a node gives up sooner, unless it hangs */
 #define PAUSE_MS 100u
 
-int message_sender_check_format(const struct admin_meta *meta, const char *what)
-{
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
-
-    if (cluster != NULL && cluster->cluster.format >= FORMAT_CONSOLE)
-        return ADMIN_DONE;
-    return tool_fail(ADMIN_CONFLICT, what,
-        "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",
-        "this needs format %u, which the cluster does not have yet", FORMAT_CONSOLE);
-}
-
 int message_sender_open(struct message_sender *sender, struct admin *admin,
     const struct admin_args *args, const char *topic, const char *detail)
 {
+    const struct meta_row *row;
+
     ADMIN_TRY(admin_kind_begin(admin, args, &admin_search_kind));
-    const struct meta_row *row = admin_view_find(
-        &admin->service->view, META_TABLE_TOPIC, admin->service->instance.id, topic);
-    if (row == NULL)
-        return admin_meta_unknown(admin, "topic", topic);
+    ADMIN_TRY(admin_message_named(admin->service, META_TABLE_TOPIC, topic, &row));
     *sender = (struct message_sender){
         .topic_type = row->topic.type, .meta = admin->service, .topic = topic, .detail = detail
     };
-    return message_sender_check_format(admin->service, topic);
+    return admin_message_check_format(admin->service, topic);
 }
 
 static enum status call_any(

@@ -1,5 +1,5 @@
 /* See story.h. */
-#include "tools/tidectl/core/story.h"
+#include "tools/admin/messages/core/story.h"
 
 #include <stdlib.h>
 

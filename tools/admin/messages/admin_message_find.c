@@ -1,15 +1,13 @@
-/* tidectl message show and query. */
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+/* The operations `message show` and `message query`, and the lists of admin_message_find.h. */
+#include "tools/admin/messages/admin_message_find.h"
 
-#include <errno.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
-#include "net/proto/ask.h"
-#include "net/proto/lite.h"
+#include "tools/admin/messages/message_json.h"
 
 #define COPIES_MAX     64u      /* of one id in one shard, for `show` */
 #define SENT_AGAIN_MS  3600000u /* a producer repeats a send within it, perhaps to another shard */
@@ -75,7 +73,7 @@ static void list_trim(struct message_list *list)
         json_release(list->rows[--list->count].json);
 }
 
-struct json_value *cmd_message_list_add(struct message_list *list,
+struct json_value *admin_message_list_add(struct message_list *list,
     const struct admin_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
 {
@@ -118,22 +116,22 @@ struct json_value *cmd_message_list_add(struct message_list *list,
     return list->rows[list->count++].json;
 }
 
-struct json_value *cmd_message_list_end(struct message_list *list, uint32_t limit)
+int admin_message_list_end(struct message_list *list, int code, struct json_value **out)
 {
-    struct json_value *object = json_make_object(), *messages = json_make_array();
-
     list_trim(list);
-    bool has_more = list->count > limit || list->is_cut;
-    for (uint32_t i = 0; i < list->count; i++) {
-        if (i < limit)
-            json_append(messages, list->rows[i].json);
-        else
-            json_release(list->rows[i].json);
+    if (code == ADMIN_DONE) {
+        struct json_value *messages = json_make_array();
+
+        for (uint32_t i = 0; i < list->count && i < list->limit; i++)
+            json_append(messages, json_share(list->rows[i].json));
+        *out = json_make_object();
+        json_put(*out, "messages", messages);
+        json_put_bool(*out, "more", list->count > list->limit || list->is_cut);
     }
+    for (uint32_t i = 0; i < list->count; i++)
+        json_release(list->rows[i].json);
     mem_free(list->mem, list->rows);
-    json_put(object, "messages", messages);
-    json_put_bool(object, "more", has_more);
-    return object;
+    return code;
 }
 
 static bool on_end(struct admin_search *search, uint32_t shard, UNUSED const struct search_hit *hit,
@@ -158,11 +156,9 @@ static bool on_end(struct admin_search *search, uint32_t shard, UNUSED const str
 static int ends_find(struct admin_search *search, struct message_list *list)
 {
     struct search_query *query = &search->query;
-    int code = ADMIN_DONE;
 
     search->on_hit = on_end;
-    search->context = list;
-    for (uint32_t first = 0; code == ADMIN_DONE && first < list->count; first++) {
+    for (uint32_t first = 0; first < list->count; first++) {
         if (list->rows[first].is_readable || list->rows[first].is_followed)
             continue;
         search->shard = list->rows[first].shard;
@@ -178,34 +174,54 @@ static int ends_find(struct admin_search *search, struct message_list *list)
             query->floor = u64_min(query->floor, row->position);
             query->places[query->place_count++] = row->place;
         }
-        code = admin_search_run(search);
+        ADMIN_TRY(admin_search_run(search));
     }
-    return code;
+    return ADMIN_DONE;
 }
 
-/* Without printing it. */
-static int list_drop(struct message_list *list, int code)
+/* Each shard gives one more than the limit: then it is known whether there are more. */
+static bool on_listed(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
 {
-    json_release(cmd_message_list_end(list, 0));
-    return code;
+    struct message_list *list = (struct message_list *)search->context;
+
+    if (search->query.by == SEARCH_BY_ID)
+        admin_message_narrow(search, record);
+    if (record->type != RECORD_RESEND)
+        (void)admin_message_list_add(list, search, shard, hit, record);
+    return list->shard_counts[shard] <= list->limit;
 }
 
-int cmd_message_limit(const struct admin_args *args, uint32_t *out)
+static int list_fill(struct message_list *list, struct admin_search *search)
+{
+    search->on_hit = on_listed;
+    search->context = list;
+    ADMIN_TRY(admin_search_run(search));
+    /* A search by time finds no message that has ended. */
+    return search->query.by == SEARCH_BY_TIME ? ADMIN_DONE : ends_find(search, list);
+}
+
+int admin_message_list_limit(
+    struct message_list *list, struct admin_search *search, const struct admin_args *args)
 {
     uint64_t limit = admin_args_number(args, "limit", MESSAGE_LIMIT_DEFAULT);
 
-    *out = (uint32_t)limit;
     if (limit < 1 || limit > MESSAGE_LIMIT_MAX)
-        return tool_fail(
-            ADMIN_USAGE, "--limit", NULL, "the value must be from 1 to %u", MESSAGE_LIMIT_MAX);
+        return admin_fail(search->meta->admin, ADMIN_USAGE, "--limit", NULL,
+            "the value must be from 1 to %u", MESSAGE_LIMIT_MAX);
+    admin_search_limit_bodies(search, args);
+    search->query.hit_max = (uint32_t)u64_min(limit + 1, SEARCH_HITS_MAX);
+    list->limit = (uint32_t)limit;
+    list->is_bounded = search->has_body_limit;
     return ADMIN_DONE;
 }
 
 /* ---- by id ----------------------------------------------------------------------------------- */
 
-int cmd_message_by_id(
+int admin_message_by_id(
     struct admin *admin, const struct admin_args *args, char *what, struct admin_search *out)
 {
+    ADMIN_TRY(admin_kind_begin(admin, args, &admin_search_kind));
     (void)text_format(what, 128, "message %.*s", ID_SHOWN_BYTES, args->words[0]);
     *out = (struct admin_search){ .meta = admin->service,
         .what = what,
@@ -219,7 +235,7 @@ int cmd_message_by_id(
     return admin_search_time(admin, args, &out->query);
 }
 
-void cmd_message_narrow(struct admin_search *search, const struct record *record)
+void admin_message_narrow(struct admin_search *search, const struct record *record)
 {
     uint64_t time_ms = record->message.store_time_ms;
 
@@ -227,44 +243,13 @@ void cmd_message_narrow(struct admin_search *search, const struct record *record
         search->query.from_ms = u64_max(search->query.from_ms, time_ms - SENT_AGAIN_MS);
 }
 
-int cmd_message_no_id(const struct admin_search *search)
+int admin_message_no_id(const struct admin_search *search)
 {
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
 
     return admin_search_none(search,
         is_timed ? "no message in this time range has this id" : "no message has this id",
         "the message may have expired; to search another instance, use --instance");
-}
-
-static bool show_on_hit(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
-    const struct record *record)
-{
-    struct message_list *list = (struct message_list *)search->context;
-
-    cmd_message_narrow(search, record);
-    if (record->type != RECORD_RESEND)
-        (void)cmd_message_list_add(list, search, shard, hit, record);
-    return list->shard_counts[shard] <= COPIES_MAX;
-}
-
-static void show_print(struct admin *admin, const struct json_value *message)
-{
-    static const char *const keys[] = { "messageId", "topic", "queue", "offset", "shard",
-        "position", "place", "type", "state", "stored", "born", "bornHost", "tag", "messageGroup",
-        "originTopic", "deliveryTime", "priority", "liteTopic", "keys", "properties", "bodyBytes",
-        "plainBytes", "bodyEncoding", "body", "bodyBase64Url", "bodyBegin", "bodyBeginBase64Url" };
-
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        const struct json_value *value = json_get(message, keys[i]);
-        char *printed = value == NULL ? NULL : json_print(admin->mem, value, JSON_STYLE_LINE);
-
-        if (printed != NULL && strcmp(printed, "null") != 0) {
-            printf("%-14s ", keys[i]);
-            message_print_text(json_get_text(message, keys[i], printed));
-            printf("\n");
-        }
-        mem_free(admin->mem, printed);
-    }
 }
 
 /* A place names one record: "SHARD.POSITION.NUMBER". */
@@ -296,11 +281,10 @@ static bool place_parse(const char *text, uint64_t out[3])
 struct raw_body {
     bool has_place;
     uint64_t position, number; /* of that place */
-    bool is_found;
-    int error; /* errno of the write */
+    struct bytes *out;         /* its base is NULL until a body is found */
 };
 
-/* Clients choose ids, so several messages may have one. Without a place, the first is written. */
+/* Clients choose ids, so several messages may have one. Without a place, the first is taken. */
 static bool raw_on_hit(struct admin_search *search, UNUSED uint32_t shard,
     const struct search_hit *hit, const struct record *record)
 {
@@ -308,167 +292,97 @@ static bool raw_on_hit(struct admin_search *search, UNUSED uint32_t shard,
     struct mem *mem = search->meta->admin->mem;
     uint8_t *owned;
 
-    if (raw->is_found)
+    if (raw->out->base != NULL)
         return false;
     if (raw->has_place && (hit->position != raw->position || hit->number != raw->number))
         return true;
-    raw->is_found = true;
-    cmd_message_narrow(search, record);
-    struct bytes body = admin_search_plain_body(mem, &record->message, &owned);
-    if (fwrite(body.base, 1, body.size_bytes, stdout) != body.size_bytes || fflush(stdout) != 0)
-        raw->error = errno;
-    mem_free(mem, owned);
+    admin_message_narrow(search, record);
+    struct bytes body = message_json_unpack(mem, &record->message, true, &owned);
+    if (owned == NULL) {
+        owned = (uint8_t *)mem_alloc(mem, body.size_bytes + 1);
+        if (body.size_bytes > 0)
+            memcpy(owned, body.base, body.size_bytes);
+    }
+    *raw->out = bytes_make(owned, body.size_bytes);
     return false;
 }
 
-static int raw_show(struct admin_search *search, const char *place)
+int admin_message_body(struct admin *admin, const struct admin_args *args, struct bytes *out)
 {
-    struct raw_body raw = { .has_place = place != NULL };
+    const char *place = admin_args_text(args, "place", NULL);
+    struct raw_body raw = { .has_place = place != NULL, .out = out };
+    struct admin_search search;
     uint64_t numbers[3];
+    char what[128];
 
-    if (search->has_body_limit)
-        return tool_fail(
-            ADMIN_USAGE, "--raw", "remove one of them", "it cannot be combined with --body-limit");
+    *out = BYTES_NONE;
+    ADMIN_TRY(admin_message_by_id(admin, args, what, &search));
+    if (admin_args_has(args, "body-limit"))
+        return admin_fail(admin, ADMIN_USAGE, "--raw", "remove one of them",
+            "it cannot be combined with --body-limit");
     if (place == NULL) {
-        search->query.hit_max = 1;
+        search.query.hit_max = 1;
     } else if (place_parse(place, numbers)) {
-        search->shard = (uint32_t)numbers[0];
-        search->query.floor = raw.position = numbers[1];
+        search.shard = (uint32_t)numbers[0];
+        search.query.floor = raw.position = numbers[1];
         raw.number = numbers[2];
     } else {
-        return tool_fail(ADMIN_USAGE, "--place", "use a place that `message show` has printed",
-            "the place is not valid");
+        return admin_fail(admin, ADMIN_USAGE, "--place",
+            "use a place that `message show` has printed", "the place is not valid");
     }
-    search->on_hit = raw_on_hit;
-    search->context = &raw;
-    int code = admin_search_run(search);
-    if (raw.error != 0)
-        return tool_fail(ADMIN_FAILED, "standard output", NULL, "cannot write the body: %s",
-            strerror(raw.error));
-    if (code == ADMIN_DONE && !raw.is_found && raw.has_place && search->silent_count == 0)
+    search.query.body_bytes_max = UINT32_MAX;
+    search.on_hit = raw_on_hit;
+    search.context = &raw;
+    ADMIN_TRY(admin_search_run(&search));
+    if (out->base == NULL && raw.has_place && search.silent_count == 0)
         return admin_search_check(
-            search, tool_fail(ADMIN_NOT_FOUND, search->what, "the message may have expired",
-                        "no message at this place has this id"));
-    return code == ADMIN_DONE && !raw.is_found ? cmd_message_no_id(search) : code;
+            &search, admin_fail(admin, ADMIN_NOT_FOUND, what, "the message may have expired",
+                         "no message at this place has this id"));
+    return out->base == NULL ? admin_message_no_id(&search) : ADMIN_DONE;
 }
 
-int cmd_message_show(struct admin *admin, const struct admin_args *args)
+static int show(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
-    struct message_list list = { .mem = admin->mem };
+    struct message_list list = { .mem = admin->mem, .limit = COPIES_MAX };
     struct admin_search search;
     char what[128];
-    int code = cmd_message_by_id(admin, args, what, &search);
 
+    ASSERT(!admin_args_has(args, "raw")); /* a body is not JSON: see admin_message_body() */
+    ADMIN_TRY(admin_message_by_id(admin, args, what, &search));
+    if (admin_args_has(args, "place"))
+        return admin_fail(admin, ADMIN_USAGE, "--place", "add --raw", "it applies only to --raw");
     search.query.body_bytes_max = UINT32_MAX;
     admin_search_limit_bodies(&search, args);
-    if (code == ADMIN_DONE && admin_args_has(args, "raw"))
-        return raw_show(&search, admin_args_text(args, "place", NULL));
-    if (code == ADMIN_DONE && admin_args_has(args, "place"))
-        return tool_fail(ADMIN_USAGE, "--place", "add --raw", "it applies only to --raw");
-    search.on_hit = show_on_hit;
-    search.context = &list;
-    if (code == ADMIN_DONE)
-        code = admin_search_run(&search);
-    if (code == ADMIN_DONE)
-        code = ends_find(&search, &list);
-    if (code != ADMIN_DONE)
-        return list_drop(&list, code);
-    if (list.count == 0)
-        return cmd_message_no_id(&search);
+    int code = list_fill(&list, &search);
+    if (code == ADMIN_DONE && list.count == 0)
+        code = admin_message_no_id(&search);
     places_put(&list);
-    struct json_value *found = cmd_message_list_end(&list, COPIES_MAX);
-    const struct json_value *messages = json_get(found, "messages");
-    if (json_get_bool(found, "more", false))
-        tool_say("note: the message has more than %u copies; the rest are not shown", COPIES_MAX);
-    if (tool_is_json())
-        return admin_search_check(&search, tool_print_json(admin, found));
-    for (size_t i = 0; i < json_count(messages); i++) {
-        printf("%s", i > 0 ? "\n" : "");
-        show_print(admin, json_at(messages, i));
-    }
-    json_release(found);
+    ADMIN_TRY(admin_message_list_end(&list, code, out));
+    if (json_get_bool(*out, "more", false))
+        admin_note(
+            admin, "note: the message has more than %u copies; the rest are not shown", COPIES_MAX);
     return admin_search_check(&search, ADMIN_DONE);
 }
 
 /* ---- by key and time ------------------------------------------------------------------------- */
 
-struct querying {
-    struct message_list list;
-    uint32_t limit;
-};
-
-/* Each shard gives one more than the limit: then it is known whether there are more. */
-static bool query_on_hit(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
-    const struct record *record)
-{
-    struct querying *querying = (struct querying *)search->context;
-
-    if (record->type != RECORD_RESEND)
-        (void)cmd_message_list_add(&querying->list, search, shard, hit, record);
-    return querying->list.shard_counts[shard] <= querying->limit;
-}
-
-/* A message that is in no queue has no offset: the cell says why. */
-static void cell_offset(struct tool_table *table, const struct json_value *row, const char *key)
-{
-    uint64_t offset = json_get_u64(row, key, UINT64_MAX);
-
-    if (offset != UINT64_MAX)
-        tool_table_cell(table, "%" PRIu64, offset);
-    else
-        tool_table_cell(table, "%s", json_get_text(row, "state", "-"));
-}
-
-/* The number of a lite topic's queue is internal, so the cell has its name. */
-static void cell_queue(struct tool_table *table, const struct json_value *row, const char *key)
-{
-    uint64_t queue = json_get_u64(row, key, UINT64_MAX);
-
-    if (queue == UINT64_MAX)
-        tool_table_cell(table, "-");
-    else if (queue >= LITE_QUEUE_FIRST)
-        tool_table_cell(table, "lite:%s", json_get_text(row, "liteTopic", ""));
-    else
-        tool_table_cell(table, "%" PRIu64, queue);
-}
-
-const struct tool_column cmd_message_query_columns[] = {
-    { "MESSAGE", "messageId", message_cell_text },
-    { "STORED", "stored", NULL },
-    { "TOPIC", "topic", NULL },
-    { "QUEUE", "queue", cell_queue },
-    { "OFFSET", "offset", cell_offset },
-    { "TAG", "tag", message_cell_text },
-    { "KEY", "keys", message_cell_keys },
-    { "BODY", "body", message_cell_body },
-    { 0 },
-};
-
-static int query_print(struct admin *admin, struct admin_search *search, struct querying *querying)
+static int query_none(const struct admin_search *search)
 {
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
     char none[96];
 
-    if (querying->list.count == 0) {
-        (void)text_format(none, sizeof(none), "no message%s%s%s",
-            search->query.topic.value != 0 ? " of this topic" : "",
-            search->query.by == SEARCH_BY_KEY ? " with this key" : "",
-            is_timed ? " was found in this time range" : " was found");
-        return admin_search_none(search, none, "older messages may have expired");
-    }
-    struct json_value *found = cmd_message_list_end(&querying->list, querying->limit);
-    bool has_more = json_get_bool(found, "more", false);
-    int code = tool_print(admin, cmd_message_query_columns, found, "messages");
-    if (has_more)
-        tool_say("note: there are more messages; raise --limit or use a shorter --time range");
-    return admin_search_check(search, code);
+    (void)text_format(none, sizeof(none), "no message%s%s%s",
+        search->query.topic.value != 0 ? " of this topic" : "",
+        search->query.by == SEARCH_BY_KEY ? " with this key" : "",
+        is_timed ? " was found in this time range" : " was found");
+    return admin_search_none(search, none, "older messages may have expired");
 }
 
-int cmd_message_query(struct admin *admin, const struct admin_args *args)
+static int query(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
-    const char *topic = args->word_count > 0 ? args->words[0] : NULL;
+    const char *topic = args->words[0];
     const char *key = admin_args_text(args, "key", NULL);
-    struct querying querying = { .list = { .mem = admin->mem } };
+    struct message_list list = { .mem = admin->mem };
     char what[128];
     struct admin_search search = { .meta = admin->service,
         .what = what,
@@ -476,36 +390,30 @@ int cmd_message_query(struct admin *admin, const struct admin_args *args)
         .query = { .by = key != NULL ? SEARCH_BY_KEY : SEARCH_BY_TIME,
             .text = bytes_from_text(key),
             .body_bytes_max = MESSAGE_LISTED_BYTES },
-        .on_hit = query_on_hit,
-        .context = &querying,
         .may_lack_shards = true };
 
     if (key == NULL && (topic == NULL || !admin_args_has(args, "time")))
-        return tool_fail(ADMIN_USAGE, "message query",
+        return admin_fail(admin, ADMIN_USAGE, "message query",
             "for example, tidectl message query orders --time -15m",
             "give --key, or a topic and --time");
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
         key != NULL ? key : topic);
-    admin_search_limit_bodies(&search, args);
-    querying.list.is_bounded = search.has_body_limit;
-    int code = cmd_message_limit(args, &querying.limit);
-    if (code == ADMIN_DONE)
-        code = admin_search_time(admin, args, &search.query);
-    if (code == ADMIN_DONE)
-        code = admin_search_topic(admin->service, topic, &search.query.topic);
-    search.query.hit_max = (uint32_t)u64_min(querying.limit + 1, SEARCH_HITS_MAX);
-    if (code == ADMIN_DONE)
-        code = admin_search_run(&search);
-    if (code == ADMIN_DONE && key != NULL) /* a search by time finds none that has ended */
-        code = ends_find(&search, &querying.list);
-    return code == ADMIN_DONE ? query_print(admin, &search, &querying)
-                              : list_drop(&querying.list, code);
+    ADMIN_TRY(admin_message_list_limit(&list, &search, args));
+    ADMIN_TRY(admin_search_time(admin, args, &search.query));
+    ADMIN_TRY(admin_search_topic(admin->service, topic, &search.query.topic));
+    int code = list_fill(&list, &search);
+    if (code == ADMIN_DONE && list.count == 0)
+        code = query_none(&search);
+    ADMIN_TRY(admin_message_list_end(&list, code, out));
+    if (json_get_bool(*out, "more", false))
+        admin_advise(
+            admin, "note: there are more messages; raise --limit or use a shorter --time range");
+    return admin_search_check(&search, ADMIN_DONE);
 }
 
-const struct admin_flag cmd_message_show_flags[] = {
-    ADMIN_FLAG(
-        TEXT, "time", "FROM[..TO]", "search only this time range, such as -2h; this is faster"),
-    ADMIN_FLAG(TEXT, "topic", "TOPIC", "search only this topic"),
+static const struct admin_flag show_flags[] = {
+    MESSAGE_FLAG_TIME,
+    ADMIN_FLAG(TEXT, "topic", "TOPIC", "search only this topic", .is_http = true),
     ADMIN_FLAG(BOOL, "raw", "", "write only the whole body, decompressed, to standard output"),
     ADMIN_FLAG(TEXT, "place", "PLACE", "with --raw, choose among messages with the same id"),
     ADMIN_FLAG_BODY_LIMIT,
@@ -513,16 +421,8 @@ const struct admin_flag cmd_message_show_flags[] = {
     { 0 },
 };
 
-const struct admin_flag cmd_message_id_flags[] = {
-    ADMIN_FLAG(
-        TEXT, "time", "FROM[..TO]", "search only this time range, such as -2h; this is faster"),
-    ADMIN_FLAG(TEXT, "topic", "TOPIC", "only the message that was in this topic"),
-    ADMIN_FLAG_INSTANCE,
-    { 0 },
-};
-
-const struct admin_flag cmd_message_query_flags[] = {
-    ADMIN_FLAG(TEXT, "key", "K", "find messages that were sent with this key"),
+static const struct admin_flag query_flags[] = {
+    ADMIN_FLAG(TEXT, "key", "K", "find messages that were sent with this key", .is_http = true),
     ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
         "search only this time range; a time is earliest, -15m or an RFC 3339 time"),
     ADMIN_FLAG(NUMBER, "limit", "N", "show at most N messages (default: 32)"),
@@ -530,3 +430,13 @@ const struct admin_flag cmd_message_query_flags[] = {
     ADMIN_FLAG_INSTANCE,
     { 0 },
 };
+
+const struct admin_command admin_message_show =
+    ADMIN_COMMAND("message", "show", "ID", "Show a message and its dead letters by message id",
+        "tidectl message show 0156F7E71C361B21BC024CCDBE00000000", show_flags, 1, 1,
+        .kind = &admin_search_kind, .run = show);
+
+const struct admin_command admin_message_query = ADMIN_COMMAND("message", "query",
+    "[TOPIC] [--key K] [--time FROM[..TO]]", "Find messages by key, or by topic and time",
+    "tidectl message query orders --key order-7 --time -2h", query_flags, 0, 1,
+    .kind = &admin_search_kind, .run = query);

@@ -1,5 +1,5 @@
 /* See tail_cursor.h. */
-#include "tools/tidectl/cmd/messages/tail_cursor.h"
+#include "tools/admin/messages/tail_cursor.h"
 
 #include "base/assert.h"
 #include "base/reader.h"

@@ -1,19 +1,18 @@
-/* `tidectl message send --instance`: an operator sends to a compute node, one message at a time.
- * See send_run.h. */
-#include <apache/rocketmq/v2/service.pb-c.h>
+/* The operation `message send`: an operator sends to a compute node, one message at a time. */
 #include <inttypes.h>
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_limit.h"
-#include "tools/tidectl/cmd/messages/message_sender.h"
-#include "tools/tidectl/cmd/messages/send_run.h"
+#include "tools/admin/messages/message_json.h"
+#include "tools/admin/messages/message_sender.h"
+#include "tools/admin/messages/send_run.h"
 
 /* The message of the flags, without its id and its delivery time. */
 struct test_message {
     struct record_message message;
     struct bytes keys[ADMIN_REPEAT_MAX];
-    struct record_property properties[ADMIN_REPEAT_MAX];
 };
 
 static void test_message_fill(
@@ -21,29 +20,21 @@ static void test_message_fill(
 {
     const struct admin_args *args = sending->args;
     const struct admin_flag_value *keys = admin_args_value(args, "key");
-    const struct admin_flag_value *pairs = admin_args_value(args, "property");
 
     for (unsigned i = 0; i < keys->list_count; i++)
         out->keys[i] = bytes_from_text(keys->list[i]);
-    for (unsigned i = 0; i < pairs->list_count; i++) {
-        const char *equals = strchr(pairs->list[i], '=');
-
-        out->properties[i] =
-            (struct record_property){ bytes_make(pairs->list[i], (size_t)(equals - pairs->list[i])),
-                bytes_from_text(equals + 1) };
-    }
     out->message =
         (struct record_message){ .message_type =
                                      type == META_TOPIC_TRANSACTION ? type : META_TOPIC_NORMAL,
-            .body_encoding = APACHE__ROCKETMQ__V2__ENCODING__IDENTITY,
+            .body_encoding = ENCODING_IDENTITY,
             .has_tag = admin_args_has(args, "tag"),
             .has_message_group = admin_args_has(args, "message-group"),
             .has_priority = admin_args_has(args, "priority"),
             .priority = (uint32_t)admin_args_number(args, "priority", 0),
             .key_count = keys->list_count,
-            .property_count = pairs->list_count,
+            .property_count = sending->property_count,
             .keys = out->keys,
-            .properties = out->properties,
+            .properties = sending->properties,
             .tag = bytes_from_text(admin_args_text(args, "tag", "")),
             .born_host = BYTES_LITERAL("tidectl"),
             .message_group = bytes_from_text(admin_args_text(args, "message-group", "")),
@@ -71,7 +62,7 @@ static void test_message_send(struct send_run *sending, struct message_sender *s
     message_sender_id(run, sending->started++, id);
     message.message_id = bytes_from_text(id);
     message.client = run;
-    (void)cmd_message_due(sending->args, env_wall_ms(admin->env), &message.delivery_time_ms);
+    message.delivery_time_ms = send_run_delivery_ms(sending);
     if (message.delivery_time_ms != 0)
         message.message_type = META_TOPIC_DELAY;
     size_t size_bytes = record_message_check(&message);
@@ -94,20 +85,21 @@ static void test_message_send(struct send_run *sending, struct message_sender *s
     sending->is_stopped = code != ADMIN_DONE && code != ADMIN_REFUSED;
 }
 
-int send_as_operator(struct send_run *sending)
+int admin_message_send_all(struct send_run *sending, struct json_value **out)
 {
     struct admin *admin = sending->admin;
     uint64_t run = env_random(admin->env) | 1;
     struct message_sender sender;
     struct test_message test;
-    char id[ADMIN_MESSAGE_ID_BYTES], detail[128];
+    char id[ADMIN_MESSAGE_ID_BYTES], detail[128], subject[SEND_SUBJECT_BYTES];
 
     message_sender_id(run, 0, id);
     (void)text_format(detail, sizeof(detail), "id=%s count=%" PRIu64 " bytes=%zu", id,
         sending->count, sending->body.size_bytes);
     ADMIN_TRY(message_sender_open(&sender, admin, sending->args, sending->topic, detail));
+    send_run_subject(sending, subject);
     if (admin->is_dry_run)
-        return send_run_print_dry(sending);
+        return admin_kind_dry_run(subject, "sent", out);
     test_message_fill(&test, sending, sender.topic_type);
     send_run_begin(sending);
     while (
@@ -117,5 +109,55 @@ int send_as_operator(struct send_run *sending)
         else
             test_message_send(sending, &sender, test.message, run);
     }
-    return send_run_report(sending, env_now_ns(admin->env) - sending->begun_ns);
+    return send_run_end(sending, out);
 }
+
+static int send_given(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    struct send_run sending;
+
+    ASSERT(!admin_args_has(args, "file")); /* tidectl reads such bodies */
+    ASSERT(!admin_args_has(args, "size"));
+    ADMIN_TRY(send_run_init(&sending, admin, args));
+    void *decoded = (void *)(uintptr_t)sending.body.base;
+    if (decoded == NULL)
+        sending.body = bytes_from_text(args->words[1]);
+    int code = admin_message_send_all(&sending, out);
+    mem_free(admin->mem, decoded);
+    return code;
+}
+
+static const struct admin_flag send_flags[] = {
+    ADMIN_FLAG(LIST, "key", "K", "key by which you can find the message; can be repeated",
+        .is_http = true),
+    ADMIN_FLAG(TEXT, "tag", "T", "tag by which consumers filter", .is_http = true),
+    ADMIN_FLAG(
+        TEXT, "message-group", "G", "send a FIFO message in this message group", .is_http = true),
+    ADMIN_FLAG(LIST, "property", "K=V", "user property; can be repeated"),
+    ADMIN_FLAG(DURATION, "delay", "TIME", "send a DELAY message that is due after this duration",
+        .is_http = true),
+    ADMIN_FLAG(TEXT, "deliver-at", "TIME",
+        "send a DELAY message that is due at this time, such as 2027-01-31T09:00:00Z",
+        .is_http = true),
+    ADMIN_FLAG(NUMBER, "priority", "N",
+        "send a PRIORITY message; higher values are delivered first", .is_http = true),
+    ADMIN_FLAG(TEXT, "lite", "NAME", "send a LITE message to this lite topic", .is_http = true),
+    ADMIN_FLAG(NUMBER, "count", "N", "number of messages to send (default: 1)"),
+    ADMIN_FLAG(SIZE, "size", "SIZE", "generate a body of this size instead of using BODY"),
+    ADMIN_FLAG(TEXT, "file", "PATH", "read the body from this file; - means standard input"),
+    ADMIN_FLAG(NUMBER, "rate", "N", "send at most N messages per second (default: 0, no limit)"),
+    ADMIN_FLAG(TEXT, "body-base64", "TEXT", "the body in base64, instead of BODY"),
+    ADMIN_FLAG(BOOL, "leave-open", "",
+        "send a TRANSACTION message and do not commit it; needs --instance", .needs = "instance",
+        .is_http = true),
+    ADMIN_FLAG(
+        TEXT, "instance", "NAME", "send as an operator to this instance, without client.json"),
+    ADMIN_FLAG_CLIENT(.not_with = "instance"),
+    { 0 },
+};
+
+const struct admin_command admin_message_send =
+    ADMIN_COMMAND("message", "send", "TOPIC [BODY|-] [--file PATH] [--count N --size N --rate N]",
+        "Send messages to a topic; the body can come from a pipe",
+        "tidectl message send demo hello --tag greeting --property lang=en", send_flags, 1, 2,
+        .run = send_given);

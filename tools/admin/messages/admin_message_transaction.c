@@ -1,14 +1,11 @@
-/* tidectl message: transactions, resolve. Both begin with the list of what is open. */
+/* The operations `message transactions` and `message resolve`. Both first list what is open. */
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/text.h"
 #include "net/proto/transaction.h"
-#include "tools/admin/admin_ask.h"
-#include "tools/admin/admin_kind.h"
-#include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/tool_print.h"
+#include "tools/admin/messages/admin_message.h"
+#include "tools/admin/messages/admin_search.h"
 
 #define SHOWN_DEFAULT 100u
 #define LINES_MAX     (1u << 22)
@@ -23,17 +20,6 @@ struct lines {
     struct line *at;
     size_t count;
 };
-
-static const struct tool_column columns[] = {
-    { "MESSAGE", "messageId", NULL },
-    { "TOPIC", "topic", NULL },
-    { "STORED", "stored", NULL },
-    { "CHECKS", "checks", NULL },
-    { "NEXT CHECK", "nextCheck", NULL },
-    { 0 },
-};
-
-static const struct admin_kind topics = { "topic", META_TABLE_TOPIC, true, NULL };
 
 /* ---- what is open ---------------------------------------------------------------------------- */
 
@@ -70,20 +56,16 @@ static int lines_of_shard(struct admin *admin, uint32_t shard, struct transactio
         struct admin_asked asked;
 
         transaction_list_encode(&out, &list);
-        const struct ask_request request = { .instance = admin->service->instance.id,
-            .shard = shard,
-            .verb = ASK_TRANSACTION_LIST,
-            .bytes = writer_slice(&out) };
-        int code = admin_ask(admin->service, &request, what, &asked);
-        if (code != ADMIN_DONE)
-            return code;
-        code = admin_ask_report(admin, &request, &asked, STATUS_OK, what);
-        uint32_t count = code == ADMIN_DONE ? lines_add(admin, &asked.answers[0], lines) : 0;
+        const struct ask_request request = {
+            .shard = shard, .verb = ASK_TRANSACTION_LIST, .bytes = writer_slice(&out)
+        };
+        ADMIN_TRY(admin_message_ask(admin->service, request, STATUS_OK, what, &asked));
+        uint32_t count = lines_add(admin, &asked.answers[0], lines);
         admin_ask_free(admin->service, &asked);
         if (count < TRANSACTION_LINES_MAX)
-            return code;
+            return ADMIN_DONE;
         if (lines->count >= LINES_MAX)
-            return tool_fail(ADMIN_REFUSED, what,
+            return admin_fail(admin, ADMIN_REFUSED, what,
                 "use `tidectl message transactions TOPIC` to list one topic",
                 "too many transactions are open for one command (limit: %u)", LINES_MAX);
         const struct transaction_id *last = &lines->at[lines->count - 1].open.id;
@@ -111,26 +93,19 @@ static int oldest_first(const void *left, const void *right)
 static int lines_get(
     struct admin *admin, struct transaction_list list, const char *what, struct lines *lines)
 {
-    int code = ADMIN_DONE;
-
-    for (uint32_t i = 0; i < admin->service->instance.shard_count && code == ADMIN_DONE; i++)
-        code = lines_of_shard(admin, i, list, what, lines);
+    for (uint32_t i = 0; i < admin->service->instance.shard_count; i++)
+        ADMIN_TRY(lines_of_shard(admin, i, list, what, lines));
     if (lines->count > 0)
         qsort(lines->at, lines->count, sizeof(struct line), oldest_first);
-    return code;
+    return ADMIN_DONE;
 }
 
 /* "-": it was deleted, and its shards have not forgotten it yet. */
 static struct bytes topic_name(const struct admin *admin, struct topic_id id)
 {
-    const struct admin_view *view = &admin->service->view;
+    const struct meta_row *row = admin_message_row(admin->service, META_TABLE_TOPIC, id.value);
 
-    for (const struct meta_row *row = admin_view_next(view, META_TABLE_TOPIC, NULL); row != NULL;
-        row = admin_view_next(view, META_TABLE_TOPIC, row)) {
-        if (row->topic.id.value == id.value)
-            return row->topic.name;
-    }
-    return BYTES_LITERAL("-");
+    return row != NULL ? row->topic.name : BYTES_LITERAL("-");
 }
 
 static struct json_value *line_json(const struct admin *admin, const struct line *line)
@@ -149,20 +124,17 @@ static struct json_value *line_json(const struct admin *admin, const struct line
     return object;
 }
 
-int cmd_message_transactions(struct admin *admin, const struct admin_args *args)
+static int transactions(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     uint64_t shown_max = admin_args_number(args, "count", SHOWN_DEFAULT);
     struct transaction_list list = { 0 };
     struct lines lines = { 0 };
 
-    ADMIN_TRY(admin_kind_begin(admin, args, &topics));
     if (args->word_count > 0) {
-        const struct meta_row *row = admin_view_find(
-            &admin->service->view, META_TABLE_TOPIC, admin->service->instance.id, args->words[0]);
+        struct meta_row row;
 
-        if (row == NULL)
-            return admin_meta_unknown(admin, "topic", args->words[0]);
-        list.topic = row->topic.id;
+        ADMIN_TRY(admin_kind_find(admin, args, &row));
+        list.topic = row.topic.id;
     }
     int code = lines_get(admin, list, "transactions", &lines);
     if (code == ADMIN_DONE) {
@@ -172,10 +144,11 @@ int cmd_message_transactions(struct admin *admin, const struct admin_args *args)
             json_append(array, line_json(admin, &lines.at[i]));
         json_put_u64(object, "open", lines.count);
         json_put(object, "transactions", array);
-        code = tool_print(admin, columns, object, "transactions");
+        *out = object;
         if (lines.count > shown_max)
-            tool_say("note: showing the oldest %" PRIu64
-                     " of %zu open transactions; raise --count to see more",
+            admin_advise(admin,
+                "note: showing the oldest %" PRIu64
+                " of %zu open transactions; raise --count to see more",
                 shown_max, lines.count);
     }
     mem_free(admin->mem, lines.at);
@@ -197,52 +170,47 @@ static int resolve_one(
         &out, &(struct transaction_end){ line->open.id, is_commit, TRANSACTION_BY_OPERATOR });
     (void)text_format(detail, sizeof(detail), "topic=%.*s resolution=%s", (int)topic.size_bytes,
         (const char *)topic.base, is_commit ? "commit" : "rollback");
-    const struct ask_request request = { .instance = admin->service->instance.id,
-        .shard = line->shard,
+    const struct ask_request request = { .shard = line->shard,
         .verb = ASK_TRANSACTION_END,
         .note = { bytes_from_text(line->message_id), bytes_from_text(detail), false },
         .bytes = writer_slice(&out) };
-    int code = admin_ask(admin->service, &request, what, &asked);
-    if (code != ADMIN_DONE)
-        return code;
-    if (asked.answers[0].status == STATUS_CONFLICT)
-        code = tool_fail(ADMIN_CONFLICT, what, NULL,
+    ADMIN_TRY(admin_message_ask(admin->service, request, STATUS_CONFLICT, what, &asked));
+    enum status status = asked.answers[0].status;
+    admin_ask_free(admin->service, &asked);
+    if (status == STATUS_CONFLICT)
+        return admin_fail(admin, ADMIN_CONFLICT, what, NULL,
             "the transaction was already %s, which cannot be changed",
             is_commit ? "rolled back" : "committed");
-    else
-        code = admin_ask_report(admin, &request, &asked, STATUS_OK, what);
-    admin_ask_free(admin->service, &asked);
-    return code;
+    return ADMIN_DONE;
 }
 
-static int resolve_all(
-    struct admin *admin, const struct lines *lines, bool is_commit, const char *what)
+/* `id` selects one of the lines, or is NULL. */
+static int resolve_all(struct admin *admin, const struct lines *lines,
+    const struct transaction_id *id, bool is_commit, const char *what, struct json_value *ended)
 {
-    const char *outcome = is_commit ? "committed" : "rolled back";
-    struct json_value *array = json_make_array();
-    int code = ADMIN_DONE;
+    for (size_t i = 0; i < lines->count; i++) {
+        const struct transaction_id *found = &lines->at[i].open.id;
 
-    for (size_t i = 0; i < lines->count && code == ADMIN_DONE; i++) {
-        struct bytes topic = topic_name(admin, lines->at[i].open.id.topic);
-        struct json_value *object = line_json(admin, &lines->at[i]);
-
-        json_put_text(object, "outcome", outcome);
-        json_put_bool(object, "dryRun", admin->is_dry_run);
-        json_append(array, object);
+        if (id != NULL && (found->topic.value != id->topic.value || found->queue != id->queue ||
+                              found->number != id->number))
+            continue;
         if (!admin->is_dry_run)
-            code = resolve_one(admin, &lines->at[i], is_commit, what);
-        if (code == ADMIN_DONE && !tool_is_json())
-            printf("%smessage %s of topic %.*s %s\n", admin->is_dry_run ? "would be: " : "",
-                lines->at[i].message_id, (int)topic.size_bytes, (const char *)topic.base, outcome);
+            ADMIN_TRY(resolve_one(admin, &lines->at[i], is_commit, what));
+        struct json_value *object = line_json(admin, &lines->at[i]);
+        json_put_text(object, "outcome", is_commit ? "committed" : "rolled back");
+        json_put_bool(object, "dryRun", admin->is_dry_run);
+        json_append(ended, object);
     }
-    if (code == ADMIN_DONE && tool_is_json())
-        return tool_print_json(admin, array);
-    json_release(array);
-    return code;
+    if (json_count(ended) == 0)
+        return admin_fail(admin, ADMIN_NOT_FOUND, what,
+            "`tidectl message transactions` lists the open transactions",
+            "no open transaction has this id; it may have ended, or belong to another instance");
+    return ADMIN_DONE;
 }
 
 /* A client that tries a send again at another shard leaves two transactions with one message id. */
-int cmd_message_resolve(struct admin *admin, const struct admin_args *args)
+int admin_message_resolve_into(
+    struct admin *admin, const struct admin_args *args, struct json_value *ended)
 {
     struct bytes word = bytes_from_text(args->words[0]);
     bool is_commit = admin_args_has(args, "commit");
@@ -252,30 +220,53 @@ int cmd_message_resolve(struct admin *admin, const struct admin_args *args)
 
     (void)text_format(what, sizeof(what), "message %s", args->words[0]);
     if (is_commit == admin_args_has(args, "rollback"))
-        return tool_fail(ADMIN_USAGE, what,
+        return admin_fail(admin, ADMIN_USAGE, what,
             "--commit delivers the message, and --rollback discards it",
             "give either --commit or --rollback");
-    ADMIN_TRY(admin_kind_begin(admin, args, &topics));
+    ADMIN_TRY(admin_kind_begin(admin, args, &admin_search_kind));
     struct transaction_id id;
     bool is_one = transaction_id_parse(word, &id) == STATUS_OK;
     if (is_one)
         list.from.tag = id.tag;
     int code = lines_get(admin, list, what, &lines);
-    size_t kept = 0;
-    for (size_t i = 0; i < lines.count; i++) {
-        const struct transaction_id *found = &lines.at[i].open.id;
-
-        if (!is_one || (found->topic.value == id.topic.value && found->queue == id.queue &&
-                           found->number == id.number))
-            lines.at[kept++] = lines.at[i];
-    }
-    lines.count = kept;
-    if (code == ADMIN_DONE && lines.count == 0)
-        code = tool_fail(ADMIN_NOT_FOUND, what,
-            "`tidectl message transactions` lists the open transactions",
-            "no open transaction has this id; it may have ended, or belong to another instance");
     if (code == ADMIN_DONE)
-        code = resolve_all(admin, &lines, is_commit, what);
+        code = resolve_all(admin, &lines, is_one ? &id : NULL, is_commit, what, ended);
     mem_free(admin->mem, lines.at);
     return code;
 }
+
+static int resolve(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    struct json_value *ended = json_make_array();
+    int code = admin_message_resolve_into(admin, args, ended);
+
+    if (code == ADMIN_DONE)
+        *out = json_share(ended);
+    json_release(ended);
+    return code;
+}
+
+static const struct admin_flag transactions_flags[] = {
+    ADMIN_FLAG(NUMBER, "count", "N", "show the oldest N transactions (default: 100)"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+
+static const struct admin_flag resolve_flags[] = {
+    ADMIN_FLAG(BOOL, "commit", "", "commit the transaction, so that its message is delivered"),
+    ADMIN_FLAG(
+        BOOL, "rollback", "", "roll back the transaction, so that its message is never delivered"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+
+const struct admin_command admin_message_transactions =
+    ADMIN_COMMAND("message", "transactions", "[TOPIC] [--count N]",
+        "List open transactions, oldest first", "tidectl message transactions payments",
+        transactions_flags, 0, 1, .is_view = true, .kind = &admin_search_kind, .run = transactions);
+
+const struct admin_command admin_message_resolve =
+    ADMIN_COMMAND("message", "resolve", "ID --commit|--rollback",
+        "Commit or roll back an open transaction by message id or transaction id",
+        "tidectl message resolve 01AABBCCDDEEFF00010000002A00000001 --commit", resolve_flags, 1, 1,
+        .run = resolve);

@@ -1,6 +1,6 @@
 /* Goal: records that come in any order, twice, and among those of other messages make the events of
  * one message in the order of the log. Method: records made by hand. */
-#include "tools/tidectl/core/story.h"
+#include "tools/admin/messages/core/story.h"
 
 #include <criterion/criterion.h>
 

@@ -1,6 +1,6 @@
 /* Goal: the largest cursor survives its text, and a damaged text is refused.
  * Method: cursors made by hand. */
-#include "tools/tidectl/cmd/messages/tail_cursor.h"
+#include "tools/admin/messages/tail_cursor.h"
 
 #include <criterion/criterion.h>
 

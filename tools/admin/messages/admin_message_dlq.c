@@ -1,17 +1,15 @@
-/* tidectl message dlq list and resend. Both ask the logs first which dead letters were resent
+/* The operation `message dlq`. List and resend both ask the logs which dead letters were resent
  * before. So a resend that was cut short is given again as it is, and does the rest.
  *
  * After a reset a message can die a second time. Only its newest dead letter is resent. */
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
 #include "net/proto/access_origin.h"
-#include "tools/admin/admin_ask.h"
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
+#include "tools/admin/messages/admin_message_find.h"
 
 #define LETTERS_MAX (1u << 24) /* of each kind that one command keeps in mind */
 
@@ -38,8 +36,7 @@ struct dead_letters {
     struct admin_search search;
     uint64_t floors[SHARDS_PER_INSTANCE_MAX]; /* 1 + position of the first that was found */
     struct letters found, resent;
-    struct message_list list;
-    uint32_t limit; /* of the list; 0: there is none */
+    struct message_list list; /* its limit is 0 in a resend */
     uint64_t counts[SEARCH_PENDING + 1], before_count, duplicate_count;
 };
 
@@ -102,18 +99,14 @@ static bool was_resent(const struct dead_letters *dead, struct letter letter)
 /* A shard knows a deleted topic for some more minutes, and would take the message. */
 static bool is_deleted(struct dead_letters *dead, struct topic_id topic)
 {
-    const struct admin_view *view = &dead->admin->service->view;
-    enum meta_table table = topic_is_dead(topic) ? META_TABLE_GROUP : META_TABLE_TOPIC;
-    const struct meta_row *row = NULL;
+    bool is_dead = topic_is_dead(topic);
 
     if (topic_is_retry(topic))
         return false; /* the retries live as long as the group does */
-    while (topic.value != dead->living.value && (row = admin_view_next(view, table, row)) != NULL) {
-        struct topic_id id = topic_is_dead(topic) ? topic_dead(row->group.id) : row->topic.id;
-
-        if (id.value == topic.value)
-            dead->living = topic;
-    }
+    if (topic.value != dead->living.value &&
+        admin_message_row(dead->admin->service, is_dead ? META_TABLE_GROUP : META_TABLE_TOPIC,
+            topic.value & ~TOPIC_DEAD_BIT) != NULL)
+        dead->living = topic;
     return topic.value != dead->living.value;
 }
 
@@ -152,15 +145,15 @@ static bool on_letter(struct admin_search *search, uint32_t shard, const struct 
         return true;
     if (dead->floors[shard] == 0 || hit->position < dead->floors[shard])
         dead->floors[shard] = 1 + hit->position;
-    if (dead->limit == 0)
+    if (dead->list.limit == 0)
         return letters_add(dead->admin->mem, &dead->found,
             (struct letter){ .offset = record->message.offset,
                 .shard = shard,
                 .fate = fate_of(dead, &record->move),
                 .identity = identity_of(hit, record) });
-    json_put_u64(cmd_message_list_add(&dead->list, search, shard, hit, record), "attempts",
+    json_put_u64(admin_message_list_add(&dead->list, search, shard, hit, record), "attempts",
         record->move.attempt);
-    return dead->list.shard_counts[shard] <= dead->limit;
+    return dead->list.shard_counts[shard] <= dead->list.limit;
 }
 
 static bool on_resend(struct admin_search *search, uint32_t shard,
@@ -176,10 +169,9 @@ static bool on_resend(struct admin_search *search, uint32_t shard,
 static int resent_find(struct dead_letters *dead)
 {
     struct admin_search *search = &dead->search;
-    int code = ADMIN_DONE;
 
     search->on_hit = on_resend;
-    for (uint32_t k = 0; code == ADMIN_DONE && k < SHARDS_PER_INSTANCE_MAX; k++) {
+    for (uint32_t k = 0; k < SHARDS_PER_INSTANCE_MAX; k++) {
         if (dead->floors[k] == 0)
             continue;
         search->shard = k;
@@ -188,45 +180,28 @@ static int resent_find(struct dead_letters *dead)
             .hit_max = SEARCH_HITS_MAX,
             .place_count = 1,
             .places = { { topic_dead(dead->group), k, SEARCH_WHOLE_QUEUE } } };
-        code = admin_search_run(search);
+        ADMIN_TRY(admin_search_run(search));
     }
     letters_sort(&dead->resent);
-    if (code != ADMIN_DONE || u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
-        return code;
-    return tool_fail(ADMIN_REFUSED, dead->what, "use a shorter --time range",
+    if (u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
+        return ADMIN_DONE;
+    return admin_fail(dead->admin, ADMIN_REFUSED, dead->what, "use a shorter --time range",
         "the group has too many dead letters for one command (limit: %u)", LETTERS_MAX);
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
 
-static const struct tool_column list_columns[] = {
-    { "MESSAGE", "messageId", message_cell_text },
-    { "DEAD SINCE", "stored", NULL },
-    { "FROM", "originTopic", message_cell_text },
-    { "ATTEMPTS", "attempts", NULL },
-    { "RESENT", "resent", NULL },
-    { "KEY", "keys", message_cell_keys },
-    { "BODY", "body", message_cell_body },
-    { 0 },
-};
-
-static int list(struct dead_letters *dead, const struct admin_args *args)
+static int list_fill(struct dead_letters *dead, const struct admin_args *args)
 {
-    int code = cmd_message_limit(args, &dead->limit);
+    int code = admin_message_list_limit(&dead->list, &dead->search, args);
 
     if (args->word_count > 2 || admin_args_has(args, "all"))
-        return tool_fail(ADMIN_USAGE, "message dlq list",
+        return admin_fail(dead->admin, ADMIN_USAGE, "message dlq list",
             "use --limit N or --time to choose what is listed",
             "this command does not accept message ids or --all");
-    admin_search_limit_bodies(&dead->search, args);
-    dead->list.is_bounded = dead->search.has_body_limit;
-    dead->search.query.hit_max = (uint32_t)u64_min(dead->limit + 1, SEARCH_HITS_MAX);
-    if (code == ADMIN_DONE)
-        code = admin_search_run(&dead->search);
-    if (code == ADMIN_DONE)
-        code = resent_find(dead);
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(code);
+    ADMIN_TRY(admin_search_run(&dead->search));
+    ADMIN_TRY(resent_find(dead));
     for (uint32_t i = 0; i < dead->list.count; i++) {
         const struct message_row *row = &dead->list.rows[i];
         const struct letter letter = { .offset = json_get_u64(row->json, "offset", 0),
@@ -234,12 +209,16 @@ static int list(struct dead_letters *dead, const struct admin_args *args)
 
         json_put_bool(row->json, "resent", was_resent(dead, letter));
     }
-    struct json_value *found = cmd_message_list_end(&dead->list, dead->limit);
-    bool has_more = json_get_bool(found, "more", false);
-    code = tool_print(dead->admin, list_columns, found, "messages");
-    if (has_more)
-        tool_say("note: there are more dead letters; raise --limit or use a shorter --time range");
-    return admin_search_check(&dead->search, code);
+    return ADMIN_DONE;
+}
+
+static int list(struct dead_letters *dead, const struct admin_args *args, struct json_value **out)
+{
+    ADMIN_TRY(admin_message_list_end(&dead->list, list_fill(dead, args), out));
+    if (json_get_bool(*out, "more", false))
+        admin_advise(dead->admin,
+            "note: there are more dead letters; raise --limit or use a shorter --time range");
+    return admin_search_check(&dead->search, ADMIN_DONE);
 }
 
 /* ---- resend ---------------------------------------------------------------------------------- */
@@ -253,26 +232,24 @@ static int order_give(
 
     search_resend_encode(&out, order);
     ASSERT(!out.failed);
-    const struct ask_request request = { dead->admin->service->instance.id, order->queue,
-        ASK_RESEND, *note, writer_slice(&out), BYTES_NONE };
-    int code = admin_ask(dead->admin->service, &request, dead->what, &asked);
-    if (code == ADMIN_DONE)
-        code = admin_ask_report(dead->admin, &request, &asked, STATUS_OK, dead->what);
-    for (size_t i = 0; code == ADMIN_DONE && i < asked.answers[0].bytes.size_bytes; i++)
+    const struct ask_request request = {
+        .shard = order->queue, .verb = ASK_RESEND, .note = *note, .bytes = writer_slice(&out)
+    };
+    ADMIN_TRY(admin_message_ask(dead->admin->service, request, STATUS_OK, dead->what, &asked));
+    for (size_t i = 0; i < asked.answers[0].bytes.size_bytes; i++)
         dead->counts[u64_min(asked.answers[0].bytes.base[i], SEARCH_PENDING)]++;
     admin_ask_free(dead->admin->service, &asked);
-    return code;
+    return ADMIN_DONE;
 }
 
 static int orders_give(struct dead_letters *dead, const char *detail)
 {
     struct ask_note note = { bytes_from_text(dead->name), bytes_from_text(detail), false };
     struct search_resend order = { .group = dead->group };
-    int code = ADMIN_DONE;
 
     duplicates_mark(&dead->found);
     letters_sort(&dead->found);
-    for (uint32_t i = 0; code == ADMIN_DONE && i < dead->found.count; i++) {
+    for (uint32_t i = 0; i < dead->found.count; i++) {
         const struct letter *letter = &dead->found.letters[i];
         bool is_last = i + 1 == dead->found.count || letter[1].shard != letter->shard;
 
@@ -290,14 +267,14 @@ static int orders_give(struct dead_letters *dead, const char *detail)
         if (dead->admin->is_dry_run)
             dead->counts[SEARCH_RESENT] += order.count;
         else
-            code = order_give(dead, &order, &note);
+            ADMIN_TRY(order_give(dead, &order, &note));
         note.is_sequel = true;
         order.count = 0;
     }
-    return code;
+    return ADMIN_DONE;
 }
 
-static int resend_report(struct dead_letters *dead, int code)
+static int resend_report(struct dead_letters *dead, int code, struct json_value **out)
 {
     const uint64_t *counts = dead->counts;
     struct json_value *object = json_make_object();
@@ -310,30 +287,17 @@ static int resend_report(struct dead_letters *dead, int code)
     json_put_u64(object, "ofLiteTopics", counts[SEARCH_OF_LITE]);
     json_put_u64(object, "pending", counts[SEARCH_PENDING]);
     json_put_u64(object, "duplicates", dead->duplicate_count);
-    if (tool_is_json()) {
-        (void)tool_print_json(dead->admin, object);
-    } else {
-        printf("%s: %s %" PRIu64 " dead letters; %" PRIu64 " were resent before\n", dead->what,
-            dead->admin->is_dry_run ? "would resend" : "resent", counts[SEARCH_RESENT],
-            dead->before_count);
-        if (counts[SEARCH_PENDING] > 0)
-            printf("%" PRIu64 " need no resend: the group was reset and will receive them anyway\n",
-                counts[SEARCH_PENDING]);
-        if (dead->duplicate_count > 0)
-            printf("%" PRIu64 " were skipped: each has a newer dead letter of the same message\n",
-                dead->duplicate_count);
-        json_release(object);
-    }
+    *out = object;
     if (code != ADMIN_DONE)
-        tool_say("note: run the same command again to resend the rest");
+        admin_note(dead->admin, "note: run the same command again to resend the rest");
     else if (counts[SEARCH_OF_LITE] > 0)
-        code = tool_fail(ADMIN_FAILED, dead->what,
+        code = admin_fail(dead->admin, ADMIN_FAILED, dead->what,
             "upgrade all nodes, then run `tidectl cluster upgrade finalize`",
             "%" PRIu64
             " dead letters are from lite topics; to resend them, the cluster needs format %u",
             counts[SEARCH_OF_LITE], FORMAT_MESSAGING);
     else if (counts[SEARCH_LETTER_GONE] + counts[SEARCH_TOPIC_GONE] > 0)
-        code = tool_fail(ADMIN_NOT_FOUND, dead->what, NULL,
+        code = admin_fail(dead->admin, ADMIN_NOT_FOUND, dead->what, NULL,
             "some dead letters were not resent: %" PRIu64 " have expired, and %" PRIu64
             " belong to a deleted topic",
             counts[SEARCH_LETTER_GONE], counts[SEARCH_TOPIC_GONE]);
@@ -343,11 +307,10 @@ static int resend_report(struct dead_letters *dead, int code)
 /* All that are named are found before one is resent. */
 static int named_find(struct dead_letters *dead, const struct admin_args *args)
 {
-    int code = ADMIN_DONE;
     char none[192];
 
     dead->search.query.by = SEARCH_BY_ID;
-    for (unsigned i = 2; code == ADMIN_DONE && i < args->word_count; i++) {
+    for (unsigned i = 2; i < args->word_count; i++) {
         uint32_t count = dead->found.count;
         bool is_repeated = false;
 
@@ -356,28 +319,28 @@ static int named_find(struct dead_letters *dead, const struct admin_args *args)
         if (is_repeated)
             continue;
         dead->search.query.text = bytes_from_text(args->words[i]);
-        code = admin_search_run(&dead->search);
+        ADMIN_TRY(admin_search_run(&dead->search));
         (void)text_format(none, sizeof(none), "no dead letter has the id %.100s", args->words[i]);
-        if (code == ADMIN_DONE && dead->found.count == count)
-            code = admin_search_none(&dead->search, none, "tidectl message dlq list GROUP");
+        if (dead->found.count == count)
+            return admin_search_none(&dead->search, none, "tidectl message dlq list GROUP");
     }
-    return code;
+    return ADMIN_DONE;
 }
 
-static int resend(struct dead_letters *dead, const struct admin_args *args)
+static int resend(struct dead_letters *dead, const struct admin_args *args, struct json_value **out)
 {
     bool is_all = admin_args_has(args, "all");
     char detail[ASK_DETAIL_BYTES_MAX];
 
     if (admin_args_has(args, "limit"))
-        return tool_fail(ADMIN_USAGE, "message dlq resend",
+        return admin_fail(dead->admin, ADMIN_USAGE, "message dlq resend",
             "to resend fewer messages, give their ids, or use --all with --time",
             "--limit applies only to `message dlq list`");
     if (admin_args_has(args, "body-limit"))
-        return tool_fail(ADMIN_USAGE, "message dlq resend", "remove it",
+        return admin_fail(dead->admin, ADMIN_USAGE, "message dlq resend", "remove it",
             "--body-limit applies only to `message dlq list`");
     if (is_all == (args->word_count > 2))
-        return tool_fail(ADMIN_USAGE, "message dlq resend",
+        return admin_fail(dead->admin, ADMIN_USAGE, "message dlq resend",
             "for example, tidectl message dlq resend billing --all --time -2h",
             "give either message ids or --all");
     (void)text_format(detail, sizeof(detail), "time=%.64s ids=%s",
@@ -387,24 +350,22 @@ static int resend(struct dead_letters *dead, const struct admin_args *args)
             i > 2 ? "," : "", args->words[i]);
     ADMIN_TRY(is_all ? admin_search_run(&dead->search) : named_find(dead, args));
     ADMIN_TRY(resent_find(dead));
-    return admin_search_check(&dead->search, resend_report(dead, orders_give(dead, detail)));
+    return admin_search_check(&dead->search, resend_report(dead, orders_give(dead, detail), out));
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-int cmd_message_dlq(struct admin *admin, const struct admin_args *args)
+static int dlq(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct admin_meta *meta = admin->service;
     bool is_list = strcmp(args->words[0], "list") == 0;
     struct dead_letters dead = { .admin = admin, .name = args->words[1], .list.mem = admin->mem };
+    const struct meta_row *row;
 
     if (!is_list && strcmp(args->words[0], "resend") != 0)
-        return tool_fail(ADMIN_USAGE, "message dlq", "use list or resend", "unknown action \"%s\"",
-            args->words[0]);
-    const struct meta_row *row =
-        admin_view_find(&meta->view, META_TABLE_GROUP, meta->instance.id, dead.name);
-    if (row == NULL)
-        return admin_meta_unknown(admin, "group", dead.name);
+        return admin_fail(admin, ADMIN_USAGE, "message dlq", "use list or resend",
+            "unknown action \"%s\"", args->words[0]);
+    ADMIN_TRY(admin_message_named(meta, META_TABLE_GROUP, dead.name, &row));
     (void)text_format(dead.what, sizeof(dead.what), "group %s", dead.name);
     dead.group = row->group.id;
     dead.search = (struct admin_search){ .meta = meta,
@@ -416,15 +377,14 @@ int cmd_message_dlq(struct admin *admin, const struct admin_args *args)
             .body_bytes_max = MESSAGE_LISTED_BYTES },
         .on_hit = on_letter,
         .context = &dead };
-    int code = admin_search_time(admin, args, &dead.search.query);
-    if (code == ADMIN_DONE)
-        code = is_list ? list(&dead, args) : resend(&dead, args);
+    ADMIN_TRY(admin_search_time(admin, args, &dead.search.query));
+    int code = is_list ? list(&dead, args, out) : resend(&dead, args, out);
     mem_free(admin->mem, dead.found.letters);
     mem_free(admin->mem, dead.resent.letters);
     return code;
 }
 
-const struct admin_flag cmd_message_dlq_flags[] = {
+static const struct admin_flag dlq_flags[] = {
     ADMIN_FLAG(BOOL, "all", "", "resend all dead letters that were not resent before"),
     ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
         "only messages that became dead letters in this time range, such as -2h"),
@@ -433,3 +393,9 @@ const struct admin_flag cmd_message_dlq_flags[] = {
     ADMIN_FLAG_INSTANCE,
     { 0 },
 };
+
+const struct admin_command admin_message_dlq =
+    ADMIN_COMMAND("message", "dlq", "list GROUP | resend GROUP ID... | resend GROUP --all",
+        "List a group's dead letters, or resend them to the group",
+        "tidectl message dlq resend billing --all --time -2h", dlq_flags, 2, ADMIN_WORDS_MAX,
+        .kind = &admin_search_kind, .is_view = true, .view_word = "list", .run = dlq);

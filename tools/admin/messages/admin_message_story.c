@@ -1,11 +1,10 @@
-/* tidectl message story: searches until core/story.h has all, and words it. */
+/* The operation `message story`: searches until core/story.h has all, and words it. */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/text.h"
 #include "net/proto/transaction.h"
-#include "tools/tidectl/cmd/messages/cmd_message_find.h"
-#include "tools/tidectl/core/story.h"
+#include "tools/admin/messages/admin_message_find.h"
+#include "tools/admin/messages/core/story.h"
 
 #define DETAIL_BYTES 512
 
@@ -51,7 +50,7 @@ static bool on_hit(struct admin_search *search, uint32_t shard, const struct sea
             search_topic_of(record->message.topic).value == telling->topic.value) &&
         (telling->to_ms == 0 || record->message.store_time_ms <= telling->to_ms)) {
         telling->is_in_time = true;
-        cmd_message_narrow(search, record);
+        admin_message_narrow(search, record);
     }
     story_add(&telling->story, shard, hit, record);
     return !telling->story.is_cut;
@@ -247,26 +246,18 @@ static const char *standing_text(
     return "passed";
 }
 
-static bool is_paused(const struct admin_meta *meta, struct group_id group)
-{
-    for (const struct meta_row *row = admin_view_next(&meta->view, META_TABLE_GROUP, NULL);
-        row != NULL; row = admin_view_next(&meta->view, META_TABLE_GROUP, row)) {
-        if (row->group.id.value == group.value)
-            return row->group.is_paused;
-    }
-    return false;
-}
-
 static struct json_value *standing_json(
     const struct telling *telling, const struct shard_standing *at)
 {
     struct json_value *object = json_make_object();
+    const struct meta_row *group =
+        admin_message_row(telling->admin->service, META_TABLE_GROUP, at->standing.group.value);
     char detail[DETAIL_BYTES] = "";
 
     admin_search_put_group(telling->admin->service, object, at->standing.group);
     place_put(telling, object, at->shard, at->standing.place);
     json_put_text(object, "state", standing_text(&telling->story, at, detail));
-    if (at->standing.state != SEARCH_DONE && is_paused(telling->admin->service, at->standing.group))
+    if (at->standing.state != SEARCH_DONE && group != NULL && group->group.is_paused)
         (void)text_format(
             detail + strlen(detail), sizeof(detail) - strlen(detail), "; the group is paused");
     json_put_text(object, "detail", detail);
@@ -305,28 +296,8 @@ static const char *no_standing_text(const struct telling *telling)
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-static const struct tool_column event_columns[] = {
-    { "TIME", "at", NULL },
-    { "EVENT", "event", NULL },
-    { "GROUP", "group", NULL },
-    { "NODE", "node", message_cell_text },
-    { "SHARD", "shard", NULL },
-    { "POSITION", "position", NULL },
-    { "DETAIL", "detail", message_cell_text },
-    { 0 },
-};
-
-static const struct tool_column standing_columns[] = {
-    { "GROUP", "group", NULL },
-    { "TOPIC", "topic", NULL },
-    { "NOW", "state", NULL },
-    { "DETAIL", "detail", NULL },
-    { 0 },
-};
-
-static int print(const struct telling *telling)
+static struct json_value *story_json(const struct telling *telling)
 {
-    struct admin *admin = telling->admin;
     struct json_value *object = json_make_object();
     struct json_value *events = json_make_array(), *groups = json_make_array();
 
@@ -341,48 +312,68 @@ static int print(const struct telling *telling)
     json_put(object, "groups", groups);
     json_put_bool(object, "more", telling->story.is_cut);
     if (telling->story.is_cut)
-        tool_say("note: the message has more than %u events or %u copies; the rest are not shown",
+        admin_note(telling->admin,
+            "note: the message has more than %u events or %u copies; the rest are not shown",
             STORY_EVENTS_MAX, STORY_COPIES_MAX);
-    if (tool_is_json())
-        return tool_print_json(admin, object);
-    tool_print_table(admin, event_columns, events);
-    printf("\n");
-    if (telling->standing_count > 0)
-        tool_print_table(admin, standing_columns, groups);
-    else
-        printf("%s\n", no_standing_text(telling));
-    json_release(object);
+    return object;
+}
+
+static int story_find(struct telling *telling, struct admin_search *search)
+{
+    search->query.to_ms = 0;
+    search->query.topic = (struct topic_id){ 0 };
+    ADMIN_TRY(admin_search_run(search));
+    search->query.to_ms = telling->to_ms;
+    if (!telling->is_in_time)
+        return admin_message_no_id(search);
+    while (story_next(&telling->story, &search->shard, &search->query))
+        ADMIN_TRY(admin_search_run(search));
+    story_finish(&telling->story);
     return ADMIN_DONE;
 }
 
-int cmd_message_story(struct admin *admin, const struct admin_args *args)
+int admin_message_tell(struct admin *admin, const struct admin_args *args, struct json_value **out,
+    const char **why_no_group)
 {
-    struct telling telling = { .admin = admin };
     struct admin_search search;
     char what[128];
-    int code = cmd_message_by_id(admin, args, what, &search);
 
+    ADMIN_TRY(admin_message_by_id(admin, args, what, &search));
+    struct telling telling = {
+        .admin = admin, .to_ms = search.query.to_ms, .topic = search.query.topic
+    };
     search.on_hit = on_hit;
     search.on_standing = on_standing;
     search.context = &telling;
     story_init(&telling.story, admin->mem, search.query.text);
     telling.standings = (struct shard_standing *)mem_alloc(
         admin->mem, SEARCH_STANDINGS_MAX * sizeof(*telling.standings));
-    telling.to_ms = search.query.to_ms;
-    search.query.to_ms = 0;
-    telling.topic = search.query.topic;
-    search.query.topic = (struct topic_id){ 0 };
-    if (code == ADMIN_DONE)
-        code = admin_search_run(&search);
-    search.query.to_ms = telling.to_ms;
-    if (code == ADMIN_DONE && !telling.is_in_time)
-        code = cmd_message_no_id(&search);
-    while (code == ADMIN_DONE && story_next(&telling.story, &search.shard, &search.query))
-        code = admin_search_run(&search);
-    story_finish(&telling.story);
-    if (code == ADMIN_DONE)
-        code = admin_search_check(&search, print(&telling));
+    int code = story_find(&telling, &search);
+    if (code == ADMIN_DONE) {
+        *out = story_json(&telling);
+        *why_no_group = no_standing_text(&telling);
+        code = admin_search_check(&search, code);
+    }
     story_deinit(&telling.story);
     mem_free(admin->mem, telling.standings);
     return code;
 }
+
+static int tell(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    const char *why_no_group;
+
+    return admin_message_tell(admin, args, out, &why_no_group);
+}
+
+static const struct admin_flag id_flags[] = {
+    MESSAGE_FLAG_TIME,
+    ADMIN_FLAG(TEXT, "topic", "TOPIC", "only the message that was in this topic", .is_http = true),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+
+const struct admin_command admin_message_story = ADMIN_COMMAND("message", "story", "ID",
+    "Show the history of a message and its state in each group",
+    "tidectl message story 0156F7E71C361B21BC024CCDBE00000000", id_flags, 1, 1,
+    .kind = &admin_search_kind, .is_view = true, .run = tell);

@@ -18,8 +18,6 @@ struct message_sender {
     bool is_sequel;
 };
 
-/* Checks that the cluster has the format for the operator's path. Returns an enum admin_code. */
-int message_sender_check_format(const struct admin_meta *meta, const char *what);
 /* Connects, and looks the topic up in the instance of --instance. `detail` is for the audit.
  * Returns an enum admin_code. */
 int message_sender_open(struct message_sender *sender, struct admin *admin,
