@@ -41,6 +41,10 @@ tide_test(meta_client_tests
     SOURCES program/tests/test_node_identity.c rpc/tests/test_meta_client.c
     USES tide_clients tide_env_sim)
 
+# The frames and messages of RocketMQ's classic protocol, for the gateway and the mirror.
+tide_library(tide_remoting SOURCES remoting/*.c remoting/core/*.c USES tide_proto)
+tide_test(remoting_tests SOURCES remoting/core/tests/*.c USES tide_remoting)
+
 # gRPC: HTTP/2 sessions with nghttp2's HPACK, and messages in an arena. tide_pb: C made from the schemas.
 add_subdirectory(pb)
 set_source_files_properties(grpc/grpc_schemas.c PROPERTIES

@@ -1,8 +1,6 @@
 # The mirror, which copies topics from Apache RocketMQ or from another TideMQ instance.
 tide_sources_below(sources)
-tide_library(tide_mirror
-    SOURCES ${sources} ../../compute/gateway/remoting/core/remoting_frame.c ../../compute/gateway/remoting/remoting_message.c
-    USES tide_admin tide_ctl)
+tide_library(tide_mirror SOURCES ${sources} USES tide_admin tide_remoting tide_ctl)
 tide_test(mirror_tests SOURCES */tests/*.c USES tide_mirror)
 tide_test(mirror_run_tests SOURCES tests/*.c USES tide_mirror tide_env_sim)
 foreach(name admin_wait admin_wake tool_say tool_fail admin_meta_view admin_meta_command admin_meta_refresh

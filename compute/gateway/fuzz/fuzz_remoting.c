@@ -4,7 +4,8 @@
 #include "base/text.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"
 #include "compute/gateway/remoting/core/remoting_forward_codec.h"
-#include "compute/gateway/remoting/remoting_message.h"
+#include "compute/gateway/remoting/message/remoting_encode.h"
+#include "compute/gateway/remoting/message/remoting_intake.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

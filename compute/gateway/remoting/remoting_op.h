@@ -11,8 +11,8 @@
 #pragma once
 
 #include "compute/broker/request.h"
-#include "compute/gateway/remoting/core/remoting_frame.h"
-#include "compute/gateway/remoting/remoting_message.h"
+#include "compute/gateway/remoting/message/remoting_encode.h"
+#include "compute/gateway/remoting/message/remoting_intake.h"
 #include "compute/gateway/remoting/remoting_peer.h"
 
 /* For "%.*s", with a name that a client sent. */

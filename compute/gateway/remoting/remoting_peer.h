@@ -4,8 +4,8 @@
 
 #include "compute/broker/tenant.h"
 #include "compute/compute_tenants.h"
-#include "compute/gateway/remoting/core/remoting_frame.h"
-#include "compute/gateway/remoting/remoting_message.h"
+#include "net/remoting/core/remoting_frame.h"
+#include "compute/gateway/remoting/message/remoting_encode.h"
 #include "compute/gateway/remoting/remoting.h"
 
 #define REMOTING_ADDRESS_BYTES 56 /* "[IPv6]:port" */

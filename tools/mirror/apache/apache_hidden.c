@@ -14,7 +14,7 @@
  * A broker lists only the queues that its table of topics has now, and the table says 18 for any
  * number of levels. But it gives the bounds of any queue, so a *scan* asks for them one by one. */
 #include "base/text.h"
-#include "compute/gateway/remoting/remoting_message.h"
+#include "net/remoting/remoting_message.h"
 #include "tools/mirror/apache/apache_message.h"
 #include "tools/mirror/apache/apache_names.h"
 #include "tools/mirror/apache/apache_source.h"

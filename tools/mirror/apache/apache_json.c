@@ -2,7 +2,7 @@
 #include "tools/mirror/apache/apache_json.h"
 
 #include "base/text.h"
-#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "net/remoting/core/remoting_frame.h"
 #include "net/json.h"
 
 #define ESCAPED_BYTES_MAX 2048 /* a longer text keeps its escapes */

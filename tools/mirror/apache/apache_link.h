@@ -3,7 +3,7 @@
  * failure it ends all its calls, and the next call dials again. */
 #pragma once
 
-#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "net/remoting/core/remoting_frame.h"
 #include "net/address.h"
 #include "tools/mirror/mirror_source.h"
 

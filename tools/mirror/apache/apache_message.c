@@ -1,19 +1,16 @@
 /* See apache_message.h. The properties are first cleared of what Apache's broker has added or has
- * already acted on. The gateway's own code then reads the rest, so a copied message is stored like
+ * already acted on. The code that the gateway uses reads the rest, so a copied message is stored like
  * one that its producer had sent here. */
 #include "tools/mirror/apache/apache_message.h"
 
 #include <arpa/inet.h>
 
 #include "base/text.h"
-#include "compute/gateway/remoting/remoting_message.h"
+#include "net/remoting/remoting_message.h"
 #include "net/address.h"
 #include "net/body_codec.h"
 #include "net/crc32.h"
 #include "tools/mirror/apache/apache_names.h"
-
-#define MAGIC_SHORT_TOPIC 0xDAA320A7u
-#define MAGIC_LONG_TOPIC  0xDAA320ABu
 
 /* Bits of sysFlag. */
 #define SYS_TRANSACTION   0xCu
@@ -23,7 +20,6 @@
 
 #define HOST_V4_BYTES 8u
 #define HOST_V6_BYTES 20u
-#define ENCODING_GZIP 2u /* of record_message.body_encoding */
 
 /* ---- the layout ------------------------------------------------------------------------------ */
 
@@ -63,12 +59,12 @@ enum status apache_message_next(struct reader *in, struct apache_message *out)
         return STATUS_INVALID;
     TRY(reader_bytes(in, size_bytes - sizeof(size_bytes), &own.rest));
     TRY(reader_u32_be(&own, &magic));
-    if (magic != MAGIC_SHORT_TOPIC && magic != MAGIC_LONG_TOPIC)
+    if (magic != REMOTING_MAGIC_SHORT_TOPIC && magic != REMOTING_MAGIC_LONG_TOPIC)
         return STATUS_INVALID;
     TRY(fixed_decode(&own, &message));
     TRY(reader_u32_be(&own, &body_bytes));
     TRY(reader_bytes(&own, body_bytes, &message.body));
-    if (magic == MAGIC_LONG_TOPIC)
+    if (magic == REMOTING_MAGIC_LONG_TOPIC)
         TRY(reader_u8(&own, &high));
     TRY(reader_u8(&own, &low));
     TRY(reader_bytes(&own, (size_t)high << 8 | low, &message.topic));
@@ -81,8 +77,6 @@ enum status apache_message_next(struct reader *in, struct apache_message *out)
 }
 
 /* ---- properties ------------------------------------------------------------------------------ */
-
-#define KEY(text) { (const uint8_t *)(text), sizeof(text) - 1 }
 
 /* The gateway drops further ones, such as POP_CK and CLUSTER. */
 static const struct bytes dropped_keys[] = { KEY("DELAY"), KEY("TIMER_DELAY_SEC"),
@@ -117,9 +111,9 @@ static void properties_sift(struct bytes rest, struct writer *kept, struct recor
             out->has_trace_context = true;
         } else if (!is_dropped(property.key)) {
             if (kept->used_bytes > 0)
-                writer_u8(kept, 2);
+                writer_u8(kept, REMOTING_VALUE_END);
             writer_bytes(kept, property.key);
-            writer_u8(kept, 1);
+            writer_u8(kept, REMOTING_KEY_END);
             writer_bytes(kept, property.value);
         }
     }
@@ -149,7 +143,7 @@ static MUST_USE enum status properties_convert(
     struct bytes properties, struct arena *arena, struct record_message *out, char *why)
 {
     void *space = arena_space(arena, properties.size_bytes + 1);
-    struct refusal refusal;
+    struct bytes values[SYSTEM_DROPPED] = { { 0 } };
 
     if (space == NULL)
         return STATUS_OVERLOAD;
@@ -159,12 +153,7 @@ static MUST_USE enum status properties_convert(
         (void)text_format(why, MIRROR_TEXT_BYTES, "the message's properties are not UTF-8");
         return STATUS_CORRUPT;
     }
-    if (remoting_message_read_fields(writer_slice(&kept), arena, out, &refusal))
-        return STATUS_OK;
-    if (refusal.code == CODE_PAYLOAD_TOO_LARGE) /* this is how it reports a full arena */
-        return STATUS_OVERLOAD;
-    (void)text_copy(why, MIRROR_TEXT_BYTES, bytes_from_text(refusal.text));
-    return refusal.code == CODE_MESSAGE_PROPERTIES_TOO_LARGE ? STATUS_TOO_LARGE : STATUS_CORRUPT;
+    return remoting_message_read_fields(writer_slice(&kept), arena, values, out, why);
 }
 
 /* A dead letter names the topic from which it was read last. For a POP consumer that is usually
@@ -246,7 +235,7 @@ static MUST_USE enum status body_convert(
     /* Apache's proxy marks the gzip of a gRPC producer with the flag that otherwise means zlib. */
     if (out->classic.codec == RECORD_CODEC_ZLIB && body_codec_of(out->body) == BODY_CODEC_GZIP) {
         out->classic.codec = RECORD_CODEC_NONE;
-        out->body_encoding = ENCODING_GZIP;
+        out->body_encoding = REMOTING_ENCODING_GZIP;
     }
     return STATUS_OK;
 }

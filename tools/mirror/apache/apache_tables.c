@@ -2,7 +2,8 @@
 #include "tools/mirror/apache/apache_tables.h"
 
 #include "base/text.h"
-#include "compute/gateway/remoting/remoting_message.h"
+#include "net/proto/delay_levels.h"
+#include "net/remoting/core/remoting_frame.h"
 #include "net/proto/group_defaults.h"
 #include "tools/mirror/apache/apache_names.h"
 

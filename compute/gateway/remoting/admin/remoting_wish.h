@@ -4,7 +4,7 @@
  * arena. */
 #pragma once
 
-#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "net/remoting/core/remoting_frame.h"
 #include "net/proto/meta_rpc.h"
 
 #define REMOTING_WHY_BYTES  384

@@ -12,7 +12,7 @@
 #pragma once
 
 #include "base/reader.h"
-#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "net/remoting/core/remoting_frame.h"
 #include "net/proto/ids.h"
 
 #define REMOTING_FORWARD            0x0350

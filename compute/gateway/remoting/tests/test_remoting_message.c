@@ -3,7 +3,8 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "compute/gateway/remoting/remoting_message.h"
+#include "compute/gateway/remoting/message/remoting_encode.h"
+#include "compute/gateway/remoting/message/remoting_intake.h"
 #include "net/proto/meta_rpc.h"
 
 #define NOW_MS 1000000u

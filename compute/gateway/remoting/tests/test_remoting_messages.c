@@ -1,7 +1,8 @@
 /* Goal: classic sends, pulls, offsets and retries reach the shard as the client meant them, and
  * each failure has the code that makes clients do the right thing. Method: frames over a connection
  * to a node with shards in memory. */
-#include "compute/gateway/remoting/remoting_message.h"
+#include "compute/gateway/remoting/message/remoting_encode.h"
+#include "compute/gateway/remoting/message/remoting_intake.h"
 #include "compute/gateway/remoting/tests/classic_fixture.h"
 
 TestSuite(remoting_messages, .init = classic_begin, .fini = classic_end);

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "base/writer.h"
-#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "net/remoting/core/remoting_frame.h"
 
 static struct mem mem;
 static struct arena arena;

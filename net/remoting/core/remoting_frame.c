@@ -1,6 +1,6 @@
 /* See remoting_frame.h. A JSON header is on the path of every send, and is flat. So this file reads
  * it in place, without a JSON library and without allocations. */
-#include "compute/gateway/remoting/core/remoting_frame.h"
+#include "net/remoting/core/remoting_frame.h"
 
 #include "base/assert.h"
 #include "base/reader.h"
