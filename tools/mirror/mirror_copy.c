@@ -1,13 +1,11 @@
 /* The tracks and flows of a copy. See mirror_copy.h. */
-#include <unistd.h>
-
+#include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "tools/mirror/mirror_copy_private.h"
 #include "tools/mirror/mirror_problem.h"
 
 #define LANE_KEY_BYTES offsetof(struct mirror_lane, queue) /* the topic and the key */
-#define HOST_BYTES     40 /* leaves space for the process id in a runner's name */
 
 uint64_t mirror_copy_now_ms(const struct mirror_copy *copy)
 {
@@ -15,17 +13,14 @@ uint64_t mirror_copy_now_ms(const struct mirror_copy *copy)
 }
 
 void mirror_copy_init(struct mirror_copy *copy, struct mirror_source *source,
-    struct mirror_target *target, uint64_t bytes_per_s)
+    struct mirror_target *target, const char *name, uint64_t bytes_per_s)
 {
-    char host[NAME_BYTES_MAX + 1] = "";
-
+    ASSERT(name[0] != 0); /* an empty name gives the leases back */
     *copy =
         (struct mirror_copy){ .source = source, .target = target, .env = target->meta->admin->env };
     env_secret(copy->env, &copy->runner.id, sizeof(copy->runner.id));
     copy->runner.id |= 1;
-    (void)gethostname(host, sizeof(host) - 1);
-    (void)text_format(
-        copy->runner.name, sizeof(copy->runner.name), "%.*s, pid %d", HOST_BYTES, host, getpid());
+    (void)text_copy(copy->runner.name, sizeof(copy->runner.name), bytes_from_text(name));
     mirror_rate_init(&copy->rate, bytes_per_s, mirror_copy_now_ms(copy));
     mirror_copy_report_start(copy);
 }
@@ -63,7 +58,7 @@ void mirror_copy_tell(struct mirror_copy *copy, struct mirror_problem **kept,
     if (*kept == NULL)
         *kept = (struct mirror_problem *)mem_alloc(copy->env->mem, sizeof(**kept));
     if (strcmp((*kept)->why, problem->why) != 0)
-        (void)mirror_problem_print(problem, what);
+        mirror_problem_warn(copy->target->meta->admin, problem, what);
     **kept = *problem;
 }
 

@@ -108,7 +108,7 @@ struct mirror_copy {
 
 /* Begins to report. `bytes_per_s` is 0 for no limit. */
 void mirror_copy_init(struct mirror_copy *copy, struct mirror_source *source,
-    struct mirror_target *target, uint64_t bytes_per_s);
+    struct mirror_target *target, const char *name, uint64_t bytes_per_s);
 /* Ends all reads. Batches that were read are still appended. */
 void mirror_copy_end(struct mirror_copy *copy);
 /* Sends a last report that gives the leases back, so that the next mirror need not wait. */
@@ -125,10 +125,10 @@ struct mirror_track *mirror_copy_track(
 void mirror_copy_track_remove(struct mirror_copy *copy, struct mirror_track *track);
 /* Removes the track's flows. New ones begin at the shards' cursors. */
 void mirror_copy_track_clear(struct mirror_copy *copy, struct mirror_track *track);
-/* Stops the track for good, and prints the problem. Its flows stay, but do nothing any more. */
+/* Stops the track for good, and warns of the problem. Its flows stay, but do nothing any more. */
 void mirror_copy_track_stop(
     struct mirror_copy *copy, struct mirror_track *track, const struct mirror_problem *problem);
-/* Stores the problem in *kept, and prints it about `what` unless *kept already says the same. A
+/* Stores the problem in *kept, and warns of it about `what` unless *kept already says the same. A
  * `problem` of NULL frees *kept. */
 void mirror_copy_tell(struct mirror_copy *copy, struct mirror_problem **kept,
     const struct mirror_problem *problem, const char *what);

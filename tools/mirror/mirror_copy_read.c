@@ -10,7 +10,6 @@
 #include "tools/mirror/core/mirror_digest.h"
 #include "tools/mirror/mirror_copy_private.h"
 #include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/tool.h"
 
 #define READ_MESSAGES_MAX   4096u
 #define READ_BYTES_MIN      (16u << 10)
@@ -210,7 +209,8 @@ void mirror_copy_lose(struct mirror_flow *flow, uint64_t end, const char *why)
             "the %" PRIu64 " messages at offsets %" PRIu64 " to %" PRIu64 " of %s %s",
             end - flow->next, flow->next, end - 1, place, why);
     if (track->accepts_loss) {
-        tool_say("topic %s: loss accepted: %s", track->name, problem.why);
+        admin_note(flow->copy->target->meta->admin, "topic %s: loss accepted: %s", track->name,
+            problem.why);
         mirror_copy_append_skip(flow, end);
         return;
     }

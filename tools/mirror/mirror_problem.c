@@ -5,7 +5,6 @@
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/tidectl/tool.h"
 
 bool mirror_problem_set(
     struct mirror_problem *problem, enum admin_code code, const char *hint, const char *why, ...)
@@ -31,10 +30,17 @@ bool mirror_problem_hint(struct mirror_problem *problem, const char *hint, ...)
     return false;
 }
 
-int mirror_problem_print(const struct mirror_problem *problem, const char *what)
+int mirror_problem_fail(struct admin *admin, const struct mirror_problem *problem, const char *what)
 {
-    return tool_fail(
-        problem->code, what, problem->hint[0] == 0 ? NULL : problem->hint, "%s", problem->why);
+    return admin_fail(admin, problem->code, what, problem->hint, "%s", problem->why);
+}
+
+void mirror_problem_warn(
+    struct admin *admin, const struct mirror_problem *problem, const char *what)
+{
+    (void)admin_fail(admin, problem->code != ADMIN_DONE ? problem->code : ADMIN_FAILED, what,
+        problem->hint, "%s", problem->why);
+    admin_warn(admin);
 }
 
 void mirror_problem_list(char list[MIRROR_TEXT_BYTES], struct bytes name)

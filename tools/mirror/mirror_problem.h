@@ -1,4 +1,4 @@
-/* Fills in and prints a struct mirror_problem. */
+/* Fills in a struct mirror_problem, and reports it to the session. */
 #pragma once
 
 #include "tools/mirror/mirror_source.h"
@@ -11,7 +11,11 @@ bool mirror_problem_set(struct mirror_problem *problem, enum admin_code code, co
     const char *why, ...) PRINTF_LIKE(4, 5);
 /* Replaces the hint with one that needs formatting. Returns false. */
 bool mirror_problem_hint(struct mirror_problem *problem, const char *hint, ...) PRINTF_LIKE(2, 3);
-/* Prints the problem about `what` ("topic orders") as tool_fail() does. Returns its exit code. */
-int mirror_problem_print(const struct mirror_problem *problem, const char *what);
+/* Makes the problem about `what` ("topic orders") the session's error. Returns its code. */
+int mirror_problem_fail(
+    struct admin *admin, const struct mirror_problem *problem, const char *what);
+/* Passes it to the host as a warning instead. Its code may be ADMIN_DONE. */
+void mirror_problem_warn(
+    struct admin *admin, const struct mirror_problem *problem, const char *what);
 /* Adds a name to a list such as "a, b", unless it is there. A long list ends with "...". */
 void mirror_problem_list(char list[MIRROR_TEXT_BYTES], struct bytes name);

@@ -4,8 +4,6 @@
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
-#include "tools/tidectl/cli/cli_terminal.h"
-#include "tools/tidectl/tool.h"
 
 #define NS_PER_MS       UINT64_C(1000000)
 #define ROUND_MS        1000u
@@ -57,11 +55,11 @@ static bool is_needed_row(const struct meta_row *row, const void *context)
            (instance.value == 0 || instance.value == target->instance.value);
 }
 
-void mirror_run_init(struct mirror_run *run)
+void mirror_run_init(struct mirror_run *run, const char *name)
 {
     run->admin = run->target->meta->admin;
     admin_meta_narrow(run->target->meta, is_needed_row, run->target);
-    mirror_copy_init(&run->copy, run->source, run->target, run->bytes_per_s);
+    mirror_copy_init(&run->copy, run->source, run->target, name, run->bytes_per_s);
     run->began_ms = run->certificates_ms = run->sent_ms = run->pass_began_ms = now_ms(run);
     run->pass_ms = UINT64_MAX;
     admin_progress_start(&run->progress, run->admin, "copying", "messages");
@@ -162,7 +160,8 @@ static void progress_show(struct mirror_run *run, bool was_reached)
     if (!run->is_until_caught_up && !run->is_caught_up && !has_outage && lag_ms < CAUGHT_UP_MS &&
         !run->has_extras && was_reached && has_reached(run, false)) {
         run->is_caught_up = true;
-        tool_say("caught up after %" PRIu64 " messages; following the source", copied_count);
+        admin_note(
+            run->admin, "caught up after %" PRIu64 " messages; following the source", copied_count);
         admin_progress_start(&run->progress, run->admin, "following", "messages");
     } else if (run->is_caught_up && lag_ms > BEHIND_MS) {
         run->is_caught_up = false;
@@ -171,7 +170,7 @@ static void progress_show(struct mirror_run *run, bool was_reached)
     /* A service's log gets no lines while nothing is to be told. */
     if (!run->is_caught_up && (!has_outage || copied_count != run->shown_count))
         admin_progress_update(&run->progress, copied_count, copied_count + left_count);
-    else if (run->is_caught_up && cli_terminal_is_capable(stderr))
+    else if (run->is_caught_up && run->admin->host.on_progress != NULL)
         admin_progress_update(&run->progress, copied_count, 0);
     run->shown_count = copied_count;
 }
@@ -210,17 +209,18 @@ static int leases_await(struct mirror_run *run, struct mirror_picture *picture)
     char what[NAME_BYTES_MAX + 16];
 
     if (cursor != NULL)
-        tool_say("waiting for the lease of the previous mirror (%s) to end", cursor->runner.name);
+        admin_note(run->admin, "waiting for the lease of the previous mirror (%s) to end",
+            cursor->runner.name);
     for (; cursor != NULL && !run->is_interrupted; cursor = newest_lease(picture, &topic)) {
         if (cursor->silent_ms + LATE_REPORT_MS < asked_ms - began_ms) {
             (void)text_format(what, sizeof(what), "topic %.*s", MIRROR_TEXT(topic->name));
             (void)mirror_picture_explain_lease(cursor, &problem);
-            return mirror_problem_print(&problem, what);
+            return mirror_problem_fail(run->admin, &problem, what);
         }
         nap(run, LEASE_POLL_MS);
         asked_ms = now_ms(run);
         if (!mirror_picture_retake_target(picture, run->target, &problem))
-            return mirror_problem_print(&problem, "mirror run");
+            return mirror_problem_fail(run->admin, &problem, "mirror run");
     }
     return ADMIN_DONE;
 }
@@ -239,7 +239,7 @@ int mirror_run_begin(struct mirror_run *run)
             code = leases_await(run, picture);
         else if (problem.code != ADMIN_UNREACHABLE || run->is_interrupted ||
                  now_ms(run) + ROUND_MS >= run->began_ms + run->admin->timeout_ms)
-            code = mirror_problem_print(&problem, "mirror run");
+            code = mirror_problem_fail(run->admin, &problem, "mirror run");
         else {
             mirror_picture_free(picture, run->admin->mem);
             nap(run, ROUND_MS);
@@ -437,7 +437,7 @@ static int first_adopt(struct mirror_run *run)
 
     run->picture = NULL;
     if (!picture_adopt(run, picture, &problem))
-        return mirror_problem_print(&problem, "mirror run");
+        return mirror_problem_fail(run->admin, &problem, "mirror run");
     run->picture_ms = now_ms(run) + PICTURE_MS;
     run->target->patience_ms = u64_min(run->target->patience_ms, PATIENCE_MS);
     return MIRROR_GOES_ON;

@@ -2,8 +2,8 @@
  * does the rest in *rounds* of about a second: it looks at the source, creates topics and groups,
  * starts and stops flows, copies positions, and decides when the run is over.
  *
- * A run has no state that matters after its end, so it may be killed at any time. It prints what an
- * operator has to know on standard error, and each problem only once. */
+ * A run has no state that matters after its end, so it may be killed at any time. The session's
+ * host gets what an operator has to know as notes and warnings, and each problem only once. */
 #pragma once
 
 #include "tools/admin/admin_progress.h"
@@ -72,10 +72,12 @@ struct mirror_run {
     uint64_t shown_count; /* the messages that were copied by the last round */
 };
 
-/* Precondition: the inputs are set, and the rest is zero. */
-void mirror_run_init(struct mirror_run *run);
+/* `name` shows operators who has the leases, such as "host-1, pid 42".
+ * Precondition: the inputs are set, and the rest is zero. */
+void mirror_run_init(struct mirror_run *run, const char *name);
 /* Takes the first picture, and waits for the leases of a mirror that has died. It changes nothing.
- * These two return an enum admin_code; what is wrong was said. */
+ * These two return an enum admin_code. If that is only the code of a warning, admin->error is not
+ * set. */
 int mirror_run_begin(struct mirror_run *run);
 /* Copies until the run is caught up, is interrupted, or cannot go on. */
 int mirror_run_follow(struct mirror_run *run);

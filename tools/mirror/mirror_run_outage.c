@@ -5,7 +5,6 @@
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
-#include "tools/tidectl/tool.h"
 
 #define QUIET_MS 3000u /* a shorter outage, such as a failover, is not worth a line */
 
@@ -26,7 +25,7 @@ int mirror_run_failure(struct mirror_run *run, struct mirror_outage *outage,
     const struct mirror_problem *problem, uint64_t since_ms)
 {
     if (problem->code != ADMIN_UNREACHABLE)
-        return mirror_problem_print(problem, "mirror run");
+        return mirror_problem_fail(run->admin, problem, "mirror run");
     mirror_run_outage(run, outage, problem, since_ms);
     return MIRROR_GOES_ON;
 }
@@ -37,7 +36,8 @@ static int outage_judge(struct mirror_run *run, struct mirror_outage *outage, co
 
     if (!outage->is_present) {
         if (outage->is_said)
-            tool_say("the %s answers again after %" PRIu64 " s", side, lasted_ms / 1000);
+            admin_note(
+                run->admin, "the %s answers again after %" PRIu64 " s", side, lasted_ms / 1000);
         *outage = (struct mirror_outage){ 0 };
         return MIRROR_GOES_ON;
     }
@@ -46,13 +46,13 @@ static int outage_judge(struct mirror_run *run, struct mirror_outage *outage, co
         outage->problem.code = ADMIN_UNREACHABLE;
         return lasted_ms < run->admin->timeout_ms
                    ? MIRROR_GOES_ON
-                   : mirror_problem_print(&outage->problem, "mirror run");
+                   : mirror_problem_fail(run->admin, &outage->problem, "mirror run");
     }
     if (!outage->is_said && lasted_ms >= QUIET_MS) {
         char what[32];
 
         (void)text_format(what, sizeof(what), "waiting for the %s", side);
-        (void)mirror_problem_print(&outage->problem, what);
+        mirror_problem_warn(run->admin, &outage->problem, what);
         outage->is_said = true;
     }
     return MIRROR_GOES_ON;

@@ -13,7 +13,7 @@ void mirror_run_outage(struct mirror_run *run, struct mirror_outage *outage,
     const struct mirror_problem *problem, uint64_t since_ms);
 
 /* The same for the failure of a call. Returns MIRROR_GOES_ON if it is an outage. Any other failure
- * is printed, and its exit code is returned. */
+ * becomes the error, and its exit code is returned. */
 int mirror_run_failure(struct mirror_run *run, struct mirror_outage *outage,
     const struct mirror_problem *problem, uint64_t since_ms);
 /* Ends a round. Returns MIRROR_GOES_ON, or the exit code for an outage that has lasted too long. */

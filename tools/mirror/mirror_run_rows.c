@@ -3,7 +3,6 @@
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
-#include "tools/tidectl/tool.h"
 
 #define WHAT_BYTES (2 * NAME_BYTES_MAX)
 
@@ -53,7 +52,7 @@ static bool topic_create(struct mirror_run *run, const struct mirror_picture *pi
     if (!is_fine)
         mirror_copy_track_stop(&run->copy, track, problem);
     else if (run->picture != NULL && !has_messages)
-        tool_say("topic %s: copying begins", track->name);
+        admin_note(run->admin, "topic %s: copying begins", track->name);
     return true;
 }
 
@@ -165,7 +164,7 @@ static void topic_judge(
     if (track->is_held)
         mirror_copy_track_clear(&run->copy, track);
     else if (track->problem != NULL && (was_held || !is_refused))
-        tool_say("topic %s: copying goes on", track->name);
+        admin_note(run->admin, "topic %s: copying goes on", track->name);
     (void)text_format(what, sizeof(what), "topic %s", track->name);
     mirror_copy_tell(&run->copy, &track->problem, is_refused ? &problem : NULL, what);
 }

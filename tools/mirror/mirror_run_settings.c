@@ -1,25 +1,25 @@
 /* Takes over the source's settings until the switch. See mirror_run_private.h.
  *
  * An operator may also pause a group, or set write queues, delay levels or the pull limit, at the
- * target. So these four are copied only when they *change* at the source, and each copy is printed.
- * A run starts as if it had last seen the defaults, so a default at the source overwrites nothing.
+ * target. So these four are copied only when they *change* at the source, and each copy gets a
+ * note. A run starts as if it had last seen the defaults, so a default at the source overwrites
+ * nothing.
  *
  * A run that resumes a copy cannot know what changed while no mirror ran. It gives the mirrored
  * topics and groups the source's values once, or a standby might never be resumed. */
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
-#include "tools/tidectl/tool.h"
 
-/* Prints the outcome of a command. Returns false only for an outage, after which it is repeated. */
-static bool outcome_tell(bool is_done, const char *kind, struct bytes name, const char *change,
-    const struct mirror_problem *problem)
+/* Notes the outcome of a command. Returns false only for an outage, after which it is repeated. */
+static bool outcome_tell(struct admin *admin, bool is_done, const char *kind, struct bytes name,
+    const char *change, const struct mirror_problem *problem)
 {
     if (is_done)
-        tool_say("%s %.*s: %s, as at the source", kind, MIRROR_TEXT(name), change);
+        admin_note(admin, "%s %.*s: %s, as at the source", kind, MIRROR_TEXT(name), change);
     else if (problem->code != ADMIN_UNREACHABLE)
-        tool_say("%s %.*s: a setting of the source is not copied: %s", kind, MIRROR_TEXT(name),
-            problem->why);
+        admin_note(admin, "%s %.*s: a setting of the source is not copied: %s", kind,
+            MIRROR_TEXT(name), problem->why);
     return is_done || problem->code != ADMIN_UNREACHABLE;
 }
 
@@ -35,15 +35,16 @@ static bool levels_follow(struct mirror_run *run, const char *table, struct mirr
         return true;
     if (!mirror_target_allows_levels(target, table)) {
         if (!run->has_told_levels)
-            tool_say("instance %s: the source's delay levels %s are not copied until the instance "
-                     "has a longer --max-delay",
+            admin_note(run->admin,
+                "instance %s: the source's delay levels %s are not copied until the instance "
+                "has a longer --max-delay",
                 target->name, table);
         run->has_told_levels = true;
         return true;
     }
     (void)text_format(change, sizeof(change), "the delay levels are now %s", table);
     if (!bytes_equal_text(own.size_bytes > 0 ? own : BYTES_LITERAL(DELAY_LEVELS_DEFAULT), table) &&
-        !outcome_tell(mirror_target_tune(target, table, 0, problem), "instance",
+        !outcome_tell(run->admin, mirror_target_tune(target, table, 0, problem), "instance",
             bytes_from_text(target->name), change, problem))
         return false;
     (void)text_copy(run->delay_levels, sizeof(run->delay_levels), bytes_from_text(table));
@@ -61,7 +62,7 @@ static bool pull_limit_follow(
         return true;
     (void)text_format(change, sizeof(change), "a pull now has at most %u messages", count);
     if (count != meta_instance_pull_messages(mirror_target_instance(target)) &&
-        !outcome_tell(mirror_target_tune(target, "", count, problem), "instance",
+        !outcome_tell(run->admin, mirror_target_tune(target, "", count, problem), "instance",
             bytes_from_text(target->name), change, problem))
         return false;
     run->max_pull_messages = count;
@@ -85,8 +86,9 @@ static bool write_queues_follow(struct mirror_run *run, const struct mirror_pict
         topic->row->queue_count);
     if ((run->is_resuming || wanted != track->write_queue_count) &&
         wanted != topic->row->write_queue_count &&
-        !outcome_tell(mirror_target_set_write_queues(run->target, topic->row, count, problem),
-            "topic", topic->name, change, problem))
+        !outcome_tell(run->admin,
+            mirror_target_set_write_queues(run->target, topic->row, count, problem), "topic",
+            topic->name, change, problem))
         return false;
     track->write_queue_count = wanted;
     return true;
@@ -145,8 +147,8 @@ static bool pause_follow(struct mirror_run *run, struct mirror_picture *picture,
             !mirror_picture_ask_positions(picture, run->target, problem))
             return false;
         if (!has_moved(group) &&
-            !outcome_tell(mirror_target_group_put(run->target, &wanted, problem), "group",
-                wanted.name, wanted.is_paused ? "paused" : "resumed", problem))
+            !outcome_tell(run->admin, mirror_target_group_put(run->target, &wanted, problem),
+                "group", wanted.name, wanted.is_paused ? "paused" : "resumed", problem))
             return false;
     }
     subject->was_paused = wanted.is_paused;
@@ -201,7 +203,7 @@ bool mirror_run_settings_follow(
         return false;
     if (!mirror_target_has_settings(run->target)) {
         if (!run->has_told_format && mirror_picture_has_settings(picture)) {
-            tool_say("%s", MIRROR_PICTURE_FORMAT_TEXT);
+            admin_note(run->admin, "%s", MIRROR_PICTURE_FORMAT_TEXT);
             run->has_told_format = true;
         }
         return true;

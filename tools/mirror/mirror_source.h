@@ -11,7 +11,8 @@
 
 #define MIRROR_TEXT_BYTES 384
 
-/* What went wrong, and what the operator can do about it. */
+/* What went wrong, and what the operator can do about it. Unlike the session's one error, a problem
+ * is small and has no subject, because each read, topic and group can have its own. */
 struct mirror_problem {
     enum admin_code code; /* ADMIN_UNREACHABLE is the only one that a running mirror retries */
     char why[MIRROR_TEXT_BYTES];
@@ -194,8 +195,9 @@ struct mirror_apache_options {
     const char *name_servers; /* "host:port", several of them separated by ',' or ';' */
     const char *access_key, *secret_key;
     bool is_tls;
-    const char *tls_ca;   /* a file; NULL: the system's authorities */
-    const char *tls_name; /* the name that certificates must have; NULL: the dialled host */
+    const char *tls_ca;    /* a file; NULL: `system_ca` */
+    const char *system_ca; /* the file with the system's authorities */
+    const char *tls_name;  /* the name that certificates must have; NULL: the dialled host */
     const char *tls_cert, *tls_key; /* files, if the source wants a client certificate */
     bool is_tls_unverified;         /* for the self-signed certificates of RocketMQ's test mode */
 };

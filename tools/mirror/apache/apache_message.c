@@ -1,6 +1,6 @@
 /* See apache_message.h. The properties are first cleared of what Apache's broker has added or has
- * already acted on. The code that the gateway uses reads the rest, so a copied message is stored like
- * one that its producer had sent here. */
+ * already acted on. The code that the gateway uses reads the rest, so a copied message is stored
+ * like one that its producer had sent here. */
 #include "tools/mirror/apache/apache_message.h"
 
 #include <arpa/inet.h>

@@ -1,6 +1,4 @@
 /* Opens Apache RocketMQ as the source of a mirror: checks the options, and loads the keys. */
-#include <stdlib.h>
-
 #include "base/text.h"
 #include "net/hmac.h"
 #include "net/tls_context.h"
@@ -35,22 +33,6 @@ static bool name_servers_parse(
     return *count > 0 || apache_problem_set(problem, ADMIN_USAGE, hint, "--from is empty");
 }
 
-/* Returns the file with the system's authorities, or NULL. */
-static const char *system_ca_path(void)
-{
-    static const char *const paths[] = { "/etc/ssl/certs/ca-certificates.crt",
-        "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem" };
-    const char *chosen = getenv("SSL_CERT_FILE");
-
-    if (chosen != NULL && chosen[0] != '\0')
-        return chosen;
-    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
-        if (env_uv_store_exists(paths[i]))
-            return paths[i];
-    }
-    return NULL;
-}
-
 /* An empty file is refused, because an empty CA would turn the check of certificates off. */
 static bool pem_load(struct admin *admin, const char *path, const char *hint, struct bytes *out,
     struct mirror_problem *problem)
@@ -71,7 +53,7 @@ static bool pem_load(struct admin *admin, const char *path, const char *hint, st
 static bool tls_load(struct admin *admin, const struct mirror_apache_options *options,
     struct tls_context **out, struct mirror_problem *problem)
 {
-    const char *ca = options->tls_ca != NULL ? options->tls_ca : system_ca_path();
+    const char *ca = options->tls_ca != NULL ? options->tls_ca : options->system_ca;
     struct tls_context_options files = { 0 };
     char error[TLS_ERROR_BYTES];
 

@@ -2,8 +2,6 @@
 #include "tools/mirror/tests/fake_world.h"
 
 #include <criterion/criterion.h>
-#include <stdarg.h>
-#include <stdio.h>
 
 #include "base/text.h"
 
@@ -16,57 +14,31 @@ static struct env_timer tick_timer;
 static uint64_t run_began_ms;
 static bool is_woken;
 
-bool fake_tool_wait(struct admin *admin, uint64_t until_ns) __asm__("__wrap_admin_wait");
-void fake_tool_wake(struct admin *admin) __asm__("__wrap_admin_wake");
-void fake_tool_say(const char *format, ...) __asm__("__wrap_tool_say") PRINTF_LIKE(1, 2);
-int fake_tool_fail(enum admin_code code, const char *what, const char *hint, const char *why,
-    ...) __asm__("__wrap_tool_fail") PRINTF_LIKE(4, 5);
-
-static void on_wait_timer(UNUSED struct env_timer *timer)
+static void loop_run(UNUSED struct env *env)
 {
-    is_woken = true;
-}
-
-bool fake_tool_wait(UNUSED struct admin *admin, uint64_t until_ns)
-{
-    static struct env_timer timer;
-
     is_woken = false;
-    if (until_ns != 0)
-        env_timer_start(fake.env, &timer, until_ns, on_wait_timer);
     while (!is_woken)
         cr_assert(env_sim_step(fake.sim));
-    env_timer_stop(fake.env, &timer);
-    return until_ns == 0 || env_now_ns(fake.env) < until_ns;
 }
 
-void fake_tool_wake(UNUSED struct admin *admin)
+static void loop_stop(UNUSED struct env *env)
 {
     is_woken = true;
 }
 
-void fake_tool_say(const char *format, ...)
+static void on_note(const char *text)
 {
     size_t used_bytes = strlen(fake.said);
-    char line[2048];
-    va_list values;
 
-    va_start(values, format);
-    (void)vsnprintf(line, sizeof(line), format, values);
-    va_end(values);
-    (void)text_format(fake.said + used_bytes, sizeof(fake.said) - used_bytes, "%s\n", line);
+    (void)text_format(fake.said + used_bytes, sizeof(fake.said) - used_bytes, "%s\n", text);
 }
 
-int fake_tool_fail(enum admin_code code, const char *what, const char *hint, const char *why, ...)
+static void on_warning(const struct admin_error *error)
 {
-    char reason[1024];
-    va_list values;
+    char line[ADMIN_LINE_BYTES];
 
-    va_start(values, why);
-    (void)vsnprintf(reason, sizeof(reason), why, values);
-    va_end(values);
-    fake_tool_say("%s: %s (hint: %s)", what, reason, hint == NULL ? "none" : hint);
-    return (int)code;
+    admin_error_format(error, line);
+    on_note(line);
 }
 
 unsigned fake_said_count(const char *text)
@@ -88,7 +60,7 @@ void fake_sleep(uint64_t pause_ms)
     uint64_t until_ns = env_now_ns(fake.env) + pause_ms * 1000000u;
 
     while (env_now_ns(fake.env) < until_ns)
-        (void)fake_tool_wait(&fake.admin, until_ns);
+        (void)admin_wait(&fake.admin, until_ns);
 }
 
 void fake_begin(void)
@@ -98,7 +70,10 @@ void fake_begin(void)
     env_sim_options_default(&options, 49);
     fake.sim = env_sim_create(&options);
     fake.env = env_sim_node_start(env_sim_node_add(fake.sim, "mirror"));
-    fake.admin = (struct admin){ .env = fake.env, .mem = fake.env->mem, .timeout_ms = 10000 };
+    fake.admin = (struct admin){ .env = fake.env,
+        .mem = fake.env->mem,
+        .host = { loop_run, loop_stop, on_note, on_warning },
+        .timeout_ms = 10000 };
     fake_source_init();
     fake_target_init();
     fake_sleep(MIRROR_LEASE_MS); /* the times in the queues are 0 for "never" */
@@ -132,11 +107,12 @@ int fake_run(struct mirror_run options)
     fake.run = options;
     fake.run.source = &fake.source;
     fake.run.target = &fake.target;
-    mirror_run_init(&fake.run);
+    mirror_run_init(&fake.run, "here, pid 1");
     env_timer_after_ms(fake.env, &tick_timer, 0, on_tick);
     int code = mirror_run_begin(&fake.run);
     if (code == ADMIN_DONE)
         code = mirror_run_follow(&fake.run);
+    admin_warn(&fake.admin);
     env_timer_stop(fake.env, &tick_timer);
     mirror_run_deinit(&fake.run);
     fake.on_tick = NULL;

@@ -3,7 +3,7 @@
  * The source makes up its messages: a message's id names its queue and its offset. The target keeps
  * only cursors, but checks each appended message against the offset that it is stored at. So any
  * test fails if a message is skipped, doubled or reordered. The linker replaces the functions by
- * which the run waits, prints and reaches its target. */
+ * which the run reaches its target. */
 #pragma once
 
 #include "base/env_sim/env_sim.h"

@@ -7,7 +7,6 @@
 #include "base/checksum.h"
 #include "net/proto/mirror_timers.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
-#include "tools/tidectl/tool.h"
 
 #define SHARDS_AT_ONCE  8u /* of the source; this limits the memory of a step */
 #define SAVE_NS         (10000 * TIDEMQ_NS_PER_MS) /* a cursor without events moves so often */
@@ -379,7 +378,7 @@ static bool answer_copy(struct tidemq *source, struct admin_meta *target,
     tidemq_asks_destroy(source->admin->mem, copying.asks, timers->shard_count);
     timers->is_behind = timers->is_behind || copying.span.has_more != 0 || lost != NULL;
     if (is_fine && lost != NULL) {
-        tool_say(
+        admin_note(source->admin,
             "note: shard %u of the source no longer has the log that its delayed messages were "
             "copied from, so they are copied again",
             ask->shard);

@@ -8,7 +8,6 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
-#include "tools/tidectl/tool.h"
 
 #define CHANGES_MAX 8u /* in one step */
 #define RETRY_NS    (60000 * TIDEMQ_NS_PER_MS)
@@ -288,7 +287,7 @@ bool tidemq_users_copy(struct tidemq *source, struct admin_meta *target, bool *h
         const char *reason = end_reason(source, target);
 
         if (reason != NULL) {
-            tool_say("note: users and access rules are not copied: %s", reason);
+            admin_note(source->admin, "note: users and access rules are not copied: %s", reason);
             source->users->has_ended = true;
         } else if (!change_next(&copying, &change)) {
             break;

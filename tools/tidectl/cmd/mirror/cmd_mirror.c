@@ -1,26 +1,117 @@
-/* tidectl mirror: the table of its verbs. */
+/* tidectl mirror: its verbs. tools/mirror does their work. */
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
+
+#include <stdlib.h>
 
 #include "tools/tidectl/cmd/cmd.h"
 
+static const struct admin_flag plan_flags[] = { MIRROR_TOPIC_FLAG, MIRROR_FROM_FLAGS, { 0 } };
+static const struct admin_flag switch_flags[] = {
+    ADMIN_FLAG(BOOL, "all", "", "switch all mirrored topics of the instance"),
+    ADMIN_FLAG(BOOL, "source-gone", "",
+        "the source is lost: do without it, and report how far each queue was copied"),
+    ADMIN_FLAG(BOOL, "force", "", "switch even if it is not safe; asks for confirmation"),
+    MIRROR_FROM_FLAGS,
+    { 0 },
+};
+
+/* Returns the file with the system's authorities, or NULL. */
+static const char *system_ca_path(void)
+{
+    static const char *const paths[] = { "/etc/ssl/certs/ca-certificates.crt",
+        "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem" };
+    const char *chosen = getenv("SSL_CERT_FILE");
+
+    if (chosen != NULL && chosen[0] != '\0')
+        return chosen;
+    for (size_t i = 0; i < ARRAY_COUNT(paths); i++) {
+        if (env_uv_store_exists(paths[i]))
+            return paths[i];
+    }
+    return NULL;
+}
+
+struct mirror_from cmd_mirror_from(void)
+{
+    return (struct mirror_from){ .secret_key = getenv(MIRROR_FROM_SECRET_VARIABLE),
+        .system_ca = system_ca_path() };
+}
+
+static int plan(struct admin *admin, const struct admin_args *args)
+{
+    struct mirror_from from = cmd_mirror_from();
+    struct json_value *result = NULL;
+    int code = mirror_from_open(admin, args, true, &from);
+
+    if (code == ADMIN_DONE)
+        code = mirror_plan(admin, args, from.source, &result);
+    code = tool_print_result(admin, args, code, result, mirror_print_plan);
+    mirror_from_close(&from);
+    return code;
+}
+
+static int status(struct admin *admin, const struct admin_args *args)
+{
+    struct mirror_from from = cmd_mirror_from();
+    struct json_value *result = NULL;
+
+    if (admin_args_has(args, "ignore") && !admin_args_has(args, "drained"))
+        return tool_fail(ADMIN_USAGE, "--ignore", NULL, "it is valid only together with --drained");
+    if (admin_args_has(args, "drained") && !admin_args_has(args, "from"))
+        return tool_fail(ADMIN_USAGE, "--drained", "name the source with --from",
+            "it checks only a source that is Apache RocketMQ");
+    if (admin_args_has(args, "drained") &&
+        (admin_args_has(args, "topic") || admin_args_has(args, "verify")))
+        return tool_fail(ADMIN_USAGE, "--drained", "leave topics out with --ignore",
+            "it checks the whole source, and cannot be combined with --topic or --verify");
+    int code = mirror_from_open(admin, args, admin_args_has(args, "verify"), &from);
+
+    if (code == ADMIN_DONE)
+        code = mirror_status(admin, args, from.source, &result);
+    code = tool_print_result(admin, args, code, result, mirror_print_status);
+    mirror_from_close(&from);
+    return code;
+}
+
+static int confirm(const struct admin_args *args)
+{
+    return tool_confirm(args, "mirror switch",
+        "without --force, it says how to make the switch safe",
+        "consumers may miss messages, or get them twice or out of order",
+        "Consumers may miss messages, or get them twice or out of order. Switch anyway");
+}
+
+static int switch_topics(struct admin *admin, const struct admin_args *args)
+{
+    struct mirror_from from = cmd_mirror_from();
+    struct json_value *result = NULL;
+
+    if (admin_args_has(args, "all") == (args->word_count > 0))
+        return tool_fail(
+            ADMIN_USAGE, "mirror switch", admin->command->example, "give either topics or --all");
+    int code = mirror_from_open(admin, args, false, &from);
+
+    if (code == ADMIN_DONE)
+        code = mirror_switch(admin, args, from.source, confirm, &result);
+    code = tool_print_result(admin, args, code, result, mirror_print_switch);
+    mirror_from_close(&from);
+    return code;
+}
+
 const struct tool_command tool_cmd_mirror[] = {
-    TOOL_COMMAND(cmd_mirror_plan, "mirror", "plan", "--from NAMESRV [--topic PATTERN]",
+    TOOL_COMMAND(plan, "mirror", "plan", "--from NAMESRV [--topic PATTERN]",
         "Show what a mirror would copy from another cluster, and what it cannot",
-        "tidectl mirror plan --from namesrv-1:9876 --topic 'orders*'", cmd_mirror_plan_flags, 0, 0),
+        "tidectl mirror plan --from namesrv-1:9876 --topic 'orders*'", plan_flags, 0, 0),
     TOOL_COMMAND(cmd_mirror_run, "mirror", "run",
         "--from NAMESRV [--topic PATTERN] [--until-caught-up]",
         "Copy topics, groups, messages and positions from another cluster, and follow it",
         "tidectl mirror run --from namesrv-1:9876 --rate 50MiB", cmd_mirror_run_flags, 0, 0,
         .is_unlimited = true,
         .no_dry_run = "`tidectl mirror plan` shows what would be copied and changes nothing"),
-    TOOL_COMMAND(cmd_mirror_status, "mirror", "status", "[--from NAMESRV] [--verify | --drained]",
-        "Show what is left to copy for each topic, and where each group runs",
-        "tidectl mirror status --from namesrv-1:9876 --watch", cmd_mirror_status_flags, 0, 0,
-        .is_view = true),
-    TOOL_COMMAND(cmd_mirror_switch, "mirror", "switch",
+    { &mirror_status_command, .run = status },
+    TOOL_COMMAND(switch_topics, "mirror", "switch",
         "TOPIC... | --all [--from NAMESRV] [--source-gone]",
         "Open mirrored topics to producers, if that is safe",
-        "tidectl mirror switch orders --from namesrv-1:9876", cmd_mirror_switch_flags, 0,
-        ADMIN_WORDS_MAX),
+        "tidectl mirror switch orders --from namesrv-1:9876", switch_flags, 0, ADMIN_WORDS_MAX),
     { 0 },
 };

@@ -1,12 +1,18 @@
-/* The verbs of `tidectl mirror`. Each has a file of its own, with its flags. */
+/* What the files of `tidectl mirror` share. */
 #pragma once
 
-#include "tools/tidectl/cmd/mirror/mirror_from.h"
+#include "tools/mirror/verbs/mirror_verbs.h"
+#include "tools/tidectl/tool_print.h"
 
-extern const struct admin_flag cmd_mirror_plan_flags[], cmd_mirror_run_flags[],
-    cmd_mirror_status_flags[], cmd_mirror_switch_flags[];
+extern const struct admin_flag cmd_mirror_run_flags[];
 
-int cmd_mirror_plan(struct admin *admin, const struct admin_args *args);
+/* Returns a struct mirror_from with what this process has for a source. */
+struct mirror_from cmd_mirror_from(void);
 int cmd_mirror_run(struct admin *admin, const struct admin_args *args);
-int cmd_mirror_status(struct admin *admin, const struct admin_args *args);
-int cmd_mirror_switch(struct admin *admin, const struct admin_args *args);
+
+void mirror_print_plan(
+    struct admin *admin, const struct admin_args *args, const struct json_value *plan);
+void mirror_print_status(
+    struct admin *admin, const struct admin_args *args, const struct json_value *status);
+void mirror_print_switch(
+    struct admin *admin, const struct admin_args *args, const struct json_value *report);

@@ -1,5 +1,4 @@
 /* tidectl mirror run: its flags, its signals and its summary. mirror/mirror_run.h does the work. */
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -8,11 +7,10 @@
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run.h"
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
-#include "tools/tidectl/tool.h"
-#include "tools/tidectl/tool_print.h"
 
 /* After a signal, a call to a cluster that does not answer is not awaited for longer. */
-#define EXIT_MS 2000u
+#define EXIT_MS    2000u
+#define HOST_BYTES 40 /* leaves space for the process id in a runner's name */
 
 struct running {
     struct admin *admin;
@@ -34,19 +32,6 @@ const struct admin_flag cmd_mirror_run_flags[] = {
     MIRROR_FROM_FLAGS,
     { 0 },
 };
-
-static bool losses_have(const void *context, struct bytes topic)
-{
-    const struct admin_flag_value *patterns = (const struct admin_flag_value *)context;
-    char name[2 * NAME_BYTES_MAX];
-
-    (void)text_copy(name, sizeof(name), topic);
-    for (unsigned i = 0; i < patterns->list_count; i++) {
-        if (fnmatch(patterns->list[i], name, 0) == 0)
-            return true;
-    }
-    return false;
-}
 
 /* ---- the summary ----------------------------------------------------------------------------- */
 
@@ -134,6 +119,7 @@ static int summary_print(struct running *running, int code)
     const struct mirror_run *run = &running->run;
     struct totals totals = { 0 };
 
+    admin_warn(running->admin); /* the summary refers to the errors above it */
     if (code == ADMIN_DONE && run->is_until_caught_up && !run->is_caught_up)
         code = tool_fail(ADMIN_FAILED, "mirror run", "run the same command again to resume",
             "interrupted before the mirror had caught up");
@@ -215,20 +201,25 @@ int cmd_mirror_run(struct admin *admin, const struct admin_args *args)
 {
     struct running *running = (struct running *)mem_alloc(admin->mem, sizeof(*running));
     struct mirror_problem problem;
+    char host[NAME_BYTES_MAX + 1] = "", name[sizeof(running->run.copy.runner.name)];
+
+    (void)gethostname(host, sizeof(host) - 1);
+    (void)text_format(name, sizeof(name), "%.*s, pid %d", HOST_BYTES, host, getpid());
+    running->from = cmd_mirror_from();
     int code = mirror_from_open(admin, args, true, &running->from);
 
     if (code == ADMIN_DONE && !mirror_target_open(&running->target, admin->service, &problem))
-        code = mirror_problem_print(&problem, "mirror run");
+        code = mirror_problem_fail(admin, &problem, "mirror run");
     if (code == ADMIN_DONE) {
         running->admin = admin;
         running->run = (struct mirror_run){ .source = running->from.source,
             .source_cluster = running->from.cluster,
             .target = &running->target,
-            .selection = mirror_from_selection(args),
-            .losses = { losses_have, admin_args_value(args, "accept-loss") },
+            .selection = mirror_from_selection(args, "topic"),
+            .losses = mirror_from_selection(args, "accept-loss"),
             .bytes_per_s = admin_args_number(args, "rate", 0),
             .is_until_caught_up = admin_args_has(args, "until-caught-up") };
-        mirror_run_init(&running->run);
+        mirror_run_init(&running->run, name);
         env_uv_on_signal(admin->env, on_signal, running);
         code = work(running, args);
         env_uv_on_signal(admin->env, NULL, NULL);

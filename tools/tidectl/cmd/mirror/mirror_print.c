@@ -1,18 +1,20 @@
-/* Lines, cells and members of JSON; see mirror_print.h. */
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
-
+/* Shows the results of `mirror plan`, `status` and `switch` to people. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/text.h"
 #include "tools/admin/admin_text.h"
+#include "tools/mirror/verbs/mirror_result.h"
+#include "tools/tidectl/cmd/mirror/cmd_mirror.h"
+#include "tools/tidectl/cmd/tenants/cmd_group.h"
 
 #define NAMES_SHOWN 3u
 
-void mirror_print_line(const char *format, ...)
+/* Prints one line, which may quote text from a source and is therefore escaped. */
+PRINTF_LIKE(1, 2) static void line_print(const char *format, ...)
 {
-    char line[MIRROR_PRINT_LINE_BYTES], shown[MIRROR_PRINT_LINE_BYTES];
+    char line[MIRROR_RESULT_LINE_BYTES], shown[MIRROR_RESULT_LINE_BYTES];
     va_list values;
 
     va_start(values, format);
@@ -22,7 +24,7 @@ void mirror_print_line(const char *format, ...)
     printf("%s\n", shown);
 }
 
-void mirror_print_table(
+static void table_print(
     struct admin *admin, const struct tool_column *columns, const struct json_value *rows)
 {
     if (json_count(rows) == 0)
@@ -31,7 +33,8 @@ void mirror_print_table(
     tool_print_table(admin, columns, rows);
 }
 
-void mirror_print_problems(const struct json_value *rows, const char *kind)
+/* Prints "KIND NAME: WHY (hint: HINT)" for each row that has a member "why". */
+static void problems_print(const struct json_value *rows, const char *kind)
 {
     bool is_first = true;
 
@@ -44,13 +47,12 @@ void mirror_print_problems(const struct json_value *rows, const char *kind)
         if (is_first)
             printf("\n");
         is_first = false;
-        mirror_print_line("%s %s: %s%s%s%s", kind, json_get_text(row, kind, "?"), why,
+        line_print("%s %s: %s%s%s%s", kind, json_get_text(row, kind, "?"), why,
             hint != NULL ? " (hint: " : "", hint != NULL ? hint : "", hint != NULL ? ")" : "");
     }
 }
 
-void mirror_print_cell_names(
-    struct tool_table *table, const struct json_value *row, const char *key)
+static void cell_names(struct tool_table *table, const struct json_value *row, const char *key)
 {
     const struct json_value *names = json_get(row, key);
     char text[(NAMES_SHOWN + 1) * (NAME_BYTES_MAX + 2)] = "";
@@ -64,64 +66,285 @@ void mirror_print_cell_names(
     tool_table_cell(table, "%s", text);
 }
 
-const char *mirror_print_size(uint64_t size_bytes, char *out)
-{
-    static const char *const units[] = { "KiB", "MiB", "GiB", "TiB" };
-    unsigned unit = 0;
+/* ---- plan ------------------------------------------------------------------------------------ */
 
-    while (unit + 1 < ARRAY_COUNT(units) && size_bytes >> (10 * unit + 20) > 0)
-        unit++;
-    if (size_bytes < 1024)
-        (void)text_format(out, MIRROR_PRINT_SIZE_BYTES, "%" PRIu64 " B", size_bytes);
-    else
-        (void)text_format(out, MIRROR_PRINT_SIZE_BYTES, "%.1f %s",
-            (double)(size_bytes >> (10 * unit)) / 1024, units[unit]);
-    return out;
+void mirror_print_plan(
+    struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *plan)
+{
+    static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL },
+        { "ACTION", "action", NULL }, { "TYPE", "type", NULL }, { "QUEUES", "queues", NULL },
+        { "MESSAGES", "sourceMessages", NULL }, { "TO COPY", "messages", NULL },
+        { "SIZE TO COPY", "bytes", tool_cell_size }, { 0 } };
+    static const struct tool_column group_columns[] = { { "GROUP", "group", NULL },
+        { "ACTION", "action", NULL }, { "MEMBERS", "members", NULL }, { "LAG", "lag", NULL },
+        { "DEAD LETTERS", "deadLetters", NULL }, { "RETRIES", "retries", NULL },
+        { "TOPICS", "topics", cell_names }, { 0 } };
+    static const struct tool_column client_columns[] = { { "CLIENT", "clientId", NULL },
+        { "KIND", "kind", NULL }, { "GROUP", "group", NULL }, { "ADDRESS", "address", NULL },
+        { "LANGUAGE", "language", NULL }, { "VERSION", "version", NULL }, { 0 } };
+    const struct json_value *source = json_get(plan, "source"), *notes = json_get(plan, "notes");
+    uint64_t count = json_get_u64(plan, "messages", 0), refused = json_get_u64(plan, "refused", 0);
+    char size[MIRROR_RESULT_SIZE_BYTES];
+
+    line_print("mirror of %s (%s) into instance %s", json_get_text(source, "identity", "?"),
+        json_get_text(source, "version", "unknown version"), json_get_text(plan, "instance", ""));
+    table_print(admin, topic_columns, json_get(plan, "topics"));
+    table_print(admin, group_columns, json_get(plan, "groups"));
+    table_print(admin, client_columns, json_get(plan, "clients"));
+    if (json_count(json_get(plan, "clients")) == 0)
+        printf("\nThe source lists no connected client.\n");
+    problems_print(json_get(plan, "topics"), "topic");
+    problems_print(json_get(plan, "groups"), "group");
+    if (json_count(notes) > 0)
+        printf("\nBefore you begin:\n");
+    for (size_t i = 0; i < json_count(notes); i++)
+        line_print("- %s: %s", json_get_text(json_at(notes, i), "subject", "source"),
+            json_get_text(json_at(notes, i), "text", ""));
+    printf("\nThe mirror would copy %" PRIu64 " message%s, about %s. Nothing was changed.\n", count,
+        mirror_result_plural(count), mirror_result_size(json_get_u64(plan, "bytes", 0), size));
+    if (refused > 0)
+        printf("It would leave out the %" PRIu64 " refused %s above.\n", refused,
+            refused == 1 ? "entry" : "entries");
+    line_print("Next: %s", json_get_text(plan, "next", ""));
 }
 
-void mirror_print_put_count(
-    struct json_value *object, const char *key, uint64_t count, bool is_known)
-{
-    if (is_known)
-        json_put_u64(object, key, count);
-    else
-        json_put_text(object, key, NULL);
-}
+/* ---- status ---------------------------------------------------------------------------------- */
 
-void mirror_print_put_time(struct json_value *object, const char *key, uint64_t time_ms)
+/* A live topic has a range that is not copied yet in each queue, so those get one line together. */
+static void topic_explain(const struct json_value *topic)
 {
-    if (time_ms != 0)
-        api_json_put_time(object, key, time_ms);
-    else
-        json_put_text(object, key, NULL);
-}
+    const struct json_value *queues = json_get(topic, "queues");
+    const char *name = json_get_text(topic, "topic", "?");
+    uint64_t counts[ARRAY_COUNT(mirror_verify_reasons)] = { 0 };
 
-void mirror_print_put_problem(struct json_value *object, const struct mirror_problem *problem)
-{
-    mirror_print_put_name(object, "why", bytes_from_text(problem != NULL ? problem->why : ""));
-    mirror_print_put_name(object, "hint", bytes_from_text(problem != NULL ? problem->hint : ""));
-}
+    for (size_t i = 0; i < json_count(queues); i++) {
+        const struct json_value *queue = json_at(queues, i), *gaps = json_get(queue, "uncompared");
+        uint64_t number = json_get_u64(queue, "queue", 0);
 
-void mirror_print_put_name(struct json_value *object, const char *key, struct bytes name)
-{
-    char text[MIRROR_PRINT_LINE_BYTES], shown[MIRROR_PRINT_LINE_BYTES];
+        if (json_get_text(queue, "why", NULL) != NULL)
+            line_print(
+                "topic %s, queue %" PRIu64 ": %s", name, number, json_get_text(queue, "why", ""));
+        for (size_t k = 0; k < json_count(gaps); k++) {
+            const struct json_value *gap = json_at(gaps, k);
+            uint64_t first = json_get_u64(gap, "first", 0), end = json_get_u64(gap, "end", 0);
+            size_t reason = 0;
 
-    if (name.size_bytes == 0) {
-        json_put_text(object, key, NULL);
-    } else if (text_is_utf8(name)) {
-        json_put_bytes(object, key, name);
-    } else {
-        (void)text_copy(text, sizeof(text), name);
-        admin_text_escape(text, false, shown, sizeof(shown));
-        json_put_text(object, key, shown);
+            while (reason + 1 < ARRAY_COUNT(mirror_verify_reasons) &&
+                   strcmp(mirror_verify_reasons[reason][0], json_get_text(gap, "reason", "")) != 0)
+                reason++;
+            if (reason < MIRROR_COMPARE_ACCEPTED_LOSS)
+                counts[reason] += end - first;
+            else
+                line_print("topic %s, queue %" PRIu64 ": source offsets %" PRIu64 " to %" PRIu64
+                           " were not compared, because %s",
+                    name, number, first, end - 1, mirror_verify_reasons[reason][1]);
+        }
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(counts); i++) {
+        if (counts[i] > 0)
+            line_print("topic %s: %" PRIu64 " of its messages %s not compared, because %s", name,
+                counts[i], counts[i] == 1 ? "was" : "were", mirror_verify_reasons[i][1]);
     }
 }
 
-struct json_value *mirror_print_source(const struct mirror_catalog *catalog)
+static void verify_print(struct admin *admin, const struct json_value *verify)
 {
-    struct json_value *object = json_make_object();
+    static const struct tool_column columns[] = { { "VERIFIED TOPIC", "topic", NULL },
+        { "RESULT", "result", NULL }, { "COMPARED", "compared", NULL },
+        { "DIFFERENT", "different", NULL }, { "NOT COMPARED", "uncompared", NULL },
+        { "SOURCE CHECKSUM", "sourceChecksum", NULL },
+        { "TARGET CHECKSUM", "targetChecksum", NULL }, { 0 } };
+    const struct json_value *topics = json_get(verify, "topics");
+    uint64_t compared_count = json_get_u64(verify, "compared", 0);
+    uint64_t uncompared_count = json_get_u64(verify, "uncompared", 0);
 
-    mirror_print_put_name(object, "identity", catalog->identity);
-    mirror_print_put_name(object, "version", catalog->version);
-    return object;
+    table_print(admin, columns, topics);
+    printf("\n");
+    for (size_t i = 0; i < json_count(topics); i++)
+        topic_explain(json_at(topics, i));
+    if (json_get_u64(verify, "different", 0) > 0)
+        printf("The copy differs from the source. Check whether the source has lost messages or "
+               "was replaced.\nTo copy a topic again, delete it here and start the mirror.\n");
+    else
+        printf("%" PRIu64 " message%s compared, and none differs%s.%s\n", compared_count,
+            compared_count == 1 ? " was" : "s were",
+            json_get_bool(verify, "equal", false) ? "" : ", but the comparison is incomplete",
+            uncompared_count > 0 ? " -o json lists the offsets that were not compared." : "");
+}
+
+static void drained_print(const struct json_value *drained)
+{
+    const struct json_value *reasons = json_get(drained, "reasons");
+    const struct json_value *brokers = json_get(drained, "brokers");
+
+    for (size_t i = 0; i < json_count(reasons); i++) {
+        const struct json_value *reason = json_at(reasons, i);
+
+        line_print("- %s %s: %s%s", json_get_text(reason, "code", ""),
+            json_get_text(reason, "subject", ""), json_get_text(reason, "text", ""),
+            json_get_bool(reason, "ignored", false) ? " (ignored)" : "");
+    }
+    if (!json_get_bool(drained, "isDrained", false)) {
+        printf("The source is not drained. Do not switch it off.\n");
+        return;
+    }
+    printf("The source is drained. These brokers were checked, and can be switched off:\n");
+    for (size_t i = 0; i < json_count(brokers); i++)
+        line_print("  %s", json_at_text(brokers, i, "?"));
+    if (!json_get_bool(drained, "listsAllClients", false))
+        printf("They cannot list all clients. No message arrived for %u s, but check yourself that "
+               "no idle producer is left.\n",
+            MIRROR_DRAINED_LONG_WATCH_MS / 1000);
+}
+
+static void cell_side(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *side = json_get(row, key);
+    uint64_t copied_count = json_get_u64(side, "copied", 0);
+    uint64_t left_count = json_get_u64(side, "left", 0);
+    uint64_t skipped_count = json_get_u64(side, "skipped", 0);
+
+    if (copied_count + left_count + skipped_count == 0)
+        tool_table_cell(table, "-");
+    else
+        tool_table_cell(table, "%" PRIu64 " copied%s%.0" PRIu64 "%s%s%.0" PRIu64 "%s", copied_count,
+            left_count > 0 ? ", " : "", left_count, left_count > 0 ? " left" : "",
+            skipped_count > 0 ? ", " : "", skipped_count, skipped_count > 0 ? " lost" : "");
+}
+
+static bool has_row(const struct json_value *rows, const char *key, const char *value)
+{
+    for (size_t i = 0; i < json_count(rows); i++) {
+        if (strcmp(json_get_text(json_at(rows, i), key, ""), value) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void advice_print(const struct json_value *status, const char *words)
+{
+    const struct json_value *topics = json_get(status, "topics");
+    const struct json_value *groups = json_get(status, "groups");
+    uint64_t left_count = json_get_u64(status, "left", 0);
+    bool is_running = json_count(json_get(status, "runners")) > 0;
+
+    printf("\n");
+    if (left_count > 0)
+        printf(
+            "%" PRIu64 " message%s left to copy.\n", left_count, left_count == 1 ? " is" : "s are");
+    else if (json_is_nothing(json_get(status, "left")))
+        printf("It is not known what is left to copy.\n");
+    else if (json_get_bool(status, "caughtUp", false))
+        printf("Nothing is left to copy.\n");
+    else
+        printf("No message is known to be left, but not every topic has caught up.\n");
+    if (!is_running)
+        line_print("No mirror is running.%s%s",
+            words != NULL ? " To start one: tidectl mirror run" : "", words != NULL ? words : "");
+    else if (has_row(topics, "state", "stopped"))
+        printf("A mirror is running, but it does not copy the stopped topics. Its output says why, "
+               "unless its --topic leaves them out.\n");
+    if (has_row(groups, "state", "waiting"))
+        printf("Do not start a waiting group here yet: its last positions have not arrived.\n");
+    if (has_row(groups, "state", "at-source"))
+        printf("To move a group, stop it at the source, wait until it is ready, and start it "
+               "here.\n");
+    else if (words != NULL && has_row(topics, "state", "caught-up") &&
+             !has_row(groups, "state", "both"))
+        printf(
+            "No group runs at the source. `tidectl mirror switch` opens a topic to producers.\n");
+    if (words == NULL)
+        printf("This is what the target alone knows.%s\n",
+            json_is_nothing(json_get(status, "source"))
+                ? " Add the source's flags, such as --from, to see where each group runs."
+                : "");
+}
+
+static const char *source_name(const struct json_value *status)
+{
+    const struct json_value *topics = json_get(status, "topics");
+    const char *name = json_get_text(json_get(status, "source"), "identity", NULL);
+    const char *first = json_get_text(json_at(topics, 0), "source", "?");
+
+    for (size_t i = 1; name == NULL && i < json_count(topics); i++) {
+        if (strcmp(json_get_text(json_at(topics, i), "source", "?"), first) != 0)
+            name = "several sources";
+    }
+    return name != NULL ? name : first;
+}
+
+void mirror_print_status(
+    struct admin *admin, const struct admin_args *args, const struct json_value *status)
+{
+    static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL },
+        { "STATE", "state", NULL }, { "QUEUES", "queues", NULL }, { "COPIED", "copied", NULL },
+        { "LEFT", "left", NULL }, { "ACCEPTED LOSS", "skipped", tool_cell_limit },
+        { "LAG", "lagMs", cmd_group_cell_age }, { "LAST COPIED MESSAGE", "lastMessage", NULL },
+        { "RUNNER", "runner", NULL }, { 0 } };
+    static const struct tool_column group_columns[] = { { "GROUP", "group", NULL },
+        { "STATE", "state", NULL }, { "MEMBERS AT SOURCE", "sourceMembers", NULL },
+        { "MEMBERS HERE", "members", NULL }, { "DEAD LETTERS", "deadLetters", cell_side },
+        { "RETRIES", "retries", cell_side }, { "TOPICS", "topics", cell_names }, { 0 } };
+    static const struct tool_column alone_columns[] = { { "GROUP", "group", NULL },
+        { "DEAD LETTERS", "deadLetters", cell_side }, { "RETRIES", "retries", cell_side }, { 0 } };
+    const struct json_value *source = json_get(status, "source");
+    const struct json_value *topics = json_get(status, "topics");
+    const char *instance = json_get_text(status, "instance", "");
+    bool is_reachable = json_get_bool(source, "reachable", false);
+    char words[MIRROR_FROM_WORDS_BYTES];
+
+    if (admin_args_has(args, "drained")) {
+        drained_print(json_get(status, "drained"));
+        return;
+    }
+    if (json_count(topics) == 0) {
+        line_print(is_reachable ? "The source has no matching topic for instance %s."
+                                : "No matching topic of instance %s is mirrored.",
+            instance);
+        return;
+    }
+    line_print("mirror of %s into instance %s", source_name(status), instance);
+    table_print(admin, topic_columns, topics);
+    table_print(admin, is_reachable ? group_columns : alone_columns, json_get(status, "groups"));
+    problems_print(topics, "topic");
+    problems_print(json_get(status, "groups"), "group");
+    advice_print(status, is_reachable ? mirror_from_words(args, words) : NULL);
+    if (json_get(status, "verify") != NULL)
+        verify_print(admin, json_get(status, "verify"));
+}
+
+/* ---- switch ---------------------------------------------------------------------------------- */
+
+void mirror_print_switch(
+    struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *report)
+{
+    static const struct tool_column columns[] = { { "QUEUE", "queue", NULL },
+        { "SOURCE QUEUE", "sourceQueue", NULL }, { "LAST COPIED OFFSET", "lastOffset", NULL },
+        { "STORED AT THE SOURCE", "lastTime", NULL }, { "KNOWN TO BE LEFT", "left", NULL },
+        { "ACCEPTED LOSS", "skipped", tool_cell_limit }, { 0 } };
+    const struct json_value *topics = json_get(report, "topics"), *next = json_get(report, "next");
+    bool is_gone = json_get_bool(report, "sourceGone", false);
+
+    for (size_t i = 0; i < json_count(topics); i++) {
+        const struct json_value *topic = json_at(topics, i);
+        const char *name = json_get_text(topic, "topic", "?");
+        const char *outcome = json_get_text(topic, "outcome", "");
+
+        if (strcmp(outcome, "refused") == 0)
+            continue;
+        if (is_gone && i > 0)
+            printf("\n");
+        if (strcmp(outcome, "would-switch") == 0)
+            line_print("would be: topic %s switched", name);
+        else
+            line_print("topic %s %s", name,
+                strcmp(outcome, "unchanged") == 0 ? "unchanged: it was switched before"
+                                                  : "switched: it is open to producers");
+        if (is_gone)
+            tool_print_table(admin, columns, json_get(topic, "queues"));
+    }
+    if (json_count(next) > 0)
+        printf("\nNext:\n");
+    for (size_t i = 0; i < json_count(next); i++)
+        line_print("%zu. %s", i + 1, json_at_text(next, i, ""));
 }

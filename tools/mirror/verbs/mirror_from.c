@@ -1,13 +1,14 @@
 /* Turns the flags into a source and a selection of topics; see mirror_from.h. */
-#include "tools/tidectl/cmd/mirror/mirror_from.h"
+#include "tools/mirror/verbs/mirror_from.h"
 
 #include <fnmatch.h>
-#include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/tls_context.h"
+#include "tools/admin/admin_file.h"
 #include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/tool_commands.h"
+#include "tools/mirror/verbs/mirror_result.h"
 
 #define SECRET_BYTES 512
 
@@ -21,15 +22,21 @@ static bool is_tidemq(const struct admin_args *args)
     return admin_args_has(args, "from-context") || admin_args_has(args, "from-meta");
 }
 
-static int refuse(const char *flag, const char *hint, const char *why, const char *other)
+bool mirror_from_is_named(const struct admin_args *args)
+{
+    return admin_args_has(args, "from") || is_tidemq(args);
+}
+
+static int refuse(
+    struct admin *admin, const char *flag, const char *hint, const char *why, const char *other)
 {
     char what[32];
 
     (void)text_format(what, sizeof(what), "--%s", flag);
-    return tool_fail(ADMIN_USAGE, what, hint, "%s --%s", why, other);
+    return admin_fail(admin, ADMIN_USAGE, what, hint, "%s --%s", why, other);
 }
 
-static int check_flags(const struct admin_args *args)
+static int check_flags(struct admin *admin, const struct admin_args *args)
 {
     static const char *const excludes[][2] = { { "from", "from-context" }, { "from", "from-meta" },
         { "from-context", "from-meta" }, { "from-tls-unverified", "from-tls-ca" },
@@ -43,20 +50,21 @@ static int check_flags(const struct admin_args *args)
 
     for (const struct admin_flag *flag = from_flags; flag->kind != ADMIN_FLAG_END; flag++) {
         if (flag->kind == ADMIN_FLAG_TEXT && admin_args_text(args, flag->name, "-")[0] == 0)
-            return refuse(flag->name, "-h lists the flags", "the value is empty in", flag->name);
+            return refuse(
+                admin, flag->name, "-h lists the flags", "the value is empty in", flag->name);
     }
     for (size_t i = 0; i < ARRAY_COUNT(excludes); i++) {
         if (admin_args_has(args, excludes[i][0]) && admin_args_has(args, excludes[i][1]))
-            return refuse(
-                excludes[i][0], "remove one of them", "it cannot be combined with", excludes[i][1]);
+            return refuse(admin, excludes[i][0], "remove one of them", "it cannot be combined with",
+                excludes[i][1]);
     }
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
         if (admin_args_has(args, needs[i][0]) && !admin_args_has(args, needs[i][1]))
-            return refuse(
-                needs[i][0], "-h lists the flags", "it works only together with", needs[i][1]);
+            return refuse(admin, needs[i][0], "-h lists the flags", "it works only together with",
+                needs[i][1]);
     }
     if (admin_args_has(args, "from-instance") && !is_tidemq(args))
-        return refuse("from-instance", "only a TideMQ source has instances",
+        return refuse(admin, "from-instance", "only a TideMQ source has instances",
             "it works only together with --from-context or", "from-meta");
     return ADMIN_DONE;
 }
@@ -71,8 +79,8 @@ static int secret_load(struct admin *admin, const char *path, char *out)
     enum status status = admin_file_load(admin, path, &text, &text_bytes);
 
     if (status != STATUS_OK)
-        return tool_fail(
-            ADMIN_USAGE, "--from-secret-file", NULL, "%s: %s", path, status_text(status));
+        return admin_fail(
+            admin, ADMIN_USAGE, "--from-secret-file", NULL, "%s: %s", path, status_text(status));
     char *decoded = (char *)mem_alloc(admin->mem, TEXT_DECODED_BYTES(text_bytes));
     status = text_decode(bytes_make(text, text_bytes), decoded, &decoded_bytes);
     struct bytes secret = text_trim(bytes_make(decoded, status == STATUS_OK ? decoded_bytes : 0));
@@ -85,11 +93,13 @@ static int secret_load(struct admin *admin, const char *path, char *out)
     mem_free(admin->mem, text);
     if (is_good)
         return ADMIN_DONE;
-    return tool_fail(ADMIN_USAGE, "--from-secret-file", "the file must contain only the secret key",
-        "%s is not one line of 1 to %d characters", path, SECRET_BYTES - 1);
+    return admin_fail(admin, ADMIN_USAGE, "--from-secret-file",
+        "the file must contain only the secret key", "%s is not one line of 1 to %d characters",
+        path, SECRET_BYTES - 1);
 }
 
-/* *out lives as long as the process, because the source may borrow it. */
+/* Replaces *out with the content of --from-secret-file, if that is given. That memory is never
+ * freed, because the source may borrow it. */
 static int secret_find(struct admin *admin, const struct admin_args *args, const char **out)
 {
     if (admin_args_has(args, "from-secret-file")) {
@@ -98,10 +108,9 @@ static int secret_find(struct admin *admin, const struct admin_args *args, const
         *out = secret;
         return secret_load(admin, admin_args_text(args, "from-secret-file", ""), secret);
     }
-    *out = getenv(MIRROR_FROM_SECRET_VARIABLE);
     if (*out != NULL && **out != 0)
         return ADMIN_DONE;
-    return tool_fail(ADMIN_USAGE, "--from-access-key",
+    return admin_fail(admin, ADMIN_USAGE, "--from-access-key",
         "add --from-secret-file FILE, or set " MIRROR_FROM_SECRET_VARIABLE,
         "its secret key is missing");
 }
@@ -112,6 +121,8 @@ static int open_apache(struct admin *admin, const struct admin_args *args, struc
     struct mirror_apache_options options = {
         .name_servers = admin_args_text(args, "from", NULL),
         .access_key = admin_args_text(args, "from-access-key", NULL),
+        .secret_key = admin_args_has(args, "from-access-key") ? out->secret_key : NULL,
+        .system_ca = out->system_ca,
         .tls_ca = admin_args_text(args, "from-tls-ca", NULL),
         .tls_name = admin_args_text(args, "from-tls-name", NULL),
         .tls_cert = admin_args_text(args, "from-tls-cert", NULL),
@@ -123,7 +134,7 @@ static int open_apache(struct admin *admin, const struct admin_args *args, struc
                      options.tls_ca != NULL || options.tls_name != NULL || options.tls_cert != NULL;
     ADMIN_TRY(options.access_key != NULL ? secret_find(admin, args, &options.secret_key) : 0);
     out->source = mirror_apache_open(admin, &options, &problem);
-    return out->source != NULL ? ADMIN_DONE : mirror_problem_print(&problem, "--from");
+    return out->source != NULL ? ADMIN_DONE : mirror_problem_fail(admin, &problem, "--from");
 }
 
 /* admin_meta_open() reads the cluster's place from `admin`, and only during the call. */
@@ -138,7 +149,7 @@ static int open_cluster(struct admin *admin, const struct admin_args *args, stru
     int code = admin_meta_open(admin, out);
     admin->place = target;
     if (code != ADMIN_DONE)
-        tool_say("note: this is about the source, which %s",
+        admin_note(admin, "note: this is about the source, which %s",
             admin_args_has(args, "from-context") ? "--from-context names"
                                                  : "--from-meta and --from-keys name");
     return code;
@@ -163,12 +174,12 @@ static int open_tidemq(struct admin *admin, const struct admin_args *args, struc
     out->cluster = (struct admin_meta *)mem_alloc(admin->mem, sizeof(*out->cluster));
     ADMIN_TRY(open_cluster(admin, args, out->cluster));
     if (strcmp(instance, target) == 0 && is_same_cluster(out->cluster, admin->service))
-        return tool_fail(ADMIN_USAGE, flag,
+        return admin_fail(admin, ADMIN_USAGE, flag,
             "select the target with --context, or name another instance with --instance or "
             "--from-instance",
             "the source is the target itself: both are instance %s of the same cluster", instance);
     out->source = mirror_tidemq_open(out->cluster, instance, &problem);
-    return out->source != NULL ? ADMIN_DONE : mirror_problem_print(&problem, flag);
+    return out->source != NULL ? ADMIN_DONE : mirror_problem_fail(admin, &problem, flag);
 }
 
 /* Appends " --NAME VALUE", quoted for a shell if necessary. `value` may be NULL. */
@@ -193,43 +204,50 @@ static void words_add(char *words, const char *name, const char *value)
     (void)text_format(words + used, MIRROR_FROM_WORDS_BYTES - used, "%s", quote);
 }
 
-/* A suggested command must reach the same two clusters, so the target's place is repeated too. */
-static void words_collect(const struct admin_args *args, char *words)
+/* Appends the flag if the command has it and it is given. A switch has no text. */
+static void words_add_flag(char *words, const struct admin_args *args, const char *name)
 {
-    static const char *const places[] = { "context", "dir", "meta", "tls" };
+    unsigned index = admin_args_index(args, name);
 
-    for (const struct admin_flag *flag = from_flags; flag->kind != ADMIN_FLAG_END; flag++) {
-        if (admin_args_has(args, flag->name))
-            words_add(words, flag->name,
-                flag->kind == ADMIN_FLAG_BOOL ? NULL : admin_args_text(args, flag->name, ""));
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(places); i++) {
-        if (admin_args_has(args, places[i]))
-            words_add(words, places[i], admin_args_text(args, places[i], ""));
-    }
+    if (index == args->flag_count || !args->values[index].is_set)
+        return;
+    const struct admin_flag_value *value = &args->values[index];
+
+    for (unsigned i = 0; i < value->list_count; i++)
+        words_add(words, name, value->list[i]);
+    if (value->list_count == 0)
+        words_add(words, name, value->text);
+}
+
+/* A suggested command must reach the same two clusters, so the target's place is repeated too. */
+const char *mirror_from_words(const struct admin_args *args, char *words)
+{
+    static const char *const others[] = { "context", "dir", "meta", "tls", "topic" };
+
+    words[0] = 0;
+    for (const struct admin_flag *flag = from_flags; flag->kind != ADMIN_FLAG_END; flag++)
+        words_add_flag(words, args, flag->name);
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++)
+        words_add_flag(words, args, others[i]);
+    return words;
 }
 
 int mirror_from_open(
     struct admin *admin, const struct admin_args *args, bool needs_source, struct mirror_from *out)
 {
     char name[ADMIN_COMMAND_NAME_BYTES];
-    int code = check_flags(args);
 
-    *out = (struct mirror_from){ 0 };
+    ASSERT(out->source == NULL);
+    ADMIN_TRY(check_flags(admin, args));
     admin_command_name(admin->command, name);
-    if (code == ADMIN_DONE && needs_source && !admin_args_has(args, "from") && !is_tidemq(args))
-        code = tool_fail(ADMIN_USAGE, name,
+    if (needs_source && !mirror_from_is_named(args))
+        return admin_fail(admin, ADMIN_USAGE, name,
             "add --from NAMESRV for Apache RocketMQ, or --from-context NAME for TideMQ",
             "no source is named");
-    if (code == ADMIN_DONE && admin_args_has(args, "from"))
-        code = open_apache(admin, args, out);
-    if (code == ADMIN_DONE)
-        code = admin_kind_begin(admin, args, &target_kind);
-    if (code == ADMIN_DONE && is_tidemq(args))
-        code = open_tidemq(admin, args, out);
-    if (code == ADMIN_DONE && out->source != NULL)
-        words_collect(args, out->words);
-    return code;
+    if (admin_args_has(args, "from"))
+        ADMIN_TRY(open_apache(admin, args, out));
+    ADMIN_TRY(admin_kind_begin(admin, args, &target_kind));
+    return is_tidemq(args) ? open_tidemq(admin, args, out) : ADMIN_DONE;
 }
 
 void mirror_from_close(struct mirror_from *from)
@@ -243,7 +261,7 @@ void mirror_from_close(struct mirror_from *from)
 
 static bool matches(const char *pattern, struct bytes topic)
 {
-    char name[2 * NAME_BYTES_MAX];
+    char name[MIRROR_RESULT_LINE_BYTES];
 
     (void)text_copy(name, sizeof(name), topic);
     return fnmatch(pattern, name, 0) == 0;
@@ -260,19 +278,11 @@ static bool selection_has(const void *context, struct bytes topic)
     return false;
 }
 
-struct mirror_selection mirror_from_selection(const struct admin_args *args)
+struct mirror_selection mirror_from_selection(const struct admin_args *args, const char *flag)
 {
-    const struct admin_flag_value *patterns = admin_args_value(args, "topic");
+    const struct admin_flag_value *patterns = admin_args_value(args, flag);
 
     return (struct mirror_selection){ patterns->is_set ? selection_has : NULL, patterns };
-}
-
-void mirror_from_words_topics(const struct admin_args *args, char *words)
-{
-    const struct admin_flag_value *patterns = admin_args_value(args, "topic");
-
-    for (unsigned i = 0; i < patterns->list_count; i++)
-        words_add(words, "topic", patterns->list[i]);
 }
 
 const char *mirror_from_unmatched(

@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "base/base.h"
-#include "tools/tidectl/cmd/mirror/mirror_safety.h"
+#include "tools/mirror/core/mirror_safety.h"
 
 Test(mirror_safety, places_a_group_and_says_whether_it_prevents_a_switch)
 {

@@ -1,5 +1,5 @@
 /* Walks through both queues once; see mirror_compare.h. */
-#include "tools/tidectl/cmd/mirror/mirror_compare.h"
+#include "tools/mirror/core/mirror_compare.h"
 
 #define CHECKSUM_FACTOR UINT64_C(0x9e3779b97f4a7c15) /* odd, so that no digest is shifted out */
 

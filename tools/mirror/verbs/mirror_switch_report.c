@@ -1,14 +1,11 @@
-/* The output of `mirror switch`; see mirror_switch_report.h. */
-#include "tools/tidectl/cmd/mirror/mirror_switch_report.h"
-
+/* What `mirror switch` reports: how far each queue was copied, what the operator should know before
+ * the switch, and what to do next. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
-#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/mirror/verbs/mirror_verbs_private.h"
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
@@ -26,13 +23,13 @@ static struct json_value *queue_json(
     (void)text_format(
         name, sizeof(name), "%.*s%s%u", MIRROR_TEXT(broker), broker.size_bytes > 0 ? "/" : "", id);
     json_put_u64(object, "queue", number);
-    mirror_print_put_name(object, "sourceQueue", bytes_from_text(name));
-    mirror_print_put_count(object, "lastOffset", cursor->next - 1, cursor->copied_count > 0);
-    mirror_print_put_count(object, "nextOffset", cursor->next, lane != NULL);
-    mirror_print_put_time(object, "lastTime", cursor->last_time_ms);
-    mirror_print_put_count(object, "targetEnd", cursor->max_offset, lane != NULL);
+    mirror_result_put_name(object, "sourceQueue", bytes_from_text(name));
+    mirror_result_put_count(object, "lastOffset", cursor->next - 1, cursor->copied_count > 0);
+    mirror_result_put_count(object, "nextOffset", cursor->next, lane != NULL);
+    mirror_result_put_time(object, "lastTime", cursor->last_time_ms);
+    mirror_result_put_count(object, "targetEnd", cursor->max_offset, lane != NULL);
     /* A new owner of the shard has not heard where the source ended. */
-    mirror_print_put_count(object, "left", lane != NULL ? mirror_picture_left(lane) : 0,
+    mirror_result_put_count(object, "left", lane != NULL ? mirror_picture_left(lane) : 0,
         lane != NULL &&
             (lane->source != NULL || cursor->runner.id != 0 || cursor->source_end != 0));
     json_put_u64(object, "skipped", cursor->skipped_count);
@@ -57,7 +54,7 @@ struct json_value *mirror_switch_queues(const struct mirror_picture_topic *topic
 
 PRINTF_LIKE(2, 3) static void step_add(struct json_value *next, const char *format, ...)
 {
-    char text[MIRROR_PRINT_LINE_BYTES];
+    char text[MIRROR_RESULT_LINE_BYTES];
     va_list values;
 
     va_start(values, format);
@@ -113,9 +110,9 @@ struct json_value *mirror_switch_next(
     return next;
 }
 
-/* ---- for people ------------------------------------------------------------------------------ */
+/* ---- notes and warnings ---------------------------------------------------------------------- */
 
-void mirror_switch_print_notes(const struct mirror_catalog *catalog)
+static void source_tell(struct admin *admin, const struct mirror_catalog *catalog)
 {
     static const char *const codes[] = { "waiting_delayed", "open_transactions", "proxy_clients" };
 
@@ -124,14 +121,15 @@ void mirror_switch_print_notes(const struct mirror_catalog *catalog)
 
         for (size_t k = 0; k < ARRAY_COUNT(codes); k++) {
             if (strcmp(note->code, codes[k]) == 0)
-                tool_say("note: %.*s: %.*s", MIRROR_TEXT(note->subject), MIRROR_TEXT(note->text));
+                admin_note(
+                    admin, "note: %.*s: %.*s", MIRROR_TEXT(note->subject), MIRROR_TEXT(note->text));
         }
     }
 }
 
 /* The switch does not copy these settings, because an operator may have set either side on purpose,
  * for example to stop the source's consumers permanently. */
-void mirror_switch_print_settings(const struct mirror_picture *picture)
+static void settings_tell(struct admin *admin, const struct mirror_picture *picture)
 {
     if (picture->source == NULL)
         return;
@@ -140,12 +138,14 @@ void mirror_switch_print_settings(const struct mirror_picture *picture)
         bool is_paused_there = group->source->settings.is_paused;
 
         if (group->row != NULL ? group->row->is_paused : is_paused_there)
-            tool_say("note: group %.*s is paused here%s: it gets no messages until `tidectl group "
-                     "resume`",
+            admin_note(admin,
+                "note: group %.*s is paused here%s: it gets no messages until `tidectl group "
+                "resume`",
                 MIRROR_TEXT(group->source->name), is_paused_there ? "" : ", but not at the source");
         else if (is_paused_there)
-            tool_say("note: group %.*s is paused at the source, but not here: `tidectl group "
-                     "pause` pauses it",
+            admin_note(admin,
+                "note: group %.*s is paused at the source, but not here: `tidectl group "
+                "pause` pauses it",
                 MIRROR_TEXT(group->source->name));
     }
     for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
@@ -153,17 +153,20 @@ void mirror_switch_print_settings(const struct mirror_picture *picture)
 
         if (topic->row != NULL && topic->row->mirror == META_MIRROR_FOLLOWING &&
             topic->row->write_queue_count != topic->source->settings.write_queue_count)
-            tool_say(
+            admin_note(admin,
                 "note: topic %.*s has other write queues here than at the source: `tidectl topic "
                 "update --write-queues` changes them",
                 MIRROR_TEXT(topic->name));
     }
 }
 
-void mirror_switch_print_reasons(const struct json_value *topics, bool is_forced)
+void mirror_switch_tell(struct admin *admin, const struct mirror_picture *picture,
+    const struct json_value *topics, bool is_forced)
 {
     char what[NAME_BYTES_MAX + 8];
 
+    source_tell(admin, &picture->catalog);
+    settings_tell(admin, picture);
     for (size_t i = 0; i < json_count(topics); i++) {
         const struct json_value *topic = json_at(topics, i), *reasons = json_get(topic, "reasons");
 
@@ -172,43 +175,11 @@ void mirror_switch_print_reasons(const struct json_value *topics, bool is_forced
             const char *text = json_get_text(json_at(reasons, k), "text", "");
 
             if (is_forced)
-                tool_say("note: %s: %s", what, text);
+                admin_note(admin, "note: %s: %s", what, text);
             else
-                (void)tool_fail(ADMIN_CONFLICT, what,
+                (void)admin_fail(admin, ADMIN_CONFLICT, what,
                     json_get_text(json_at(reasons, k), "hint", NULL), "%s", text);
         }
     }
-}
-
-void mirror_switch_print(struct admin *admin, const struct json_value *report)
-{
-    static const struct tool_column columns[] = { { "QUEUE", "queue", NULL },
-        { "SOURCE QUEUE", "sourceQueue", NULL }, { "LAST COPIED OFFSET", "lastOffset", NULL },
-        { "STORED AT THE SOURCE", "lastTime", NULL }, { "KNOWN TO BE LEFT", "left", NULL },
-        { "ACCEPTED LOSS", "skipped", tool_cell_limit }, { 0 } };
-    const struct json_value *topics = json_get(report, "topics"), *next = json_get(report, "next");
-    bool is_gone = json_get_bool(report, "sourceGone", false);
-
-    for (size_t i = 0; i < json_count(topics); i++) {
-        const struct json_value *topic = json_at(topics, i);
-        const char *name = json_get_text(topic, "topic", "?");
-        const char *outcome = json_get_text(topic, "outcome", "");
-
-        if (strcmp(outcome, "refused") == 0)
-            continue;
-        if (is_gone && i > 0)
-            printf("\n");
-        if (strcmp(outcome, "would-switch") == 0)
-            mirror_print_line("would be: topic %s switched", name);
-        else
-            mirror_print_line("topic %s %s", name,
-                strcmp(outcome, "unchanged") == 0 ? "unchanged: it was switched before"
-                                                  : "switched: it is open to producers");
-        if (is_gone)
-            tool_print_table(admin, columns, json_get(topic, "queues"));
-    }
-    if (json_count(next) > 0)
-        printf("\nNext:\n");
-    for (size_t i = 0; i < json_count(next); i++)
-        mirror_print_line("%zu. %s", i + 1, json_at_text(next, i, ""));
+    admin_warn(admin);
 }

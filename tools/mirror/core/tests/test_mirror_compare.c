@@ -2,7 +2,7 @@
  * dot is a message that has expired. Reads are short, and have different lengths on each side. */
 #include <criterion/criterion.h>
 
-#include "tools/tidectl/cmd/mirror/mirror_compare.h"
+#include "tools/mirror/core/mirror_compare.h"
 
 static uint32_t queue_read(const char *queue, uint64_t offset, uint32_t count_max, uint64_t *out)
 {

@@ -1,5 +1,5 @@
 /* Makes a source's asynchronous read a step of a command; see mirror_digests.h. */
-#include "tools/tidectl/cmd/mirror/mirror_digests.h"
+#include "tools/mirror/verbs/mirror_digests.h"
 
 #include <inttypes.h>
 

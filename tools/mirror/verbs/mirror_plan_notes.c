@@ -1,6 +1,5 @@
-/* Adds the target's side to the notes of the source; see mirror_plan_notes.h. */
-#include "tools/tidectl/cmd/mirror/mirror_plan_notes.h"
-
+/* Finds what `mirror plan` has to warn of: all that is not carried over, and the target's limits
+ * that are too small for the source. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -9,10 +8,8 @@
 #include "base/text.h"
 #include "meta/state/rules/row_rule.h"
 #include "tools/admin/tenants/row_settings.h"
-#include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/mirror/mirror_digests.h"
-#include "tools/tidectl/cmd/mirror/mirror_from.h"
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
+#include "tools/mirror/verbs/mirror_digests.h"
+#include "tools/mirror/verbs/mirror_verbs_private.h"
 
 #define AGE_SAMPLES_MAX 16u /* topics whose oldest message is read */
 #define MINUTE_MS       UINT64_C(60000)
@@ -23,18 +20,18 @@ PRINTF_LIKE(5, 6)
 static void note_add(struct json_value *notes, const char *code, const char *kind,
     struct bytes name, const char *format, ...)
 {
-    char text[MIRROR_PRINT_LINE_BYTES];
+    char text[MIRROR_RESULT_LINE_BYTES];
     struct json_value *note = json_make_object();
     va_list values;
 
     json_put_text(note, "code", code);
     (void)text_format(text, sizeof(text), "%s%s%.*s", kind,
         kind[0] != 0 && name.size_bytes > 0 ? " " : "", MIRROR_TEXT(name));
-    mirror_print_put_name(note, "subject", bytes_from_text(text));
+    mirror_result_put_name(note, "subject", bytes_from_text(text));
     va_start(values, format);
     (void)vsnprintf(text, sizeof(text), format, values);
     va_end(values);
-    mirror_print_put_name(note, "text", bytes_from_text(text));
+    mirror_result_put_name(note, "text", bytes_from_text(text));
     json_append(notes, note);
 }
 
@@ -203,7 +200,7 @@ static void retention_note(
 static void storage_note(struct json_value *notes, struct admin_meta *meta, uint64_t size_bytes)
 {
     const struct meta_instance *instance = &meta->instance;
-    char needs[MIRROR_PRINT_SIZE_BYTES], has[MIRROR_PRINT_SIZE_BYTES];
+    char needs[MIRROR_RESULT_SIZE_BYTES], has[MIRROR_RESULT_SIZE_BYTES];
     uint64_t stored_bytes = 0, limit_bytes = 0;
     struct admin_answer answer;
 
@@ -219,7 +216,7 @@ static void storage_note(struct json_value *notes, struct admin_meta *meta, uint
             "About %s are to be copied, before compression, but its storage limit leaves only %s. "
             "The mirror waits at that limit. Raise it with `tidectl instance update %.*s "
             "--max-storage SIZE`.",
-            mirror_print_size(size_bytes, needs), mirror_print_size(free_bytes, has),
+            mirror_result_size(size_bytes, needs), mirror_result_size(free_bytes, has),
             MIRROR_TEXT(instance->name));
 }
 

@@ -1,5 +1,5 @@
 /* Adds up lanes and positions; see mirror_summary.h. */
-#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/mirror/verbs/mirror_summary.h"
 
 #include <inttypes.h>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "tools/mirror/mirror_picture.h"
-#include "tools/tidectl/cmd/mirror/mirror_safety.h"
+#include "tools/mirror/core/mirror_safety.h"
 
 /* The sum of some lanes. It starts as zeroes. */
 struct mirror_summary {

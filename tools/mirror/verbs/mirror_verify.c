@@ -1,25 +1,20 @@
-/* Compares one queue after the other, and holds one read of each side in memory. The cursors of the
- * picture fix the range, so the mirror and producers may go on meanwhile. See mirror_verify.h. */
-#include "tools/tidectl/cmd/mirror/mirror_verify.h"
-
+/* `mirror status --verify`: reads the topics and dead letters on both sides, and compares them. It
+ * takes one queue after the other, and holds one read of each side in memory. The cursors of the
+ * picture fix the range, so the mirror and producers may go on meanwhile. */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "base/text.h"
 #include "tools/admin/admin_limit.h"
 #include "tools/admin/admin_progress.h"
-#include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/mirror/mirror_compare.h"
-#include "tools/tidectl/cmd/mirror/mirror_digests.h"
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
-#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/mirror/verbs/mirror_verbs_private.h"
+#include "tools/mirror/verbs/mirror_digests.h"
 
 #define RETRY_MS 250u
 
 enum result { RESULT_EQUAL, RESULT_INCOMPLETE, RESULT_DIFFERENT }; /* the worse one is greater */
 static const char *const result_names[] = { "equal", "incomplete", "different" };
 
-static const char *const reasons[][2] = {
+const char *const mirror_verify_reasons[][2] = {
     [MIRROR_COMPARE_EXPIRED_AT_SOURCE] = { "expired_at_source", "the source no longer has them" },
     [MIRROR_COMPARE_EXPIRED_HERE] = { "expired_here", "they have expired here" },
     [MIRROR_COMPARE_NOT_COPIED] = { "not_copied", "they are not copied yet" },
@@ -133,7 +128,7 @@ static struct json_value *gaps_json(const struct mirror_compare *compare, struct
 
         json_put_u64(gap, "first", compare->gaps[i].first);
         json_put_u64(gap, "end", compare->gaps[i].end);
-        json_put_text(gap, "reason", reasons[compare->gaps[i].reason][0]);
+        json_put_text(gap, "reason", mirror_verify_reasons[compare->gaps[i].reason][0]);
         json_append(gaps, gap);
         total->uncompared_count += compare->gaps[i].end - compare->gaps[i].first;
     }
@@ -223,9 +218,9 @@ static struct json_value *lane_verify(struct verifying *verifying,
     total_put(object, &total);
     json_put_u64(object, "first", compare.first);
     json_put_u64(object, "end", compare.source_offset);
-    mirror_print_put_count(
+    mirror_result_put_count(
         object, "firstDifference", compare.difference_offset, total.result == RESULT_DIFFERENT);
-    mirror_print_put_name(object, "why", bytes_from_text(problem.why));
+    mirror_result_put_name(object, "why", bytes_from_text(problem.why));
     json_put(object, "uncompared", gaps_json(&compare, &total));
     total_add(sum, &total);
     return object;
@@ -280,7 +275,7 @@ static struct json_value *topic_verify(
     if (total.result == RESULT_EQUAL && total.compared_count == 0 &&
         (total.uncompared_count > 0 || mirror_summary_of_topic(topic).begun_count == 0))
         total.result = RESULT_INCOMPLETE;
-    mirror_print_put_name(object, "topic", topic->name);
+    mirror_result_put_name(object, "topic", topic->name);
     total_put(object, &total);
     json_put_u64(object, "uncompared", total.uncompared_count);
     json_put(object, "queues", queues);
@@ -329,7 +324,7 @@ int mirror_verify_run(
     struct mirror_source *copy = mirror_tidemq_open(target->meta, target->name, &problem);
 
     if (copy == NULL)
-        return mirror_problem_print(&problem, "--verify");
+        return mirror_problem_fail(admin, &problem, "--verify");
     struct verifying *verifying = (struct verifying *)mem_alloc(admin->mem, sizeof(*verifying));
     verifying->admin = verifying->there.admin = verifying->here.admin = admin;
     verifying->there.source = source;
@@ -338,73 +333,9 @@ int mirror_verify_run(
     bool is_ready = copy->ops->catalog(copy, &all, &verifying->copy, &problem) &&
                     source->ops->look(source, &picture->catalog, &problem);
     int code = is_ready ? topics_verify(verifying, picture, status)
-                        : mirror_problem_print(&problem, "--verify");
+                        : mirror_problem_fail(admin, &problem, "--verify");
     copy->ops->close(copy);
     arena_deinit(&verifying->copy.arena);
     mem_free(admin->mem, verifying);
     return code;
-}
-
-/* ---- for people ------------------------------------------------------------------------------ */
-
-/* A live topic has a range that is not copied yet in each queue, so those get one line together. */
-static void topic_explain(const struct json_value *topic)
-{
-    const struct json_value *queues = json_get(topic, "queues");
-    const char *name = json_get_text(topic, "topic", "?");
-    uint64_t counts[ARRAY_COUNT(reasons)] = { 0 };
-
-    for (size_t i = 0; i < json_count(queues); i++) {
-        const struct json_value *queue = json_at(queues, i), *gaps = json_get(queue, "uncompared");
-        uint64_t number = json_get_u64(queue, "queue", 0);
-
-        if (json_get_text(queue, "why", NULL) != NULL)
-            mirror_print_line(
-                "topic %s, queue %" PRIu64 ": %s", name, number, json_get_text(queue, "why", ""));
-        for (size_t k = 0; k < json_count(gaps); k++) {
-            const struct json_value *gap = json_at(gaps, k);
-            uint64_t first = json_get_u64(gap, "first", 0), end = json_get_u64(gap, "end", 0);
-            size_t reason = 0;
-
-            while (reason + 1 < ARRAY_COUNT(reasons) &&
-                   strcmp(reasons[reason][0], json_get_text(gap, "reason", "")) != 0)
-                reason++;
-            if (reason < MIRROR_COMPARE_ACCEPTED_LOSS)
-                counts[reason] += end - first;
-            else
-                mirror_print_line("topic %s, queue %" PRIu64 ": source offsets %" PRIu64
-                                  " to %" PRIu64 " were not compared, because %s",
-                    name, number, first, end - 1, reasons[reason][1]);
-        }
-    }
-    for (size_t i = 0; i < ARRAY_COUNT(counts); i++) {
-        if (counts[i] > 0)
-            mirror_print_line("topic %s: %" PRIu64 " of its messages %s not compared, because %s",
-                name, counts[i], counts[i] == 1 ? "was" : "were", reasons[i][1]);
-    }
-}
-
-void mirror_verify_print(struct admin *admin, const struct json_value *verify)
-{
-    static const struct tool_column columns[] = { { "VERIFIED TOPIC", "topic", NULL },
-        { "RESULT", "result", NULL }, { "COMPARED", "compared", NULL },
-        { "DIFFERENT", "different", NULL }, { "NOT COMPARED", "uncompared", NULL },
-        { "SOURCE CHECKSUM", "sourceChecksum", NULL },
-        { "TARGET CHECKSUM", "targetChecksum", NULL }, { 0 } };
-    const struct json_value *topics = json_get(verify, "topics");
-    uint64_t compared_count = json_get_u64(verify, "compared", 0);
-    uint64_t uncompared_count = json_get_u64(verify, "uncompared", 0);
-
-    mirror_print_table(admin, columns, topics);
-    printf("\n");
-    for (size_t i = 0; i < json_count(topics); i++)
-        topic_explain(json_at(topics, i));
-    if (json_get_u64(verify, "different", 0) > 0)
-        printf("The copy differs from the source. Check whether the source has lost messages or "
-               "was replaced.\nTo copy a topic again, delete it here and start the mirror.\n");
-    else
-        printf("%" PRIu64 " message%s compared, and none differs%s.%s\n", compared_count,
-            compared_count == 1 ? " was" : "s were",
-            json_get_bool(verify, "equal", false) ? "" : ", but the comparison is incomplete",
-            uncompared_count > 0 ? " -o json lists the offsets that were not compared." : "");
 }

@@ -1,5 +1,5 @@
 /* The rules of a cut-over; see mirror_safety.h. */
-#include "tools/tidectl/cmd/mirror/mirror_safety.h"
+#include "tools/mirror/core/mirror_safety.h"
 
 enum mirror_safety_place mirror_safety_place_of(const struct mirror_safety_group *group)
 {

@@ -1,14 +1,9 @@
-/* tidectl mirror status: what is left for each topic and group. Without the source it needs only
+/* `mirror status`: what is left for each topic and group. Without the source it needs only
  * one question to each shard, so that the console can ask for it often. */
-#include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/mirror/cmd_mirror.h"
-#include "tools/tidectl/cmd/mirror/mirror_drained.h"
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
-#include "tools/tidectl/cmd/mirror/mirror_status_print.h"
-#include "tools/tidectl/cmd/mirror/mirror_summary.h"
-#include "tools/tidectl/cmd/mirror/mirror_verify.h"
+#include "base/assert.h"
+#include "tools/mirror/verbs/mirror_verbs_private.h"
 
-const struct admin_flag cmd_mirror_status_flags[] = {
+static const struct admin_flag flags[] = {
     MIRROR_TOPIC_FLAG,
     ADMIN_FLAG(BOOL, "verify", "",
         "read all messages on both sides, and compare their counts and checksums"),
@@ -71,18 +66,18 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
     bool knows_lag = sum.begun_count > 0 && (mark != META_MIRROR_SWITCHED || sum.leased_count > 0);
     struct json_value *object = json_make_object();
 
-    mirror_print_put_name(object, "topic", topic->name);
+    mirror_result_put_name(object, "topic", topic->name);
     json_put_text(object, "state", topic_state(topic, &sum, problem == NULL));
     json_put_text(object, "mirror", marks[mark]);
-    mirror_print_put_name(object, "source", row != NULL ? row->mirror_source : BYTES_NONE);
+    mirror_result_put_name(object, "source", row != NULL ? row->mirror_source : BYTES_NONE);
     json_put_u64(object, "queues", mark != 0 ? row->queue_count : sum.lane_count);
-    mirror_print_put_count(object, "copied", sum.copied_count, sum.lane_count > 0);
-    mirror_print_put_count(object, "left", sum.left_count, knows_left);
-    mirror_print_put_count(object, "skipped", sum.skipped_count, sum.lane_count > 0);
-    mirror_print_put_count(object, "lagMs", sum.lag_ms, knows_lag);
+    mirror_result_put_count(object, "copied", sum.copied_count, sum.lane_count > 0);
+    mirror_result_put_count(object, "left", sum.left_count, knows_left);
+    mirror_result_put_count(object, "skipped", sum.skipped_count, sum.lane_count > 0);
+    mirror_result_put_count(object, "lagMs", sum.lag_ms, knows_lag);
     json_put_text(object, "runner", sum.runner);
-    mirror_print_put_time(object, "lastMessage", sum.last_time_ms);
-    mirror_print_put_problem(object, problem);
+    mirror_result_put_time(object, "lastMessage", sum.last_time_ms);
+    mirror_result_put_problem(object, problem);
     json_append(report->topics, object);
     runner_add(report, sum.runner);
     report->left_count += sum.left_count;
@@ -110,7 +105,7 @@ static struct json_value *side_json(struct status_report *report,
     struct json_value *object = json_make_object();
 
     json_put_u64(object, "copied", sum.copied_count);
-    mirror_print_put_count(object, "left", sum.left_count, sum.unknown_count == 0);
+    mirror_result_put_count(object, "left", sum.left_count, sum.unknown_count == 0);
     json_put_u64(object, "skipped", sum.skipped_count);
     /* Retries whose copy has not begun still belong to the group at the source. */
     if (kind == MIRROR_DEAD || sum.begun_count > 0) {
@@ -172,17 +167,17 @@ static int group_add(struct status_report *report, struct admin_meta *meta,
         code = mirror_summary_members(meta, group->row, &facts.target_member_count, NULL);
     else
         facts.behind_count++; /* the group itself is still to be copied */
-    mirror_print_put_name(object, "group", name);
+    mirror_result_put_name(object, "group", name);
     json_put_text(object, "state",
         group != NULL ? mirror_safety_place_name(mirror_safety_place_of(&facts)) : NULL);
     json_put(object, "topics",
         group != NULL ? mirror_summary_topics(picture, group->source) : json_make_array());
-    mirror_print_put_count(object, "sourceMembers", facts.source_member_count, group != NULL);
-    mirror_print_put_count(object, "members", facts.target_member_count, group != NULL);
+    mirror_result_put_count(object, "sourceMembers", facts.source_member_count, group != NULL);
+    mirror_result_put_count(object, "members", facts.target_member_count, group != NULL);
     json_put(object, "deadLetters", side_json(report, picture, name, MIRROR_DEAD));
     json_put(object, "retries", side_json(report, picture, name, MIRROR_RETRY));
     bool is_fine = group == NULL || group_check(picture, group, &facts, &problem);
-    mirror_print_put_problem(object, is_fine ? NULL : &problem);
+    mirror_result_put_problem(object, is_fine ? NULL : &problem);
     json_append(report->groups, object);
     return code;
 }
@@ -217,10 +212,10 @@ static int picture_add(
 /* Returns true if the rows are all that is needed, and adds them then. A question would wake the
  * instance, which neither an instance without mirrors nor the console's refresh should do. */
 static bool rows_suffice(struct status_report *report, const struct admin_meta *meta,
-    const struct mirror_selection *selection)
+    const struct mirror_selection *selection, bool may_wake)
 {
     const struct meta_row **rows = admin_kind_sorted(meta, META_TABLE_TOPIC, NULL);
-    bool is_spared = meta->instance.is_asleep && meta->admin->answer != NULL, has_mirror = false;
+    bool is_spared = meta->instance.is_asleep && !may_wake, has_mirror = false;
 
     for (size_t i = 0; rows[i] != NULL; i++) {
         const struct meta_topic *row = &rows[i]->topic;
@@ -244,8 +239,8 @@ static void report_put(struct json_value *status, const struct status_report *re
     bool knows_left = report->knows_left && !report->has_gap;
 
     json_put_bool(status, "caughtUp", knows_left && !report->is_behind);
-    mirror_print_put_count(status, "left", report->left_count, knows_left);
-    mirror_print_put_count(status, "lagMs", report->lag_ms, report->knows_lag);
+    mirror_result_put_count(status, "left", report->left_count, knows_left);
+    mirror_result_put_count(status, "lagMs", report->lag_ms, report->knows_lag);
     json_put(status, "runners", report->runners);
     json_put(status, "topics", report->topics);
     json_put(status, "groups", report->groups);
@@ -263,19 +258,20 @@ static int picture_take(struct mirror_picture *picture, struct mirror_source *so
         if (mirror_summary_take(picture, source, target, selection, parts, &problem))
             return ADMIN_DONE;
         if (problem.code != ADMIN_UNREACHABLE)
-            return mirror_problem_print(&problem, "mirror status");
+            return mirror_problem_fail(target->meta->admin, &problem, "mirror status");
         *unreachable = problem;
         mirror_picture_free(picture, target->meta->admin->mem);
     }
     if (mirror_picture_take(picture, NULL, target, selection, 0, &problem))
         return ADMIN_DONE;
-    return mirror_problem_print(&problem, "mirror status");
+    return mirror_problem_fail(target->meta->admin, &problem, "mirror status");
 }
 
-static int status_show(struct admin *admin, const struct admin_args *args, struct mirror_from *from,
-    struct mirror_picture *picture)
+static int status_make(struct admin *admin, const struct admin_args *args,
+    struct mirror_source *source, bool may_wake, struct json_value **out)
 {
-    const struct mirror_selection selection = mirror_from_selection(args);
+    const struct mirror_selection selection = mirror_from_selection(args, "topic");
+    struct mirror_picture picture = { 0 };
     struct status_report report = { json_make_array(), json_make_array(), json_make_array(),
         .left_count = 0 };
     struct mirror_problem problem, unreachable = { .code = ADMIN_DONE };
@@ -287,62 +283,56 @@ static int status_show(struct admin *admin, const struct admin_args *args, struc
 
     json_put_bytes(status, "instance", admin->service->instance.name);
     json_put_text(status, "source", NULL);
-    if (from->source != NULL || !rows_suffice(&report, admin->service, &selection)) {
+    if (source != NULL || !rows_suffice(&report, admin->service, &selection, may_wake)) {
         code = mirror_target_open(target, admin->service, &problem)
-                   ? picture_take(picture, from->source, target, &selection, parts, &unreachable)
-                   : mirror_problem_print(&problem, "mirror status");
+                   ? picture_take(&picture, source, target, &selection, parts, &unreachable)
+                   : mirror_problem_fail(admin, &problem, "mirror status");
         if (code == ADMIN_DONE)
-            code = picture_add(&report, admin->service, picture);
+            code = picture_add(&report, admin->service, &picture);
     }
     report.is_behind |= unreachable.code != ADMIN_DONE;
     report_put(status, &report);
-    if (code != ADMIN_DONE) {
-        json_release(status);
-        return code;
+    *out = code == ADMIN_DONE ? json_share(status) : NULL;
+    if (code == ADMIN_DONE && source != NULL) {
+        struct json_value *object = mirror_result_source(&picture.catalog);
+
+        json_put_bool(object, "reachable", unreachable.code == ADMIN_DONE);
+        mirror_result_put_problem(object, &unreachable);
+        json_put(status, "source", object);
+        if (unreachable.code == ADMIN_DONE && is_drained_asked)
+            code = mirror_drained_run(&picture, target, args, status);
+        if (unreachable.code == ADMIN_DONE && admin_args_has(args, "verify"))
+            code = mirror_verify_run(&picture, target, status);
+        admin_warn(admin); /* the rest of the status is valid */
+        if (unreachable.code != ADMIN_DONE)
+            code = mirror_problem_fail(admin, &unreachable, "source");
     }
-    if (from->source != NULL) {
-        struct json_value *source = mirror_print_source(&picture->catalog);
-
-        json_put_bool(source, "reachable", unreachable.code == ADMIN_DONE);
-        mirror_print_put_problem(source, &unreachable);
-        json_put(status, "source", source);
-    }
-    if (is_drained_asked && unreachable.code == ADMIN_DONE)
-        code = mirror_drained_run(picture, target, args, status);
-    if (admin_args_has(args, "verify") && unreachable.code == ADMIN_DONE)
-        code = mirror_verify_run(picture, target, status);
-    if (tool_is_json()) {
-        (void)tool_print_json(admin, status);
-    } else if (is_drained_asked) {
-        mirror_drained_print(json_get(status, "drained"));
-        json_release(status);
-    } else {
-        mirror_from_words_topics(args, from->words);
-        mirror_status_print(admin, status, from->words);
-        json_release(status);
-    }
-    return unreachable.code == ADMIN_DONE ? code : mirror_problem_print(&unreachable, "source");
-}
-
-int cmd_mirror_status(struct admin *admin, const struct admin_args *args)
-{
-    struct mirror_picture picture = { 0 };
-    struct mirror_from from;
-
-    if (admin_args_has(args, "ignore") && !admin_args_has(args, "drained"))
-        return tool_fail(ADMIN_USAGE, "--ignore", NULL, "it is valid only together with --drained");
-    if (admin_args_has(args, "drained") && !admin_args_has(args, "from"))
-        return tool_fail(ADMIN_USAGE, "--drained", "name the source with --from",
-            "it checks only a source that is Apache RocketMQ");
-    if (admin_args_has(args, "drained") &&
-        (admin_args_has(args, "topic") || admin_args_has(args, "verify")))
-        return tool_fail(ADMIN_USAGE, "--drained", "leave topics out with --ignore",
-            "it checks the whole source, and cannot be combined with --topic or --verify");
-    int code = mirror_from_open(admin, args, admin_args_has(args, "verify"), &from);
-
-    if (code == ADMIN_DONE)
-        code = status_show(admin, args, &from, &picture);
+    json_release(status);
     mirror_picture_free(&picture, admin->mem);
-    mirror_from_close(&from);
     return code;
 }
+
+int mirror_status(struct admin *admin, const struct admin_args *args, struct mirror_source *source,
+    struct json_value **out)
+{
+    ASSERT(source != NULL || !admin_args_has(args, "verify"));
+    ASSERT(source != NULL || !admin_args_has(args, "drained"));
+    return status_make(admin, args, source, true, out);
+}
+
+static int target_status(
+    struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    if (mirror_from_is_named(args) || admin_args_has(args, "verify") ||
+        admin_args_has(args, "drained"))
+        return admin_fail(
+            admin, ADMIN_USAGE, "mirror status", NULL, "only tidectl can ask a source");
+    ADMIN_TRY(mirror_from_open(admin, args, false, &(struct mirror_from){ 0 }));
+    return status_make(admin, args, NULL, false, out);
+}
+
+const struct admin_command mirror_status_command =
+    ADMIN_COMMAND("mirror", "status", "[--from NAMESRV] [--verify | --drained]",
+        "Show what is left to copy for each topic, and where each group runs",
+        "tidectl mirror status --from namesrv-1:9876 --watch", flags, 0, 0, .is_view = true,
+        .run = target_status);

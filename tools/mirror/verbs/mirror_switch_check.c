@@ -1,14 +1,11 @@
-/* The reasons against a switch; see mirror_switch_check.h. */
-#include "tools/tidectl/cmd/mirror/mirror_switch_check.h"
-
+/* Gathers the facts for the rules of mirror_safety.h, and puts each reason against a switch into
+ * words, with its remedy. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/text.h"
-#include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
-#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/mirror/verbs/mirror_verbs_private.h"
 
 #define WAIT_HINT "wait until `tidectl mirror status` shows that the topic has caught up"
 
@@ -16,15 +13,15 @@ void mirror_switch_reason_add(
     struct json_value *reasons, const char *code, const char *hint, const char *format, ...)
 {
     struct json_value *reason = json_make_object();
-    char text[MIRROR_PRINT_LINE_BYTES];
+    char text[MIRROR_RESULT_LINE_BYTES];
     va_list values;
 
     va_start(values, format);
     (void)vsnprintf(text, sizeof(text), format, values);
     va_end(values);
     json_put_text(reason, "code", code);
-    mirror_print_put_name(reason, "text", bytes_from_text(text));
-    mirror_print_put_name(reason, "hint", bytes_from_text(hint));
+    mirror_result_put_name(reason, "text", bytes_from_text(text));
+    mirror_result_put_name(reason, "hint", bytes_from_text(hint));
     json_append(reasons, reason);
 }
 
@@ -125,7 +122,7 @@ static void group_check(const struct mirror_picture *picture,
             "stop the group at the source and start it here",
             "group %.*s still has %u consumer%s at the source, where new messages will not arrive",
             MIRROR_TEXT(name), facts.source_member_count,
-            mirror_print_plural(facts.source_member_count));
+            mirror_result_plural(facts.source_member_count));
     if ((bits & MIRROR_SAFETY_GROUP_UNSEEN) != 0)
         mirror_switch_reason_add(reasons, "group_unknown", "start the source's brokers",
             "it is not known whether group %.*s has left the source", MIRROR_TEXT(name));
@@ -178,7 +175,7 @@ static void order_check(const struct mirror_picture *picture,
             "group reset`",
             "the topic is consumed in order, and group %.*s has %" PRIu64
             " message%s left, which newer ones could overtake",
-            MIRROR_TEXT(group->source->name), count, mirror_print_plural(count));
+            MIRROR_TEXT(group->source->name), count, mirror_result_plural(count));
 }
 
 /* The catalog lists a group because it consumes one of the topics. If the group has committed
@@ -197,7 +194,7 @@ void mirror_switch_check(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_switch_watch watch, const char *words,
     struct json_value *reasons)
 {
-    char run_hint[MIRROR_PRINT_LINE_BYTES];
+    char run_hint[MIRROR_RESULT_LINE_BYTES];
 
     (void)text_format(run_hint, sizeof(run_hint), "start `tidectl mirror run%s --topic '%.*s'`",
         words, MIRROR_TEXT(topic->name));

@@ -1,34 +1,21 @@
-/* tidectl mirror switch: opens mirrored topics to producers.
+/* `mirror switch`: opens mirrored topics to producers.
  *
  * It checks all named topics first, and changes nothing if one of them is refused. Then it copies
  * the groups' final positions and marks the topics. Each step can be repeated, so an interrupted
  * command is simply run again. */
 #include "base/text.h"
-#include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/mirror/cmd_mirror.h"
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
-#include "tools/tidectl/cmd/mirror/mirror_summary.h"
-#include "tools/tidectl/cmd/mirror/mirror_switch_check.h"
-#include "tools/tidectl/cmd/mirror/mirror_switch_report.h"
+#include "tools/mirror/verbs/mirror_verbs_private.h"
 
 #define WHAT       "mirror switch"
 #define WHAT_BYTES (NAME_BYTES_MAX + 8)
 #define QUIET_MS   2000u /* an ordered topic must get no message at the source for so long */
 #define PROBE_MS   3000u /* a failover waits no longer for a source that is said to be gone */
 
-const struct admin_flag cmd_mirror_switch_flags[] = {
-    ADMIN_FLAG(BOOL, "all", "", "switch all mirrored topics of the instance"),
-    ADMIN_FLAG(BOOL, "source-gone", "",
-        "the source is lost: do without it, and report how far each queue was copied"),
-    ADMIN_FLAG(BOOL, "force", "", "switch even if it is not safe; asks for confirmation"),
-    MIRROR_FROM_FLAGS,
-    { 0 },
-};
-
 struct switching {
     struct admin *admin;
     const struct admin_args *args;
-    struct mirror_from from;
+    struct mirror_source *source;
+    char words[MIRROR_FROM_WORDS_BYTES];
     struct mirror_target target;
     struct mirror_selection selection;
     struct mirror_picture picture;
@@ -97,15 +84,16 @@ static int names_check(const struct switching *switching)
 
         (void)text_format(what, sizeof(what), "topic %s", args->words[i]);
         if (row == NULL)
-            return tool_fail(ADMIN_NOT_FOUND, what,
+            return admin_fail(switching->admin, ADMIN_NOT_FOUND, what,
                 "`tidectl mirror status` lists the mirrored topics",
                 "instance %s has no such topic", switching->target.name);
         if (row->mirror == META_MIRROR_NONE)
-            return tool_fail(ADMIN_CONFLICT, what,
+            return admin_fail(switching->admin, ADMIN_CONFLICT, what,
                 "`tidectl mirror status` lists the mirrored topics",
                 "it is not a mirrored topic, so it is open to producers already");
         if (topic_find(picture, row->name) == NULL)
-            return tool_fail(ADMIN_CONFLICT, what, "give the flags of the topic's own source",
+            return admin_fail(switching->admin, ADMIN_CONFLICT, what,
+                "give the flags of the topic's own source",
                 "it is a mirror of %.*s, but this source is %.*s", MIRROR_TEXT(row->mirror_source),
                 MIRROR_TEXT(picture->catalog.identity));
     }
@@ -113,9 +101,10 @@ static int names_check(const struct switching *switching)
         if (is_switchable(&picture->topics[i]))
             return ADMIN_DONE;
     }
-    return tool_fail(ADMIN_NOT_FOUND, WHAT, "`tidectl mirror run` begins a mirror",
-        "no topic of instance %s is mirrored%s%.*s", switching->target.name,
-        picture->source != NULL ? " from " : "", MIRROR_TEXT(picture->catalog.identity));
+    return admin_fail(switching->admin, ADMIN_NOT_FOUND, WHAT,
+        "`tidectl mirror run` begins a mirror", "no topic of instance %s is mirrored%s%.*s",
+        switching->target.name, picture->source != NULL ? " from " : "",
+        MIRROR_TEXT(picture->catalog.identity));
 }
 
 /* ---- looking --------------------------------------------------------------------------------- */
@@ -129,9 +118,10 @@ static int picture_take(struct switching *switching, struct mirror_source *sourc
             source != NULL ? MIRROR_PICTURE_POSITIONS | MIRROR_PICTURE_SURVEY : 0, &problem))
         return names_check(switching);
     if (source == NULL || problem.code != ADMIN_UNREACHABLE)
-        return mirror_problem_print(&problem, WHAT);
-    (void)mirror_problem_print(&problem, WHAT);
-    return tool_fail(ADMIN_UNREACHABLE, WHAT, "if the source is lost, add --source-gone",
+        return mirror_problem_fail(switching->admin, &problem, WHAT);
+    (void)mirror_problem_fail(switching->admin, &problem, WHAT);
+    return admin_fail(switching->admin, ADMIN_UNREACHABLE, WHAT,
+        "if the source is lost, add --source-gone",
         "nothing was switched, because the checks need both sides");
 }
 
@@ -151,7 +141,7 @@ static int watches_make(struct switching *switching)
 static int source_look(struct switching *switching)
 {
     const struct mirror_picture *picture = &switching->picture;
-    int code = picture_take(switching, switching->from.source);
+    int code = picture_take(switching, switching->source);
     bool has_ordered = false;
 
     if (code == ADMIN_DONE)
@@ -165,7 +155,7 @@ static int source_look(struct switching *switching)
     uint64_t until_ns = env_now_ns(switching->admin->env) + QUIET_MS * UINT64_C(1000000);
     while (admin_wait(switching->admin, until_ns))
         ;
-    code = picture_take(switching, switching->from.source);
+    code = picture_take(switching, switching->source);
     if (code == ADMIN_DONE)
         code = watches_make(switching);
     for (uint32_t i = 0; code == ADMIN_DONE && i < picture->topic_count; i++) {
@@ -182,7 +172,7 @@ static int source_look(struct switching *switching)
 /* A refusal is an answer too, and a wrong flag must not pass for a lost source. */
 static bool source_answers(struct switching *switching)
 {
-    struct mirror_source *source = switching->from.source;
+    struct mirror_source *source = switching->source;
     struct admin *admin = switching->admin;
     uint64_t timeout_ms = admin->timeout_ms;
     struct mirror_catalog catalog = { 0 };
@@ -212,7 +202,8 @@ static int look(struct switching *switching)
             first = row;
         if (switching->is_gone && switching->args->word_count == 0 &&
             !bytes_equal(first->mirror_source, row->mirror_source))
-            return tool_fail(ADMIN_USAGE, "--all", "name the topics of the source that is gone",
+            return admin_fail(switching->admin, ADMIN_USAGE, "--all",
+                "name the topics of the source that is gone",
                 "the instance mirrors several sources, such as %.*s and %.*s",
                 MIRROR_TEXT(first->mirror_source), MIRROR_TEXT(row->mirror_source));
     }
@@ -220,7 +211,7 @@ static int look(struct switching *switching)
         return code;
     if (!switching->is_gone)
         return source_look(switching);
-    switching->is_answering = switching->from.source != NULL && source_answers(switching);
+    switching->is_answering = switching->source != NULL && source_answers(switching);
     return ADMIN_DONE;
 }
 
@@ -241,8 +232,7 @@ static uint32_t topics_check(struct switching *switching)
                 "leave out --source-gone, so that the switch is checked",
                 "the source is not gone: it answers");
         else if (is_following(topic) && picture->source != NULL)
-            mirror_switch_check(
-                picture, topic, switching->watches[i], switching->from.words, reasons);
+            mirror_switch_check(picture, topic, switching->watches[i], switching->words, reasons);
         unsafe_count += json_count(reasons) > 0;
         json_put_bytes(object, "topic", topic->name);
         json_put_text(object, "outcome", is_following(topic) ? "refused" : "unchanged");
@@ -305,7 +295,7 @@ static int topics_switch(struct switching *switching)
     char what[WHAT_BYTES];
 
     if (!is_dry_run && !positions_copy(switching, &problem))
-        return mirror_problem_print(&problem, WHAT);
+        return mirror_problem_fail(switching->admin, &problem, WHAT);
     for (size_t i = 0; i < json_count(switching->topics); i++) {
         struct json_value *object = json_at(switching->topics, i);
         const char *name = json_get_text(object, "topic", "");
@@ -319,10 +309,10 @@ static int topics_switch(struct switching *switching)
         if (!is_dry_run &&
             !mirror_target_mark(&switching->target, topic->row, META_MIRROR_SWITCHED, &problem)) {
             (void)text_format(what, sizeof(what), "topic %s", name);
-            (void)mirror_problem_print(&problem, what);
-            return tool_fail(problem.code == ADMIN_UNREACHABLE ? ADMIN_UNCERTAIN : problem.code,
-                WHAT, "run the same command again",
-                "some topics may have been switched, and others not");
+            (void)mirror_problem_fail(switching->admin, &problem, what);
+            return admin_fail(switching->admin,
+                problem.code == ADMIN_UNREACHABLE ? ADMIN_UNCERTAIN : problem.code, WHAT,
+                "run the same command again", "some topics may have been switched, and others not");
         }
         json_put_text(object, "outcome", is_dry_run ? "would-switch" : "switched");
         json_put_bool(object, "forced", json_count(json_get(object, "reasons")) > 0);
@@ -331,14 +321,15 @@ static int topics_switch(struct switching *switching)
     if (is_dry_run ||
         mirror_picture_retake_target(&switching->picture, &switching->target, &problem))
         return ADMIN_DONE;
-    (void)mirror_problem_print(&problem, WHAT);
-    return tool_fail(problem.code, WHAT, "run the same command again for the report",
+    (void)mirror_problem_fail(switching->admin, &problem, WHAT);
+    return admin_fail(switching->admin, problem.code, WHAT,
+        "run the same command again for the report",
         "the topics are switched, but their queues could not be read");
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-static void report_print(struct switching *switching, bool is_refused)
+static struct json_value *report_make(struct switching *switching, bool is_refused)
 {
     struct json_value *report = json_make_object();
     struct admin *admin = switching->admin;
@@ -357,68 +348,60 @@ static void report_print(struct switching *switching, bool is_refused)
     json_put(report, "next",
         is_refused || admin->is_dry_run
             ? json_make_array()
-            : mirror_switch_next(&switching->picture, switching->target.name, switching->from.words,
+            : mirror_switch_next(&switching->picture, switching->target.name, switching->words,
                   switching->is_gone));
-    if (tool_is_json()) {
-        (void)tool_print_json(admin, report);
-        return;
-    }
-    mirror_switch_print(admin, report);
-    json_release(report);
+    return report;
 }
 
-static int switch_run(struct switching *switching)
+static int switch_run(struct switching *switching, int (*confirm)(const struct admin_args *args),
+    struct json_value **out)
 {
     const struct admin_args *args = switching->args;
     bool is_forced = admin_args_has(args, "force");
     struct mirror_problem problem;
     int code = mirror_target_open(&switching->target, switching->admin->service, &problem)
                    ? look(switching)
-                   : mirror_problem_print(&problem, WHAT);
+                   : mirror_problem_fail(switching->admin, &problem, WHAT);
 
     if (code != ADMIN_DONE)
         return code;
     uint32_t unsafe_count = topics_check(switching);
-    mirror_switch_print_notes(&switching->picture.catalog);
-    mirror_switch_print_settings(&switching->picture);
-    mirror_switch_print_reasons(switching->topics, is_forced);
+    mirror_switch_tell(switching->admin, &switching->picture, switching->topics, is_forced);
     if (unsafe_count > 0 && !is_forced) {
-        report_print(switching, true);
-        return tool_fail(ADMIN_CONFLICT, WHAT, "--force switches in spite of these reasons",
+        *out = report_make(switching, true);
+        return admin_fail(switching->admin, ADMIN_CONFLICT, WHAT,
+            "--force switches in spite of these reasons",
             "nothing was switched, because it is not safe for %u topic%s", unsafe_count,
-            mirror_print_plural(unsafe_count));
+            mirror_result_plural(unsafe_count));
     }
     if (unsafe_count > 0 && !switching->admin->is_dry_run)
-        code = tool_confirm(args, WHAT, "without --force, it says how to make the switch safe",
-            "consumers may miss messages, or get them twice or out of order",
-            "Consumers may miss messages, or get them twice or out of order. Switch anyway");
+        code = confirm(args);
     if (code == ADMIN_DONE)
         code = topics_switch(switching);
     if (code == ADMIN_DONE)
-        report_print(switching, false);
+        *out = report_make(switching, false);
     return code;
 }
 
-int cmd_mirror_switch(struct admin *admin, const struct admin_args *args)
+int mirror_switch(struct admin *admin, const struct admin_args *args, struct mirror_source *source,
+    int (*confirm)(const struct admin_args *args), struct json_value **out)
 {
-    if (admin_args_has(args, "all") == (args->word_count > 0))
-        return tool_fail(ADMIN_USAGE, WHAT, admin->command->example, "give either topics or --all");
-    struct switching *switching = (struct switching *)mem_alloc(admin->mem, sizeof(*switching));
-    switching->admin = admin;
-    switching->args = args;
-    switching->selection = (struct mirror_selection){ is_wanted, switching };
-    switching->is_gone = admin_args_has(args, "source-gone");
-    switching->topics = json_make_array();
-    int code = mirror_from_open(admin, args, false, &switching->from);
-    if (code == ADMIN_DONE && switching->from.source == NULL && !switching->is_gone)
-        code = tool_fail(ADMIN_USAGE, WHAT,
+    if (source == NULL && !admin_args_has(args, "source-gone"))
+        return admin_fail(admin, ADMIN_USAGE, WHAT,
             "add --from NAMESRV or --from-context NAME; if the source is lost, add --source-gone",
             "no source is named, and the checks need it");
-    if (code == ADMIN_DONE)
-        code = switch_run(switching);
+    struct switching *switching = (struct switching *)mem_alloc(admin->mem, sizeof(*switching));
+
+    *switching = (struct switching){ .admin = admin,
+        .args = args,
+        .source = source,
+        .selection = { is_wanted, switching },
+        .is_gone = admin_args_has(args, "source-gone"),
+        .topics = json_make_array() };
+    (void)mirror_from_words(args, switching->words);
+    int code = switch_run(switching, confirm, out);
     json_release(switching->topics);
     mirror_picture_free(&switching->picture, admin->mem);
-    mirror_from_close(&switching->from);
     mem_free(admin->mem, switching->watches);
     return code; /* `switching` stays, because the target's connections point into it */
 }

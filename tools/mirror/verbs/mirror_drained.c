@@ -1,40 +1,26 @@
-/* See mirror_drained.h. One picture is not enough: a message can move from a place that is still
+/* `mirror status --drained`: decides whether an Apache source can be switched off. The source is
+ * *drained* if no client uses it, and if every message that it holds is copied. What cannot be
+ * checked counts against that.
+ *
+ * One picture is not enough: a message can move from a place that is still
  * to be checked into one that has been checked, and some producers show only by their messages. So
  * a clean picture is followed by a pause and a second one, in which no queue may have grown. */
-#include "tools/tidectl/cmd/mirror/mirror_drained.h"
-
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/text.h"
 #include "tools/admin/admin_limit.h"
-#include "tools/mirror/mirror_problem.h"
-#include "tools/tidectl/cmd/mirror/mirror_print.h"
-#include "tools/tidectl/cmd/mirror/mirror_summary.h"
+#include "tools/mirror/verbs/mirror_verbs_private.h"
 
-#define WATCH_MS      2000u
-#define LONG_WATCH_MS 15000u /* if the brokers cannot list all producers */
-#define NS_PER_MS     UINT64_C(1000000)
+#define WATCH_MS  2000u
+#define NS_PER_MS UINT64_C(1000000)
 
 struct verdict {
-    const struct admin_args *args;
+    struct mirror_selection ignored; /* without `has` there is none */
     struct json_value *reasons;
     uint32_t count; /* of the reasons that are not ignored */
 };
-
-static bool is_ignored(const struct admin_args *args, const char *name)
-{
-    const struct admin_flag_value *patterns =
-        admin_args_has(args, "ignore") ? admin_args_value(args, "ignore") : NULL;
-
-    for (unsigned i = 0; patterns != NULL && i < patterns->list_count; i++) {
-        if (fnmatch(patterns->list[i], name, 0) == 0)
-            return true;
-    }
-    return false;
-}
 
 /* The subject is `kind`, which is empty or ends with a space, followed by `name`. */
 PRINTF_LIKE(5, 6)
@@ -42,17 +28,18 @@ static void reason_add(struct verdict *verdict, const char *code, const char *ki
     struct bytes name, const char *format, ...)
 {
     struct json_value *reason = json_make_object();
-    char text[MIRROR_PRINT_LINE_BYTES];
+    char text[MIRROR_RESULT_LINE_BYTES];
     va_list values;
 
     (void)text_format(text, sizeof(text), "%s %s%.*s", code, kind, MIRROR_TEXT(name));
-    bool is_counted = !is_ignored(verdict->args, text);
+    bool is_counted = verdict->ignored.has == NULL ||
+                      !verdict->ignored.has(verdict->ignored.context, bytes_from_text(text));
     json_put_text(reason, "code", code);
-    mirror_print_put_name(reason, "subject", bytes_from_text(text + strlen(code) + 1));
+    mirror_result_put_name(reason, "subject", bytes_from_text(text + strlen(code) + 1));
     va_start(values, format);
     (void)vsnprintf(text, sizeof(text), format, values);
     va_end(values);
-    mirror_print_put_name(reason, "text", bytes_from_text(text));
+    mirror_result_put_name(reason, "text", bytes_from_text(text));
     json_put_bool(reason, "ignored", !is_counted);
     json_append(verdict->reasons, reason);
     verdict->count += is_counted;
@@ -180,7 +167,7 @@ static int watch(struct verdict *verdict, const struct mirror_picture *before,
     struct mirror_picture after;
 
     if (until_ns >= admin_limit_end_ns(admin))
-        return tool_fail(ADMIN_FAILED, "--drained", "give a longer --timeout",
+        return admin_fail(admin, ADMIN_FAILED, "--drained", "give a longer --timeout",
             "the check has to watch the source for %" PRIu64 " s", watch_ms / 1000);
     while (admin_wait(admin, until_ns))
         ;
@@ -199,20 +186,22 @@ static int watch(struct verdict *verdict, const struct mirror_picture *before,
                 "The topic got a message at the source during this check.");
     }
     mirror_picture_free(&after, admin->mem);
-    return is_taken ? ADMIN_DONE : mirror_problem_print(&problem, "--drained");
+    return is_taken ? ADMIN_DONE : mirror_problem_fail(admin, &problem, "--drained");
 }
 
 int mirror_drained_run(const struct mirror_picture *picture, struct mirror_target *target,
     const struct admin_args *args, struct json_value *status)
 {
     const struct mirror_catalog *catalog = &picture->catalog;
-    struct verdict verdict = { .args = args, .reasons = json_make_array() };
+    struct verdict verdict = { .ignored = mirror_from_selection(args, "ignore"),
+        .reasons = json_make_array() };
     struct json_value *object = json_make_object(), *brokers = json_make_array();
     int code = ADMIN_DONE;
 
     picture_judge(&verdict, picture);
     if (verdict.count == 0)
-        code = watch(&verdict, picture, target, hides_clients(catalog) ? LONG_WATCH_MS : WATCH_MS);
+        code = watch(&verdict, picture, target,
+            hides_clients(catalog) ? MIRROR_DRAINED_LONG_WATCH_MS : WATCH_MS);
     if (code == ADMIN_DONE && verdict.count > 0)
         code = ADMIN_CHECK_FAILED;
     for (uint32_t i = 0; i < catalog->broker_count; i++)
@@ -223,29 +212,4 @@ int mirror_drained_run(const struct mirror_picture *picture, struct mirror_targe
     json_put(object, "reasons", verdict.reasons);
     json_put(status, "drained", object);
     return code;
-}
-
-void mirror_drained_print(const struct json_value *drained)
-{
-    const struct json_value *reasons = json_get(drained, "reasons");
-    const struct json_value *brokers = json_get(drained, "brokers");
-
-    for (size_t i = 0; i < json_count(reasons); i++) {
-        const struct json_value *reason = json_at(reasons, i);
-
-        mirror_print_line("- %s %s: %s%s", json_get_text(reason, "code", ""),
-            json_get_text(reason, "subject", ""), json_get_text(reason, "text", ""),
-            json_get_bool(reason, "ignored", false) ? " (ignored)" : "");
-    }
-    if (!json_get_bool(drained, "isDrained", false)) {
-        printf("The source is not drained. Do not switch it off.\n");
-        return;
-    }
-    printf("The source is drained. These brokers were checked, and can be switched off:\n");
-    for (size_t i = 0; i < json_count(brokers); i++)
-        mirror_print_line("  %s", json_at_text(brokers, i, "?"));
-    if (!json_get_bool(drained, "listsAllClients", false))
-        printf("They cannot list all clients. No message arrived for %u s, but check yourself that "
-               "no idle producer is left.\n",
-            LONG_WATCH_MS / 1000);
 }

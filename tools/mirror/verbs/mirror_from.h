@@ -35,29 +35,32 @@
 
 #define MIRROR_TOPIC_FLAG \
     ADMIN_FLAG(LIST, "topic", "PATTERN", \
-        "only topics that match, such as 'orders*'; may be repeated (default: all)")
+        "only topics that match, such as 'orders*'; may be repeated (default: all)", .is_http = true)
 /* clang-format on */
 
 struct mirror_from {
+    /* in: what the process has for an Apache source if no flag gives it; both may be NULL */
+    const char *secret_key; /* the value of MIRROR_FROM_SECRET_VARIABLE */
+    const char *system_ca;  /* the file with the system's authorities */
+
+    /* out; both start as NULL */
     struct mirror_source *source; /* NULL if no flag names one */
     struct admin_meta *cluster;   /* of a TideMQ source, else NULL; it has no view yet */
-    /* The source's flags and --instance as they were given, for the commands that hints suggest.
-     * Each flag has a space before it. */
-    char words[MIRROR_FROM_WORDS_BYTES];
 };
 
+bool mirror_from_is_named(const struct admin_args *args);
 /* Checks the flags, connects admin->service to the target's instance, and opens the source. Nothing
- * is sent to the source yet. Returns an enum admin_code; what is wrong was said.
+ * is sent to the source yet. Returns an enum admin_code.
  * Precondition: the command has MIRROR_FROM_FLAGS, and its `kind` is NULL. */
 int mirror_from_open(
     struct admin *admin, const struct admin_args *args, bool needs_source, struct mirror_from *out);
 void mirror_from_close(struct mirror_from *from);
 
-/* Returns the selection of --topic, which borrows `args`.
- * Precondition: the command has MIRROR_TOPIC_FLAG. */
-struct mirror_selection mirror_from_selection(const struct admin_args *args);
+/* Returns the names that match a pattern of the list `flag`. The selection borrows `args`. */
+struct mirror_selection mirror_from_selection(const struct admin_args *args, const char *flag);
 /* Returns a pattern of --topic that matches no topic of the catalog, or NULL. */
 const char *mirror_from_unmatched(
     const struct admin_args *args, const struct mirror_catalog *catalog);
-/* Appends the flags --topic to the `words` of a struct mirror_from. */
-void mirror_from_words_topics(const struct admin_args *args, char *words);
+/* Writes the given flags that name the two clusters and the topics into `words`
+ * (MIRROR_FROM_WORDS_BYTES), each with a space before it, for a command that a hint suggests. */
+const char *mirror_from_words(const struct admin_args *args, char *words);
