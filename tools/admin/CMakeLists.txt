@@ -15,3 +15,4 @@ target_include_directories(tide_admin SYSTEM PRIVATE ${libcurl_INCLUDE_DIRS})
 
 tide_tests_below(tests)
 tide_test(admin_tests SOURCES ${tests} ../../net/tests/test_json.c USES tide_admin)
+tide_fuzz(fuzz_declare SOURCES declare/fuzz/fuzz_declare.c CORPUS declare/fuzz/corpus_declare USES tide_admin)

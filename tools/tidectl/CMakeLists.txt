@@ -20,7 +20,6 @@ tide_program(tidectl SOURCES main.c USES tide_ctl)
 
 tide_tests_below(tests)
 tide_test(tidectl_tests SOURCES ${tests} USES tide_ctl)
-tide_fuzz(fuzz_declare SOURCES cmd/declare/fuzz/fuzz_declare.c CORPUS cmd/declare/fuzz/corpus_declare USES tide_ctl)
 
 # The lines of `message import`.
 tide_fuzz(fuzz_lines SOURCES cmd/messages/fuzz/fuzz_lines.c CORPUS cmd/messages/fuzz/corpus_lines USES tide_ctl)

@@ -1,42 +1,72 @@
-/* tidectl export: prints the file that `tidectl apply` reads. */
+/* tidectl export: prints the file that `tidectl apply` reads, as YAML or JSON. */
 #include <errno.h>
+#include <stdio.h>
 
-#include "net/proto/access_rule.h"
-#include "tools/admin/admin_kind.h"
+#include "tools/admin/declare/declare_write.h"
 #include "tools/tidectl/cmd/cmd.h"
-#include "tools/tidectl/cmd/declare/declare_write.h"
 #include "tools/tidectl/tool_print.h"
 
-static const struct admin_kind of_instance = { "topic", META_TABLE_TOPIC, true, NULL };
-
-/* Only an allow rule restricts a user, so the file cannot carry this state to another instance. */
-static void say_if_without_rights(const struct meta_user *user)
+/* *context is the character before the next field: a dash begins an entry of a list. Names and
+ * patterns are quoted, so that other programs too read `no` or `007` as text. None of their
+ * characters needs an escape. */
+static void print_field(const char *key, const char *text, void *context)
 {
-    struct bytes rest = user->rules;
-    bool has_allow_rule = false;
+    char *mark = (char *)context;
+    bool is_name = strcmp(key, "name") == 0 || strcmp(key, "user") == 0 ||
+                   strcmp(key, "topic") == 0 || strcmp(key, "group") == 0;
+    const char *quote = is_name ? "\"" : "";
 
-    for (struct access_rule rule; access_rule_next(&rest, &rule);)
-        has_allow_rule |= !rule.is_deny;
-    if (user->is_restricted && !has_allow_rule)
-        tool_say("note: user %.*s is restricted and has no allow rule; applying this file "
-                 "elsewhere does not restrict it",
-            (int)user->access_key.size_bytes, (const char *)user->access_key.base);
+    printf("  %c %s: %s%s%s\n", *mark, key, quote, text, quote);
+    *mark = ' ';
 }
 
-static int export_instance(struct admin *admin, UNUSED const struct admin_args *args)
+static void print_list(const struct json_value *object, const char *key, const char *quote)
 {
-    const struct admin_meta *meta = admin->service;
-    struct json_value *document = declare_write_json(meta);
+    const struct json_value *list = json_get(object, key);
 
-    for (const struct meta_row *row = NULL;
-        (row = admin_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;)
-        say_if_without_rights(&row->user);
-    if (tool_is_json()) {
-        (void)tool_print_json(admin, document);
-    } else {
-        declare_write_yaml(document, stdout);
-        json_release(document);
+    if (list == NULL)
+        return;
+    printf("    %s: [", key);
+    for (size_t i = 0; i < json_count(list); i++)
+        printf("%s%s%s%s", i == 0 ? "" : ", ", quote, json_at_text(list, i, ""), quote);
+    printf("]\n");
+}
+
+static void print_instance_field(const char *key, const char *text, UNUSED void *context)
+{
+    printf("  %s: %s\n", key, text);
+}
+
+static void print_yaml(UNUSED struct admin *admin, UNUSED const struct admin_args *args,
+    const struct json_value *document)
+{
+    static const char *const sections[] = { "topics", "groups", "rules" };
+
+    if (json_get(document, "instance") != NULL) {
+        printf("instance:\n");
+        json_each_scalar(json_get(document, "instance"), print_instance_field, NULL);
+        printf("\n");
     }
+    for (size_t i = 0; i < ARRAY_COUNT(sections); i++) {
+        const struct json_value *list = json_get(document, sections[i]);
+
+        printf("%s%s:%s\n", i == 0 ? "" : "\n", sections[i], json_count(list) == 0 ? " []" : "");
+        for (size_t k = 0; k < json_count(list); k++) {
+            char mark = '-';
+
+            json_each_scalar(json_at(list, k), print_field, &mark);
+            print_list(json_at(list, k), "actions", "");
+            print_list(json_at(list, k), "from", "\"");
+        }
+    }
+}
+
+static int export_instance(struct admin *admin, const struct admin_args *args)
+{
+    struct json_value *document = NULL;
+    int code = admin_command_run(admin, &declare_export, args, &document);
+
+    ADMIN_TRY(tool_print_result(admin, args, code, document, print_yaml));
     /* With --prune, a file that a full disk has cut off would delete what it lacks. */
     if (fflush(stdout) != 0 || ferror(stdout))
         return tool_fail(
@@ -45,8 +75,6 @@ static int export_instance(struct admin *admin, UNUSED const struct admin_args *
 }
 
 const struct tool_command tool_cmd_export[] = {
-    TOOL_COMMAND(export_instance, "export", "", "",
-        "Print an instance's topics, groups and access rules as a file for apply",
-        "tidectl export --instance shop > shop.yaml", admin_kind_flags, 0, 0, .kind = &of_instance),
+    { .declared = &declare_export, .run = export_instance },
     { 0 },
 };

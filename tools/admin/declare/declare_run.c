@@ -1,9 +1,11 @@
 /* See declare_run.h. */
-#include "tools/tidectl/cmd/declare/declare_run.h"
+#include "tools/admin/declare/declare_run.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "tools/admin/admin_limit.h"
 #include "tools/admin/admin_progress.h"
+#include "tools/admin/admin_usable.h"
 
 #define OPEN_MAX 32u
 
@@ -53,6 +55,7 @@ static void start(struct running *running, struct declare_step *step)
             BYTES_LITERAL("the time limit of --timeout is over"));
         return;
     }
+    ASSERT(running->open_count < OPEN_MAX);
     while (slot->step != NULL)
         slot++;
     slot->step = step;
@@ -65,12 +68,12 @@ static void start(struct running *running, struct declare_step *step)
     meta_client_call(running->meta->client, &slot->call);
 }
 
-void declare_run(struct admin_meta *meta, struct declare_plan *plan, struct declare_failure *out)
+static void send_all(
+    struct admin_meta *meta, struct declare_plan *plan, struct declare_failure *out)
 {
     struct running *running = (struct running *)mem_alloc(meta->admin->mem, sizeof(*running));
     struct admin_progress progress;
 
-    *out = (struct declare_failure){ .status = STATUS_OK };
     running->meta = meta;
     running->failure = out;
     admin_progress_start(&progress, meta->admin, "applying", "changes");
@@ -87,4 +90,59 @@ void declare_run(struct admin_meta *meta, struct declare_plan *plan, struct decl
     }
     admin_progress_end(&progress);
     mem_free(meta->admin->mem, running);
+}
+
+struct json_value *declare_run(
+    struct admin_meta *meta, struct declare_plan *plan, struct declare_failure *out)
+{
+    struct json_value *result = json_make_object();
+
+    *out = (struct declare_failure){ .status = STATUS_OK };
+    if (!meta->admin->is_dry_run)
+        send_all(meta, plan, out);
+    for (size_t i = 0; i < plan->step_count; i++) {
+        const struct declare_step *step = &plan->steps[i];
+
+        for (size_t k = 0; k < step->change_count; k++)
+            json_put_bool(json_at(plan->changes, step->first_change + k), "done", step->is_done);
+    }
+    json_put_bytes(result, "instance", meta->instance.name);
+    json_put_bool(result, "dryRun", meta->admin->is_dry_run);
+    json_put(result, "changes", json_share(plan->changes));
+    json_put_u64(result, "unchanged", plan->unchanged_count);
+    json_put_u64(result, "notInFile", plan->kept_count);
+    return result;
+}
+
+static int report_failure(struct admin *admin, const struct declare_failure *failure)
+{
+    enum admin_code code = admin_code_of(failure->status);
+    struct bytes name = meta_row_name(&failure->step->row);
+    char what[NAME_BYTES_MAX + 16];
+
+    (void)text_format(what, sizeof(what), "%s %.*s", declare_plan_kind(&failure->step->row),
+        (int)name.size_bytes, (const char *)name.base);
+    (void)admin_fail(admin, code, what,
+        "running the same command again is safe, and makes only the missing changes", "%s",
+        failure->text[0] != 0       ? failure->text
+        : code == ADMIN_UNREACHABLE ? "the metadata service is not reachable"
+                                    : status_text(failure->status));
+    if (failure->uncertain_count == 0)
+        return (int)code;
+    admin_note(admin, "The outcome of %u more command(s) is unknown.", failure->uncertain_count);
+    return ADMIN_UNCERTAIN;
+}
+
+int declare_run_conclude(
+    struct admin_meta *meta, const struct declare_plan *plan, const struct declare_failure *failure)
+{
+    bool has_new_topic = false;
+
+    if (failure->step != NULL)
+        return report_failure(meta->admin, failure);
+    for (size_t i = 0; i < plan->step_count; i++)
+        has_new_topic |= plan->steps[i].type == META_TOPIC_CREATE && plan->steps[i].is_done;
+    if (has_new_topic)
+        admin_usable_instance(meta, &meta->instance);
+    return ADMIN_DONE;
 }

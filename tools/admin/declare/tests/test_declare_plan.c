@@ -1,6 +1,6 @@
 /* Goal: a plan gives nobody more rights in between, and respects the instance's limits. Method: a
  * view in memory. */
-#include "tools/tidectl/cmd/declare/declare_plan.h"
+#include "tools/admin/declare/declare_plan.h"
 
 #include <criterion/criterion.h>
 

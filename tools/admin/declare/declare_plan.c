@@ -1,5 +1,5 @@
 /* See declare_plan.h. The file and the instance are sorted by name, and walked side by side. */
-#include "tools/tidectl/cmd/declare/declare_plan.h"
+#include "tools/admin/declare/declare_plan.h"
 
 #include "base/assert.h"
 #include "base/checksum.h"
@@ -7,7 +7,6 @@
 #include "meta/state/rules/name_rule.h"
 #include "meta/state/rules/row_rule.h"
 #include "net/proto/format.h"
-#include "tools/admin/admin_kind.h"
 
 struct planning {
     const struct admin_meta *meta;
@@ -15,6 +14,16 @@ struct planning {
     struct declare_plan *plan;
     bool is_pruning;
 };
+
+const struct admin_kind declare_plan_scope = { "topic", META_TABLE_TOPIC, true, NULL };
+
+const char *declare_plan_kind(const struct meta_row *row)
+{
+    return row->table == META_TABLE_TOPIC      ? "topic"
+           : row->table == META_TABLE_GROUP    ? "group"
+           : row->table == META_TABLE_INSTANCE ? "instance"
+                                               : "user";
+}
 
 /* A step owns the changes that were added since the step before. */
 static struct declare_step *add_step(struct declare_plan *plan, enum declare_phase phase,
@@ -37,13 +46,13 @@ static struct declare_step *add_step(struct declare_plan *plan, enum declare_pha
 
 /* Takes `fields`. */
 static struct json_value *add_change(struct declare_plan *plan, const char *action,
-    const char *kind, struct bytes name, struct json_value *fields)
+    const struct meta_row *row, struct json_value *fields)
 {
     struct json_value *change = json_make_object();
 
     json_put_text(change, "action", action);
-    json_put_text(change, "kind", kind);
-    json_put_bytes(change, "name", name);
+    json_put_text(change, "kind", row->table == META_TABLE_USER ? "rule" : declare_plan_kind(row));
+    json_put_bytes(change, "name", meta_row_name(row));
     json_put(change, "fields", fields);
     json_append(plan->changes, change);
     return change;
@@ -72,25 +81,24 @@ static int compare(const char *name, const struct meta_row *row)
 
 /* ---- topics and groups ----------------------------------------------------------------------- */
 
-static const char *kind_of(const struct meta_row *row)
-{
-    return row->table == META_TABLE_TOPIC ? "topic" : "group";
-}
-
+/* Compares all settings, or only those that `is_given` marks if it is not NULL. */
 static struct json_value *differences(
-    const struct meta_row *before, const struct meta_row *after, bool is_new)
+    const struct meta_row *before, const struct meta_row *after, const bool *is_given, bool is_new)
 {
+    const struct row_setting *settings = after->table == META_TABLE_TOPIC   ? row_settings_topic
+                                         : after->table == META_TABLE_GROUP ? row_settings_group
+                                                                            : row_settings_instance;
     struct json_value *fields = json_make_array();
 
-    for (const struct row_setting *setting = after->table == META_TABLE_TOPIC ? row_settings_topic
-                                                                              : row_settings_group;
-        setting->field != NULL; setting++) {
+    for (unsigned i = 0; settings[i].field != NULL; i++) {
         char from[ROW_SETTINGS_TEXT_BYTES], to[ROW_SETTINGS_TEXT_BYTES];
 
-        row_settings_write(setting, before, from);
-        row_settings_write(setting, after, to);
+        if (is_given != NULL && !is_given[i])
+            continue;
+        row_settings_write(&settings[i], before, from);
+        row_settings_write(&settings[i], after, to);
         if (strcmp(from, to) != 0)
-            add_field(fields, setting->field, is_new ? NULL : from, to);
+            add_field(fields, settings[i].field, is_new ? NULL : from, to);
     }
     return fields;
 }
@@ -155,8 +163,7 @@ static void plan_creation(struct planning *planning, const struct declare_row *w
     if (is_topic)
         settle_write_queues(planning, wanted, NULL, &row.topic);
     check_format(planning, &row, wanted->line);
-    (void)add_change(planning->plan, "create", kind_of(&row), meta_row_name(&row),
-        differences(&usual, &row, true));
+    (void)add_change(planning->plan, "create", &row, differences(&usual, &row, NULL, true));
     (void)add_step(
         planning->plan, DECLARE_ADD, is_topic ? META_TOPIC_CREATE : META_GROUP_CREATE, &row);
 }
@@ -201,13 +208,13 @@ static void plan_update(
     else if (!wanted->is_given[index_of(row_settings_group, "paused")])
         row.group.is_paused = before->group.is_paused; /* A deployment must not end a pause. */
     check_format(planning, &row, wanted->line);
-    struct json_value *fields = differences(before, &row, false);
+    struct json_value *fields = differences(before, &row, NULL, false);
     if (json_count(fields) == 0) {
         planning->plan->unchanged_count++;
         json_release(fields);
         return;
     }
-    (void)add_change(planning->plan, "update", kind_of(&row), meta_row_name(&row), fields);
+    (void)add_change(planning->plan, "update", &row, fields);
     if (is_topic) {
         add_topic_update(planning, wanted, &before->topic, row);
         return;
@@ -222,7 +229,7 @@ static void plan_deletion(struct declare_plan *plan, const struct meta_row *row)
     bool is_topic = row->table == META_TABLE_TOPIC;
 
     (*(is_topic ? &plan->deleted_topic_count : &plan->deleted_group_count))++;
-    (void)add_change(plan, "delete", kind_of(row), meta_row_name(row), json_make_array());
+    (void)add_change(plan, "delete", row, json_make_array());
     (void)add_step(plan, DECLARE_DELETE, is_topic ? META_TOPIC_DELETE : META_GROUP_DELETE, row);
 }
 
@@ -259,6 +266,7 @@ static void plan_rows(struct planning *planning, enum meta_table table,
 static void add_rule_change(struct declare_plan *plan, const char *action,
     const struct meta_user *user, const struct access_rule *rule, unsigned actions_before)
 {
+    const struct meta_row row = { .table = META_TABLE_USER, .user = *user };
     struct json_value *fields = json_make_array();
     char text[ACCESS_RULE_TEXT_BYTES], from[ACCESS_ACTIONS_TEXT_BYTES];
 
@@ -268,7 +276,7 @@ static void add_rule_change(struct declare_plan *plan, const char *action,
         add_field(fields, "actions", from, text);
     }
     access_rule_format(rule, text);
-    json_put_text(add_change(plan, action, "rule", user->access_key, fields), "rule", text);
+    json_put_text(add_change(plan, action, &row, fields), "rule", text);
 }
 
 static void write_rule(struct writer *out, const struct access_rule *rule)
@@ -278,30 +286,10 @@ static void write_rule(struct writer *out, const struct access_rule *rule)
     writer_copy(out, encoded, access_rule_encode(rule, encoded));
 }
 
-/* Returns the actions of all rules in `rules` that are the same as `like`. There may be several,
- * because `acl grant` tells two orders of the same networks apart. */
-static unsigned actions_of(struct bytes rules, const struct access_rule *like)
-{
-    unsigned actions = 0;
-
-    for (struct access_rule rule; access_rule_next(&rules, &rule);)
-        actions |= declare_file_is_same_rule(&rule, like) ? rule.actions : 0;
-    return actions;
-}
-
-static bool has_allow_rule(struct bytes rules)
-{
-    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
-        if (!rule.is_deny)
-            return true;
-    }
-    return false;
-}
-
 static bool loses_denial(struct bytes before, struct bytes after)
 {
     for (struct access_rule rule; access_rule_next(&before, &rule);) {
-        if (rule.is_deny && (rule.actions & ~actions_of(after, &rule)) != 0)
+        if (rule.is_deny && (rule.actions & ~declare_file_actions_of(after, &rule)) != 0)
             return true;
     }
     return false;
@@ -315,7 +303,7 @@ static void merge_rules(struct planning *planning, const struct meta_user *user,
     struct bytes rest = user->rules;
 
     for (uint32_t i = 0; i < count; i++) {
-        unsigned before = actions_of(user->rules, &wanted[i].rule);
+        unsigned before = declare_file_actions_of(user->rules, &wanted[i].rule);
 
         write_rule(out, &wanted[i].rule);
         if (before == wanted[i].rule.actions)
@@ -325,7 +313,7 @@ static void merge_rules(struct planning *planning, const struct meta_user *user,
     }
     const struct bytes listed = bytes_make(out->base, out->used_bytes);
     for (struct access_rule rule; access_rule_next(&rest, &rule);) {
-        if (actions_of(listed, &rule) != 0)
+        if (declare_file_actions_of(listed, &rule) != 0)
             continue;
         if (planning->is_pruning) {
             add_rule_change(plan, "delete", user, &rule, 0);
@@ -359,10 +347,10 @@ static void plan_user(struct planning *planning, const struct meta_user *user,
     ASSERT(row.user.rules.base != NULL);
     struct declare_step *step = add_step(planning->plan, DECLARE_RULES, META_USER_ACCESS, &row);
     step->seen_rules = checksum_xxh3(user->rules);
-    if (!user->is_restricted && has_allow_rule(row.user.rules))
+    if (!user->is_restricted && declare_file_has_allow_rule(row.user.rules))
         step->note = "its first allow rule makes it restricted, so it keeps only the rights that "
                      "its rules give";
-    else if (user->is_restricted && !has_allow_rule(row.user.rules))
+    else if (user->is_restricted && !declare_file_has_allow_rule(row.user.rules))
         step->note = "it stays restricted and has no allow rule, so it has no rights";
     else if (loses_denial(user->rules, row.user.rules))
         step->note = "a deny rule is removed or reduced, so it can gain rights";
@@ -414,20 +402,11 @@ static void plan_instance(struct planning *planning)
     const struct meta_row found = { .table = META_TABLE_INSTANCE,
         .instance = planning->meta->instance };
     struct meta_row row = wanted->row;
-    struct json_value *fields = json_make_array();
+    struct json_value *fields = differences(&found, &row, wanted->is_given, false);
     uint32_t line = 0;
 
-    for (unsigned i = 0; row_settings_instance[i].field != NULL; i++) {
-        char from[ROW_SETTINGS_TEXT_BYTES], to[ROW_SETTINGS_TEXT_BYTES];
-
-        if (!wanted->is_given[i])
-            continue;
-        line = wanted->setting_lines[i];
-        row_settings_write(&row_settings_instance[i], &found, from);
-        row_settings_write(&row_settings_instance[i], &row, to);
-        if (strcmp(from, to) != 0)
-            add_field(fields, row_settings_instance[i].field, from, to);
-    }
+    for (unsigned i = 0; i < ROW_SETTINGS_MAX; i++)
+        line = wanted->is_given[i] ? wanted->setting_lines[i] : line;
     check_format(planning, &row, line);
     if (json_count(fields) == 0) {
         planning->plan->unchanged_count += line != 0;
@@ -436,7 +415,7 @@ static void plan_instance(struct planning *planning)
     }
     check_levels(planning, wanted);
     row.instance.name = found.instance.name;
-    (void)add_change(planning->plan, "update", "instance", row.instance.name, fields);
+    (void)add_change(planning->plan, "update", &row, fields);
     struct declare_step *step =
         add_step(planning->plan, DECLARE_UPDATE, META_INSTANCE_UPDATE, &row);
     if (row.instance.spare_broker != META_SPARE_UNSET &&
@@ -454,11 +433,25 @@ static bool is_planned(
     return section->is_present;
 }
 
+/* Earlier formats lack access rules and some of the settings. */
+int declare_plan_begin(struct admin *admin, const struct admin_args *args)
+{
+    ADMIN_TRY(admin_kind_begin(admin, args, &declare_plan_scope));
+    const struct meta_row *cluster =
+        admin_view_next(&admin->service->view, META_TABLE_CLUSTER, NULL);
+    if (cluster != NULL && cluster->cluster.format >= FORMAT_CLASSIC)
+        return ADMIN_DONE;
+    return admin_fail(admin, ADMIN_CONFLICT, "apply",
+        "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",
+        "this needs format %u, which the cluster does not have yet", FORMAT_CLASSIC);
+}
+
 void declare_plan_make(const struct admin_meta *meta, struct declare_file *file, bool is_pruning,
     struct declare_plan *out)
 {
     struct planning planning = { meta, file, out, is_pruning };
 
+    ASSERT(file->error_count == 0);
     *out = (struct declare_plan){ .mem = file->mem, .changes = json_make_array() };
     plan_instance(&planning);
     if (is_planned(&planning, &file->topics, "topics"))

@@ -1,11 +1,11 @@
 /* Goal: a file is read the same in every form in which users save it, and each error names its
  * line. Method: texts in memory. */
-#include "tools/tidectl/cmd/declare/declare_file.h"
+#include "tools/admin/declare/declare_file.h"
 
 #include <criterion/criterion.h>
 
 #include "base/text.h"
-#include "tools/tidectl/cmd/declare/yaml_tree.h"
+#include "tools/admin/declare/yaml_tree.h"
 
 static struct mem mem;
 static struct declare_file file;

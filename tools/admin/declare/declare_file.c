@@ -1,5 +1,5 @@
 /* See declare_file.h. Reading goes on after an error, so that one run reports many. */
-#include "tools/tidectl/cmd/declare/declare_file.h"
+#include "tools/admin/declare/declare_file.h"
 
 #include <ctype.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "meta/state/rules/row_rule.h"
 #include "tools/admin/admin_suggest.h"
-#include "tools/tidectl/cmd/declare/yaml_tree.h"
+#include "tools/admin/declare/yaml_tree.h"
 
 /* The limits of the tree and of the sections are reached first. */
 #define ARENA_BYTES ((size_t)1 << 30)
@@ -33,6 +33,35 @@ void declare_file_refuse(
     va_start(values, format);
     (void)vsnprintf(error->text, sizeof(error->text), format, values);
     va_end(values);
+}
+
+static int compare_errors(const void *left, const void *right)
+{
+    const struct declare_error *a = (const struct declare_error *)left;
+    const struct declare_error *b = (const struct declare_error *)right;
+
+    return a->line != b->line ? (a->line < b->line ? -1 : 1) : strcmp(a->text, b->text);
+}
+
+int declare_file_report(struct admin *admin, struct declare_file *file, const char *name)
+{
+    uint32_t count = (uint32_t)u64_min(file->error_count, DECLARE_ERRORS_MAX);
+
+    if (count == 0)
+        return ADMIN_DONE;
+    qsort(file->errors, count, sizeof(*file->errors), compare_errors);
+    for (const struct declare_error *error = file->errors; error < file->errors + count; error++) {
+        if (error->line == 0)
+            (void)admin_fail(admin, error->code, name, NULL, "%s", error->text);
+        else
+            (void)admin_fail(
+                admin, error->code, name, NULL, "line %u: %s", error->line, error->text);
+    }
+    admin_warn(admin);
+    if (file->error_count > count)
+        admin_note(admin, "The file has %u more errors.", file->error_count - count);
+    admin_note(admin, "Nothing was changed.");
+    return (int)file->errors[0].code;
 }
 
 /* ---- fields ---------------------------------------------------------------------------------- */
@@ -258,11 +287,29 @@ static bool has_all_networks(struct bytes all, struct bytes part)
     return true;
 }
 
-bool declare_file_is_same_rule(const struct access_rule *a, const struct access_rule *b)
+static bool is_same_rule(const struct access_rule *a, const struct access_rule *b)
 {
     return a->resource == b->resource && a->is_deny == b->is_deny &&
            bytes_equal(a->pattern, b->pattern) && has_all_networks(a->networks, b->networks) &&
            has_all_networks(b->networks, a->networks);
+}
+
+unsigned declare_file_actions_of(struct bytes rules, const struct access_rule *like)
+{
+    unsigned actions = 0;
+
+    for (struct access_rule rule; access_rule_next(&rules, &rule);)
+        actions |= is_same_rule(&rule, like) ? rule.actions : 0;
+    return actions;
+}
+
+bool declare_file_has_allow_rule(struct bytes rules)
+{
+    for (struct access_rule rule; access_rule_next(&rules, &rule);) {
+        if (!rule.is_deny)
+            return true;
+    }
+    return false;
 }
 
 /* Gives a list as the flags of `acl grant` take it, in lower case with commas. `out` has
@@ -388,7 +435,7 @@ static void check_rules(struct declare_file *file)
             declare_file_refuse(file, ADMIN_REFUSED, rules[i].line, DECLARE_RULES_TOO_LARGE,
                 rules[i].user, META_USER_RULES_BYTES_MAX);
         for (uint32_t k = first; k < i; k++) {
-            if (!declare_file_is_same_rule(&rules[k].rule, &rules[i].rule))
+            if (!is_same_rule(&rules[k].rule, &rules[i].rule))
                 continue;
             INVALID(file, rules[i].line,
                 "this rule repeats the one in line %u; list all of its actions there",

@@ -2,7 +2,7 @@
  * accepts too. */
 #include "base/assert.h"
 #include "meta/state/rules/row_rule.h"
-#include "tools/tidectl/cmd/declare/declare_file.h"
+#include "tools/admin/declare/declare_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 

@@ -2,8 +2,8 @@
  * sends nothing. What the metadata service would refuse becomes an error of the file. */
 #pragma once
 
-#include "tools/admin/admin_meta.h"
-#include "tools/tidectl/cmd/declare/declare_file.h"
+#include "tools/admin/admin_kind.h"
+#include "tools/admin/declare/declare_file.h"
 
 /* A phase begins when the one before has ended. In this order no user can do more in between than
  * before or after: what goes away or gets narrower is dealt with before the rules change, and what
@@ -30,9 +30,16 @@ struct declare_plan {
     uint32_t kept_count; /* of what --prune would delete */
 };
 
+/* With this kind, admin_kind_begin() selects the instance that --instance names. */
+extern const struct admin_kind declare_plan_scope;
+
+/* Opens admin->service for that instance, and checks the cluster's format. */
+int declare_plan_begin(struct admin *admin, const struct admin_args *args);
 /* Plans for meta->instance. Precondition: the file has no error. It may have some afterwards, and
  * then the plan must not be carried out. */
 void declare_plan_make(const struct admin_meta *meta, struct declare_file *file, bool is_pruning,
     struct declare_plan *out);
 void declare_plan_free(struct declare_plan *plan);
 struct meta_command declare_plan_command(const struct declare_step *step);
+/* Returns "topic", "group", "instance" or "user". */
+const char *declare_plan_kind(const struct meta_row *row);

@@ -3,7 +3,7 @@
 #define uthash_malloc(size)    mem_alloc(reading->mem, size)
 #define uthash_free(ptr, size) mem_free(reading->mem, ptr)
 
-#include "tools/tidectl/cmd/declare/yaml_tree.h"
+#include "tools/admin/declare/yaml_tree.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -5,7 +5,6 @@
 #include "base/arena.h"
 #include "net/proto/access_rule.h"
 #include "tools/admin/tenants/row_settings.h"
-#include "tools/tidectl/tool.h"
 
 #define DECLARE_ERRORS_MAX  20u /* further ones are only counted */
 #define DECLARE_ERROR_BYTES 384
@@ -56,6 +55,11 @@ void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *
 void declare_file_free(struct declare_file *file);
 void declare_file_refuse(struct declare_file *file, enum admin_code code, uint32_t line,
     const char *format, ...) PRINTF_LIKE(4, 5);
+/* Passes the file's errors to the session in the order of their lines, and returns the code of the
+ * first. `name` is what the user calls the file. */
+int declare_file_report(struct admin *admin, struct declare_file *file, const char *name);
 
-/* True if two rules differ in nothing but their actions and the order of their networks. */
-bool declare_file_is_same_rule(const struct access_rule *a, const struct access_rule *b);
+/* Returns the actions of all rules in `rules` that differ from `like` only in their actions and
+ * in the order of their networks. There may be several, because `acl grant` tells two orders apart. */
+unsigned declare_file_actions_of(struct bytes rules, const struct access_rule *like);
+bool declare_file_has_allow_rule(struct bytes rules);
