@@ -13,6 +13,8 @@ struct admin_bill {
     struct ledger_account account;
     struct bytes hours[LEDGER_HOURS_MAX * 2]; /* rows, oldest first; the newest if there are more */
     uint32_t hour_count;
+    struct bytes booked[LEDGER_HOURS_MAX * 2]; /* the bills of closed hours, from booked_key on */
+    uint64_t booked_key;                       /* 0 until they are read */
 
     struct ledger_hour hour; /* the one that is looked at */
     bool is_closed;
@@ -31,7 +33,7 @@ int admin_bill_open(struct admin *admin, const struct admin_args *args, struct a
 int admin_bill_decode(struct admin_bill *bill, uint32_t index);
 /* Makes hours[index] the one that is looked at. */
 int admin_bill_look(struct admin_bill *bill, uint32_t index);
-/* Its lines as the ledger has them, or its draft. */
+/* Its lines as the ledger has them, or its draft. Precondition: no later hour was asked for. */
 int admin_bill_booked(struct admin_bill *bill, struct rate_bill *out);
 /* Turns the status of decoding a row of the ledger into an error, unless it is OK. */
 int admin_bill_report(struct admin *admin, enum status status);

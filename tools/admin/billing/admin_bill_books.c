@@ -9,6 +9,7 @@
 #include "net/proto/sleep.h"
 #include "net/proto/storage_rpc.h"
 #include "tools/admin/billing/admin_bill.h"
+#include "tools/admin/cluster/admin_shard.h"
 #include "tools/admin/tenants/admin_instance.h"
 
 #define CALL_MS  3000u
@@ -232,24 +233,34 @@ int admin_bill_look(struct admin_bill *bill, uint32_t index)
     return ADMIN_DONE;
 }
 
-static void keep_visit(void *context, uint64_t key, struct bytes row)
+static void booked_visit(void *context, uint64_t key, struct bytes row)
 {
-    (void)key;
-    *(struct bytes *)context = row;
+    struct admin_bill *bill = (struct admin_bill *)context;
+
+    bill->booked[key - bill->booked_key] = row;
 }
 
 int admin_bill_booked(struct admin_bill *bill, struct rate_bill *out)
 {
     uint64_t key = ledger_key(bill->instance, bill->hour.head.seq);
-    struct bytes row = BYTES_NONE;
+    uint64_t end = ledger_key(bill->instance, bill->account.head.open_seq + 1);
 
     if (!bill->is_closed) {
         *out = bill->draft;
         return ADMIN_DONE;
     }
-    ADMIN_TRY(admin_bill_rows(
-        bill->meta, (struct bill_keys){ LEDGER_BILL, key, key + 1 }, keep_visit, &row));
-    return admin_bill_report(bill->meta->admin, ledger_bill_decode(row, out));
+    /* One request reads this hour and all later ones, because callers go on with those. */
+    if (bill->booked_key == 0) {
+        const struct bill_keys keys = { LEDGER_BILL, key,
+            u64_min(end, key + ARRAY_COUNT(bill->booked)) };
+
+        bill->booked_key = key;
+        ADMIN_TRY(admin_bill_rows(bill->meta, keys, booked_visit, bill));
+    }
+    uint64_t index = key - bill->booked_key;
+    return admin_bill_report(bill->meta->admin, index < ARRAY_COUNT(bill->booked)
+                                                    ? ledger_bill_decode(bill->booked[index], out)
+                                                    : STATUS_INVALID);
 }
 
 /* ---- replay ---------------------------------------------------------------------------------- */
@@ -258,11 +269,9 @@ bool admin_bill_is_retained(const struct admin_bill *bill)
 {
     for (uint32_t i = 0; i < bill->hour.range_count; i++) {
         const struct ledger_range *range = &bill->hour.ranges[i];
-        const struct meta_row *row = NULL;
+        const struct meta_row *row =
+            admin_shard_by_id(&bill->meta->view, (struct shard_id){ range->shard });
 
-        do
-            row = admin_view_next(&bill->meta->view, META_TABLE_SHARD, row);
-        while (row != NULL && row->shard.id.value != range->shard);
         if (row == NULL || row->shard.trim > range->from)
             return false;
     }

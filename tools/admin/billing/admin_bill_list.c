@@ -1,5 +1,5 @@
-/* Lists the hours of a day or a month in UTC, and their sums. An hour belongs to the
- * period in which it begins. Amounts in different currencies are never added. */
+/* Lists the hours of a day or a month in UTC, and their sums. An hour belongs to the period in
+ * which it begins. Amounts in different currencies are never added. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -53,57 +53,21 @@ static int period_parse(struct admin *admin, const struct admin_args *args, stru
     return ADMIN_DONE;
 }
 
-/* ---- reading --------------------------------------------------------------------------------- */
-
-/* The bills of closed hours, read with one request instead of one for each hour. */
-struct booked {
-    uint64_t first_key;
-    struct bytes rows[LEDGER_HOURS_MAX * 2];
-};
-
-static void booked_visit(void *context, uint64_t key, struct bytes row)
-{
-    struct booked *booked = (struct booked *)context;
-
-    booked->rows[key - booked->first_key] = row;
-}
-
-static int hour_append(
-    struct admin_bill *bill, uint32_t index, struct booked *booked, struct json_value *hours)
-{
-    uint64_t key = ledger_key(bill->instance, bill->hour.head.seq);
-
-    ADMIN_TRY(admin_bill_look(bill, index));
-    if (json_count(hours) == 0) {
-        booked->first_key = key;
-        ADMIN_TRY(admin_bill_rows(bill->meta,
-            (struct bill_keys){ LEDGER_BILL, key, key + bill->hour_count - index }, booked_visit,
-            booked));
-    }
-    struct rate_bill lines = bill->draft;
-    if (bill->is_closed)
-        ADMIN_TRY(admin_bill_report(bill->meta->admin,
-            key - booked->first_key < ARRAY_COUNT(booked->rows)
-                ? ledger_bill_decode(booked->rows[key - booked->first_key], &lines)
-                : STATUS_INVALID));
-    json_append(hours,
-        api_json_bill(&bill->account, &bill->hour, &lines, bill->is_closed, bill->silent_count));
-    return ADMIN_DONE;
-}
-
 static int hours_read(
     struct admin_bill *bill, const struct period *period, struct json_value *hours)
 {
-    struct booked *booked = (struct booked *)mem_alloc(bill->meta->admin->mem, sizeof(*booked));
-    int code = ADMIN_DONE;
+    for (uint32_t i = 0; i < bill->hour_count; i++) {
+        struct rate_bill lines;
 
-    for (uint32_t i = 0; i < bill->hour_count && code == ADMIN_DONE; i++) {
-        code = admin_bill_decode(bill, i);
-        if (code == ADMIN_DONE && is_in(period, bill->hour.head.start_ms))
-            code = hour_append(bill, i, booked, hours);
+        ADMIN_TRY(admin_bill_decode(bill, i));
+        if (!is_in(period, bill->hour.head.start_ms))
+            continue;
+        ADMIN_TRY(admin_bill_look(bill, i));
+        ADMIN_TRY(admin_bill_booked(bill, &lines));
+        json_append(hours, api_json_bill(&bill->account, &bill->hour, &lines, bill->is_closed,
+                               bill->silent_count));
     }
-    mem_free(bill->meta->admin->mem, booked);
-    return code;
+    return ADMIN_DONE;
 }
 
 /* ---- sums ------------------------------------------------------------------------------------ */

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "net/proto/access_revoke.h"
 #include "net/proto/format.h"
+#include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/tenants/admin_user.h"
 
 /* ---- reading the arguments ------------------------------------------------------------------- */
@@ -185,10 +186,8 @@ static int grant(struct admin *admin, const struct admin_args *args, struct json
 static bool service_agrees(
     const struct admin *admin, struct bytes named, struct bytes before, struct bytes after)
 {
-    const struct meta_row *cluster =
-        admin_view_next(&admin->service->view, META_TABLE_CLUSTER, NULL);
     const struct access_revoke revoke = { .named = named,
-        .takes_both = cluster == NULL || cluster->cluster.format < FORMAT_CLIENTS };
+        .takes_both = admin_cluster_format(&admin->service->view) < FORMAT_CLIENTS };
     uint8_t memory[META_USER_RULES_BYTES_MAX];
     struct writer out = writer_make(memory, sizeof(memory));
 

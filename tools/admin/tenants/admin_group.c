@@ -172,7 +172,7 @@ static const struct admin_flag reset_flags[] = {
 const struct admin_command admin_group_create =
     ADMIN_COMMAND("group", "create", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Create a consumer group, unless an identical one exists",
-        "tidectl group create billing --retry fixed:10s", row_settings_group_create_flags, 1, 1,
+        "tidectl group create billing --retry fixed:10s", row_settings_group_flags, 1, 1,
         .run = create);
 const struct admin_command admin_group_list = ADMIN_COMMAND("group", "list", "[PATTERN]",
     "List the consumer groups of an instance, with their lag", "tidectl group list 'billing*'",
@@ -188,7 +188,7 @@ const struct admin_command admin_group_reset =
 const struct admin_command admin_group_update =
     ADMIN_COMMAND("group", "update", "NAME [--order O] [--max-attempts N] [--retry HOW]",
         "Change a group's settings", "tidectl group update billing --max-attempts 5",
-        row_settings_group_update_flags, 1, 1, .kind = &groups, .run = update);
+        row_settings_group_flags, 1, 1, .kind = &groups, .run = update);
 const struct admin_command admin_group_pause = ADMIN_COMMAND("group", "pause", "NAME",
     "Stop delivering messages to a group; its consumers keep running",
     "tidectl group pause billing", admin_kind_flags, 1, 1, .kind = &groups, .run = pause_or_resume);

@@ -3,18 +3,11 @@
 #include <stdlib.h>
 
 #include "net/proto/member.h"
+#include "tools/admin/cluster/cluster_json.h"
 #include "tools/admin/tenants/admin_group_query.h"
 #include "tools/admin/tenants/list_figures.h"
 
 #define MEMBERS_CALL_MS 3000u
-
-static void put_told(struct json_value *object, const char *key, struct bytes text)
-{
-    if (text.size_bytes > 0)
-        json_put_bytes(object, key, text);
-    else
-        json_put_text(object, key, NULL);
-}
 
 static struct json_value *subscription_json(struct bytes topic, bool is_sql, struct bytes filter)
 {
@@ -35,13 +28,13 @@ static struct json_value *grpc_json(const struct group_member *member)
     struct reader in = { member->subscriptions };
     struct group_subscription subscription;
 
-    put_told(object, "clientId", member->client_id);
+    cluster_json_name(object, "clientId", member->client_id);
     json_put_text(object, "protocol", "grpc");
     json_put_text(object, "type", kinds[member->kind]);
-    put_told(object, "language", member->language);
-    put_told(object, "version", member->version);
-    put_told(object, "address", member->address);
-    put_told(object, "hostname", member->hostname);
+    cluster_json_name(object, "language", member->language);
+    cluster_json_name(object, "version", member->version);
+    cluster_json_name(object, "address", member->address);
+    cluster_json_name(object, "hostname", member->hostname);
     json_put_bool(object, "connected", member->is_connected);
     json_put_u64(object, "silentMs", member->silent_ms);
     while (group_subscription_next(&in, &subscription) == STATUS_OK)
@@ -158,24 +151,6 @@ int admin_group_members_classic(struct admin_group_query *query, struct json_val
     return code;
 }
 
-/* Returns the number of locks that the shards have named. `lines` may be NULL. */
-static size_t collect_locks(const struct admin_asked *asked, struct member_lock_line *lines)
-{
-    size_t count = 0;
-
-    for (uint32_t i = 0; i < asked->count; i++) {
-        struct reader in = { asked->answers[i].status == STATUS_OK ? asked->answers[i].bytes
-                                                                   : BYTES_NONE };
-        struct member_lock_line line;
-
-        for (; member_lock_line_next(&in, &line) == STATUS_OK; count++) {
-            if (lines != NULL)
-                lines[count] = line;
-        }
-    }
-    return count;
-}
-
 static int compare_locks(const void *left, const void *right)
 {
     const struct member_lock_line *a = (const struct member_lock_line *)left;
@@ -190,13 +165,22 @@ static struct json_value *locks_json(
     const struct admin_group_query *query, const struct admin_asked *asked)
 {
     struct mem *mem = query->meta->admin->mem;
-    size_t count = collect_locks(asked, NULL);
-    struct member_lock_line *lines =
-        (struct member_lock_line *)mem_alloc(mem, (count + 1) * sizeof(*lines));
+    struct member_lock_line *lines = (struct member_lock_line *)mem_alloc(mem, sizeof(*lines));
     struct json_value *list = json_make_array();
     struct admin_group_topic topic = { .name = "" };
+    size_t count = 0, space_count = 1;
 
-    qsort(lines, collect_locks(asked, lines), sizeof(*lines), compare_locks);
+    for (uint32_t i = 0; i < asked->count; i++) {
+        struct reader in = { asked->answers[i].bytes };
+
+        while (asked->answers[i].status == STATUS_OK &&
+               member_lock_line_next(&in, &lines[count]) == STATUS_OK) {
+            if (++count == space_count)
+                lines = (struct member_lock_line *)mem_realloc(
+                    mem, lines, (space_count *= 2) * sizeof(*lines));
+        }
+    }
+    qsort(lines, count, sizeof(*lines), compare_locks);
     for (size_t i = 0; i < count; i++) {
         if (topic.topic.id.value != lines[i].topic.value &&
             !admin_group_query_topic(query, lines[i].topic, &topic))

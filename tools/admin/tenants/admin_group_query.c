@@ -2,6 +2,7 @@
 #include "tools/admin/tenants/admin_group_query.h"
 
 #include "base/text.h"
+#include "tools/admin/cluster/admin_cluster.h"
 
 #define DEAD_PREFIX  "%DLQ%"
 #define RETRY_PREFIX "%RETRY%"
@@ -10,10 +11,8 @@
 void admin_group_query_init(
     struct admin_group_query *query, struct admin_meta *meta, const struct meta_group *group)
 {
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
-
     *query = (struct admin_group_query){
-        .meta = meta, .group = group->id, .format = cluster == NULL ? 0 : cluster->cluster.format
+        .meta = meta, .group = group->id, .format = admin_cluster_format(&meta->view)
     };
     (void)text_format(query->what, sizeof(query->what), "group %.*s", (int)group->name.size_bytes,
         (const char *)group->name.base);

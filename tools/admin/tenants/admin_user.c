@@ -1,6 +1,7 @@
 /* See admin_user.h. */
 #include "tools/admin/tenants/admin_user.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "tools/admin/tenants/admin_acl.h"
 
@@ -22,17 +23,21 @@ static struct json_value *user_json(const struct admin_view *view, const struct 
 
 const struct admin_kind admin_user_kind = { "user", META_TABLE_USER, true, user_json };
 
-struct change {
-    struct meta_command command;
-    struct networks networks; /* the command borrows them */
-    char what[NAME_BYTES_MAX + 16];
-};
+static enum meta_command_type type_of(const struct admin *admin, const struct admin_args *args)
+{
+    if (admin->command == &admin_user_update)
+        return admin_args_has(args, "from") ? META_USER_ACCESS : META_USER_UPDATE;
+    return admin->command == &admin_user_create   ? META_USER_CREATE
+           : admin->command == &admin_user_rotate ? META_USER_ROTATE
+                                                  : META_USER_DELETE;
+}
 
 /* An access key names one user of the whole cluster, so a command about a user of this instance
  * must not reach one of another. */
-static int prepare(struct admin *admin, const struct admin_args *args, enum meta_command_type type,
-    struct change *out)
+int admin_user_prepare(
+    struct admin *admin, const struct admin_args *args, struct admin_user_change *out)
 {
+    enum meta_command_type type = type_of(admin, args);
     const struct meta_instance *instance = &admin->service->instance;
     const char *key = args->words[0];
     const struct meta_row *row =
@@ -62,65 +67,42 @@ static int prepare(struct admin *admin, const struct admin_args *args, enum meta
     return ADMIN_DONE;
 }
 
-static enum meta_command_type create_or_rotate(const struct admin *admin)
+int admin_user_set_secret(struct admin *admin, const struct admin_user_change *change,
+    const char *secret, struct json_value **out)
 {
-    return admin->command == &admin_user_create ? META_USER_CREATE : META_USER_ROTATE;
-}
-
-int admin_user_check(struct admin *admin, const struct admin_args *args)
-{
-    struct change change;
-
-    return prepare(admin, args, create_or_rotate(admin), &change);
-}
-
-int admin_user_set_secret(
-    struct admin *admin, const struct admin_args *args, const char *secret, struct json_value **out)
-{
-    const char *done = admin->command == &admin_user_create ? "created" : "has a new secret";
+    const char *done = change->command.type == META_USER_CREATE ? "created" : "has a new secret";
+    struct meta_command command = change->command;
     char drawn[ADMIN_SECRET_BYTES];
-    struct change change;
 
-    ADMIN_TRY(prepare(admin, args, create_or_rotate(admin), &change));
+    ASSERT(command.type == META_USER_CREATE || command.type == META_USER_ROTATE);
     if (admin->is_dry_run)
-        return admin_kind_dry_run(change.what, done, out);
+        return admin_kind_dry_run(change->what, done, out);
     if (secret == NULL)
         admin_secret_draw(admin, drawn);
-    change.command.row.user.secret_key = bytes_from_text(secret == NULL ? drawn : secret);
-    ADMIN_TRY(
-        admin_meta_submit(admin->service, &change.command, admin_deadline_ns(admin), change.what));
+    command.row.user.secret_key = bytes_from_text(secret == NULL ? drawn : secret);
+    ADMIN_TRY(admin_meta_submit(admin->service, &command, admin_deadline_ns(admin), change->what));
     *out = json_make_object();
-    json_put_text(*out, "accessKey", args->words[0]);
+    json_put_bytes(*out, "accessKey", command.row.user.access_key);
     json_put_text(*out, "secretKey", secret == NULL ? drawn : NULL);
     json_put_text(*out, "outcome", done);
     return ADMIN_DONE;
 }
 
-static int draw_secret(struct admin *admin, const struct admin_args *args, struct json_value **out)
+static int run(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
-    return admin_user_set_secret(admin, args, NULL, out);
-}
+    bool is_update = admin->command == &admin_user_update;
+    bool has_from = is_update && admin_args_has(args, "from");
+    struct admin_user_change change;
 
-static int update(struct admin *admin, const struct admin_args *args, struct json_value **out)
-{
-    bool has_from = admin_args_has(args, "from");
-    struct change change;
-
-    if (admin_args_has(args, "admin") + admin_args_has(args, "no-admin") + has_from != 1)
+    if (is_update &&
+        admin_args_has(args, "admin") + admin_args_has(args, "no-admin") + has_from != 1)
         return admin_fail(admin, ADMIN_USAGE, "user update", "make one change with each command",
             "give either --admin or --no-admin, or --from");
-    ADMIN_TRY(prepare(admin, args, has_from ? META_USER_ACCESS : META_USER_UPDATE, &change));
-    return admin_kind_change(
-        admin->service, &admin_user_kind, &change.command, args->words[0], "updated", out);
-}
-
-static int remove_one(struct admin *admin, const struct admin_args *args, struct json_value **out)
-{
-    struct change change;
-
-    ADMIN_TRY(prepare(admin, args, META_USER_DELETE, &change));
-    return admin_kind_change(
-        admin->service, &admin_user_kind, &change.command, args->words[0], "deleted", out);
+    ADMIN_TRY(admin_user_prepare(admin, args, &change));
+    if (!is_update && admin->command != &admin_user_delete)
+        return admin_user_set_secret(admin, &change, NULL, out);
+    return admin_kind_change(admin->service, &admin_user_kind, &change.command, args->words[0],
+        is_update ? "updated" : "deleted", out);
 }
 
 #define FLAG_SAVE                                                                                  \
@@ -159,19 +141,18 @@ static const struct admin_flag rotate_flags[] = {
     { 0 },
 };
 
-const struct admin_command admin_user_create = ADMIN_COMMAND("user", "create", "ACCESS_KEY",
-    "Create a user and print its secret key", "tidectl user create shop", create_flags, 1, 1,
-    .kind = &admin_user_kind, .run = draw_secret);
-const struct admin_command admin_user_update =
-    ADMIN_COMMAND("user", "update", "ACCESS_KEY --admin|--no-admin|--from CIDR,...",
-        "Change a user's admin rights or its networks", "tidectl user update shop --admin",
-        update_flags, 1, 1, .kind = &admin_user_kind, .run = update);
+const struct admin_command admin_user_create =
+    ADMIN_COMMAND("user", "create", "ACCESS_KEY", "Create a user and print its secret key",
+        "tidectl user create shop", create_flags, 1, 1, .kind = &admin_user_kind, .run = run);
+const struct admin_command admin_user_update = ADMIN_COMMAND("user", "update",
+    "ACCESS_KEY --admin|--no-admin|--from CIDR,...", "Change a user's admin rights or its networks",
+    "tidectl user update shop --admin", update_flags, 1, 1, .kind = &admin_user_kind, .run = run);
 const struct admin_command admin_user_rotate = ADMIN_COMMAND("user", "rotate", "ACCESS_KEY",
     "Replace a user's secret key and print the new one", "tidectl user rotate shop", rotate_flags,
-    1, 1, .kind = &admin_user_kind, .run = draw_secret);
+    1, 1, .kind = &admin_user_kind, .run = run);
 const struct admin_command admin_user_delete =
     ADMIN_COMMAND("user", "delete", "ACCESS_KEY", "Delete a user", "tidectl user delete shop",
-        admin_kind_flags, 1, 1, .kind = &admin_user_kind, .run = remove_one);
+        admin_kind_flags, 1, 1, .kind = &admin_user_kind, .run = run);
 const struct admin_command admin_user_list =
     ADMIN_COMMAND("user", "list", "[PATTERN]", "List the users of an instance", "tidectl user list",
         admin_kind_flags, 0, 1, .kind = &admin_user_kind, .is_view = true, .run = admin_kind_list);

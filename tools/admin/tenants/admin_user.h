@@ -1,6 +1,7 @@
 /* The operations on users. A result has the secret key only once, when the key is drawn. */
 #pragma once
 
+#include "net/proto/access_rule.h"
 #include "tools/admin/admin_kind.h"
 
 extern const struct admin_kind admin_user_kind;
@@ -9,8 +10,15 @@ extern const struct admin_kind admin_user_kind;
 extern const struct admin_command admin_user_create, admin_user_list, admin_user_update,
     admin_user_rotate, admin_user_delete;
 
-/* Checks the arguments of the running create or rotate, and changes nothing. */
-int admin_user_check(struct admin *admin, const struct admin_args *args);
-/* Runs that operation with this secret key, or with a new one if `secret` is NULL. */
-int admin_user_set_secret(struct admin *admin, const struct admin_args *args, const char *secret,
-    struct json_value **out);
+struct admin_user_change {
+    struct meta_command command;
+    struct networks networks; /* the command borrows them */
+    char what[NAME_BYTES_MAX + 16];
+};
+
+/* Checks the arguments of the running command, and changes nothing yet. */
+int admin_user_prepare(
+    struct admin *admin, const struct admin_args *args, struct admin_user_change *out);
+/* Completes a create or a rotate with this secret key, or with a new one if `secret` is NULL. */
+int admin_user_set_secret(struct admin *admin, const struct admin_user_change *change,
+    const char *secret, struct json_value **out);

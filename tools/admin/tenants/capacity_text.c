@@ -2,8 +2,6 @@
 #include "tools/admin/tenants/capacity_text.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 
 #include "base/text.h"
 
@@ -91,25 +89,22 @@ int capacity_text_wanted(
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
-/* 0: it is none. The reader knows integers only, so this goes by the value's text. */
-static uint32_t ratio_of(struct mem *mem, const struct json_value *value)
+/* Returns 0 if the value is no ratio. */
+static uint32_t ratio_of(const struct json_value *value)
 {
-    char *text = json_print(mem, value, JSON_STYLE_WIRE);
-    double thousandths = strtod(text, NULL) * 1000 + 0.5;
+    double thousandths = json_as_number(value) * 1000 + 0.5;
 
-    mem_free(mem, text);
     if (thousandths < CAPACITY_RATIO_MIN || thousandths >= CAPACITY_RATIO_MAX + 1)
         return 0;
     return (uint32_t)thousandths;
 }
 
 enum status capacity_text_get(
-    struct mem *mem, const struct json_value *object, struct capacity *out, const char **bad)
+    const struct json_value *object, struct capacity *out, const char **bad)
 {
-    const struct json_value *ratio = json_get(object, "ratio");
     const struct capacity found = { .mode = mode_of(json_get_text(object, "mode", "")),
         .policy = policy_of(json_get_text(object, "policy", "")),
-        .ratio = ratio == NULL ? 0 : ratio_of(mem, ratio),
+        .ratio = ratio_of(json_get(object, "ratio")),
         .reserved = (uint32_t)json_get_u64(object, "reserved", 0),
         .max_tps = (uint32_t)json_get_u64(object, "maxTps", 0) };
     const struct {

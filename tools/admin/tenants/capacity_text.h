@@ -30,4 +30,4 @@ MUST_USE enum status capacity_text_parse_ratio(const char *text, uint32_t *out);
 /* The reverse of api_json_put_wanted(); what is missing is 0. INVALID: *bad names a
  * member that is none of its kind. */
 MUST_USE enum status capacity_text_get(
-    struct mem *mem, const struct json_value *object, struct capacity *out, const char **bad);
+    const struct json_value *object, struct capacity *out, const char **bad);

@@ -4,9 +4,8 @@
 
 #include "tools/admin/tenants/list_figures.h"
 
-#include <inttypes.h>
-
 #include "base/hash.h"
+#include "tools/admin/cluster/cluster_json.h"
 
 #define CALL_MS 2000u /* a list waits no longer for a silent node */
 
@@ -318,10 +317,7 @@ void list_figures_put_queue(const struct list_figures *figures, struct topic_id 
 
     list_figures_put_count(object, "minOffset", is_known, row->queue.min_offset);
     list_figures_put_count(object, "maxOffset", is_known, row->queue.max_offset);
-    if (row->queue.last_time_ms != 0)
-        api_json_put_time(object, "lastMessage", row->queue.last_time_ms);
-    else
-        json_put_text(object, "lastMessage", NULL);
+    cluster_json_time(object, "lastMessage", row->queue.last_time_ms);
 }
 
 void list_figures_put_lag(

@@ -266,7 +266,7 @@ const struct row_setting row_settings_instance[] = {
 const struct admin_flag row_settings_topic_create_flags[] = {
 #include "tools/admin/tenants/topic_settings.def"
     ADMIN_FLAG_INSTANCE, { 0 } };
-const struct admin_flag row_settings_group_create_flags[] = {
+const struct admin_flag row_settings_group_flags[] = {
 #include "tools/admin/tenants/group_settings.def"
     ADMIN_FLAG_INSTANCE, { 0 } };
 
@@ -277,9 +277,6 @@ const struct admin_flag row_settings_group_create_flags[] = {
     ADMIN_FLAG(kind, flag, value, update, LIST traits),
 const struct admin_flag row_settings_topic_update_flags[] = {
 #include "tools/admin/tenants/topic_settings.def"
-    ADMIN_FLAG_INSTANCE, { 0 } };
-const struct admin_flag row_settings_group_update_flags[] = {
-#include "tools/admin/tenants/group_settings.def"
     ADMIN_FLAG_INSTANCE, { 0 } };
 /* clang-format on */
 

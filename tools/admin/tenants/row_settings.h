@@ -40,7 +40,7 @@ struct row_setting {
 };
 
 extern const struct admin_flag row_settings_topic_create_flags[], row_settings_topic_update_flags[],
-    row_settings_group_create_flags[], row_settings_group_update_flags[];
+    row_settings_group_flags[]; /* `group update` has the flags and the help of `group create` */
 extern const struct row_setting row_settings_topic[], row_settings_group[];
 /* Only an instance's settings for classic clients. The row borrows the text of its delay levels,
  * and has 0 for a setting that was not read. */

@@ -66,31 +66,21 @@ static int choose(
 
 /* ---- printing -------------------------------------------------------------------------------- */
 
-static const char *shard_name(
-    const struct admin_bill *bill, uint64_t id, char name[SHARD_NAME_BYTES])
-{
-    (void)text_format(name, SHARD_NAME_BYTES, "%" PRIu64, id);
-    const struct meta_row *row = admin_shard_find(&bill->meta->view, name);
-    if (row != NULL)
-        admin_shard_name(&bill->meta->view, row, name);
-    return name;
-}
-
-static bool is_from_log(const struct rate_line *line)
-{
-    return line->item == RATE_MESSAGES || line->item == RATE_ELASTIC;
-}
-
 static struct json_value *ranges_json(const struct admin_bill *bill, const struct rate_line *line)
 {
     struct json_value *array = json_make_array();
-    char name[SHARD_NAME_BYTES];
+    bool is_from_log = line->item == RATE_MESSAGES || line->item == RATE_ELASTIC;
 
-    for (uint32_t i = 0; i < bill->hour.range_count && is_from_log(line); i++) {
+    for (uint32_t i = 0; i < bill->hour.range_count && is_from_log; i++) {
         const struct ledger_range *range = &bill->hour.ranges[i];
         struct json_value *object = json_make_object();
+        char name[SHARD_NAME_BYTES];
 
-        json_put_text(object, "shard", shard_name(bill, range->shard, name));
+        (void)text_format(name, sizeof(name), "%" PRIu64, range->shard);
+        const struct meta_row *row = admin_shard_find(&bill->meta->view, name);
+        if (row != NULL)
+            admin_shard_name(&bill->meta->view, row, name);
+        json_put_text(object, "shard", name);
         json_put_u64(object, "epoch", range->epoch);
         json_put_u64(object, "from", line->item == RATE_ELASTIC ? range->peak_from : range->from);
         json_put_u64(object, "to", range->to);
@@ -276,10 +266,9 @@ static int verify(struct admin *admin, const struct admin_args *args)
     bool is_one = admin_args_has(args, "hour");
     uint32_t last = 0, compared_count = 0, gone_count = 0;
     struct admin_bill *bill = NULL;
-    int code = choose(admin, args, &bill, &last);
+    int code = ADMIN_DONE;
 
-    if (code != ADMIN_DONE)
-        return code;
+    ADMIN_TRY(choose(admin, args, &bill, &last));
     struct json_value *object = json_make_object(), *differences = json_make_array();
     json_put_bytes(object, "instance", bill->account.name);
     json_put(object, "differences", differences);
@@ -355,9 +344,7 @@ static void prices_print(const struct rate_prices *prices)
         const struct rate_tier *tier = &prices->tiers[i];
         const struct rate_kind *kind = rate_kind(tier->item);
 
-        printf("%s,%" PRIu64 ",", kind->name, tier->from);
-        if (tier_end(prices, i) != 0)
-            printf("%" PRIu64, tier_end(prices, i));
+        printf("%s,%" PRIu64 ",%.0" PRIu64, kind->name, tier->from, tier_end(prices, i));
         printf(",%s,%" PRIu64 ",%s,%" PRIu64 " %s\n", admin_bill_money(tier->price, money),
             tier->free, currency, kind->per, kind->unit);
     }

@@ -7,6 +7,7 @@
 #include "net/proto/space.h"
 #include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_usable.h"
+#include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/messages/message_from.h"
 #include "tools/admin/tenants/admin_instance.h"
 #include "tools/admin/tenants/capacity_text.h"
@@ -199,13 +200,12 @@ struct stored {
 
 static struct stored stored_ask(struct admin_meta *meta, struct instance_id instance)
 {
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
     uint64_t until_ns =
         u64_min(admin_deadline_ns(meta->admin), env_now_ns(meta->admin->env) + STORED_NS);
     struct stored stored = { 0 };
     struct admin_answer answer;
 
-    if (cluster == NULL || cluster->cluster.format < SPACE_FORMAT)
+    if (admin_cluster_format(&meta->view) < SPACE_FORMAT)
         return stored;
     admin_meta_call_id(meta, META_STORED, instance.value, until_ns, &answer);
     struct reader in = { answer.result };
@@ -319,23 +319,19 @@ static int show(struct admin *admin, const struct admin_args *args)
     list_figures_put_count(
         object, "storageLimitBytes", stored.limit_bytes != 0, stored.limit_bytes);
     list_figures_put_count(object, "deletedBytes", stored.is_known, stored.deleted_bytes);
-    int code = tool_print(admin, columns, object, NULL);
     if (tool_is_json())
-        return code;
-    struct bytes broker = meta_instance_broker_name(&row.instance);
-    printf("classic clients: broker name %.*s; a send %s\n", (int)broker.size_bytes,
-        (const char *)broker.base,
+        return tool_print_json(admin, object);
+    tool_print_table(admin, columns, object);
+    printf("classic clients: broker name %s; a send %s\n", json_get_text(object, "brokerName", ""),
         row.instance.auto_create_topics ? "creates a missing topic" : "does not create topics");
     printf("spare broker: %s\n", spare_texts[row.instance.spare_broker]);
-    struct bytes levels = row.instance.delay_levels.size_bytes > 0
-                              ? row.instance.delay_levels
-                              : BYTES_LITERAL(DELAY_LEVELS_DEFAULT);
-    printf("delay levels: %.*s\n", (int)levels.size_bytes, (const char *)levels.base);
+    printf("delay levels: %s\n", json_get_text(object, "delayLevels", ""));
     printf("a pull returns at most %u messages; route queries %s credentials\n",
         meta_instance_pull_messages(&row.instance),
         row.instance.open_routes == META_SWITCH_ON ? "need no" : "need");
+    json_release(object);
     stored_print(&row.instance, stored);
-    return code;
+    return ADMIN_DONE;
 }
 
 /* ---- capacity and usage ---------------------------------------------------------------------- */
@@ -430,22 +426,20 @@ static int since_parse(const char *text, uint64_t *out_seconds, uint64_t *out_ti
 static int usage(struct admin *admin, const struct admin_args *args)
 {
     uint64_t wanted = 0, since_ms = 0;
-    uint8_t request[2 * sizeof(uint64_t)];
-    struct writer out = writer_make(request, sizeof(request));
     struct admin_answer answer;
     struct quota_usage usage = { 0 };
 
     ADMIN_TRY(since_parse(admin_args_text(args, "since", "1h"), &wanted, &since_ms));
     ADMIN_TRY(admin_kind_begin(admin, args, &instances));
     struct admin_meta *meta = admin->service;
-    writer_u64_le(&out, meta->instance.id.value);
-    writer_u64_le(&out, 0); /* the first second: our clock is not the cluster's */
-    admin_meta_call(meta, META_USAGE, writer_slice(&out), admin_deadline_ns(admin), &answer);
+    /* The request begins at second 0, because our clock is not the cluster's. */
+    const uint64_t request[] = { meta->instance.id.value, 0 };
+    admin_meta_call(
+        meta, META_USAGE, bytes_make(request, sizeof(request)), admin_deadline_ns(admin), &answer);
     if (answer.status == STATUS_OK &&
         quota_usage_decode(answer.result, &meta->arena, &usage) != STATUS_OK)
         answer.status = STATUS_VERSION;
-    if (answer.status != STATUS_OK)
-        return admin_meta_report(admin, answer.status, "instance usage", answer.text);
+    ADMIN_TRY(admin_meta_report(admin, answer.status, "instance usage", answer.text));
     if (wanted == 0)
         wanted = usage.end_second - u64_min(since_ms / 1000, usage.end_second);
     struct json_value *object = api_json_usage(&meta->instance);
@@ -475,16 +469,11 @@ static int wake(struct admin *admin, const struct admin_args *args)
         return tool_fail(ADMIN_UNREACHABLE, "instance",
             "`tidectl shard list` shows the state of each shard",
             "not all shards of %s are served yet", args->words[0]);
-    if (status != STATUS_OK)
-        return admin_meta_report(admin, status, "instance", "");
-    if (!tool_is_json()) {
-        (void)printf("instance %s %s\n", args->words[0], outcome);
-        return ADMIN_DONE;
-    }
+    ADMIN_TRY(admin_meta_report(admin, status, "instance", ""));
     struct json_value *object = json_make_object();
     json_put_text(object, "instance", args->words[0]);
     json_put_text(object, "outcome", outcome);
-    return tool_print_json(admin, object);
+    return tool_print_result(admin, args, ADMIN_DONE, object, tool_print_outcome);
 }
 
 /* ---- delete ---------------------------------------------------------------------------------- */
@@ -500,18 +489,6 @@ static unsigned count_put(const struct admin_meta *meta, enum meta_table table,
         count++;
     json_put_u64(object, key, count);
     return count;
-}
-
-static int delete_submit(
-    struct admin_meta *meta, const struct meta_command *command, const char *what)
-{
-    const struct meta_row *user = admin_usable_client_user(meta);
-    bool has_client = user != NULL && user->user.instance.value == meta->instance.id.value;
-    int code = admin_meta_submit(meta, command, admin_deadline_ns(meta->admin), what);
-
-    if (code == ADMIN_DONE && has_client)
-        admin_usable_say_client(meta, true);
-    return code;
 }
 
 /* Says what would go, asks, and deletes the instance that it has shown: the command has its id. */
@@ -540,8 +517,14 @@ static int remove_one(struct admin *admin, const struct admin_args *args)
     int code = admin->is_dry_run ? ADMIN_DONE
                                  : tool_confirm(args, what, "--dry-run shows what would be deleted",
                                        "its messages are deleted", question);
-    if (!admin->is_dry_run && code == ADMIN_DONE)
-        code = delete_submit(meta, &command, what);
+    if (!admin->is_dry_run && code == ADMIN_DONE) {
+        const struct meta_row *user = admin_usable_client_user(meta);
+        bool has_client = user != NULL && user->user.instance.value == meta->instance.id.value;
+
+        code = admin_meta_submit(meta, &command, admin_deadline_ns(admin), what);
+        if (code == ADMIN_DONE && has_client)
+            admin_usable_say_client(meta, true);
+    }
     if (code == ADMIN_DONE && tool_is_json())
         return tool_print_json(admin, object);
     if (code == ADMIN_DONE)

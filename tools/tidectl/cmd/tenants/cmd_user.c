@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/admin/admin_ask.h"
 #include "tools/admin/admin_usable.h"
 #include "tools/admin/tenants/admin_acl.h"
 #include "tools/admin/tenants/admin_user.h"
@@ -48,20 +49,17 @@ static const struct tool_column columns[] = {
 static int save_check(const struct admin_meta *meta, struct bytes *endpoint)
 {
     const struct admin_context *context = &meta->context;
-    const struct meta_row *row = NULL;
+    const struct meta_node *node = admin_ask_node(&meta->view, 0);
 
     if (strncmp(context->client, context->tls, strlen(context->tls)) != 0)
         return tool_fail(ADMIN_USAGE, "--save", NULL,
             "this flag needs a context that was created by `cluster init`, `cluster prepare` or "
             "`login`");
-    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
-        if (row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE) {
-            *endpoint = row->node.advertise;
-            return ADMIN_DONE;
-        }
-    }
-    return tool_fail(ADMIN_UNREACHABLE, "--save", NULL,
-        "there is no endpoint to save, because no compute node is serving");
+    if (node == NULL)
+        return tool_fail(ADMIN_UNREACHABLE, "--save", NULL,
+            "there is no endpoint to save, because no compute node is serving");
+    *endpoint = node->advertise;
+    return ADMIN_DONE;
 }
 
 static int save(
@@ -144,14 +142,15 @@ static int set_secret(struct admin *admin, const struct admin_args *args)
         admin->command == &admin_user_rotate && !is_saved && is_in_client_file(admin, args);
     char secret[NAME_BYTES_MAX + 1];
     struct bytes endpoint = BYTES_NONE;
+    struct admin_user_change change;
     struct json_value *result;
 
-    ADMIN_TRY(admin_user_check(admin, args));
+    ADMIN_TRY(admin_user_prepare(admin, args, &change));
     if (is_saved)
         ADMIN_TRY(save_check(admin->service, &endpoint));
     if (file != NULL)
         ADMIN_TRY(secret_load(admin, file, secret));
-    ADMIN_TRY(admin_user_set_secret(admin, args, file != NULL ? secret : NULL, &result));
+    ADMIN_TRY(admin_user_set_secret(admin, &change, file != NULL ? secret : NULL, &result));
     if (is_saved && !admin->is_dry_run)
         ADMIN_TRY(save(
             admin->service, endpoint, args->words[0], json_get_text(result, "secretKey", secret)));

@@ -80,7 +80,7 @@ static MUST_USE enum status load_parse(
         (void)text_format(error, WHATIF_ERROR_BYTES, "the list \"seconds\" is missing or empty");
         return STATUS_INVALID;
     }
-    if (capacity_text_get(mem, root, &load.recorded, &bad) != STATUS_OK) {
+    if (capacity_text_get(root, &load.recorded, &bad) != STATUS_OK) {
         (void)text_format(error, WHATIF_ERROR_BYTES, "the field \"%s\" has an invalid value", bad);
         return STATUS_INVALID;
     }

@@ -63,7 +63,7 @@ Test(whatif, each_specification_is_read_as_it_was_written)
         const char *bad;
 
         api_json_put_wanted(object, &written);
-        cr_assert_eq(capacity_text_get(env->mem, object, &read, &bad), STATUS_OK);
+        cr_assert_eq(capacity_text_get(object, &read, &bad), STATUS_OK);
         cr_assert(elastic_is_same(&read, &written), "ratio %u", ratio);
         json_release(object);
     }
