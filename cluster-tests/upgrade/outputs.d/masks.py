@@ -20,7 +20,8 @@ COLUMNS = [
 
 # The numbers in these JSON members become `#`. A null stays, and so does the type.
 MEMBERS = [
-    ("", "seconds|perSecond|p50Ms|p99Ms|elapsedMs|tookMs|sendRate|receiveRate|lagMs|inflightMs|readyMs|silentMs|expiresMs|liveMs|clocksAheadMs"),
+    ("", "seconds|perSecond|p50Ms|p99Ms|sendRate|receiveRate"),
+    ("", "elapsedMs|tookMs|lagMs|inflightMs|readyMs|silentMs|expiresMs|liveMs|clocksAheadMs"),
     ("", "pid|supervisor|index|commit|commitIndex|appliedIndex|position|usedBytes|freeBytes|peakTps"),
     ("bill", "topicsAndGroups|clients|storedBytes"),
     ("cluster (backup|restore)", "blocks|bytes|copiedBytes"),
