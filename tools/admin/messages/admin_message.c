@@ -2,12 +2,11 @@
 #include "tools/admin/messages/admin_message.h"
 
 #include "base/assert.h"
+#include "tools/admin/cluster/admin_cluster.h"
 
 int admin_message_check_format(const struct admin_meta *meta, const char *what)
 {
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
-
-    if (cluster != NULL && cluster->cluster.format >= FORMAT_CONSOLE)
+    if (admin_cluster_format(&meta->view) >= FORMAT_CONSOLE)
         return ADMIN_DONE;
     return admin_fail(meta->admin, ADMIN_CONFLICT, what,
         "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",

@@ -10,6 +10,8 @@
 #include "base/text.h"
 #include "net/proto/access_origin.h"
 #include "tools/admin/messages/admin_message_find.h"
+#include "tools/admin/messages/core/sort_keys.h"
+#include "tools/admin/cluster/admin_cluster.h"
 
 #define LETTERS_MAX (1u << 24) /* of each kind that one command keeps in mind */
 
@@ -57,32 +59,28 @@ static int letter_compare(const void *left, const void *right)
 {
     const struct letter *a = (const struct letter *)left, *b = (const struct letter *)right;
 
-    if (a->shard != b->shard)
-        return a->shard < b->shard ? -1 : 1;
-    return a->offset == b->offset ? 0 : a->offset < b->offset ? -1 : 1;
+    return SORT_KEYS({ a->shard, b->shard }, { a->offset, b->offset });
 }
 
-static void letters_sort(struct letters *letters)
+static void letters_sort(struct letters *letters, int (*compare)(const void *, const void *))
 {
     if (letters->count > 0)
-        qsort(letters->letters, letters->count, sizeof(struct letter), letter_compare);
+        qsort(letters->letters, letters->count, sizeof(struct letter), compare);
 }
 
 static int identity_compare(const void *left, const void *right)
 {
     const struct letter *a = (const struct letter *)left, *b = (const struct letter *)right;
 
-    if (a->identity != b->identity)
-        return a->identity < b->identity ? -1 : 1;
-    return letter_compare(a, b);
+    return SORT_KEYS(
+        { a->identity, b->identity }, { a->shard, b->shard }, { a->offset, b->offset });
 }
 
 static void duplicates_mark(struct letters *letters)
 {
     struct letter *all = letters->letters;
 
-    if (letters->count > 0)
-        qsort(all, letters->count, sizeof(*all), identity_compare);
+    letters_sort(letters, identity_compare);
     for (uint32_t i = 0; i + 1 < letters->count; i++)
         all[i].is_duplicate =
             all[i].identity == all[i + 1].identity && all[i].shard == all[i + 1].shard;
@@ -114,9 +112,7 @@ static uint8_t fate_of(struct dead_letters *dead, const struct record_receipt *f
 {
     if (is_deleted(dead, from->topic))
         return SEARCH_TOPIC_GONE;
-    const struct meta_row *cluster =
-        admin_view_next(&dead->admin->service->view, META_TABLE_CLUSTER, NULL);
-    bool has_format = cluster != NULL && cluster->cluster.format >= FORMAT_MESSAGING;
+    bool has_format = admin_cluster_format(&dead->admin->service->view) >= FORMAT_MESSAGING;
     return from->queue >= QUEUE_RESENT_END && !has_format ? SEARCH_OF_LITE : SEARCH_RESENT;
 }
 
@@ -182,7 +178,7 @@ static int resent_find(struct dead_letters *dead)
             .places = { { topic_dead(dead->group), k, SEARCH_WHOLE_QUEUE } } };
         ADMIN_TRY(admin_search_run(search));
     }
-    letters_sort(&dead->resent);
+    letters_sort(&dead->resent, letter_compare);
     if (u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
         return ADMIN_DONE;
     return admin_fail(dead->admin, ADMIN_REFUSED, dead->what, "use a shorter --time range",
@@ -248,7 +244,7 @@ static int orders_give(struct dead_letters *dead, const char *detail)
     struct search_resend order = { .group = dead->group };
 
     duplicates_mark(&dead->found);
-    letters_sort(&dead->found);
+    letters_sort(&dead->found, letter_compare);
     for (uint32_t i = 0; i < dead->found.count; i++) {
         const struct letter *letter = &dead->found.letters[i];
         bool is_last = i + 1 == dead->found.count || letter[1].shard != letter->shard;

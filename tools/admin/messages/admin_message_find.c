@@ -8,6 +8,7 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "tools/admin/messages/message_json.h"
+#include "tools/admin/messages/core/sort_keys.h"
 
 #define COPIES_MAX     64u      /* of one id in one shard, for `show` */
 #define SENT_AGAIN_MS  3600000u /* a producer repeats a send within it, perhaps to another shard */
@@ -29,14 +30,9 @@ static int row_compare(const void *left, const void *right)
 {
     const struct message_row *a = (const struct message_row *)left;
     const struct message_row *b = (const struct message_row *)right;
-    const uint64_t keys[][2] = { { a->time_ms, b->time_ms }, { a->shard, b->shard },
-        { a->position, b->position }, { a->number, b->number } };
 
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        if (keys[i][0] != keys[i][1])
-            return keys[i][0] < keys[i][1] ? -1 : 1;
-    }
-    return 0;
+    return SORT_KEYS({ a->time_ms, b->time_ms }, { a->shard, b->shard },
+        { a->position, b->position }, { a->number, b->number });
 }
 
 static size_t row_bytes(

@@ -9,50 +9,35 @@
 #include "tools/admin/messages/message_sender.h"
 #include "tools/admin/messages/send_run.h"
 
-/* The message of the flags, without its id and its delivery time. */
-struct test_message {
-    struct record_message message;
-    struct bytes keys[ADMIN_REPEAT_MAX];
-};
-
-static void test_message_fill(
-    struct test_message *out, const struct send_run *sending, uint8_t type)
+/* Returns the message of the flags, without its id and its type. It borrows `keys`. */
+static struct record_message test_message_make(const struct send_run *sending, struct bytes *keys)
 {
     const struct admin_args *args = sending->args;
-    const struct admin_flag_value *keys = admin_args_value(args, "key");
+    const struct admin_flag_value *given = admin_args_value(args, "key");
 
-    for (unsigned i = 0; i < keys->list_count; i++)
-        out->keys[i] = bytes_from_text(keys->list[i]);
-    out->message =
-        (struct record_message){ .message_type =
-                                     type == META_TOPIC_TRANSACTION ? type : META_TOPIC_NORMAL,
-            .body_encoding = ENCODING_IDENTITY,
-            .has_tag = admin_args_has(args, "tag"),
-            .has_message_group = admin_args_has(args, "message-group"),
-            .has_priority = admin_args_has(args, "priority"),
-            .priority = (uint32_t)admin_args_number(args, "priority", 0),
-            .key_count = keys->list_count,
-            .property_count = sending->property_count,
-            .keys = out->keys,
-            .properties = sending->properties,
-            .tag = bytes_from_text(admin_args_text(args, "tag", "")),
-            .born_host = BYTES_LITERAL("tidectl"),
-            .message_group = bytes_from_text(admin_args_text(args, "message-group", "")),
-            .lite_topic = bytes_from_text(admin_args_text(args, "lite", "")),
-            .body = sending->body };
-    if (admin_args_has(args, "leave-open"))
-        out->message.message_type = META_TOPIC_TRANSACTION;
-    if (out->message.message_group.size_bytes > 0)
-        out->message.message_type = META_TOPIC_FIFO;
-    if (out->message.has_priority)
-        out->message.message_type = META_TOPIC_PRIORITY;
-    if (out->message.lite_topic.size_bytes > 0)
-        out->message.message_type = META_TOPIC_LITE;
+    for (unsigned i = 0; i < given->list_count; i++)
+        keys[i] = bytes_from_text(given->list[i]);
+    return (struct record_message){ .body_encoding = ENCODING_IDENTITY,
+        .has_tag = admin_args_has(args, "tag"),
+        .has_message_group = admin_args_has(args, "message-group"),
+        .has_priority = admin_args_has(args, "priority"),
+        .priority = (uint32_t)admin_args_number(args, "priority", 0),
+        .key_count = given->list_count,
+        .property_count = sending->property_count,
+        .keys = keys,
+        .properties = sending->properties,
+        .tag = bytes_from_text(admin_args_text(args, "tag", "")),
+        .born_host = BYTES_LITERAL("tidectl"),
+        .message_group = bytes_from_text(admin_args_text(args, "message-group", "")),
+        .lite_topic = bytes_from_text(admin_args_text(args, "lite", "")),
+        .delivery_time_ms = send_run_delivery_ms(sending),
+        .body = sending->body };
 }
 
-static void test_message_send(struct send_run *sending, struct message_sender *sender,
-    struct record_message message, uint64_t run)
+static void test_message_send(struct send_run *sending, struct message_sender *sender, uint64_t run)
 {
+    struct bytes keys[ADMIN_REPEAT_MAX];
+    struct record_message message = test_message_make(sending, keys);
     struct admin *admin = sending->admin;
     uint64_t started_ns = env_now_ns(admin->env);
     uint8_t flags = admin_args_has(sending->args, "leave-open") ? OPERATOR_SEND_LEAVE_OPEN : 0;
@@ -62,9 +47,10 @@ static void test_message_send(struct send_run *sending, struct message_sender *s
     message_sender_id(run, sending->started++, id);
     message.message_id = bytes_from_text(id);
     message.client = run;
-    message.delivery_time_ms = send_run_delivery_ms(sending);
-    if (message.delivery_time_ms != 0)
-        message.message_type = META_TOPIC_DELAY;
+    message.message_type = message_json_type_implied(&message);
+    if (message.message_type == META_TOPIC_NORMAL &&
+        (flags != 0 || sender->topic_type == META_TOPIC_TRANSACTION))
+        message.message_type = META_TOPIC_TRANSACTION;
     size_t size_bytes = record_message_check(&message);
     sending->is_stopped = size_bytes == 0;
     if (sending->is_stopped) {
@@ -90,7 +76,6 @@ int admin_message_send_all(struct send_run *sending, struct json_value **out)
     struct admin *admin = sending->admin;
     uint64_t run = env_random(admin->env) | 1;
     struct message_sender sender;
-    struct test_message test;
     char id[ADMIN_MESSAGE_ID_BYTES], detail[128], subject[SEND_SUBJECT_BYTES];
 
     message_sender_id(run, 0, id);
@@ -100,14 +85,13 @@ int admin_message_send_all(struct send_run *sending, struct json_value **out)
     send_run_subject(sending, subject);
     if (admin->is_dry_run)
         return admin_kind_dry_run(subject, "sent", out);
-    test_message_fill(&test, sending, sender.topic_type);
     send_run_begin(sending);
     while (
         !sending->is_stopped && sending->started < sending->count && !admin_limit_is_over(admin)) {
         if (send_run_due_ns(sending) > env_now_ns(admin->env))
             (void)admin_wait(admin, u64_min(send_run_due_ns(sending), admin_limit_end_ns(admin)));
         else
-            test_message_send(sending, &sender, test.message, run);
+            test_message_send(sending, &sender, run);
     }
     return send_run_end(sending, out);
 }

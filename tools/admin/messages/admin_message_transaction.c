@@ -6,6 +6,7 @@
 #include "net/proto/transaction.h"
 #include "tools/admin/messages/admin_message.h"
 #include "tools/admin/messages/admin_search.h"
+#include "tools/admin/messages/core/sort_keys.h"
 
 #define SHOWN_DEFAULT 100u
 #define LINES_MAX     (1u << 22)
@@ -78,15 +79,9 @@ static int oldest_first(const void *left, const void *right)
 {
     const struct transaction_open *a = &((const struct line *)left)->open;
     const struct transaction_open *b = &((const struct line *)right)->open;
-    const uint64_t keys[][2] = { { a->stored_ms, b->stored_ms },
-        { a->id.topic.value, b->id.topic.value }, { a->id.queue, b->id.queue },
-        { a->id.number, b->id.number } };
 
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        if (keys[i][0] != keys[i][1])
-            return keys[i][0] < keys[i][1] ? -1 : 1;
-    }
-    return 0;
+    return SORT_KEYS({ a->stored_ms, b->stored_ms }, { a->id.topic.value, b->id.topic.value },
+        { a->id.queue, b->id.queue }, { a->id.number, b->id.number });
 }
 
 /* The caller frees lines->at, whatever the outcome. */

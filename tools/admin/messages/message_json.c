@@ -14,6 +14,17 @@ const char *message_json_type(uint8_t type)
     return api_json_word(names, ARRAY_COUNT(names), type);
 }
 
+uint8_t message_json_type_implied(const struct record_message *message)
+{
+    if (message->delivery_time_ms != 0)
+        return META_TOPIC_DELAY;
+    if (message->message_group.size_bytes > 0)
+        return META_TOPIC_FIFO;
+    if (message->has_priority)
+        return META_TOPIC_PRIORITY;
+    return message->lite_topic.size_bytes > 0 ? META_TOPIC_LITE : META_TOPIC_NORMAL;
+}
+
 bool message_json_is_text(struct bytes text)
 {
     return text.size_bytes == 0 ||

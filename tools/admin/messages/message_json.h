@@ -10,6 +10,8 @@
 
 /* Returns the name of an enum meta_topic_type. */
 const char *message_json_type(uint8_t type);
+/* Returns the type that follows from the other fields, as the gRPC gateway decides it. */
+uint8_t message_json_type_implied(const struct record_message *message);
 /* Returns true for UTF-8 without a NUL, which a JSON string can hold. */
 bool message_json_is_text(struct bytes text);
 /* Puts "keys" and "properties". */

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "compute/shard/core/state/order.h"
+#include "tools/admin/messages/core/sort_keys.h"
 
 #define EVENTS_FIRST 16u
 
@@ -269,14 +270,9 @@ static int event_compare(const void *left, const void *right)
 {
     const struct story_event *a = (const struct story_event *)left;
     const struct story_event *b = (const struct story_event *)right;
-    const uint64_t keys[][2] = { { a->shard, b->shard }, { a->position, b->position },
-        { a->number, b->number }, { a->place.offset, b->place.offset } };
 
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        if (keys[i][0] != keys[i][1])
-            return keys[i][0] < keys[i][1] ? -1 : 1;
-    }
-    return 0;
+    return SORT_KEYS({ a->shard, b->shard }, { a->position, b->position }, { a->number, b->number },
+        { a->place.offset, b->place.offset });
 }
 
 static bool is_owner(const struct story_event *event)

@@ -17,7 +17,17 @@ int cmd_message_recall(struct admin *admin, const struct admin_args *args, struc
 int cmd_message_receive(struct admin *admin, const struct admin_args *args);
 int cmd_message_tail(struct admin *admin, const struct admin_args *args);
 
+/* Fill and read a Duration or a Timestamp of protobuf. */
+#define PB_TIME_SET(time, ms)                                                                      \
+    ((time).seconds = (int64_t)((ms) / 1000), (time).nanos = (int32_t)((ms) % 1000) * 1000000)
+#define PB_TIME_MS(time) ((uint64_t)(time)->seconds * 1000u + (uint64_t)(time)->nanos / 1000000u)
+
+struct Apache__Rocketmq__V2__FilterExpression;
 struct Apache__Rocketmq__V2__Message;
+
+/* Reads the flags --tag and --sql. */
+int cmd_message_filter(
+    const struct admin_args *args, struct Apache__Rocketmq__V2__FilterExpression *out);
 
 /* Whether a queue of a route belongs to a topic of type LITE. */
 bool cmd_message_is_lite(const struct Apache__Rocketmq__V2__MessageQueue *queue);

@@ -7,6 +7,21 @@
 #include "base/text.h"
 #include "tools/admin/messages/message_json.h"
 
+int cmd_message_filter(const struct admin_args *args, Apache__Rocketmq__V2__FilterExpression *out)
+{
+    bool is_sql = admin_args_has(args, "sql");
+
+    if (is_sql && admin_args_has(args, "tag"))
+        return tool_fail(ADMIN_USAGE, "--sql",
+            "put the tag into the expression: TAGS = 'a' AND ...",
+            "this flag cannot be combined with --tag");
+    apache__rocketmq__v2__filter_expression__init(out);
+    out->type =
+        is_sql ? APACHE__ROCKETMQ__V2__FILTER_TYPE__SQL : APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
+    out->expression = (char *)(uintptr_t)admin_args_text(args, is_sql ? "sql" : "tag", "*");
+    return ADMIN_DONE;
+}
+
 /* ---- how a message is shown ------------------------------------------------------------------ */
 
 void cmd_message_body(const Apache__Rocketmq__V2__Message *message, char *out, size_t out_bytes)
@@ -45,13 +60,9 @@ struct json_value *cmd_message_json(struct mem *mem, const Apache__Rocketmq__V2_
     json_put_i64(
         object, "attempt", system->has_delivery_attempt_case == 0 ? 1 : system->delivery_attempt);
     if (system->store_timestamp != NULL)
-        api_json_put_time(object, "stored",
-            (uint64_t)system->store_timestamp->seconds * 1000u +
-                (uint64_t)system->store_timestamp->nanos / 1000000u);
+        api_json_put_time(object, "stored", PB_TIME_MS(system->store_timestamp));
     if (system->delivery_timestamp != NULL)
-        api_json_put_time(object, "deliverAt",
-            (uint64_t)system->delivery_timestamp->seconds * 1000u +
-                (uint64_t)system->delivery_timestamp->nanos / 1000000u);
+        api_json_put_time(object, "deliverAt", PB_TIME_MS(system->delivery_timestamp));
     json_put_text(object, "tag", has_tag ? system->tag : NULL);
     if (system->has_message_group_case != 0)
         json_put_text(object, "messageGroup", system->message_group);

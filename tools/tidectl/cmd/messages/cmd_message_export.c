@@ -14,6 +14,7 @@
 #include "tools/admin/messages/admin_search.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/message_line.h"
+#include "tools/admin/messages/core/sort_keys.h"
 
 #define WINDOW_LINES_MAX 4096u
 #define WINDOW_BYTES_MAX (2u << 20)
@@ -42,9 +43,7 @@ static int line_compare(const void *left, const void *right)
     const struct window_line *a = (const struct window_line *)left;
     const struct window_line *b = (const struct window_line *)right;
 
-    if (a->queue != b->queue)
-        return a->queue < b->queue ? -1 : 1;
-    return (a->index > b->index) - (a->index < b->index);
+    return SORT_KEYS({ a->queue, b->queue }, { a->index, b->index });
 }
 
 static void window_write(struct exporting *exporting)
@@ -206,30 +205,24 @@ static int export_run(struct exporting *exporting, const char *path)
 
 int cmd_message_export(struct admin *admin, const struct admin_args *args)
 {
-    struct exporting *exporting = (struct exporting *)mem_alloc(admin->mem, sizeof(*exporting));
+    struct exporting exporting = { .admin = admin };
     const char *path = admin_args_text(args, "file", "-");
 
     if (strcmp(path, "-") == 0)
         path = NULL;
-    exporting->admin = admin;
-    exporting->search = (struct admin_search){ .meta = admin->service,
+    exporting.search = (struct admin_search){ .meta = admin->service,
         .what = args->words[0],
         .shard = ASK_EVERY_SHARD,
         .query = { .by = SEARCH_BY_TIME, .hit_max = SEARCH_HITS_MAX, .body_bytes_max = UINT32_MAX },
         .on_hit = on_hit,
-        .context = exporting,
+        .context = &exporting,
         .is_quiet = true };
-    int code = admin_search_time(admin, args, &exporting->search.query);
-    if (code == ADMIN_DONE)
-        code = admin_search_topic(admin->service, args->words[0], &exporting->search.query.topic);
-    if (code == ADMIN_DONE && !admin_args_has(args, "time"))
-        code = total_ask(exporting);
-    if (code == ADMIN_DONE)
-        code = output_open(exporting, path);
-    if (code == ADMIN_DONE)
-        code = export_run(exporting, path);
-    mem_free(admin->mem, exporting);
-    return code;
+    ADMIN_TRY(admin_search_time(admin, args, &exporting.search.query));
+    ADMIN_TRY(admin_search_topic(admin->service, args->words[0], &exporting.search.query.topic));
+    if (!admin_args_has(args, "time"))
+        ADMIN_TRY(total_ask(&exporting));
+    ADMIN_TRY(output_open(&exporting, path));
+    return export_run(&exporting, path);
 }
 
 const struct admin_flag cmd_message_export_flags[] = {

@@ -148,14 +148,12 @@ static int batch_send_first(struct importing *importing)
 
 static int batch_send(struct importing *importing)
 {
-    int code = ADMIN_DONE;
-
-    while (code == ADMIN_DONE && importing->batch.count > 0) {
+    while (importing->batch.count > 0) {
         if (is_interrupted && !is_uncertain(importing))
             return stop(importing, ADMIN_FAILED, importing->batch.lines[0], "interrupted");
-        code = batch_send_first(importing);
+        ADMIN_TRY(batch_send_first(importing));
     }
-    return code;
+    return ADMIN_DONE;
 }
 
 /* A line without a queue gets one by its number, so a repeated send reaches the same shard. */
@@ -179,12 +177,8 @@ static int batch_add(struct importing *importing, struct message_line *line)
 
     size_t size_bytes = record_message_bytes(message);
     if (batch->count == SEND_MESSAGES_MAX || batch->flags != flags || batch->queue != queue ||
-        batch_bytes(batch) + size_bytes > BATCH_BYTES_MAX) {
-        int code = batch_send(importing);
-
-        if (code != ADMIN_DONE)
-            return code;
-    }
+        batch_bytes(batch) + size_bytes > BATCH_BYTES_MAX)
+        ADMIN_TRY(batch_send(importing));
     size_t used_bytes = batch_bytes(batch);
     if (used_bytes + size_bytes > batch->capacity) {
         batch->capacity = u64_max(used_bytes + size_bytes, BATCH_BYTES_MAX);
@@ -245,19 +239,16 @@ static int lines_take(struct importing *importing)
 {
     for (;;) {
         struct bytes text;
-        int code;
 
         if (is_interrupted && !is_uncertain(importing))
             return stop(importing, ADMIN_FAILED, importing->next_line, "interrupted");
         enum status status = line_reader_next(&importing->reader, INPUT_WAIT_MS, &text);
         if (status == STATUS_OK)
-            code = line_take(importing, text);
+            ADMIN_TRY(line_take(importing, text));
         else if (status == STATUS_AGAIN || status == STATUS_END)
-            code = batch_send(importing);
+            ADMIN_TRY(batch_send(importing));
         else
-            code = read_refuse(importing, status);
-        if (code != ADMIN_DONE)
-            return code;
+            return read_refuse(importing, status);
         /* Ctrl-C also ends the program that writes to the pipe, and that is not the input's end. */
         if (status == STATUS_END && !is_interrupted)
             return ADMIN_DONE;
@@ -369,32 +360,30 @@ static int input_open(struct importing *importing, const char *path)
 
 int cmd_message_import(struct admin *admin, const struct admin_args *args)
 {
-    struct importing *importing = (struct importing *)mem_alloc(admin->mem, sizeof(*importing));
+    uint64_t from_line = admin_args_number(args, "from-line", 1);
+    uint64_t run = admin_args_number(args, "run-id", env_random(admin->env) % RUN_ID_MAX);
+    struct importing importing = {
+        .admin = admin, .from_line = from_line, .run = run, .send_max = SEND_MESSAGES_MAX
+    };
     char detail[96];
-    int code = ADMIN_DONE;
 
-    importing->admin = admin;
-    importing->from_line = admin_args_number(args, "from-line", 1);
-    importing->run = admin_args_number(args, "run-id", env_random(admin->env) % RUN_ID_MAX);
-    importing->send_max = SEND_MESSAGES_MAX;
-    arena_init(&importing->arena, admin->mem, LINE_ARENA_BYTES);
-    (void)text_format(detail, sizeof(detail), "import run-id=%" PRIu64 " from-line=%" PRIu64,
-        importing->run, importing->from_line);
-    if (importing->from_line - 1 >= INT64_MAX)
-        code = tool_fail(ADMIN_USAGE, "--from-line", NULL, "lines are counted from 1");
-    if (code == ADMIN_DONE && importing->run > RUN_ID_MAX)
-        code = tool_fail(ADMIN_USAGE, "--run-id", NULL, "use the id that the import has printed");
+    (void)text_format(
+        detail, sizeof(detail), "import run-id=%" PRIu64 " from-line=%" PRIu64, run, from_line);
+    if (from_line - 1 >= INT64_MAX)
+        return tool_fail(ADMIN_USAGE, "--from-line", NULL, "lines are counted from 1");
+    if (run > RUN_ID_MAX)
+        return tool_fail(ADMIN_USAGE, "--run-id", NULL, "use the id that the import has printed");
+    ADMIN_TRY(input_open(&importing, admin_args_text(args, "file", "-")));
+    arena_init(&importing.arena, admin->mem, LINE_ARENA_BYTES);
+    int code = admin->is_dry_run
+                   ? ADMIN_DONE
+                   : message_sender_open(&importing.sender, admin, args, args->words[0], detail);
     if (code == ADMIN_DONE)
-        code = input_open(importing, admin_args_text(args, "file", "-"));
-    if (code == ADMIN_DONE && !admin->is_dry_run)
-        code = message_sender_open(&importing->sender, admin, args, args->words[0], detail);
-    if (code == ADMIN_DONE)
-        code = import_run(importing);
-    if (importing->input > STDIN_FILENO)
-        (void)close(importing->input);
-    arena_deinit(&importing->arena);
-    mem_free(admin->mem, importing->batch.records);
-    mem_free(admin->mem, importing);
+        code = import_run(&importing);
+    if (importing.input > STDIN_FILENO)
+        (void)close(importing.input);
+    arena_deinit(&importing.arena);
+    mem_free(admin->mem, importing.batch.records);
     return code;
 }
 

@@ -17,12 +17,12 @@
 struct receiving {
     struct admin *admin;
     struct admin_client *client;
-    const char *topic, *group, *expression;
-    bool is_sql;
+    Apache__Rocketmq__V2__Resource topic, group;
+    Apache__Rocketmq__V2__FilterExpression filter;
     uint64_t count, wait_ms, invisible_ms;
     bool is_acking;
     bool is_lite; /* the topic has turned out to be of type LITE */
-    uint64_t received, acked, ack_failed;
+    uint64_t received, acked;
     struct json_value *messages;
     struct tool_table table;
     /* of the poll in flight */
@@ -75,21 +75,12 @@ static void on_poll_message(void *context, const void *message)
     }
 }
 
-static void duration_set(Google__Protobuf__Duration *duration, uint64_t ms)
-{
-    duration->seconds = (int64_t)(ms / 1000);
-    duration->nanos = (int32_t)(ms % 1000) * 1000000;
-}
-
 /* One poll. An enum admin_code; receiving->text says why not. */
 static enum admin_code poll_once(struct receiving *receiving, uint64_t wait_ms)
 {
     Apache__Rocketmq__V2__ReceiveMessageRequest request =
         APACHE__ROCKETMQ__V2__RECEIVE_MESSAGE_REQUEST__INIT;
-    Apache__Rocketmq__V2__Resource group = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
-    Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
     Apache__Rocketmq__V2__MessageQueue queue = APACHE__ROCKETMQ__V2__MESSAGE_QUEUE__INIT;
-    Apache__Rocketmq__V2__FilterExpression filter = APACHE__ROCKETMQ__V2__FILTER_EXPRESSION__INIT;
     Google__Protobuf__Duration invisible = GOOGLE__PROTOBUF__DURATION__INIT;
     Google__Protobuf__Duration polling = GOOGLE__PROTOBUF__DURATION__INIT;
     struct admin_client_call call = { .method = "ReceiveMessage",
@@ -99,18 +90,13 @@ static enum admin_code poll_once(struct receiving *receiving, uint64_t wait_ms)
         .on_message = on_poll_message,
         .context = receiving };
 
-    group.name = (char *)(uintptr_t)receiving->group;
-    topic.name = (char *)(uintptr_t)receiving->topic;
-    queue.topic = &topic;
+    queue.topic = &receiving->topic;
     queue.id = -1;
-    filter.type = receiving->is_sql ? APACHE__ROCKETMQ__V2__FILTER_TYPE__SQL
-                                    : APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
-    filter.expression = (char *)(uintptr_t)receiving->expression;
-    duration_set(&invisible, receiving->invisible_ms);
-    duration_set(&polling, wait_ms);
-    request.group = &group;
+    PB_TIME_SET(invisible, receiving->invisible_ms);
+    PB_TIME_SET(polling, wait_ms);
+    request.group = &receiving->group;
     request.message_queue = &queue;
-    request.filter_expression = &filter;
+    request.filter_expression = &receiving->filter;
     request.batch_size =
         (int32_t)u64_min(receiving->count - receiving->received, RECEIVE_MESSAGES_MAX);
     request.invisible_duration = &invisible;
@@ -145,8 +131,6 @@ static void ack_batch(struct receiving *receiving)
 {
     Apache__Rocketmq__V2__AckMessageRequest request =
         APACHE__ROCKETMQ__V2__ACK_MESSAGE_REQUEST__INIT;
-    Apache__Rocketmq__V2__Resource group = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
-    Apache__Rocketmq__V2__Resource topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
     Apache__Rocketmq__V2__AckMessageEntry entries[RECEIVE_MESSAGES_MAX];
     Apache__Rocketmq__V2__AckMessageEntry *list[RECEIVE_MESSAGES_MAX];
     struct admin_client_call call = { .method = "AckMessage",
@@ -162,10 +146,8 @@ static void ack_batch(struct receiving *receiving)
         entries[i].receipt_handle = receiving->handles[i];
         list[i] = &entries[i];
     }
-    group.name = (char *)(uintptr_t)receiving->group;
-    topic.name = (char *)(uintptr_t)receiving->topic;
-    request.group = &group;
-    request.topic = &topic;
+    request.group = &receiving->group;
+    request.topic = &receiving->topic;
     request.n_entries = receiving->batch;
     request.entries = list;
     admin_client_run(receiving->client, &call);
@@ -186,7 +168,7 @@ static bool is_lite_topic(struct receiving *receiving)
 
     if (!admin_limit_is_over(receiving->admin))
         (void)admin_client_route(
-            receiving->client, receiving->topic, ROUTE_TIMEOUT_MS, on_queue, receiving, text);
+            receiving->client, receiving->topic.name, ROUTE_TIMEOUT_MS, on_queue, receiving, text);
     return receiving->is_lite;
 }
 
@@ -232,23 +214,23 @@ static int report(struct receiving *receiving, enum admin_code code)
             receiving->acked);
     }
     if (code != ADMIN_DONE)
-        return tool_fail(code, receiving->topic, NULL, "%s",
+        return tool_fail(code, receiving->topic.name, NULL, "%s",
             receiving->text[0] != 0 ? receiving->text : "cannot read the server's response");
     if (receiving->is_lite)
-        return tool_fail(ADMIN_NOT_FOUND, receiving->topic,
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic.name,
             "`tidectl message query TOPIC --time -15m` shows its messages",
             "the topic is of type LITE, and only a lite consumer can receive from it");
     if (receiving->is_acking && receiving->acked < receiving->received)
-        return tool_fail(ADMIN_UNCERTAIN, receiving->topic,
+        return tool_fail(ADMIN_UNCERTAIN, receiving->topic.name,
             "unacknowledged messages will be delivered again",
             "only %" PRIu64 " of %" PRIu64 " messages were acknowledged: %s", receiving->acked,
             receiving->received, receiving->text);
     if (receiving->received < receiving->count && admin_limit_is_over(receiving->admin))
-        return tool_fail(ADMIN_NOT_FOUND, receiving->topic, NULL,
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic.name, NULL,
             "only %" PRIu64 " of %" PRIu64 " messages arrived before --timeout expired",
             receiving->received, receiving->count);
     if (receiving->received < receiving->count)
-        return tool_fail(ADMIN_NOT_FOUND, receiving->topic, NULL,
+        return tool_fail(ADMIN_NOT_FOUND, receiving->topic.name, NULL,
             "only %" PRIu64 " of %" PRIu64 " messages arrived, then none for %" PRIu64 " ms",
             receiving->received, receiving->count, receiving->wait_ms);
     return ADMIN_DONE;
@@ -260,15 +242,12 @@ int cmd_message_receive(struct admin *admin, const struct admin_args *args)
     struct admin_client_config config;
 
     ADMIN_TRY(admin_client_load(admin, admin_args_text(args, "client", NULL), &config));
-    if (admin_args_has(args, "sql") && admin_args_has(args, "tag"))
-        return tool_fail(ADMIN_USAGE, "--sql",
-            "put the tag into the expression: TAGS = 'a' AND ...",
-            "this flag cannot be combined with --tag");
+    ADMIN_TRY(cmd_message_filter(args, &receiving->filter));
     receiving->admin = admin;
-    receiving->topic = args->words[0];
-    receiving->group = admin_args_text(args, "group", config.group);
-    receiving->is_sql = admin_args_has(args, "sql");
-    receiving->expression = admin_args_text(args, receiving->is_sql ? "sql" : "tag", "*");
+    apache__rocketmq__v2__resource__init(&receiving->topic);
+    apache__rocketmq__v2__resource__init(&receiving->group);
+    receiving->topic.name = (char *)(uintptr_t)args->words[0];
+    receiving->group.name = (char *)(uintptr_t)admin_args_text(args, "group", config.group);
     receiving->count = admin_args_number(args, "count", 1);
     receiving->wait_ms = admin_args_number(args, "wait", 10000);
     receiving->invisible_ms = admin_args_number(args, "invisible", 30000);

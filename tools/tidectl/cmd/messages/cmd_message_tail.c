@@ -35,7 +35,9 @@ struct tail_queue {
     struct admin_client_call call;
     struct tail *tail;
     char broker[NAME_BYTES_MAX + 16];
-    int32_t id;
+    Apache__Rocketmq__V2__MessageQueue name; /* for requests; it points to the next two */
+    Apache__Rocketmq__V2__Resource name_topic;
+    Apache__Rocketmq__V2__Broker name_broker;
     bool is_busy, is_placed, has_end;
     uint64_t end;      /* the offset behind its last message, when it was first asked */
     uint64_t offset;   /* next to print */
@@ -48,8 +50,8 @@ struct tail {
     struct admin *admin;
     struct admin_client *client; /* NULL: to be connected */
     struct admin_client_config config;
-    const char *topic, *expression;
-    bool is_sql;
+    const char *topic;
+    Apache__Rocketmq__V2__FilterExpression filter;
     struct message_from from;
     uint64_t count, printed, wait_ms, last_ns;
     struct tail_queue **queues;
@@ -120,9 +122,7 @@ static void print_line(const Apache__Rocketmq__V2__Message *message)
     char stored[TEXT_TIME_BYTES] = "-", body[BODY_SHOWN];
 
     if (system->store_timestamp != NULL)
-        text_time((uint64_t)system->store_timestamp->seconds * 1000u +
-                      (uint64_t)system->store_timestamp->nanos / 1000000u,
-            stored);
+        text_time(PB_TIME_MS(system->store_timestamp), stored);
     cmd_message_body(message, body, sizeof(body));
     const char *const texts[] = { has_tag ? system->tag : "-",
         system->n_keys > 0 ? system->keys[0] : "-", body };
@@ -160,24 +160,6 @@ static void print_message(struct tail_queue *queue, const Apache__Rocketmq__V2__
 }
 
 /* ---- one queue ------------------------------------------------------------------------------- */
-
-/* What both requests name. */
-struct queue_name {
-    Apache__Rocketmq__V2__MessageQueue queue;
-    Apache__Rocketmq__V2__Resource topic;
-    Apache__Rocketmq__V2__Broker broker;
-};
-
-static void queue_name_fill(struct queue_name *name, struct tail_queue *queue)
-{
-    *name = (struct queue_name){ APACHE__ROCKETMQ__V2__MESSAGE_QUEUE__INIT,
-        APACHE__ROCKETMQ__V2__RESOURCE__INIT, APACHE__ROCKETMQ__V2__BROKER__INIT };
-    name->topic.name = (char *)(uintptr_t)queue->tail->topic;
-    name->broker.name = queue->broker;
-    name->queue.topic = &name->topic;
-    name->queue.broker = &name->broker;
-    name->queue.id = queue->id;
-}
 
 static void queue_end(struct admin_client_call *call)
 {
@@ -243,15 +225,12 @@ static void queue_place(struct tail_queue *queue)
     Apache__Rocketmq__V2__QueryOffsetRequest request =
         APACHE__ROCKETMQ__V2__QUERY_OFFSET_REQUEST__INIT;
     Google__Protobuf__Timestamp time = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
-    struct queue_name name;
 
-    queue_name_fill(&name, queue);
-    request.message_queue = &name.queue;
+    request.message_queue = &queue->name;
     request.query_offset_policy = APACHE__ROCKETMQ__V2__QUERY_OFFSET_POLICY__END;
     if (queue->has_end) {
         request.query_offset_policy = APACHE__ROCKETMQ__V2__QUERY_OFFSET_POLICY__TIMESTAMP;
-        time.seconds = (int64_t)(from->value / 1000);
-        time.nanos = (int32_t)(from->value % 1000) * 1000000;
+        PB_TIME_SET(time, from->value);
         request.timestamp = &time;
     }
     queue->call = (struct admin_client_call){ .method = "QueryOffset",
@@ -290,24 +269,17 @@ static void queue_pull(struct tail_queue *queue)
     Apache__Rocketmq__V2__PullMessageRequest request =
         APACHE__ROCKETMQ__V2__PULL_MESSAGE_REQUEST__INIT;
     Apache__Rocketmq__V2__Resource group = APACHE__ROCKETMQ__V2__RESOURCE__INIT;
-    Apache__Rocketmq__V2__FilterExpression filter = APACHE__ROCKETMQ__V2__FILTER_EXPRESSION__INIT;
     Google__Protobuf__Duration polling = GOOGLE__PROTOBUF__DURATION__INIT;
-    struct queue_name name;
 
-    queue_name_fill(&name, queue);
     group.name = (char *)(uintptr_t)tail->config.group; /* required, and not asked for */
-    filter.type = tail->is_sql ? APACHE__ROCKETMQ__V2__FILTER_TYPE__SQL
-                               : APACHE__ROCKETMQ__V2__FILTER_TYPE__TAG;
-    filter.expression = (char *)(uintptr_t)tail->expression;
     if (wait_ms == 0) /* unless it gets on: a quota may leave nothing for it */
         queue->again_ns = now_ns(tail) + AGAIN_MS * NS_PER_MS;
-    polling.seconds = (int64_t)(wait_ms / 1000);
-    polling.nanos = (int32_t)(wait_ms % 1000) * 1000000;
+    PB_TIME_SET(polling, wait_ms);
     request.group = &group;
-    request.message_queue = &name.queue;
+    request.message_queue = &queue->name;
     request.offset = (int64_t)queue->offset;
     request.batch_size = RECEIVE_MESSAGES_MAX;
-    request.filter_expression = &filter;
+    request.filter_expression = &tail->filter;
     request.long_polling_timeout = &polling;
     queue->call = (struct admin_client_call){ .method = "PullMessage",
         .request = &request.base,
@@ -316,7 +288,7 @@ static void queue_pull(struct tail_queue *queue)
         .on_message = on_pull,
         .on_end = queue_end,
         .context = queue };
-    queue->is_busy = admin_client_start(tail->client, &queue->call);
+    queue->is_busy = admin_client_start(queue->tail->client, &queue->call);
 }
 
 /* ---- the topic ------------------------------------------------------------------------------- */
@@ -357,14 +329,21 @@ static void queue_note(void *context, const Apache__Rocketmq__V2__MessageQueue *
             tail->topic, tail->topic);
     endpoint_note(tail, from->broker->endpoints);
     for (uint32_t i = 0; i < tail->queue_count; i++) {
-        if (tail->queues[i]->id == from->id &&
+        if (tail->queues[i]->name.id == from->id &&
             strcmp(tail->queues[i]->broker, from->broker->name) == 0)
             return;
     }
     struct tail_queue *queue = (struct tail_queue *)mem_alloc(tail->admin->mem, sizeof(*queue));
     tail->gained_ns = now_ns(tail);
-    queue->tail = tail;
-    queue->id = from->id;
+    *queue = (struct tail_queue){ .tail = tail,
+        .name = APACHE__ROCKETMQ__V2__MESSAGE_QUEUE__INIT,
+        .name_topic = APACHE__ROCKETMQ__V2__RESOURCE__INIT,
+        .name_broker = APACHE__ROCKETMQ__V2__BROKER__INIT };
+    queue->name_topic.name = (char *)(uintptr_t)tail->topic;
+    queue->name_broker.name = queue->broker;
+    queue->name.topic = &queue->name_topic;
+    queue->name.broker = &queue->name_broker;
+    queue->name.id = from->id;
     (void)text_copy(queue->broker, sizeof(queue->broker), bytes_from_text(from->broker->name));
     queue->is_placed = tail->route_ns != 0 || tail->from.kind == MESSAGE_FROM_EARLIEST ||
                        tail->from.kind == MESSAGE_FROM_OFFSET;
@@ -505,14 +484,9 @@ int cmd_message_tail(struct admin *admin, const struct admin_args *args)
             "use earliest, latest, an offset such as 4711, -10, -15m, or a time such as "
             "2026-12-18T04:42:00Z",
             "invalid value \"%s\"", from);
-    if (admin_args_has(args, "sql") && admin_args_has(args, "tag"))
-        return tool_fail(ADMIN_USAGE, "--sql",
-            "put the tag into the expression: TAGS = 'a' AND ...",
-            "this flag cannot be combined with --tag");
+    ADMIN_TRY(cmd_message_filter(args, &tail->filter));
     tail->admin = admin;
     tail->topic = args->words[0];
-    tail->is_sql = admin_args_has(args, "sql");
-    tail->expression = admin_args_text(args, tail->is_sql ? "sql" : "tag", "*");
     tail->count = admin_args_number(args, "count", 0);
     if (admin_args_has(args, "wait")) /* a wait_ms of 0 stands for "never stop" */
         tail->wait_ms = u64_max(admin_args_number(args, "wait", 0), 1);

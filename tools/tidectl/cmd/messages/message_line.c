@@ -369,18 +369,6 @@ static void member_read(struct member at)
 
 /* ---- reading: the line ----------------------------------------------------------------------- */
 
-/* As the gRPC gateway decides it. */
-static uint8_t type_implied(const struct record_message *message)
-{
-    if (message->delivery_time_ms != 0)
-        return META_TOPIC_DELAY;
-    if (message->message_group.size_bytes > 0)
-        return META_TOPIC_FIFO;
-    if (message->has_priority)
-        return META_TOPIC_PRIORITY;
-    return message->lite_topic.size_bytes > 0 ? META_TOPIC_LITE : META_TOPIC_NORMAL;
-}
-
 static void field_check(struct parsing *parsing, uint8_t type, const char *key, bool is_there)
 {
     uint8_t actual = parsing->line.message.message_type;
@@ -399,7 +387,7 @@ static void message_check(struct parsing *parsing)
     if (parsing->body_count != 1)
         refuse(parsing, "a message needs either \"body\" or \"bodyBase64\"");
     if (!parsing->line.has_type)
-        message->message_type = type_implied(message);
+        message->message_type = message_json_type_implied(message);
     field_check(parsing, META_TOPIC_FIFO, "messageGroup", message->message_group.size_bytes > 0);
     field_check(parsing, META_TOPIC_DELAY, "deliveryTime", message->delivery_time_ms != 0);
     field_check(parsing, META_TOPIC_PRIORITY, "priority", message->has_priority);

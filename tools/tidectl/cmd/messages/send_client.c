@@ -113,26 +113,12 @@ static void type_fill(const struct admin_args *args, Apache__Rocketmq__V2__Syste
     system->message_group = (char *)(uintptr_t)group;
 }
 
-/* `due` lives as long as `system`. The flags were checked. */
-static void due_fill(const struct send_run *sending, Apache__Rocketmq__V2__SystemProperties *system,
-    Google__Protobuf__Timestamp *due)
-{
-    uint64_t due_ms = send_run_delivery_ms(sending);
-
-    if (due_ms == 0)
-        return;
-    due->seconds = (int64_t)(due_ms / 1000);
-    due->nanos = (int32_t)(due_ms % 1000) * 1000000;
-    system->delivery_timestamp = due;
-    system->message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__DELAY;
-}
-
 static void send_one(struct window *window, struct slot *slot)
 {
     struct send_run *sending = window->sending;
     const struct admin_flag_value *keys = admin_args_value(sending->args, "key");
     const char *tag = admin_args_text(sending->args, "tag", NULL);
-    uint64_t wall_ms = env_wall_ms(sending->admin->env);
+    uint64_t wall_ms = env_wall_ms(sending->admin->env), due_ms = send_run_delivery_ms(sending);
     Apache__Rocketmq__V2__SendMessageRequest request =
         APACHE__ROCKETMQ__V2__SEND_MESSAGE_REQUEST__INIT;
     pb_message message = APACHE__ROCKETMQ__V2__MESSAGE__INIT;
@@ -145,8 +131,7 @@ static void send_one(struct window *window, struct slot *slot)
 
     admin_client_message_id(window->client, slot->id);
     topic.name = (char *)(uintptr_t)sending->topic;
-    born.seconds = (int64_t)(wall_ms / 1000);
-    born.nanos = (int32_t)(wall_ms % 1000) * 1000000;
+    PB_TIME_SET(born, wall_ms);
     system.message_id = slot->id;
     system.message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__NORMAL;
     system.body_encoding = APACHE__ROCKETMQ__V2__ENCODING__IDENTITY;
@@ -158,7 +143,11 @@ static void send_one(struct window *window, struct slot *slot)
         system.tag = (char *)(uintptr_t)tag;
     }
     type_fill(sending->args, &system);
-    due_fill(sending, &system, &due);
+    if (due_ms != 0) {
+        PB_TIME_SET(due, due_ms);
+        system.delivery_timestamp = &due;
+        system.message_type = APACHE__ROCKETMQ__V2__MESSAGE_TYPE__DELAY;
+    }
     message.topic = &topic;
     message.system_properties = &system;
     message.body.data = (uint8_t *)(uintptr_t)sending->body.base;
@@ -183,18 +172,16 @@ static void send_one(struct window *window, struct slot *slot)
     }
 }
 
+/* Returns true if no message is in flight, and no further one will be sent. */
+static bool is_over(const struct send_run *sending)
+{
+    return sending->started == sending->sent + sending->failed + sending->uncertain &&
+           (sending->is_stopped || sending->started == sending->count);
+}
+
 static void on_rate(struct env_timer *timer)
 {
     send_more(CONTAINER_OF(timer, struct window, timer));
-}
-
-static uint64_t busy_count(const struct window *window)
-{
-    uint64_t count = 0;
-
-    for (unsigned i = 0; i < SEND_WINDOW; i++)
-        count += window->slots[i].is_busy;
-    return count;
 }
 
 /* Fills the window, unless the rate says: not yet. */
@@ -207,19 +194,16 @@ static void send_more(struct window *window)
     for (unsigned i = 0; i < SEND_WINDOW && sending->started < sending->count; i++) {
         if (window->slots[i].is_busy || sending->is_stopped)
             continue;
-        if (sending->rate > 0) {
-            uint64_t due_ns = send_run_due_ns(sending);
-
-            if (due_ns > env_now_ns(env)) {
-                env_timer_start(env, &window->timer,
-                    u64_min(due_ns, admin_limit_end_ns(sending->admin)), on_rate);
-                return;
-            }
+        uint64_t due_ns = send_run_due_ns(sending);
+        if (due_ns > env_now_ns(env)) {
+            env_timer_start(
+                env, &window->timer, u64_min(due_ns, admin_limit_end_ns(sending->admin)), on_rate);
+            return;
         }
         sending->started++;
         send_one(window, &window->slots[i]);
     }
-    if (busy_count(window) == 0 && (sending->is_stopped || sending->started == sending->count))
+    if (is_over(sending))
         admin_wake(sending->admin);
 }
 
@@ -238,7 +222,7 @@ int cmd_message_send(struct send_run *sending, struct json_value **out)
     ADMIN_TRY(admin_client_open(admin, &config, admin_deadline_ns(admin), false, &window->client));
     send_run_begin(sending);
     send_more(window);
-    while (busy_count(window) > 0 || (!sending->is_stopped && sending->started < sending->count))
+    while (!is_over(sending))
         (void)admin_wait(admin, 0);
     return send_run_end(sending, out);
 }
