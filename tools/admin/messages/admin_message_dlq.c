@@ -9,9 +9,9 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "net/proto/access_origin.h"
+#include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/messages/admin_message_find.h"
 #include "tools/admin/messages/core/sort_keys.h"
-#include "tools/admin/cluster/admin_cluster.h"
 
 #define LETTERS_MAX (1u << 24) /* of each kind that one command keeps in mind */
 

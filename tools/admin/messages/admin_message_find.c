@@ -7,8 +7,8 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
-#include "tools/admin/messages/message_json.h"
 #include "tools/admin/messages/core/sort_keys.h"
+#include "tools/admin/messages/message_json.h"
 
 #define COPIES_MAX     64u      /* of one id in one shard, for `show` */
 #define SENT_AGAIN_MS  3600000u /* a producer repeats a send within it, perhaps to another shard */

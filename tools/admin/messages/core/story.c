@@ -50,6 +50,31 @@ void story_deinit(struct story *story)
 
 /* ---- records --------------------------------------------------------------------------------- */
 
+/* Returns the event that a record tells, or STORY_SENT if its type has none of its own. */
+static enum story_kind kind_of(const struct record *record)
+{
+    static const enum story_kind kinds[] = {
+        [RECORD_TIMER] = STORY_WAITING,
+        [RECORD_CARRY] = STORY_CARRIED,
+        [RECORD_HALF] = STORY_CARRIED,
+        [RECORD_DUE] = STORY_DUE,
+        [RECORD_COMMIT] = STORY_COMMITTED,
+        [RECORD_MOVE] = STORY_DEAD,
+        [RECORD_RESEND] = STORY_RESENT,
+        [RECORD_OWNER] = STORY_MOVED,
+        [RECORD_RESET] = STORY_RESET,
+        [RECORD_RECALL] = STORY_RECALLED,
+        [RECORD_CHECK] = STORY_CHECKED,
+        [RECORD_ROLLBACK] = STORY_ROLLED_BACK,
+        [RECORD_DELIVERY] = STORY_DELIVERED,
+        [RECORD_RENEW] = STORY_RENEWED,
+        [RECORD_INVISIBLE] = STORY_NACKED,
+        [RECORD_ACK] = STORY_ACKNOWLEDGED,
+    };
+
+    return (size_t)record->type < ARRAY_COUNT(kinds) ? kinds[record->type] : STORY_SENT;
+}
+
 static void event_add(struct story *story, struct story_event event, enum story_kind kind)
 {
     story->is_cut |= story->event_count == STORY_EVENTS_MAX;
@@ -108,36 +133,20 @@ static void message_add(struct story *story, struct story_event event, const str
         event_add(story, event, STORY_RETRIED);
         return;
     }
-    switch ((int)record->type) {
-    case RECORD_TIMER:
-    case RECORD_CARRY:
+    enum story_kind kind = kind_of(record);
+    if (record->type == RECORD_TIMER || record->type == RECORD_CARRY)
         event.until_ms = record->message.delivery_time_ms;
-        event_add(story, event, record->type == RECORD_TIMER ? STORY_WAITING : STORY_CARRIED);
-        return;
-    case RECORD_DUE:
-        event_add(story, event, STORY_DUE);
-        return;
-    case RECORD_HALF:
-        event_add(story, event, STORY_CARRIED);
-        return;
-    case RECORD_COMMIT:
+    if (kind == STORY_COMMITTED)
         event.by = record->half.by;
-        event_add(story, event, STORY_COMMITTED);
-        return;
-    case RECORD_MOVE:
+    if (kind == STORY_DEAD || kind == STORY_RESENT)
         event.group = record->move.group;
+    if (kind == STORY_DEAD) {
         event.attempt = record->move.attempt;
         event.from =
             (struct search_place){ record->move.topic, record->move.queue, record->move.offset };
-        event_add(story, event, STORY_DEAD);
-        return;
-    case RECORD_RESEND:
-        event.group = record->move.group;
-        event_add(story, event, STORY_RESENT);
-        return;
-    default:
-        event_add(story, event, topic_is_half(event.place.topic) ? STORY_HALF : STORY_SENT);
     }
+    event_add(
+        story, event, kind == STORY_SENT && topic_is_half(event.place.topic) ? STORY_HALF : kind);
 }
 
 static void consume_add(struct story *story, struct story_event event,
@@ -198,42 +207,19 @@ void story_add(
         .position = hit->position,
         .owner = hit->owner,
         .count = 1 };
+    enum story_kind kind = kind_of(record);
 
     if (record_has_message(record->type)) {
         if (bytes_equal(record->message.message_id, story->id))
             message_add(story, event, record);
-        return;
-    }
-    switch ((int)record->type) {
-    case RECORD_OWNER:
-        event_add(story, event, STORY_MOVED);
-        return;
-    case RECORD_RECALL:
-        named_add(story, event, record, STORY_RECALLED);
-        return;
-    case RECORD_CHECK:
-        named_add(story, event, record, STORY_CHECKED);
-        return;
-    case RECORD_ROLLBACK:
-        named_add(story, event, record, STORY_ROLLED_BACK);
-        return;
-    case RECORD_RESET:
+    } else if (kind == STORY_MOVED) {
+        event_add(story, event, kind);
+    } else if (kind == STORY_RESET) {
         reset_add(story, event, &record->offset);
-        return;
-    case RECORD_DELIVERY:
-        consume_add(story, event, &record->consume, STORY_DELIVERED);
-        return;
-    case RECORD_RENEW:
-        consume_add(story, event, &record->consume, STORY_RENEWED);
-        return;
-    case RECORD_INVISIBLE:
-        consume_add(story, event, &record->consume, STORY_NACKED);
-        return;
-    case RECORD_ACK:
-        consume_add(story, event, &record->consume, STORY_ACKNOWLEDGED);
-        return;
-    default:
-        return;
+    } else if (kind == STORY_RECALLED || kind == STORY_CHECKED || kind == STORY_ROLLED_BACK) {
+        named_add(story, event, record, kind);
+    } else if (kind != STORY_SENT) {
+        consume_add(story, event, &record->consume, kind);
     }
 }
 

@@ -157,34 +157,28 @@ static const struct tool_column transaction_columns[] = {
 
 /* ---- results --------------------------------------------------------------------------------- */
 
-static void fields_print(struct admin *admin, const struct json_value *message)
+static void show_print(
+    struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *result)
 {
     static const char *const keys[] = { "messageId", "topic", "queue", "offset", "shard",
         "position", "place", "type", "state", "stored", "born", "bornHost", "tag", "messageGroup",
         "originTopic", "deliveryTime", "priority", "liteTopic", "keys", "properties", "bodyBytes",
         "plainBytes", "bodyEncoding", "body", "bodyBase64Url", "bodyBegin", "bodyBeginBase64Url" };
+    const struct json_value *message;
 
-    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
-        const struct json_value *value = json_get(message, keys[i]);
-        char *printed = value == NULL ? NULL : json_print(admin->mem, value, JSON_STYLE_LINE);
+    for (size_t k = 0; (message = json_at(json_get(result, "messages"), k)) != NULL; k++) {
+        printf("%s", k > 0 ? "\n" : "");
+        for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+            const struct json_value *value = json_get(message, keys[i]);
+            char *printed = value == NULL ? NULL : json_print(admin->mem, value, JSON_STYLE_LINE);
 
-        if (printed != NULL && strcmp(printed, "null") != 0) {
-            printf("%-14s ", keys[i]);
-            text_print(json_get_text(message, keys[i], printed));
-            printf("\n");
+            if (printed != NULL && strcmp(printed, "null") != 0) {
+                printf("%-14s ", keys[i]);
+                text_print(json_get_text(message, keys[i], printed));
+                printf("\n");
+            }
+            mem_free(admin->mem, printed);
         }
-        mem_free(admin->mem, printed);
-    }
-}
-
-static void show_print(
-    struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *result)
-{
-    const struct json_value *messages = json_get(result, "messages");
-
-    for (size_t i = 0; i < json_count(messages); i++) {
-        printf("%s", i > 0 ? "\n" : "");
-        fields_print(admin, json_at(messages, i));
     }
 }
 

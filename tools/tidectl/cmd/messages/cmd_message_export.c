@@ -12,9 +12,9 @@
 
 #include "tools/admin/admin_progress.h"
 #include "tools/admin/messages/admin_search.h"
+#include "tools/admin/messages/core/sort_keys.h"
 #include "tools/tidectl/cmd/messages/cmd_message.h"
 #include "tools/tidectl/cmd/messages/message_line.h"
-#include "tools/admin/messages/core/sort_keys.h"
 
 #define WINDOW_LINES_MAX 4096u
 #define WINDOW_BYTES_MAX (2u << 20)

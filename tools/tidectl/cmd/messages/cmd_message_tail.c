@@ -145,16 +145,10 @@ static void print_message(struct tail_queue *queue, const Apache__Rocketmq__V2__
         return;
     queue_move(queue, offset + 1);
     tail->last_ns = now_ns(tail);
-    if (tool_is_json()) {
-        struct json_value *object = cmd_message_json(tail->admin->mem, message);
-        char *line = json_print(tail->admin->mem, object, JSON_STYLE_LINE);
-
-        printf("%s\n", line);
-        mem_free(tail->admin->mem, line);
-        json_release(object);
-    } else {
+    if (tool_is_json())
+        (void)tool_print_json(tail->admin, cmd_message_json(tail->admin->mem, message));
+    else
         print_line(message);
-    }
     if (++tail->printed == tail->count)
         tail_end(tail, ADMIN_DONE);
 }
@@ -288,7 +282,7 @@ static void queue_pull(struct tail_queue *queue)
         .on_message = on_pull,
         .on_end = queue_end,
         .context = queue };
-    queue->is_busy = admin_client_start(queue->tail->client, &queue->call);
+    queue->is_busy = admin_client_start(tail->client, &queue->call);
 }
 
 /* ---- the topic ------------------------------------------------------------------------------- */
@@ -485,6 +479,8 @@ int cmd_message_tail(struct admin *admin, const struct admin_args *args)
             "2026-12-18T04:42:00Z",
             "invalid value \"%s\"", from);
     ADMIN_TRY(cmd_message_filter(args, &tail->filter));
+    if (tool_is_json())
+        tool_print_choose(TOOL_JSON_LINES);
     tail->admin = admin;
     tail->topic = args->words[0];
     tail->count = admin_args_number(args, "count", 0);

@@ -306,3 +306,22 @@ Test(message_find, a_story_goes_on_behind_the_time_of_its_send)
     cr_expect_eq(run("story", "ID1 --time ..1970-01-01T01:00:00Z"), ADMIN_NOT_FOUND);
     SAYS("no message in this time range has this id");
 }
+
+Test(message_find, an_operation_returns_what_it_found_together_with_its_failure)
+{
+    struct json_value *result;
+    struct admin_args args;
+    struct bytes body;
+
+    store(1, 1, RECORD_MESSAGE, "ID1");
+    statuses[0] = STATUS_UNAVAILABLE;
+    args_from(&args, admin_message_show.flags, NULL, 1, (const char *const[]){ "ID1" });
+    cr_expect_eq(admin_command_run(&admin, &admin_message_show, &args, &result), ADMIN_UNREACHABLE);
+    cr_expect_eq(json_count(json_get(result, "messages")), 1);
+    cr_expect_not_null(strstr(admin.error.text, "default-s0 did not answer"));
+    json_release(result);
+
+    cr_expect_eq(admin_message_body(&admin, &args, &body), ADMIN_DONE);
+    cr_expect(bytes_equal(body, BYTES_LITERAL("x")));
+    mem_free(admin.mem, (void *)(uintptr_t)body.base);
+}
