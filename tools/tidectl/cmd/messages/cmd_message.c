@@ -335,7 +335,7 @@ static int send_body(struct admin *admin, const struct admin_args *args)
     if (!admin_args_has(args, "body-base64"))
         ADMIN_TRY(message_body_get(admin, args, STDIN_FILENO, &sending->body));
     int code = admin_args_has(args, "instance") ? admin_message_send_all(sending, &result)
-                                                : cmd_message_send(sending, &result);
+                                                : send_as_client(sending, &result);
     return tool_print_result(admin, args, code, result, send_print);
 }
 

@@ -12,7 +12,7 @@ int cmd_message_export(struct admin *admin, const struct admin_args *args);
 int cmd_message_import(struct admin *admin, const struct admin_args *args);
 
 /* These act as a gRPC client. */
-int cmd_message_send(struct send_run *sending, struct json_value **out);
+int send_as_client(struct send_run *sending, struct json_value **out);
 int cmd_message_recall(struct admin *admin, const struct admin_args *args, struct json_value **out);
 int cmd_message_receive(struct admin *admin, const struct admin_args *args);
 int cmd_message_tail(struct admin *admin, const struct admin_args *args);

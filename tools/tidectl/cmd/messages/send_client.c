@@ -207,7 +207,7 @@ static void send_more(struct window *window)
         admin_wake(sending->admin);
 }
 
-int cmd_message_send(struct send_run *sending, struct json_value **out)
+int send_as_client(struct send_run *sending, struct json_value **out)
 {
     struct admin *admin = sending->admin;
     struct admin_client_config config;
