@@ -1,7 +1,6 @@
 /* CA and certificates; see dev_certificate.h. */
 #include "tools/dev/dev_certificate.h"
 
-#include <arpa/inet.h>
 #include <string.h>
 
 #include "base/text.h"
@@ -10,6 +9,9 @@
 #include "tools/admin/admin_file.h"
 
 #define CERTIFICATE_DAYS 30
+
+static_assert(
+    (int)TLS_ROLE_COMPUTE == (int)META_ROLE_COMPUTE, "nodes have the same numbers in both");
 
 struct making {
     struct admin *admin;
@@ -111,10 +113,8 @@ static int make_internal(struct making *making, const char *folder, enum tls_rol
 static int make_public(struct making *making, const char *folder)
 {
     const char *advertise = making->cluster->advertise;
-    char host[ENV_HOST_BYTES_MAX] = "";
-    uint16_t port;
-    struct in6_addr address;
-    const char *name = host;
+    const struct dev_host host = dev_host_of(advertise);
+    const char *name = host.name;
     struct tls_issue wanted = {
         .role = TLS_ROLE_CLIENT_PORT, .common_name = "TideMQ", .days = CERTIFICATE_DAYS
     };
@@ -122,25 +122,19 @@ static int make_public(struct making *making, const char *folder)
     if (!making->anew && text_is(making->admin, folder, "names", advertise) &&
         is_fresh(making, folder, "public"))
         return ADMIN_DONE;
-    if (advertise[0] != 0 &&
-        text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
+    if (advertise[0] != 0 && !host.is_valid)
         return admin_fail(making->admin, ADMIN_USAGE, "--advertise", "use HOST:PORT",
             "\"%s\" is not a valid address", advertise);
-    if (host[0] != 0 &&
-        (inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1)) {
+    if (host.is_v4 || host.is_v6) {
         wanted.ip_addresses = &name;
         wanted.ip_address_count = 1;
-    } else if (host[0] != 0) {
+    } else if (name[0] != 0) {
         wanted.dns_names = &name;
         wanted.dns_name_count = 1;
     }
     ADMIN_TRY(issue(making, folder, "public", &wanted));
     return put(making->admin, folder, "names", advertise, 0644);
 }
-
-static const enum tls_role tls_roles[] = { [META_ROLE_META] = TLS_ROLE_META,
-    [META_ROLE_STORAGE] = TLS_ROLE_STORAGE,
-    [META_ROLE_COMPUTE] = TLS_ROLE_COMPUTE };
 
 static int make_node(struct making *making, const struct dev_node *node)
 {
@@ -151,7 +145,7 @@ static int make_node(struct making *making, const struct dev_node *node)
         dev_path(making->cluster, path, sizeof(path), "%s%s", node->name, folders[i]);
         ADMIN_TRY(dev_folder_make(making->admin, path));
     }
-    ADMIN_TRY(make_internal(making, path, tls_roles[node->role], node->uuid, node->name));
+    ADMIN_TRY(make_internal(making, path, (enum tls_role)node->role, node->uuid, node->name));
     /* Compute nodes serve clients, and metadata nodes the console. */
     return node->role != META_ROLE_STORAGE ? make_public(making, path) : ADMIN_DONE;
 }

@@ -14,30 +14,26 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/json.h"
+#include "net/proto/enrol.h"
 #include "tools/admin/admin_file.h"
 
 #define NODE_STRIDE 100 /* ports between node k and node k + 1 of a role */
-
-static const char *const role_names[] = {
-    [META_ROLE_META] = "meta", [META_ROLE_STORAGE] = "storage", [META_ROLE_COMPUTE] = "compute"
-};
 
 const char *dev_role_name(enum meta_role role)
 {
     ASSERT(role >= META_ROLE_META);
     ASSERT(role <= META_ROLE_COMPUTE);
-    return role_names[role];
+    return enrol_role_name((uint8_t)role);
 }
 
 bool dev_role_parse(const char *name, enum meta_role *out)
 {
-    for (unsigned role = META_ROLE_META; name != NULL && role <= META_ROLE_COMPUTE; role++) {
-        if (strcmp(name, role_names[role]) == 0) {
-            *out = (enum meta_role)role;
-            return true;
-        }
-    }
-    return false;
+    uint8_t role = enrol_role_parse(bytes_from_text(name));
+
+    if (role == 0 || role == ENROL_OPERATOR)
+        return false;
+    *out = (enum meta_role)role;
+    return true;
 }
 
 void dev_path(
@@ -117,33 +113,31 @@ static void place(char *out, uint64_t port)
     (void)text_format(out, DEV_ADDRESS_BYTES, "127.0.0.1:%" PRIu64, port);
 }
 
-struct place {
-    bool is_loopback, is_v6;
-};
-
-static struct place place_of(const char *address)
+struct dev_host dev_host_of(const char *address)
 {
-    struct place out = { false, false };
+    struct dev_host out = { .name = "" };
     struct in_addr v4;
     struct in6_addr v6;
-    char host[ENV_HOST_BYTES_MAX];
     uint16_t port;
 
-    if (text_parse_address(bytes_from_text(address), host, sizeof(host), &port) != STATUS_OK)
+    out.is_valid = text_parse_address(
+                       bytes_from_text(address), out.name, sizeof(out.name), &port) == STATUS_OK;
+    if (!out.is_valid)
         return out;
-    out.is_v6 = inet_pton(AF_INET6, host, &v6) == 1;
+    out.is_v4 = inet_pton(AF_INET, out.name, &v4) == 1;
+    out.is_v6 = inet_pton(AF_INET6, out.name, &v6) == 1;
     if (out.is_v6)
         out.is_loopback = IN6_IS_ADDR_LOOPBACK(&v6);
-    else if (inet_pton(AF_INET, host, &v4) == 1)
+    else if (out.is_v4)
         out.is_loopback = ntohl(v4.s_addr) >> 24 == 127;
     else
-        out.is_loopback = strcasecmp(host, "localhost") == 0;
+        out.is_loopback = strcasecmp(out.name, "localhost") == 0;
     return out;
 }
 
 bool dev_cluster_is_local(const struct dev_cluster *cluster)
 {
-    return cluster->advertise[0] == 0 || place_of(cluster->advertise).is_loopback;
+    return cluster->advertise[0] == 0 || dev_host_of(cluster->advertise).is_loopback;
 }
 
 /* Clients are told what is advertised, so the node listens for that family: on loopback, or on all
@@ -158,7 +152,7 @@ static void place_compute(
         place(node->grpc, grpc);
         return;
     }
-    struct place found = place_of(cluster->advertise);
+    struct dev_host found = dev_host_of(cluster->advertise);
     const char *host = found.is_v6 ? "[::]" : "0.0.0.0";
     if (found.is_loopback)
         host = found.is_v6 ? "[::1]" : "127.0.0.1";

@@ -49,12 +49,17 @@ struct dev_cluster {
     int supervisor_pid; /* 0: none */
 };
 
+struct dev_host {
+    char name[ENV_HOST_BYTES_MAX];
+    bool is_valid, is_v4, is_v6, is_loopback;
+};
+
 struct dev_client {
     char access_key[256], secret_key[256];
 };
 
 const char *dev_role_name(enum meta_role role);
-bool dev_role_parse(const char *name, enum meta_role *out); /* NULL is none */
+bool dev_role_parse(const char *name, enum meta_role *out);
 unsigned dev_role_count(const struct dev_cluster *cluster, enum meta_role role);
 void dev_path(const struct dev_cluster *cluster, char *out, size_t out_bytes, const char *format,
     ...) PRINTF_LIKE(4, 5);
@@ -71,6 +76,7 @@ bool dev_node_is_elastic(const struct dev_cluster *cluster, const struct dev_nod
 /* Addresses of all nodes from port_base and advertise. */
 void dev_cluster_place(struct dev_cluster *cluster);
 
+struct dev_host dev_host_of(const char *address); /* of HOST:PORT */
 /* Returns false for an elastic cluster. */
 bool dev_cluster_has_one_compute(const struct dev_cluster *cluster);
 /* Nobody but this machine is told an address or reaches one. */

@@ -18,48 +18,33 @@
 
 #define SOCKET_NAME "control.sock"
 
-/* A socket, and in *folder the directory by which `out` names control.sock; -1 and errno. */
-static int socket_make(const char *dir, int *folder, struct sockaddr_un *out)
+/* Returns a socket that listens on control.sock or is connected to it; or -1, with errno set. */
+static int socket_open(const char *dir, bool is_listening)
 {
-    *folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    *out = (struct sockaddr_un){ .sun_family = AF_UNIX };
+    struct sockaddr_un address = { .sun_family = AF_UNIX };
+    const struct sockaddr *any = (const struct sockaddr *)&address;
+    int folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+    if (folder < 0)
+        return -1;
     (void)text_format(
-        out->sun_path, sizeof(out->sun_path), "/proc/self/fd/%d/" SOCKET_NAME, *folder);
-    return *folder < 0 ? -1 : socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-}
-
-/* Gives the socket if it `is_good`; else -1, and errno stays. */
-static int socket_end(int made, int folder, bool is_good)
-{
+        address.sun_path, sizeof(address.sun_path), "/proc/self/fd/%d/" SOCKET_NAME, folder);
+    int made = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool is_good = made >= 0 && (is_listening ? bind : connect)(made, any, sizeof(address)) == 0;
+    if (is_good && is_listening)
+        is_good = fchmodat(folder, SOCKET_NAME, 0600, 0) == 0 && listen(made, 16) == 0;
     int code = errno;
-
     if (!is_good && made >= 0)
         (void)close(made);
-    if (folder >= 0)
-        (void)close(folder);
+    (void)close(folder);
     errno = code;
     return is_good ? made : -1;
 }
 
 int dev_control_listen(const char *dir)
 {
-    struct sockaddr_un address;
-    int folder, made = socket_make(dir, &folder, &address);
-
     dev_control_unlink(dir); /* of a supervisor that was killed: we hold the lock */
-    return socket_end(made, folder,
-        made >= 0 && bind(made, (const struct sockaddr *)&address, sizeof(address)) == 0 &&
-            fchmodat(folder, SOCKET_NAME, 0600, 0) == 0 && listen(made, 16) == 0);
-}
-
-/* -1: nobody listens. */
-static int control_connect(const char *dir)
-{
-    struct sockaddr_un address;
-    int folder, made = socket_make(dir, &folder, &address);
-
-    return socket_end(made, folder,
-        made >= 0 && connect(made, (const struct sockaddr *)&address, sizeof(address)) == 0);
+    return socket_open(dir, true);
 }
 
 void dev_control_unlink(const char *dir)
@@ -174,7 +159,7 @@ bool dev_supervisor_lock(const char *dir, int *lock, int *pid)
 enum status dev_supervisor_ask(
     const char *dir, const char *order, uint64_t timeout_ms, char *answer)
 {
-    int connection = control_connect(dir);
+    int connection = socket_open(dir, false);
 
     if (connection < 0)
         return STATUS_UNAVAILABLE;

@@ -138,20 +138,18 @@ static bool order(const struct provisioner *provisioner, const char *text)
 /* As `dev add compute`. Why not, or NULL. */
 static const char *add(struct provisioner *provisioner, const char *name)
 {
-    struct dev_cluster *cluster = &provisioner->cluster;
-    char error[DEV_ERROR_BYTES], dir[ADMIN_PATH_BYTES], text[DEV_ORDER_BYTES];
+    struct dev_cluster cluster;
+    char error[DEV_ERROR_BYTES], text[DEV_ORDER_BYTES];
 
-    memcpy(dir, cluster->dir, sizeof(dir));
-    enum status status = dev_cluster_load(provisioner->admin, dir, cluster, error);
-    memcpy(cluster->dir, dir, sizeof(dir));
-    if (status != STATUS_OK)
+    if (dev_cluster_load(provisioner->admin, provisioner->cluster.dir, &cluster, error) !=
+        STATUS_OK)
         return "cluster.json cannot be read";
-    if (cluster->node_count == DEV_NODES_MAX)
+    if (cluster.node_count == DEV_NODES_MAX)
         return "the dev cluster has reached its maximum number of nodes";
-    struct dev_node *node = dev_node_add(provisioner->admin, cluster, META_ROLE_COMPUTE);
+    struct dev_node *node = dev_node_add(provisioner->admin, &cluster, META_ROLE_COMPUTE);
     if (strcmp(node->name, name) != 0)
         return "a node with a lower number is missing";
-    if (dev_certificate_join(provisioner->admin, cluster, node, text) != ADMIN_DONE)
+    if (dev_certificate_join(provisioner->admin, &cluster, node, text) != ADMIN_DONE)
         return "the node's certificate cannot be created";
     return order(provisioner, text) ? NULL : "the supervisor did not add the node";
 }

@@ -1,10 +1,9 @@
 /* Sockets, /proc and HTTP; see dev_probe.h. */
 #include "tools/dev/dev_probe.h"
 
-#include <arpa/inet.h>
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
+#include <glob.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,37 +15,6 @@
 #include "tools/admin/admin_http.h"
 
 #define REASON_BYTES 256
-
-struct place {
-    union {
-        struct sockaddr any;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } address;
-    socklen_t bytes;
-    uint16_t port;
-};
-
-static bool place_parse(const char *address, struct place *out)
-{
-    char host[64];
-
-    memset(out, 0, sizeof(*out));
-    if (text_parse_address(bytes_from_text(address), host, sizeof(host), &out->port) != STATUS_OK)
-        return false;
-    if (inet_pton(AF_INET6, host, &out->address.v6.sin6_addr) == 1) {
-        out->address.v6.sin6_family = AF_INET6;
-        out->address.v6.sin6_port = htons(out->port);
-        out->bytes = sizeof(out->address.v6);
-        return true;
-    }
-    memset(&out->address, 0, sizeof(out->address));
-    out->address.v4.sin_family = AF_INET;
-    out->address.v4.sin_port = htons(out->port);
-    out->bytes = sizeof(out->address.v4);
-    return inet_pton(AF_INET, strcmp(host, "localhost") == 0 ? "127.0.0.1" : host,
-               &out->address.v4.sin_addr) == 1;
-}
 
 /* ---- who has a port -------------------------------------------------------------------------- */
 
@@ -71,63 +39,54 @@ static unsigned long inode_of(const char *table, uint16_t port)
     return found;
 }
 
-static bool process_has(const char *pid, const char *wanted)
-{
-    char path[300], link[64];
-    bool is_found = false;
-
-    (void)text_format(path, sizeof(path), "/proc/%s/fd", pid);
-    DIR *folder = opendir(path);
-    const struct dirent *entry;
-    while (folder != NULL && !is_found && (entry = readdir(folder)) != NULL) {
-        ssize_t length = readlinkat(dirfd(folder), entry->d_name, link, sizeof(link) - 1);
-
-        is_found = length > 0 && (link[length] = 0, strcmp(link, wanted) == 0);
-    }
-    if (folder != NULL)
-        (void)closedir(folder);
-    return is_found;
-}
-
+/* Returns the lowest id of the processes that have the listening socket, or 0. */
 static int holder_of(uint16_t port)
 {
-    char wanted[64];
-    int pid = 0;
+    char wanted[64], link[64];
+    long pid = 0;
+    glob_t files;
     unsigned long inode = inode_of("/proc/net/tcp", port);
 
     if (inode == 0)
         inode = inode_of("/proc/net/tcp6", port);
-    if (inode == 0)
+    if (inode == 0 || glob("/proc/[1-9]*/fd/*", GLOB_NOSORT, NULL, &files) != 0)
         return 0;
     (void)text_format(wanted, sizeof(wanted), "socket:[%lu]", inode);
-    DIR *processes = opendir("/proc");
-    const struct dirent *entry;
-    while (processes != NULL && pid == 0 && (entry = readdir(processes)) != NULL) {
-        if (entry->d_name[0] >= '1' && entry->d_name[0] <= '9' &&
-            process_has(entry->d_name, wanted))
-            pid = (int)strtol(entry->d_name, NULL, 10);
+    for (size_t i = 0; i < files.gl_pathc; i++) {
+        ssize_t length = readlink(files.gl_pathv[i], link, sizeof(link));
+        long owner = strtol(files.gl_pathv[i] + strlen("/proc/"), NULL, 10);
+
+        if (length > 0 && bytes_equal_text(bytes_make(link, (size_t)length), wanted) &&
+            (pid == 0 || owner < pid))
+            pid = owner;
     }
-    if (processes != NULL)
-        (void)closedir(processes);
-    return pid;
+    globfree(&files);
+    return (int)pid;
 }
 
 bool dev_probe_port_is_free(const char *address, int *pid)
 {
-    struct place wanted;
+    const struct addrinfo hints = { .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV,
+        .ai_socktype = SOCK_STREAM };
+    struct addrinfo *wanted;
+    char host[64];
+    uint16_t port;
     int yes = 1;
 
     *pid = 0;
-    if (!place_parse(address, &wanted))
+    if (text_parse_address(bytes_from_text(address), host, sizeof(host), &port) != STATUS_OK ||
+        getaddrinfo(host, strrchr(address, ':') + 1, &hints, &wanted) != 0)
         return true; /* the node itself will say what is wrong with it */
-    int descriptor = socket(wanted.address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (descriptor < 0)
-        return true;
-    (void)setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-    bool is_free = bind(descriptor, &wanted.address.any, wanted.bytes) == 0 || errno != EADDRINUSE;
-    (void)close(descriptor);
+    int descriptor = socket(wanted->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool is_free = true;
+    if (descriptor >= 0) {
+        (void)setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
+        is_free = bind(descriptor, wanted->ai_addr, wanted->ai_addrlen) == 0 || errno != EADDRINUSE;
+        (void)close(descriptor);
+    }
+    freeaddrinfo(wanted);
     if (!is_free)
-        *pid = holder_of(wanted.port);
+        *pid = holder_of(port);
     return is_free;
 }
 
@@ -148,11 +107,10 @@ bool dev_probe_ready(const char *address, uint64_t timeout_ms, char *reason)
     const struct admin_http_request request = {
         .method = "GET", .url = url, .timeout_ms = timeout_ms, .on_body = on_page, .context = &out
     };
-    struct place to;
     uint64_t http_status = 0;
 
     (void)text_format(reason, REASON_BYTES, "no response from %.200s", address);
-    if (!place_parse(address, &to) || !text_format(url, sizeof(url), "http://%s/readyz", address))
+    if (!text_format(url, sizeof(url), "http://%s/readyz", address))
         return false;
     enum status status = admin_http_call(&request, &http_status, error);
     if (status == STATUS_OK)

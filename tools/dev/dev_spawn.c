@@ -194,15 +194,9 @@ static bool is_node(const struct dev_cluster *cluster, const struct dev_node *no
         return false;
     ssize_t got = read(file, words, sizeof(words) - 1);
     (void)close(file);
-    if (got <= 0)
-        return false; /* a zombie has no words */
-    for (ssize_t i = 0; i < got; i++) {
-        if (words[i] == 0)
-            words[i] = ' ';
-    }
-    words[got] = 0;
     dev_path(cluster, wanted, sizeof(wanted), "%s/tls", node->name);
-    return strstr(words, wanted) != NULL;
+    /* A zombie has no words. */
+    return got > 0 && memmem(words, (size_t)got, wanted, strlen(wanted)) != NULL;
 }
 
 /* A process of ours that has lost its command line, but keeps its ports and locks until its last

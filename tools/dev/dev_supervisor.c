@@ -252,25 +252,29 @@ static void certificates_look(struct supervisor *supervisor)
 
 /* ---- going down ------------------------------------------------------------------------------ */
 
-static bool role_runs(const struct supervisor *supervisor, enum meta_role role)
+/* Signals the nodes whose turn it is (0: only counts them), and returns how many run. */
+static unsigned role_signal(const struct supervisor *supervisor, int signal)
 {
-    for (unsigned i = 0; i < supervisor->cluster.node_count; i++) {
-        if (supervisor->kept[i].node->role == role && supervisor->kept[i].node->pid > 0)
-            return true;
-    }
-    return false;
-}
+    unsigned count = 0;
 
-static void role_signal(const struct supervisor *supervisor, enum meta_role role, int signal)
-{
     for (unsigned i = 0; i < supervisor->cluster.node_count; i++) {
         const struct dev_node *node = supervisor->kept[i].node;
 
-        if (node->role != role || node->pid <= 0)
+        if (node->role != supervisor->going || node->pid <= 0)
             continue;
+        count++;
         (void)kill(node->pid, signal);
-        (void)kill(node->pid, SIGCONT); /* one that was stopped by name hears it too */
+        if (signal != 0)
+            (void)kill(node->pid, SIGCONT); /* one that was stopped by name hears it too */
     }
+    return count;
+}
+
+static void role_stop(struct supervisor *supervisor, enum meta_role role, uint64_t kill_after_ms)
+{
+    supervisor->going = role;
+    supervisor->kill_at_ms = now_ms(supervisor) + kill_after_ms;
+    (void)role_signal(supervisor, SIGTERM);
 }
 
 static void down_begin(struct supervisor *supervisor)
@@ -278,25 +282,22 @@ static void down_begin(struct supervisor *supervisor)
     if (supervisor->is_going_down)
         return;
     supervisor->is_going_down = true;
-    supervisor->going = META_ROLE_COMPUTE;
-    supervisor->kill_at_ms = now_ms(supervisor) + FLUSH_MS + KILL_AFTER_MS;
-    role_signal(supervisor, supervisor->going, SIGTERM);
+    role_stop(supervisor, META_ROLE_COMPUTE, FLUSH_MS + KILL_AFTER_MS);
 }
 
 /* True: all are gone. Roles leave one after the other: compute seals what it owns at storage and
  * tells meta, so these two outlive it. */
 static bool down_step(struct supervisor *supervisor)
 {
-    while (!role_runs(supervisor, supervisor->going)) {
+    while (role_signal(supervisor, 0) == 0) {
         if (supervisor->going == META_ROLE_META)
             return true;
-        supervisor->going =
-            supervisor->going == META_ROLE_COMPUTE ? META_ROLE_STORAGE : META_ROLE_META;
-        supervisor->kill_at_ms = now_ms(supervisor) + KILL_AFTER_MS;
-        role_signal(supervisor, supervisor->going, SIGTERM);
+        role_stop(supervisor,
+            supervisor->going == META_ROLE_COMPUTE ? META_ROLE_STORAGE : META_ROLE_META,
+            KILL_AFTER_MS);
     }
     if (supervisor->kill_at_ms <= now_ms(supervisor)) {
-        role_signal(supervisor, supervisor->going, SIGKILL);
+        (void)role_signal(supervisor, SIGKILL);
         supervisor->kill_at_ms += KILL_AFTER_MS;
     }
     return false;

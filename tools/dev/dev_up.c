@@ -231,15 +231,12 @@ static int apply_flags(struct up *up)
 {
     struct dev_cluster *cluster = &up->cluster;
     const char *advertise = admin_args_text(up->args, "advertise", cluster->advertise);
-    char host[ENV_HOST_BYTES_MAX];
-    uint16_t port;
 
     cluster->port_base = admin_args_number(up->args, "port-base", cluster->port_base);
     if (cluster->port_base != 0 && (cluster->port_base < 1024 || cluster->port_base > 65000))
         return admin_fail(
             up->admin, ADMIN_USAGE, "--port-base", NULL, "the value must be from 1024 to 65000");
-    if (advertise[0] != 0 &&
-        text_parse_address(bytes_from_text(advertise), host, sizeof(host), &port) != STATUS_OK)
+    if (advertise[0] != 0 && !dev_host_of(advertise).is_valid)
         return admin_fail(up->admin, ADMIN_USAGE, "--advertise",
             "for example, mq.example.com:8081 or [2001:db8::1]:8081",
             "\"%s\" is not a valid HOST:PORT", advertise);

@@ -457,38 +457,32 @@ static void read_rules(struct declare_file *file, const struct yaml_tree *first,
 
 /* ---- the file -------------------------------------------------------------------------------- */
 
-/* Returns the number of entries that are to be read. */
-static uint32_t open_section(struct declare_file *file, const struct fields *fields, unsigned index,
-    uint32_t count_max, struct declare_section *section)
+enum section_field { SECTION_TOPICS, SECTION_GROUPS, SECTION_RULES, SECTION_INSTANCE };
+
+static void read_section(struct declare_file *file, const struct fields *fields,
+    enum section_field index, uint32_t count_max, struct declare_section *section)
 {
     const struct yaml_tree *list = fields->values[index];
     uint32_t count = 0;
 
     if (list == NULL)
-        return 0;
+        return;
     section->is_present = true;
     section->is_blank = list->kind == YAML_TREE_TEXT && list->text[0] == 0;
     section->line = fields->lines[index];
-    if (list->kind != YAML_TREE_LIST) {
-        if (!section->is_blank)
-            INVALID(file, section->line, "%s must be a list, whose entries begin with \"- \"",
-                fields->names[index]);
-        return 0;
-    }
     for (const struct yaml_tree *node = list->first; node != NULL; node = node->next)
         count++;
-    if (count <= count_max)
-        return count;
-    declare_file_refuse(file, ADMIN_REFUSED, section->line, "there are %u %s, and the limit is %u",
-        count, fields->names[index], count_max);
-    return 0;
-}
-
-/* Precondition: open_section() has found entries in the section. */
-static const struct yaml_tree *first_of(const struct yaml_tree *section)
-{
-    ASSERT(section != NULL);
-    return section->first;
+    if (list->kind != YAML_TREE_LIST && !section->is_blank)
+        INVALID(file, section->line, "%s must be a list, whose entries begin with \"- \"",
+            fields->names[index]);
+    else if (count > count_max)
+        declare_file_refuse(file, ADMIN_REFUSED, section->line,
+            "there are %u %s, and the limit is %u", count, fields->names[index], count_max);
+    else if (count > 0 && index == SECTION_RULES)
+        read_rules(file, list->first, count);
+    else if (count > 0)
+        read_rows(file, index == SECTION_TOPICS ? META_TABLE_TOPIC : META_TABLE_GROUP, list->first,
+            count, section);
 }
 
 /* Returns a value in lower case, in the file's arena. A list's entries are joined by commas. */
@@ -540,7 +534,6 @@ void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *
     };
     const struct yaml_tree *root = NULL;
     struct yaml_tree_error error;
-    uint32_t count;
 
     *out = (struct declare_file){ .mem = mem };
     arena_init(&out->arena, mem, ARENA_BYTES);
@@ -553,13 +546,10 @@ void declare_file_read(struct mem *mem, struct bytes text, struct declare_file *
         return;
     }
     (void)read_fields(out, root, &fields);
-    read_instance(out, fields.values[3]);
-    if ((count = open_section(out, &fields, 0, FSM_TOPICS_MAX, &out->topics)) > 0)
-        read_rows(out, META_TABLE_TOPIC, first_of(fields.values[0]), count, &out->topics);
-    if ((count = open_section(out, &fields, 1, FSM_GROUPS_MAX, &out->groups)) > 0)
-        read_rows(out, META_TABLE_GROUP, first_of(fields.values[1]), count, &out->groups);
-    if ((count = open_section(out, &fields, 2, RULES_MAX, &out->rules)) > 0)
-        read_rules(out, first_of(fields.values[2]), count);
+    read_instance(out, fields.values[SECTION_INSTANCE]);
+    read_section(out, &fields, SECTION_TOPICS, FSM_TOPICS_MAX, &out->topics);
+    read_section(out, &fields, SECTION_GROUPS, FSM_GROUPS_MAX, &out->groups);
+    read_section(out, &fields, SECTION_RULES, RULES_MAX, &out->rules);
 }
 
 void declare_file_free(struct declare_file *file)

@@ -17,14 +17,6 @@ struct planning {
 
 const struct admin_kind declare_plan_scope = { "topic", META_TABLE_TOPIC, true, NULL };
 
-const char *declare_plan_kind(const struct meta_row *row)
-{
-    return row->table == META_TABLE_TOPIC      ? "topic"
-           : row->table == META_TABLE_GROUP    ? "group"
-           : row->table == META_TABLE_INSTANCE ? "instance"
-                                               : "user";
-}
-
 /* A step owns the changes that were added since the step before. */
 static struct declare_step *add_step(struct declare_plan *plan, enum declare_phase phase,
     enum meta_command_type type, const struct meta_row *row)
@@ -51,7 +43,8 @@ static struct json_value *add_change(struct declare_plan *plan, const char *acti
     struct json_value *change = json_make_object();
 
     json_put_text(change, "action", action);
-    json_put_text(change, "kind", row->table == META_TABLE_USER ? "rule" : declare_plan_kind(row));
+    json_put_text(
+        change, "kind", row->table == META_TABLE_USER ? "rule" : meta_row_table_name(row->table));
     json_put_bytes(change, "name", meta_row_name(row));
     json_put(change, "fields", fields);
     json_append(plan->changes, change);

@@ -41,5 +41,3 @@ void declare_plan_make(const struct admin_meta *meta, struct declare_file *file,
     struct declare_plan *out);
 void declare_plan_free(struct declare_plan *plan);
 struct meta_command declare_plan_command(const struct declare_step *step);
-/* Returns "topic", "group", "instance" or "user". */
-const char *declare_plan_kind(const struct meta_row *row);

@@ -20,8 +20,9 @@
 struct line {
     struct admin *admin;
     const struct admin_command *command;
-    const char *before;  /* the part of the current word that is no value: "" or "--flag=" */
-    const char *current; /* the rest of that word */
+    struct admin_args args; /* only its flags are used */
+    const char *before;     /* the part of the current word that is no value: "" or "--flag=" */
+    const char *current;    /* the rest of that word */
     const char *instance;
     unsigned word_count;             /* of the command's arguments before the current word */
     const struct admin_flag *wanted; /* the flag whose value the current word is */
@@ -67,37 +68,22 @@ static void offer_verbs(const struct line *line, const struct tool_command *comm
         offer(line, bytes_from_text(command->declared->verb), command->declared->about);
 }
 
-/* Returns the flag at `index` among the command's own and then the shared ones, or NULL. */
-static const struct admin_flag *flag_at(const struct line *line, unsigned index)
-{
-    const struct admin_flag *flag = line->command != NULL ? line->command->flags : NULL;
-
-    for (; flag != NULL && flag->kind != ADMIN_FLAG_END; flag++) {
-        if (index-- == 0)
-            return flag;
-    }
-    flag = line->command != NULL ? tool_commands_shared_flags(line->command) : tool_global_flags;
-    return flag[index].kind != ADMIN_FLAG_END ? &flag[index] : NULL;
-}
-
 static const struct admin_flag *flag_find(
     const struct line *line, const struct flags_argument *argument)
 {
-    const struct admin_flag *flag;
-
-    for (unsigned i = 0; (flag = flag_at(line, i)) != NULL; i++) {
-        if (flags_match(argument, flag->name, flag->letter))
-            break;
+    for (unsigned i = 0; i < line->args.flag_count; i++) {
+        if (flags_match(argument, line->args.flags[i]->name, line->args.flags[i]->letter))
+            return line->args.flags[i];
     }
-    return flag;
+    return NULL;
 }
 
 static void offer_flags(const struct line *line)
 {
-    const struct admin_flag *flag;
     char word[WORD_BYTES];
 
-    for (unsigned i = 0; (flag = flag_at(line, i)) != NULL; i++) {
+    for (unsigned i = 0; i < line->args.flag_count; i++) {
+        const struct admin_flag *flag = line->args.flags[i];
         const struct flags_argument same = { .is_flag = true, .name = bytes_from_text(flag->name) };
 
         (void)text_format(word, sizeof(word), "--%s", flag->name);
@@ -129,23 +115,7 @@ static void offer_contexts(const struct line *line)
     mem_free(line->admin->mem, text);
 }
 
-/* Returns the row's name if the row is a `kind`. A kind is a noun such as "topic" or "storage". */
-static struct bytes row_name(const struct meta_row *row, const char *kind)
-{
-    if (row->table == META_TABLE_TOPIC && strcmp(kind, "topic") == 0)
-        return row->topic.name;
-    if (row->table == META_TABLE_GROUP && strcmp(kind, "group") == 0)
-        return row->group.name;
-    if (row->table == META_TABLE_USER && strcmp(kind, "user") == 0)
-        return row->user.access_key;
-    if (row->table == META_TABLE_INSTANCE && strcmp(kind, "instance") == 0)
-        return row->instance.name;
-    if (row->table == META_TABLE_NODE && row->node.state != META_NODE_REMOVED &&
-        strcmp(kind, api_json_role(&row->node)) == 0)
-        return row->node.name;
-    return BYTES_NONE;
-}
-
+/* A kind is a noun such as "topic" or "storage". */
 static void offer_names(const struct line *line, const char *kind)
 {
     static const struct {
@@ -174,8 +144,12 @@ static void offer_names(const struct line *line, const char *kind)
             return;
         instance = row->instance.id;
     }
-    for (row = NULL; (row = admin_view_next_of(&meta.view, kinds[i].table, instance, row)) != NULL;)
-        offer(line, row_name(row, kind), NULL);
+    for (row = NULL;
+        (row = admin_view_next_of(&meta.view, kinds[i].table, instance, row)) != NULL;) {
+        if (row->table != META_TABLE_NODE ||
+            (row->node.state != META_NODE_REMOVED && strcmp(kind, api_json_role(&row->node)) == 0))
+            offer(line, meta_row_name(row), NULL);
+    }
 }
 
 /* ---- values ---------------------------------------------------------------------------------- */
@@ -306,6 +280,8 @@ static int complete(struct admin *admin, int argc, char **argv, char *current)
     if (verb != NULL)
         found = tool_commands_find(noun, verb);
     admin->command = line.command = found != NULL ? found->declared : NULL;
+    admin_args_init(&line.args, found != NULL ? line.command->flags : NULL,
+        found != NULL ? tool_commands_shared_flags(line.command) : tool_global_flags);
     words_read(&line, argc, argv);
     if (line.wanted != NULL)
         return complete_value(&line, line.wanted);
