@@ -59,7 +59,7 @@ void declare_file_refuse(struct declare_file *file, enum admin_code code, uint32
  * first. `name` is what the user calls the file. */
 int declare_file_report(struct admin *admin, struct declare_file *file, const char *name);
 
-/* Returns the actions of all rules in `rules` that differ from `like` only in their actions and
- * in the order of their networks. There may be several, because `acl grant` tells two orders apart. */
+/* Returns the actions of all rules in `rules` that differ from `like` only in their actions and in
+ * the order of their networks. There may be several, because `acl grant` tells two orders apart. */
 unsigned declare_file_actions_of(struct bytes rules, const struct access_rule *like);
 bool declare_file_has_allow_rule(struct bytes rules);
