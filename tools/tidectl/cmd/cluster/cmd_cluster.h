@@ -8,8 +8,8 @@
 struct backup_dir;
 struct backup_secrets;
 
-/* Ends a command: prints `object` with -o json, and the formatted text otherwise. Releases `object`,
- * and returns ADMIN_DONE. */
+/* Ends a command: prints `object` with -o json, and the formatted text otherwise. Releases
+ * `object`, and returns ADMIN_DONE. */
 int cmd_cluster_print(struct admin *admin, struct json_value *object, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Writes the addresses of the metadata nodes into a context. */

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/text.h"
 #include "tools/admin/cluster/admin_cluster.h"
 #include "tools/backup/backup_stale.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"

@@ -1,5 +1,6 @@
-/* tidectl cluster upgrade, or tidectl upgrade: which node is next (rollout.h), and the word
- * that ends an upgrade (meta/upgrade.h). `status` works with a leader of any version. */
+/* tidectl cluster upgrade, or tidectl upgrade: which node is next, and the word that ends an
+ * upgrade (tools/admin/cluster/core/rollout.h, meta/upgrade.h). `status` works with a leader of any
+ * version. */
 #include <stdio.h>
 
 #include "tools/admin/cluster/admin_cluster.h"
