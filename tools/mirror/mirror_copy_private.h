@@ -4,7 +4,6 @@
 
 #include "tools/mirror/mirror_copy.h"
 
-#define MIRROR_NS_PER_MS   UINT64_C(1000000)
 #define MIRROR_PLACE_BYTES (NAME_BYTES_MAX + 32)
 
 /* The request of one append: a struct mirror_append, then records of consecutive messages. A batch

@@ -107,18 +107,26 @@ bool mirror_link_is_transient(const struct mirror_call *call)
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
-static void peer_connect(struct mirror_link *link, struct mirror_link_peer *peer)
+bool mirror_link_address(const struct meta_node *node, struct env_address *out)
 {
-    const struct meta_row *cluster = admin_view_next(&link->meta->view, META_TABLE_CLUSTER, NULL);
-    struct rpc_client_options options = { .env = env_of(link),
-        .address = peer->address,
-        .tls = link->meta->tls,
+    return node->role == META_ROLE_COMPUTE &&
+           (node->state == META_NODE_ACTIVE || node->state == META_NODE_DRAINING) &&
+           text_parse_address(node->rpc, out->host, sizeof(out->host), &out->port) == STATUS_OK;
+}
+
+struct rpc_client *mirror_link_connect(
+    const struct admin_meta *meta, struct uuid node, const struct env_address *address)
+{
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+    struct rpc_client_options options = { .env = meta->admin->env,
+        .address = *address,
+        .tls = meta->tls,
         .expected_role = TLS_ROLE_COMPUTE };
 
-    memcpy(options.expected_node, peer->node.bytes, sizeof(options.expected_node));
+    memcpy(options.expected_node, node.bytes, sizeof(options.expected_node));
     if (cluster != NULL)
         memcpy(options.cluster_uuid, cluster->cluster.uuid.bytes, sizeof(options.cluster_uuid));
-    peer->client = rpc_client_create(&options);
+    return rpc_client_create(&options);
 }
 
 static void call_send(struct mirror_call *call)
@@ -151,7 +159,7 @@ static void peer_send(struct mirror_link *link, struct mirror_link_peer *peer)
         struct mirror_call *call = peer->waiting;
 
         if (peer->client == NULL)
-            peer_connect(link, peer);
+            peer->client = mirror_link_connect(link->meta, peer->node, &peer->address);
         call_detach(call);
         call->peer = peer;
         call->is_sent = true;
@@ -197,10 +205,7 @@ static void node_note(struct mirror_link *link, const struct meta_node *node)
     struct mirror_link_peer *peer = peer_find(link, node->uuid);
     struct env_address address = { 0 };
 
-    if (node->role != META_ROLE_COMPUTE ||
-        (node->state != META_NODE_ACTIVE && node->state != META_NODE_DRAINING) ||
-        text_parse_address(node->rpc, address.host, sizeof(address.host), &address.port) !=
-            STATUS_OK)
+    if (!mirror_link_address(node, &address))
         return;
     if (peer != NULL &&
         (peer->address.port != address.port || strcmp(peer->address.host, address.host) != 0)) {

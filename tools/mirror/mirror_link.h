@@ -57,3 +57,8 @@ void mirror_link_call(struct mirror_link *link, struct mirror_call *call);
 void mirror_link_cancel(struct mirror_call *call);
 /* Returns true if a call that ended with `status` may succeed when it is repeated. */
 bool mirror_link_is_transient(const struct mirror_call *call);
+
+/* Finds the address of a compute node that serves. Returns false for any other node. */
+bool mirror_link_address(const struct meta_node *node, struct env_address *out);
+struct rpc_client *mirror_link_connect(
+    const struct admin_meta *meta, struct uuid node, const struct env_address *address);

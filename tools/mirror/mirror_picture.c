@@ -7,39 +7,27 @@
 #include "base/text.h"
 #include "meta/state/rules/name_rule.h"
 #include "meta/state/rules/row_rule.h"
+#include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/mirror_problem.h"
 
 /* The picture's size follows from the catalog and the view, which have limits of their own. */
 #define ARENA_BYTES (SIZE_MAX / 2)
 
-static void *array_make(struct mirror_picture *picture, size_t count, size_t item_bytes)
-{
-    void *array = arena_alloc(&picture->arena, (count + 1) * item_bytes);
-
-    ASSERT(array != NULL);
-    return array;
-}
-
-#define ARRAY_OF(type, picture, count) ((type *)array_make(picture, count, sizeof(type)))
+#define ARRAY_OF(type, picture, count)                                                             \
+    ((type *)mirror_catalog_array(&(picture)->arena, count, sizeof(type)))
 
 /* ---- the target's rows ----------------------------------------------------------------------- */
 
-static int name_order(struct bytes a, struct bytes b)
-{
-    size_t common_bytes = u64_min(a.size_bytes, b.size_bytes);
-    int order = common_bytes == 0 ? 0 : memcmp(a.base, b.base, common_bytes);
-
-    return order != 0 ? order : (a.size_bytes > b.size_bytes) - (a.size_bytes < b.size_bytes);
-}
-
 static int topic_row_compare(const void *a, const void *b)
 {
-    return name_order(((const struct meta_topic *)a)->name, ((const struct meta_topic *)b)->name);
+    return member_compare(
+        ((const struct meta_topic *)a)->name, ((const struct meta_topic *)b)->name);
 }
 
 static int group_row_compare(const void *a, const void *b)
 {
-    return name_order(((const struct meta_group *)a)->name, ((const struct meta_group *)b)->name);
+    return member_compare(
+        ((const struct meta_group *)a)->name, ((const struct meta_group *)b)->name);
 }
 
 static void rows_copy(struct mirror_picture *picture, const struct mirror_target *target)
@@ -47,12 +35,8 @@ static void rows_copy(struct mirror_picture *picture, const struct mirror_target
     const struct admin_view *view = &target->meta->view;
     struct arena *arena = &picture->arena;
     const struct meta_row *row = NULL;
-    uint32_t topic_count = 0, group_count = 0;
-
-    while ((row = admin_view_next_of(view, META_TABLE_TOPIC, target->instance, row)) != NULL)
-        topic_count++;
-    while ((row = admin_view_next_of(view, META_TABLE_GROUP, target->instance, row)) != NULL)
-        group_count++;
+    uint32_t topic_count = mirror_catalog_count(view, META_TABLE_TOPIC, target->instance);
+    uint32_t group_count = mirror_catalog_count(view, META_TABLE_GROUP, target->instance);
     struct meta_topic *topic = ARRAY_OF(struct meta_topic, picture, topic_count);
     struct meta_group *group = ARRAY_OF(struct meta_group, picture, group_count);
 
@@ -94,7 +78,7 @@ static const struct meta_group *group_row(const struct mirror_picture *picture, 
 
 static int group_compare(const void *name, const void *group)
 {
-    return name_order(
+    return member_compare(
         *(const struct bytes *)name, ((const struct mirror_picture_group *)group)->source->name);
 }
 
@@ -492,7 +476,7 @@ bool mirror_picture_retake_target(
     if (!mirror_picture_has_mirrors(picture) && picture->group_row_count == 0)
         picture->cursors.all =
             (struct mirror_cursor *)mem_alloc(mem, sizeof(*picture->cursors.all));
-    else if (!mirror_target_cursors(target, NULL, 0, &picture->cursors, problem))
+    else if (!mirror_target_cursors(target, &picture->cursors, problem))
         return false;
     groups_relate(picture);
     return topics_relate(picture, target, problem);

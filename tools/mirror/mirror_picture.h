@@ -119,6 +119,11 @@ bool mirror_picture_explain_lease(
  * deferred retry lane that has not begun counts all its messages, also those that were consumed. */
 uint64_t mirror_picture_left(const struct mirror_picture_lane *lane);
 
+static inline bool mirror_picture_is_switched(const struct mirror_picture_topic *topic)
+{
+    return topic->row != NULL && topic->row->mirror == META_MIRROR_SWITCHED;
+}
+
 /* Returns true if a mirror has reported on the lane within its lease. */
 static inline bool mirror_picture_is_leased(const struct mirror_cursor *cursor)
 {

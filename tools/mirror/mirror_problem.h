@@ -3,9 +3,6 @@
 
 #include "tools/mirror/mirror_source.h"
 
-/* The arguments of "%.*s" for a struct bytes. */
-#define MIRROR_TEXT(text) (int)(text).size_bytes, (const char *)(text).base
-
 /* Returns false, so that a failing function can return its result. `hint` may be NULL. */
 bool mirror_problem_set(struct mirror_problem *problem, enum admin_code code, const char *hint,
     const char *why, ...) PRINTF_LIKE(4, 5);

@@ -5,7 +5,6 @@
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
 
-#define NS_PER_MS       UINT64_C(1000000)
 #define ROUND_MS        1000u
 #define POLL_MS         50u
 #define PICTURE_MS      5000u  /* between two pictures, which find new topics and groups */
@@ -35,7 +34,7 @@ static struct mirror_flow *flow_after(const struct mirror_flow *flow)
 
 static void nap(struct mirror_run *run, uint64_t pause_ms)
 {
-    (void)admin_wait(run->admin, env_now_ns(run->admin->env) + pause_ms * NS_PER_MS);
+    (void)admin_wait(run->admin, env_now_ns(run->admin->env) + pause_ms * MIRROR_NS_PER_MS);
 }
 
 static void picture_destroy(struct mirror_run *run, struct mirror_picture *picture)

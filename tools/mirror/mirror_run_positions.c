@@ -73,8 +73,7 @@ bool mirror_run_has_left(struct mirror_run *run, const struct mirror_picture_gro
     for (uint32_t i = 0; i < source->commit_count; i++) {
         const struct mirror_picture_topic *topic = &run->picture->topics[source->commits[i].topic];
 
-        if (topic->row != NULL && topic->row->mirror == META_MIRROR_SWITCHED &&
-            topic->verdict != MIRROR_OTHER_SOURCE)
+        if (mirror_picture_is_switched(topic) && topic->verdict != MIRROR_OTHER_SOURCE)
             return true;
     }
     return mirror_run_subject(run, "group", source->name)->has_moved;

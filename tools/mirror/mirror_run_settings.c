@@ -98,9 +98,7 @@ static bool write_queues_follow(struct mirror_run *run, const struct mirror_pict
 static bool is_any_switched(const struct mirror_picture *picture)
 {
     for (uint32_t i = 0; i < picture->topic_count; i++) {
-        const struct meta_topic *row = picture->topics[i].row;
-
-        if (row != NULL && row->mirror == META_MIRROR_SWITCHED)
+        if (mirror_picture_is_switched(&picture->topics[i]))
             return true;
     }
     return false;
@@ -111,9 +109,7 @@ static bool is_any_switched(const struct mirror_picture *picture)
 static bool is_switched(const struct mirror_picture *picture, const struct mirror_group *group)
 {
     for (uint32_t i = 0; i < group->commit_count; i++) {
-        const struct meta_topic *row = picture->topics[group->commits[i].topic].row;
-
-        if (row != NULL && row->mirror == META_MIRROR_SWITCHED)
+        if (mirror_picture_is_switched(&picture->topics[group->commits[i].topic]))
             return true;
     }
     return group->commit_count == 0 && mirror_picture_has_switched(picture);

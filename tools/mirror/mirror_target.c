@@ -1,5 +1,4 @@
-/* See mirror_target.h. All shards are asked at the same time, each with a call of its own, so a
- * shard that is down does not hide the answers of the others. */
+/* See mirror_target.h. */
 #include "tools/mirror/mirror_target.h"
 
 #include <stdlib.h>
@@ -8,18 +7,16 @@
 #include "net/tls_context.h"
 #include "tools/admin/admin_limit.h"
 #include "tools/mirror/core/mirror_layout.h"
-#include "tools/mirror/mirror_problem.h"
+#include "tools/mirror/mirror_ask.h"
 
-#define RETRY_MS           100u
-#define NS_PER_MS          UINT64_C(1000000)
 #define CALL_POSITIONS_MAX 1024u /* the shard writes their records into one block */
-#define HEALTH_HINT        "run `tidectl cluster health` for the target to find the cause"
 
 static uint64_t deadline_ns(const struct mirror_target *target)
 {
     struct admin *admin = target->meta->admin;
 
-    return admin_limit_call_ns(admin, env_now_ns(admin->env) + target->patience_ms * NS_PER_MS);
+    return admin_limit_call_ns(
+        admin, env_now_ns(admin->env) + target->patience_ms * MIRROR_NS_PER_MS);
 }
 
 bool mirror_target_open(
@@ -48,9 +45,7 @@ static bool meta_explain(enum status status, const char *sentence, struct mirror
     if (code != ADMIN_UNREACHABLE && code != ADMIN_UNCERTAIN)
         return mirror_problem_set(
             problem, code, NULL, "%s", sentence[0] != 0 ? sentence : status_text(status));
-    return mirror_problem_set(problem, ADMIN_UNREACHABLE, HEALTH_HINT,
-        "the target's metadata service does not answer%s%s", sentence[0] != 0 ? ": " : "",
-        sentence);
+    return mirror_ask_explain_meta("target", status, sentence, problem);
 }
 
 bool mirror_target_look(struct mirror_target *target, struct mirror_problem *problem)
@@ -72,102 +67,41 @@ bool mirror_target_look(struct mirror_target *target, struct mirror_problem *pro
 
 bool mirror_target_explain(const struct mirror_call *call, struct mirror_problem *problem)
 {
-    if (call->status == STATUS_FULL)
-        return mirror_problem_set(problem, ADMIN_UNREACHABLE,
-            "raise the instance's storage limit with `tidectl instance update`, or add storage",
-            "shard %u of the target has no space left", call->shard);
-    if (mirror_link_is_transient(call))
-        return mirror_problem_set(problem, ADMIN_UNREACHABLE, HEALTH_HINT,
-            "shard %u of the target is not available: %s", call->shard, status_text(call->status));
-    return mirror_problem_set(problem, admin_code_of(call->status), HEALTH_HINT,
-        "shard %u of the target refused the request %s: %s", call->shard, ask_name(call->verb),
-        status_text(call->status));
+    return mirror_ask_explain(call, "target", mirror_link_is_transient(call), problem);
 }
 
 /* ---- asking shards --------------------------------------------------------------------------- */
 
-/* One call that is repeated until the deadline, with a copy of its answer. */
-struct errand {
-    struct mirror_call call;
-    struct mirror_target *target;
-    struct env_timer timer;
-    uint32_t *open_count;
-    uint8_t *answer;
-    size_t answer_bytes;
-};
-
-static void errand_on_timer(struct env_timer *timer)
-{
-    struct errand *errand = CONTAINER_OF(timer, struct errand, timer);
-
-    mirror_link_call(&errand->target->link, &errand->call);
-}
-
-static void errand_on_done(struct mirror_call *call)
-{
-    struct errand *errand = CONTAINER_OF(call, struct errand, call);
-    struct admin *admin = errand->target->meta->admin;
-
-    if (call->status != STATUS_OK && mirror_link_is_transient(call) &&
-        env_now_ns(admin->env) + NS_PER_MS * 2 * RETRY_MS < call->deadline_ns) {
-        env_timer_after_ms(admin->env, &errand->timer, RETRY_MS, errand_on_timer);
-        return;
-    }
-    if (call->status == STATUS_OK && call->answer.size_bytes > 0) {
-        errand->answer_bytes = call->answer.size_bytes;
-        errand->answer = (uint8_t *)mem_realloc(admin->mem, NULL, errand->answer_bytes);
-        memcpy(errand->answer, call->answer.base, errand->answer_bytes);
-    }
-    if (--*errand->open_count == 0)
-        admin_wake(admin);
-}
-
-/* Runs errands whose verb, shard and bytes are set. An answer must consist of items of
- * `item_bytes`. Returns false if any errand failed; the others still have their answers. */
-static bool errands_run(struct mirror_target *target, struct errand *errands, uint32_t count,
+/* An answer must consist of items of `item_bytes`. Returns false if any question has failed; the
+ * others still have their answers. */
+static bool asks_run(struct mirror_target *target, struct mirror_ask *asks, uint32_t count,
     size_t item_bytes, struct mirror_problem *problem)
 {
-    uint32_t open_count = count;
     bool is_fine = true;
 
-    for (struct errand *errand = errands; errand < errands + count; errand++) {
-        errand->target = target;
-        errand->open_count = &open_count;
-        errand->call.deadline_ns = deadline_ns(target);
-        errand->call.is_urgent = true;
-        errand->call.done = errand_on_done;
-        mirror_link_call(&target->link, &errand->call);
-    }
-    while (open_count > 0)
-        (void)admin_wait(target->meta->admin, 0); /* each call has a deadline of its own */
-    for (struct errand *errand = errands; errand < errands + count; errand++) {
-        errand->open_count = NULL;
-        if (errand->answer_bytes % item_bytes != 0) {
-            errand->call.status = STATUS_CORRUPT;
-            errand->answer_bytes = 0;
+    mirror_asks_send(&target->link, asks, count, deadline_ns(target), false);
+    for (struct mirror_ask *ask = asks; ask < asks + count; ask++) {
+        if (ask->answer.used_bytes % item_bytes != 0) {
+            ask->call.status = STATUS_CORRUPT;
+            ask->answer.used_bytes = 0;
         }
-        if (is_fine && errand->call.status != STATUS_OK)
-            is_fine = mirror_target_explain(&errand->call, problem);
+        if (is_fine && ask->call.status != STATUS_OK)
+            is_fine = mirror_target_explain(&ask->call, problem);
     }
     return is_fine;
 }
 
-static struct errand *errands_for_all(
+static struct mirror_ask *asks_for_all(
     struct mirror_target *target, uint16_t verb, struct bytes bytes)
 {
-    struct errand *errands = (struct errand *)mem_alloc(
-        target->meta->admin->mem, target->shard_count * sizeof(*errands));
+    struct mem *mem = target->meta->admin->mem;
+    struct mirror_ask *asks = mirror_asks_create(mem, target->shard_count);
 
-    for (uint32_t i = 0; i < target->shard_count; i++)
-        errands[i].call = (struct mirror_call){ .verb = verb, .shard = i, .bytes = bytes };
-    return errands;
-}
-
-static void errands_free(struct mirror_target *target, struct errand *errands, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++)
-        mem_free(target->meta->admin->mem, errands[i].answer);
-    mem_free(target->meta->admin->mem, errands);
+    for (uint32_t i = 0; i < target->shard_count; i++) {
+        asks[i] = (struct mirror_ask){ .verb = verb, .shard = i };
+        mirror_buffer_add(&asks[i].request, mem, bytes.base, bytes.size_bytes);
+    }
+    return asks;
 }
 
 /* ---- cursors --------------------------------------------------------------------------------- */
@@ -202,31 +136,30 @@ const struct mirror_cursor *mirror_target_cursor_from(
     return cursors->all + low;
 }
 
-bool mirror_target_cursors(struct mirror_target *target, const struct topic_id *topics,
-    uint32_t topic_count, struct mirror_cursors *out, struct mirror_problem *problem)
+bool mirror_target_cursors(
+    struct mirror_target *target, struct mirror_cursors *out, struct mirror_problem *problem)
 {
-    struct errand *errands = errands_for_all(
-        target, ASK_MIRROR_CURSORS, bytes_make(topics, topic_count * sizeof(*topics)));
-    bool is_fine = errands_run(target, errands, target->shard_count, sizeof(*out->all), problem);
+    struct mirror_ask *asks = asks_for_all(target, ASK_MIRROR_CURSORS, BYTES_NONE);
+    bool is_fine = asks_run(target, asks, target->shard_count, sizeof(*out->all), problem);
     size_t size_bytes = 0;
 
     *out = (struct mirror_cursors){ 0 };
     for (uint32_t i = 0; i < target->shard_count; i++)
-        size_bytes += errands[i].answer_bytes;
+        size_bytes += asks[i].answer.used_bytes;
     if (is_fine)
         out->all = (struct mirror_cursor *)mem_alloc(target->meta->admin->mem, size_bytes + 1);
     for (uint32_t i = 0; is_fine && i < target->shard_count; i++) {
-        for (size_t at = 0; at < errands[i].answer_bytes; at += sizeof(*out->all)) {
+        for (size_t at = 0; at < asks[i].answer.used_bytes; at += sizeof(*out->all)) {
             struct mirror_cursor *cursor = &out->all[out->count++];
 
-            memcpy(cursor, errands[i].answer + at, sizeof(*cursor));
+            memcpy(cursor, asks[i].answer.base + at, sizeof(*cursor));
             cursor->lane.shard = i;
             cursor->runner.name[sizeof(cursor->runner.name) - 1] = 0;
         }
     }
     if (is_fine)
         qsort(out->all, out->count, sizeof(*out->all), cursor_compare);
-    errands_free(target, errands, target->shard_count);
+    mirror_asks_destroy(target->meta->admin->mem, asks, target->shard_count);
     return is_fine;
 }
 
@@ -234,20 +167,20 @@ bool mirror_target_has_messages(struct mirror_target *target, const struct meta_
     bool *out, struct mirror_problem *problem)
 {
     const struct topic_id id = row->id;
-    struct errand *errands = errands_for_all(target, ASK_QUEUES, bytes_make(&id, sizeof(id)));
+    struct mirror_ask *asks = asks_for_all(target, ASK_QUEUES, bytes_make(&id, sizeof(id)));
     const size_t item_bytes = sizeof(uint32_t) + 2 * sizeof(uint64_t); /* number, first, next */
-    bool is_fine = errands_run(target, errands, target->shard_count, item_bytes, problem);
+    bool is_fine = asks_run(target, asks, target->shard_count, item_bytes, problem);
 
     *out = false;
     for (uint32_t i = 0; i < target->shard_count; i++) {
-        for (size_t end = item_bytes; end <= errands[i].answer_bytes; end += item_bytes) {
+        for (size_t end = item_bytes; end <= asks[i].answer.used_bytes; end += item_bytes) {
             uint64_t next;
 
-            memcpy(&next, errands[i].answer + end - sizeof(next), sizeof(next));
+            memcpy(&next, asks[i].answer.base + end - sizeof(next), sizeof(next));
             *out = *out || next > 0;
         }
     }
-    errands_free(target, errands, target->shard_count);
+    mirror_asks_destroy(target->meta->admin->mem, asks, target->shard_count);
     return is_fine;
 }
 
@@ -257,50 +190,46 @@ bool mirror_target_positions(struct mirror_target *target, struct mirror_positio
     uint32_t count, struct mirror_problem *problem)
 {
     struct mem *mem = target->meta->admin->mem;
-    /* `sent` has the positions shard by shard, and `origins` their indexes in `positions`. */
-    struct mirror_position *sent =
-        (struct mirror_position *)mem_alloc(mem, (count + 1) * sizeof(*sent));
+    /* It has the index in `positions` of each position, in the order in which they are sent. */
     uint32_t *origins = (uint32_t *)mem_alloc(mem, (count + 1) * sizeof(*origins));
-    struct errand *errands = (struct errand *)mem_alloc(
-        mem, (target->shard_count + count / CALL_POSITIONS_MAX) * sizeof(*errands));
-    uint32_t sent_count = 0, errand_count = 0;
+    struct mirror_ask *asks =
+        mirror_asks_create(mem, target->shard_count + count / CALL_POSITIONS_MAX);
+    struct mirror_position answer;
+    uint32_t sent_count = 0, ask_count = 0;
 
     for (uint32_t shard = 0; shard < target->shard_count; shard++) {
         for (uint32_t i = 0, shard_count = 0; i < count; i++) {
             if (positions[i].lane.shard != shard)
                 continue;
             if (shard_count++ % CALL_POSITIONS_MAX == 0)
-                errands[errand_count++].call = (struct mirror_call){ .verb = ASK_MIRROR_POSITIONS,
-                    .shard = shard,
-                    .bytes = bytes_make(sent + sent_count, 0) };
-            errands[errand_count - 1].call.bytes.size_bytes += sizeof(*sent);
+                asks[ask_count++] =
+                    (struct mirror_ask){ .verb = ASK_MIRROR_POSITIONS, .shard = shard };
             positions[i].outcome = 0;
-            origins[sent_count] = i;
-            sent[sent_count++] = positions[i];
+            origins[sent_count++] = i;
+            mirror_buffer_add(&asks[ask_count - 1].request, mem, &positions[i], sizeof(*positions));
         }
     }
-    bool is_fine = errands_run(target, errands, errand_count, sizeof(*sent), problem);
-    for (uint32_t i = 0, first = 0; i < errand_count; i++) {
-        struct errand *errand = &errands[i];
-        uint32_t asked_count = (uint32_t)(errand->call.bytes.size_bytes / sizeof(*sent));
-        bool is_whole = errand->answer_bytes == errand->call.bytes.size_bytes;
+    bool is_fine = asks_run(target, asks, ask_count, sizeof(answer), problem);
+    for (uint32_t i = 0, first = 0; i < ask_count; i++) {
+        struct mirror_ask *ask = &asks[i];
+        uint32_t asked_count = (uint32_t)(ask->request.used_bytes / sizeof(answer));
+        bool is_whole = ask->answer.used_bytes == ask->request.used_bytes;
 
         if (is_fine && !is_whole) {
-            errand->call.status = STATUS_CORRUPT;
-            is_fine = mirror_target_explain(&errand->call, problem);
+            ask->call.status = STATUS_CORRUPT;
+            is_fine = mirror_target_explain(&ask->call, problem);
         }
         for (uint32_t k = 0; is_whole && k < asked_count; k++) {
-            struct mirror_position answer, *position = &positions[origins[first + k]];
+            struct mirror_position *position = &positions[origins[first + k]];
 
-            memcpy(&answer, errand->answer + k * sizeof(answer), sizeof(answer));
+            memcpy(&answer, ask->answer.base + k * sizeof(answer), sizeof(answer));
             position->outcome = answer.outcome <= MIRROR_POSITION_NO_LANE ? answer.outcome : 0;
             position->offset = answer.offset;
         }
         first += asked_count;
     }
-    errands_free(target, errands, errand_count);
+    mirror_asks_destroy(mem, asks, ask_count);
     mem_free(mem, origins);
-    mem_free(mem, sent);
     return is_fine;
 }
 

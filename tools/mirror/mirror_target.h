@@ -28,9 +28,9 @@ struct mirror_cursors {
     uint32_t count;
 };
 
-/* Reads the cursors of the given topics, or of all topics if `topic_count` is 0. */
-bool mirror_target_cursors(struct mirror_target *target, const struct topic_id *topics,
-    uint32_t topic_count, struct mirror_cursors *out, struct mirror_problem *problem);
+/* Reads the cursors of all topics. */
+bool mirror_target_cursors(
+    struct mirror_target *target, struct mirror_cursors *out, struct mirror_problem *problem);
 /* Returns the first cursor that does not sort before (topic, key), or the end of the array. */
 const struct mirror_cursor *mirror_target_cursor_from(
     const struct mirror_cursors *cursors, struct topic_id topic, uint64_t key);

@@ -64,8 +64,8 @@ static bool on_topics(const struct apache_question *question, const struct remot
         if (!apache_tables_topic(at.value, &row))
             return false;
         row.name = apache_json_text(at.key, &answers->arena);
-        void *rows =
-            apache_notes_grow(&answers->arena, answers->topics, answers->topic_count, sizeof(row));
+        void *rows = mirror_catalog_grow(
+            &answers->arena, answers->topics, answers->topic_count, sizeof(row));
         if (!apache_build_has_space(answers->build, rows) ||
             !apache_build_has_space(answers->build, row.name.base))
             return true;
@@ -81,7 +81,7 @@ static bool on_topics(const struct apache_question *question, const struct remot
 
 struct apache_group_entry *apache_build_group(const struct apache_build *build, struct bytes name)
 {
-    return (struct apache_group_entry *)apache_names_find(
+    return (struct apache_group_entry *)mirror_catalog_find(
         name, build->groups, build->sorted_count, sizeof(build->groups[0]));
 }
 
@@ -118,7 +118,7 @@ static void group_take(struct apache_build *build, struct bytes key, struct byte
         return;
     }
     void *groups =
-        apache_notes_grow(&build->scratch, build->groups, build->group_count, sizeof(entry));
+        mirror_catalog_grow(&build->scratch, build->groups, build->group_count, sizeof(entry));
     if (!apache_build_has_space(build, groups) || !apache_build_has_space(build, entry.name.base))
         return;
     build->groups = (struct apache_group_entry *)groups;
@@ -143,8 +143,7 @@ static bool on_groups(const struct apache_question *question, const struct remot
         answers->group_pages.row_count++;
     }
     if (build->group_count > 0)
-        qsort(
-            build->groups, build->group_count, sizeof(build->groups[0]), apache_names_compare_rows);
+        qsort(build->groups, build->group_count, sizeof(build->groups[0]), mirror_catalog_compare);
     build->sorted_count = build->group_count;
     return page_end(
         question, &answers->group_pages, remoting_frame_number(answer, "totalGroupNum", 0));
@@ -211,7 +210,7 @@ static void tables_keep(struct apache_answers *answers)
     }
     if (answers->topic_count > 0)
         qsort(answers->topics, answers->topic_count, sizeof(answers->topics[0]),
-            apache_names_compare_rows);
+            mirror_catalog_compare);
     arena_deinit(&broker->arena);
     broker->arena = answers->arena;
     broker->topics = answers->topics;
@@ -221,7 +220,7 @@ static void tables_keep(struct apache_answers *answers)
 
 static int answers_compare(const void *a, const void *b)
 {
-    return apache_names_compare(((const struct apache_answers *)a)->broker->name,
+    return member_compare(((const struct apache_answers *)a)->broker->name,
         ((const struct apache_answers *)b)->broker->name);
 }
 

@@ -13,13 +13,13 @@
 
 struct mirror_topic *apache_catalog_topic(const struct mirror_catalog *catalog, struct bytes name)
 {
-    return (struct mirror_topic *)apache_names_find(
+    return (struct mirror_topic *)mirror_catalog_find(
         name, catalog->topics, catalog->topic_count, sizeof(catalog->topics[0]));
 }
 
 struct mirror_group *apache_catalog_group(const struct mirror_catalog *catalog, struct bytes name)
 {
-    return (struct mirror_group *)apache_names_find(
+    return (struct mirror_group *)mirror_catalog_find(
         name, catalog->groups, catalog->group_count, sizeof(catalog->groups[0]));
 }
 
@@ -85,7 +85,7 @@ static void queues_add(struct apache_build *build, struct mirror_topic *topic, s
     broker = arena_copy(arena, broker);
     for (uint32_t id = 0; id < u32_max(row->read_count, row->write_count); id++) {
         void *queues =
-            apache_notes_grow(arena, topic->queues, topic->queue_count, sizeof(topic->queues[0]));
+            mirror_catalog_grow(arena, topic->queues, topic->queue_count, sizeof(topic->queues[0]));
 
         if (!apache_build_has_space(build, queues) || !apache_build_has_space(build, broker.base))
             return;
@@ -112,7 +112,7 @@ static void topic_add(
         if (row == NULL)
             continue;
         if (row->obstacle != NULL) {
-            apache_notes_add(catalog, "topic_left_out", "topic", name,
+            mirror_catalog_note(catalog, "topic_left_out", "topic", name,
                 "The topic is not copied, because %s. Create it here yourself, and let its "
                 "consumers finish its messages at the source.",
                 row->obstacle);
@@ -126,14 +126,14 @@ static void topic_add(
     if (settings->permission == 0)
         settings->permission = META_PERM_READ;
     if (topic.queue_count == 0)
-        apache_notes_add(catalog, "topic_left_out", "topic", name,
+        mirror_catalog_note(catalog, "topic_left_out", "topic", name,
             "The topic is not copied, because it has no queues.");
     if (kind == MIRROR_TOPIC)
         apache_settings_write_queues(build, &topic);
     settings->name = topic.name;
     settings->queue_count = topic.queue_count;
     void *topics =
-        apache_notes_grow(&catalog->arena, catalog->topics, catalog->topic_count, sizeof(topic));
+        mirror_catalog_grow(&catalog->arena, catalog->topics, catalog->topic_count, sizeof(topic));
     if (topic.queue_count == 0 || !apache_build_has_space(build, topic.name.base) ||
         !apache_build_has_space(build, topic.group.base) || !apache_build_has_space(build, topics))
         return;
@@ -168,7 +168,7 @@ static void group_topic_consider(struct apache_build *build, struct bytes name)
     if (group != NULL && group->is_wanted)
         topic_add(build, name, is_dead ? MIRROR_DEAD : MIRROR_RETRY, group->name);
     else if (group == NULL && has_all_topics(build) && !apache_names_is_system_group(rest))
-        apache_notes_add(build->catalog, "topic_left_out", "topic", name,
+        mirror_catalog_note(build->catalog, "topic_left_out", "topic", name,
             "These %s are not copied, because their group no longer exists at the "
             "source. If you need them, create the group there again with mqadmin updateSubGroup.",
             is_dead ? "dead letters" : "retries");
@@ -235,7 +235,7 @@ static void group_add(struct apache_build *build, const struct apache_group_entr
     struct mirror_group group = { .name = arena_copy(&catalog->arena, entry->name),
         .settings = entry->row.settings };
     void *groups =
-        apache_notes_grow(&catalog->arena, catalog->groups, catalog->group_count, sizeof(group));
+        mirror_catalog_grow(&catalog->arena, catalog->groups, catalog->group_count, sizeof(group));
 
     if (!apache_build_has_space(build, groups) || !apache_build_has_space(build, group.name.base))
         return;
@@ -243,12 +243,12 @@ static void group_add(struct apache_build *build, const struct apache_group_entr
     catalog->groups = (struct mirror_group *)groups;
     catalog->groups[catalog->group_count++] = group;
     if (entry->row.settings.is_paused && entry->row.is_enabled)
-        apache_notes_add(catalog, "group_disabled", "group", group.name,
+        mirror_catalog_note(catalog, "group_disabled", "group", group.name,
             "Only some brokers have consumeEnable=false for the group. A group cannot be paused in "
             "a part of its queues here, so it is paused in all of them. Resume it with `tidectl "
             "group resume`.");
     if (entry->row.has_other_retries)
-        apache_notes_add(catalog, "retry_policy", "group", group.name,
+        mirror_catalog_note(catalog, "retry_policy", "group", group.name,
             "The group's number of retries or their intervals do not exist here, so it gets the "
             "nearest policy. Check it with `tidectl group describe`.");
 }
@@ -271,7 +271,7 @@ static void cluster_describe(struct apache_build *build)
 
         catalog->brokers[catalog->broker_count++] = arena_copy(&catalog->arena, broker->name);
         (void)apache_build_has_space(build, catalog->brokers[i].base);
-        if (apache_names_compare(broker->cluster, cluster) < 0)
+        if (member_compare(broker->cluster, cluster) < 0)
             cluster = broker->cluster;
         if (broker->is_silent)
             mirror_problem_list(silent, broker->name);
@@ -279,7 +279,7 @@ static void cluster_describe(struct apache_build *build)
         if (broker->version != 0)
             mirror_problem_list(versions, bytes_from_text(version));
     }
-    (void)text_format(text, sizeof(text), "rocketmq %.*s", APACHE_TEXT(cluster));
+    (void)text_format(text, sizeof(text), "rocketmq %.*s", MIRROR_TEXT(cluster));
     catalog->identity = arena_copy(&catalog->arena, bytes_from_text(text));
     (void)text_format(text, sizeof(text), "Apache RocketMQ %s", versions);
     catalog->version = arena_copy(&catalog->arena, bytes_from_text(text));
@@ -305,7 +305,7 @@ static bool build_run(struct apache_build *build, struct mirror_problem *problem
     topics_visit(build, group_topic_consider);
     if (catalog->topic_count > 0)
         qsort(catalog->topics, catalog->topic_count, sizeof(catalog->topics[0]),
-            apache_names_compare_rows);
+            mirror_catalog_compare);
     cluster_describe(build);
     apache_settings_merge(build);
     return !build->is_full ||

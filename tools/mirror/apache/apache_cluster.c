@@ -30,7 +30,7 @@ struct apache_broker *apache_cluster_broker(const struct apache_cluster *cluster
 const struct apache_topic_row *apache_cluster_topic(
     const struct apache_broker *broker, struct bytes name)
 {
-    return (const struct apache_topic_row *)apache_names_find(
+    return (const struct apache_topic_row *)mirror_catalog_find(
         name, broker->topics, broker->topic_count, sizeof(broker->topics[0]));
 }
 

@@ -8,6 +8,7 @@
 
 #include "tools/mirror/apache/apache_link.h"
 #include "tools/mirror/apache/apache_tables.h"
+#include "tools/mirror/mirror_catalog.h"
 
 #define APACHE_NAME_SERVERS_MAX 16u
 #define APACHE_BROKERS_MAX      1024u

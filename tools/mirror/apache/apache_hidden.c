@@ -97,7 +97,7 @@ static void *allocate(struct census *census, size_t size_bytes)
     void *made = arena_alloc(&census->arena, size_bytes);
 
     if (made == NULL)
-        apache_notes_add(census->catalog, "not_checked", "source", BYTES_NONE,
+        mirror_catalog_note(census->catalog, "not_checked", "source", BYTES_NONE,
             "The source has too many queues to check them all.");
     return made;
 }
@@ -132,7 +132,7 @@ static void revive_pull(struct probe *probe)
     struct remoting_out request;
 
     if (probe->pull_count++ == REVIVE_PULLS_MAX || holder->broker->lacks_reader) {
-        apache_notes_add(holder->census->catalog, "not_checked", "POP retries at broker",
+        mirror_catalog_note(holder->census->catalog, "not_checked", "POP retries at broker",
             holder->broker->name, "The broker's revive log could not be read to its end.");
         return;
     }
@@ -185,7 +185,7 @@ static void probe_count(struct probe *probe)
 static void on_left_out_refused(
     const struct apache_question *question, const struct mirror_problem *problem)
 {
-    apache_notes_add(census_of(question)->catalog, "not_copied", "topic", question->subject,
+    mirror_catalog_note(census_of(question)->catalog, "not_copied", "topic", question->subject,
         "The topic is left out, and it is not known how many messages it has, because %s.",
         problem->why);
 }
@@ -254,7 +254,7 @@ static bool on_max_offset(
 static void scan_continue(struct scan *scan)
 {
     if (scan->end > SCAN_QUEUES_MAX)
-        apache_notes_add(scan->holder->census->catalog, "not_checked", "topic", scan->topic,
+        mirror_catalog_note(scan->holder->census->catalog, "not_checked", "topic", scan->topic,
             "The topic has too many queues to check them all.");
     while (scan->next < scan->end && scan->end <= SCAN_QUEUES_MAX)
         bound_ask(scan, (struct apache_question){ .request = APACHE_MAX_OFFSET,
@@ -315,7 +315,7 @@ static bool on_commits(const struct apache_question *question, const struct remo
         if (!apache_names_strip(&rest, REVIVE_PREFIX))
             continue;
         (void)text_format(
-            key, sizeof(key), "%.*s@CID_RMQ_SYS_REVIVE_GROUP", APACHE_TEXT(row->name));
+            key, sizeof(key), "%.*s@CID_RMQ_SYS_REVIVE_GROUP", MIRROR_TEXT(row->name));
         scan_start((struct scan){
             holder, REVIVE, row->name, apache_json_get(table, key), .end = row->read_count });
     }
@@ -342,7 +342,7 @@ static void rocksdb_timers_note(const struct holder *holder, struct bytes topic,
 
     (void)text_format(
         kind, sizeof(kind), "timers at broker %s in topic", holder->broker->name_text);
-    apache_notes_add(holder->census->catalog, "waiting_delayed", kind, topic,
+    mirror_catalog_note(holder->census->catalog, "waiting_delayed", kind, topic,
         "Timed messages that may still wait: at most %lld. The broker also counts those that it "
         "has delivered (timerRocksDBEnable), so this note may never end. After the last client "
         "has moved, wait for the longest delay or invisible time that your clients use.",
@@ -367,7 +367,7 @@ static bool on_timers(const struct apache_question *question, const struct remot
         if (count == 0 || (topic == NULL && !is_pop && !is_left_out(catalog, name)))
             continue;
         if (count < 0)
-            apache_notes_add(catalog, "not_checked", "timers of topic", name,
+            mirror_catalog_note(catalog, "not_checked", "timers of topic", name,
                 "Broker %s counts %lld timed messages, which cannot be right. That happens after a "
                 "crash or a repeated recall. Wait for the longest delay that your producers use.",
                 question->broker->name_text, (long long)count);
@@ -378,7 +378,7 @@ static bool on_timers(const struct apache_question *question, const struct remot
         else if (topic != NULL)
             census->timer_counts[topic - catalog->topics] += (uint64_t)count;
         else
-            apache_notes_add(catalog, "waiting_delayed", "topic", name,
+            mirror_catalog_note(catalog, "waiting_delayed", "topic", name,
                 "Timed messages wait at the source, and their topic is not copied.");
     }
     return true;
@@ -465,7 +465,7 @@ static void rocksdb_note(const struct holder *holder, uint64_t now_ms)
     if (halves->max_offset == halves->min_offset)
         return;
     if (halves->max_offset > holder->ends.max_offset)
-        apache_notes_add(catalog, "open_transactions", "broker", holder->broker->name,
+        mirror_catalog_note(catalog, "open_transactions", "broker", holder->broker->name,
             "Transactions that have not ended (transRocksDBEnable): %llu. %s",
             (unsigned long long)(halves->max_offset - holder->ends.max_offset),
             now_ms < over_ms ? "A message is copied when it is committed, so keep one producer of "
@@ -473,7 +473,7 @@ static void rocksdb_note(const struct holder *holder, uint64_t now_ms)
                              : "The broker has given them up, unless their producers have set "
                                "CHECK_IMMUNITY_TIME_IN_SECONDS.");
     else if (now_ms < over_ms)
-        apache_notes_add(catalog, "not_checked", "transactions at broker", holder->broker->name,
+        mirror_catalog_note(catalog, "not_checked", "transactions at broker", holder->broker->name,
             "The broker does not show which transactions are open (transRocksDBEnable). Its checks "
             "of the newest one end in %llu s.",
             (unsigned long long)(over_ms - now_ms) / 1000 + 1);
@@ -508,7 +508,7 @@ static bool on_settings(const struct apache_question *question, const struct rem
     if (holder->broker->version >= APACHE_VERSION_5_0_0)
         timers_ask(holder, settings);
     if (is_on(settings, "popConsumerKVServiceEnable"))
-        apache_notes_add(holder->census->catalog, "not_checked", "POP retries at broker",
+        mirror_catalog_note(holder->census->catalog, "not_checked", "POP retries at broker",
             holder->broker->name,
             "The broker does not show them (popConsumerKVServiceEnable). After the last POP or "
             "gRPC consumer has moved, wait for the longest invisible time or retry interval.");
@@ -547,12 +547,12 @@ static void scans_note(const struct census *census)
         for (const struct scan *same = scan; scan->count > 0 && same != NULL; same = same->later)
             count += bytes_equal(same->topic, scan->topic) ? same->count : 0;
         if (count > 0 && scan->place == LEFT_OUT)
-            apache_notes_add(census->catalog, "not_copied", "topic", scan->topic,
+            mirror_catalog_note(census->catalog, "not_copied", "topic", scan->topic,
                 "The topic is left out, and has %llu messages. Let its consumers finish at the "
                 "source.",
                 (unsigned long long)count);
         else if (count > 0)
-            apache_notes_add(census->catalog, "removed_queues", "topic", scan->topic,
+            mirror_catalog_note(census->catalog, "removed_queues", "topic", scan->topic,
                 "Messages in queues above the topic's present number of queues, such as at broker "
                 "%s: %llu. They are not copied. If a group still needs them, raise the topic's "
                 "read queues with mqadmin updateTopic before the copy begins.",
@@ -566,30 +566,30 @@ static void totals_note(const struct census *census)
 
     for (uint32_t i = 0; i < catalog->topic_count; i++) {
         if (census->timer_counts[i] > 0)
-            apache_notes_add(catalog, "waiting_delayed", "topic", catalog->topics[i].name,
+            mirror_catalog_note(catalog, "waiting_delayed", "topic", catalog->topics[i].name,
                 "Timed messages that wait at the source: %llu. Each is copied when it is due, so "
                 "keep the source and the mirror running until then.",
                 (unsigned long long)census->timer_counts[i]);
     }
     if (census->scheduled_count > 0)
-        apache_notes_add(catalog, "waiting_delayed", "source", BYTES_NONE,
+        mirror_catalog_note(catalog, "waiting_delayed", "source", BYTES_NONE,
             "Messages with a delay level and retries that wait at the source, in all its topics: "
             "%llu. Each is copied when it is due, so keep the source and the mirror running until "
             "then.",
             (unsigned long long)census->scheduled_count);
     if (census->unfiled_count > 0)
-        apache_notes_add(catalog, "waiting_delayed", "timer wheel", BYTES_NONE,
+        mirror_catalog_note(catalog, "waiting_delayed", "timer wheel", BYTES_NONE,
             "Timed messages that have not reached a broker's timer wheel: %llu. If they stay, "
             "check the settings timerWheelEnable and timerStopEnqueue.",
             (unsigned long long)census->unfiled_count);
     if (census->pop_count > 0)
-        apache_notes_add(catalog, "waiting_delayed", "POP and gRPC consumers", BYTES_NONE,
+        mirror_catalog_note(catalog, "waiting_delayed", "POP and gRPC consumers", BYTES_NONE,
             "Messages that they have received at the source, and that may return as retries, at "
             "most: %llu. Each is copied when its invisible time ends, so keep the source and the "
             "mirror running until then.",
             (unsigned long long)census->pop_count);
     if (census->half_count > 0)
-        apache_notes_add(catalog, "open_transactions", "source", BYTES_NONE,
+        mirror_catalog_note(catalog, "open_transactions", "source", BYTES_NONE,
             "Transactions that may still be open at the source, in all its topics: at most %llu. "
             "A message is copied when it is committed, so keep one producer of each group at the "
             "source until this note is gone.",
@@ -619,7 +619,7 @@ bool apache_hidden_count(
     for (const struct holder *holder = holders; holder < holders + count; holder++) {
         rocksdb_note(holder, env_wall_ms(admin->env));
         if (holder->stranded_count > 0)
-            apache_notes_add(catalog, "waiting_delayed", "broker", holder->broker->name,
+            mirror_catalog_note(catalog, "waiting_delayed", "broker", holder->broker->name,
                 "Messages at delay levels that the broker no longer has: %llu. They become due "
                 "only if you add those levels to messageDelayLevel and restart the broker.",
                 (unsigned long long)holder->stranded_count);

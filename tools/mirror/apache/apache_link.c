@@ -65,8 +65,8 @@ static void request_sign(
     uint8_t digest[HMAC_SHA1];
 
     remoting_out_put(request, "AccessKey", bytes_from_text(client->access_key));
-    qsort(request->fields, request->field_count, sizeof(request->fields[0]),
-        apache_names_compare_rows);
+    qsort(
+        request->fields, request->field_count, sizeof(request->fields[0]), mirror_catalog_compare);
     size_t space_bytes = remoting_frame_head_bytes(request);
     struct writer values = writer_make(mem_alloc(mem, space_bytes), space_bytes);
     for (uint32_t i = 0; i < request->field_count; i++)
@@ -287,7 +287,7 @@ static void on_greeted(
         return;
     }
     (void)text_format(
-        reason, sizeof(reason), "is gone: broker %.*s has that address now", APACHE_TEXT(name));
+        reason, sizeof(reason), "is gone: broker %.*s has that address now", MIRROR_TEXT(name));
     link_fail(link, "start the broker, so that it registers its new address", reason);
 }
 
@@ -443,7 +443,7 @@ static void link_place(struct apache_link *link, const struct env_address *addre
         (void)text_format(link->title, sizeof(link->title), "the name server %s", text);
     else
         (void)text_format(link->title, sizeof(link->title), "broker %.*s%s%s",
-            APACHE_TEXT(link->broker), address->port != 0 ? " at " : "", text);
+            MIRROR_TEXT(link->broker), address->port != 0 ? " at " : "", text);
 }
 
 void apache_link_init(struct apache_link *link, struct apache_client *client, struct bytes broker,

@@ -15,7 +15,7 @@ static int queue_compare(const void *a, const void *b)
 {
     const struct mirror_queue *x = (const struct mirror_queue *)a;
     const struct mirror_queue *y = (const struct mirror_queue *)b;
-    int order = apache_names_compare(x->broker, y->broker);
+    int order = member_compare(x->broker, y->broker);
 
     return order != 0 ? order : (x->id > y->id) - (x->id < y->id);
 }
@@ -165,7 +165,7 @@ static bool commits_take(struct look *look, struct findings *found,
             id < 0 || id > INT32_MAX ? NULL : queue_find(topic, broker, (uint32_t)id);
         if (queue == NULL || offset < 0)
             continue;
-        void *commits = apache_notes_grow(
+        void *commits = mirror_catalog_grow(
             &look->scratch, found->commits, found->commit_count, sizeof(found->commits[0]));
         if (commits == NULL) {
             look->is_full = true;
@@ -270,7 +270,7 @@ static bool group_update(
     struct bytes others = bytes_from_text(found->other_topics);
 
     for (; group->commit_count < found->commit_count; group->commit_count++) {
-        void *commits = apache_notes_grow(
+        void *commits = mirror_catalog_grow(
             arena, group->commits, group->commit_count, sizeof(group->commits[0]));
 
         if (commits == NULL)

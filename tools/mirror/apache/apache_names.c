@@ -1,26 +1,6 @@
 /* See apache_names.h. */
 #include "tools/mirror/apache/apache_names.h"
 
-#include <stdlib.h>
-
-int apache_names_compare(struct bytes a, struct bytes b)
-{
-    size_t common_bytes = (size_t)u64_min(a.size_bytes, b.size_bytes);
-    int order = common_bytes == 0 ? 0 : memcmp(a.base, b.base, common_bytes);
-
-    return order != 0 ? order : (a.size_bytes > b.size_bytes) - (a.size_bytes < b.size_bytes);
-}
-
-int apache_names_compare_rows(const void *a, const void *b)
-{
-    return apache_names_compare(*(const struct bytes *)a, *(const struct bytes *)b);
-}
-
-void *apache_names_find(struct bytes name, const void *rows, size_t count, size_t row_bytes)
-{
-    return count == 0 ? NULL : bsearch(&name, rows, count, row_bytes, apache_names_compare_rows);
-}
-
 bool apache_names_strip(struct bytes *name, const char *prefix)
 {
     size_t prefix_bytes = strlen(prefix);

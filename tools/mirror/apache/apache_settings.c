@@ -22,7 +22,8 @@ void apache_settings_read(struct apache_answers *answers, struct bytes lines)
     if (delay_levels_parse(table, &levels, why))
         delay_levels_format(&levels, ',', answers->delay_levels);
     else
-        apache_notes_add(answers->build->catalog, "delay_levels", "broker", answers->broker->name,
+        mirror_catalog_note(answers->build->catalog, "delay_levels", "broker",
+            answers->broker->name,
             "Its delay levels (messageDelayLevel) are not copied: %s. Set the levels that your "
             "producers need with `tidectl instance update --delay-levels`.",
             why);
@@ -37,7 +38,7 @@ static void levels_merge(struct apache_build *build)
             return;
         if (strcmp(other->delay_levels, first->delay_levels) == 0)
             continue;
-        apache_notes_add(build->catalog, "delay_levels", "delay levels", BYTES_NONE,
+        mirror_catalog_note(build->catalog, "delay_levels", "delay levels", BYTES_NONE,
             "They are not copied, because the brokers disagree about messageDelayLevel: %s has %s, "
             "and %s has %s. Choose one table with `tidectl instance update --delay-levels`.",
             first->broker->name_text, first->delay_levels, other->broker->name_text,
@@ -58,12 +59,12 @@ static void pull_limit_merge(struct apache_build *build)
     }
     build->catalog->max_pull_messages = (uint32_t)u64_min(highest, PULL_MESSAGES_MAX);
     if (highest > PULL_MESSAGES_MAX)
-        apache_notes_add(build->catalog, "pull_limit", "pull limit", BYTES_NONE,
+        mirror_catalog_note(build->catalog, "pull_limit", "pull limit", BYTES_NONE,
             "A broker allows %u messages in a pull (maxTransferCountOnMessageInMemory). The "
             "instance gets the highest limit that it can have, which is %u.",
             highest, PULL_MESSAGES_MAX);
     else if (lowest != highest)
-        apache_notes_add(build->catalog, "pull_limit", "pull limit", BYTES_NONE,
+        mirror_catalog_note(build->catalog, "pull_limit", "pull limit", BYTES_NONE,
             "The brokers allow between %u and %u messages in a pull "
             "(maxTransferCountOnMessageInMemory). The instance gets the highest of these limits.",
             lowest, highest);
@@ -104,7 +105,7 @@ void apache_settings_write_queues(struct apache_build *build, struct mirror_topi
     if (why == NULL)
         topic->settings.write_queue_count = wanted.write_queue_count;
     else
-        apache_notes_add(build->catalog, "write_queues", "topic", topic->name,
+        mirror_catalog_note(build->catalog, "write_queues", "topic", topic->name,
             "Producers write to %u of its %u queues at the source, but will write to all of them "
             "here: %s.",
             wanted.write_queue_count, topic->queue_count, why);

@@ -15,12 +15,6 @@ struct bytes apache_catalog_pop_origin(const struct mirror_topic *topic);
 
 /* ---- apache_notes.c -------------------------------------------------------------------------- */
 
-/* Makes space for one more element in an array that lives in the arena. The capacity follows from
- * the count, so it is not stored. Returns the array, or NULL if the arena is full. */
-void *apache_notes_grow(struct arena *arena, void *array, uint32_t count, size_t element_bytes);
-/* Adds a note about "KIND NAME", unless the catalog has one with this code and subject. */
-void apache_notes_add(struct mirror_catalog *catalog, const char *code, const char *kind,
-    struct bytes name, const char *format, ...) PRINTF_LIKE(5, 6);
 /* These two add the note "not_checked": for a broker that has refused a question, and for each
  * broker that was silent in the last round. */
 void apache_notes_refusal(struct mirror_catalog *catalog, const struct apache_broker *broker,

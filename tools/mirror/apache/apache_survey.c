@@ -43,8 +43,8 @@ static int client_compare(const void *a, const void *b)
     int order = (int)y->is_producer - (int)x->is_producer;
 
     if (order == 0)
-        order = apache_names_compare(x->group, y->group);
-    return order != 0 ? order : apache_names_compare(x->id, y->id);
+        order = member_compare(x->group, y->group);
+    return order != 0 ? order : member_compare(x->id, y->id);
 }
 
 /* Each broker lists the same clients. */
@@ -70,7 +70,7 @@ static void client_add(
     char version[APACHE_VERSION_BYTES];
 
     if (catalog->client_count == CLIENTS_MAX) {
-        apache_notes_add(catalog, "not_checked", "source", BYTES_NONE,
+        mirror_catalog_note(catalog, "not_checked", "source", BYTES_NONE,
             "The source has too many clients to list them all.");
         return;
     }
@@ -81,7 +81,7 @@ static void client_add(
         apache_json_text(apache_json_get(info, "language"), arena),
         arena_copy(arena, bytes_from_text(version)) };
     void *clients =
-        apache_notes_grow(arena, catalog->clients, catalog->client_count, sizeof(client));
+        mirror_catalog_grow(arena, catalog->clients, catalog->client_count, sizeof(client));
     if (clients == NULL || client.group.base == NULL || client.id.base == NULL ||
         client.address.base == NULL || client.language.base == NULL || client.version.base == NULL)
         return;
@@ -116,7 +116,7 @@ static bool on_consumers(
     for (struct apache_json_cursor at = apache_json_enter(connections); apache_json_next(&at);)
         client_add(catalog, false, question->subject, at.value);
     if (apache_json_is(answer->body, "messageModel", "BROADCASTING"))
-        apache_notes_add(catalog, "broadcast_offsets", "group", question->subject,
+        mirror_catalog_note(catalog, "broadcast_offsets", "group", question->subject,
             "Broadcasting consumers keep their offsets in their own files, by broker name, so the "
             "mirror cannot copy them. Here they start where their consumeFromWhere says.");
     return true;
@@ -126,7 +126,7 @@ static bool on_consumers(
 
 static void note_users(struct mirror_catalog *catalog)
 {
-    apache_notes_add(catalog, "users", "source", BYTES_NONE,
+    mirror_catalog_note(catalog, "users", "source", BYTES_NONE,
         "Users and access rules are not copied from Apache RocketMQ. Create them here with "
         "`tidectl "
         "user create` before the clients move.");
@@ -140,17 +140,17 @@ static bool on_settings(const struct apache_question *question, const struct rem
 
     if (remoting_parse_i64(apache_tables_setting(answer->body, "maxMessageSize"), &size_bytes) &&
         size_bytes > BODY_BYTES_MAX)
-        apache_notes_add(catalog, "message_size", "broker", broker,
+        mirror_catalog_note(catalog, "message_size", "broker", broker,
             "The broker accepts messages of up to %lld bytes, and the limit here is %u. A larger "
             "message stops the copy of its topic until you accept its loss.",
             (long long)size_bytes, BODY_BYTES_MAX);
     if (remoting_parse_bool(apache_tables_setting(answer->body, "autoCreateTopicEnable")))
-        apache_notes_add(catalog, "auto_create_topics", "source", BYTES_NONE,
+        mirror_catalog_note(catalog, "auto_create_topics", "source", BYTES_NONE,
             "A broker creates topics when producers send to them (autoCreateTopicEnable). That can "
             "add queues to a mirrored topic, which are not copied, so turn it off during the move. "
             "If producers rely on it, use `tidectl instance update --auto-create-topics true`.");
     if (remoting_parse_bool(apache_tables_setting(answer->body, "traceTopicEnable")))
-        apache_notes_add(catalog, "trace_topic", "source", BYTES_NONE,
+        mirror_catalog_note(catalog, "trace_topic", "source", BYTES_NONE,
             "A broker stores message traces (traceTopicEnable), and they are not copied. Clients "
             "that write traces need the topic RMQ_SYS_TRACE_TOPIC here: create it, or use `tidectl "
             "instance update --auto-create-topics true`.");
@@ -158,11 +158,11 @@ static bool on_settings(const struct apache_question *question, const struct rem
         remoting_parse_bool(apache_tables_setting(answer->body, "authenticationEnabled")))
         note_users(catalog);
     if (remoting_parse_bool(apache_tables_setting(answer->body, "enableLmq")))
-        apache_notes_add(catalog, "light_queues", "broker", broker,
+        mirror_catalog_note(catalog, "light_queues", "broker", broker,
             "The broker has light message queues (enableLmq). They and their offsets are not "
             "copied, so let their consumers finish at the source.");
     if (remoting_parse_bool(apache_tables_setting(answer->body, "popConsumerKVServiceEnable")))
-        apache_notes_add(catalog, "pop_mode", "broker", broker,
+        mirror_catalog_note(catalog, "pop_mode", "broker", broker,
             "The mirror cannot count the waiting retries of POP and gRPC consumers at this broker "
             "(popConsumerKVServiceEnable). After the last of them has moved, keep the source and "
             "the mirror running for the longest invisible time or retry interval.");
@@ -183,7 +183,7 @@ static bool on_pop_modes(
 
             if (apache_json_is(at.value, "mode", "POP") &&
                 apache_catalog_group(catalog, group) != NULL)
-                apache_notes_add(catalog, "pop_mode", "group", group,
+                mirror_catalog_note(catalog, "pop_mode", "group", group,
                     "The group was set to POP mode with mqadmin setConsumeMode, and that setting "
                     "is not copied. Messages that it has taken but not acknowledged at the source "
                     "arrive here as retries, after their invisible time.");
@@ -212,7 +212,7 @@ static void on_sample_refused(
     const struct apache_question *question, const struct mirror_problem *problem)
 {
     if (problem->code == ADMIN_DENIED)
-        apache_notes_add(survey_of(question)->catalog, "topic_unreadable", "topic",
+        mirror_catalog_note(survey_of(question)->catalog, "topic_unreadable", "topic",
             question->subject, "The topic cannot be copied, because %s. Hint: %s.", problem->why,
             problem->hint);
 }
@@ -239,7 +239,7 @@ static void topic_survey(struct survey *survey, struct mirror_topic *topic)
             continue;
         if ((row->permission & META_PERM_READ) == 0 || queue->id >= row->read_count) {
             apache_notes_open_command(broker, row, command);
-            apache_notes_add(survey->catalog, "topic_unreadable", "topic", topic->name,
+            mirror_catalog_note(survey->catalog, "topic_unreadable", "topic", topic->name,
                 "The topic has messages in a queue that is closed for reading, so they cannot be "
                 "copied. Open it at each such broker, beginning with: %s",
                 command);
@@ -268,7 +268,7 @@ static void broker_survey(struct survey *survey, struct apache_broker *broker)
         ask(survey, (struct apache_question){
                         .broker = broker, .request = APACHE_PRODUCERS, .on_answer = on_producers });
     else
-        apache_notes_add(catalog, "producers_unlisted", "broker", broker->name,
+        mirror_catalog_note(catalog, "producers_unlisted", "broker", broker->name,
             "A broker before version 4.9.4 cannot list its producers, so they are missing from "
             "the list of clients. Check yourself that they have moved.");
     for (uint32_t i = 0; i < catalog->group_count; i++)
@@ -282,7 +282,7 @@ static void broker_survey(struct survey *survey, struct apache_broker *broker)
                     .broker = broker, .request = APACHE_POP_MODES, .on_answer = on_pop_modes });
     /* Proxies that run apart from the brokers create this topic. */
     if (apache_cluster_topic(broker, BYTES_LITERAL("DefaultHeartBeatSyncerTopic")) != NULL)
-        apache_notes_add(catalog, "proxy_clients", "source", BYTES_NONE,
+        mirror_catalog_note(catalog, "proxy_clients", "source", BYTES_NONE,
             "The source has proxies, and brokers do not see the clients of a proxy. They are "
             "missing from the list of clients and from the groups' members, so check yourself "
             "that they have stopped.");

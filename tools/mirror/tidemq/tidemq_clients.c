@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/list.h"
-#include "base/text.h"
 #include "net/proto/member.h"
 #include "tools/admin/admin_limit.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
@@ -16,7 +15,7 @@ struct node {
     struct env_address address;
     struct rpc_client *client;
     struct rpc_call call;
-    struct tidemq_buffer answer;
+    struct mirror_buffer answer;
     bool is_listed; /* in the current view */
     struct node *next;
 };
@@ -25,7 +24,7 @@ struct tidemq_clients {
     struct admin *admin;
     struct node *nodes;
     uint32_t open_count;
-    struct tidemq_buffer list; /* struct tidemq_client, which borrow from the nodes' answers */
+    struct mirror_buffer list; /* struct tidemq_client, which borrow from the nodes' answers */
 };
 
 static void node_on_closed(UNUSED void *context)
@@ -44,36 +43,29 @@ static void nodes_drop_unlisted(struct tidemq_clients *all)
         }
         *link = node->next;
         rpc_client_close(node->client, node_on_closed, NULL);
-        tidemq_buffer_free(&node->answer, all->admin->mem);
+        mirror_buffer_free(&node->answer, all->admin->mem);
         mem_free(all->admin->mem, node);
     }
 }
 
-static void node_list(struct tidemq *source, const struct meta_node *row, struct uuid cluster)
+static void node_list(struct tidemq *source, const struct meta_node *row)
 {
     struct tidemq_clients *all = source->clients;
-    struct rpc_client_options options = {
-        .env = source->admin->env, .tls = source->meta->tls, .expected_role = TLS_ROLE_COMPUTE
-    };
+    struct env_address address = { 0 };
     struct node *node = all->nodes;
 
-    if (row->role != META_ROLE_COMPUTE ||
-        (row->state != META_NODE_ACTIVE && row->state != META_NODE_DRAINING) ||
-        text_parse_address(row->rpc, options.address.host, sizeof(options.address.host),
-            &options.address.port) != STATUS_OK)
+    if (!mirror_link_address(row, &address))
         return;
-    while (node != NULL &&
-           (!uuid_equal(node->uuid, row->uuid) || node->address.port != options.address.port ||
-               strcmp(node->address.host, options.address.host) != 0))
+    while (
+        node != NULL && (!uuid_equal(node->uuid, row->uuid) || node->address.port != address.port ||
+                            strcmp(node->address.host, address.host) != 0))
         node = node->next;
     if (node == NULL) {
-        memcpy(options.expected_node, row->uuid.bytes, sizeof(options.expected_node));
-        memcpy(options.cluster_uuid, cluster.bytes, sizeof(options.cluster_uuid));
         node = (struct node *)mem_alloc(source->admin->mem, sizeof(*node));
         *node = (struct node){ .all = all,
             .uuid = row->uuid,
-            .address = options.address,
-            .client = rpc_client_create(&options) };
+            .address = address,
+            .client = mirror_link_connect(source->meta, row->uuid, &address) };
         LL_PREPEND(all->nodes, node);
     }
     node->is_listed = true;
@@ -85,7 +77,7 @@ static void node_on_answer(struct rpc_call *call)
     struct admin *admin = node->all->admin;
 
     if (call->status == STATUS_OK)
-        tidemq_buffer_add(&node->answer, admin->mem, call->answer.base, call->answer.size_bytes);
+        mirror_buffer_add(&node->answer, admin->mem, call->answer.base, call->answer.size_bytes);
     if (--node->all->open_count == 0)
         admin_wake(admin);
 }
@@ -101,14 +93,14 @@ void tidemq_clients_start(struct tidemq *source)
         source->clients->admin = admin;
     }
     while (cluster != NULL && (row = admin_view_next(view, META_TABLE_NODE, row)) != NULL)
-        node_list(source, &row->node, cluster->cluster.uuid);
+        node_list(source, &row->node);
     nodes_drop_unlisted(source->clients);
     for (struct node *node = source->clients->nodes; node != NULL; node = node->next) {
         node->answer.used_bytes = 0;
         node->call = (struct rpc_call){ .method = MIRROR_CLIENTS,
             .payload = bytes_make(&source->instance, sizeof(source->instance)),
             .deadline_ns =
-                admin_limit_call_ns(admin, env_now_ns(admin->env) + CALL_MS * TIDEMQ_NS_PER_MS),
+                admin_limit_call_ns(admin, env_now_ns(admin->env) + CALL_MS * MIRROR_NS_PER_MS),
             .done = node_on_answer };
         source->clients->open_count++;
         rpc_client_call(node->client, &node->call);
@@ -118,7 +110,7 @@ void tidemq_clients_start(struct tidemq *source)
 /* Returns true if the node has told all its clients. */
 static bool node_take(const struct node *node)
 {
-    struct reader in = { tidemq_buffer_bytes(&node->answer) };
+    struct reader in = { mirror_buffer_bytes(&node->answer) };
     struct tidemq_client client;
     enum status status;
     uint8_t is_cut;
@@ -126,7 +118,7 @@ static bool node_take(const struct node *node)
     if (reader_u8(&in, &is_cut) != STATUS_OK)
         return false;
     while ((status = tidemq_answer_client(&in, &client)) == STATUS_OK)
-        tidemq_buffer_add(&node->all->list, node->all->admin->mem, &client, sizeof(client));
+        mirror_buffer_add(&node->all->list, node->all->admin->mem, &client, sizeof(client));
     return status == STATUS_END && is_cut == 0;
 }
 
@@ -170,6 +162,6 @@ void tidemq_clients_close(struct tidemq *source)
     if (source->clients == NULL)
         return;
     nodes_drop_unlisted(source->clients);
-    tidemq_buffer_free(&source->clients->list, source->admin->mem);
+    mirror_buffer_free(&source->clients->list, source->admin->mem);
     mem_free(source->admin->mem, source->clients);
 }

@@ -17,24 +17,24 @@ void tidemq_index_init(
 {
     *index = (struct tidemq_index){ 0 };
     for (uint32_t i = 0; i < catalog->topic_count; i++)
-        tidemq_buffer_add(&index->topics, mem,
+        mirror_buffer_add(&index->topics, mem,
             &(struct entry){ catalog->topics[i].settings.id.value, i }, sizeof(struct entry));
     for (uint32_t i = 0; i < catalog->group_count; i++)
-        tidemq_buffer_add(&index->groups, mem,
+        mirror_buffer_add(&index->groups, mem,
             &(struct entry){ catalog->groups[i].settings.id.value, i }, sizeof(struct entry));
-    tidemq_buffer_sort(&index->topics, sizeof(struct entry));
-    tidemq_buffer_sort(&index->groups, sizeof(struct entry));
+    mirror_buffer_sort(&index->topics, sizeof(struct entry));
+    mirror_buffer_sort(&index->groups, sizeof(struct entry));
 }
 
 void tidemq_index_deinit(struct tidemq_index *index, struct mem *mem)
 {
-    tidemq_buffer_free(&index->topics, mem);
-    tidemq_buffer_free(&index->groups, mem);
+    mirror_buffer_free(&index->topics, mem);
+    mirror_buffer_free(&index->groups, mem);
 }
 
-uint32_t tidemq_index_find(const struct tidemq_buffer *ids, uint64_t id)
+uint32_t tidemq_index_find(const struct mirror_buffer *ids, uint64_t id)
 {
-    const struct entry *entry = (const struct entry *)tidemq_buffer_find(ids, sizeof(*entry), id);
+    const struct entry *entry = (const struct entry *)mirror_buffer_find(ids, sizeof(*entry), id);
 
     return entry == NULL ? UINT32_MAX : (uint32_t)entry->index;
 }
@@ -43,7 +43,7 @@ uint32_t tidemq_index_find(const struct tidemq_buffer *ids, uint64_t id)
 
 /* Moves the answer's facts to `out`, and prepares the question for the next page, if there is one.
  * Returns false if the answer is malformed. */
-static bool page_take(struct tidemq_ask *ask, struct mem *mem, struct tidemq_buffer *out)
+static bool page_take(struct mirror_ask *ask, struct mem *mem, struct mirror_buffer *out)
 {
     size_t size_bytes = ask->answer.used_bytes;
     struct mirror_fact last = { 0 };
@@ -51,7 +51,7 @@ static bool page_take(struct tidemq_ask *ask, struct mem *mem, struct tidemq_buf
 
     if (size_bytes % sizeof(last) != 0)
         return false;
-    tidemq_buffer_add(out, mem, ask->answer.base, size_bytes);
+    mirror_buffer_add(out, mem, ask->answer.base, size_bytes);
     if (size_bytes > 0)
         memcpy(&last, ask->answer.base + size_bytes - sizeof(last), sizeof(last));
     if (last.kind != MIRROR_FACT_MORE) {
@@ -67,28 +67,28 @@ static bool page_take(struct tidemq_ask *ask, struct mem *mem, struct tidemq_buf
     return is_further;
 }
 
-bool tidemq_facts(struct tidemq *source, bool with_groups, struct tidemq_buffer *out,
+bool tidemq_facts(struct tidemq *source, bool with_groups, struct mirror_buffer *out,
     struct mirror_problem *problem)
 {
     struct mem *mem = source->admin->mem;
-    struct tidemq_ask *asks = tidemq_asks_create(mem, source->shard_count);
+    struct mirror_ask *asks = mirror_asks_create(mem, source->shard_count);
     const struct mirror_look look = { .with_groups = with_groups };
     bool is_fine = true;
 
     for (uint32_t i = 0; i < source->shard_count; i++) {
-        asks[i] = (struct tidemq_ask){ .verb = ASK_MIRROR_LOOK, .shard = i };
-        tidemq_buffer_add(&asks[i].request, mem, &look, sizeof(look));
+        asks[i] = (struct mirror_ask){ .verb = ASK_MIRROR_LOOK, .shard = i };
+        mirror_buffer_add(&asks[i].request, mem, &look, sizeof(look));
     }
     for (bool has_more = true; is_fine && has_more;) {
-        is_fine = tidemq_asks_run(&source->link, "source", asks, source->shard_count, problem);
+        is_fine = mirror_asks_run(&source->link, "source", asks, source->shard_count, problem);
         has_more = false;
         for (uint32_t i = 0; is_fine && i < source->shard_count; i++) {
             if (asks[i].verb != 0 && !page_take(&asks[i], mem, out))
-                is_fine = tidemq_explain_answer("source", i, problem);
+                is_fine = mirror_ask_explain_answer("source", i, problem);
             has_more = has_more || asks[i].verb != 0;
         }
     }
-    tidemq_asks_destroy(mem, asks, source->shard_count);
+    mirror_asks_destroy(mem, asks, source->shard_count);
     return is_fine;
 }
 
@@ -108,9 +108,9 @@ struct probe {
 
 struct probing {
     uint64_t trims[SHARDS_PER_INSTANCE_MAX];
-    struct tidemq_buffer probes[SHARDS_PER_INSTANCE_MAX]; /* in the order of the wishes */
-    struct tidemq_ask *asks;
-    struct tidemq_buffer starts;
+    struct mirror_buffer probes[SHARDS_PER_INSTANCE_MAX]; /* in the order of the wishes */
+    struct mirror_ask *asks;
+    struct mirror_buffer starts;
 };
 
 static void start_find(struct tidemq *source, struct probing *probing,
@@ -122,25 +122,25 @@ static void start_find(struct tidemq *source, struct probing *probing,
         probing->trims[shard] };
     const struct probe probe = { checksum_xxh3(bytes_make(parts, sizeof(parts))), queue };
     const struct start *known =
-        (const struct start *)tidemq_buffer_find(&source->starts, sizeof(*known), probe.key);
-    struct tidemq_ask *ask = &probing->asks[shard];
+        (const struct start *)mirror_buffer_find(&source->starts, sizeof(*known), probe.key);
+    struct mirror_ask *ask = &probing->asks[shard];
     const struct mirror_wish wish = { topic->settings.id, queue->min_offset, queue->id, 0, 0, 0 };
 
     if (known != NULL) {
         queue->min_offset = known->offset;
-        tidemq_buffer_add(&probing->starts, mem, known, sizeof(*known));
+        mirror_buffer_add(&probing->starts, mem, known, sizeof(*known));
     } else if (ask->request.used_bytes < MIRROR_READ_WISHES_MAX * sizeof(wish)) {
         ask->verb = ASK_MIRROR_READ; /* queues beyond the limit have their turn at the next look */
         ask->shard = shard;
-        tidemq_buffer_add(&ask->request, mem, &wish, sizeof(wish));
-        tidemq_buffer_add(&probing->probes[shard], mem, &probe, sizeof(probe));
+        mirror_buffer_add(&ask->request, mem, &wish, sizeof(wish));
+        mirror_buffer_add(&probing->probes[shard], mem, &probe, sizeof(probe));
     }
 }
 
 static bool starts_take(struct tidemq *source, struct probing *probing, uint32_t shard)
 {
-    const struct tidemq_buffer *probes = &probing->probes[shard];
-    struct reader in = { tidemq_buffer_bytes(&probing->asks[shard].answer) };
+    const struct mirror_buffer *probes = &probing->probes[shard];
+    struct reader in = { mirror_buffer_bytes(&probing->asks[shard].answer) };
     uint32_t count = (uint32_t)(probes->used_bytes / sizeof(struct probe));
     struct mirror_slice slice;
     struct probe probe;
@@ -153,7 +153,7 @@ static bool starts_take(struct tidemq *source, struct probing *probing, uint32_t
             continue;
         probe.queue->min_offset = slice.min_offset;
         probe.queue->max_offset = slice.max_offset;
-        tidemq_buffer_add(&probing->starts, source->admin->mem,
+        mirror_buffer_add(&probing->starts, source->admin->mem,
             &(struct start){ probe.key, slice.min_offset }, sizeof(struct start));
     }
     return status == STATUS_END;
@@ -162,16 +162,16 @@ static bool starts_take(struct tidemq *source, struct probing *probing, uint32_t
 static bool probes_run(
     struct tidemq *source, struct probing *probing, struct mirror_problem *problem)
 {
-    if (!tidemq_asks_run(&source->link, "source", probing->asks, source->shard_count, problem))
+    if (!mirror_asks_run(&source->link, "source", probing->asks, source->shard_count, problem))
         return false;
     for (uint32_t i = 0; i < source->shard_count; i++) {
         if (!starts_take(source, probing, i))
-            return tidemq_explain_answer("source", i, problem);
+            return mirror_ask_explain_answer("source", i, problem);
     }
-    const struct tidemq_buffer old = source->starts;
+    const struct mirror_buffer old = source->starts;
     source->starts = probing->starts;
     probing->starts = old;
-    tidemq_buffer_sort(&source->starts, sizeof(struct start));
+    mirror_buffer_sort(&source->starts, sizeof(struct start));
     return true;
 }
 
@@ -192,7 +192,7 @@ static void bounds_reset(struct mirror_catalog *catalog, bool is_seen)
 }
 
 static void bounds_set(struct tidemq *source, struct mirror_catalog *catalog,
-    const struct tidemq_buffer *facts, struct probing *probing)
+    const struct mirror_buffer *facts, struct probing *probing)
 {
     const struct admin_view *view = &source->meta->view;
     const struct meta_row *row = NULL;
@@ -225,10 +225,10 @@ bool tidemq_look(
     struct tidemq *source = tidemq_of(base);
     struct mem *mem = source->admin->mem;
     struct probing *probing = (struct probing *)mem_alloc(mem, sizeof(*probing));
-    struct tidemq_buffer facts = { 0 };
+    struct mirror_buffer facts = { 0 };
     bool is_fine = tidemq_facts(source, false, &facts, problem);
 
-    probing->asks = tidemq_asks_create(mem, source->shard_count);
+    probing->asks = mirror_asks_create(mem, source->shard_count);
     if (is_fine) {
         bounds_reset(catalog, true);
         bounds_set(source, catalog, &facts, probing);
@@ -237,10 +237,10 @@ bool tidemq_look(
     if (!is_fine)
         bounds_reset(catalog, false);
     for (uint32_t i = 0; i < source->shard_count; i++)
-        tidemq_buffer_free(&probing->probes[i], mem);
-    tidemq_asks_destroy(mem, probing->asks, source->shard_count);
-    tidemq_buffer_free(&probing->starts, mem);
-    tidemq_buffer_free(&facts, mem);
+        mirror_buffer_free(&probing->probes[i], mem);
+    mirror_asks_destroy(mem, probing->asks, source->shard_count);
+    mirror_buffer_free(&probing->starts, mem);
+    mirror_buffer_free(&facts, mem);
     mem_free(mem, probing);
     return is_fine;
 }
@@ -274,8 +274,8 @@ struct grouping {
     struct tidemq *source;
     struct mirror_catalog *catalog;
     struct tidemq_index index;
-    struct tidemq_buffer rows; /* the view's topics: a struct entry with the index of each row */
-    struct tidemq_buffer commits, others; /* of the current group */
+    struct mirror_buffer rows; /* the view's topics: a struct entry with the index of each row */
+    struct mirror_buffer commits, others; /* of the current group */
 };
 
 static void other_add(struct grouping *grouping, struct topic_id topic)
@@ -287,8 +287,8 @@ static void other_add(struct grouping *grouping, struct topic_id topic)
         return;
     struct bytes name = grouping->source->meta->view.rows[found].topic.name;
     if (grouping->others.used_bytes > 0)
-        tidemq_buffer_add(&grouping->others, mem, ", ", 2);
-    tidemq_buffer_add(&grouping->others, mem, name.base, name.size_bytes);
+        mirror_buffer_add(&grouping->others, mem, ", ", 2);
+    mirror_buffer_add(&grouping->others, mem, name.base, name.size_bytes);
 }
 
 static void group_set(struct grouping *grouping, struct mirror_group *group,
@@ -306,7 +306,7 @@ static void group_set(struct grouping *grouping, struct mirror_group *group,
             group->member_count += (uint32_t)facts[i].count;
         else if (commit.topic != UINT32_MAX &&
                  commit.queue < catalog->topics[commit.topic].queue_count)
-            tidemq_buffer_add(
+            mirror_buffer_add(
                 &grouping->commits, grouping->source->admin->mem, &commit, sizeof(commit));
         else if (commit.topic == UINT32_MAX &&
                  (i == 0 || facts[i - 1].topic.value != facts[i].topic.value))
@@ -314,16 +314,16 @@ static void group_set(struct grouping *grouping, struct mirror_group *group,
     }
     size_t commit_count = grouping->commits.used_bytes / sizeof(struct mirror_commit);
     if (commit_count > capacity_of(group->commit_count))
-        group->commits = (struct mirror_commit *)tidemq_array(
-            catalog, capacity_of(commit_count), sizeof(*group->commits));
+        group->commits = (struct mirror_commit *)mirror_catalog_array(
+            &catalog->arena, capacity_of(commit_count), sizeof(*group->commits));
     if (commit_count > 0)
         memcpy(group->commits, grouping->commits.base, grouping->commits.used_bytes);
     group->commit_count = (uint32_t)commit_count;
-    if (!bytes_equal(group->other_topics, tidemq_buffer_bytes(&grouping->others)))
-        group->other_topics = arena_copy(&catalog->arena, tidemq_buffer_bytes(&grouping->others));
+    if (!bytes_equal(group->other_topics, mirror_buffer_bytes(&grouping->others)))
+        group->other_topics = arena_copy(&catalog->arena, mirror_buffer_bytes(&grouping->others));
 }
 
-static void groups_set(struct grouping *grouping, struct tidemq_buffer *buffer)
+static void groups_set(struct grouping *grouping, struct mirror_buffer *buffer)
 {
     struct tidemq *source = grouping->source;
     const struct admin_view *view = &source->meta->view;
@@ -332,10 +332,10 @@ static void groups_set(struct grouping *grouping, struct tidemq_buffer *buffer)
     size_t count = buffer->used_bytes / sizeof(*facts);
 
     while ((row = admin_view_next_of(view, META_TABLE_TOPIC, source->instance, row)) != NULL)
-        tidemq_buffer_add(&grouping->rows, source->admin->mem,
+        mirror_buffer_add(&grouping->rows, source->admin->mem,
             &(struct entry){ row->topic.id.value, (uint64_t)(row - view->rows) },
             sizeof(struct entry));
-    tidemq_buffer_sort(&grouping->rows, sizeof(struct entry));
+    mirror_buffer_sort(&grouping->rows, sizeof(struct entry));
     if (count > 0)
         qsort(facts, count, sizeof(*facts), fact_compare);
     for (size_t first = 0, end = 0; first < count; first = end) {
@@ -354,7 +354,7 @@ bool tidemq_look_groups(
     struct tidemq *source = tidemq_of(base);
     struct mem *mem = source->admin->mem;
     struct grouping grouping = { .source = source, .catalog = catalog };
-    struct tidemq_buffer facts = { 0 };
+    struct mirror_buffer facts = { 0 };
     const struct tidemq_client *clients;
     uint32_t client_count;
 
@@ -376,9 +376,9 @@ bool tidemq_look_groups(
             catalog->groups[found].member_count++;
     }
     tidemq_index_deinit(&grouping.index, mem);
-    tidemq_buffer_free(&grouping.rows, mem);
-    tidemq_buffer_free(&grouping.commits, mem);
-    tidemq_buffer_free(&grouping.others, mem);
-    tidemq_buffer_free(&facts, mem);
+    mirror_buffer_free(&grouping.rows, mem);
+    mirror_buffer_free(&grouping.commits, mem);
+    mirror_buffer_free(&grouping.others, mem);
+    mirror_buffer_free(&facts, mem);
     return is_fine;
 }

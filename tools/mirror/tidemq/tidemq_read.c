@@ -29,8 +29,8 @@ struct pending {
 struct shard_reads {
     struct tidemq *source;
     struct pending *waiting;
-    struct tidemq_buffer sent;   /* pointers to pendings, in the order of the wishes */
-    struct tidemq_buffer wishes; /* the request */
+    struct mirror_buffer sent;   /* pointers to pendings, in the order of the wishes */
+    struct mirror_buffer wishes; /* the request */
     struct mirror_call call;
     bool is_open;
     uint64_t sent_ns;
@@ -107,7 +107,7 @@ static void slice_explain(const struct mirror_slice *slice, const struct mirror_
 {
     (void)mirror_problem_set(problem,
         slice->status == STATUS_CORRUPT ? ADMIN_CHECK_FAILED : ADMIN_UNREACHABLE,
-        TIDEMQ_HEALTH_HINT,
+        MIRROR_HEALTH_HINT("source"),
         "shard %u of the source cannot read the block with offset %llu of queue %u: %s", shard,
         (unsigned long long)wish->offset, wish->queue, status_text((enum status)slice->status));
 }
@@ -159,7 +159,7 @@ static void answer_deliver(struct shard_reads *shard, struct bytes answer)
     arena_deinit(&arena);
     if (status == STATUS_END)
         return;
-    (void)tidemq_explain_answer("source", shard->call.shard, &problem);
+    (void)mirror_ask_explain_answer("source", shard->call.shard, &problem);
     fail_sent(shard, &problem);
 }
 
@@ -170,7 +170,7 @@ static void shard_on_timer(struct env_timer *timer);
 static void shard_schedule(struct shard_reads *shard, uint64_t delay_ms)
 {
     struct env *env = shard->source->admin->env;
-    uint64_t at_ns = env_now_ns(env) + delay_ms * TIDEMQ_NS_PER_MS;
+    uint64_t at_ns = env_now_ns(env) + delay_ms * MIRROR_NS_PER_MS;
 
     if (shard->is_open || shard->waiting == NULL ||
         (shard->timer_ns != 0 && shard->timer_ns <= at_ns))
@@ -225,9 +225,10 @@ static void shard_fail(struct shard_reads *shard)
     if (shard->failing_ns == 0)
         shard->failing_ns = shard->sent_ns;
     if (mirror_link_is_transient(&shard->call) && !admin_limit_is_over(admin) &&
-        now_ns - shard->failing_ns < admin->timeout_ms * TIDEMQ_NS_PER_MS)
+        now_ns - shard->failing_ns < admin->timeout_ms * MIRROR_NS_PER_MS)
         return;
-    (void)tidemq_explain(&shard->call, "source", &problem);
+    (void)mirror_ask_explain(&shard->call, "source",
+        mirror_link_is_transient(&shard->call) || shard->call.status == STATUS_CONFLICT, &problem);
     fail_sent(shard, &problem);
 }
 
@@ -273,17 +274,17 @@ static void shard_on_timer(struct env_timer *timer)
         pending->is_sent = true;
         pending->is_fresh = false;
         pending->wish.may_wait = now_ns < pending->until_ns;
-        tidemq_buffer_add(
+        mirror_buffer_add(
             &shard->sent, admin->mem, (const void *)&pending, sizeof(struct pending *));
-        tidemq_buffer_add(&shard->wishes, admin->mem, &pending->wish, sizeof(pending->wish));
+        mirror_buffer_add(&shard->wishes, admin->mem, &pending->wish, sizeof(pending->wish));
     }
     shard->is_open = true;
     shard->sent_ns = now_ns;
     source->reader->open_count++;
     shard->call = (struct mirror_call){ .verb = ASK_MIRROR_READ,
         .shard = (uint32_t)(shard - source->reader->shards),
-        .bytes = tidemq_buffer_bytes(&shard->wishes),
-        .deadline_ns = admin_limit_call_ns(admin, now_ns + CALL_MS * TIDEMQ_NS_PER_MS),
+        .bytes = mirror_buffer_bytes(&shard->wishes),
+        .deadline_ns = admin_limit_call_ns(admin, now_ns + CALL_MS * MIRROR_NS_PER_MS),
         .done = shard_on_done };
     mirror_link_call(&source->link, &shard->call);
 }
@@ -310,7 +311,7 @@ void tidemq_read(struct mirror_source *base, struct mirror_read *read)
             .queue = read->queue,
             .message_max = (uint32_t)u64_min(read->message_max, SLICE_MESSAGE_MAX),
             .bytes_max = read->bytes_max },
-        .until_ns = env_now_ns(admin->env) + read->wait_ms * TIDEMQ_NS_PER_MS,
+        .until_ns = env_now_ns(admin->env) + read->wait_ms * MIRROR_NS_PER_MS,
         .is_fresh = true };
     read->work = pending;
     DL_APPEND(shard->waiting, pending);
@@ -342,8 +343,8 @@ void tidemq_read_close(struct tidemq *source)
         }
         ASSERT(shard->waiting == NULL);
         env_timer_stop(source->admin->env, &shard->timer);
-        tidemq_buffer_free(&shard->sent, source->admin->mem);
-        tidemq_buffer_free(&shard->wishes, source->admin->mem);
+        mirror_buffer_free(&shard->sent, source->admin->mem);
+        mirror_buffer_free(&shard->wishes, source->admin->mem);
     }
     mem_free(source->admin->mem, source->reader);
 }

@@ -1,7 +1,6 @@
 /* Opens the TideMQ source, and makes its catalog from the metadata view. See tidemq_private.h. */
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/member.h"
 #include "net/tls_context.h"
@@ -55,7 +54,7 @@ bool tidemq_view(struct tidemq *source, struct mirror_problem *problem)
     enum status status = admin_meta_view(meta, admin_deadline_ns(source->admin));
 
     if (status != STATUS_OK)
-        return tidemq_explain_meta("source", status, tls_context_refusal(meta->tls), problem);
+        return mirror_ask_explain_meta("source", status, tls_context_refusal(meta->tls), problem);
     if (source->instance.value == 0)
         return adopt_instance(source, problem);
     if (admin_view_instance(&meta->view, source->instance) != NULL)
@@ -66,24 +65,6 @@ bool tidemq_view(struct tidemq *source, struct mirror_problem *problem)
 }
 
 /* ---- the catalog ----------------------------------------------------------------------------- */
-
-void *tidemq_array(struct mirror_catalog *catalog, size_t count, size_t item_bytes)
-{
-    void *array = arena_alloc(&catalog->arena, (count + 1) * item_bytes);
-
-    ASSERT(array != NULL);
-    return array;
-}
-
-static uint32_t row_count(const struct tidemq *source, enum meta_table table)
-{
-    const struct meta_row *row = NULL;
-    uint32_t count = 0;
-
-    while ((row = admin_view_next_of(&source->meta->view, table, source->instance, row)) != NULL)
-        count++;
-    return count;
-}
 
 static struct mirror_topic *topic_add(
     struct mirror_catalog *catalog, struct bytes name, const struct meta_topic *settings)
@@ -96,25 +77,14 @@ static struct mirror_topic *topic_add(
     topic->settings.mirror = META_MIRROR_NONE;
     topic->settings.mirror_source = topic->settings.mirror_queues = BYTES_NONE;
     topic->queue_count = settings->queue_count;
-    topic->queues =
-        (struct mirror_queue *)tidemq_array(catalog, topic->queue_count, sizeof(*topic->queues));
+    topic->queues = (struct mirror_queue *)mirror_catalog_array(
+        &catalog->arena, topic->queue_count, sizeof(*topic->queues));
     /* The id in the keys gives away a topic that was created again, even before its first message.
      * Dead letters and retries keep their keys, because a new key would begin a second lane. */
     uint64_t key = topic_owner_group(settings->id).value == 0 ? settings->id.value * QUEUES_MAX : 0;
     for (uint32_t i = 0; i < topic->queue_count; i++)
         topic->queues[i] = (struct mirror_queue){ .id = i, .key = key + i + 1 };
     return topic;
-}
-
-static void lite_note(struct mirror_catalog *catalog, struct bytes name)
-{
-    char subject[NAME_BYTES_MAX + 16];
-
-    (void)text_format(subject, sizeof(subject), "topic %.*s", MIRROR_TEXT(name));
-    catalog->notes[catalog->note_count++] = (struct mirror_note){ "topic_left_out",
-        arena_copy(&catalog->arena, bytes_from_text(subject)),
-        BYTES_LITERAL("A mirror does not copy LITE topics. Create the topic at the target, where "
-                      "its lite topics will start empty.") };
 }
 
 /* Returns true if the selection has all topics. */
@@ -128,7 +98,9 @@ static bool topics_add(
         if (selection->has != NULL && !selection->has(selection->context, row->topic.name))
             continue;
         if (row->topic.type == META_TOPIC_LITE)
-            lite_note(catalog, row->topic.name);
+            mirror_catalog_note(catalog, "topic_left_out", "topic", row->topic.name,
+                "A mirror does not copy LITE topics. Create the topic at the target, where its "
+                "lite topics will start empty.");
         else
             (void)topic_add(catalog, row->topic.name, &row->topic);
     }
@@ -154,7 +126,7 @@ static void group_topic_add(const struct tidemq *source, struct mirror_catalog *
 
 /* `wanted` has the sorted ids of the groups to add. NULL means all groups. */
 static void groups_add(
-    struct tidemq *source, struct mirror_catalog *catalog, const struct tidemq_buffer *wanted)
+    struct tidemq *source, struct mirror_catalog *catalog, const struct mirror_buffer *wanted)
 {
     const struct admin_view *view = &source->meta->view;
     const struct meta_row *row = NULL;
@@ -163,24 +135,24 @@ static void groups_add(
     while ((row = admin_view_next_of(view, META_TABLE_GROUP, source->instance, row)) != NULL) {
         uint64_t id = row->group.id.value;
 
-        if (wanted != NULL && tidemq_buffer_find(wanted, sizeof(id), id) == NULL)
+        if (wanted != NULL && mirror_buffer_find(wanted, sizeof(id), id) == NULL)
             continue;
         struct mirror_group *group = &catalog->groups[catalog->group_count++];
         group->settings = row->group;
         group->name = group->settings.name = arena_copy(&catalog->arena, row->group.name);
         group_topic_add(source, catalog, group, MIRROR_DEAD);
         group_topic_add(source, catalog, group, MIRROR_RETRY);
-        tidemq_buffer_add(&source->group_ids, source->admin->mem, &id, sizeof(id));
+        mirror_buffer_add(&source->group_ids, source->admin->mem, &id, sizeof(id));
     }
-    tidemq_buffer_sort(&source->group_ids, sizeof(uint64_t));
+    mirror_buffer_sort(&source->group_ids, sizeof(uint64_t));
 }
 
 /* Adds the groups that have a position in one of the catalog's topics. */
 static void consumers_add(
-    struct tidemq *source, struct mirror_catalog *catalog, const struct tidemq_buffer *facts)
+    struct tidemq *source, struct mirror_catalog *catalog, const struct mirror_buffer *facts)
 {
     struct mem *mem = source->admin->mem;
-    struct tidemq_buffer wanted = { 0 };
+    struct mirror_buffer wanted = { 0 };
     struct tidemq_index index;
     struct mirror_fact fact;
 
@@ -189,24 +161,12 @@ static void consumers_add(
         memcpy(&fact, facts->base + at, sizeof(fact));
         if (fact.kind == MIRROR_FACT_POSITION &&
             tidemq_index_find(&index.topics, fact.topic.value) != UINT32_MAX)
-            tidemq_buffer_add(&wanted, mem, &fact.group.value, sizeof(fact.group.value));
+            mirror_buffer_add(&wanted, mem, &fact.group.value, sizeof(fact.group.value));
     }
-    tidemq_buffer_sort(&wanted, sizeof(uint64_t));
+    mirror_buffer_sort(&wanted, sizeof(uint64_t));
     groups_add(source, catalog, &wanted);
-    tidemq_buffer_free(&wanted, mem);
+    mirror_buffer_free(&wanted, mem);
     tidemq_index_deinit(&index, mem);
-}
-
-static int topic_compare(const void *a, const void *b)
-{
-    return member_compare(
-        ((const struct mirror_topic *)a)->name, ((const struct mirror_topic *)b)->name);
-}
-
-static int group_compare(const void *a, const void *b)
-{
-    return member_compare(
-        ((const struct mirror_group *)a)->name, ((const struct mirror_group *)b)->name);
 }
 
 static struct bytes version_of(const struct tidemq *source, struct mirror_catalog *catalog)
@@ -234,31 +194,33 @@ static bool catalog_make(struct mirror_source *base, const struct mirror_selecti
     struct mirror_catalog *out, struct mirror_problem *problem)
 {
     struct tidemq *source = tidemq_of(base);
-    struct tidemq_buffer facts = { 0 };
+    struct mirror_buffer facts = { 0 };
 
     *out = (struct mirror_catalog){ 0 };
     arena_init(&out->arena, source->admin->mem, SIZE_MAX / 2); /* the view has limits of its own */
     if (!tidemq_view(source, problem) ||
         (selection->has != NULL && !tidemq_facts(source, true, &facts, problem))) {
-        tidemq_buffer_free(&facts, source->admin->mem);
+        mirror_buffer_free(&facts, source->admin->mem);
         return false;
     }
-    uint32_t topic_count = row_count(source, META_TABLE_TOPIC);
-    uint32_t group_count = row_count(source, META_TABLE_GROUP);
+    uint32_t topic_count =
+        mirror_catalog_count(&source->meta->view, META_TABLE_TOPIC, source->instance);
+    uint32_t group_count =
+        mirror_catalog_count(&source->meta->view, META_TABLE_GROUP, source->instance);
     out->identity = arena_copy(&out->arena, bytes_from_text(source->identity));
     out->version = version_of(source, out);
     settings_take(admin_view_instance(&source->meta->view, source->instance), out);
-    out->topics = (struct mirror_topic *)tidemq_array(
-        out, topic_count + 2 * (size_t)group_count, sizeof(*out->topics));
-    out->groups = (struct mirror_group *)tidemq_array(out, group_count, sizeof(*out->groups));
-    out->notes = (struct mirror_note *)tidemq_array(out, topic_count, sizeof(*out->notes));
+    out->topics = (struct mirror_topic *)mirror_catalog_array(
+        &out->arena, topic_count + 2 * (size_t)group_count, sizeof(*out->topics));
+    out->groups =
+        (struct mirror_group *)mirror_catalog_array(&out->arena, group_count, sizeof(*out->groups));
     if (topics_add(source, selection, out))
         groups_add(source, out, NULL);
     else
         consumers_add(source, out, &facts);
-    qsort(out->topics, out->topic_count, sizeof(*out->topics), topic_compare);
-    qsort(out->groups, out->group_count, sizeof(*out->groups), group_compare);
-    tidemq_buffer_free(&facts, source->admin->mem);
+    qsort(out->topics, out->topic_count, sizeof(*out->topics), mirror_catalog_compare);
+    qsort(out->groups, out->group_count, sizeof(*out->groups), mirror_catalog_compare);
+    mirror_buffer_free(&facts, source->admin->mem);
     return true;
 }
 
@@ -292,8 +254,8 @@ static void source_close(struct mirror_source *base)
     tidemq_clients_close(source);
     tidemq_users_close(source);
     tidemq_timers_close(source);
-    tidemq_buffer_free(&source->group_ids, mem);
-    tidemq_buffer_free(&source->starts, mem);
+    mirror_buffer_free(&source->group_ids, mem);
+    mirror_buffer_free(&source->starts, mem);
     mem_free(mem, source);
 }
 

@@ -1,6 +1,5 @@
 /* What `plan` and `switch` show of a TideMQ source: its clients, the size of its messages, and what
  * a mirror does not carry over. */
-#include "base/text.h"
 #include "net/proto/member.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
 
@@ -18,25 +17,12 @@ struct survey {
     struct mirror_catalog *catalog;
     struct tidemq_index index;
     struct counts *topics, *groups; /* by their indexes in the catalog */
-    struct tidemq_buffer notes, clients;
 };
 
 /* ---- notes ----------------------------------------------------------------------------------- */
 
-static void note(
-    struct survey *survey, const char *code, const char *kind, struct bytes name, const char *text)
-{
-    struct arena *arena = &survey->catalog->arena;
-    char subject[NAME_BYTES_MAX + 32];
-
-    (void)text_format(subject, sizeof(subject), "%s %.*s", kind, MIRROR_TEXT(name));
-    const struct mirror_note added = { code, arena_copy(arena, bytes_from_text(subject)),
-        arena_copy(arena, bytes_from_text(text)) };
-    tidemq_buffer_add(&survey->notes, survey->mem, &added, sizeof(added));
-}
-
 /* The positions in a queue follow the fact of that queue. */
-static void facts_count(struct survey *survey, const struct tidemq_buffer *facts)
+static void facts_count(struct survey *survey, const struct mirror_buffer *facts)
 {
     struct mirror_fact fact;
     uint64_t queue_end = 0;
@@ -65,47 +51,42 @@ static void facts_count(struct survey *survey, const struct tidemq_buffer *facts
 
 static void topics_note(struct survey *survey)
 {
-    char text[MIRROR_TEXT_BYTES];
-
     for (uint32_t i = 0; i < survey->catalog->topic_count; i++) {
         const struct counts *counts = &survey->topics[i];
         struct bytes name = survey->catalog->topics[i].name;
 
-        (void)text_format(text, sizeof(text),
-            "Open transactions: %llu. Their messages are copied when they are committed, and are "
-            "lost if the source is lost before that.",
-            (unsigned long long)counts->halves);
         if (counts->halves > 0)
-            note(survey, "open_transactions", "topic", name, text);
-        (void)text_format(text, sizeof(text),
-            "Waiting delayed messages: %llu. They are copied, but their recall handles are valid "
-            "only at the source.",
-            (unsigned long long)counts->timers);
+            mirror_catalog_note(survey->catalog, "open_transactions", "topic", name,
+                "Open transactions: %llu. Their messages are copied when they are committed, and "
+                "are "
+                "lost if the source is lost before that.",
+                (unsigned long long)counts->halves);
         if (counts->timers > 0 && survey->catalog->topics[i].kind == MIRROR_TOPIC)
-            note(survey, "recall_handles", "topic", name, text);
+            mirror_catalog_note(survey->catalog, "recall_handles", "topic", name,
+                "Waiting delayed messages: %llu. They are copied, but their recall handles are "
+                "valid "
+                "only at the source.",
+                (unsigned long long)counts->timers);
     }
 }
 
 static void groups_note(struct survey *survey)
 {
-    char text[MIRROR_TEXT_BYTES];
-
     for (uint32_t i = 0; i < survey->catalog->group_count; i++) {
         const struct counts *counts = &survey->groups[i];
         struct bytes name = survey->catalog->groups[i].name;
 
-        (void)text_format(text, sizeof(text),
-            "Messages that are delivered but not acknowledged: %llu. At the target the group "
-            "starts at the oldest of them in each queue, and attempts count from 1 again.",
-            (unsigned long long)counts->held);
         if (counts->held > 0)
-            note(survey, "in_flight", "group", name, text);
-        (void)text_format(text, sizeof(text),
-            "Resent messages that it has not consumed yet: up to %llu. They are not copied. Let "
-            "the group consume them at the source, or resend the dead letters at the target.",
-            (unsigned long long)counts->resent);
+            mirror_catalog_note(survey->catalog, "in_flight", "group", name,
+                "Messages that are delivered but not acknowledged: %llu. At the target the group "
+                "starts at the oldest of them in each queue, and attempts count from 1 again.",
+                (unsigned long long)counts->held);
         if (counts->resent > 0)
-            note(survey, "resent_messages", "group", name, text);
+            mirror_catalog_note(survey->catalog, "resent_messages", "group", name,
+                "Resent messages that it has not consumed yet: up to %llu. They are not copied. "
+                "Let "
+                "the group consume them at the source, or resend the dead letters at the target.",
+                (unsigned long long)counts->resent);
     }
 }
 
@@ -114,30 +95,31 @@ static void instance_note(struct survey *survey)
     const struct tidemq *source = survey->source;
     const struct meta_instance *instance =
         admin_view_instance(&source->meta->view, source->instance);
-    char text[2 * MIRROR_TEXT_BYTES];
 
     if (instance == NULL)
         return;
-    (void)text_format(text, sizeof(text),
+    mirror_catalog_note(survey->catalog, "instance_settings", "instance", instance->name,
         "Of the instance's settings and quotas, only the delay levels and the pull limit are "
         "copied. Give the target's instance at least "
         "%u shards, a retention of at least %llu s, and the broker name %.*s.",
         instance->shard_count, (unsigned long long)(instance->retention_ms / 1000),
         MIRROR_TEXT(meta_instance_broker_name(instance)));
-    note(survey, "instance_settings", "instance", instance->name, text);
 }
 
 /* ---- clients --------------------------------------------------------------------------------- */
 
 static void client_add(struct survey *survey, struct mirror_client client)
 {
-    struct arena *arena = &survey->catalog->arena;
+    struct mirror_catalog *catalog = survey->catalog;
+    struct arena *arena = &catalog->arena;
 
     client.id = arena_copy(arena, client.id);
     client.address = arena_copy(arena, client.address);
     client.language = arena_copy(arena, client.language);
     client.version = arena_copy(arena, client.version);
-    tidemq_buffer_add(&survey->clients, survey->mem, &client, sizeof(client));
+    catalog->clients = (struct mirror_client *)mirror_catalog_grow(
+        arena, catalog->clients, catalog->client_count, sizeof(client));
+    catalog->clients[catalog->client_count++] = client;
 }
 
 static void grpc_clients_add(struct survey *survey)
@@ -147,7 +129,8 @@ static void grpc_clients_add(struct survey *survey)
 
     tidemq_clients_start(survey->source);
     if (!tidemq_clients_wait(survey->source, &clients, &count))
-        note(survey, "clients_missing", "instance", bytes_from_text(survey->source->name),
+        mirror_catalog_note(survey->catalog, "clients_missing", "instance",
+            bytes_from_text(survey->source->name),
             "A compute node of the source did not list all its clients.");
     for (const struct tidemq_client *client = clients; count > 0; client++, count--) {
         uint32_t group = tidemq_index_find(&survey->index.groups, client->group.value);
@@ -182,7 +165,7 @@ static bool members_add(struct survey *survey, struct bytes group, struct bytes 
                                bytes_from_text(language), bytes_from_text(version) });
     }
     if (is_broadcast)
-        note(survey, "broadcast_offsets", "group", group,
+        mirror_catalog_note(survey->catalog, "broadcast_offsets", "group", group,
             "Broadcasting consumers keep their offsets in files, by broker name. Those offsets "
             "stay "
             "valid only if the target's instance has the source's broker name.");
@@ -192,7 +175,7 @@ static bool members_add(struct survey *survey, struct bytes group, struct bytes 
 static bool classic_clients_add(struct survey *survey, struct mirror_problem *problem)
 {
     const struct mirror_catalog *catalog = survey->catalog;
-    struct tidemq_ask *asks = tidemq_asks_create(survey->mem, catalog->group_count);
+    struct mirror_ask *asks = mirror_asks_create(survey->mem, catalog->group_count);
 
     for (uint32_t i = 0; i < catalog->group_count; i++) {
         const struct member_query query = { .group = catalog->groups[i].settings.id };
@@ -204,15 +187,15 @@ static bool classic_clients_add(struct survey *survey, struct mirror_problem *pr
         member_query_encode(&out, &query);
         asks[i].verb = ASK_MEMBER_LIST;
         asks[i].shard = member_home_shard(query.group, survey->source->shard_count);
-        tidemq_buffer_add(&asks[i].request, survey->mem, request, out.used_bytes);
+        mirror_buffer_add(&asks[i].request, survey->mem, request, out.used_bytes);
     }
     bool is_fine =
-        tidemq_asks_run(&survey->source->link, "source", asks, catalog->group_count, problem);
+        mirror_asks_run(&survey->source->link, "source", asks, catalog->group_count, problem);
     for (uint32_t i = 0; is_fine && i < catalog->group_count; i++) {
-        if (!members_add(survey, catalog->groups[i].name, tidemq_buffer_bytes(&asks[i].answer)))
-            is_fine = tidemq_explain_answer("source", asks[i].shard, problem);
+        if (!members_add(survey, catalog->groups[i].name, mirror_buffer_bytes(&asks[i].answer)))
+            is_fine = mirror_ask_explain_answer("source", asks[i].shard, problem);
     }
-    tidemq_asks_destroy(survey->mem, asks, catalog->group_count);
+    mirror_asks_destroy(survey->mem, asks, catalog->group_count);
     return is_fine;
 }
 
@@ -220,27 +203,27 @@ static bool classic_clients_add(struct survey *survey, struct mirror_problem *pr
 
 /* Asks for the newest messages of the topic's first queue that has any. */
 static void sample_ask(
-    struct survey *survey, const struct mirror_topic *topic, struct tidemq_ask *asks)
+    struct survey *survey, const struct mirror_topic *topic, struct mirror_ask *asks)
 {
     for (uint32_t i = 0; i < topic->queue_count; i++) {
         const struct mirror_queue *queue = &topic->queues[i];
         uint64_t count = u64_min(queue->max_offset - queue->min_offset, SAMPLE_MESSAGES);
         const struct mirror_wish wish = { topic->settings.id, queue->max_offset - count, i,
             SAMPLE_MESSAGES, SAMPLE_BYTES, 0 };
-        struct tidemq_ask *ask = &asks[tidemq_shard_of(survey->source, topic, i)];
+        struct mirror_ask *ask = &asks[tidemq_shard_of(survey->source, topic, i)];
 
         if (count == 0 || ask->request.used_bytes == MIRROR_READ_WISHES_MAX * sizeof(wish))
             continue;
         ask->verb = ASK_MIRROR_READ;
         ask->shard = (uint32_t)(ask - asks);
-        tidemq_buffer_add(&ask->request, survey->mem, &wish, sizeof(wish));
+        mirror_buffer_add(&ask->request, survey->mem, &wish, sizeof(wish));
         return;
     }
 }
 
-static void samples_take(struct survey *survey, const struct tidemq_ask *ask)
+static void samples_take(struct survey *survey, const struct mirror_ask *ask)
 {
-    struct reader in = { tidemq_buffer_bytes(&ask->answer) };
+    struct reader in = { mirror_buffer_bytes(&ask->answer) };
     struct mirror_wish wish;
     uint32_t count = (uint32_t)(ask->request.used_bytes / sizeof(wish));
     struct mirror_slice slice;
@@ -258,29 +241,18 @@ static void samples_take(struct survey *survey, const struct tidemq_ask *ask)
 static bool sizes_estimate(struct survey *survey, struct mirror_problem *problem)
 {
     uint32_t shard_count = survey->source->shard_count;
-    struct tidemq_ask *asks = tidemq_asks_create(survey->mem, shard_count);
+    struct mirror_ask *asks = mirror_asks_create(survey->mem, shard_count);
 
     for (uint32_t i = 0; i < survey->catalog->topic_count; i++)
         sample_ask(survey, &survey->catalog->topics[i], asks);
-    bool is_fine = tidemq_asks_run(&survey->source->link, "source", asks, shard_count, problem);
+    bool is_fine = mirror_asks_run(&survey->source->link, "source", asks, shard_count, problem);
     for (uint32_t i = 0; is_fine && i < shard_count; i++)
         samples_take(survey, &asks[i]);
-    tidemq_asks_destroy(survey->mem, asks, shard_count);
+    mirror_asks_destroy(survey->mem, asks, shard_count);
     return is_fine;
 }
 
 /* ---- the whole ------------------------------------------------------------------------------- */
-
-/* Moves the buffer's bytes into the catalog. */
-static void *keep(struct survey *survey, struct tidemq_buffer *buffer)
-{
-    void *kept = tidemq_array(survey->catalog, buffer->used_bytes, 1);
-
-    if (buffer->used_bytes > 0)
-        memcpy(kept, buffer->base, buffer->used_bytes);
-    tidemq_buffer_free(buffer, survey->mem);
-    return kept;
-}
 
 bool tidemq_survey(
     struct mirror_source *base, struct mirror_catalog *catalog, struct mirror_problem *problem)
@@ -288,16 +260,13 @@ bool tidemq_survey(
     struct tidemq *source = tidemq_of(base);
     struct mem *mem = source->admin->mem;
     struct survey survey = { .source = source, .mem = mem, .catalog = catalog };
-    struct tidemq_buffer facts = { 0 };
+    struct mirror_buffer facts = { 0 };
 
     survey.topics = (struct counts *)mem_alloc(
         mem, ((size_t)catalog->topic_count + catalog->group_count + 1) * sizeof(struct counts));
     survey.groups = survey.topics + catalog->topic_count;
     tidemq_index_init(&survey.index, mem, catalog);
-    for (uint32_t i = 0; i < catalog->note_count; i++) { /* those of the catalog itself stay */
-        if (strcmp(catalog->notes[i].code, "topic_left_out") == 0)
-            tidemq_buffer_add(&survey.notes, mem, &catalog->notes[i], sizeof(catalog->notes[i]));
-    }
+    catalog->client_count = 0;
     bool is_fine = tidemq_facts(source, true, &facts, problem);
     if (is_fine) {
         facts_count(&survey, &facts);
@@ -307,11 +276,7 @@ bool tidemq_survey(
         grpc_clients_add(&survey);
         is_fine = classic_clients_add(&survey, problem) && sizes_estimate(&survey, problem);
     }
-    catalog->note_count = (uint32_t)(survey.notes.used_bytes / sizeof(*catalog->notes));
-    catalog->notes = (struct mirror_note *)keep(&survey, &survey.notes);
-    catalog->client_count = (uint32_t)(survey.clients.used_bytes / sizeof(*catalog->clients));
-    catalog->clients = (struct mirror_client *)keep(&survey, &survey.clients);
-    tidemq_buffer_free(&facts, mem);
+    mirror_buffer_free(&facts, mem);
     tidemq_index_deinit(&survey.index, mem);
     mem_free(mem, survey.topics);
     return is_fine;

@@ -9,7 +9,7 @@
 #include "tools/mirror/tidemq/tidemq_private.h"
 
 #define SHARDS_AT_ONCE  8u /* of the source; this limits the memory of a step */
-#define SAVE_NS         (10000 * TIDEMQ_NS_PER_MS) /* a cursor without events moves so often */
+#define SAVE_NS         (10000 * MIRROR_NS_PER_MS) /* a cursor without events moves so often */
 #define LISTS_BYTES_MAX (1u << 20)                 /* for the keys and properties of one message */
 
 /* A topic, or the retries of a group. */
@@ -33,7 +33,7 @@ struct place {
 struct tidemq_timers {
     struct mirror_link link;     /* to the target */
     uint32_t shard_count;        /* of the target */
-    struct tidemq_buffer tracks; /* by source id */
+    struct mirror_buffer tracks; /* by source id */
     uint64_t tracks_hash;
     struct place *places; /* for each track and source shard; NULL: they have to be loaded */
     uint32_t turn;        /* the source shard with which the next step begins */
@@ -48,7 +48,7 @@ static struct track *tracks_of(const struct tidemq *source, uint32_t *out_count)
 
 static const struct track *track_find(const struct tidemq *source, struct topic_id topic)
 {
-    return (const struct track *)tidemq_buffer_find(
+    return (const struct track *)mirror_buffer_find(
         &source->timers->tracks, sizeof(struct track), topic.value);
 }
 
@@ -74,7 +74,7 @@ static void retries_track(struct tidemq *source, const struct admin_meta *target
 {
     const struct admin_view *view = &source->meta->view;
     struct mem *mem = source->admin->mem;
-    struct tidemq_buffer groups = { 0 }; /* of the target: the hash of a name, and an id */
+    struct mirror_buffer groups = { 0 }; /* of the target: the hash of a name, and an id */
     const struct meta_row *row = NULL;
 
     if (source->shard_count > source->timers->shard_count)
@@ -83,21 +83,21 @@ static void retries_track(struct tidemq *source, const struct admin_meta *target
            NULL) {
         const uint64_t entry[2] = { checksum_xxh3(row->group.name), row->group.id.value };
 
-        tidemq_buffer_add(&groups, mem, entry, sizeof(entry));
+        mirror_buffer_add(&groups, mem, entry, sizeof(entry));
     }
-    tidemq_buffer_sort(&groups, 2 * sizeof(uint64_t));
+    mirror_buffer_sort(&groups, 2 * sizeof(uint64_t));
     while ((row = admin_view_next_of(view, META_TABLE_GROUP, source->instance, row)) != NULL) {
-        const uint64_t *entry = (const uint64_t *)tidemq_buffer_find(
+        const uint64_t *entry = (const uint64_t *)mirror_buffer_find(
             &groups, 2 * sizeof(uint64_t), checksum_xxh3(row->group.name));
 
         if (entry == NULL ||
-            tidemq_buffer_find(&source->group_ids, sizeof(uint64_t), row->group.id.value) == NULL)
+            mirror_buffer_find(&source->group_ids, sizeof(uint64_t), row->group.id.value) == NULL)
             continue;
         const struct track track = { topic_retry(row->group.id),
             topic_retry((struct group_id){ entry[1] }), source->shard_count, 0, 0 };
-        tidemq_buffer_add(&source->timers->tracks, mem, &track, sizeof(track));
+        mirror_buffer_add(&source->timers->tracks, mem, &track, sizeof(track));
     }
-    tidemq_buffer_free(&groups, mem);
+    mirror_buffer_free(&groups, mem);
 }
 
 static void tracks_make(struct tidemq *source, const struct admin_meta *target,
@@ -112,11 +112,11 @@ static void tracks_make(struct tidemq *source, const struct admin_meta *target,
             to->mirror == META_MIRROR_SWITCHED };
 
         if (from->type == META_TOPIC_DELAY || from->type == META_TOPIC_MIXED)
-            tidemq_buffer_add(&timers->tracks, source->admin->mem, &track, sizeof(track));
+            mirror_buffer_add(&timers->tracks, source->admin->mem, &track, sizeof(track));
     }
     retries_track(source, target);
-    tidemq_buffer_sort(&timers->tracks, sizeof(struct track));
-    uint64_t hash = checksum_xxh3(tidemq_buffer_bytes(&timers->tracks));
+    mirror_buffer_sort(&timers->tracks, sizeof(struct track));
+    uint64_t hash = checksum_xxh3(mirror_buffer_bytes(&timers->tracks));
     if (hash != timers->tracks_hash)
         places_drop(source);
     timers->tracks_hash = hash;
@@ -130,13 +130,13 @@ struct target_entry {
 };
 
 static void cursors_take(
-    struct tidemq *source, const struct tidemq_buffer *by_target, struct bytes answer)
+    struct tidemq *source, const struct mirror_buffer *by_target, struct bytes answer)
 {
     struct reader in = { answer };
     struct mirror_timer_cursor cursor;
 
     while (reader_copy(&in, &cursor, sizeof(cursor)) == STATUS_OK) {
-        const struct target_entry *entry = (const struct target_entry *)tidemq_buffer_find(
+        const struct target_entry *entry = (const struct target_entry *)mirror_buffer_find(
             by_target, sizeof(*entry), cursor.topic.value);
 
         if (entry == NULL || cursor.shard >= source->shard_count)
@@ -153,33 +153,33 @@ static bool places_load(struct tidemq *source, struct mirror_problem *problem)
 {
     struct tidemq_timers *timers = source->timers;
     struct mem *mem = source->admin->mem;
-    struct tidemq_ask *asks = tidemq_asks_create(mem, timers->shard_count);
-    struct tidemq_buffer by_target = { 0 };
+    struct mirror_ask *asks = mirror_asks_create(mem, timers->shard_count);
+    struct mirror_buffer by_target = { 0 };
     uint32_t track_count;
     const struct track *tracks = tracks_of(source, &track_count);
     size_t count = (size_t)track_count * source->shard_count;
 
     for (uint32_t i = 0; i < timers->shard_count; i++)
-        asks[i] = (struct tidemq_ask){ .verb = ASK_MIRROR_TIMER_CURSORS, .shard = i };
-    bool is_fine = tidemq_asks_run(&timers->link, "target", asks, timers->shard_count, problem);
+        asks[i] = (struct mirror_ask){ .verb = ASK_MIRROR_TIMER_CURSORS, .shard = i };
+    bool is_fine = mirror_asks_run(&timers->link, "target", asks, timers->shard_count, problem);
     timers->places = (struct place *)mem_alloc(mem, (count + 1) * sizeof(*timers->places));
     for (size_t i = 0; i < count; i++)
         timers->places[i].recalls = MIRROR_TIMERS_NONE;
     for (uint32_t i = 0; i < track_count; i++)
-        tidemq_buffer_add(&by_target, mem,
+        mirror_buffer_add(&by_target, mem,
             &(struct target_entry){ tracks[i].target.value, &tracks[i] },
             sizeof(struct target_entry));
-    tidemq_buffer_sort(&by_target, sizeof(struct target_entry));
+    mirror_buffer_sort(&by_target, sizeof(struct target_entry));
     for (uint32_t i = 0; i < timers->shard_count; i++)
-        cursors_take(source, &by_target, tidemq_buffer_bytes(&asks[i].answer));
+        cursors_take(source, &by_target, mirror_buffer_bytes(&asks[i].answer));
     for (struct place *place = timers->places; place < timers->places + count; place++) {
         if (place->cursor_count < timers->shard_count)
             place->saved = 0;
         place->next = place->saved;
         place->is_current = place->saved > 0;
     }
-    tidemq_buffer_free(&by_target, mem);
-    tidemq_asks_destroy(mem, asks, timers->shard_count);
+    mirror_buffer_free(&by_target, mem);
+    mirror_asks_destroy(mem, asks, timers->shard_count);
     return is_fine;
 }
 
@@ -190,22 +190,22 @@ struct copying {
     struct admin_meta *target;
     struct mirror_timer_span span;
     struct bytes wishes, events; /* of the source's question and its answer */
-    struct tidemq_ask *asks;     /* one for each shard of the target */
+    struct mirror_ask *asks;     /* one for each shard of the target */
     struct topic_id lost;        /* a topic of the event LOST, or 0 */
 };
 
 static void event_add(
     struct copying *copying, uint32_t shard, const struct mirror_timer *event, struct bytes body)
 {
-    struct tidemq_buffer *request = &copying->asks[shard].request;
+    struct mirror_buffer *request = &copying->asks[shard].request;
     struct mem *mem = copying->source->admin->mem;
     uint8_t length[10];
     struct writer out = writer_make(length, sizeof(length));
 
     writer_varint(&out, body.size_bytes);
-    tidemq_buffer_add(request, mem, event, sizeof(*event));
-    tidemq_buffer_add(request, mem, length, out.used_bytes);
-    tidemq_buffer_add(request, mem, body.base, body.size_bytes);
+    mirror_buffer_add(request, mem, event, sizeof(*event));
+    mirror_buffer_add(request, mem, length, out.used_bytes);
+    mirror_buffer_add(request, mem, body.base, body.size_bytes);
 }
 
 /* A retry names the topic that it was first sent to by an id, which is another one here. */
@@ -281,34 +281,34 @@ static enum status events_add(struct copying *copying, struct arena *arena)
     return STATUS_OK;
 }
 
-static void heads_add(struct copying *copying, struct tidemq_buffer *wishes)
+static void heads_add(struct copying *copying, struct mirror_buffer *wishes)
 {
     struct mem *mem = copying->source->admin->mem;
 
-    tidemq_buffer_sort(wishes, sizeof(struct mirror_timer_wish));
+    mirror_buffer_sort(wishes, sizeof(struct mirror_timer_wish));
     copying->span.topic_count = (uint16_t)(wishes->used_bytes / sizeof(struct mirror_timer_wish));
     for (uint32_t i = 0; wishes->used_bytes > 0 && i < copying->source->timers->shard_count; i++) {
-        struct tidemq_ask *ask = &copying->asks[i];
+        struct mirror_ask *ask = &copying->asks[i];
 
-        *ask = (struct tidemq_ask){ .verb = ASK_MIRROR_TIMERS_COPY, .shard = i };
-        tidemq_buffer_add(&ask->request, mem, &copying->span, sizeof(copying->span));
-        tidemq_buffer_add(&ask->request, mem, wishes->base, wishes->used_bytes);
+        *ask = (struct mirror_ask){ .verb = ASK_MIRROR_TIMERS_COPY, .shard = i };
+        mirror_buffer_add(&ask->request, mem, &copying->span, sizeof(copying->span));
+        mirror_buffer_add(&ask->request, mem, wishes->base, wishes->used_bytes);
     }
 }
 
 /* The target may have timers whose recalls can no longer be read, so it starts that topic anew. */
 static void prepare_clearing(struct copying *copying, const struct track *track)
 {
-    struct tidemq_buffer wishes = { 0 };
+    struct mirror_buffer wishes = { 0 };
     const struct mirror_timer_wish wish = { .topic = track->target };
     const struct mirror_timer event = { .topic = track->target, .kind = MIRROR_TIMER_LOST };
 
     copying->span.begin = copying->span.end = 0;
-    tidemq_buffer_add(&wishes, copying->source->admin->mem, &wish, sizeof(wish));
+    mirror_buffer_add(&wishes, copying->source->admin->mem, &wish, sizeof(wish));
     heads_add(copying, &wishes);
     for (uint32_t i = 0; i < copying->source->timers->shard_count; i++)
         event_add(copying, i, &event, BYTES_NONE);
-    tidemq_buffer_free(&wishes, copying->source->admin->mem);
+    mirror_buffer_free(&wishes, copying->source->admin->mem);
 }
 
 /* Moves the places on. If the target then fails, they are loaded again. */
@@ -316,7 +316,7 @@ static enum status prepare_copying(struct copying *copying)
 {
     struct tidemq *source = copying->source;
     uint64_t now_ns = env_now_ns(source->admin->env), end = copying->span.end;
-    struct tidemq_buffer wishes = { 0 };
+    struct mirror_buffer wishes = { 0 };
     struct mirror_timer_wish wish;
     struct arena arena;
 
@@ -336,12 +336,12 @@ static enum status prepare_copying(struct copying *copying)
         wish = (struct mirror_timer_wish){
             .topic = track->target, .from = place->saved, .is_switched = track->is_switched
         };
-        tidemq_buffer_add(&wishes, source->admin->mem, &wish, sizeof(wish));
+        mirror_buffer_add(&wishes, source->admin->mem, &wish, sizeof(wish));
         place->saved = u64_max(place->saved, end);
         place->saved_ns = now_ns;
     }
     heads_add(copying, &wishes);
-    tidemq_buffer_free(&wishes, source->admin->mem);
+    mirror_buffer_free(&wishes, source->admin->mem);
     arena_init(&arena, source->admin->mem, LISTS_BYTES_MAX);
     enum status status = events_add(copying, &arena);
     arena_deinit(&arena);
@@ -355,27 +355,27 @@ static enum status prepare_copying(struct copying *copying)
 }
 
 static bool answer_copy(struct tidemq *source, struct admin_meta *target,
-    const struct tidemq_ask *ask, struct mirror_problem *problem)
+    const struct mirror_ask *ask, struct mirror_problem *problem)
 {
     struct tidemq_timers *timers = source->timers;
-    struct reader in = { tidemq_buffer_bytes(&ask->answer) };
-    struct copying copying = { source, target, .wishes = tidemq_buffer_bytes(&ask->request) };
+    struct reader in = { mirror_buffer_bytes(&ask->answer) };
+    struct copying copying = { source, target, .wishes = mirror_buffer_bytes(&ask->request) };
 
     if (reader_copy(&in, &copying.span, sizeof(copying.span)) != STATUS_OK ||
         copying.span.shard != ask->shard)
-        return tidemq_explain_answer("source", ask->shard, problem);
+        return mirror_ask_explain_answer("source", ask->shard, problem);
     copying.events = in.rest;
-    copying.asks = tidemq_asks_create(source->admin->mem, timers->shard_count);
+    copying.asks = mirror_asks_create(source->admin->mem, timers->shard_count);
     enum status status = events_mark(&copying);
     const struct track *lost = track_find(source, copying.lost);
     if (status == STATUS_OK && lost != NULL)
         prepare_clearing(&copying, lost);
     else if (status == STATUS_OK)
         status = prepare_copying(&copying);
-    bool is_fine = status == STATUS_OK ? tidemq_asks_run(&timers->link, "target", copying.asks,
+    bool is_fine = status == STATUS_OK ? mirror_asks_run(&timers->link, "target", copying.asks,
                                              timers->shard_count, problem)
-                                       : tidemq_explain_answer("source", ask->shard, problem);
-    tidemq_asks_destroy(source->admin->mem, copying.asks, timers->shard_count);
+                                       : mirror_ask_explain_answer("source", ask->shard, problem);
+    mirror_asks_destroy(source->admin->mem, copying.asks, timers->shard_count);
     timers->is_behind = timers->is_behind || copying.span.has_more != 0 || lost != NULL;
     if (is_fine && lost != NULL) {
         admin_note(source->admin,
@@ -391,7 +391,7 @@ static bool answer_copy(struct tidemq *source, struct admin_meta *target,
 
 /* Adds the questions for those tracks of a shard that are current, or for the others. */
 static void questions_add(struct tidemq *source, uint32_t shard, bool is_current,
-    struct tidemq_ask *asks, uint32_t *ask_count)
+    struct mirror_ask *asks, uint32_t *ask_count)
 {
     uint32_t track_count, count = 0;
     const struct track *tracks = tracks_of(source, &track_count);
@@ -405,8 +405,8 @@ static void questions_add(struct tidemq *source, uint32_t shard, bool is_current
         if (place->is_current != is_current)
             continue;
         if (count++ % MIRROR_TIMERS_TOPICS_MAX == 0)
-            asks[(*ask_count)++] = (struct tidemq_ask){ .verb = ASK_MIRROR_TIMERS, .shard = shard };
-        tidemq_buffer_add(&asks[*ask_count - 1].request, source->admin->mem, &wish, sizeof(wish));
+            asks[(*ask_count)++] = (struct mirror_ask){ .verb = ASK_MIRROR_TIMERS, .shard = shard };
+        mirror_buffer_add(&asks[*ask_count - 1].request, source->admin->mem, &wish, sizeof(wish));
     }
 }
 
@@ -417,14 +417,14 @@ static bool step(struct tidemq *source, struct admin_meta *target, struct mirror
     uint32_t track_count, count = 0;
 
     (void)tracks_of(source, &track_count);
-    struct tidemq_ask *asks = tidemq_asks_create(
+    struct mirror_ask *asks = mirror_asks_create(
         source->admin->mem, SHARDS_AT_ONCE * (2 + track_count / MIRROR_TIMERS_TOPICS_MAX));
     for (uint32_t shard = timers->turn; shard < end; shard++) {
         questions_add(source, shard, true, asks, &count);
         questions_add(source, shard, false, asks, &count);
     }
     timers->turn = end == source->shard_count ? 0 : end;
-    bool is_fine = tidemq_asks_run(&source->link, "source", asks, count, problem);
+    bool is_fine = mirror_asks_run(&source->link, "source", asks, count, problem);
     for (uint32_t i = 0; i < count && timers->places != NULL; i++) {
         /* One shard that is down does not hold up the timers of the others. */
         if (asks[i].answer.used_bytes > 0 && !answer_copy(source, target, &asks[i], problem)) {
@@ -432,7 +432,7 @@ static bool step(struct tidemq *source, struct admin_meta *target, struct mirror
             places_drop(source);
         }
     }
-    tidemq_asks_destroy(source->admin->mem, asks, count);
+    mirror_asks_destroy(source->admin->mem, asks, count);
     return is_fine;
 }
 
@@ -467,6 +467,6 @@ void tidemq_timers_close(struct tidemq *source)
     if (source->timers == NULL)
         return;
     places_drop(source);
-    tidemq_buffer_free(&source->timers->tracks, source->admin->mem);
+    mirror_buffer_free(&source->timers->tracks, source->admin->mem);
     mem_free(source->admin->mem, source->timers);
 }

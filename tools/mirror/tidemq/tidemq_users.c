@@ -10,7 +10,7 @@
 #include "tools/mirror/tidemq/tidemq_private.h"
 
 #define CHANGES_MAX 8u /* in one step */
-#define RETRY_NS    (60000 * TIDEMQ_NS_PER_MS)
+#define RETRY_NS    (60000 * MIRROR_NS_PER_MS)
 
 /* A version of a source's user that the target has refused. */
 struct refusal {
@@ -19,7 +19,7 @@ struct refusal {
 };
 
 struct tidemq_users {
-    struct tidemq_buffer refusals; /* sorted */
+    struct mirror_buffer refusals; /* sorted */
     bool has_ended;
 };
 
@@ -45,25 +45,25 @@ struct copying {
 
 /* ---- comparing ------------------------------------------------------------------------------- */
 
-static struct tidemq_buffer users_list(
+static struct mirror_buffer users_list(
     const struct admin_view *view, struct instance_id instance, struct mem *mem)
 {
-    struct tidemq_buffer list = { 0 };
+    struct mirror_buffer list = { 0 };
     const struct meta_row *row = NULL;
 
     while ((row = admin_view_next_of(view, META_TABLE_USER, instance, row)) != NULL) {
         const struct named named = { checksum_xxh3(row->user.access_key), &row->user };
 
-        tidemq_buffer_add(&list, mem, &named, sizeof(named));
+        mirror_buffer_add(&list, mem, &named, sizeof(named));
     }
-    tidemq_buffer_sort(&list, sizeof(struct named));
+    mirror_buffer_sort(&list, sizeof(struct named));
     return list;
 }
 
-static const struct meta_user *users_find(const struct tidemq_buffer *list, const struct named *key)
+static const struct meta_user *users_find(const struct mirror_buffer *list, const struct named *key)
 {
     const struct named *found =
-        (const struct named *)tidemq_buffer_find(list, sizeof(*found), key->hash);
+        (const struct named *)mirror_buffer_find(list, sizeof(*found), key->hash);
 
     return found != NULL && bytes_equal(found->user->access_key, key->user->access_key)
                ? found->user
@@ -92,7 +92,7 @@ static bool change_keep(struct change *change, const struct meta_user *user)
 
 static struct refusal *refusal_of(const struct tidemq *source, uint64_t version)
 {
-    return (struct refusal *)tidemq_buffer_find(
+    return (struct refusal *)mirror_buffer_find(
         &source->users->refusals, sizeof(struct refusal), version);
 }
 
@@ -104,8 +104,8 @@ static bool is_put_off(const struct tidemq *source, const struct meta_user *user
 }
 
 /* Deletions come first: a revoked key is urgent, and its networks may have gone to another user. */
-static bool change_find(const struct copying *copying, const struct tidemq_buffer *there,
-    const struct tidemq_buffer *here, struct change *out)
+static bool change_find(const struct copying *copying, const struct mirror_buffer *there,
+    const struct mirror_buffer *here, struct change *out)
 {
     struct named named;
 
@@ -149,12 +149,12 @@ static bool change_next(const struct copying *copying, struct change *out)
         source->meta->view_status != STATUS_OK ||
         admin_view_instance(view, source->instance) == NULL)
         return false;
-    struct tidemq_buffer there = users_list(view, source->instance, mem);
-    struct tidemq_buffer here =
+    struct mirror_buffer there = users_list(view, source->instance, mem);
+    struct mirror_buffer here =
         users_list(&copying->target->view, copying->target->instance.id, mem);
     bool is_found = change_find(copying, &there, &here, out);
-    tidemq_buffer_free(&there, mem);
-    tidemq_buffer_free(&here, mem);
+    mirror_buffer_free(&there, mem);
+    mirror_buffer_free(&here, mem);
     return is_found;
 }
 
@@ -182,8 +182,8 @@ static bool refuse(struct copying *copying, const struct change *change, const c
         *known = refusal;
         return true;
     }
-    tidemq_buffer_add(&source->users->refusals, source->admin->mem, &refusal, sizeof(refusal));
-    tidemq_buffer_sort(&source->users->refusals, sizeof(refusal));
+    mirror_buffer_add(&source->users->refusals, source->admin->mem, &refusal, sizeof(refusal));
+    mirror_buffer_sort(&source->users->refusals, sizeof(refusal));
     return mirror_problem_set(problem, ADMIN_CONFLICT, hint, "user %.*s cannot be copied: %s",
         MIRROR_TEXT(change->row.user.access_key), why);
 }
@@ -211,7 +211,7 @@ static bool user_put(struct copying *copying, const struct change *change, struc
     if (answer.status == STATUS_EXISTS)
         return refuse_taken(copying, change, problem);
     if (status_class(answer.status) != STATUS_CLASS_FINAL)
-        return tidemq_explain_meta("target", answer.status, answer.text, problem);
+        return mirror_ask_explain_meta("target", answer.status, answer.text, problem);
     if (answer.status == STATUS_CONFLICT) {
         /* Another user has one of its networks. A new secret or a revoked right must not wait. */
         user.networks = BYTES_NONE;
@@ -232,7 +232,7 @@ static bool change_apply(
     if (change->is_deletion) {
         command_run(copying->target, META_USER_DELETE, &key, &answer);
         return answer.status == STATUS_OK || answer.status == STATUS_NOT_FOUND ||
-               tidemq_explain_meta("target", answer.status, answer.text, problem);
+               mirror_ask_explain_meta("target", answer.status, answer.text, problem);
     }
     if (!change->needs_secret)
         return user_put(copying, change, change->row.user, problem);
@@ -240,7 +240,7 @@ static bool change_apply(
     if (answer.status == STATUS_NOT_FOUND) /* it has just been deleted */
         return tidemq_view(copying->source, problem);
     if (answer.status != STATUS_OK)
-        return tidemq_explain_meta("source", answer.status, answer.text, problem);
+        return mirror_ask_explain_meta("source", answer.status, answer.text, problem);
     struct bytes secret = answer.row.user.secret_key;
     if (answer.row.table != META_TABLE_USER || secret.size_bytes == 0)
         return refuse(copying, change, "its secret is damaged at the source",
@@ -301,7 +301,7 @@ bool tidemq_users_copy(struct tidemq *source, struct admin_meta *target, bool *h
             enum status status = admin_meta_view(target, admin_deadline_ns(source->admin));
 
             if (status != STATUS_OK)
-                return tidemq_explain_meta("target", status, NULL, problem);
+                return mirror_ask_explain_meta("target", status, NULL, problem);
         }
     }
     return true;
@@ -310,6 +310,6 @@ bool tidemq_users_copy(struct tidemq *source, struct admin_meta *target, bool *h
 void tidemq_users_close(struct tidemq *source)
 {
     if (source->users != NULL)
-        tidemq_buffer_free(&source->users->refusals, source->admin->mem);
+        mirror_buffer_free(&source->users->refusals, source->admin->mem);
     mem_free(source->admin->mem, source->users);
 }

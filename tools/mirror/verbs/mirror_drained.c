@@ -13,8 +13,7 @@
 #include "tools/admin/admin_limit.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 
-#define WATCH_MS  2000u
-#define NS_PER_MS UINT64_C(1000000)
+#define WATCH_MS 2000u
 
 struct verdict {
     struct mirror_selection ignored; /* without `has` there is none */
@@ -162,7 +161,7 @@ static int watch(struct verdict *verdict, const struct mirror_picture *before,
 {
     const struct mirror_selection all = { 0 };
     struct admin *admin = target->meta->admin;
-    uint64_t until_ns = env_now_ns(admin->env) + watch_ms * NS_PER_MS;
+    uint64_t until_ns = env_now_ns(admin->env) + watch_ms * MIRROR_NS_PER_MS;
     struct mirror_problem problem;
     struct mirror_picture after;
 

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "meta/state/rules/row_rule.h"
 #include "tools/admin/tenants/row_settings.h"
+#include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/verbs/mirror_digests.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 
@@ -224,11 +225,8 @@ static void count_note(struct json_value *notes, const struct admin_meta *meta,
     enum meta_table table, uint32_t limit, uint32_t new_count)
 {
     bool is_topic = table == META_TABLE_TOPIC;
-    uint32_t count = new_count;
-    const struct meta_row *row = NULL;
+    uint32_t count = new_count + mirror_catalog_count(&meta->view, table, meta->instance.id);
 
-    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
-        count++;
     if (count > limit)
         note_add(notes, is_topic ? "topic_limit" : "group_limit", "instance", meta->instance.name,
             "It would have %u %s, but an instance can have only %u. Divide the topics among "

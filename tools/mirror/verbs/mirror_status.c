@@ -129,8 +129,7 @@ static bool group_check(const struct mirror_picture *picture,
         const struct mirror_picture_topic *topic =
             &picture->topics[group->source->commits[i].topic];
 
-        if (topic->row != NULL && topic->row->mirror == META_MIRROR_SWITCHED &&
-            topic->verdict != MIRROR_OTHER_SOURCE)
+        if (mirror_picture_is_switched(topic) && topic->verdict != MIRROR_OTHER_SOURCE)
             return mirror_problem_set(problem, ADMIN_CONFLICT,
                 "stop it at the source and start it here",
                 "it runs at the source, so it does not get what is sent to the switched topic %.*s "

@@ -37,24 +37,30 @@ struct mirror_from cmd_mirror_from(void)
         .system_ca = system_ca_path() };
 }
 
-static int plan(struct admin *admin, const struct admin_args *args)
+/* Opens the source, runs one of the verbs, and prints its result. */
+static int verb_run(struct admin *admin, const struct admin_args *args, bool needs_source,
+    int (*verb)(struct admin *admin, const struct admin_args *args, struct mirror_source *source,
+        struct json_value **out),
+    tool_printer print)
 {
     struct mirror_from from = cmd_mirror_from();
     struct json_value *result = NULL;
-    int code = mirror_from_open(admin, args, true, &from);
+    int code = mirror_from_open(admin, args, needs_source, &from);
 
     if (code == ADMIN_DONE)
-        code = mirror_plan(admin, args, from.source, &result);
-    code = tool_print_result(admin, args, code, result, mirror_print_plan);
+        code = verb(admin, args, from.source, &result);
+    code = tool_print_result(admin, args, code, result, print);
     mirror_from_close(&from);
     return code;
 }
 
+static int plan(struct admin *admin, const struct admin_args *args)
+{
+    return verb_run(admin, args, true, mirror_plan, mirror_print_plan);
+}
+
 static int status(struct admin *admin, const struct admin_args *args)
 {
-    struct mirror_from from = cmd_mirror_from();
-    struct json_value *result = NULL;
-
     if (admin_args_has(args, "ignore") && !admin_args_has(args, "drained"))
         return tool_fail(ADMIN_USAGE, "--ignore", NULL, "it is valid only together with --drained");
     if (admin_args_has(args, "drained") && !admin_args_has(args, "from"))
@@ -64,13 +70,8 @@ static int status(struct admin *admin, const struct admin_args *args)
         (admin_args_has(args, "topic") || admin_args_has(args, "verify")))
         return tool_fail(ADMIN_USAGE, "--drained", "leave topics out with --ignore",
             "it checks the whole source, and cannot be combined with --topic or --verify");
-    int code = mirror_from_open(admin, args, admin_args_has(args, "verify"), &from);
-
-    if (code == ADMIN_DONE)
-        code = mirror_status(admin, args, from.source, &result);
-    code = tool_print_result(admin, args, code, result, mirror_print_status);
-    mirror_from_close(&from);
-    return code;
+    return verb_run(
+        admin, args, admin_args_has(args, "verify"), mirror_status, mirror_print_status);
 }
 
 static int confirm(const struct admin_args *args)
@@ -81,21 +82,18 @@ static int confirm(const struct admin_args *args)
         "Consumers may miss messages, or get them twice or out of order. Switch anyway");
 }
 
+static int switch_verb(struct admin *admin, const struct admin_args *args,
+    struct mirror_source *source, struct json_value **out)
+{
+    return mirror_switch(admin, args, source, confirm, out);
+}
+
 static int switch_topics(struct admin *admin, const struct admin_args *args)
 {
-    struct mirror_from from = cmd_mirror_from();
-    struct json_value *result = NULL;
-
     if (admin_args_has(args, "all") == (args->word_count > 0))
         return tool_fail(
             ADMIN_USAGE, "mirror switch", admin->command->example, "give either topics or --all");
-    int code = mirror_from_open(admin, args, false, &from);
-
-    if (code == ADMIN_DONE)
-        code = mirror_switch(admin, args, from.source, confirm, &result);
-    code = tool_print_result(admin, args, code, result, mirror_print_switch);
-    mirror_from_close(&from);
-    return code;
+    return verb_run(admin, args, false, switch_verb, mirror_print_switch);
 }
 
 const struct tool_command tool_cmd_mirror[] = {

@@ -1,15 +1,15 @@
-/* Blocking questions to many shards at once, so that a look costs one round trip. */
+/* See mirror_ask.h. */
+#include "tools/mirror/mirror_ask.h"
+
 #include <stdlib.h>
 
-#include "base/text.h"
-#include "tools/admin/admin_limit.h"
-#include "tools/mirror/tidemq/tidemq_private.h"
+#include "base/assert.h"
 
 #define RETRY_MS 100u
 
 /* ---- buffers --------------------------------------------------------------------------------- */
 
-void tidemq_buffer_add(struct tidemq_buffer *buffer, struct mem *mem, const void *base, size_t size)
+void mirror_buffer_add(struct mirror_buffer *buffer, struct mem *mem, const void *base, size_t size)
 {
     if (size == 0)
         return;
@@ -21,13 +21,13 @@ void tidemq_buffer_add(struct tidemq_buffer *buffer, struct mem *mem, const void
     buffer->used_bytes += size;
 }
 
-void tidemq_buffer_free(struct tidemq_buffer *buffer, struct mem *mem)
+void mirror_buffer_free(struct mirror_buffer *buffer, struct mem *mem)
 {
     mem_free(mem, buffer->base);
-    *buffer = (struct tidemq_buffer){ 0 };
+    *buffer = (struct mirror_buffer){ 0 };
 }
 
-int tidemq_id_compare(const void *left, const void *right)
+int mirror_id_compare(const void *left, const void *right)
 {
     uint64_t a, b;
 
@@ -36,37 +36,30 @@ int tidemq_id_compare(const void *left, const void *right)
     return (a > b) - (a < b);
 }
 
-void tidemq_buffer_sort(struct tidemq_buffer *buffer, size_t item_bytes)
+void mirror_buffer_sort(struct mirror_buffer *buffer, size_t item_bytes)
 {
     if (buffer->base != NULL)
-        qsort(buffer->base, buffer->used_bytes / item_bytes, item_bytes, tidemq_id_compare);
+        qsort(buffer->base, buffer->used_bytes / item_bytes, item_bytes, mirror_id_compare);
 }
 
-void *tidemq_buffer_find(const struct tidemq_buffer *buffer, size_t item_bytes, uint64_t id)
+void *mirror_buffer_find(const struct mirror_buffer *buffer, size_t item_bytes, uint64_t id)
 {
     if (buffer->base == NULL)
         return NULL;
     return bsearch(
-        &id, buffer->base, buffer->used_bytes / item_bytes, item_bytes, tidemq_id_compare);
+        &id, buffer->base, buffer->used_bytes / item_bytes, item_bytes, mirror_id_compare);
 }
 
 /* ---- problems -------------------------------------------------------------------------------- */
 
-static bool hint_health(const char *side, struct mirror_problem *problem)
-{
-    return mirror_problem_hint(
-        problem, "run `tidectl cluster health` for the %s to find the cause", side);
-}
-
-bool tidemq_explain(
-    const struct mirror_call *call, const char *side, struct mirror_problem *problem)
+bool mirror_ask_explain(const struct mirror_call *call, const char *side, bool is_passing,
+    struct mirror_problem *problem)
 {
     if (call->status == STATUS_FULL)
         return mirror_problem_set(problem, ADMIN_UNREACHABLE,
             "raise the instance's storage limit with `tidectl instance update`, or add storage",
             "shard %u of the %s has no space left", call->shard, side);
-    /* CONFLICT: another mirror has changed the timers' cursors, which are now read again. */
-    if (mirror_link_is_transient(call) || call->status == STATUS_CONFLICT)
+    if (is_passing)
         (void)mirror_problem_set(problem, ADMIN_UNREACHABLE, NULL,
             "shard %u of the %s is not available: %s", call->shard, side,
             status_text(call->status));
@@ -74,17 +67,17 @@ bool tidemq_explain(
         (void)mirror_problem_set(problem, admin_code_of(call->status), NULL,
             "shard %u of the %s refused the request %s: %s", call->shard, side,
             ask_name(call->verb), status_text(call->status));
-    return hint_health(side, problem);
+    return mirror_problem_hint(problem, MIRROR_HEALTH_HINT("%s"), side);
 }
 
-bool tidemq_explain_answer(const char *side, uint32_t shard, struct mirror_problem *problem)
+bool mirror_ask_explain_answer(const char *side, uint32_t shard, struct mirror_problem *problem)
 {
     return mirror_problem_set(problem, ADMIN_FAILED,
         "use the tidectl of the newer of the two clusters",
         "the answer of shard %u of the %s cannot be read", shard, side);
 }
 
-bool tidemq_explain_meta(
+bool mirror_ask_explain_meta(
     const char *side, enum status status, const char *sentence, struct mirror_problem *problem)
 {
     enum admin_code code = admin_code_of(status);
@@ -96,68 +89,70 @@ bool tidemq_explain_meta(
     (void)mirror_problem_set(problem, ADMIN_UNREACHABLE, NULL,
         "the %s's metadata service does not answer%s%s", side, has_sentence ? ": " : "",
         has_sentence ? sentence : "");
-    return hint_health(side, problem);
+    return mirror_problem_hint(problem, MIRROR_HEALTH_HINT("%s"), side);
 }
 
 /* ---- asking ---------------------------------------------------------------------------------- */
 
-struct tidemq_ask *tidemq_asks_create(struct mem *mem, uint32_t count)
+struct mirror_ask *mirror_asks_create(struct mem *mem, uint32_t count)
 {
-    return (struct tidemq_ask *)mem_alloc(mem, (count + 1) * sizeof(struct tidemq_ask));
+    return (struct mirror_ask *)mem_alloc(mem, (count + 1) * sizeof(struct mirror_ask));
 }
 
-void tidemq_asks_destroy(struct mem *mem, struct tidemq_ask *asks, uint32_t count)
+void mirror_asks_destroy(struct mem *mem, struct mirror_ask *asks, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        tidemq_buffer_free(&asks[i].request, mem);
-        tidemq_buffer_free(&asks[i].answer, mem);
+        mirror_buffer_free(&asks[i].request, mem);
+        mirror_buffer_free(&asks[i].answer, mem);
     }
     mem_free(mem, asks);
 }
 
 static void ask_on_timer(struct env_timer *timer)
 {
-    struct tidemq_ask *ask = CONTAINER_OF(timer, struct tidemq_ask, timer);
+    struct mirror_ask *ask = CONTAINER_OF(timer, struct mirror_ask, timer);
 
     mirror_link_call((struct mirror_link *)ask->call.context, &ask->call);
 }
 
 static void ask_on_done(struct mirror_call *call)
 {
-    struct tidemq_ask *ask = CONTAINER_OF(call, struct tidemq_ask, call);
+    struct mirror_ask *ask = CONTAINER_OF(call, struct mirror_ask, call);
     struct admin *admin = ((struct mirror_link *)call->context)->meta->admin;
 
-    if (call->is_answered && call->status == STATUS_NOT_FOUND)
+    if (ask->is_missing_empty && call->is_answered && call->status == STATUS_NOT_FOUND)
         call->status = STATUS_OK;
     if (call->status != STATUS_OK && mirror_link_is_transient(call) &&
-        env_now_ns(admin->env) + TIDEMQ_NS_PER_MS * 2 * RETRY_MS < call->deadline_ns) {
+        env_now_ns(admin->env) + MIRROR_NS_PER_MS * 2 * RETRY_MS < call->deadline_ns) {
         env_timer_after_ms(admin->env, &ask->timer, RETRY_MS, ask_on_timer);
         return;
     }
     if (call->status == STATUS_OK)
-        tidemq_buffer_add(&ask->answer, admin->mem, call->answer.base, call->answer.size_bytes);
+        mirror_buffer_add(&ask->answer, admin->mem, call->answer.base, call->answer.size_bytes);
+    ASSERT(*ask->open_count > 0);
     if (--*ask->open_count == 0)
         admin_wake(admin);
 }
 
-bool tidemq_asks_run(struct mirror_link *link, const char *side, struct tidemq_ask *asks,
-    uint32_t count, struct mirror_problem *problem)
+void mirror_asks_send(struct mirror_link *link, struct mirror_ask *asks, uint32_t count,
+    uint64_t deadline_ns, bool is_missing_empty)
 {
     struct admin *admin = link->meta->admin;
     uint32_t open_count = 0;
 
-    for (struct tidemq_ask *ask = asks; ask < asks + count; ask++) {
+    for (struct mirror_ask *ask = asks; ask < asks + count; ask++) {
         ask->answer.used_bytes = 0;
         ask->call = (struct mirror_call){ .verb = ask->verb,
             .shard = ask->shard,
-            .bytes = tidemq_buffer_bytes(&ask->request),
-            .deadline_ns = admin_limit_call_ns(admin, admin_deadline_ns(admin)),
+            .bytes = mirror_buffer_bytes(&ask->request),
+            .deadline_ns = deadline_ns,
             .is_urgent = true,
             .done = ask_on_done,
             .context = link };
         if (ask->verb == 0)
             continue;
         ask->open_count = &open_count;
+        ask->is_missing_empty = is_missing_empty;
         open_count++;
         mirror_link_call(link, &ask->call);
     }
@@ -165,9 +160,19 @@ bool tidemq_asks_run(struct mirror_link *link, const char *side, struct tidemq_a
         (void)admin_wait(admin, 0); /* each call has a deadline of its own */
     for (uint32_t i = 0; i < count; i++)
         asks[i].open_count = NULL;
+}
+
+bool mirror_asks_run(struct mirror_link *link, const char *side, struct mirror_ask *asks,
+    uint32_t count, struct mirror_problem *problem)
+{
+    mirror_asks_send(link, asks, count, admin_deadline_ns(link->meta->admin), true);
     for (uint32_t i = 0; i < count; i++) {
-        if (asks[i].call.status != STATUS_OK)
-            return tidemq_explain(&asks[i].call, side, problem);
+        const struct mirror_call *call = &asks[i].call;
+
+        /* CONFLICT: another mirror has changed the timers' cursors, which are now read again. */
+        if (call->status != STATUS_OK)
+            return mirror_ask_explain(call, side,
+                mirror_link_is_transient(call) || call->status == STATUS_CONFLICT, problem);
     }
     return true;
 }
