@@ -43,6 +43,9 @@ void mirror_copy_deinit(struct mirror_copy *copy)
     mirror_copy_end(copy);
     while (copy->tracks != NULL)
         mirror_copy_track_remove(copy, copy->tracks);
+    ASSERT(copy->flows == NULL);
+    ASSERT(copy->held_bytes == 0);
+    ASSERT(copy->reserved_bytes == 0);
     env_timer_stop(copy->env, &copy->rate_timer);
     mirror_copy_report_stop(copy);
 }
@@ -79,6 +82,8 @@ struct mirror_flow *mirror_copy_flow_add(
     struct mirror_flow *flow = (struct mirror_flow *)mem_alloc(copy->env->mem, sizeof(*flow));
     const struct mirror_cursor *cursor = lane->cursor;
 
+    ASSERT(lane->lane.topic.value != 0);
+    ASSERT(mirror_copy_flow_find(copy, &lane->lane) == NULL);
     flow->copy = copy;
     flow->track = track;
     flow->lane = lane->lane;
@@ -102,6 +107,7 @@ void mirror_copy_flow_feed(struct mirror_flow *flow, const struct mirror_topic *
 {
     const struct mirror_queue *queue = &source->queues[index];
 
+    ASSERT(index < source->queue_count);
     /* A read at a silent broker would hold its part of the budget until it times out. */
     flow->source = queue->is_seen ? source : NULL;
     flow->source_index = index;

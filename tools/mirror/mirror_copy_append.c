@@ -44,6 +44,7 @@ static void batch_remove_first(struct mirror_flow *flow)
 {
     struct mirror_batch *batch = flow->batches;
 
+    ASSERT(flow->copy->held_bytes >= batch->capacity_bytes);
     DL_DELETE(flow->batches, batch);
     flow->copy->held_bytes -= batch->capacity_bytes;
     mem_free(flow->copy->env->mem, batch->bytes);
@@ -58,6 +59,8 @@ void mirror_copy_append_add(struct mirror_flow *flow, const struct record_messag
     if (batch == NULL || batch->is_sealed || batch->count == BATCH_MESSAGES_MAX ||
         batch->used_bytes + bound_bytes > MIRROR_BATCH_BYTES)
         batch = batch_add(flow);
+    ASSERT(message->offset == flow->read_offset);
+    ASSERT(message->offset == batch->first + batch->count);
     batch->is_sealed = flow->read_offset < flow->single_end;
     if (batch->used_bytes + bound_bytes > batch->capacity_bytes)
         batch_grow(flow->copy, batch,
@@ -227,6 +230,7 @@ static void on_done(struct mirror_call *call)
     bool has_answer = call->is_answered && call->answer.size_bytes == sizeof(cursor);
     enum status status = call->status;
 
+    ASSERT(flow->is_calling);
     flow->is_calling = false;
     if (has_answer) {
         memcpy(&cursor, call->answer.base, sizeof(cursor));
@@ -274,6 +278,9 @@ void mirror_copy_append_step(struct mirror_flow *flow)
         .deadline_ns = env_now_ns(copy->env) + APPEND_MS * MIRROR_NS_PER_MS,
         .done = on_done };
     if (batch != NULL) {
+        /* The cursor only advances, and only a batch without messages moves it over a gap. */
+        ASSERT(batch->count > 0 ? batch->first == flow->next : batch->first > flow->next);
+        ASSERT(flow->is_synced);
         head->first = batch->first;
         head->last_time_ms = batch->last_time_ms;
         head->last_digest = batch->last_digest;

@@ -5,6 +5,7 @@
  * such a read brings messages while the memory is used up, they are dropped and read again. */
 #include <inttypes.h>
 
+#include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
 #include "tools/mirror/core/mirror_digest.h"
@@ -95,6 +96,10 @@ static void read_start(struct mirror_flow *flow)
 {
     struct mirror_copy *copy = flow->copy;
 
+    ASSERT(!flow->is_reading);
+    ASSERT(flow->reserved_bytes == 0);
+    ASSERT(flow->read_offset >= flow->next);
+    ASSERT(!flow->needs_check || flow->read_offset > 0);
     flow->read = (struct mirror_read){ .topic = flow->source,
         .queue = flow->source_index,
         .offset = flow->read_offset - flow->needs_check,
@@ -154,6 +159,7 @@ void mirror_copy_read_pump(struct mirror_copy *copy)
 
 static void read_end(struct mirror_flow *flow)
 {
+    ASSERT(flow->copy->reserved_bytes >= flow->reserved_bytes);
     flow->copy->reserved_bytes -= flow->reserved_bytes;
     mirror_rate_charge(&flow->copy->rate, -(int64_t)flow->charged_bytes);
     flow->reserved_bytes = flow->charged_bytes = 0;
@@ -200,6 +206,9 @@ void mirror_copy_lose(struct mirror_flow *flow, uint64_t end, const char *why)
     struct mirror_problem problem;
     char place[MIRROR_PLACE_BYTES];
 
+    ASSERT(flow->batches == NULL);
+    ASSERT(flow->read_offset == flow->next);
+    ASSERT(end > flow->next);
     mirror_copy_place(flow, place);
     if (end - flow->next == 1)
         (void)mirror_problem_set(&problem, ADMIN_CONFLICT, NULL,
@@ -382,6 +391,7 @@ static void on_read(struct mirror_read *read)
     struct mirror_flow *flow = (struct mirror_flow *)read->context;
     bool is_reserved = flow->reserved_bytes > 0;
 
+    ASSERT(flow->is_reading);
     read_end(flow);
     if (read->status == STATUS_OK || read->status == STATUS_NOT_FOUND) {
         on_answer(flow, read, is_reserved);

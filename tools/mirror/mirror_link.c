@@ -1,6 +1,7 @@
 /* See mirror_link.h. */
 #include "tools/mirror/mirror_link.h"
 
+#include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
 
@@ -37,6 +38,7 @@ static void call_detach(struct mirror_call *call)
 
     env_timer_stop(env_of(call->link), &call->timer);
     if (peer != NULL && call->is_sent) {
+        ASSERT(peer->open_count > 0);
         DL_DELETE(peer->open, call);
         peer->open_count--;
     } else if (peer != NULL) {
@@ -69,6 +71,7 @@ static void call_on_answer(struct rpc_call *rpc)
     struct reader in = { rpc->answer };
     struct ask_answer answer;
 
+    ASSERT(call->is_sent);
     call_detach(call);
     call->status = rpc->status;
     if (rpc->status == STATUS_UNAVAILABLE || status_class(rpc->status) == STATUS_CLASS_UNCERTAIN)
@@ -185,6 +188,7 @@ static void peer_drop(struct mirror_link *link, struct mirror_link_peer *peer)
         call_detach(call);
         call_fail_soon(call, was_sent ? STATUS_DISCONNECTED : STATUS_UNAVAILABLE);
     }
+    ASSERT(peer->open_count == 0);
     if (peer->client != NULL)
         rpc_client_close(peer->client, peer_on_closed, NULL);
     LL_DELETE(link->peers, peer);

@@ -1,6 +1,7 @@
 /* The rounds of a run. See mirror_run.h. */
 #include <inttypes.h>
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
@@ -231,6 +232,7 @@ int mirror_run_begin(struct mirror_run *run)
     struct mirror_problem problem;
     int code = MIRROR_GOES_ON;
 
+    ASSERT(run->picture == NULL);
     while (code == MIRROR_GOES_ON) {
         run->looked_ms = now_ms(run);
         if (mirror_picture_take(picture, run->source, run->target, &run->selection,
@@ -452,6 +454,7 @@ static void drain(struct mirror_run *run)
 
 int mirror_run_follow(struct mirror_run *run)
 {
+    ASSERT(run->picture != NULL);
     int code = run->is_interrupted ? MIRROR_GOES_ON : first_adopt(run);
 
     for (bool is_first = true; code == MIRROR_GOES_ON && !run->is_interrupted; is_first = false) {

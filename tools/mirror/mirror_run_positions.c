@@ -1,4 +1,5 @@
 /* Copies the groups' positions, and finds out which groups have moved. See mirror_run_private.h. */
+#include "base/assert.h"
 #include "tools/mirror/mirror_run_private.h"
 
 /* All positions are sent again so often. That repairs what a shard has lost, and frees the entries
@@ -176,6 +177,7 @@ bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *pr
         if (picture->groups[i].row != NULL)
             group_collect(run, &picture->groups[i], is_waiting[i], is_held[i], &sending);
     }
+    ASSERT(sending.count < count_max);
     bool is_fine = mirror_target_positions(run->target, sending.positions, sending.count, problem);
     for (uint32_t i = 0; i < sending.count; i++) {
         const struct mirror_position *position = &sending.positions[i];

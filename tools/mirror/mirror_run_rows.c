@@ -1,5 +1,6 @@
 /* Follows the topics and groups of the source: creates their rows here, and keeps a track for each
  * topic. See mirror_run_private.h. */
+#include "base/assert.h"
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
@@ -103,6 +104,7 @@ bool mirror_run_rows_create(
 {
     bool is_changed = false;
 
+    ASSERT(picture != run->picture);
     if (is_all_refused(picture))
         return true;
     if (run->picture == NULL)

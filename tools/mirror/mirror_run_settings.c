@@ -7,6 +7,7 @@
  *
  * A run that resumes a copy cannot know what changed while no mirror ran. It gives the mirrored
  * topics and groups the source's values once, or a standby might never be resumed. */
+#include "base/assert.h"
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
@@ -15,6 +16,7 @@
 static bool outcome_tell(struct admin *admin, bool is_done, const char *kind, struct bytes name,
     const char *change, const struct mirror_problem *problem)
 {
+    ASSERT(is_done || problem->code != ADMIN_DONE);
     if (is_done)
         admin_note(admin, "%s %.*s: %s, as at the source", kind, MIRROR_TEXT(name), change);
     else if (problem->code != ADMIN_UNREACHABLE)
@@ -117,7 +119,8 @@ static bool is_switched(const struct mirror_picture *picture, const struct mirro
 
 static bool has_moved(const struct mirror_picture_group *group)
 {
-    for (uint32_t i = 0; group->positions != NULL && i < group->source->commit_count; i++) {
+    ASSERT(group->positions != NULL);
+    for (uint32_t i = 0; i < group->source->commit_count; i++) {
         if (group->positions[i].outcome == MIRROR_POSITION_MOVED)
             return true;
     }
@@ -156,6 +159,8 @@ static bool pause_follow(struct mirror_run *run, struct mirror_picture *picture,
 static bool standby_follow(
     struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem)
 {
+    ASSERT(run->source->is_tidemq);
+    ASSERT(!is_any_switched(picture));
     for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
         const struct mirror_picture_topic *topic = &picture->topics[i];
 
@@ -179,6 +184,7 @@ static bool standby_follow(
 
 void mirror_run_settings_begin(struct mirror_run *run, const struct mirror_picture *picture)
 {
+    ASSERT(run->picture == NULL);
     (void)text_copy(
         run->delay_levels, sizeof(run->delay_levels), BYTES_LITERAL(DELAY_LEVELS_DEFAULT));
     run->max_pull_messages = PULL_MESSAGES_DEFAULT;
@@ -194,6 +200,7 @@ bool mirror_run_settings_follow(
 {
     const struct mirror_catalog *catalog = &picture->catalog;
 
+    ASSERT(picture->has_source);
     if (run->source->is_tidemq && !is_any_switched(picture) &&
         !standby_follow(run, picture, problem))
         return false;

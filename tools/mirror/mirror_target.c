@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/tls_context.h"
 #include "tools/admin/admin_limit.h"
@@ -282,6 +283,7 @@ bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *r
 {
     struct meta_topic wanted = *row;
 
+    ASSERT(mark != META_MIRROR_FOLLOWING);
     wanted.mirror = (uint8_t)mark;
     return topic_command(target, &wanted, problem);
 }

@@ -2,6 +2,7 @@
  * name server that has just started knows only some of the brokers. */
 #include "tools/mirror/apache/apache_cluster.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/body_codec.h"
 #include "tools/mirror/apache/apache_names.h"
@@ -317,6 +318,7 @@ static void on_answered(
     else
         question_fail(question, problem);
     mem_free(env_of(round->cluster)->mem, question);
+    ASSERT(round->open_count > 0);
     if (--round->open_count == 0 && round->is_waiting)
         admin_wake(round->cluster->client.admin);
 }

@@ -13,6 +13,7 @@
  *
  * A broker lists only the queues that its table of topics has now, and the table says 18 for any
  * number of levels. But it gives the bounds of any queue, so a *scan* asks for them one by one. */
+#include "base/assert.h"
 #include "base/text.h"
 #include "net/remoting/remoting_message.h"
 #include "tools/mirror/apache/apache_message.h"
@@ -131,6 +132,8 @@ static void revive_pull(struct probe *probe)
     struct holder *holder = probe->scan->holder;
     struct remoting_out request;
 
+    ASSERT(probe->scan->place == REVIVE);
+    ASSERT(probe->pull_count <= REVIVE_PULLS_MAX);
     if (probe->pull_count++ == REVIVE_PULLS_MAX || holder->broker->lacks_reader) {
         mirror_catalog_note(holder->census->catalog, "not_checked", "POP retries at broker",
             holder->broker->name, "The broker's revive log could not be read to its end.");
@@ -167,6 +170,7 @@ static void probe_count(struct probe *probe)
     struct holder *holder = scan->holder;
     uint64_t count = probe->end - probe->next;
 
+    ASSERT(probe->next < probe->end);
     if (scan->place == SCHEDULE && probe->id >= holder->level_count)
         holder->stranded_count += count;
     else if (scan->place == SCHEDULE)
@@ -233,6 +237,7 @@ static bool on_max_offset(
     struct scan *scan = (struct scan *)question->context;
     uint64_t end, next = progress_of(scan, question->index);
 
+    ASSERT(question->index < scan->next);
     if (!bound_read(answer, &end))
         return false;
     if (end > 0 && scan->place != HALF && scan->place != TIMER_INPUT) {
@@ -624,6 +629,7 @@ bool apache_hidden_count(
                 "only if you add those levels to messageDelayLevel and restart the broker.",
                 (unsigned long long)holder->stranded_count);
     }
+    ASSERT(census.round.open_count == 0); /* open questions would point into the arena */
     arena_deinit(&census.arena);
     mem_free(admin->mem, census.timer_counts);
     mem_free(admin->mem, holders);

@@ -208,6 +208,7 @@ static void frame_deliver(struct apache_link *link, const struct remoting_frame 
     if (call == NULL)
         return;
     HASH_DELETE(hh, link->sent, call);
+    ASSERT(call->hold_ms != 0 || link->busy_count > 0);
     link->busy_count -= call->hold_ms == 0;
     link->is_down = false;
     if (call->done != NULL)

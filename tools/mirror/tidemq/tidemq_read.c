@@ -238,6 +238,8 @@ static void shard_on_done(struct mirror_call *call)
     bool is_idle = call->is_answered && call->status == STATUS_NOT_FOUND;
     bool is_soon = call->status == STATUS_OK;
 
+    ASSERT(shard->is_open);
+    ASSERT(shard->source->reader->open_count > 0);
     if (is_idle || call->status == STATUS_OK)
         shard->failing_ns = 0;
     if (is_idle)
@@ -261,6 +263,7 @@ static void shard_on_timer(struct env_timer *timer)
     struct admin *admin = source->admin;
     uint64_t now_ns = env_now_ns(admin->env);
 
+    ASSERT(!shard->is_open);
     shard->timer_ns = 0;
     if (shard->waiting == NULL || source->reader->open_count == OPEN_MAX) {
         shard_schedule(shard, GATHER_MS);

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "base/assert.h"
 #include "tools/mirror/core/mirror_digest.h"
 #include "tools/mirror/mirror_problem.h"
 
@@ -36,6 +37,8 @@ static void on_read(struct mirror_read *read)
 
 void mirror_digests_start(struct mirror_digests *digests, uint64_t offset, uint64_t count)
 {
+    ASSERT(!digests->is_open);
+    ASSERT(count > 0);
     digests->first = offset;
     digests->count = 0;
     digests->is_open = true;

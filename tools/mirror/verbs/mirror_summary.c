@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "tools/admin/tenants/admin_group_query.h"
 #include "tools/mirror/mirror_problem.h"
@@ -185,6 +186,7 @@ struct mirror_safety_group mirror_summary_positions(const struct mirror_picture 
     struct mirror_safety_group facts = { .is_seen = group->source->is_seen,
         .source_member_count = group->source->member_count };
 
+    ASSERT(group->positions != NULL);
     for (uint32_t i = 0; i < group->source->commit_count; i++) {
         const struct mirror_commit *commit = &group->source->commits[i];
         const struct mirror_picture_topic *own = &picture->topics[commit->topic];
