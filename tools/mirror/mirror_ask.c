@@ -27,7 +27,7 @@ void mirror_buffer_free(struct mirror_buffer *buffer, struct mem *mem)
     *buffer = (struct mirror_buffer){ 0 };
 }
 
-int mirror_id_compare(const void *left, const void *right)
+static int id_compare(const void *left, const void *right)
 {
     uint64_t a, b;
 
@@ -39,15 +39,14 @@ int mirror_id_compare(const void *left, const void *right)
 void mirror_buffer_sort(struct mirror_buffer *buffer, size_t item_bytes)
 {
     if (buffer->base != NULL)
-        qsort(buffer->base, buffer->used_bytes / item_bytes, item_bytes, mirror_id_compare);
+        qsort(buffer->base, buffer->used_bytes / item_bytes, item_bytes, id_compare);
 }
 
 void *mirror_buffer_find(const struct mirror_buffer *buffer, size_t item_bytes, uint64_t id)
 {
     if (buffer->base == NULL)
         return NULL;
-    return bsearch(
-        &id, buffer->base, buffer->used_bytes / item_bytes, item_bytes, mirror_id_compare);
+    return bsearch(&id, buffer->base, buffer->used_bytes / item_bytes, item_bytes, id_compare);
 }
 
 /* ---- problems -------------------------------------------------------------------------------- */

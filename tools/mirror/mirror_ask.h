@@ -22,8 +22,6 @@ static inline struct bytes mirror_buffer_bytes(const struct mirror_buffer *buffe
     return bytes_make(buffer->base, buffer->used_bytes);
 }
 
-/* Orders items that begin with a u64, for qsort() and bsearch(). */
-int mirror_id_compare(const void *left, const void *right);
 /* Sorts the buffer's items, which begin with a u64. */
 void mirror_buffer_sort(struct mirror_buffer *buffer, size_t item_bytes);
 /* Returns the item of a sorted buffer that begins with `id`, or NULL. */

@@ -44,12 +44,15 @@ static void rows_copy(struct mirror_picture *picture, const struct mirror_target
     picture->topic_row_count = topic_count;
     picture->group_rows = group;
     picture->group_row_count = group_count;
+    picture->has_mirrors = picture->has_switched = false;
     for (; (row = admin_view_next_of(view, META_TABLE_TOPIC, target->instance, row)) != NULL;
         topic++) {
         *topic = row->topic;
         topic->name = arena_copy(arena, topic->name);
         topic->mirror_source = arena_copy(arena, topic->mirror_source);
         topic->mirror_queues = arena_copy(arena, topic->mirror_queues);
+        picture->has_mirrors |= topic->mirror != META_MIRROR_NONE;
+        picture->has_switched |= topic->mirror == META_MIRROR_SWITCHED;
     }
     for (; (row = admin_view_next_of(view, META_TABLE_GROUP, target->instance, row)) != NULL;
         group++) {
@@ -397,24 +400,6 @@ bool mirror_picture_ask_positions(
 
 /* ---- the whole ------------------------------------------------------------------------------- */
 
-bool mirror_picture_has_mirrors(const struct mirror_picture *picture)
-{
-    for (uint32_t i = 0; i < picture->topic_row_count; i++) {
-        if (picture->topic_rows[i].mirror != META_MIRROR_NONE)
-            return true;
-    }
-    return false;
-}
-
-bool mirror_picture_has_switched(const struct mirror_picture *picture)
-{
-    for (uint32_t i = 0; i < picture->topic_row_count; i++) {
-        if (picture->topic_rows[i].mirror == META_MIRROR_SWITCHED)
-            return true;
-    }
-    return false;
-}
-
 bool mirror_picture_has_settings(const struct mirror_picture *picture)
 {
     const struct mirror_catalog *catalog = &picture->catalog;
@@ -473,7 +458,7 @@ bool mirror_picture_retake_target(
     rows_copy(picture, target);
     absent_brokers_find(picture);
     /* An instance without mirrors and groups has no cursors, and a question would wake it. */
-    if (!mirror_picture_has_mirrors(picture) && picture->group_row_count == 0)
+    if (!picture->has_mirrors && picture->group_row_count == 0)
         picture->cursors.all =
             (struct mirror_cursor *)mem_alloc(mem, sizeof(*picture->cursors.all));
     else if (!mirror_target_cursors(target, &picture->cursors, problem))

@@ -57,7 +57,8 @@ struct mirror_picture {
     uint32_t topic_count;
     struct mirror_picture_group *groups; /* entry i belongs to group i of the catalog */
     uint32_t group_count;
-    struct mirror_cursors cursors; /* of the whole instance */
+    bool has_mirrors, has_switched; /* among all topics of the instance, selected or not */
+    struct mirror_cursors cursors;  /* of the whole instance */
     /* The brokers that may hold messages but were not seen, as "a, b": the silent ones, and those
      * that only the selected topics' queue maps name. A name server forgets a stopped broker. */
     char absent_brokers[MIRROR_TEXT_BYTES];
@@ -90,9 +91,6 @@ const struct meta_topic *mirror_picture_row(
 /* Returns the source's group of that name, or NULL. */
 const struct mirror_picture_group *mirror_picture_group(
     const struct mirror_picture *picture, struct bytes name);
-/* Return true if any topic of the instance, selected or not, is a mirror, or is switched. */
-bool mirror_picture_has_mirrors(const struct mirror_picture *picture);
-bool mirror_picture_has_switched(const struct mirror_picture *picture);
 /* Returns true if the source has a setting that needs FORMAT_SETTINGS here. */
 bool mirror_picture_has_settings(const struct mirror_picture *picture);
 #define MIRROR_PICTURE_FORMAT_TEXT                                                                 \

@@ -114,7 +114,7 @@ static bool is_switched(const struct mirror_picture *picture, const struct mirro
         if (mirror_picture_is_switched(&picture->topics[group->commits[i].topic]))
             return true;
     }
-    return group->commit_count == 0 && mirror_picture_has_switched(picture);
+    return group->commit_count == 0 && picture->has_switched;
 }
 
 static bool has_moved(const struct mirror_picture_group *group)
@@ -214,9 +214,8 @@ bool mirror_run_settings_follow(
     /* The values of the other brokers alone would look like a change. */
     if (picture->absent_brokers[0] != 0)
         return true;
-    if (!mirror_picture_has_switched(picture) &&
-        (!levels_follow(run, catalog->delay_levels, problem) ||
-            !pull_limit_follow(run, catalog->max_pull_messages, problem)))
+    if (!picture->has_switched && (!levels_follow(run, catalog->delay_levels, problem) ||
+                                      !pull_limit_follow(run, catalog->max_pull_messages, problem)))
         return false;
     for (uint32_t i = 0; i < catalog->topic_count; i++) {
         if (!write_queues_follow(run, &picture->topics[i], problem))

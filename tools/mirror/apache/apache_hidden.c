@@ -205,23 +205,13 @@ static void bound_ask(const struct scan *scan, struct apache_question question)
     ask(scan->holder, question, &request);
 }
 
-static MUST_USE bool bound_read(const struct remoting_frame *answer, uint64_t *out)
-{
-    int64_t number;
-
-    if (!remoting_parse_i64(remoting_frame_field(answer, "offset"), &number))
-        return false;
-    *out = number < 0 ? 0 : (uint64_t)number; /* a queue that was never written has -1 */
-    return true;
-}
-
 static bool on_min_offset(
     const struct apache_question *question, const struct remoting_frame *answer)
 {
     struct probe *probe = (struct probe *)question->context;
     uint64_t offset;
 
-    if (!bound_read(answer, &offset))
+    if (!apache_tables_offset(answer, &offset))
         return false;
     probe->next = u64_max(probe->next, offset);
     if (probe->next < probe->end)
@@ -238,7 +228,7 @@ static bool on_max_offset(
     uint64_t end, next = progress_of(scan, question->index);
 
     ASSERT(question->index < scan->next);
-    if (!bound_read(answer, &end))
+    if (!apache_tables_offset(answer, &end))
         return false;
     if (end > 0 && scan->place != HALF && scan->place != TIMER_INPUT) {
         scan->end = u32_max(scan->end, question->index + 1 + SCAN_GAP);

@@ -51,11 +51,10 @@ static void bound_ask(
 static bool on_bound(const struct apache_question *question, const struct remoting_frame *answer)
 {
     struct mirror_queue *queue = (struct mirror_queue *)question->context;
-    int64_t number;
+    uint64_t offset;
 
-    if (!remoting_parse_i64(remoting_frame_field(answer, "offset"), &number))
+    if (!apache_tables_offset(answer, &offset))
         return false;
-    uint64_t offset = number < 0 ? 0 : (uint64_t)number; /* a queue that was never written has -1 */
     if (question->request == APACHE_MIN_OFFSET) {
         queue->min_offset = offset;
         queue->max_offset = u64_max(queue->max_offset, offset);

@@ -430,16 +430,12 @@ static void bound_ask(struct work *work, enum apache_request code, apache_call_c
 static bool bound_take(struct work *work, enum apache_request request,
     const struct remoting_frame *answer, const struct mirror_problem *problem, uint64_t *out)
 {
-    int64_t offset;
-
     work->bounds_call = NULL;
-    if (answer == NULL || answer->code != REMOTING_SUCCESS ||
-        !remoting_parse_i64(remoting_frame_field(answer, "offset"), &offset)) {
+    if (answer == NULL || answer->code != REMOTING_SUCCESS || !apache_tables_offset(answer, out)) {
         fail_call(work, request, answer, problem);
         work_finish(work);
         return false;
     }
-    *out = offset < 0 ? 0 : (uint64_t)offset; /* a queue that was never written has -1 */
     return true;
 }
 

@@ -3,7 +3,6 @@
 
 #include "base/text.h"
 #include "net/proto/delay_levels.h"
-#include "net/remoting/core/remoting_frame.h"
 #include "net/proto/group_defaults.h"
 #include "tools/mirror/apache/apache_names.h"
 
@@ -192,4 +191,14 @@ bool apache_tables_address(struct bytes text, struct env_address *out)
         host = bytes_make(host.base + 1, host.size_bytes - 2);
     out->port = (uint16_t)port;
     return text_copy(out->host, sizeof(out->host), host);
+}
+
+bool apache_tables_offset(const struct remoting_frame *answer, uint64_t *out)
+{
+    int64_t number;
+
+    if (!remoting_parse_i64(remoting_frame_field(answer, "offset"), &number))
+        return false;
+    *out = number < 0 ? 0 : (uint64_t)number; /* a queue that was never written has -1 */
+    return true;
 }

@@ -3,6 +3,7 @@
 
 #include "base/env.h"
 #include "net/proto/meta_rpc.h"
+#include "net/remoting/core/remoting_frame.h"
 #include "tools/mirror/apache/apache_json.h"
 
 /* A topic at one broker. */
@@ -45,3 +46,6 @@ void apache_tables_version(int64_t number, char out[APACHE_VERSION_BYTES]);
 
 /* Parses a broker's address. Apache writes an IPv6 address with or without brackets. */
 MUST_USE bool apache_tables_address(struct bytes text, struct env_address *out);
+
+/* Reads the answer to a question for one bound of a queue. Returns false if it is malformed. */
+MUST_USE bool apache_tables_offset(const struct remoting_frame *answer, uint64_t *out);

@@ -142,27 +142,6 @@ enum mirror_verdict mirror_layout_verdict(const struct mirror_facts *facts)
     return row->queue_count == facts->source->queue_count ? MIRROR_EMPTY : MIRROR_OTHER_SHAPE;
 }
 
-const char *mirror_layout_verdict_name(enum mirror_verdict verdict)
-{
-    static const char *const names[] = {
-        [MIRROR_NEW] = "new",
-        [MIRROR_EMPTY] = "empty",
-        [MIRROR_RESUMABLE] = "resumable",
-        [MIRROR_QUEUES_ADDED] = "queues_added",
-        [MIRROR_BROKER_MISSING] = "broker_missing",
-        [MIRROR_MAP_UNKNOWN] = "map_unknown",
-        [MIRROR_NOT_ALLOWED] = "not_allowed",
-        [MIRROR_HAS_MESSAGES] = "has_messages",
-        [MIRROR_OTHER_SHAPE] = "other_queue_count",
-        [MIRROR_OTHER_SOURCE] = "other_source",
-        [MIRROR_QUEUES_CHANGED] = "queues_changed",
-        [MIRROR_REPLACED] = "replaced",
-        [MIRROR_GONE] = "gone",
-    };
-
-    return names[verdict];
-}
-
 struct mirror_lane mirror_layout_topic_lane(
     const struct meta_topic *row, uint32_t shard_count, uint32_t place, uint64_t key)
 {

@@ -40,8 +40,6 @@ struct mirror_facts {
 
 /* Precondition: facts->source or facts->row is set. */
 enum mirror_verdict mirror_layout_verdict(const struct mirror_facts *facts);
-/* Returns the verdict's name for scripts, such as "has_messages". */
-const char *mirror_layout_verdict_name(enum mirror_verdict verdict);
 
 /* Returns true if `mirror run` copies at least some queues of such a topic. */
 static inline bool mirror_layout_is_copied(enum mirror_verdict verdict)

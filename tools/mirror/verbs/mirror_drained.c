@@ -129,7 +129,7 @@ static void picture_judge(struct verdict *verdict, const struct mirror_picture *
         topic_judge(verdict, picture, &picture->topics[i]);
     for (uint32_t i = 0; i < picture->group_count; i++)
         group_judge(verdict, picture, &picture->groups[i]);
-    if (!mirror_picture_has_mirrors(picture))
+    if (!picture->has_mirrors)
         reason_add(verdict, "not_copied", "", BYTES_LITERAL("source"),
             "The instance mirrors no topic. Check --instance.");
 }

@@ -132,7 +132,7 @@ static void settings_note(struct json_value *notes, const struct mirror_picture 
                 MIRROR_PICTURE_FORMAT_TEXT);
         return;
     }
-    if (!mirror_picture_has_switched(picture))
+    if (!picture->has_switched)
         instance_note(notes, &picture->catalog, target);
     for (uint32_t i = 0; i < picture->group_count; i++) {
         const struct mirror_picture_group *group = &picture->groups[i];

@@ -140,16 +140,6 @@ bool mirror_summary_check(const struct mirror_picture *picture,
 
 /* ---- groups ---------------------------------------------------------------------------------- */
 
-bool mirror_summary_consumes(const struct mirror_picture *picture, const struct mirror_group *group,
-    const struct mirror_picture_topic *topic)
-{
-    for (uint32_t i = 0; i < group->commit_count; i++) {
-        if (&picture->topics[group->commits[i].topic] == topic)
-            return true;
-    }
-    return false;
-}
-
 struct json_value *mirror_summary_topics(
     const struct mirror_picture *picture, const struct mirror_group *group)
 {

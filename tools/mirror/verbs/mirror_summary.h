@@ -27,10 +27,7 @@ struct mirror_summary mirror_summary_of_group(
 bool mirror_summary_check(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_problem *problem);
 
-/* Returns true if the group has a position in that topic at the source. */
-bool mirror_summary_consumes(const struct mirror_picture *picture, const struct mirror_group *group,
-    const struct mirror_picture_topic *topic);
-/* Returns the names of those topics, as an array. */
+/* Returns the names of the topics in which the group has a position at the source. */
 struct json_value *mirror_summary_topics(
     const struct mirror_picture *picture, const struct mirror_group *group);
 /* Returns the facts about a group, without its members here. `topic` is NULL for all its topics.

@@ -125,10 +125,11 @@ static int picture_take(struct switching *switching, struct mirror_source *sourc
         "nothing was switched, because the checks need both sides");
 }
 
-static int watches_make(struct switching *switching)
+static int source_watch(struct switching *switching)
 {
     struct mem *mem = switching->admin->mem;
 
+    ADMIN_TRY(picture_take(switching, switching->source));
     mem_free(mem, switching->watches);
     switching->watches = (struct mirror_switch_watch *)mem_alloc(
         mem, (switching->picture.topic_count + 1) * sizeof(*switching->watches));
@@ -141,11 +142,9 @@ static int watches_make(struct switching *switching)
 static int source_look(struct switching *switching)
 {
     const struct mirror_picture *picture = &switching->picture;
-    int code = picture_take(switching, switching->source);
+    int code = source_watch(switching);
     bool has_ordered = false;
 
-    if (code == ADMIN_DONE)
-        code = watches_make(switching);
     for (uint32_t i = 0; code == ADMIN_DONE && i < picture->topic_count; i++)
         has_ordered |= is_following(&picture->topics[i]) && switching->watches[i].is_ordered;
     if (!has_ordered)
@@ -155,9 +154,7 @@ static int source_look(struct switching *switching)
     uint64_t until_ns = env_now_ns(switching->admin->env) + QUIET_MS * UINT64_C(1000000);
     while (admin_wait(switching->admin, until_ns))
         ;
-    code = picture_take(switching, switching->source);
-    if (code == ADMIN_DONE)
-        code = watches_make(switching);
+    code = source_watch(switching);
     for (uint32_t i = 0; code == ADMIN_DONE && i < picture->topic_count; i++) {
         const struct mirror_picture_topic *now = &picture->topics[i];
         const struct mirror_picture_topic *then = topic_find(&before, now->name);

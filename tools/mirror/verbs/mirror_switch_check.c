@@ -183,11 +183,14 @@ static void order_check(const struct mirror_picture *picture,
 static bool may_consume(const struct mirror_picture *picture, const struct mirror_group *group,
     const struct mirror_picture_topic *topic)
 {
+    bool has_topic = false;
+
     for (uint32_t i = 0; i < group->commit_count; i++) {
-        if (picture->topics[group->commits[i].topic].kind == MIRROR_TOPIC)
-            return mirror_summary_consumes(picture, group, topic);
+        if (&picture->topics[group->commits[i].topic] == topic)
+            return true;
+        has_topic |= picture->topics[group->commits[i].topic].kind == MIRROR_TOPIC;
     }
-    return group->member_count > 0;
+    return !has_topic && group->member_count > 0;
 }
 
 void mirror_switch_check(const struct mirror_picture *picture,
