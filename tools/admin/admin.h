@@ -86,7 +86,6 @@ struct admin {
     bool is_dry_run;
     /* The console's user, in whose name changes go into the audit. NULL outside the console. */
     const char *actor;
-    struct json_value **answer;
 
     const struct admin_command *command; /* the one that runs */
     struct admin_meta *service;          /* of admin_kind_begin(); all commands share it */
@@ -104,8 +103,8 @@ struct admin {
  * is still there becomes a warning. */
 int admin_fail(struct admin *admin, enum admin_code code, const char *what, const char *hint,
     const char *why, ...) PRINTF_LIKE(5, 6);
-/* Passes admin->error, if there is one, to the host as a warning, and clears it. Call it to
- * continue after a failure. */
+/* Passes admin->error, if there is one, to the host as a warning, and clears its code. Call it
+ * to continue after a failure. */
 void admin_warn(struct admin *admin);
 /* Writes "TEXT (hint: HINT)" to `out` (ADMIN_LINE_BYTES). */
 void admin_error_format(const struct admin_error *error, char *out);

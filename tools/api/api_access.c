@@ -83,11 +83,14 @@ static int right_check(struct api_call *call)
 
 static int parameters_check(struct api_call *call)
 {
+    struct api_parameters parameters;
+
+    api_route_parameters(call->route, &parameters);
     for (unsigned i = 0; i < call->request.value_count; i++) {
         const struct api_value *value = &call->request.values[i];
 
         if (value->text != NULL &&
-            (api_route_parameter(call->route, value->name)->traits & API_OPERATORS) != 0)
+            (api_route_parameter(&parameters, value->name)->traits & API_OPERATORS) != 0)
             return api_call_fail(
                 call, ADMIN_DENIED, "only an operator may give the parameter %s", value->name);
     }

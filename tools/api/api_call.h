@@ -1,18 +1,17 @@
-/* One request of the console's API while it is served. Its commands run in this process, with
- * their output captured. Each int is an enum admin_code, and what is wrong is in `error`. */
+/* One request of the console's API while it is served. It calls operations of the admin
+ * library. Each int is an enum admin_code, and what is wrong is in `error`. */
 #pragma once
 
 #include "net/proto/access_rule.h"
 #include "tools/admin/admin_kind.h"
 #include "tools/api/api_route.h"
 
-#define API_FLAGS_MAX (API_VALUES_MAX + 8)
-
-/* The arguments of one command. Words go after `--`, so no name can become a flag. */
-struct api_line {
-    char *flags[API_FLAGS_MAX]; /* "--name=value" */
-    char *words[ADMIN_WORDS_MAX];
-    unsigned flag_count, word_count;
+/* The arguments of one operation. They borrow from the request. */
+struct api_input {
+    const struct admin_command *command;
+    struct admin_args args;
+    bool is_dry_run;
+    char error[ADMIN_ARGS_ERROR_BYTES]; /* of the first value that its flag does not take */
 };
 
 struct api_caller {
@@ -29,24 +28,26 @@ struct api_call {
     const char *instance, *subject; /* see api_route.h */
     struct api_caller caller;
 
-    struct json_value *answer;   /* of the last command, or NULL */
-    struct bytes printed;        /* what the last command wrote to its standard output */
-    const char *type, *filename; /* if set, `printed` is the answer */
+    struct json_value *answer;   /* of the last operation, or NULL */
+    const char *type, *filename; /* if set, `download` is the answer */
+    struct bytes download;
     const char *error, *hint;
 };
 
-/* Adds --name=text. Precondition: the line is not full. */
-void api_call_flag(
-    struct api_call *call, struct api_line *line, const char *name, const char *text);
-void api_call_word(struct api_call *call, struct api_line *line, const char *text);
-/* Makes the line that the route gives the request: its instance, its subject and its parameters,
- * apart from those that have the trait API_OWN. */
-void api_call_line(struct api_call *call, struct api_line *out);
-/* Runs a command such as "message dlq list". */
-int api_call_run(struct api_call *call, const char *command, const struct api_line *line);
-/* Runs the route's command with the route's line. */
+/* Makes the input that the request gives to an operation: its instance, its subject and
+ * its parameters, apart from those that have the trait API_OWN. */
+void api_call_input(
+    struct api_call *call, const struct admin_command *command, struct api_input *out);
+/* Gives a flag its value. Precondition: the operation has that flag. */
+void api_call_set(struct api_input *input, const char *flag, const char *text);
+/* Runs the operation, and keeps its result as the answer. */
+int api_call_run(struct api_call *call, const struct api_input *input);
+/* Runs the route's operation with the request's input. */
 int api_call_forward(struct api_call *call);
-/* Takes the view that all commands of the request share. */
+/* Runs `make` in place of the operation, and keeps its bytes as the download. */
+int api_call_download(struct api_call *call, const struct api_input *input,
+    int (*make)(struct admin *admin, const struct admin_args *args, struct bytes *out));
+/* Takes the view that all operations of the request share. */
 int api_call_begin(struct api_call *call);
 /* Returns the answer, which is the caller's from then on. */
 struct json_value *api_call_take(struct api_call *call);

@@ -1,4 +1,4 @@
-/* The routes that do more than to run one command. Each int is an enum admin_code. */
+/* The routes that do more than to run one operation. Each int is an enum admin_code. */
 #pragma once
 
 #include "tools/api/api_access.h"
@@ -29,5 +29,4 @@ int api_users_grant(struct api_call *call);
 /* api_reports.c */
 int api_reports_overview(struct api_call *call);
 int api_reports_nodes(struct api_call *call);
-int api_reports_findings(struct api_call *call);
 int api_reports_bills(struct api_call *call);

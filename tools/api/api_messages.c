@@ -38,16 +38,16 @@ static size_t rows_cut(struct api_call *call, const char *key, uint64_t limit,
     return count;
 }
 
-/* Makes the route's line, with `since` and `until` as --time. */
-static void timed_line(struct api_call *call, const char *usual_since, struct api_line *out)
+/* Makes the route's input, with `since` and `until` as --time. */
+static void timed_input(struct api_call *call, const char *usual_since, struct api_input *out)
 {
     const char *until = api_request_text(&call->request, "until", NULL);
     const char *since =
         api_request_text(&call->request, "since", until != NULL ? "earliest" : usual_since);
 
-    api_call_line(call, out);
+    api_call_input(call, call->route->command, out);
     if (since != NULL)
-        api_call_flag(call, out, "time",
+        api_call_set(out, "time",
             until == NULL ? since : api_request_format(&call->request, "%s..%s", since, until));
 }
 
@@ -58,7 +58,7 @@ int api_messages_send(struct api_call *call)
     const struct api_request *request = &call->request;
     const char *text = api_request_text(request, "body", NULL);
     const char *encoded = api_request_text(request, "bodyBase64", NULL);
-    struct api_line line;
+    struct api_input input;
 
     if ((text == NULL) == (encoded == NULL))
         return api_call_fail(call, ADMIN_USAGE, "give either body or bodyBase64");
@@ -70,26 +70,25 @@ int api_messages_send(struct api_call *call)
             return api_call_fail(call, ADMIN_USAGE, "the body is too large");
         encoded = made;
     }
-    api_call_line(call, &line);
-    api_call_flag(call, &line, "body-base64", encoded);
+    api_call_input(call, call->route->command, &input);
+    api_call_set(&input, "body-base64", encoded);
     for (unsigned i = 0; i < request->value_count; i++) {
         if (request->values[i].is_pair && request->values[i].text != NULL)
-            api_call_flag(call, &line, "property", request->values[i].text);
+            api_call_set(&input, "property", request->values[i].text);
     }
-    return api_call_run(call, call->route->command, &line);
+    return api_call_run(call, &input);
 }
 
 int api_messages_recall(struct api_call *call)
 {
     const char *topic = api_request_text(&call->request, "topic", "");
-    struct api_line line;
+    struct api_input input;
 
     ADMIN_TRY(api_access_require(call, ACCESS_TOPIC, topic, ACCESS_PUB));
-    api_call_line(call, &line);
-    line.word_count = 0;
-    api_call_word(call, &line, topic);
-    api_call_word(call, &line, call->subject);
-    return api_call_run(call, call->route->command, &line);
+    api_call_input(call, call->route->command, &input);
+    input.args.words[0] = topic;
+    input.args.words[input.args.word_count++] = call->subject;
+    return api_call_run(call, &input);
 }
 
 /* ---- lists ----------------------------------------------------------------------------------- */
@@ -114,15 +113,15 @@ int api_messages_search(struct api_call *call)
     uint64_t limit = number_of(call, "limit", MESSAGE_LIMIT_DEFAULT);
     bool has_key = api_request_text(&call->request, "key", NULL) != NULL;
     bool is_sifted = call->subject == NULL && !call->caller.sees_all;
-    struct api_line line;
+    struct api_input input;
 
     if (limit < 1 || limit > MESSAGE_LIMIT_MAX)
         return api_call_fail(call, ADMIN_USAGE, "limit must be from 1 to %u", MESSAGE_LIMIT_MAX);
-    timed_line(call, has_key ? NULL : "earliest", &line);
-    api_call_flag(call, &line, "body-limit", LISTED_BODY);
-    api_call_flag(call, &line, "limit",
+    timed_input(call, has_key ? NULL : "earliest", &input);
+    api_call_set(&input, "body-limit", LISTED_BODY);
+    api_call_set(&input, "limit",
         api_request_format(&call->request, "%u", is_sifted ? MESSAGE_LIMIT_MAX : (unsigned)limit));
-    int code = api_call_run(call, call->route->command, &line);
+    int code = api_call_run(call, &input);
     if (code == ADMIN_NOT_FOUND && (call->subject == NULL || is_topic_known(call))) {
         call->answer = json_make_object();
         json_put(call->answer, "messages", json_make_array());
@@ -141,33 +140,32 @@ int api_messages_search(struct api_call *call)
 
 int api_messages_tail(struct api_call *call)
 {
-    struct api_line line;
+    struct api_input input;
 
-    api_call_line(call, &line);
-    api_call_flag(call, &line, "cursor", api_request_text(&call->request, "cursor", "latest"));
-    api_call_flag(
-        call, &line, "wait", api_request_is_true(&call->request, "noWait") ? "0s" : TAIL_WAIT);
-    api_call_flag(call, &line, "body-limit", LISTED_BODY);
-    return api_call_run(call, call->route->command, &line);
+    api_call_input(call, call->route->command, &input);
+    api_call_set(&input, "cursor", api_request_text(&call->request, "cursor", "latest"));
+    api_call_set(&input, "wait", api_request_is_true(&call->request, "noWait") ? "0s" : TAIL_WAIT);
+    api_call_set(&input, "body-limit", LISTED_BODY);
+    return api_call_run(call, &input);
 }
 
 int api_messages_dead(struct api_call *call)
 {
-    struct api_line line;
+    struct api_input input;
 
-    timed_line(call, NULL, &line);
-    api_call_flag(call, &line, "body-limit", LISTED_BODY);
-    return api_call_run(call, call->route->command, &line);
+    timed_input(call, NULL, &input);
+    api_call_set(&input, "body-limit", LISTED_BODY);
+    return api_call_run(call, &input);
 }
 
 int api_messages_resend(struct api_call *call)
 {
     int code = api_request_is_true(&call->request, "all") ? api_call_confirm(call) : ADMIN_DONE;
-    struct api_line line;
+    struct api_input input;
 
-    timed_line(call, NULL, &line);
+    timed_input(call, NULL, &input);
     if (code == ADMIN_DONE)
-        code = api_call_run(call, call->route->command, &line);
+        code = api_call_run(call, &input);
     /* The command takes a hidden topic for a deleted one, and does not resend its messages. */
     if (code == ADMIN_NOT_FOUND && !call->caller.sees_all &&
         api_request_text(&call->request, "id", NULL) != NULL)
@@ -179,10 +177,10 @@ int api_messages_resend(struct api_call *call)
 /* ---- one message ----------------------------------------------------------------------------- */
 
 /* Runs a search by id with an answer of this schema, whose member `key` lists what was found. */
-static int find(struct api_call *call, const char *command, const struct api_line *line,
-    const char *schema, const char *key)
+static int find(
+    struct api_call *call, const struct api_input *input, const char *schema, const char *key)
 {
-    int code = api_call_run(call, command, line);
+    int code = api_call_run(call, input);
 
     if (call->caller.is_operator)
         return code;
@@ -198,27 +196,21 @@ static int find(struct api_call *call, const char *command, const struct api_lin
 
 int api_messages_show(struct api_call *call)
 {
-    struct api_line line;
+    struct api_input input;
 
-    api_call_line(call, &line);
-    api_call_flag(call, &line, "body-limit", SHOWN_BODY);
-    return find(call, "message show", &line, "Messages", "messages");
+    api_call_input(call, &admin_message_show, &input);
+    api_call_set(&input, "body-limit", SHOWN_BODY);
+    return find(call, &input, "Messages", "messages");
 }
 
 int api_messages_story(struct api_call *call)
 {
-    struct api_line line;
+    struct api_input input;
     /* The story of a dead letter does not name the topic that its body came from. */
     int code = call->caller.sees_all ? ADMIN_DONE : api_messages_show(call);
 
-    api_call_line(call, &line);
-    return code != ADMIN_DONE ? code : find(call, call->route->command, &line, "Story", "events");
-}
-
-static void text_set(struct admin_args *args, const char *name, const char *text)
-{
-    args->values[admin_args_index(args, name)] =
-        (struct admin_flag_value){ .is_set = text != NULL, .text = text };
+    api_call_input(call, call->route->command, &input);
+    return code != ADMIN_DONE ? code : find(call, &input, "Story", "events");
 }
 
 /* Several messages may have the id, so the download names the record that was checked and shown. */
@@ -226,24 +218,16 @@ int api_messages_body(struct api_call *call)
 {
     int code = api_messages_show(call);
     const struct json_value *first = json_at(json_get(call->answer, "messages"), 0);
-    struct admin_args args;
+    struct api_input input;
 
     if (first == NULL)
         return code;
-    admin_args_init(&args, admin_message_show.flags, NULL);
-    args.words[args.word_count++] = call->subject;
-    text_set(&args, "instance", call->instance);
-    text_set(&args, "topic", api_request_text(&call->request, "topic", NULL));
-    text_set(&args, "place", json_get_text(first, "place", ""));
+    api_call_input(call, call->route->command, &input);
+    api_call_set(&input, "place",
+        api_request_format(&call->request, "%s", json_get_text(first, "place", "")));
     call->type = "application/octet-stream";
     call->filename = api_request_format(&call->request, "%.100s.bin", call->subject);
-    code = admin_message_body(call->admin, &args, &call->printed);
-    if (code == ADMIN_DONE)
-        return code;
-    const struct admin_error *error = &call->admin->error;
-    code = api_call_fail(call, error->code, "%s", error->text);
-    call->hint = error->hint[0] != 0 ? error->hint : NULL;
-    return code;
+    return api_call_download(call, &input, admin_message_body);
 }
 
 /* ---- transactions ---------------------------------------------------------------------------- */
@@ -272,13 +256,13 @@ static bool is_visible(const struct api_call *call, const struct json_value *row
 
 int api_messages_transactions(struct api_call *call)
 {
-    struct api_line line;
+    struct api_input input;
 
-    api_call_line(call, &line);
-    api_call_flag(call, &line, "count",
+    api_call_input(call, call->route->command, &input);
+    api_call_set(&input, "count",
         call->caller.sees_all ? api_request_text(&call->request, "count", "100")
                               : ALL_TRANSACTIONS);
-    int code = api_call_run(call, call->route->command, &line);
+    int code = api_call_run(call, &input);
     if (call->answer == NULL || call->caller.sees_all)
         return code;
     json_put_u64(call->answer, "open",
@@ -294,17 +278,16 @@ static int resolve_visible(struct api_call *call, const struct json_value *found
 
     for (size_t i = 0; i < json_count(found) && code == ADMIN_DONE; i++) {
         struct json_value *row = json_at(found, i);
-        struct api_line line;
+        struct api_input input;
 
         if (!is_visible(call, row))
             continue;
-        api_call_line(call, &line);
-        api_call_flag(call, &line, flag, "true");
-        line.word_count = 0;
-        api_call_word(call, &line, json_get_text(row, "transactionId", ""));
+        api_call_input(call, call->route->command, &input);
+        api_call_set(&input, flag, "true");
+        input.args.words[0] = json_get_text(row, "transactionId", "");
         code = api_access_require(call, ACCESS_TOPIC, topic_of(call, row), ACCESS_PUB);
         if (code == ADMIN_DONE)
-            code = api_call_run(call, call->route->command, &line);
+            code = api_call_run(call, &input);
         if (json_count(call->answer) > 0 && code == ADMIN_DONE)
             json_append(ended, json_share(json_at(call->answer, 0)));
     }
@@ -321,16 +304,16 @@ static int resolve_visible(struct api_call *call, const struct json_value *found
 int api_messages_resolve(struct api_call *call)
 {
     const char *outcome = api_request_text(&call->request, "outcome", "");
-    struct api_line line;
+    struct api_input input;
 
     if (strcmp(outcome, "commit") != 0 && strcmp(outcome, "rollback") != 0)
         return api_call_fail(call, ADMIN_USAGE, "outcome must be commit or rollback");
-    api_call_line(call, &line);
-    api_call_flag(call, &line, outcome, "true");
+    api_call_input(call, call->route->command, &input);
+    api_call_set(&input, outcome, "true");
     if (call->caller.sees_all)
-        return api_call_run(call, call->route->command, &line);
-    api_call_flag(call, &line, "dry-run", "true");
-    int code = api_call_run(call, call->route->command, &line);
+        return api_call_run(call, &input);
+    input.is_dry_run = true;
+    int code = api_call_run(call, &input);
     struct json_value *found = api_call_take(call);
     if (code == ADMIN_DONE || code == ADMIN_NOT_FOUND)
         code = resolve_visible(call, found, outcome);

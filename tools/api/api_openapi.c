@@ -3,7 +3,7 @@
 #include "base/text.h"
 #include "net/json.h"
 #include "net/proto/access_rule.h"
-#include "tools/api/api_route.h"
+#include "tools/api/api_handlers.h"
 
 #define LINE_BYTES 256
 
@@ -43,7 +43,7 @@ static struct json_value *parameter_schema(
     const struct api_route *route, const struct api_parameter *parameter)
 {
     unsigned traits = parameter->traits;
-    char flag[API_FLAG_BYTES], text[LINE_BYTES];
+    char flag[API_NAME_BYTES], command[ADMIN_COMMAND_NAME_BYTES], text[LINE_BYTES];
     struct json_value *schema = with_text("type", (traits & API_NUMBER) != 0 ? "integer"
                                                   : (traits & API_BOOL) != 0 ? "boolean"
                                                   : (traits & API_MAP) != 0  ? "object"
@@ -52,7 +52,8 @@ static struct json_value *parameter_schema(
     if ((traits & API_LIST) != 0)
         schema = array_of(schema);
     api_route_flag(parameter->name, flag);
-    (void)text_format(text, sizeof(text), "As --%s of tidectl %s.%s", flag, route->command,
+    api_route_command(route->command, route->word, command);
+    (void)text_format(text, sizeof(text), "As --%s of tidectl %s.%s", flag, command,
         (traits & API_OPERATORS) != 0 ? " Only an operator may give it." : "");
     if (strcmp(parameter->name, "confirm") == 0)
         json_put_text(schema, "description", "The name or id after the instance's in the path.");
@@ -93,20 +94,18 @@ static void parameter_put(const struct api_route *route, const struct api_parame
 static void put_parameters(struct json_value *operation, const struct api_route *route)
 {
     struct json_value *list = json_make_array(), *body = with_text("type", "object");
+    struct api_parameters parameters;
 
     json_put(body, "required", json_make_array());
     json_put(body, "properties", json_make_object());
     for (const char *at = route->path; (at = strchr(at, '{')) != NULL; at++)
         parameter_append(list, bytes_make(at + 1, strcspn(at + 1, "}")), "path", true,
             with_text("type", "string"));
-    for (const struct api_parameter *at = route->parameters; at != NULL && at->name != NULL; at++)
-        parameter_put(route, at, list, body);
-    if (route->is_destructive)
-        parameter_put(route, api_route_parameter(route, "confirm"), list, body);
-    if (strcmp(route->method, "GET") != 0) {
-        parameter_put(route, api_route_parameter(route, "dryRun"), list, body);
+    api_route_parameters(route, &parameters);
+    for (unsigned i = 0; i < parameters.count; i++)
+        parameter_put(route, &parameters.all[i], list, body);
+    if (strcmp(route->method, "GET") != 0)
         json_append(list, with_text("$ref", "#/components/parameters/change"));
-    }
     json_put(operation, "parameters", list);
     if (route->method[0] == 'P')
         json_put(operation, "requestBody",
@@ -125,7 +124,7 @@ static struct json_value *responses_json(const struct api_route *route)
         json_put(content, "application/json",
             wrap("schema", route->schema[0] == '[' ? array_of(reference(route->schema + 2))
                                                    : reference(route->schema)));
-    if (api_route_parameter(route, "format") != NULL)
+    if (route->handle == api_reports_bills)
         json_put(content, "text/csv", json_make_object());
     json_put(done, "content", content);
     struct json_value *responses = wrap("200", done);
@@ -142,10 +141,11 @@ static struct json_value *operation_json(const struct api_route *route)
         [API_RIGHT_TOPIC] = "topic",
         [API_RIGHT_GROUP] = "group" };
     struct json_value *operation = with_text("operationId", route->id);
-    char actions[ACCESS_ACTIONS_TEXT_BYTES];
+    char actions[ACCESS_ACTIONS_TEXT_BYTES], command[ADMIN_COMMAND_NAME_BYTES];
 
+    api_route_command(route->command, route->word, command);
     json_put_text(operation, "summary", route->summary);
-    json_put_text(operation, "x-command", route->command);
+    json_put_text(operation, "x-command", command);
     json_put_text(operation, "x-right", rights[route->right]);
     if (route->actions != 0) {
         access_actions_format(route->actions, actions);

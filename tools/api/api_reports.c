@@ -1,5 +1,7 @@
-/* The routes that sum up or join the answers of several commands, and the bill as a download. */
+/* The routes that sum up or join the answers of several operations, and the bill as a download. */
 #include "tools/admin/billing/admin_bill.h"
+#include "tools/admin/cluster/admin_storage.h"
+#include "tools/admin/tenants/admin_group.h"
 #include "tools/api/api_handlers.h"
 
 #define TOP_ROWS 10u
@@ -63,13 +65,13 @@ static struct json_value *largest(const struct json_value *rows, const char *key
 
 int api_reports_overview(struct api_call *call)
 {
-    struct api_line line;
+    struct api_input input;
 
-    api_call_line(call, &line);
-    int code = api_call_run(call, "topic list", &line);
+    int code = api_call_forward(call);
     struct json_value *topics = api_call_take(call);
+    api_call_input(call, &admin_group_list, &input);
     if (code == ADMIN_DONE)
-        code = api_call_run(call, "group list", &line);
+        code = api_call_run(call, &input);
     struct json_value *groups = api_call_take(call);
     if (code == ADMIN_DONE) {
         struct json_value *object = call->answer = json_make_object();
@@ -112,12 +114,14 @@ static void put_storage(struct json_value *node, const struct json_value *stores
 
 int api_reports_nodes(struct api_call *call)
 {
-    const struct api_line line = { .flag_count = 0 };
-    int code = api_call_run(call, "storage list", &line);
+    struct api_input input;
+
+    api_call_input(call, &admin_storage_list, &input);
+    int code = api_call_run(call, &input);
     struct json_value *stores = api_call_take(call);
 
     if (code == ADMIN_DONE)
-        code = api_call_run(call, "cluster status", &line);
+        code = api_call_forward(call);
     const struct json_value *nodes = json_get(call->answer, "nodes");
     for (size_t i = 0; i < json_count(nodes); i++)
         put_storage(json_at(nodes, i), stores);
@@ -125,52 +129,21 @@ int api_reports_nodes(struct api_call *call)
     return code;
 }
 
-/* A cluster that needs a person is an answer, not a failure of the request. */
-int api_reports_findings(struct api_call *call)
-{
-    int code = api_call_forward(call);
-
-    return code == ADMIN_CHECK_FAILED ? ADMIN_DONE : code;
-}
-
 /* ---- the bill -------------------------------------------------------------------------------- */
-
-static int bills_as_csv(struct api_call *call)
-{
-    struct admin *admin = call->admin;
-    char error[ADMIN_ARGS_ERROR_BYTES];
-    struct admin_args args;
-
-    admin_args_init(&args, admin_bill_list.flags, NULL);
-    for (unsigned i = 0; i < args.flag_count; i++) {
-        const struct admin_flag *flag = args.flags[i];
-        const char *text = strcmp(flag->name, "instance") == 0 ? call->instance
-                           : flag->is_http ? api_request_text(&call->request, flag->name, NULL)
-                                           : NULL;
-
-        if (text != NULL && admin_args_set_at(&args, i, text, error) != STATUS_OK)
-            return api_call_fail(call, ADMIN_USAGE, "%s", error);
-    }
-    int code = admin_bill_csv(admin, &args, &call->printed);
-    if (code != ADMIN_DONE) {
-        call->error = admin->error.text;
-        call->hint = admin->error.hint[0] != 0 ? admin->error.hint : NULL;
-        admin->error.code = ADMIN_DONE;
-    }
-    return code;
-}
 
 int api_reports_bills(struct api_call *call)
 {
     const struct api_request *request = &call->request;
     const char *format = api_request_text(request, "format", "json");
+    struct api_input input;
 
     if (strcmp(format, "json") == 0)
         return api_call_forward(call);
     if (strcmp(format, "csv") != 0)
         return api_call_fail(call, ADMIN_USAGE, "format must be json or csv");
+    api_call_input(call, call->route->command, &input);
     call->type = "text/csv; charset=utf-8";
     call->filename = api_request_format(&call->request, "bill-%s-%.10s.csv", call->instance,
         api_request_text(request, "day", api_request_text(request, "month", "today")));
-    return bills_as_csv(call);
+    return api_call_download(call, &input, admin_bill_csv);
 }

@@ -1,6 +1,7 @@
 /* Matches a request with the table of routes; see api_route.h. */
 #include "tools/api/api_route.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 
 #define OF_INSTANCE   "instances/{instance}/"
@@ -34,25 +35,78 @@ const struct api_route *api_route_find(const struct api_request *request, bool *
     return NULL;
 }
 
-const struct api_parameter *api_route_parameter(const struct api_route *route, const char *name)
+static const struct api_parameter *listed(const struct api_parameter *list, const char *name)
 {
-    static const struct api_parameter dry_run = { "dryRun", API_BOOL };
-    static const struct api_parameter confirm = { "confirm", API_OWN };
-
-    for (const struct api_parameter *at = route->parameters; at != NULL && at->name != NULL; at++) {
-        if (strcmp(at->name, name) == 0)
-            return at;
+    for (; list->name[0] != 0; list++) {
+        if (strcmp(list->name, name) == 0)
+            return list;
     }
-    if (strcmp(name, dry_run.name) == 0 && strcmp(route->method, "GET") != 0)
-        return &dry_run;
-    return strcmp(name, confirm.name) == 0 && route->is_destructive ? &confirm : NULL;
+    return NULL;
 }
 
-static enum status value_check(
-    const struct api_route *route, const struct api_request *request, unsigned index, char *why)
+const struct api_parameter *api_route_parameter(
+    const struct api_parameters *parameters, const char *name)
+{
+    return listed(parameters->all, name);
+}
+
+static void parameter_add(struct api_parameters *parameters, const struct api_parameter *parameter)
+{
+    ASSERT(parameters->count + 1 < API_PARAMETERS_MAX);
+    if (listed(parameters->all, parameter->name) == NULL)
+        parameters->all[parameters->count++] = *parameter;
+}
+
+/* A value that help calls N is a number, even if tidectl takes a word for it too. */
+static struct api_parameter parameter_of(const struct admin_flag *flag)
+{
+    struct api_parameter out = { .traits = flag->kind == ADMIN_FLAG_BOOL   ? API_BOOL
+                                           : flag->kind == ADMIN_FLAG_LIST ? API_LIST
+                                           : strcmp(flag->value, "N") == 0 ? API_NUMBER
+                                                                           : 0 };
+    size_t used = 0;
+
+    ASSERT(strlen(flag->name) < API_NAME_BYTES);
+    for (const char *at = flag->name; *at != 0; at++)
+        out.name[used++] = (char)(*at == '-' ? *++at - 'a' + 'A' : *at);
+    return out;
+}
+
+void api_route_parameters(const struct api_route *route, struct api_parameters *out)
+{
+    static const struct api_parameter only_flags[] = { API_FLAGS, { "", 0 } };
+    const struct api_parameter *list = route->parameters != NULL ? route->parameters : only_flags;
+
+    *out = (struct api_parameters){ .count = 0 };
+    for (const struct api_parameter *at = list; at->name[0] != 0; at++) {
+        const struct admin_flag *flag = route->command->flags;
+
+        if (at->name[0] != '*')
+            parameter_add(out, at);
+        for (; at->name[0] == '*' && flag != NULL && flag->name != NULL; flag++) {
+            const struct api_parameter usual = parameter_of(flag), *own = listed(list, usual.name);
+
+            if (flag->is_http)
+                parameter_add(out, own != NULL ? own : &usual);
+        }
+    }
+    if (route->is_destructive)
+        parameter_add(out, &(const struct api_parameter){ "confirm", API_OWN });
+    if (strcmp(route->method, "GET") != 0)
+        parameter_add(out, &(const struct api_parameter){ "dryRun", API_BOOL });
+}
+
+void api_route_command(const struct admin_command *command, const char *word, char *out)
+{
+    (void)text_format(out, ADMIN_COMMAND_NAME_BYTES, "%s %s%s%s", command->noun, command->verb,
+        word != NULL ? " " : "", word != NULL ? word : "");
+}
+
+static enum status value_check(const struct api_parameters *parameters,
+    const struct api_request *request, unsigned index, char *why)
 {
     const struct api_value *value = &request->values[index];
-    const struct api_parameter *parameter = api_route_parameter(route, value->name);
+    const struct api_parameter *parameter = api_route_parameter(parameters, value->name);
     uint64_t number;
 
     if (parameter == NULL)
@@ -80,9 +134,12 @@ static enum status value_check(
 enum status api_route_check(
     const struct api_route *route, const struct api_request *request, char *why)
 {
+    struct api_parameters parameters;
+
+    api_route_parameters(route, &parameters);
     for (unsigned i = 0; i < request->value_count; i++)
-        TRY(value_check(route, request, i, why));
-    for (const struct api_parameter *at = route->parameters; at != NULL && at->name != NULL; at++) {
+        TRY(value_check(&parameters, request, i, why));
+    for (const struct api_parameter *at = parameters.all; at->name[0] != 0; at++) {
         if ((at->traits & API_REQUIRED) != 0 && api_request_text(request, at->name, NULL) == NULL)
             return REFUSE("the parameter %s is required", at->name);
     }
@@ -99,18 +156,18 @@ const char *api_route_subject(const struct api_route *route, const struct api_re
 {
     if (request->segment_count > SUBJECT_INDEX)
         return request->segments[SUBJECT_INDEX];
-    for (const struct api_parameter *at = route->parameters; at != NULL && at->name != NULL; at++) {
+    for (const struct api_parameter *at = route->parameters; at != NULL && at->name[0] != 0; at++) {
         if ((at->traits & API_REQUIRED) != 0 && (at->traits & API_WORD) != 0)
             return api_request_text(request, at->name, NULL);
     }
     return NULL;
 }
 
-void api_route_flag(const char *name, char out[API_FLAG_BYTES])
+void api_route_flag(const char *name, char out[API_NAME_BYTES])
 {
     size_t used = 0;
 
-    for (; *name != 0 && used + 2 < API_FLAG_BYTES; name++) {
+    for (; *name != 0 && used + 2 < API_NAME_BYTES; name++) {
         bool is_capital = *name >= 'A' && *name <= 'Z';
 
         if (is_capital)

@@ -1,7 +1,8 @@
-/* The routes of the console's API: which command answers a path, which parameters pass, and which
+/* The routes of the console's API: which operation answers a path, which parameters pass, and which
  * right the caller needs. tools/console/openapi.json is made from this table. */
 #pragma once
 
+#include "tools/admin/admin_command.h"
 #include "tools/api/api_request.h"
 
 struct api_call;
@@ -19,9 +20,21 @@ enum api_trait {
     API_OPERATORS = 128, /* a user may not give it */
 };
 
+#define API_NAME_BYTES     32
+#define API_PARAMETERS_MAX 16
+
 struct api_parameter {
-    const char *name; /* NULL closes a list */
+    char name[API_NAME_BYTES]; /* an empty one closes a list */
     unsigned traits;
+};
+
+/* Stands in a route's list for the operation's flags that have `is_http`. If the list names one of
+ * them too, it gives that flag other traits. */
+#define API_FLAGS { "*", 0 }
+
+struct api_parameters {
+    struct api_parameter all[API_PARAMETERS_MAX];
+    unsigned count;
 };
 
 enum api_right {
@@ -38,9 +51,11 @@ struct api_route {
     const char *path; /* after /api/v1/; the names after {instance} are the command's arguments */
     const char *id;   /* OpenAPI's operationId */
     const char *summary;
-    const char *command; /* "message dlq list" */
-    const char *schema;  /* of the answer, in openapi.json and api_view.c; "[]Topic": an array */
-    const struct api_parameter *parameters; /* may be NULL */
+    const struct admin_command *command;
+    const char *word;   /* its first argument, such as "list"; may be NULL */
+    const char *schema; /* of the answer, in openapi.json; "[]Topic": an array */
+    const char *view;   /* the fields that a user gets (api_view.c); NULL: those of the schema */
+    const struct api_parameter *parameters; /* NULL: only API_FLAGS */
     enum api_right right;
     unsigned actions;    /* enum access_action */
     bool is_destructive; /* the parameter `confirm` must repeat the subject */
@@ -53,8 +68,13 @@ extern const struct api_route api_route_table[]; /* closed by a route without a 
 
 /* Returns NULL if no route fits. *has_path then says whether another method has this path. */
 const struct api_route *api_route_find(const struct api_request *request, bool *has_path);
-/* Returns the route's parameter, also `dryRun` and `confirm` where they apply, or NULL. */
-const struct api_parameter *api_route_parameter(const struct api_route *route, const char *name);
+/* Lists the route's parameters, with `confirm` and `dryRun` where they apply. */
+void api_route_parameters(const struct api_route *route, struct api_parameters *out);
+/* Returns the parameter of that name, or NULL. */
+const struct api_parameter *api_route_parameter(
+    const struct api_parameters *parameters, const char *name);
+/* Writes "message dlq list" to `out` (ADMIN_COMMAND_NAME_BYTES). `word` may be NULL. */
+void api_route_command(const struct admin_command *command, const char *word, char *out);
 /* Checks the names and kinds of the request's values. INVALID with a sentence in `why`
  * (API_REQUEST_WHY_BYTES). */
 MUST_USE enum status api_route_check(
@@ -65,8 +85,7 @@ const char *api_route_instance(const struct api_route *route, const struct api_r
  * after the instance's in the path, or else the required argument. */
 const char *api_route_subject(const struct api_route *route, const struct api_request *request);
 /* Writes the flag's name for a parameter: "max-attempts" for "maxAttempts". */
-#define API_FLAG_BYTES 64
-void api_route_flag(const char *name, char out[API_FLAG_BYTES]);
+void api_route_flag(const char *name, char out[API_NAME_BYTES]);
 
 /* api_openapi.c. Returns the member "paths" of an OpenAPI document for the table. */
 struct json_value *api_openapi_paths(void);

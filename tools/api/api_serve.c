@@ -3,21 +3,16 @@
 
 #include <stdio.h>
 
+#include "base/env_uv/env_uv.h"
 #include "base/env_uv/env_uv_child.h"
 #include "base/text.h"
 #include "tools/api/api_access.h"
 #include "tools/api/api_view.h"
-#include "tools/tidectl/tool_print.h"
 
 #define HTTP_OK          200u
 #define HTTP_NOT_ALLOWED 405u
 #define HTTP_FAILED      500u
 #define READ_BYTES_FIRST 4096u
-
-const struct admin_flag api_serve_flags[] = {
-    ADMIN_FLAG(BOOL, "openapi", "", "print the routes as OpenAPI paths, and serve no request"),
-    { 0 },
-};
 
 static unsigned http_status(int code)
 {
@@ -88,7 +83,9 @@ static unsigned serve(struct api_call *call, struct arena *arena)
         code = route->handle != NULL ? route->handle(call) : api_call_forward(call);
     if (call->answer != NULL && route->tells_rights)
         api_access_put_rights(call);
-    api_view_apply(call, route->schema != NULL ? route->schema : "");
+    if (route->schema == NULL) /* a download has no partial answer */
+        json_release(api_call_take(call));
+    api_view_apply(call, route->view != NULL ? route->view : route->schema);
     if (code == ADMIN_DONE && call->answer == NULL && call->type == NULL)
         code = api_call_fail(call, ADMIN_FAILED, "the command gave no answer");
     failure_hide(call, code);
@@ -154,25 +151,23 @@ static void respond(struct api_call *call, unsigned status)
         json_put_text(head, "filename", filename_clean(call));
     line_print(call->admin->mem, head);
     if (is_download)
-        (void)fwrite(call->printed.base, 1, call->printed.size_bytes, stdout);
+        (void)fwrite(call->download.base, 1, call->download.size_bytes, stdout);
     else
         line_print(call->admin->mem, status == HTTP_OK ? api_call_take(call) : error_json(call));
 }
 
-int api_serve(struct admin *admin, const struct admin_args *args)
+void api_serve(const struct admin *caller)
 {
-    struct api_call call = { .admin = admin };
+    /* Notes and warnings are for a terminal, so this session's host drops them. */
+    struct admin admin = *caller;
+    struct api_call call = { .admin = &admin };
     struct arena arena;
 
-    if (admin_args_has(args, "openapi"))
-        return tool_print_json(admin, api_openapi_paths());
+    admin.host = (struct admin_host){
+        .run = env_uv_run, .stop = env_uv_stop, .on_limit = caller->host.on_limit
+    };
     env_uv_child_begin();
-    arena_init(&arena, admin->mem, API_REQUEST_ARENA_BYTES);
-    tool_print_choose(TOOL_JSON);
-    admin->answer = &call.answer;
+    arena_init(&arena, admin.mem, API_REQUEST_ARENA_BYTES);
     respond(&call, serve(&call, &arena));
-    admin->answer = NULL;
-    admin->actor = NULL;
     arena_deinit(&arena);
-    return ADMIN_DONE;
 }

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "tools/admin/admin.h"
-#include "tools/admin/admin_command.h"
 
-extern const struct admin_flag api_serve_flags[];
-int api_serve(struct admin *admin, const struct admin_args *args);
+/* Serves the request in a session of its own, with the loop, the cluster and the limits of
+ * `caller`. */
+void api_serve(const struct admin *caller);

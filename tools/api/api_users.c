@@ -11,13 +11,13 @@ int api_users_create(struct api_call *call)
     const char *suffix =
         api_request_format(&call->request, "I%" PRIu64, call->admin->service->instance.id.value);
     size_t key_bytes = strlen(call->subject), suffix_bytes = strlen(suffix);
-    struct api_line line;
+    struct api_input input;
 
-    api_call_line(call, &line);
+    api_call_input(call, call->route->command, &input);
     if (!call->caller.is_operator &&
         (key_bytes < suffix_bytes || strcmp(call->subject + key_bytes - suffix_bytes, suffix) != 0))
-        line.words[0] = api_request_format(&call->request, "%s%s", call->subject, suffix);
-    return api_call_run(call, call->route->command, &line);
+        input.args.words[0] = api_request_format(&call->request, "%s%s", call->subject, suffix);
+    return api_call_run(call, &input);
 }
 
 /* A new secret key, or a revoked deny rule, would hand over the rights of the subject. */
@@ -46,13 +46,13 @@ int api_users_change(struct api_call *call)
 int api_users_update(struct api_call *call)
 {
     int code = subject_check(call);
-    struct api_line line;
+    struct api_input input;
 
-    api_call_line(call, &line);
+    api_call_input(call, call->route->command, &input);
     if (api_request_text(&call->request, "admin", NULL) != NULL)
-        api_call_flag(call, &line,
-            api_request_is_true(&call->request, "admin") ? "admin" : "no-admin", "true");
-    return code != ADMIN_DONE ? code : api_call_run(call, call->route->command, &line);
+        api_call_set(
+            &input, api_request_is_true(&call->request, "admin") ? "admin" : "no-admin", "true");
+    return code != ADMIN_DONE ? code : api_call_run(call, &input);
 }
 
 int api_users_grant(struct api_call *call)

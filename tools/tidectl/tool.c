@@ -30,10 +30,20 @@ static void line_print(const char *prefix, const char *text)
             cli_terminal_color_off(stderr, CLI_RED), shown);
 }
 
+static void advice_print(void)
+{
+    if (attached == NULL || attached->advice[0] == 0)
+        return;
+    (void)fflush(stdout);
+    line_print(NULL, attached->advice);
+    attached->advice[0] = 0;
+}
+
 static void error_print(const struct admin_error *error)
 {
     char line[ADMIN_LINE_BYTES];
 
+    advice_print();
     admin_error_format(error, line);
     (void)fflush(stdout);
     line_print("tidectl:", line);
@@ -41,14 +51,9 @@ static void error_print(const struct admin_error *error)
 
 void tool_report(struct admin *admin)
 {
-    if (admin == NULL)
-        return;
-    if (admin->advice[0] != 0) {
-        (void)fflush(stdout);
-        line_print(NULL, admin->advice);
-        admin->advice[0] = 0;
-    }
-    admin_warn(admin);
+    advice_print();
+    if (admin != NULL)
+        admin_warn(admin);
 }
 
 int tool_fail(enum admin_code code, const char *what, const char *hint, const char *why, ...)

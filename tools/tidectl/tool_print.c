@@ -27,11 +27,6 @@ bool tool_is_json(void)
 
 int tool_print_json(struct admin *admin, struct json_value *value)
 {
-    if (admin->answer != NULL) {
-        json_release(*admin->answer);
-        *admin->answer = value;
-        return ADMIN_DONE;
-    }
     char *text = json_print(
         admin->mem, value, chosen == TOOL_JSON_LINES ? JSON_STYLE_LINE : JSON_STYLE_PAGE);
 

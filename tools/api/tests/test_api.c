@@ -5,7 +5,6 @@
 #include "base/text.h"
 #include "tools/api/api_access.h"
 #include "tools/api/api_view.h"
-#include "tools/tidectl/tool_commands.h"
 
 #define HEAD(method, path, query)                                                                  \
     "{\"method\":\"" method "\",\"path\":\"/api/v1/instances/shop/" path "\",\"query\":{" query    \
@@ -67,7 +66,7 @@ Test(api, bad_requests_are_refused)
 Test(api, names_are_arguments_and_parameters_are_flags)
 {
     struct api_call call = { .admin = NULL };
-    struct api_line line;
+    struct api_input input;
 
     cr_assert_str_eq(
         refusal(
@@ -75,24 +74,17 @@ Test(api, names_are_arguments_and_parameters_are_flags)
         "");
     call.instance = api_route_instance(call.route, &call.request);
     call.subject = api_route_subject(call.route, &call.request);
-    api_call_line(&call, &line);
-    cr_assert_eq(line.flag_count, 2);
-    cr_assert_str_eq(line.flags[0], "--instance=shop");
-    cr_assert_str_eq(line.flags[1], "--max-attempts=3");
-    cr_assert_eq(line.word_count, 1);
-    cr_assert_str_eq(line.words[0], "--tls|%");
+    api_call_input(&call, call.route->command, &input);
+    cr_assert_str_eq(admin_args_text(&input.args, "instance", ""), "shop");
+    cr_assert_eq(admin_args_number(&input.args, "max-attempts", 0), 3);
+    cr_assert_not(admin_args_has(&input.args, "retry"));
+    cr_assert_eq(input.args.word_count, 1);
+    cr_assert_str_eq(input.args.words[0], "--tls|%");
 }
 
 static const struct admin_flag *flag_of(const struct api_route *route, const char *name)
 {
-    char noun[ADMIN_COMMAND_NAME_BYTES], verb[ADMIN_COMMAND_NAME_BYTES];
-    const char *after = strchr(route->command, ' ') + 1;
-
-    text_copy(noun, sizeof(noun), bytes_make(route->command, strcspn(route->command, " ")));
-    text_copy(verb, sizeof(verb), bytes_make(after, strcspn(after, " ")));
-    const struct tool_command *command = tool_commands_find(noun, verb);
-    cr_assert_not_null(command, "%s", route->command);
-    for (const struct admin_flag *at = command->declared->flags; at != NULL && at->name != NULL;
+    for (const struct admin_flag *at = route->command->flags; at != NULL && at->name != NULL;
         at++) {
         if (strcmp(at->name, name) == 0)
             return at;
@@ -104,13 +96,16 @@ Test(api, every_flag_of_a_route_exists_and_names_no_file)
 {
     for (const struct api_route *route = api_route_table; route->method != NULL; route++) {
         bool has_instance = strstr(route->path, "{instance}") != NULL;
+        struct api_parameters parameters;
 
+        api_route_parameters(route, &parameters);
+        cr_assert_not_null(route->command->run, "%s", route->id);
         cr_assert(has_instance || route->right == API_RIGHT_OPERATOR, "%s", route->id);
         cr_assert(!has_instance || flag_of(route, "instance") != NULL, "%s", route->id);
-        for (const struct api_parameter *at = route->parameters; at && at->name; at++) {
-            char name[API_FLAG_BYTES];
+        for (const struct api_parameter *at = parameters.all; at->name[0] != 0; at++) {
+            char name[API_NAME_BYTES];
 
-            if ((at->traits & (API_OWN | API_WORD)) != 0)
+            if ((at->traits & (API_OWN | API_WORD)) != 0 || strcmp(at->name, "dryRun") == 0)
                 continue;
             api_route_flag(at->name, name);
             const struct admin_flag *flag = flag_of(route, name);
@@ -176,6 +171,7 @@ Test(api, every_route_of_users_lists_its_fields)
 {
     for (const struct api_route *route = api_route_table; route->method != NULL; route++) {
         if (route->right != API_RIGHT_OPERATOR && route->schema != NULL)
-            cr_expect(api_view_is_complete(route->schema), "%s", route->id);
+            cr_expect(api_view_is_complete(route->view != NULL ? route->view : route->schema), "%s",
+                route->id);
     }
 }

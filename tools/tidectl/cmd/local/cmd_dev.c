@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "net/rpc/meta_client.h"
 #include "tools/admin/admin_limit.h"
+#include "tools/api/api_route.h"
 #include "tools/api/api_serve.h"
 #include "tools/dev/dev_certificate.h"
 #include "tools/dev/dev_check.h"
@@ -447,6 +448,19 @@ const struct tool_command tool_cmd_dev[] = {
     { 0 },
 };
 
+static const struct admin_flag console_api_flags[] = {
+    ADMIN_FLAG(BOOL, "openapi", "", "print the routes as OpenAPI paths, and serve no request"),
+    { 0 },
+};
+
+static int console_api(struct admin *admin, const struct admin_args *args)
+{
+    if (admin_args_has(args, "openapi"))
+        return tool_print_json(admin, api_openapi_paths());
+    api_serve(admin);
+    return ADMIN_DONE;
+}
+
 const struct tool_command tool_cmd_hidden[] = {
     TOOL_COMMAND(supervise, "dev", "supervise", "--lock FD",
         "Run the supervisor (internal: `dev up` starts it)", "tidectl dev up", supervise_flags, 0,
@@ -454,9 +468,9 @@ const struct tool_command tool_cmd_hidden[] = {
     TOOL_COMMAND(dev_elastic_provision, "dev", "provision", "",
         "Run the provisioner (internal: the supervisor of `dev up --elastic` starts it)",
         "tidectl dev up --elastic", NULL, 0, 0),
-    TOOL_COMMAND(api_serve, "dev", "console-api", "--meta HOST:PORT --tls DIR",
+    TOOL_COMMAND(console_api, "dev", "console-api", "--meta HOST:PORT --tls DIR",
         "Serve one request of the console's API (internal: a metadata node starts it)",
-        "tidectl dev console-api --openapi", api_serve_flags, 0, 0),
+        "tidectl dev console-api --openapi", console_api_flags, 0, 0),
     TOOL_COMMAND(cli_man_write, "dev", "man", "DIR",
         "Write the man pages into DIR (internal: `cmake --install` runs it)",
         "tidectl dev man /usr/local/share/man/man1", NULL, 1, 1),
