@@ -178,11 +178,6 @@ void json_append_bytes(struct json_value *array, struct bytes text)
     json_append(array, make_text(text));
 }
 
-void json_remove(struct json_value *object, const char *key)
-{
-    (void)json_object_del(value_in(object), key);
-}
-
 struct json_value *json_share(struct json_value *value)
 {
     return value_out(json_incref(value_in(value)));

@@ -37,7 +37,6 @@ void json_put_real(struct json_value *object, const char *key, double number);
 void json_put_bool(struct json_value *object, const char *key, bool truth);
 void json_append(struct json_value *array, struct json_value *child);
 void json_append_bytes(struct json_value *array, struct bytes text);
-void json_remove(struct json_value *object, const char *key); /* a missing member is fine */
 /* Returns `value` with one more owner, so that a second parent can take it. */
 struct json_value *json_share(struct json_value *value);
 

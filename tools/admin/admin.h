@@ -35,6 +35,9 @@ enum admin_code {
     ADMIN_CHECK_FAILED = 9,
 };
 
+/* The arguments of "%.*s" for a struct bytes. */
+#define ADMIN_TEXT(text) (int)(text).size_bytes, (const char *)(text).base
+
 /* Returns a failure to the caller, as TRY() does for an enum status. */
 #define ADMIN_TRY(call)                                                                            \
     do {                                                                                           \

@@ -5,11 +5,9 @@
 
 #define ASK_PAUSE_MS 100u
 
-int admin_ask_check_format(const struct admin_meta *meta, const char *what)
+static int format_check(const struct admin_meta *meta, const char *what)
 {
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
-
-    if (cluster != NULL && cluster->cluster.format >= ASK_FORMAT)
+    if (admin_view_format(&meta->view) >= ASK_FORMAT)
         return ADMIN_DONE;
     return admin_fail(meta->admin, ADMIN_CONFLICT, what,
         "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",
@@ -40,8 +38,8 @@ static bool is_asked_again(const struct ask_request *request, enum status status
 }
 
 /* *answer lives until the next call to a node. */
-static enum status call(
-    struct admin_meta *meta, const struct ask_request *request, struct bytes *answer)
+static enum status call(struct admin_meta *meta, const struct meta_node *first,
+    const struct ask_request *request, struct bytes *answer)
 {
     struct admin *admin = meta->admin;
     uint64_t deadline_ns = admin_deadline_ns(admin);
@@ -55,7 +53,8 @@ static enum status call(
 
     ask_request_encode(&out, &named);
     for (uint32_t turn = 0;; turn++) {
-        const struct meta_node *node = admin_ask_node(&meta->view, turn);
+        const struct meta_node *node =
+            turn == 0 && first != NULL ? first : admin_ask_node(&meta->view, turn);
         uint64_t now_ns = u64_min(env_now_ns(admin->env), deadline_ns);
 
         status = node == NULL ? STATUS_UNAVAILABLE
@@ -101,7 +100,7 @@ static enum status ask_alone(
     struct reader in;
 
     request.shard = kept->shard;
-    TRY(call(meta, &request, &in.rest));
+    TRY(call(meta, NULL, &request, &in.rest));
     if (ask_answer_next(&in, &answer) != STATUS_OK)
         return STATUS_CORRUPT;
     mem_free(meta->admin->mem, (void *)(uintptr_t)kept->bytes.base);
@@ -128,14 +127,20 @@ static int report(struct admin *admin, const struct ask_request *request, enum s
 int admin_ask(struct admin_meta *meta, const struct ask_request *request, const char *what,
     struct admin_asked *out)
 {
+    return admin_ask_via(meta, NULL, request, what, out);
+}
+
+int admin_ask_via(struct admin_meta *meta, const struct meta_node *first,
+    const struct ask_request *request, const char *what, struct admin_asked *out)
+{
     struct mem *mem = meta->admin->mem;
     struct reader in;
-    int code = admin_ask_check_format(meta, what);
+    int code = format_check(meta, what);
 
     *out = (struct admin_asked){ 0 };
     if (code != ADMIN_DONE)
         return code;
-    enum status status = call(meta, request, &in.rest);
+    enum status status = call(meta, first, request, &in.rest);
     out->answers =
         (struct ask_answer *)mem_alloc(mem, SHARDS_PER_INSTANCE_MAX * sizeof(*out->answers));
     if (status == STATUS_OK)

@@ -10,15 +10,14 @@ struct admin_asked {
     uint32_t count;
 };
 
-/* An enum admin_code: can this cluster be asked? If not, that was said. */
-int admin_ask_check_format(const struct admin_meta *meta, const char *what);
-/* Asks until the command's deadline; `meta` has a view. An enum admin_code: ADMIN_DONE if the
- * shards were asked, whatever each said. Else what is wrong was said of `what` ("group
- * billing"). */
+/* Asks until the command's deadline; `meta` has a view. Returns ADMIN_DONE if the shards were
+ * asked, whatever each said. `what` ("group billing") begins an error. */
 int admin_ask(struct admin_meta *meta, const struct ask_request *request, const char *what,
     struct admin_asked *out);
-/* Says what is wrong with the first shard that answered neither OK nor `fine`. An enum
- * admin_code. */
+/* The same, but tries the node `first` before the others. It may be NULL. */
+int admin_ask_via(struct admin_meta *meta, const struct meta_node *first,
+    const struct ask_request *request, const char *what, struct admin_asked *out);
+/* Fails for the first shard that answered neither OK nor `fine`. */
 int admin_ask_report(struct admin *admin, const struct ask_request *request,
     const struct admin_asked *asked, enum status fine, const char *what);
 void admin_ask_free(struct admin_meta *meta, struct admin_asked *asked);

@@ -39,9 +39,8 @@ struct admin_client_call {
     bool is_over;
 };
 
-/* An enum admin_code; what is wrong was said. */
 int admin_client_load(struct admin *admin, const char *path, struct admin_client_config *out);
-/* Connected, or an enum admin_code. `is_quiet`: nothing is said (a caller that tries again). */
+/* Connects. With `is_quiet`, a failure sets no error, for a caller that retries. */
 int admin_client_open(struct admin *admin, const struct admin_client_config *config,
     uint64_t deadline_ns, bool is_quiet, struct admin_client **out);
 /* Waits until the connection is closed. */

@@ -22,7 +22,7 @@ struct admin_context {
     char name[ADMIN_CONTEXT_NAME_BYTES]; /* in config.toml, if `meta` is from there; else empty */
 };
 
-/* Empty where nothing says it. An enum admin_code; what is wrong was said. */
+/* Empty where nothing says it. */
 int admin_context_find(struct admin *admin, struct admin_context *out);
 /* The same for out->client alone. Addresses of a metadata service do not name a public endpoint, so
  * --meta is refused unless it agrees with the cluster that is found. */

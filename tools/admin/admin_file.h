@@ -16,7 +16,7 @@ MUST_USE enum status admin_file_replace(const char *path, struct bytes text, uns
 const char *admin_dir(const struct admin *admin);
 /* A cluster's directory says whom to talk to, and holds the keys for it. So it has to belong to the
  * caller or to root, and nobody else may write there; rights that others have without a use are
- * taken away. An enum admin_code: what is wrong was said. One that is not there is fine. */
+ * taken away. One that is not there is fine. */
 int admin_dir_check(struct admin *admin, const char *dir);
 struct admin_contents {
     bool has_some, has_cluster, has_lock;

@@ -68,10 +68,9 @@ const struct meta_row **admin_kind_sorted(
 {
     const struct meta_row **rows = (const struct meta_row **)mem_alloc(
         meta->admin->mem, (meta->view.count + 1) * sizeof(const struct meta_row *));
-    const struct meta_row *row = NULL;
     size_t count = 0;
 
-    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, &meta->view, table, meta->instance.id) {
         char name[NAME_BYTES_MAX + 1];
 
         (void)text_copy(name, sizeof(name), meta_row_name(row));

@@ -57,9 +57,8 @@ int admin_list_kind(struct admin *admin, const struct admin_args *args, struct j
     struct admin_list list = { .mem = admin->mem,
         .key = kind->table == META_TABLE_NODE ? "name" : kind->name,
         .pattern = args->words[0] };
-    const struct meta_row *row = NULL;
 
-    while ((row = admin_view_next(view, kind->table, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, kind->table) {
         struct json_value *object = kind->json(view, row);
 
         if (object != NULL)

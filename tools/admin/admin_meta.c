@@ -3,7 +3,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "net/rpc/rpc_client.h"
 #include "net/tls_context.h"
 #include "tools/admin/admin_command.h"
 #include "tools/admin/admin_file.h"
@@ -104,8 +103,6 @@ int admin_meta_open(struct admin *admin, struct admin_meta *meta)
     return ADMIN_DONE;
 }
 
-/* ---- rows ------------------------------------------------------------------------------------ */
-
 /* Slices of a decoded row live as long as their payload: one of our own is made for it. */
 static MUST_USE enum status row_copy(
     struct admin_meta *meta, const struct meta_row *row, struct meta_row *out)
@@ -123,95 +120,6 @@ static MUST_USE enum status row_copy(
     if (in.rest.base == NULL)
         return STATUS_NO_MEMORY;
     return meta_row_decode(&in, out);
-}
-
-static struct instance_id row_instance(const struct meta_row *row)
-{
-    switch (row->table) {
-    case META_TABLE_TOPIC:
-        return row->topic.instance;
-    case META_TABLE_GROUP:
-        return row->group.instance;
-    case META_TABLE_USER:
-        return row->user.instance;
-    case META_TABLE_SHARD:
-        return row->shard.instance;
-    case META_TABLE_CLUSTER:
-    case META_TABLE_NODE:
-    case META_TABLE_INSTANCE:
-    case META_TABLE_SEGMENT:
-        break;
-    }
-    return (struct instance_id){ 0 };
-}
-
-const struct meta_row *admin_view_next_of(const struct admin_view *view, enum meta_table table,
-    struct instance_id instance, const struct meta_row *after)
-{
-    for (unsigned i = after == NULL ? 0 : (unsigned)(after - view->rows) + 1; i < view->count;
-         i++) {
-        const struct meta_row *row = &view->rows[i];
-
-        if (row->table == table &&
-            (instance.value == 0 || row_instance(row).value == instance.value))
-            return row;
-    }
-    return NULL;
-}
-
-const struct meta_row *admin_view_next(
-    const struct admin_view *view, enum meta_table table, const struct meta_row *after)
-{
-    return admin_view_next_of(view, table, (struct instance_id){ 0 }, after);
-}
-
-const struct meta_row *admin_view_find(const struct admin_view *view, enum meta_table table,
-    struct instance_id instance, const char *name)
-{
-    const struct meta_row *row = NULL, *found = NULL;
-
-    /* A node may have been given the name of one that is gone: the newest is meant. */
-    while ((row = admin_view_next_of(view, table, instance, row)) != NULL) {
-        if (bytes_equal_text(meta_row_name(row), name) &&
-            (found == NULL || (table == META_TABLE_NODE && row->node.id > found->node.id)))
-            found = row;
-    }
-    return found;
-}
-
-const struct meta_instance *admin_view_instance(
-    const struct admin_view *view, struct instance_id id)
-{
-    const struct meta_row *row = NULL;
-
-    do
-        row = admin_view_next(view, META_TABLE_INSTANCE, row);
-    while (row != NULL && row->instance.id.value != id.value);
-    return row == NULL ? NULL : &row->instance;
-}
-
-const struct meta_node *admin_view_node(const struct admin_view *view, struct uuid uuid)
-{
-    const struct meta_row *row = NULL;
-
-    do
-        row = admin_view_next(view, META_TABLE_NODE, row);
-    while (row != NULL && !uuid_equal(row->node.uuid, uuid));
-    return row == NULL ? NULL : &row->node;
-}
-
-struct bytes admin_view_node_name(const struct admin_view *view, struct uuid uuid)
-{
-    const struct meta_node *node = admin_view_node(view, uuid);
-
-    return node == NULL ? BYTES_LITERAL("-") : node->name;
-}
-
-struct bytes admin_view_region(const struct admin_view *view)
-{
-    const struct meta_row *row = admin_view_next(view, META_TABLE_CLUSTER, NULL);
-
-    return row == NULL ? BYTES_LITERAL(META_REGION_DEFAULT) : meta_cluster_region(&row->cluster);
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
@@ -382,31 +290,36 @@ bool admin_meta_is_accepted(const struct admin_meta *meta, const struct meta_nod
     return peer != NULL && rpc_client_is_accepted(peer->client);
 }
 
+struct rpc_client *admin_meta_connect(
+    const struct admin_meta *meta, struct uuid node, struct rpc_client_options options)
+{
+    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
+
+    options.env = meta->admin->env;
+    options.tls = meta->tls;
+    memcpy(options.expected_node, node.bytes, sizeof(options.expected_node));
+    if (cluster != NULL)
+        memcpy(options.cluster_uuid, cluster->cluster.uuid.bytes, sizeof(options.cluster_uuid));
+    return rpc_client_create(&options);
+}
+
 static MUST_USE enum status peer_of(
     struct admin_meta *meta, const struct meta_node *node, struct rpc_client **out)
 {
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
-    struct rpc_client_options options = { .env = meta->admin->env,
-        .tls = meta->tls,
-        .on_state = peer_on_state,
+    const struct admin_peer *known = peer_find(meta, node);
+    struct rpc_client_options options = { .on_state = peer_on_state,
         .context = meta,
         .expected_role = node->role == META_ROLE_STORAGE ? TLS_ROLE_STORAGE
                          : node->role == META_ROLE_META  ? TLS_ROLE_META
                                                          : TLS_ROLE_COMPUTE };
 
-    for (const struct admin_peer *peer = meta->peers; peer < meta->peers + meta->peer_count;
-        peer++) {
-        if (uuid_equal(peer->node, node->uuid) && bytes_equal(peer->address, node->rpc)) {
-            *out = peer->client;
-            return STATUS_OK;
-        }
+    if (known != NULL) {
+        *out = known->client;
+        return STATUS_OK;
     }
     TRY(text_parse_address(
         node->rpc, options.address.host, sizeof(options.address.host), &options.address.port));
-    memcpy(options.expected_node, node->uuid.bytes, sizeof(options.expected_node));
-    if (cluster != NULL)
-        memcpy(options.cluster_uuid, cluster->cluster.uuid.bytes, sizeof(options.cluster_uuid));
-    *out = rpc_client_create(&options);
+    *out = admin_meta_connect(meta, node->uuid, options);
     meta->peer_count %= ADMIN_META_PEERS_MAX;
     meta->peers[meta->peer_count++] = (struct admin_peer){ node->uuid, node->rpc, *out, false };
     return STATUS_OK;
@@ -458,32 +371,9 @@ static void on_snapshot_begin(void *context)
     memset(view->highest, 0, sizeof(view->highest));
 }
 
-/* A row's place in the order of its table; 0 for the cluster and for nodes. */
-static uint64_t row_key(const struct meta_row *row)
-{
-    switch (row->table) {
-    case META_TABLE_INSTANCE:
-        return row->instance.id.value;
-    case META_TABLE_SHARD:
-        return row->shard.id.value;
-    case META_TABLE_SEGMENT:
-        return row->segment.id.shard.value << 32 | row->segment.id.seq;
-    case META_TABLE_TOPIC:
-        return row->topic.id.value;
-    case META_TABLE_GROUP:
-        return row->group.id.value;
-    case META_TABLE_USER:
-        return row->user.id.value;
-    case META_TABLE_CLUSTER:
-    case META_TABLE_NODE:
-        break;
-    }
-    return 0;
-}
-
 static bool is_same_row(const struct meta_row *a, const struct meta_row *b)
 {
-    return a->table == b->table && row_key(a) == row_key(b) &&
+    return a->table == b->table && admin_view_key(a) == admin_view_key(b) &&
            (a->table != META_TABLE_NODE || uuid_equal(a->node.uuid, b->node.uuid)) &&
            (a->table != META_TABLE_SEGMENT || segment_equal(a->segment.id, b->segment.id));
 }
@@ -494,10 +384,10 @@ static bool is_same_row(const struct meta_row *a, const struct meta_row *b)
 static struct meta_row *row_slot(struct admin_meta *meta, const struct meta_row *row)
 {
     struct admin_view *view = &meta->view;
-    bool is_new = row_key(row) > view->highest[row->table];
+    bool is_new = admin_view_key(row) > view->highest[row->table];
 
     if (is_new)
-        view->highest[row->table] = row_key(row);
+        view->highest[row->table] = admin_view_key(row);
     for (unsigned i = is_new ? view->count : 0; i < view->count; i++) {
         if (is_same_row(&view->rows[i], row))
             return &view->rows[i];

@@ -5,20 +5,14 @@
 #include "base/arena.h"
 #include "meta/console/api_json.h"
 #include "net/rpc/meta_client.h"
+#include "net/rpc/rpc_client.h"
 #include "tools/admin/admin_context.h"
+#include "tools/admin/admin_view.h"
 
 #define ADMIN_META_PEERS_MAX 256u  /* connections that are kept */
 #define ADMIN_META_NODES_MAX 1024u /* that segments are placed on */
 
 struct tls_context;
-
-struct admin_view {
-    struct meta_row *rows;
-    unsigned count, limit;
-    uint64_t index;
-    bool is_whole; /* private: the snapshot is complete, what comes now are deltas */
-    uint64_t highest[META_TABLE_LAST + 1]; /* private: of the keys that came */
-};
 
 struct admin_peer {
     struct uuid node;
@@ -58,15 +52,15 @@ struct admin_answer {
     struct bytes result;            /* of other methods */
 };
 
-/* An enum admin_code; what is wrong was said. Nothing is sent yet. */
+/* Finds the cluster and loads the certificate. Nothing is sent yet. */
 int admin_meta_open(struct admin *admin, struct admin_meta *meta);
 /* For a program that runs on: renews the certificate if it is due, and takes up one that others
- * have renewed. What is wrong was said, and the old one stays. */
+ * have renewed. A failure is a warning, and the old certificate stays. */
 void admin_meta_refresh(struct admin_meta *meta);
 /* Asks until `deadline_ns`. */
 void admin_meta_command(struct admin_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, struct admin_answer *out);
-/* The same where only the outcome counts. An enum admin_code, said as by admin_meta_report(). */
+/* The same where only the outcome counts. It fails as admin_meta_report() does. */
 int admin_meta_submit(struct admin_meta *meta, const struct meta_command *command,
     uint64_t deadline_ns, const char *what);
 /* META_STATUS of one node at "host:port". */
@@ -85,6 +79,9 @@ void admin_meta_call_id(struct admin_meta *meta, uint16_t method, uint64_t id, u
  * TIMEOUT: it is not there. */
 MUST_USE enum status admin_meta_call_node(struct admin_meta *meta, const struct meta_node *node,
     uint16_t method, struct bytes payload, uint64_t timeout_ms, struct bytes *answer);
+/* Opens a connection of the caller's own to a node. `options` has its address and its role. */
+struct rpc_client *admin_meta_connect(
+    const struct admin_meta *meta, struct uuid node, struct rpc_client_options options);
 /* True if the last connection of admin_meta_call_node() to that node failed in its TLS
  * handshake. */
 bool admin_meta_is_refused(const struct admin_meta *meta, const struct meta_node *node);
@@ -100,31 +97,12 @@ void admin_meta_narrow(struct admin_meta *meta,
 /* For a program that runs on: frees all answers, and the old versions of the view's rows. Only the
  * view and meta->instance stay valid; slices that were copied out of them end. */
 void admin_meta_compact(struct admin_meta *meta);
-/* Says why (nothing for OK) and gives the exit code. `what`: "topic orders". */
+/* Fails with `sentence`, unless the status is OK. `what`: "topic orders". */
 int admin_meta_report(
     struct admin *admin, enum status status, const char *what, const char *sentence);
-/* A view until the run's deadline, or why there is none. An enum admin_code. */
+/* Takes a view within the session's timeout. */
 int admin_meta_look(struct admin_meta *meta, const char *what);
 /* What most commands begin with: opens, and looks. */
 int admin_meta_begin(struct admin *admin, struct admin_meta *meta);
-/* Says that there is no `kind` ("topic") of that name, and gives the exit code. */
+/* Fails because there is no `kind` ("topic") of that name. */
 int admin_meta_unknown(struct admin *admin, const char *kind, const char *name);
-
-/* ---- the view -------------------------------------------------------------------------------- */
-
-/* The next row of a table after `after` (NULL: the first), or NULL. Not in any order but the
- * service's. */
-const struct meta_row *admin_view_next(
-    const struct admin_view *view, enum meta_table table, const struct meta_row *after);
-/* The same among the rows of one instance (value 0: of any). */
-const struct meta_row *admin_view_next_of(const struct admin_view *view, enum meta_table table,
-    struct instance_id instance, const struct meta_row *after);
-/* By name, of one instance (value 0: any). NULL: there is none. */
-const struct meta_row *admin_view_find(const struct admin_view *view, enum meta_table table,
-    struct instance_id instance, const char *name);
-/* These two give NULL if there is none. */
-const struct meta_instance *admin_view_instance(
-    const struct admin_view *view, struct instance_id id);
-const struct meta_node *admin_view_node(const struct admin_view *view, struct uuid uuid);
-struct bytes admin_view_node_name(const struct admin_view *view, struct uuid uuid); /* or "-" */
-struct bytes admin_view_region(const struct admin_view *view);

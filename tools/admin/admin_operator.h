@@ -7,7 +7,6 @@
 
 #define ADMIN_META_PORT 9701
 
-/* These three give an enum admin_code, and have said what is wrong. */
 int admin_operator_check_name(
     struct admin *admin, const char *name); /* of a context; NULL is "default" */
 int admin_operator_fail(struct admin *admin, const char *path, enum status status);

@@ -4,8 +4,7 @@
 #include "base/text.h"
 #include "tools/admin/admin_file.h"
 
-#define TEXT(slice) (int)(slice).size_bytes, (const char *)(slice).base
-#define NAMED_MAX   3u /* instances that get a note of their own */
+#define NAMED_MAX 3u /* instances that get a note of their own */
 
 struct census {
     unsigned known_count;  /* removed nodes too: they still fill up a replica set */
@@ -16,9 +15,8 @@ struct census {
 static struct census census_take(const struct admin_view *view, uint8_t role, struct uuid leaving)
 {
     struct census census = { 0 };
-    const struct meta_row *row = NULL;
 
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         const struct meta_node *node = &row->node;
 
         census.known_count += node->role == role;
@@ -52,18 +50,18 @@ bool admin_usable_storage_flaw(const struct admin_view *view, const struct meta_
         (void)text_format(out, ADMIN_USABLE_BYTES,
             "instance %.*s takes no messages: its replicas need %u storage nodes, and the cluster "
             "has %u. Add %u with `%s`%s",
-            TEXT(instance->name), instance->replicas, census.member_count,
+            ADMIN_TEXT(instance->name), instance->replicas, census.member_count,
             instance->replicas - census.member_count, add, other);
     } else if (census.live_count < instance->ack_quorum) {
         (void)text_format(out, ADMIN_USABLE_BYTES,
             "instance %.*s takes no messages: running storage nodes: %u, needed: %u. Start those "
             "that are down (`tidectl storage list`), or add one with `%s`",
-            TEXT(instance->name), census.live_count, instance->ack_quorum, add);
+            ADMIN_TEXT(instance->name), census.live_count, instance->ack_quorum, add);
     } else if (census.member_count < instance->replicas) {
         (void)text_format(out, ADMIN_USABLE_BYTES,
             "instance %.*s cannot keep its %u replicas: storage nodes that take new data: %u. "
             "Add %u with `%s`",
-            TEXT(instance->name), instance->replicas, census.member_count,
+            ADMIN_TEXT(instance->name), instance->replicas, census.member_count,
             instance->replicas - census.member_count, add);
     } else {
         return false;
@@ -92,7 +90,6 @@ void admin_usable_instance(const struct admin_meta *meta, const struct meta_inst
 
 void admin_usable_without(const struct admin_meta *meta, const struct meta_node *leaving)
 {
-    const struct meta_row *row = NULL;
     bool is_dev = is_dev_cluster(meta);
     char text[ADMIN_USABLE_BYTES];
     unsigned count = 0;
@@ -101,10 +98,10 @@ void admin_usable_without(const struct admin_meta *meta, const struct meta_node 
         say_compute(meta, leaving->uuid);
         return;
     }
-    while ((row = admin_view_next(&meta->view, META_TABLE_INSTANCE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_INSTANCE) {
         if (admin_usable_storage_flaw(&meta->view, &row->instance, leaving->uuid, is_dev, text) &&
             ++count <= NAMED_MAX)
-            admin_advise(meta->admin, "note: without %.*s, %s", TEXT(leaving->name), text);
+            admin_advise(meta->admin, "note: without %.*s, %s", ADMIN_TEXT(leaving->name), text);
     }
     if (count > NAMED_MAX)
         admin_advise(meta->admin,

@@ -5,10 +5,7 @@
 /* The view has only the topics that the caller may see. `name` is a topic, or NULL for any. */
 static bool has_mirror(const struct admin_meta *meta, const char *name)
 {
-    const struct meta_row *row = NULL;
-
-    while (
-        (row = admin_view_next_of(&meta->view, META_TABLE_TOPIC, meta->instance.id, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, &meta->view, META_TABLE_TOPIC, meta->instance.id) {
         if (row->topic.mirror != META_MIRROR_NONE &&
             (name == NULL || bytes_equal_text(row->topic.name, name)))
             return true;

@@ -218,19 +218,3 @@ void api_view_apply(struct api_call *call, const char *schema)
     call->answer = api_view_of(call, schema, whole);
     json_release(whole);
 }
-
-static bool is_complete(struct bytes wanted)
-{
-    const char *rest = view_find(wanted)->fields;
-    struct bytes name, schema;
-    bool is_listed = rest[0] != 0;
-
-    while (is_listed && field_next(&rest, &name, &schema))
-        is_listed = schema.size_bytes == 0 || bytes_equal_text(schema, "*") || is_complete(schema);
-    return is_listed;
-}
-
-bool api_view_is_complete(const char *schema)
-{
-    return is_complete(bytes_from_text(schema + strspn(schema, "[]")));
-}

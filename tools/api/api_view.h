@@ -11,5 +11,3 @@ struct json_value *api_view_of(
     const struct api_call *call, const char *schema, const struct json_value *value);
 /* Replaces the answer with its view, unless there is none or the caller is an operator. */
 void api_view_apply(struct api_call *call, const char *schema);
-/* Returns true if the schema, and each that it refers to, has a list. For tests. */
-bool api_view_is_complete(const char *schema);

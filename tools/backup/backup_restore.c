@@ -169,7 +169,7 @@ static int append(struct backup_restore *restore, struct uuid node,
     return admin_fail(restore->dir->admin,
         status == STATUS_OK ? ADMIN_FAILED : admin_code_of(status), "restore",
         "repair or stop that node, then " GOES_ON, "cannot write blocks to %.*s: %s",
-        (int)name.size_bytes, (const char *)name.base, status_text(status));
+        ADMIN_TEXT(name), status_text(status));
 }
 
 /* The run's next blocks, as blocks of the new segment. False: the file has changed. */

@@ -292,8 +292,7 @@ struct json_value *backup_survey_json(
         for (uint32_t k = 0; k < part.instance->shard_count; k++) {
             const struct backup_log *log = &survey->logs[part.first_shard + k];
 
-            (void)text_format(name, sizeof(name), "%.*s-s%u", (int)part.instance->name.size_bytes,
-                (const char *)part.instance->name.base, k);
+            (void)text_format(name, sizeof(name), "%.*s-s%u", ADMIN_TEXT(part.instance->name), k);
             shard_json(survey, &catalog->shards[part.first_shard + k], log, name, missing);
             message_count += log->message_count;
             waiting_count += log->waiting_count;

@@ -5,8 +5,8 @@
 
 #include "tools/dev/dev_cluster.h"
 
-/* Makes what is missing or old. `anew`: everything, a new CA too. An enum admin_code; what is wrong
- * was said. Directories of the nodes are made here. */
+/* Makes what is missing or old. `anew`: everything, a new CA too. Directories of the nodes are made
+ * here. */
 int dev_certificate_make(struct admin *admin, const struct dev_cluster *cluster, bool anew);
 /* Makes the certificate of a node from dev_node_add(), and the order that has the supervisor start
  * it. The node is who its certificate says: that may be of an add that was interrupted. */

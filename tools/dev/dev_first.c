@@ -168,8 +168,7 @@ int dev_first_region(struct dev_first *first, const char *name, bool is_running)
     if (is_running)
         return admin_fail(first->admin, ADMIN_CONFLICT, "--region",
             "`tidectl cluster region NAME` changes the region",
-            "the cluster runs with %.*s, not %s", (int)region.size_bytes, (const char *)region.base,
-            name);
+            "the cluster runs with %.*s, not %s", ADMIN_TEXT(region), name);
     return set_region(meta, name, first->deadline_ns);
 }
 
@@ -195,15 +194,14 @@ bool dev_first_is_removed(struct dev_first *first, const struct dev_node *node)
 void dev_first_ids(struct dev_first *first)
 {
     char order[1024] = "ids", answer[DEV_CONTROL_BYTES];
-    const struct meta_row *row = NULL;
 
     if (!try_view(first, first->deadline_ns))
         return;
-    while ((row = admin_view_next(&first->meta.view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &first->meta.view, META_TABLE_NODE) {
         size_t used = strlen(order);
 
         (void)text_format(order + used, sizeof(order) - used, " %.*s=%u",
-            (int)row->node.name.size_bytes, (const char *)row->node.name.base, row->node.id);
+            ADMIN_TEXT(row->node.name), row->node.id);
     }
     if (dev_supervisor_ask(first->cluster->dir, order, 2000, answer) != STATUS_OK)
         admin_note(first->admin, "note: cluster.json has no node ids yet");

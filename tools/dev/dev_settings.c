@@ -158,8 +158,7 @@ static int take(
             reading, instead_of(name), "%s: this setting has no effect under `dev up`", name);
     if (setting->text[0] != 0 && setting->has_role == has_role)
         return REFUSE(reading, NULL, "%s: this setting is given twice", name);
-    if (!text_format(line, sizeof(line), "%s = %c%.*s%c\n", name, quote, (int)value.size_bytes,
-            (const char *)value.base, quote))
+    if (!text_format(line, sizeof(line), "%s = %c%.*s%c\n", name, quote, ADMIN_TEXT(value), quote))
         return REFUSE(reading, NULL, "%s: the value is too long", name);
     config_defaults(table, &reading->target);
     if (config_parse_text(table, &reading->target, line, &error) != STATUS_OK) {
@@ -402,7 +401,7 @@ static int compare_role(
             line = line_of(running, table->entries[i].name);
         code = admin_fail(admin, ADMIN_CONFLICT, "--config", DEV_HINT_DOWN,
             "the cluster runs with%s %s.%.*s", is_asked ? "out" : "", dev_role_name(role),
-            (int)line.size_bytes, (const char *)line.base);
+            ADMIN_TEXT(line));
     }
     mem_free(admin->mem, targets);
     return code;

@@ -38,7 +38,7 @@ void mirror_catalog_note(struct mirror_catalog *catalog, const char *code, const
     va_list arguments;
 
     (void)text_format(subject, sizeof(subject), "%s%s%.*s", kind, name.size_bytes > 0 ? " " : "",
-        MIRROR_TEXT(name));
+        ADMIN_TEXT(name));
     const struct bytes wanted = bytes_from_text(subject);
     for (uint32_t i = 0; i < catalog->note_count; i++) {
         if (bytes_equal(catalog->notes[i].subject, wanted) &&
@@ -71,10 +71,9 @@ void *mirror_catalog_find(struct bytes name, const void *rows, size_t count, siz
 uint32_t mirror_catalog_count(
     const struct admin_view *view, enum meta_table table, struct instance_id instance)
 {
-    const struct meta_row *row = NULL;
     uint32_t count = 0;
 
-    while ((row = admin_view_next_of(view, table, instance, row)) != NULL)
+    ADMIN_VIEW_EACH_OF (row, view, table, instance)
         count++;
     return count;
 }

@@ -169,7 +169,7 @@ void mirror_copy_place(const struct mirror_flow *flow, char *out)
             out, MIRROR_PLACE_BYTES, "queue %u", queue == NULL ? flow->lane.queue : queue->id);
     else
         (void)text_format(
-            out, MIRROR_PLACE_BYTES, "queue %.*s/%u", MIRROR_TEXT(queue->broker), queue->id);
+            out, MIRROR_PLACE_BYTES, "queue %.*s/%u", ADMIN_TEXT(queue->broker), queue->id);
 }
 
 /* ---- tracks ---------------------------------------------------------------------------------- */

@@ -117,21 +117,6 @@ bool mirror_link_address(const struct meta_node *node, struct env_address *out)
            text_parse_address(node->rpc, out->host, sizeof(out->host), &out->port) == STATUS_OK;
 }
 
-struct rpc_client *mirror_link_connect(
-    const struct admin_meta *meta, struct uuid node, const struct env_address *address)
-{
-    const struct meta_row *cluster = admin_view_next(&meta->view, META_TABLE_CLUSTER, NULL);
-    struct rpc_client_options options = { .env = meta->admin->env,
-        .address = *address,
-        .tls = meta->tls,
-        .expected_role = TLS_ROLE_COMPUTE };
-
-    memcpy(options.expected_node, node.bytes, sizeof(options.expected_node));
-    if (cluster != NULL)
-        memcpy(options.cluster_uuid, cluster->cluster.uuid.bytes, sizeof(options.cluster_uuid));
-    return rpc_client_create(&options);
-}
-
 static void call_send(struct mirror_call *call)
 {
     struct mem *mem = call->link->meta->admin->mem;
@@ -162,7 +147,9 @@ static void peer_send(struct mirror_link *link, struct mirror_link_peer *peer)
         struct mirror_call *call = peer->waiting;
 
         if (peer->client == NULL)
-            peer->client = mirror_link_connect(link->meta, peer->node, &peer->address);
+            peer->client = admin_meta_connect(link->meta, peer->node,
+                (struct rpc_client_options){
+                    .address = peer->address, .expected_role = TLS_ROLE_COMPUTE });
         call_detach(call);
         call->peer = peer;
         call->is_sent = true;
@@ -228,7 +215,6 @@ static void node_note(struct mirror_link *link, const struct meta_node *node)
 static void view_read(struct mirror_link *link)
 {
     const struct admin_view *view = &link->meta->view;
-    const struct meta_row *row = NULL;
     struct mirror_link_peer *peer, *after;
 
     if (!view->is_whole || view->index == link->view_index)
@@ -236,7 +222,7 @@ static void view_read(struct mirror_link *link)
     link->view_index = view->index;
     for (peer = link->peers; peer != NULL; peer = peer->next)
         peer->is_listed = false;
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL)
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE)
         node_note(link, &row->node);
     for (peer = link->peers; peer != NULL; peer = after) {
         after = peer->next;
@@ -244,7 +230,7 @@ static void view_read(struct mirror_link *link)
             peer_drop(link, peer);
     }
     memset((void *)link->owners, 0, sizeof(link->owners));
-    while ((row = admin_view_next_of(view, META_TABLE_SHARD, link->instance, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_SHARD, link->instance) {
         if (row->shard.number < SHARDS_PER_INSTANCE_MAX)
             link->owners[row->shard.number] = peer_find(link, row->shard.owner.node);
     }

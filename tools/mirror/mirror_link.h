@@ -60,5 +60,3 @@ bool mirror_link_is_transient(const struct mirror_call *call);
 
 /* Finds the address of a compute node that serves. Returns false for any other node. */
 bool mirror_link_address(const struct meta_node *node, struct env_address *out);
-struct rpc_client *mirror_link_connect(
-    const struct admin_meta *meta, struct uuid node, const struct env_address *address);

@@ -291,7 +291,7 @@ static void group_topic_add(struct mirror_picture *picture, uint32_t shard_count
     struct mirror_picture_topic *topic = &picture->topics[picture->topic_count++];
 
     (void)text_format(name, sizeof(name), "%s%.*s", kind == MIRROR_DEAD ? "%DLQ%" : "%RETRY%",
-        MIRROR_TEXT(group->name));
+        ADMIN_TEXT(group->name));
     *topic = (struct mirror_picture_topic){ .kind = kind,
         .name = arena_copy(&picture->arena, bytes_from_text(name)),
         .group = group,

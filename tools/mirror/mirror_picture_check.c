@@ -54,7 +54,7 @@ static bool added_explain(const struct mirror_picture *picture,
     return mirror_problem_set(problem, ADMIN_CONFLICT, hint,
         "the added queues are not copied: the source has changed the topic's queues from %.*s to "
         "%s",
-        MIRROR_TEXT(topic->row->mirror_queues), map);
+        ADMIN_TEXT(topic->row->mirror_queues), map);
 }
 
 static bool changed_explain(
@@ -68,7 +68,7 @@ static bool changed_explain(
     return mirror_problem_set(problem, ADMIN_CONFLICT,
         topic->row->mirror == META_MIRROR_SWITCHED ? SWITCHED_HINT : hint,
         "the source has changed the topic's queues from %.*s to %s",
-        MIRROR_TEXT(topic->row->mirror_queues), map);
+        ADMIN_TEXT(topic->row->mirror_queues), map);
 }
 
 bool mirror_picture_explain_replaced(enum mirror_kind kind, const struct meta_topic *row,
@@ -105,12 +105,12 @@ bool mirror_picture_check(const struct mirror_picture *picture,
             "--force`",
             "the source's broker %.*s is down or no longer has the topic, so its queues are not "
             "copied",
-            MIRROR_TEXT(broker));
+            ADMIN_TEXT(broker));
     case MIRROR_MAP_UNKNOWN:
         return mirror_problem_set(problem, ADMIN_UNREACHABLE,
             "start that broker; if it was removed for good, start the mirror again",
             "the topic's queues are not known, because these brokers do not answer: %.*s",
-            MIRROR_TEXT(picture->catalog.silent_brokers));
+            ADMIN_TEXT(picture->catalog.silent_brokers));
     case MIRROR_NOT_ALLOWED:
         return mirror_problem_set(problem, ADMIN_USAGE,
             topic->kind != MIRROR_TOPIC
@@ -129,7 +129,7 @@ bool mirror_picture_check(const struct mirror_picture *picture,
     case MIRROR_OTHER_SOURCE:
         return mirror_problem_set(problem, ADMIN_CONFLICT, REPLACE_HINT,
             "the topic here is a mirror of %.*s, but this source is %.*s",
-            MIRROR_TEXT(topic->row->mirror_source), MIRROR_TEXT(picture->catalog.identity));
+            ADMIN_TEXT(topic->row->mirror_source), ADMIN_TEXT(picture->catalog.identity));
     case MIRROR_QUEUES_CHANGED:
         return changed_explain(topic, problem);
     case MIRROR_REPLACED:

@@ -57,5 +57,5 @@ void mirror_problem_list(char list[MIRROR_TEXT_BYTES], struct bytes name)
     if (used_bytes + 2 + name.size_bytes + sizeof(", ...") > MIRROR_TEXT_BYTES)
         name = BYTES_LITERAL("...");
     (void)text_format(list + used_bytes, MIRROR_TEXT_BYTES - used_bytes, "%s%.*s",
-        used_bytes > 0 ? ", " : "", MIRROR_TEXT(name));
+        used_bytes > 0 ? ", " : "", ADMIN_TEXT(name));
 }

@@ -213,7 +213,7 @@ static int leases_await(struct mirror_run *run, struct mirror_picture *picture)
             cursor->runner.name);
     for (; cursor != NULL && !run->is_interrupted; cursor = newest_lease(picture, &topic)) {
         if (cursor->silent_ms + LATE_REPORT_MS < asked_ms - began_ms) {
-            (void)text_format(what, sizeof(what), "topic %.*s", MIRROR_TEXT(topic->name));
+            (void)text_format(what, sizeof(what), "topic %.*s", ADMIN_TEXT(topic->name));
             (void)mirror_picture_explain_lease(cursor, &problem);
             return mirror_problem_fail(run->admin, &problem, what);
         }

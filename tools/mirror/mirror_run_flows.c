@@ -45,7 +45,7 @@ static void silence_note(
         return;
     if (queue->broker.size_bytes > 0)
         (void)mirror_problem_set(&problem, ADMIN_UNREACHABLE, "check that this broker is running",
-            "broker %.*s does not answer for topic %s", MIRROR_TEXT(queue->broker), track->name);
+            "broker %.*s does not answer for topic %s", ADMIN_TEXT(queue->broker), track->name);
     else
         (void)mirror_problem_set(&problem, ADMIN_UNREACHABLE,
             "run `tidectl cluster health` for the source to find the cause",

@@ -76,7 +76,7 @@ int mirror_run_outages_judge(struct mirror_run *run)
     if (silent.size_bytes > 0) {
         (void)mirror_problem_set(&problem, ADMIN_UNREACHABLE,
             "start them; if they were removed for good, start the mirror again",
-            "these brokers do not answer: %.*s", MIRROR_TEXT(silent));
+            "these brokers do not answer: %.*s", ADMIN_TEXT(silent));
         mirror_run_outage(run, &run->source_outage, &problem, 0);
     }
     for (uint32_t i = 0; i < run->picture->group_count && !run->source_outage.is_present; i++) {
@@ -85,7 +85,7 @@ int mirror_run_outages_judge(struct mirror_run *run)
         if (group->is_seen)
             continue;
         (void)mirror_problem_set(&problem, ADMIN_UNREACHABLE, "check that all its brokers are up",
-            "the source does not tell the positions of group %.*s", MIRROR_TEXT(group->name));
+            "the source does not tell the positions of group %.*s", ADMIN_TEXT(group->name));
         mirror_run_outage(run, &run->source_outage, &problem, 0);
     }
     if (!run->source_outage.is_present && !run->target_outage.is_present)

@@ -14,7 +14,7 @@ struct mirror_subject *mirror_run_subject(
     char text[WHAT_BYTES];
 
     (void)text_format(
-        text, sizeof(text), "%s%s%.*s", kind, kind[0] != 0 ? " " : "", MIRROR_TEXT(name));
+        text, sizeof(text), "%s%s%.*s", kind, kind[0] != 0 ? " " : "", ADMIN_TEXT(name));
     HASH_FIND(hh, run->subjects, text, (unsigned)strlen(text), subject);
     if (subject == NULL) {
         subject = (struct mirror_subject *)mem_alloc(run->admin->mem, sizeof(*subject));
@@ -228,7 +228,7 @@ static void notes_tell(struct mirror_run *run)
         if (subject->is_listed)
             continue;
         subject->is_listed = true;
-        (void)mirror_problem_set(&problem, ADMIN_DONE, NULL, "%.*s", MIRROR_TEXT(note->text));
+        (void)mirror_problem_set(&problem, ADMIN_DONE, NULL, "%.*s", ADMIN_TEXT(note->text));
         mirror_copy_tell(&run->copy, &subject->problem, &problem, subject->name);
     }
 }

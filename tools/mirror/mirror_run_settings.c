@@ -18,10 +18,10 @@ static bool outcome_tell(struct admin *admin, bool is_done, const char *kind, st
 {
     ASSERT(is_done || problem->code != ADMIN_DONE);
     if (is_done)
-        admin_note(admin, "%s %.*s: %s, as at the source", kind, MIRROR_TEXT(name), change);
+        admin_note(admin, "%s %.*s: %s, as at the source", kind, ADMIN_TEXT(name), change);
     else if (problem->code != ADMIN_UNREACHABLE)
         admin_note(admin, "%s %.*s: a setting of the source is not copied: %s", kind,
-            MIRROR_TEXT(name), problem->why);
+            ADMIN_TEXT(name), problem->why);
     return is_done || problem->code != ADMIN_UNREACHABLE;
 }
 

@@ -11,9 +11,6 @@
 
 #define MIRROR_TEXT_BYTES 384
 #define MIRROR_NS_PER_MS  UINT64_C(1000000)
-/* The arguments of "%.*s" for a struct bytes. */
-#define MIRROR_TEXT(text)                                                                          \
-    (int)(text).size_bytes, (text).size_bytes > 0 ? (const char *)(text).base : ""
 
 /* What went wrong, and what the operator can do about it. Unlike the session's one error, a problem
  * is small and has no subject, because each read, topic and group can have its own. */

@@ -189,7 +189,7 @@ int tool_commands_start_loop(struct admin *admin, enum log_level log_level)
     return ADMIN_DONE;
 }
 
-static int perform(
+int tool_commands_perform(
     struct admin *admin, const struct tool_command *command, const struct admin_args *args)
 {
     struct json_value *result;
@@ -215,7 +215,7 @@ static int execute(
         admin->timeout_ms = ADMIN_TIMEOUT_MS;
     else if (admin_args_has(args, "timeout") && !admin->command->is_unlimited)
         admin_limit_start(admin);
-    int code = perform(admin, command, args);
+    int code = tool_commands_perform(admin, command, args);
     tool_report(admin); /* a refresh of --watch exits from here */
     return code;
 }

@@ -20,6 +20,10 @@ const struct admin_flag *tool_commands_shared_flags(const struct admin_command *
 /* Creates admin->env if it is NULL, and sets admin->mem. Returns an enum admin_code. */
 int tool_commands_start_loop(struct admin *admin, enum log_level log_level);
 
+/* Runs a command whose arguments are parsed, and prints its result. Precondition: it is
+ * admin->command. */
+int tool_commands_perform(
+    struct admin *admin, const struct tool_command *command, const struct admin_args *args);
 /* Parses `argv`, which holds the words after the noun and the verb, and runs `command`. Returns an
  * enum admin_code. `argv` must outlive the command.
  *

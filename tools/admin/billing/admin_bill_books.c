@@ -270,7 +270,7 @@ bool admin_bill_is_retained(const struct admin_bill *bill)
     for (uint32_t i = 0; i < bill->hour.range_count; i++) {
         const struct ledger_range *range = &bill->hour.ranges[i];
         const struct meta_row *row =
-            admin_shard_by_id(&bill->meta->view, (struct shard_id){ range->shard });
+            admin_view_by_id(&bill->meta->view, META_TABLE_SHARD, range->shard);
 
         if (row == NULL || row->shard.trim > range->from)
             return false;
@@ -281,9 +281,7 @@ bool admin_bill_is_retained(const struct admin_bill *bill)
 static bool segment_at(
     const struct admin_view *view, uint64_t shard, uint64_t position, struct meta_segment *out)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SEGMENT) {
         *out = row->segment;
         if (out->id.shard.value == shard && position >= out->base &&
             (out->state == META_SEGMENT_OPEN || position - out->base < out->length))

@@ -8,18 +8,9 @@
 
 const struct admin_kind admin_cluster_nodes = { "node", META_TABLE_NODE, false, NULL };
 
-uint32_t admin_cluster_format(const struct admin_view *view)
-{
-    const struct meta_row *row = admin_view_next(view, META_TABLE_CLUSTER, NULL);
-
-    return row == NULL ? 0 : row->cluster.format;
-}
-
 const struct meta_node *admin_cluster_voter(const struct admin_view *view, uint32_t id)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         if (row->node.id == id && row->node.role == META_ROLE_META)
             return &row->node;
     }
@@ -61,10 +52,9 @@ static struct json_value *voter_json(struct admin_meta *meta, struct meta_node n
 static struct json_value *node_json(struct admin_meta *meta, const struct meta_node *node)
 {
     struct json_value *object = json_make_object();
-    const struct meta_row *row = NULL;
     unsigned shard_count = 0;
 
-    while ((row = admin_view_next(&meta->view, META_TABLE_SHARD, row)) != NULL)
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_SHARD)
         shard_count += uuid_equal(row->shard.owner.node, node->uuid);
     json_put_bytes(object, "name", node->name);
     json_put_text(object, "role", api_json_role(node));
@@ -88,7 +78,7 @@ static struct json_value *status_json(
 {
     const struct admin_view *view = &meta->view;
     const struct meta_node *leader = admin_cluster_voter(view, status->leader_id);
-    const struct meta_row *row = NULL, *cluster = admin_view_next(view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *cluster = admin_view_next(view, META_TABLE_CLUSTER, NULL);
     struct json_value *object = json_make_object(), *array = json_make_array();
     uint64_t moving_count = 0, moved_bytes = 0, recovered_bytes = 0;
     char id[TEXT_UUID_BYTES];
@@ -104,12 +94,12 @@ static struct json_value *status_json(
         json_put_u64(object, "format", cluster->cluster.format);
     json_put_u64(object, "term", status->term);
     json_put_u64(object, "index", status->applied_index);
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         moved_bytes += row->node.moved_bytes; /* rows of removed nodes stay, and their counts */
         recovered_bytes += row->node.recovered_bytes;
         json_append(array, node_json(meta, &row->node));
     }
-    while ((row = admin_view_next(view, META_TABLE_SHARD, row)) != NULL)
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SHARD)
         moving_count += !uuid_equal(row->shard.owner.node, row->shard.desired);
     json_put(object, "nodes", array);
     json_put_u64(object, "moving", moving_count);

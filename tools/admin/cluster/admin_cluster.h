@@ -8,8 +8,6 @@ extern const struct admin_command admin_cluster_status;
 extern const struct admin_command admin_cluster_health;
 extern const struct admin_kind admin_cluster_nodes; /* for a command that needs only a view */
 
-/* Returns 0 if the view has no cluster yet. */
-uint32_t admin_cluster_format(const struct admin_view *view);
 /* Returns the metadata node with that id, or NULL. */
 const struct meta_node *admin_cluster_voter(const struct admin_view *view, uint32_t id);
 /* Makes the command that names the region. It borrows `name`. */

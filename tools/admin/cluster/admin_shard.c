@@ -13,32 +13,20 @@ void admin_shard_name(
     const struct meta_instance *instance = admin_view_instance(view, shard->shard.instance);
     struct bytes of = instance == NULL ? BYTES_LITERAL("?") : instance->name;
 
-    (void)text_format(name, SHARD_NAME_BYTES, "%.*s-s%u", (int)of.size_bytes, (const char *)of.base,
-        shard->shard.number);
+    (void)text_format(name, SHARD_NAME_BYTES, "%.*s-s%u", ADMIN_TEXT(of), shard->shard.number);
 }
 
 const struct meta_row *admin_shard_find(const struct admin_view *view, const char *wanted)
 {
-    const struct meta_row *row = NULL;
     char name[SHARD_NAME_BYTES], id[24];
 
-    while ((row = admin_view_next(view, META_TABLE_SHARD, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SHARD) {
         admin_shard_name(view, row, name);
         (void)text_format(id, sizeof(id), "%" PRIu64, row->shard.id.value);
         if (strcmp(name, wanted) == 0 || strcmp(id, wanted) == 0)
             return row;
     }
     return NULL;
-}
-
-const struct meta_row *admin_shard_by_id(const struct admin_view *view, struct shard_id id)
-{
-    const struct meta_row *row = NULL;
-
-    do
-        row = admin_view_next(view, META_TABLE_SHARD, row);
-    while (row != NULL && row->shard.id.value != id.value);
-    return row;
 }
 
 enum status admin_shard_report(struct admin_meta *meta, const struct meta_node *owner,

@@ -11,6 +11,5 @@ void admin_shard_name(
     const struct admin_view *view, const struct meta_row *shard, char name[SHARD_NAME_BYTES]);
 /* These two return NULL if there is no such shard. `wanted` is a name or an id. */
 const struct meta_row *admin_shard_find(const struct admin_view *view, const char *wanted);
-const struct meta_row *admin_shard_by_id(const struct admin_view *view, struct shard_id id);
 MUST_USE enum status admin_shard_report(struct admin_meta *meta, const struct meta_node *owner,
     struct shard_id id, struct shard_report *out);

@@ -44,11 +44,10 @@ const struct meta_node *admin_storage_member(
 struct admin_storage_holding admin_storage_holding(const struct admin_view *view, struct uuid node)
 {
     struct admin_storage_holding holding = { 0 };
-    const struct meta_row *row = NULL;
     struct admin_storage_members members;
 
     admin_storage_members(view, &members);
-    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SEGMENT) {
         const struct meta_segment *segment = &row->segment;
         int place = meta_segment_place(segment, node);
         bool is_open = segment->state == META_SEGMENT_OPEN;
@@ -73,12 +72,11 @@ struct admin_storage_holding admin_storage_holding(const struct admin_view *view
 
 uint64_t admin_storage_repairing(const struct admin_view *view)
 {
-    const struct meta_row *row = NULL;
     uint64_t count = 0;
     struct admin_storage_members members;
 
     admin_storage_members(view, &members);
-    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SEGMENT) {
         bool moves = !uuid_is_zero(row->segment.incoming);
 
         for (uint8_t i = 0; i < row->segment.replica_count; i++) {
@@ -94,12 +92,11 @@ uint64_t admin_storage_repairing(const struct admin_view *view)
 int admin_storage_find(
     const struct admin_meta *meta, const char *name, bool prefers_there, struct meta_node *out)
 {
-    const struct meta_row *row = NULL;
     unsigned best_rank = 0, count = 0;
     uint64_t id = 0;
     bool is_id = text_parse_u64(bytes_from_text(name), &id) == STATUS_OK;
 
-    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_NODE) {
         const struct meta_node *node = &row->node;
         unsigned rank = admin_storage_is_there(node) == prefers_there ? 4 : 3;
 
@@ -130,7 +127,7 @@ bool admin_storage_copies(struct admin_meta *meta, struct copies *out)
 {
     struct admin_answer answer;
 
-    if (admin_cluster_format(&meta->view) < META_ZONE_FORMAT)
+    if (admin_view_format(&meta->view) < META_ZONE_FORMAT)
         return false;
     admin_meta_call(
         meta, META_COPIES, BYTES_NONE, env_now_ns(meta->admin->env) + COPIES_NS, &answer);
@@ -209,18 +206,17 @@ void admin_storage_note_lost(
         admin_note(admin,
             "%" PRIu64 " segments %s lost with %.*s, which had their last replica: `tidectl "
             "shard accept-loss SHARD --dry-run` shows what is missing",
-            count, verb, (int)node->name.size_bytes, (const char *)node->name.base);
+            count, verb, ADMIN_TEXT(node->name));
 }
 
 static int list(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct admin_meta *meta = admin->service;
     struct admin_list rows = { .mem = admin->mem, .key = "node", .pattern = args->words[0] };
-    const struct meta_row *row = NULL;
     struct copies copies = { 0 };
     bool is_told = admin_storage_copies(meta, &copies);
 
-    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_NODE) {
         bool is_removed = row->node.state == META_NODE_REMOVED;
         struct copies_node space;
 

@@ -7,9 +7,9 @@
 #include "net/proto/access_rule.h"
 #include "net/proto/ask.h"
 #include "net/proto/enrol.h"
+#include "tools/admin/admin.h"
 #include "tools/admin/cluster/cluster_json.h"
 
-#define TEXT(slice)     (int)(slice).size_bytes, (const char *)(slice).base
 #define SAY(...)        (void)text_format(out, out_bytes, __VA_ARGS__)
 #define IDENTITY_DIGITS 12 /* in a line; JSON has all */
 #define TEXT_BYTES      4096
@@ -37,9 +37,9 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
     text_hex(record->detail.base, u64_min(record->detail.size_bytes, sizeof(struct uuid)), false,
         identity);
     if (type == EVENTS_NODE_JOINED || type == EVENTS_NODE_BACK || type == EVENTS_NODE_RESTARTED)
-        SAY("the node runs version %.*s", TEXT(record->detail));
+        SAY("the node runs version %.*s", ADMIN_TEXT(record->detail));
     else if (type == EVENTS_NODE_VERSION)
-        SAY("the version changed from %.*s", TEXT(record->detail));
+        SAY("the version changed from %.*s", ADMIN_TEXT(record->detail));
     else if (type == EVENTS_OPERATOR_JOINED)
         SAY("the operator logged in as %s with token %016" PRIx64, identity, record->from);
     else if (type == EVENTS_TOKEN_CREATED)
@@ -47,10 +47,10 @@ static void sentence(const struct events_record *record, char *out, size_t out_b
     else if (type == EVENTS_TRANSACTION_GIVEN_UP)
         SAY("transactions rolled back after their last check: %" PRIu64
             ", for example message %.*s",
-            record->to, TEXT(record->detail));
+            record->to, ADMIN_TEXT(record->detail));
     else if (type == EVENTS_GROUP_FILTERS_DIFFER)
         SAY("the group's consumers poll topic %.*s with %" PRIu64 " different filters",
-            TEXT(record->detail), record->to);
+            ADMIN_TEXT(record->detail), record->to);
     else if (type == EVENTS_LEADER_CHANGED)
         SAY("the node is the leader in term %" PRIu64, record->to);
     else if (type == EVENTS_CLUSTER_FORMAT)
@@ -114,7 +114,7 @@ static void arguments(const struct events_record *record, char *out, size_t out_
 
     out[0] = 0;
     if (record->type > ASK_AUDIT_BASE) {
-        SAY("%.*s", TEXT(record->detail));
+        SAY("%.*s", ADMIN_TEXT(record->detail));
         return;
     }
     if (record->type == META_STORAGE_REBALANCE)
@@ -158,7 +158,8 @@ static void arguments(const struct events_record *record, char *out, size_t out_
             pair = BYTES_LITERAL("spare_broker=0");
         if (bytes_equal_text(pair, "open_routes=2")) /* META_SWITCH_OFF */
             pair = BYTES_LITERAL("open_routes=0");
-        (void)text_format(out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : " ", TEXT(pair));
+        (void)text_format(
+            out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : " ", ADMIN_TEXT(pair));
     }
 }
 

@@ -58,9 +58,7 @@ static int by_id(const void *a, const void *b)
 static void copy_shards(
     struct admin_meta *meta, struct health_shard *shards, struct health_facts *facts)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next(&meta->view, META_TABLE_SHARD, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_SHARD) {
         for (uint32_t i = 0; i < facts->instance_count; i++) {
             if (facts->instances[i].id.value == row->shard.instance.value)
                 shards[facts->shard_count++] =

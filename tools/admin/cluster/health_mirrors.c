@@ -58,17 +58,20 @@ static void ask_instance(struct admin_meta *meta, uint64_t limit_ms, struct heal
     };
     struct admin *admin = meta->admin;
     const uint64_t timeout_ms = admin->timeout_ms;
-    const struct meta_row *row = NULL;
+    const struct meta_row *shard =
+        admin_view_next_of(&meta->view, META_TABLE_SHARD, request.instance, NULL);
+    /* A node that owns no shard of the instance may hang, which must not hide the lag. */
+    const struct meta_node *owner =
+        shard != NULL ? admin_view_node(&meta->view, shard->shard.owner.node) : NULL;
     struct admin_asked asked;
 
     admin->timeout_ms = limit_ms;
-    bool is_answered = admin_ask(meta, &request, "mirror", &asked) == ADMIN_DONE &&
+    bool is_answered = admin_ask_via(meta, owner, &request, "mirror", &asked) == ADMIN_DONE &&
                        admin_ask_report(admin, &request, &asked, STATUS_OK, "mirror") == ADMIN_DONE;
     admin->timeout_ms = timeout_ms;
     admin->error.code = ADMIN_DONE;
-    while (is_answered && (row = admin_view_next_of(
-                               &meta->view, META_TABLE_TOPIC, request.instance, row)) != NULL) {
-        if (is_following(row))
+    ADMIN_VIEW_EACH_OF (row, &meta->view, META_TABLE_TOPIC, request.instance) {
+        if (is_answered && is_following(row))
             add_topic(&asked, &row->topic, out);
     }
     admin_ask_free(meta, &asked);

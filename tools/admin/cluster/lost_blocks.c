@@ -73,9 +73,7 @@ static void suspect_add(struct search *search, struct disk_lack lack)
 /* Of these no node tells. */
 static void list_without_replica(struct search *search)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next(&search->meta->view, META_TABLE_SEGMENT, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &search->meta->view, META_TABLE_SEGMENT) {
         const struct meta_segment *segment = &row->segment;
         bool is_suspect = is_wanted(search->out, segment) &&
                           (segment->lost_first > 0 || segment->lost_end < segment->length);

@@ -430,9 +430,7 @@ static bool is_planned(
 int declare_plan_begin(struct admin *admin, const struct admin_args *args)
 {
     ADMIN_TRY(admin_kind_begin(admin, args, &declare_plan_scope));
-    const struct meta_row *cluster =
-        admin_view_next(&admin->service->view, META_TABLE_CLUSTER, NULL);
-    if (cluster != NULL && cluster->cluster.format >= FORMAT_CLASSIC)
+    if (admin_view_format(&admin->service->view) >= FORMAT_CLASSIC)
         return ADMIN_DONE;
     return admin_fail(admin, ADMIN_CONFLICT, "apply",
         "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",

@@ -121,7 +121,7 @@ static int report_failure(struct admin *admin, const struct declare_failure *fai
     char what[NAME_BYTES_MAX + 16];
 
     (void)text_format(what, sizeof(what), "%s %.*s", meta_row_table_name(failure->step->row.table),
-        (int)name.size_bytes, (const char *)name.base);
+        ADMIN_TEXT(name));
     (void)admin_fail(admin, code, what,
         "running the same command again is safe, and makes only the missing changes", "%s",
         failure->text[0] != 0       ? failure->text

@@ -83,13 +83,12 @@ static void append_rules(const struct meta_user *user, struct json_value *array)
 /* Only an allow rule restricts a user, so the file cannot carry this state to another instance. */
 static void note_users_without_rights(const struct admin_meta *meta)
 {
-    for (const struct meta_row *row = NULL;
-        (row = admin_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
+    ADMIN_VIEW_EACH_OF (row, &meta->view, META_TABLE_USER, meta->instance.id) {
         if (row->user.is_restricted && !declare_file_has_allow_rule(row->user.rules))
             admin_note(meta->admin,
                 "note: user %.*s is restricted and has no allow rule; applying this file "
                 "elsewhere does not restrict it",
-                (int)row->user.access_key.size_bytes, (const char *)row->user.access_key.base);
+                ADMIN_TEXT(row->user.access_key));
     }
 }
 

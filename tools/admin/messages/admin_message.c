@@ -6,7 +6,7 @@
 
 int admin_message_check_format(const struct admin_meta *meta, const char *what)
 {
-    if (admin_cluster_format(&meta->view) >= FORMAT_CONSOLE)
+    if (admin_view_format(&meta->view) >= FORMAT_CONSOLE)
         return ADMIN_DONE;
     return admin_fail(meta->admin, ADMIN_CONFLICT, what,
         "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",

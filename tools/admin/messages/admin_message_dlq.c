@@ -112,7 +112,7 @@ static uint8_t fate_of(struct dead_letters *dead, const struct record_receipt *f
 {
     if (is_deleted(dead, from->topic))
         return SEARCH_TOPIC_GONE;
-    bool has_format = admin_cluster_format(&dead->admin->service->view) >= FORMAT_MESSAGING;
+    bool has_format = admin_view_format(&dead->admin->service->view) >= FORMAT_MESSAGING;
     return from->queue >= QUEUE_RESENT_END && !has_format ? SEARCH_OF_LITE : SEARCH_RESENT;
 }
 

@@ -163,8 +163,8 @@ static int resolve_one(
 
     transaction_end_encode(
         &out, &(struct transaction_end){ line->open.id, is_commit, TRANSACTION_BY_OPERATOR });
-    (void)text_format(detail, sizeof(detail), "topic=%.*s resolution=%s", (int)topic.size_bytes,
-        (const char *)topic.base, is_commit ? "commit" : "rollback");
+    (void)text_format(detail, sizeof(detail), "topic=%.*s resolution=%s", ADMIN_TEXT(topic),
+        is_commit ? "commit" : "rollback");
     const struct ask_request request = { .shard = line->shard,
         .verb = ASK_TRANSACTION_END,
         .note = { bytes_from_text(line->message_id), bytes_from_text(detail), false },

@@ -150,7 +150,7 @@ int admin_search_check(const struct admin_search *search, int code)
         code = admin_fail(search->meta->admin, ADMIN_UNREACHABLE, search->what,
             "run `tidectl cluster health` to find the cause",
             "%s %.*s-s%u did not answer in time, so something may be missing", count,
-            (int)name.size_bytes, (const char *)name.base, search->silent_shard);
+            ADMIN_TEXT(name), search->silent_shard);
     if (search->effort.unread_count == 0)
         return code;
     return admin_fail(search->meta->admin, ADMIN_FAILED, search->what,
@@ -172,7 +172,7 @@ int admin_search_none(const struct admin_search *search, const char *none, const
     return admin_search_check(
         search, admin_fail(search->meta->admin, ADMIN_NOT_FOUND, search->what, hint,
                     "%s; searched the logs of all %u shards of instance %.*s, %s", none,
-                    search->shard_count, (int)name.size_bytes, (const char *)name.base, kept));
+                    search->shard_count, ADMIN_TEXT(name), kept));
 }
 
 /* ---- arguments ------------------------------------------------------------------------------- */
@@ -292,8 +292,7 @@ void admin_search_put_position(
 {
     char name[ADMIN_SEARCH_NAME_BYTES];
 
-    (void)text_format(name, sizeof(name), "%.*s-s%u", (int)meta->instance.name.size_bytes,
-        (const char *)meta->instance.name.base, shard);
+    (void)text_format(name, sizeof(name), "%.*s-s%u", ADMIN_TEXT(meta->instance.name), shard);
     json_put_text(object, "shard", name);
     json_put_u64(object, "position", position);
 }

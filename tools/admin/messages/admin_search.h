@@ -33,8 +33,7 @@ struct admin_search {
     uint32_t silent_shard;       /* and the last of them */
 };
 
-/* Shards take turns, a step each; --timeout holds for one step. An enum admin_code: what is wrong
- * was said. */
+/* Shards take turns, a step each; --timeout holds for one step. */
 int admin_search_run(struct admin_search *search);
 /* After a run that found nothing: says what was searched, and gives the exit code. `none`: "no
  * message has this id". */

@@ -187,7 +187,7 @@ static bool service_agrees(
     const struct admin *admin, struct bytes named, struct bytes before, struct bytes after)
 {
     const struct access_revoke revoke = { .named = named,
-        .takes_both = admin_cluster_format(&admin->service->view) < FORMAT_CLIENTS };
+        .takes_both = admin_view_format(&admin->service->view) < FORMAT_CLIENTS };
     uint8_t memory[META_USER_RULES_BYTES_MAX];
     struct writer out = writer_make(memory, sizeof(memory));
 
@@ -252,7 +252,7 @@ static void list_user(struct admin *admin, const struct meta_user *user, struct 
     if (user->is_restricted && !has_allow_rule)
         admin_note(admin,
             "note: user %.*s is restricted and has no allow rule, so it has no rights",
-            (int)user->access_key.size_bytes, (const char *)user->access_key.base);
+            ADMIN_TEXT(user->access_key));
 }
 
 static int list(struct admin *admin, const struct admin_args *args, struct json_value **out)
@@ -262,8 +262,7 @@ static int list(struct admin *admin, const struct admin_args *args, struct json_
 
     ADMIN_TRY(args->word_count == 0 ? ADMIN_DONE : admin_kind_find(admin, args, &named));
     *out = json_make_array();
-    for (const struct meta_row *row = NULL;
-        (row = admin_view_next_of(&meta->view, META_TABLE_USER, meta->instance.id, row)) != NULL;) {
+    ADMIN_VIEW_EACH_OF (row, &meta->view, META_TABLE_USER, meta->instance.id) {
         if (args->word_count == 0 || bytes_equal_text(row->user.access_key, args->words[0]))
             list_user(admin, &row->user, *out);
     }

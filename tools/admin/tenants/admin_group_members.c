@@ -65,8 +65,7 @@ int admin_group_members_grpc(struct admin_group_query *query, struct json_value 
         if (status != STATUS_OK && nodes[i].state == META_NODE_ACTIVE)
             code = admin_fail(meta->admin, ADMIN_UNREACHABLE, query->what,
                 "run `tidectl cluster health` to find the cause",
-                "cannot list the members that are connected to %.*s: %s",
-                (int)nodes[i].name.size_bytes, (const char *)nodes[i].name.base,
+                "cannot list the members that are connected to %.*s: %s", ADMIN_TEXT(nodes[i].name),
                 status_text(status));
     }
     mem_free(meta->admin->mem, nodes);

@@ -12,10 +12,9 @@ void admin_group_query_init(
     struct admin_group_query *query, struct admin_meta *meta, const struct meta_group *group)
 {
     *query = (struct admin_group_query){
-        .meta = meta, .group = group->id, .format = admin_cluster_format(&meta->view)
+        .meta = meta, .group = group->id, .format = admin_view_format(&meta->view)
     };
-    (void)text_format(query->what, sizeof(query->what), "group %.*s", (int)group->name.size_bytes,
-        (const char *)group->name.base);
+    (void)text_format(query->what, sizeof(query->what), "group %.*s", ADMIN_TEXT(group->name));
     arena_init(&query->arena, meta->admin->mem, ARENA_BYTES);
 }
 
@@ -35,8 +34,7 @@ static void topic_of_row(const struct admin_meta *meta, const struct meta_row *r
         out->topic =
             (struct group_topic){ row->topic.id, row->topic.queue_count, row->topic.shard_base };
     }
-    (void)text_format(out->name, sizeof(out->name), "%s%.*s", prefix, (int)name.size_bytes,
-        (const char *)name.base);
+    (void)text_format(out->name, sizeof(out->name), "%s%.*s", prefix, ADMIN_TEXT(name));
 }
 
 bool admin_group_query_topic(
@@ -45,11 +43,10 @@ bool admin_group_query_topic(
     const struct admin_meta *meta = query->meta;
     struct group_id group = topic_owner_group(id);
     enum meta_table table = group.value != 0 ? META_TABLE_GROUP : META_TABLE_TOPIC;
-    const struct meta_row *row = NULL;
 
     if (query->only.topic.id.value != 0 && query->only.topic.id.value != id.value)
         return false;
-    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, &meta->view, table, meta->instance.id) {
         if (group.value != 0 ? row->group.id.value != group.value : row->topic.id.value != id.value)
             continue;
         topic_of_row(meta, row, topic_is_retry(id), out);

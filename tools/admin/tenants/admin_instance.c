@@ -5,9 +5,7 @@
 
 static bool has_open_segment(const struct admin_view *view, const struct meta_shard *shard)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SEGMENT) {
         if (row->segment.id.shard.value == shard->id.value &&
             row->segment.id.epoch == shard->epoch && row->segment.state == META_SEGMENT_OPEN)
             return true;
@@ -18,9 +16,7 @@ static bool has_open_segment(const struct admin_view *view, const struct meta_sh
 static const struct meta_shard *first_unserved(
     const struct admin_view *view, struct instance_id instance)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next_of(view, META_TABLE_SHARD, instance, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_SHARD, instance) {
         if (row->shard.is_asleep || !has_open_segment(view, &row->shard))
             return &row->shard;
     }

@@ -146,8 +146,7 @@ static struct json_value *queue_json(const struct admin_meta *meta, const struct
     do
         row = admin_view_next_of(&meta->view, META_TABLE_SHARD, instance->id, row);
     while (row != NULL && row->shard.number != number);
-    (void)text_format(broker, sizeof(broker), "%.*s-s%u", (int)instance->name.size_bytes,
-        (const char *)instance->name.base, number);
+    (void)text_format(broker, sizeof(broker), "%.*s-s%u", ADMIN_TEXT(instance->name), number);
     json_put_u64(object, "queue", queue);
     json_put_text(object, "broker", broker);
     json_put_u64(object, "brokerQueue", queue / instance->shard_count);

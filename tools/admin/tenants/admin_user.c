@@ -54,8 +54,7 @@ int admin_user_prepare(
             is_here ? "the user already exists" : "the access key is in use in another instance");
     if (type != META_USER_CREATE && !is_here)
         return admin_fail(admin, ADMIN_NOT_FOUND, out->what, "tidectl user list --instance NAME",
-            "instance %.*s has no such user", (int)instance->name.size_bytes,
-            (const char *)instance->name.base);
+            "instance %.*s has no such user", ADMIN_TEXT(instance->name));
     if (type == META_USER_CREATE || type == META_USER_ACCESS)
         ADMIN_TRY(admin_acl_read_networks(admin, args, &out->networks, &user->networks));
     if (type == META_USER_ACCESS)

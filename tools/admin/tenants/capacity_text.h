@@ -17,7 +17,7 @@
             NUMBER, "max-tps", "N", "upper bound on the threshold, in TPS; 0 means no bound")
 
 /* What CAPACITY_TEXT_FLAGS ask for; a field whose flag is not given is 0. `no_bound` stands for
- * --max-tps 0. An enum admin_code: what is wrong was said. */
+ * --max-tps 0. */
 int capacity_text_wanted(
     struct admin *admin, const struct admin_args *args, uint32_t no_bound, struct capacity *out);
 /* A cap in TPS, with `no_cap` for 0; `out` is untouched without the flag. An enum admin_code. */

@@ -122,11 +122,9 @@ static bool add_group(struct figures_row *sum, struct run group, struct run topi
 static void make_sums(
     struct list_figures *figures, const struct admin_view *view, struct instance_id instance)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next_of(view, META_TABLE_TOPIC, instance, row)) != NULL)
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_TOPIC, instance)
         (void)sum_make(figures, key_of_topic(row->topic.id));
-    while ((row = admin_view_next_of(view, META_TABLE_GROUP, instance, row)) != NULL)
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_GROUP, instance)
         (void)sum_make(figures, key_of_group(row->group.id));
 }
 
@@ -236,10 +234,9 @@ struct meta_node *list_figures_nodes(const struct admin_meta *meta, uint32_t *ou
 {
     struct meta_node *nodes =
         (struct meta_node *)mem_alloc(meta->admin->mem, (meta->view.count + 1) * sizeof(*nodes));
-    const struct meta_row *row = NULL;
 
     *out_count = 0;
-    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_NODE) {
         if (row->node.role == META_ROLE_COMPUTE && api_json_is_running(&row->node))
             nodes[(*out_count)++] = row->node;
     }
@@ -265,8 +262,7 @@ void list_figures_ask(struct admin_meta *meta, struct topic_id only, struct list
         if (has_every_node)
             admin_note(meta->admin,
                 "note: some figures are unknown, because %.*s did not give its part: %s",
-                (int)nodes[i].name.size_bytes, (const char *)nodes[i].name.base,
-                status_text(status));
+                ADMIN_TEXT(nodes[i].name), status_text(status));
         has_every_node = false;
     }
     mem_free(admin->mem, nodes);

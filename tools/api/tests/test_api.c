@@ -167,11 +167,31 @@ Test(api, a_field_that_is_not_listed_reaches_no_user)
     mem_deinit(&mem);
 }
 
+static void on_scalar(UNUSED const char *key, UNUSED const char *text, void *context)
+{
+    (*(unsigned *)context)++;
+}
+
 Test(api, every_route_of_users_lists_its_fields)
 {
+    const struct api_call call = { .caller.sees_all = true };
+    struct json_value *answer;
+    char error[JSON_ERROR_BYTES];
+
+    cr_assert_eq(json_parse(BYTES_LITERAL("{\"outcome\":1,\"instance\":1,\"topic\":1,\"group\":1,"
+                                          "\"more\":1,\"messageId\":1,\"open\":1,\"user\":1}"),
+                     &answer, error),
+        STATUS_OK);
     for (const struct api_route *route = api_route_table; route->method != NULL; route++) {
-        if (route->right != API_RIGHT_OPERATOR && route->schema != NULL)
-            cr_expect(api_view_is_complete(route->view != NULL ? route->view : route->schema), "%s",
-                route->id);
+        if (route->right == API_RIGHT_OPERATOR || route->schema == NULL)
+            continue;
+        struct json_value *kept =
+            api_view_of(&call, route->view != NULL ? route->view : route->schema, answer);
+        unsigned count = 0;
+
+        json_each_scalar(kept, on_scalar, &count);
+        cr_expect_gt(count, 0, "%s", route->id);
+        json_release(kept);
     }
+    json_release(answer);
 }

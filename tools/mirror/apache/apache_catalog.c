@@ -279,7 +279,7 @@ static void cluster_describe(struct apache_build *build)
         if (broker->version != 0)
             mirror_problem_list(versions, bytes_from_text(version));
     }
-    (void)text_format(text, sizeof(text), "rocketmq %.*s", MIRROR_TEXT(cluster));
+    (void)text_format(text, sizeof(text), "rocketmq %.*s", ADMIN_TEXT(cluster));
     catalog->identity = arena_copy(&catalog->arena, bytes_from_text(text));
     (void)text_format(text, sizeof(text), "Apache RocketMQ %s", versions);
     catalog->version = arena_copy(&catalog->arena, bytes_from_text(text));

@@ -309,8 +309,7 @@ static bool on_commits(const struct apache_question *question, const struct remo
 
         if (!apache_names_strip(&rest, REVIVE_PREFIX))
             continue;
-        (void)text_format(
-            key, sizeof(key), "%.*s@CID_RMQ_SYS_REVIVE_GROUP", MIRROR_TEXT(row->name));
+        (void)text_format(key, sizeof(key), "%.*s@CID_RMQ_SYS_REVIVE_GROUP", ADMIN_TEXT(row->name));
         scan_start((struct scan){
             holder, REVIVE, row->name, apache_json_get(table, key), .end = row->read_count });
     }

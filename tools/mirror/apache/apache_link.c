@@ -288,7 +288,7 @@ static void on_greeted(
         return;
     }
     (void)text_format(
-        reason, sizeof(reason), "is gone: broker %.*s has that address now", MIRROR_TEXT(name));
+        reason, sizeof(reason), "is gone: broker %.*s has that address now", ADMIN_TEXT(name));
     link_fail(link, "start the broker, so that it registers its new address", reason);
 }
 
@@ -444,7 +444,7 @@ static void link_place(struct apache_link *link, const struct env_address *addre
         (void)text_format(link->title, sizeof(link->title), "the name server %s", text);
     else
         (void)text_format(link->title, sizeof(link->title), "broker %.*s%s%s",
-            MIRROR_TEXT(link->broker), address->port != 0 ? " at " : "", text);
+            ADMIN_TEXT(link->broker), address->port != 0 ? " at " : "", text);
 }
 
 void apache_link_init(struct apache_link *link, struct apache_client *client, struct bytes broker,

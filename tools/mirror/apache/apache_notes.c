@@ -31,6 +31,6 @@ void apache_notes_open_command(const struct apache_broker *broker,
     address_format(&broker->pulls.address, address, sizeof(address));
     (void)text_format(out, MIRROR_TEXT_BYTES,
         "mqadmin updateTopic -n %s -b %s -t '%.*s' -r %u -w %u -p %d", name_server, address,
-        MIRROR_TEXT(row->name), u32_max(row->read_count, row->write_count), row->write_count,
+        ADMIN_TEXT(row->name), u32_max(row->read_count, row->write_count), row->write_count,
         (row->permission & META_PERM_WRITE) != 0 ? 6 : 4);
 }

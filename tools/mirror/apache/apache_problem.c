@@ -121,7 +121,7 @@ static void denial_hint(const struct apache_link *link, enum apache_request requ
     else if (request == APACHE_PULL && !apache_names_strip(&subject, APACHE_RETRY_PREFIX))
         (void)text_format(out, MIRROR_TEXT_BYTES,
             "at the source, give user %s the right Sub on topic %.*s and on group %s", key,
-            MIRROR_TEXT(subject), APACHE_READER_GROUP);
+            ADMIN_TEXT(subject), APACHE_READER_GROUP);
     else
         (void)text_format(out, MIRROR_TEXT_BYTES,
             "at the source, give user %s the rights Get, List and Sub on Topic:* and Group:*, and "
@@ -174,8 +174,8 @@ void apache_problem_of_answer(struct mirror_problem *problem, const struct apach
     }
     remark = remark_shorten(remark);
     apache_problem_set(problem, code, hint, "%s refused to %s%s%.*s: %.*s (code %d)", link->title,
-        action_of(request), subject.size_bytes > 0 ? " " : "", MIRROR_TEXT(subject),
-        MIRROR_TEXT(remark), answer->code);
+        action_of(request), subject.size_bytes > 0 ? " " : "", ADMIN_TEXT(subject),
+        ADMIN_TEXT(remark), answer->code);
 }
 
 void apache_problem_malformed(

@@ -65,7 +65,9 @@ static void node_list(struct tidemq *source, const struct meta_node *row)
         *node = (struct node){ .all = all,
             .uuid = row->uuid,
             .address = address,
-            .client = mirror_link_connect(source->meta, row->uuid, &address) };
+            .client = admin_meta_connect(source->meta, row->uuid,
+                (struct rpc_client_options){
+                    .address = address, .expected_role = TLS_ROLE_COMPUTE }) };
         LL_PREPEND(all->nodes, node);
     }
     node->is_listed = true;

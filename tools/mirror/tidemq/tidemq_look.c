@@ -195,11 +195,10 @@ static void bounds_set(struct tidemq *source, struct mirror_catalog *catalog,
     const struct mirror_buffer *facts, struct probing *probing)
 {
     const struct admin_view *view = &source->meta->view;
-    const struct meta_row *row = NULL;
     struct tidemq_index index;
     struct mirror_fact fact;
 
-    while ((row = admin_view_next_of(view, META_TABLE_SHARD, source->instance, row)) != NULL)
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_SHARD, source->instance)
         probing->trims[row->shard.number % SHARDS_PER_INSTANCE_MAX] = row->shard.trim;
     tidemq_index_init(&index, source->admin->mem, catalog);
     for (size_t at = 0; at < facts->used_bytes; at += sizeof(fact)) {
@@ -327,11 +326,10 @@ static void groups_set(struct grouping *grouping, struct mirror_buffer *buffer)
 {
     struct tidemq *source = grouping->source;
     const struct admin_view *view = &source->meta->view;
-    const struct meta_row *row = NULL;
     struct mirror_fact *facts = (struct mirror_fact *)(void *)buffer->base;
     size_t count = buffer->used_bytes / sizeof(*facts);
 
-    while ((row = admin_view_next_of(view, META_TABLE_TOPIC, source->instance, row)) != NULL)
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_TOPIC, source->instance)
         mirror_buffer_add(&grouping->rows, source->admin->mem,
             &(struct entry){ row->topic.id.value, (uint64_t)(row - view->rows) },
             sizeof(struct entry));

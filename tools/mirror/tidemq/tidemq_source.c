@@ -92,9 +92,8 @@ static bool topics_add(
     struct tidemq *source, const struct mirror_selection *selection, struct mirror_catalog *catalog)
 {
     const struct admin_view *view = &source->meta->view;
-    const struct meta_row *row = NULL;
 
-    while ((row = admin_view_next_of(view, META_TABLE_TOPIC, source->instance, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_TOPIC, source->instance) {
         if (selection->has != NULL && !selection->has(selection->context, row->topic.name))
             continue;
         if (row->topic.type == META_TOPIC_LITE)
@@ -118,7 +117,7 @@ static void group_topic_add(const struct tidemq *source, struct mirror_catalog *
     char name[NAME_BYTES_MAX + 16];
 
     (void)text_format(name, sizeof(name), "%s%.*s", kind == MIRROR_DEAD ? "%DLQ%" : "%RETRY%",
-        MIRROR_TEXT(group->name));
+        ADMIN_TEXT(group->name));
     struct mirror_topic *topic = topic_add(catalog, bytes_from_text(name), &settings);
     topic->kind = kind;
     topic->group = group->name;
@@ -129,10 +128,9 @@ static void groups_add(
     struct tidemq *source, struct mirror_catalog *catalog, const struct mirror_buffer *wanted)
 {
     const struct admin_view *view = &source->meta->view;
-    const struct meta_row *row = NULL;
 
     source->group_ids.used_bytes = 0;
-    while ((row = admin_view_next_of(view, META_TABLE_GROUP, source->instance, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_GROUP, source->instance) {
         uint64_t id = row->group.id.value;
 
         if (wanted != NULL && mirror_buffer_find(wanted, sizeof(id), id) == NULL)
@@ -171,12 +169,11 @@ static void consumers_add(
 
 static struct bytes version_of(const struct tidemq *source, struct mirror_catalog *catalog)
 {
-    const struct meta_row *row = NULL;
     char text[NAME_BYTES_MAX + 1] = "TideMQ";
 
-    while ((row = admin_view_next(&source->meta->view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &source->meta->view, META_TABLE_NODE) {
         if (row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE)
-            (void)text_format(text, sizeof(text), "TideMQ %.*s", MIRROR_TEXT(row->node.version));
+            (void)text_format(text, sizeof(text), "TideMQ %.*s", ADMIN_TEXT(row->node.version));
     }
     return arena_copy(&catalog->arena, bytes_from_text(text));
 }

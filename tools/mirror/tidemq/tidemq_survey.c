@@ -103,7 +103,7 @@ static void instance_note(struct survey *survey)
         "copied. Give the target's instance at least "
         "%u shards, a retention of at least %llu s, and the broker name %.*s.",
         instance->shard_count, (unsigned long long)(instance->retention_ms / 1000),
-        MIRROR_TEXT(meta_instance_broker_name(instance)));
+        ADMIN_TEXT(meta_instance_broker_name(instance)));
 }
 
 /* ---- clients --------------------------------------------------------------------------------- */

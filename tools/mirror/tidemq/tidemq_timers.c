@@ -75,18 +75,16 @@ static void retries_track(struct tidemq *source, const struct admin_meta *target
     const struct admin_view *view = &source->meta->view;
     struct mem *mem = source->admin->mem;
     struct mirror_buffer groups = { 0 }; /* of the target: the hash of a name, and an id */
-    const struct meta_row *row = NULL;
 
     if (source->shard_count > source->timers->shard_count)
         return;
-    while ((row = admin_view_next_of(&target->view, META_TABLE_GROUP, target->instance.id, row)) !=
-           NULL) {
+    ADMIN_VIEW_EACH_OF (row, &target->view, META_TABLE_GROUP, target->instance.id) {
         const uint64_t entry[2] = { checksum_xxh3(row->group.name), row->group.id.value };
 
         mirror_buffer_add(&groups, mem, entry, sizeof(entry));
     }
     mirror_buffer_sort(&groups, 2 * sizeof(uint64_t));
-    while ((row = admin_view_next_of(view, META_TABLE_GROUP, source->instance, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_GROUP, source->instance) {
         const uint64_t *entry = (const uint64_t *)mirror_buffer_find(
             &groups, 2 * sizeof(uint64_t), checksum_xxh3(row->group.name));
 

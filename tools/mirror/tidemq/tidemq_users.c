@@ -49,9 +49,8 @@ static struct mirror_buffer users_list(
     const struct admin_view *view, struct instance_id instance, struct mem *mem)
 {
     struct mirror_buffer list = { 0 };
-    const struct meta_row *row = NULL;
 
-    while ((row = admin_view_next_of(view, META_TABLE_USER, instance, row)) != NULL) {
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_USER, instance) {
         const struct named named = { checksum_xxh3(row->user.access_key), &row->user };
 
         mirror_buffer_add(&list, mem, &named, sizeof(named));
@@ -185,7 +184,7 @@ static bool refuse(struct copying *copying, const struct change *change, const c
     mirror_buffer_add(&source->users->refusals, source->admin->mem, &refusal, sizeof(refusal));
     mirror_buffer_sort(&source->users->refusals, sizeof(refusal));
     return mirror_problem_set(problem, ADMIN_CONFLICT, hint, "user %.*s cannot be copied: %s",
-        MIRROR_TEXT(change->row.user.access_key), why);
+        ADMIN_TEXT(change->row.user.access_key), why);
 }
 
 static bool refuse_taken(
@@ -259,12 +258,10 @@ static const char *end_reason(const struct tidemq *source, const struct admin_me
 {
     const struct meta_row *there = admin_view_next(&source->meta->view, META_TABLE_CLUSTER, NULL);
     const struct meta_row *here = admin_view_next(&target->view, META_TABLE_CLUSTER, NULL);
-    const struct meta_row *row = NULL;
 
     if (there != NULL && here != NULL && uuid_equal(there->cluster.uuid, here->cluster.uuid))
         return "both instances are in one cluster, where an access key can exist only once";
-    while ((row = admin_view_next_of(&target->view, META_TABLE_TOPIC, target->instance.id, row)) !=
-           NULL) {
+    ADMIN_VIEW_EACH_OF (row, &target->view, META_TABLE_TOPIC, target->instance.id) {
         if (row->topic.mirror == META_MIRROR_SWITCHED &&
             bytes_equal_text(row->topic.mirror_source, source->identity))
             return "a topic has been switched, so change users at the target from now on";

@@ -30,7 +30,7 @@ static void reason_add(struct verdict *verdict, const char *code, const char *ki
     char text[MIRROR_RESULT_LINE_BYTES];
     va_list values;
 
-    (void)text_format(text, sizeof(text), "%s %s%.*s", code, kind, MIRROR_TEXT(name));
+    (void)text_format(text, sizeof(text), "%s %s%.*s", code, kind, ADMIN_TEXT(name));
     bool is_counted = verdict->ignored.has == NULL ||
                       !verdict->ignored.has(verdict->ignored.context, bytes_from_text(text));
     json_put_text(reason, "code", code);
@@ -116,14 +116,14 @@ static void picture_judge(struct verdict *verdict, const struct mirror_picture *
         const struct mirror_note *note = &catalog->notes[i];
 
         if (is_note_against(note))
-            reason_add(verdict, note->code, "", note->subject, "%.*s", MIRROR_TEXT(note->text));
+            reason_add(verdict, note->code, "", note->subject, "%.*s", ADMIN_TEXT(note->text));
     }
     for (uint32_t i = 0; i < catalog->client_count; i++) {
         const struct mirror_client *client = &catalog->clients[i];
 
         reason_add(verdict, "connected", client->is_producer ? "producer " : "consumer ",
             client->group, "The client %.*s at %.*s is connected to the source.",
-            MIRROR_TEXT(client->id), MIRROR_TEXT(client->address));
+            ADMIN_TEXT(client->id), ADMIN_TEXT(client->address));
     }
     for (uint32_t i = 0; i < picture->topic_count; i++)
         topic_judge(verdict, picture, &picture->topics[i]);

@@ -27,7 +27,7 @@ static void note_add(struct json_value *notes, const char *code, const char *kin
 
     json_put_text(note, "code", code);
     (void)text_format(text, sizeof(text), "%s%s%.*s", kind,
-        kind[0] != 0 && name.size_bytes > 0 ? " " : "", MIRROR_TEXT(name));
+        kind[0] != 0 && name.size_bytes > 0 ? " " : "", ADMIN_TEXT(name));
     mirror_result_put_name(note, "subject", bytes_from_text(text));
     va_start(values, format);
     (void)vsnprintf(text, sizeof(text), format, values);
@@ -71,12 +71,12 @@ static void groups_note(struct json_value *notes, const struct mirror_picture *p
             note_add(notes, "other_topics", "group", group->name,
                 "It also consumes topics that are not copied: %.*s. A group moves with all its "
                 "topics, so select those too, or give their consumers another group.",
-                MIRROR_TEXT(group->other_topics));
+                ADMIN_TEXT(group->other_topics));
         if (row != NULL && row->fifo != group->settings.fifo)
             note_add(notes, "other_order", "group", group->name,
                 "It exists here with another order than at the source. Change that with `tidectl "
                 "group update %.*s --order %s`.",
-                MIRROR_TEXT(group->name), group->settings.fifo ? "fifo" : "concurrent");
+                ADMIN_TEXT(group->name), group->settings.fifo ? "fifo" : "concurrent");
     }
 }
 
@@ -92,11 +92,11 @@ static void tuning_note(struct json_value *notes, const char *subject, const cha
         note_add(notes, "setting_kept", subject, BYTES_LITERAL(""),
             "The instance keeps its own value, %.*s. The source has the default, %s. To take that "
             "over, use `tidectl instance update %s`.",
-            MIRROR_TEXT(here), there, flag);
+            ADMIN_TEXT(here), there, flag);
     else
         note_add(notes, "setting_copied", subject, BYTES_LITERAL(""),
             "The mirror changes the instance's value from %.*s to the source's, %s.",
-            MIRROR_TEXT(here), there);
+            ADMIN_TEXT(here), there);
 }
 
 static void instance_note(struct json_value *notes, const struct mirror_catalog *catalog,
@@ -141,7 +141,7 @@ static void settings_note(struct json_value *notes, const struct mirror_picture 
             note_add(notes, "group_paused", "group", group->source->name,
                 "It is paused at the source, so it is paused here too. Its consumers get no "
                 "messages until you run `tidectl group resume %.*s`.",
-                MIRROR_TEXT(group->source->name));
+                ADMIN_TEXT(group->source->name));
     }
 }
 
@@ -195,7 +195,7 @@ static void retention_note(
         "It keeps a message for %s after its copy, but the source has messages of an age of up to "
         "%s. A group that is so far behind would lose messages here. Raise the retention with "
         "`tidectl instance update %.*s --retention %s`.",
-        has, needs, MIRROR_TEXT(instance->name), needs);
+        has, needs, ADMIN_TEXT(instance->name), needs);
 }
 
 static void storage_note(struct json_value *notes, struct admin_meta *meta, uint64_t size_bytes)
@@ -218,7 +218,7 @@ static void storage_note(struct json_value *notes, struct admin_meta *meta, uint
             "The mirror waits at that limit. Raise it with `tidectl instance update %.*s "
             "--max-storage SIZE`.",
             mirror_result_size(size_bytes, needs), mirror_result_size(free_bytes, has),
-            MIRROR_TEXT(instance->name));
+            ADMIN_TEXT(instance->name));
 }
 
 static void count_note(struct json_value *notes, const struct admin_meta *meta,
@@ -252,7 +252,7 @@ struct json_value *mirror_plan_notes(const struct mirror_picture *picture,
             picture->absent_brokers);
     for (uint32_t i = 0; i < catalog->note_count; i++)
         note_add(notes, catalog->notes[i].code, "", catalog->notes[i].subject, "%.*s",
-            MIRROR_TEXT(catalog->notes[i].text));
+            ADMIN_TEXT(catalog->notes[i].text));
     if (!picture->source->is_tidemq)
         note_add(notes, "clear_text", "applications", BYTES_LITERAL(""),
             "TideMQ refuses credentials that another host sends without TLS, and classic clients "

@@ -134,7 +134,7 @@ static bool group_check(const struct mirror_picture *picture,
                 "stop it at the source and start it here",
                 "it runs at the source, so it does not get what is sent to the switched topic %.*s "
                 "here",
-                MIRROR_TEXT(topic->name));
+                ADMIN_TEXT(topic->name));
     }
     if (facts->source_member_count > 0 && facts->moved_count > 0)
         return mirror_problem_set(problem, ADMIN_CONFLICT,

@@ -125,7 +125,7 @@ bool mirror_summary_check(const struct mirror_picture *picture,
         (void)text_format(evidence, sizeof(evidence),
             "a queue of %.*s ends at offset %" PRIu64
             " at the source, but the copy has reached %" PRIu64,
-            MIRROR_TEXT(topic->name), ahead->source->max_offset, ahead->cursor->next);
+            ADMIN_TEXT(topic->name), ahead->source->max_offset, ahead->cursor->next);
         return mirror_picture_explain_replaced(topic->kind, topic->row, evidence, problem);
     }
     if (count == 0)
@@ -135,7 +135,7 @@ bool mirror_summary_check(const struct mirror_picture *picture,
         count == 1 ? "message has" : "messages have", count == 1 ? "it" : "them");
     return mirror_problem_hint(problem,
         "continue without them: add `--accept-loss '%.*s'` to `tidectl mirror run`",
-        MIRROR_TEXT(topic->name));
+        ADMIN_TEXT(topic->name));
 }
 
 /* ---- groups ---------------------------------------------------------------------------------- */

@@ -94,8 +94,8 @@ static int names_check(const struct switching *switching)
         if (topic_find(picture, row->name) == NULL)
             return admin_fail(switching->admin, ADMIN_CONFLICT, what,
                 "give the flags of the topic's own source",
-                "it is a mirror of %.*s, but this source is %.*s", MIRROR_TEXT(row->mirror_source),
-                MIRROR_TEXT(picture->catalog.identity));
+                "it is a mirror of %.*s, but this source is %.*s", ADMIN_TEXT(row->mirror_source),
+                ADMIN_TEXT(picture->catalog.identity));
     }
     for (uint32_t i = 0; i < picture->topic_count; i++) {
         if (is_switchable(&picture->topics[i]))
@@ -104,7 +104,7 @@ static int names_check(const struct switching *switching)
     return admin_fail(switching->admin, ADMIN_NOT_FOUND, WHAT,
         "`tidectl mirror run` begins a mirror", "no topic of instance %s is mirrored%s%.*s",
         switching->target.name, picture->source != NULL ? " from " : "",
-        MIRROR_TEXT(picture->catalog.identity));
+        ADMIN_TEXT(picture->catalog.identity));
 }
 
 /* ---- looking --------------------------------------------------------------------------------- */
@@ -202,7 +202,7 @@ static int look(struct switching *switching)
             return admin_fail(switching->admin, ADMIN_USAGE, "--all",
                 "name the topics of the source that is gone",
                 "the instance mirrors several sources, such as %.*s and %.*s",
-                MIRROR_TEXT(first->mirror_source), MIRROR_TEXT(row->mirror_source));
+                ADMIN_TEXT(first->mirror_source), ADMIN_TEXT(row->mirror_source));
     }
     if (code != ADMIN_DONE || first == NULL) /* a repeated switch does not need the source */
         return code;

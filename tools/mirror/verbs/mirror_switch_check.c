@@ -121,21 +121,21 @@ static void group_check(const struct mirror_picture *picture,
         mirror_switch_reason_add(reasons, "group_at_source",
             "stop the group at the source and start it here",
             "group %.*s still has %u consumer%s at the source, where new messages will not arrive",
-            MIRROR_TEXT(name), facts.source_member_count,
+            ADMIN_TEXT(name), facts.source_member_count,
             mirror_result_plural(facts.source_member_count));
     if ((bits & MIRROR_SAFETY_GROUP_UNSEEN) != 0)
         mirror_switch_reason_add(reasons, "group_unknown", "start the source's brokers",
-            "it is not known whether group %.*s has left the source", MIRROR_TEXT(name));
+            "it is not known whether group %.*s has left the source", ADMIN_TEXT(name));
     if ((bits & MIRROR_SAFETY_GROUP_BEHIND) == 0)
         return;
     if (!mirror_picture_check_group(group, &problem))
         mirror_switch_reason_add(reasons, "group_refused", problem.hint, "group %.*s: %s",
-            MIRROR_TEXT(name), problem.why);
+            ADMIN_TEXT(name), problem.why);
     else
         mirror_switch_reason_add(reasons, "group_ahead",
             mirror_summary_of_topic(topic).leased_count > 0 ? WAIT_HINT : run_hint,
             "group %.*s has consumed messages that are not copied yet, and would get them again",
-            MIRROR_TEXT(name));
+            ADMIN_TEXT(name));
 }
 
 /* Returns the number of copied messages that the group has consumed on neither side. */
@@ -175,7 +175,7 @@ static void order_check(const struct mirror_picture *picture,
             "group reset`",
             "the topic is consumed in order, and group %.*s has %" PRIu64
             " message%s left, which newer ones could overtake",
-            MIRROR_TEXT(group->source->name), count, mirror_result_plural(count));
+            ADMIN_TEXT(group->source->name), count, mirror_result_plural(count));
 }
 
 /* The catalog lists a group because it consumes one of the topics. If the group has committed
@@ -200,7 +200,7 @@ void mirror_switch_check(const struct mirror_picture *picture,
     char run_hint[MIRROR_RESULT_LINE_BYTES];
 
     (void)text_format(run_hint, sizeof(run_hint), "start `tidectl mirror run%s --topic '%.*s'`",
-        words, MIRROR_TEXT(topic->name));
+        words, ADMIN_TEXT(topic->name));
     copy_check(picture, topic, watch, run_hint, reasons);
     for (uint32_t i = 0; i < picture->group_count; i++) {
         if (!may_consume(picture, picture->groups[i].source, topic))

@@ -21,7 +21,7 @@ static struct json_value *queue_json(
 
     (void)mirror_layout_origin(row->mirror_queues, number, &broker, &id);
     (void)text_format(
-        name, sizeof(name), "%.*s%s%u", MIRROR_TEXT(broker), broker.size_bytes > 0 ? "/" : "", id);
+        name, sizeof(name), "%.*s%s%u", ADMIN_TEXT(broker), broker.size_bytes > 0 ? "/" : "", id);
     json_put_u64(object, "queue", number);
     mirror_result_put_name(object, "sourceQueue", bytes_from_text(name));
     mirror_result_put_count(object, "lastOffset", cursor->next - 1, cursor->copied_count > 0);
@@ -79,7 +79,7 @@ struct json_value *mirror_switch_next(
             step_add(next,
                 "The permission of topic %.*s still refuses sends. To allow them, run `tidectl "
                 "topic update %.*s --permission read-write --instance %s`.",
-                MIRROR_TEXT(row->name), MIRROR_TEXT(row->name), instance);
+                ADMIN_TEXT(row->name), ADMIN_TEXT(row->name), instance);
     }
     step_add(next,
         "Move the %s to this cluster. `tidectl instance endpoints %s` shows its addresses.",
@@ -122,7 +122,7 @@ static void source_tell(struct admin *admin, const struct mirror_catalog *catalo
         for (size_t k = 0; k < ARRAY_COUNT(codes); k++) {
             if (strcmp(note->code, codes[k]) == 0)
                 admin_note(
-                    admin, "note: %.*s: %.*s", MIRROR_TEXT(note->subject), MIRROR_TEXT(note->text));
+                    admin, "note: %.*s: %.*s", ADMIN_TEXT(note->subject), ADMIN_TEXT(note->text));
         }
     }
 }
@@ -141,12 +141,12 @@ static void settings_tell(struct admin *admin, const struct mirror_picture *pict
             admin_note(admin,
                 "note: group %.*s is paused here%s: it gets no messages until `tidectl group "
                 "resume`",
-                MIRROR_TEXT(group->source->name), is_paused_there ? "" : ", but not at the source");
+                ADMIN_TEXT(group->source->name), is_paused_there ? "" : ", but not at the source");
         else if (is_paused_there)
             admin_note(admin,
                 "note: group %.*s is paused at the source, but not here: `tidectl group "
                 "pause` pauses it",
-                MIRROR_TEXT(group->source->name));
+                ADMIN_TEXT(group->source->name));
     }
     for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
         const struct mirror_picture_topic *topic = &picture->topics[i];
@@ -156,7 +156,7 @@ static void settings_tell(struct admin *admin, const struct mirror_picture *pict
             admin_note(admin,
                 "note: topic %.*s has other write queues here than at the source: `tidectl topic "
                 "update --write-queues` changes them",
-                MIRROR_TEXT(topic->name));
+                ADMIN_TEXT(topic->name));
     }
 }
 

@@ -39,8 +39,8 @@ static void offer(const struct line *line, struct bytes word, const char *about)
     if (word.size_bytes == 0 || word.size_bytes < current_bytes ||
         memcmp(word.base, line->current, current_bytes) != 0 || !text_is_printable_ascii(word))
         return;
-    printf("%s%.*s%s%s\n", line->before, (int)word.size_bytes, (const char *)word.base,
-        about != NULL ? "\t" : "", about != NULL ? about : "");
+    printf("%s%.*s%s%s\n", line->before, ADMIN_TEXT(word), about != NULL ? "\t" : "",
+        about != NULL ? about : "");
 }
 
 static void offer_choices(const struct line *line, const char *choices)

@@ -170,8 +170,7 @@ static int region(struct admin *admin, const struct admin_args *args)
     if (args->word_count > 0)
         return tool_print_change(&meta, &regions, &command, args->words[0], "set");
     struct bytes name = admin_view_region(&meta.view);
-    return cmd_cluster_print(admin, region_json(&meta.view, NULL), "%.*s\n", (int)name.size_bytes,
-        (const char *)name.base);
+    return cmd_cluster_print(admin, region_json(&meta.view, NULL), "%.*s\n", ADMIN_TEXT(name));
 }
 
 const struct tool_command tool_cmd_cluster[] = {

@@ -98,21 +98,20 @@ int cmd_cluster_init(struct admin *admin, const struct admin_args *args)
 
 void cmd_cluster_say_lacks(const struct admin_view *view)
 {
-    const struct meta_row *row = NULL;
     unsigned storage_count = 0, compute_count = 0;
 
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         storage_count +=
             row->node.role == META_ROLE_STORAGE && row->node.state != META_NODE_REMOVED;
         compute_count += row->node.role == META_ROLE_COMPUTE;
     }
     (void)fflush(stdout);
-    while ((row = admin_view_next(view, META_TABLE_INSTANCE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_INSTANCE) {
         if (storage_count < row->instance.replicas) {
             tool_say("note: instance %.*s accepts no messages: the cluster has %u of %u storage "
                      "nodes. To add more, run: tidectl token create --role storage --uses %u",
-                (int)row->instance.name.size_bytes, (const char *)row->instance.name.base,
-                storage_count, row->instance.replicas, row->instance.replicas - storage_count);
+                ADMIN_TEXT(row->instance.name), storage_count, row->instance.replicas,
+                row->instance.replicas - storage_count);
             break;
         }
     }

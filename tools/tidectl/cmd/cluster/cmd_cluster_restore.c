@@ -79,18 +79,16 @@ static int check_backup(const struct run *run, const struct admin_args *args)
 
 static int check_nodes(const struct run *run, const struct meta_instance *instance)
 {
-    const struct meta_row *row = NULL;
     unsigned count = 0;
 
-    while ((row = admin_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL)
+    ADMIN_VIEW_EACH (row, &run->meta.view, META_TABLE_NODE)
         count += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE &&
                  !meta_node_is_leaving(&row->node);
     if (count >= instance->replicas)
         return ADMIN_DONE;
     return tool_fail(ADMIN_CONFLICT, "restore", "start more storage nodes, or use --replicas N",
         "instance %.*s has %u replicas, but only %u storage nodes are serving",
-        (int)instance->name.size_bytes, (const char *)instance->name.base, instance->replicas,
-        count);
+        ADMIN_TEXT(instance->name), instance->replicas, count);
 }
 
 /* To retention the time since the backup is a pause, which it makes up for at twice the pace
@@ -117,7 +115,7 @@ static bool look_at_age(const struct run *run, const struct catalog_part *part,
     tool_say("warning: instance %.*s has messages past its retention. The oldest may be deleted "
              "immediately, and all within about %" PRIu64 "m. --retention %" PRIu64
              "m keeps them as long as new messages",
-        (int)instance->name.size_bytes, (const char *)instance->name.base, left_ms / MINUTE_MS + 1,
+        ADMIN_TEXT(instance->name), left_ms / MINUTE_MS + 1,
         (age_ms + retention_ms) / MINUTE_MS + 1);
     return young_ms > retention_ms;
 }
@@ -220,7 +218,7 @@ static int restore_from(struct run *run, const struct admin_args *args)
         .replicas = (uint8_t)admin_args_number(args, "replicas", 0),
         .retention_ms = admin_args_number(args, "retention", 0),
         .has_new_secrets = admin_args_has(args, "new-secrets"),
-        .takes_keys = admin_cluster_format(&run->meta.view) >= FORMAT_MESSAGING,
+        .takes_keys = admin_view_format(&run->meta.view) >= FORMAT_MESSAGING,
         .new_secrets = json_make_array() };
     json_put(run->report, "newSecrets", run->restore.new_secrets);
     backup_survey_say(run->dir.admin, run->report);

@@ -18,9 +18,8 @@ struct holding {
 static struct holding holding_of(const struct admin_view *view, struct uuid node)
 {
     struct holding holding = { 0 };
-    const struct meta_row *row = NULL;
 
-    while ((row = admin_view_next(view, META_TABLE_SHARD, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SHARD) {
         bool is_owned = uuid_equal(row->shard.owner.node, node);
 
         holding.owned_count += is_owned;
@@ -123,10 +122,10 @@ static int capacity(struct admin *admin, const struct admin_args *args)
 /* Nodes choose their names, and rows of those that are gone stay: one that is there goes first. */
 static int find(const struct admin_view *view, const char *name, struct meta_node *out)
 {
-    const struct meta_row *row = NULL, *found = NULL;
+    const struct meta_row *found = NULL;
     unsigned live_count = 0;
 
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         if (row->node.role != META_ROLE_COMPUTE || !bytes_equal_text(row->node.name, name))
             continue;
         bool is_removed = row->node.state == META_NODE_REMOVED;

@@ -129,8 +129,7 @@ static int login_print(const struct login *login)
         return cmd_cluster_print(login->admin, object, "would log in to cluster %s\n", id);
     return cmd_cluster_print(login->admin, object,
         "logged in to cluster %s as %.*s\ncontext %s selected\n", id,
-        (int)client->grant.name.size_bytes, (const char *)client->grant.name.base,
-        login->context.name);
+        ADMIN_TEXT(client->grant.name), login->context.name);
 }
 
 void cmd_login_set_addresses(

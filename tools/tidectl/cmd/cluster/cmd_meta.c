@@ -218,12 +218,10 @@ static int promote(struct admin *admin, const struct admin_args *args)
 /* A removal that is done already is no failure. false: there never was such a node. */
 static bool find_removed(struct run *run, const char *name, struct voters_member *out)
 {
-    const struct meta_row *row = NULL;
-
     if (find(&run->list, name) != NULL ||
         admin_meta_view(&run->meta, run->deadline_ns) != STATUS_OK)
         return false;
-    while ((row = admin_view_next(&run->meta.view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, &run->meta.view, META_TABLE_NODE) {
         if (row->node.role == META_ROLE_META && bytes_equal_text(row->node.name, name)) {
             *out = (struct voters_member){ .role = VOTERS_ROLE_JOINING, .name = row->node.name };
             return true;

@@ -9,12 +9,11 @@
 #include "tools/admin/cluster/admin_storage.h"
 #include "tools/tidectl/cmd/cluster/cmd_cluster.h"
 
-#define WHAT        "meta recover"
-#define NODE_MS     5000u
-#define RECOVER_MS  60000u
-#define ASKED_MAX   4096u
-#define BUSY_MS     100u
-#define TEXT(bytes) (int)(bytes).size_bytes, (const char *)(bytes).base
+#define WHAT       "meta recover"
+#define NODE_MS    5000u
+#define RECOVER_MS 60000u
+#define ASKED_MAX  4096u
+#define BUSY_MS    100u
 
 const struct admin_flag cmd_meta_recover_flags[] = {
     ADMIN_FLAG(TEXT, "keep", "NODE",
@@ -71,7 +70,7 @@ static void holdings_add(struct recovery *run, const struct meta_node *node, boo
         writer_blob(&run->holdings, answer);
         note_asked(run, holdings.node);
     } else {
-        tool_say("%.*s does not respond", TEXT(node->rpc));
+        tool_say("%.*s does not respond", ADMIN_TEXT(node->rpc));
     }
 }
 
@@ -245,8 +244,8 @@ static void print_items(const struct recovery *run, FILE *out)
 
         while (reader_left(&in) > 0 && witness_item_decode(&in, &item) == STATUS_OK) {
             if (item.kind == kind)
-                (void)fprintf(
-                    out, "%-10s %.*s: %.*s\n", kinds[kind], TEXT(item.subject), TEXT(item.text));
+                (void)fprintf(out, "%-10s %.*s: %.*s\n", kinds[kind], ADMIN_TEXT(item.subject),
+                    ADMIN_TEXT(item.text));
         }
     }
     if (run->outcome.omitted_count > 0)
@@ -263,8 +262,8 @@ static int print_outcome(const struct recovery *run, const char *outcome)
                "be stale. See `tidectl cluster health`.\n",
             outcome);
     else
-        printf(
-            "%s: the cluster continues with the state of %.*s\n", outcome, TEXT(run->kept->name));
+        printf("%s: the cluster continues with the state of %.*s\n", outcome,
+            ADMIN_TEXT(run->kept->name));
     return ADMIN_DONE;
 }
 
@@ -274,7 +273,7 @@ static void say_absent(const struct recovery *run)
         if (run->list.members[i].role == VOTERS_ROLE_VOTER && !run->standings[i].has_answered)
             tool_say("%.*s does not respond. If you can start it, do that instead: it may have all "
                      "metadata changes. A recovery overwrites its state.",
-                TEXT(run->list.members[i].name));
+                ADMIN_TEXT(run->list.members[i].name));
     }
 }
 

@@ -50,7 +50,7 @@ static int fetch(struct admin_meta *meta, struct reader *out)
     struct operators_entry entry;
     struct admin_answer answer;
 
-    if (admin_cluster_format(&meta->view) < OPERATORS_FORMAT)
+    if (admin_view_format(&meta->view) < OPERATORS_FORMAT)
         return tool_fail(ADMIN_CONFLICT, "operator", "tidectl upgrade status",
             "this command needs cluster format %u or later", OPERATORS_FORMAT);
     admin_meta_call(meta, META_OPERATORS, BYTES_NONE, admin_deadline_ns(meta->admin), &answer);

@@ -36,7 +36,6 @@ static struct json_value *shard_json(const struct admin_view *view, const struct
 {
     struct json_value *object = json_make_object();
     struct json_value *segments = json_make_array();
-    const struct meta_row *row = NULL;
     char name[SHARD_NAME_BYTES];
 
     admin_shard_name(view, shard, name);
@@ -47,7 +46,7 @@ static struct json_value *shard_json(const struct admin_view *view, const struct
     json_put_bytes(object, "owner", admin_view_node_name(view, shard->shard.owner.node));
     json_put_bytes(object, "desired", admin_view_node_name(view, shard->shard.desired));
     json_put_u64(object, "trim", shard->shard.trim);
-    while ((row = admin_view_next(view, META_TABLE_SEGMENT, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_SEGMENT) {
         if (row->segment.id.shard.value == shard->shard.id.value)
             json_append(segments, segment_json(view, &row->segment));
     }

@@ -213,12 +213,12 @@ static void print_loss(const struct look *look, uint8_t number)
 static void print_need(const struct look *look)
 {
     const struct admin_view *view = &look->meta->view;
-    const struct meta_row *row = NULL, *shard = admin_shard_find(view, look->wanted);
+    const struct meta_row *shard = admin_shard_find(view, look->wanted);
     const struct meta_instance *instance =
         shard == NULL ? NULL : admin_view_instance(view, shard->shard.instance);
     unsigned live = 0, wanted = instance == NULL ? 0 : instance->ack_quorum;
 
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL)
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE)
         live += row->node.role == META_ROLE_STORAGE && row->node.state == META_NODE_ACTIVE;
     if (live < wanted)
         printf("%u storage nodes are serving, but the shard needs %u to open: add storage nodes\n",
@@ -247,8 +247,8 @@ static void away_text(const struct look *look, char *out, size_t out_bytes)
 
         if (loss->replicas[i].is_there || loss->replicas[i].is_removed)
             continue;
-        (void)text_format(out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : ", ",
-            (int)name.size_bytes, (const char *)name.base);
+        (void)text_format(
+            out + used, out_bytes - used, "%s%.*s", used == 0 ? "" : ", ", ADMIN_TEXT(name));
         used = strlen(out);
     }
 }

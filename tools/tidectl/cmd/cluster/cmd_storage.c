@@ -42,9 +42,7 @@ static const struct tool_column columns[] = {
 
 static const struct meta_node *find_serving(const struct admin_view *view, const char *name)
 {
-    const struct meta_row *row = NULL;
-
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         if (row->node.role == META_ROLE_STORAGE && admin_storage_is_there(&row->node) &&
             bytes_equal_text(row->node.name, name))
             return &row->node;

@@ -31,10 +31,9 @@ struct progress {
 
 static uint64_t moved_bytes(const struct admin_view *view)
 {
-    const struct meta_row *row = NULL;
     uint64_t sum_bytes = 0;
 
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL)
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE)
         sum_bytes += row->node.moved_bytes;
     return sum_bytes;
 }
@@ -69,7 +68,8 @@ static int look_for_losses(const struct progress *progress)
         return ADMIN_DONE;
     const struct shard_report_loss *loss =
         search.lost.loss_count > 0 ? search.lost.losses : search.awaited.losses;
-    const struct meta_row *shard = admin_shard_by_id(view, loss->segment.shard);
+    const struct meta_row *shard =
+        admin_view_by_id(view, META_TABLE_SHARD, loss->segment.shard.value);
     if (shard == NULL)
         return ADMIN_DONE;
     admin_shard_name(view, shard, name);
@@ -297,8 +297,7 @@ static uint64_t uneven_bytes(const struct admin_view *view, const struct copies 
     uint64_t sum_bytes = 0, node_count = 0, above_bytes = 0;
 
     for (unsigned pass = 0; pass < 2; pass++) {
-        for (const struct meta_row *row = NULL;
-            (row = admin_view_next(view, META_TABLE_NODE, row)) != NULL;) {
+        ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
             struct copies_node space;
 
             if (!admin_storage_is_there(&row->node) || meta_node_is_leaving(&row->node) ||
@@ -338,14 +337,12 @@ static int wait_even(struct progress *progress)
     if (!copies.rebalances)
         return tool_fail(
             ADMIN_CONFLICT, progress->what, NULL, "another command disabled rebalancing");
-    for (const struct meta_row *row = NULL;
-        (row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL;) {
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_NODE) {
         if (row->node.role == META_ROLE_STORAGE && !meta_node_is_leaving(&row->node) &&
             !admin_storage_is_there(&row->node))
             return tool_fail(ADMIN_CONFLICT, progress->what,
                 "start, replace or remove that node; rebalancing then continues",
-                "rebalancing waits while %.*s is down", (int)row->node.name.size_bytes,
-                (const char *)row->node.name.base);
+                "rebalancing waits while %.*s is down", ADMIN_TEXT(row->node.name));
     }
     return ADMIN_DONE;
 }

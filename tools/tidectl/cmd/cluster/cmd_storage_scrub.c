@@ -74,7 +74,7 @@ static bool is_everywhere(
 
 static uint64_t first_kept(const struct admin_view *view, const struct meta_segment *segment)
 {
-    const struct meta_row *row = admin_shard_by_id(view, segment->id.shard);
+    const struct meta_row *row = admin_view_by_id(view, META_TABLE_SHARD, segment->id.shard.value);
 
     return row == NULL ? 0 : row->shard.trim - u64_min(row->shard.trim, segment->base);
 }

@@ -73,7 +73,6 @@ static struct json_value *status_json(
     const struct admin_view *view, const struct rollout *rollout, uint32_t leader_id)
 {
     struct json_value *object = json_make_object(), *nodes = json_make_array();
-    const struct meta_row *row = NULL;
 
     json_put_bytes(object, "version", rollout->version);
     json_put_u64(object, "format", rollout->format);
@@ -85,7 +84,7 @@ static struct json_value *status_json(
         json_put_text(object, "next", NULL);
     json_put_bool(object, "safe", rollout->step != ROLLOUT_WAIT && rollout->step != ROLLOUT_PAUSE);
     json_put_text(object, "reason", rollout->why[0] != 0 ? rollout->why : NULL);
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         if (!rollout_counts(&row->node))
             continue;
         struct json_value *node = json_make_object();

@@ -68,8 +68,8 @@ static void print_difference(const struct declare_plan *plan)
         struct bytes name = meta_row_name(&step->row);
 
         if (step->note != NULL)
-            tool_say("note: %s %.*s: %s", meta_row_table_name(step->row.table),
-                (int)name.size_bytes, (const char *)name.base, step->note);
+            tool_say("note: %s %.*s: %s", meta_row_table_name(step->row.table), ADMIN_TEXT(name),
+                step->note);
     }
     if (plan->kept_count > 0)
         tool_say("note: the file lacks %u of the instance's entries; --prune deletes them",

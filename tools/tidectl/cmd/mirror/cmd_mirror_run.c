@@ -192,8 +192,8 @@ static int work(struct running *running, const struct admin_args *args)
 
     ADMIN_TRY(mirror_run_begin(run));
     ADMIN_TRY(selection_check(run, args));
-    tool_say("mirroring %.*s (%.*s) into instance %s", MIRROR_TEXT(run->picture->catalog.identity),
-        MIRROR_TEXT(run->picture->catalog.version), running->target.name);
+    tool_say("mirroring %.*s (%.*s) into instance %s", ADMIN_TEXT(run->picture->catalog.identity),
+        ADMIN_TEXT(run->picture->catalog.version), running->target.name);
     return summary_print(running, mirror_run_follow(run));
 }
 

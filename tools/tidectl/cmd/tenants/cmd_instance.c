@@ -205,7 +205,7 @@ static struct stored stored_ask(struct admin_meta *meta, struct instance_id inst
     struct stored stored = { 0 };
     struct admin_answer answer;
 
-    if (admin_cluster_format(&meta->view) < SPACE_FORMAT)
+    if (admin_view_format(&meta->view) < SPACE_FORMAT)
         return stored;
     admin_meta_call_id(meta, META_STORED, instance.value, until_ns, &answer);
     struct reader in = { answer.result };
@@ -240,7 +240,7 @@ void cmd_instance_say_after_deletion(struct admin_meta *meta)
     tool_say("note: the instance is full, so its sends are refused. A deleted topic stops counting "
              "after about ten seconds. If `tidectl instance show %.*s` still says full then, raise "
              "--max-storage or shorten --retention",
-        (int)name.size_bytes, (const char *)name.base);
+        ADMIN_TEXT(name));
     if (stored.deleted_bytes > 0)
         tool_say("note: %.1f MiB of topics that were deleted earlier are still on disk. Deleted "
                  "data beyond %s counts towards the limit until retention removes it",
@@ -382,12 +382,11 @@ static const struct tool_column capacity_columns[] = {
 
 static int capacity(struct admin *admin, const struct admin_args *args)
 {
-    const struct meta_row *row = NULL;
     struct admin_meta *meta = admin->service;
     uint32_t node_count = 0;
 
     (void)args;
-    while ((row = admin_view_next(&meta->view, META_TABLE_NODE, row)) != NULL)
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_NODE)
         node_count += api_json_is_running(&row->node) && owns_a_shard(meta, row->node.uuid);
     return tool_print_with_history(
         admin, capacity_columns, api_json_capacity(&meta->instance, node_count));
@@ -482,10 +481,9 @@ static int wake(struct admin *admin, const struct admin_args *args)
 static unsigned count_put(const struct admin_meta *meta, enum meta_table table,
     struct json_value *object, const char *key)
 {
-    const struct meta_row *row = NULL;
     unsigned count = 0;
 
-    while ((row = admin_view_next_of(&meta->view, table, meta->instance.id, row)) != NULL)
+    ADMIN_VIEW_EACH_OF (row, &meta->view, table, meta->instance.id)
         count++;
     json_put_u64(object, key, count);
     return count;
@@ -540,9 +538,8 @@ static int remove_one(struct admin *admin, const struct admin_args *args)
 static struct json_value *endpoints_json(const struct admin_view *view)
 {
     struct json_value *array = json_make_array();
-    const struct meta_row *row = NULL;
 
-    while ((row = admin_view_next(view, META_TABLE_NODE, row)) != NULL) {
+    ADMIN_VIEW_EACH (row, view, META_TABLE_NODE) {
         bool is_new = row->node.role == META_ROLE_COMPUTE && row->node.state == META_NODE_ACTIVE;
 
         for (size_t i = 0; i < json_count(array) && is_new; i++)
