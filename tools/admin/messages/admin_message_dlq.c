@@ -284,9 +284,12 @@ static int resend_report(struct dead_letters *dead, int code, struct json_value 
     json_put_u64(object, "pending", counts[SEARCH_PENDING]);
     json_put_u64(object, "duplicates", dead->duplicate_count);
     *out = object;
-    if (code != ADMIN_DONE)
-        admin_note(dead->admin, "note: run the same command again to resend the rest");
-    else if (counts[SEARCH_OF_LITE] > 0)
+    if (code != ADMIN_DONE) {
+        admin_warn(dead->admin); /* the advice refers to this error, so it must follow it */
+        admin_advise(dead->admin, "note: run the same command again to resend the rest");
+        return code;
+    }
+    if (counts[SEARCH_OF_LITE] > 0)
         code = admin_fail(dead->admin, ADMIN_FAILED, dead->what,
             "upgrade all nodes, then run `tidectl cluster upgrade finalize`",
             "%" PRIu64
