@@ -24,8 +24,10 @@ static inline void args_from(struct admin_args *args, const struct admin_flag *o
         cr_assert_lt(index, args->flag_count, "%s", words[i]);
         if (value != NULL)
             value++;
+        else if (args->flags[index]->kind == ADMIN_FLAG_BOOL)
+            value = "true";
         else
-            value = args->flags[index]->kind == ADMIN_FLAG_BOOL ? "true" : words[++i];
+            value = ++i < count ? words[i] : "";
         cr_assert_eq(admin_args_set_at(args, index, value, error), STATUS_OK, "%s", error);
     }
 }

@@ -203,7 +203,7 @@ static void type_read(struct member at)
     const char *text = text_of(at);
 
     at.parsing->line.has_type = true;
-    for (uint8_t type = META_TOPIC_NORMAL; type <= META_TOPIC_PRIORITY; type++) {
+    for (uint8_t type = META_TOPIC_NORMAL; type <= (uint8_t)META_TOPIC_PRIORITY; type++) {
         if (strcasecmp(text, message_json_type(type)) == 0) {
             at.parsing->line.message.message_type = type;
             return;

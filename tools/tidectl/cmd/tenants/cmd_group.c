@@ -52,7 +52,7 @@ void cmd_group_cell_age(struct tool_table *table, const struct json_value *row, 
 /* Clients choose these texts, so they must not be able to control the terminal. */
 static char cleaned(char character)
 {
-    return character >= ' ' && character <= '~' ? character : (char)'?';
+    return (char)(character >= ' ' && character <= '~' ? character : '?');
 }
 
 static void print_clean(const char *text)
