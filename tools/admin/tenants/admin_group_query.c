@@ -79,7 +79,7 @@ struct ask_request admin_group_query_request(
 {
     return (struct ask_request){ .instance = query->meta->instance.id,
         .shard = ASK_EVERY_SHARD,
-        .verb = verb,
+        .verb = (uint16_t)verb,
         .bytes = bytes_make(&query->group, sizeof(query->group)) };
 }
 

@@ -72,7 +72,10 @@ void fake_begin(void)
     fake.env = env_sim_node_start(env_sim_node_add(fake.sim, "mirror"));
     fake.admin = (struct admin){ .env = fake.env,
         .mem = fake.env->mem,
-        .host = { loop_run, loop_stop, on_note, on_warning },
+        .host = { .run = loop_run,
+            .stop = loop_stop,
+            .on_note = on_note,
+            .on_warning = on_warning },
         .timeout_ms = 10000 };
     fake_source_init();
     fake_target_init();
