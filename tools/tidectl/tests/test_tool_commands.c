@@ -24,12 +24,15 @@ static int check(const struct admin_command *declared, const char *line)
 
     lenient.kind = NULL;
     lenient.word_count_min = 0;
-    admin = (struct admin){ .env = admin.env };
+    admin = (struct admin){ .env = NULL };
     tool_print_choose(TOOL_TEXT);
     cr_assert(text_copy(text, sizeof(text), bytes_from_text(line)));
     for (char *rest = text; rest != NULL && *rest != 0;)
         words[count++] = strsep(&rest, " ");
-    return tool_commands_run(&admin, &command, count, words);
+    int code = tool_commands_run(&admin, &command, count, words);
+    if (admin.env != NULL)
+        env_uv_destroy(admin.env);
+    return code;
 }
 
 Test(tool_commands, refuses_only_what_would_be_ignored)
