@@ -357,6 +357,9 @@ public class Agent {
 
     public static void main(String[] arguments) throws IOException {
         System.setOut(System.err); // Some libraries print to standard output.
+        // The client loads these classes between its first connect and its first write. On a busy machine, that can take longer
+        // than the 5 s for which a node keeps a silent connection.
+        io.netty.buffer.PooledByteBufAllocator.DEFAULT.directBuffer().writeBytes(RemotingCommand.createRequestCommand(0, null).encode()).release();
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line; (line = input.readLine()) != null;) {
             Command command = RemotingSerializable.fromJson(line, Command.class);
