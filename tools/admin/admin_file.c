@@ -119,7 +119,7 @@ int admin_dir_check(struct admin *admin, const char *dir)
     struct stat link, found;
 
     if (lstat(dir, &link) != 0 || stat(dir, &found) != 0)
-        return ADMIN_DONE; /* whoever opens it says why */
+        return ADMIN_DONE; /* the code that opens the directory reports the error */
     if (!owner_is_fine(&link) || !owner_is_fine(&found))
         return admin_fail(admin, ADMIN_DENIED, dir,
             "select your own cluster with --dir or --context, or run tidectl as the owner",

@@ -158,7 +158,7 @@ static void respond(struct api_call *call, unsigned status)
 
 void api_serve(const struct admin *caller)
 {
-    /* Notes and warnings are for a terminal, so this session's host drops them. */
+    /* Notes and warnings are for a terminal, so the API drops them. */
     struct admin admin = *caller;
     struct api_call call = { .admin = &admin };
     struct arena arena;

@@ -1,4 +1,4 @@
-/* What the operations on messages share; see admin_message.h. */
+/* Shared functions of the operations on messages; see admin_message.h. */
 #include "tools/admin/messages/admin_message.h"
 
 #include "base/assert.h"
