@@ -15,7 +15,7 @@
 #define ADMIN_TIMEOUT_MS_MAX (3650ull * 24 * 3600 * 1000) /* in nanoseconds it still fits 64 bits */
 
 /* clang-format off */
-#define GLOBAL_FLAGS \
+#define GLOBAL_FLAGS(timeout_help) \
     ADMIN_FLAG(TEXT, "dir", "DIR", \
         "directory of a local cluster (default: TIDEMQ_DIR, or ./.tidemq)"), \
     ADMIN_FLAG(TEXT, "context", "NAME", \
@@ -25,8 +25,7 @@
     ADMIN_FLAG(TEXT, "tls", "DIR", \
         "directory with an operator's node.pem, node.key and ca.pem (default: TIDEMQ_TLS)"), \
     ADMIN_FLAG(TEXT, "output", "FORMAT", "table, wide or json", .letter = 'o', .choices = "table|wide|json"), \
-    ADMIN_FLAG(DURATION, "timeout", "TIME", \
-        "time limit of the whole command (default: 10s for each wait; dev up: 30s)"), \
+    ADMIN_FLAG(DURATION, "timeout", "TIME", timeout_help), \
     ADMIN_FLAG(BOOL, "yes", "", "do not ask for confirmation"), \
     ADMIN_FLAG(BOOL, "dry-run", "", "show what would change, and change nothing"), \
     ADMIN_FLAG(BOOL, "no-color", "", \
@@ -34,12 +33,17 @@
     ADMIN_FLAG(BOOL, "verbose", "", "print log lines on standard error", .letter = 'v')
 /* clang-format on */
 
-const struct admin_flag tool_global_flags[] = { GLOBAL_FLAGS, { 0 } };
+#define WHOLE_LIMIT "time limit of the whole command (default: 10s for each wait; dev up: 30s)"
+#define WAIT_LIMIT  "time limit of each wait for the cluster (default: 10s; dev up: 30s)"
+
+const struct admin_flag tool_global_flags[] = { GLOBAL_FLAGS(WHOLE_LIMIT), { 0 } };
+
+static const struct admin_flag unlimited_flags[] = { GLOBAL_FLAGS(WAIT_LIMIT), { 0 } };
 
 static const struct admin_flag view_flags[] = {
     ADMIN_FLAG(BOOL, "watch", "", "refresh the output until Ctrl-C or --timeout", .letter = 'w'),
     ADMIN_FLAG(DURATION, "interval", "TIME", "pause between two refreshes (default: 2s)"),
-    GLOBAL_FLAGS,
+    GLOBAL_FLAGS(WHOLE_LIMIT),
     { 0 },
 };
 
@@ -89,7 +93,9 @@ const struct tool_command *tool_commands_find_verbless(const char *word)
 
 const struct admin_flag *tool_commands_shared_flags(const struct admin_command *command)
 {
-    return command->is_view ? view_flags : tool_global_flags;
+    if (command->is_view)
+        return view_flags;
+    return command->is_unlimited ? unlimited_flags : tool_global_flags;
 }
 
 /* ---- running a command ----------------------------------------------------------------------- */

@@ -84,6 +84,23 @@ Test(tool_commands, seven_have_no_time_limit)
     cr_expect_eq(unlimited_count, 7, "docs/reference/cli.md names them");
 }
 
+Test(tool_commands, the_help_promises_a_time_limit_only_where_there_is_one)
+{
+    const struct tool_command *command;
+
+    for (unsigned i = 0; (command = tool_commands_at(i)) != NULL; i++) {
+        for (; command->declared != NULL; command++) {
+            const struct admin_flag *flag = tool_commands_shared_flags(command->declared);
+
+            while (strcmp(flag->name, "timeout") != 0)
+                flag++;
+            cr_expect_eq(strstr(flag->help, "whole command") == NULL,
+                command->declared->is_unlimited, "%s %s", command->declared->noun,
+                command->declared->verb);
+        }
+    }
+}
+
 /* A rule that names a flag which its command lacks would fail an assertion, but only in use. */
 Test(tool_commands, rules_name_flags_of_their_command)
 {
