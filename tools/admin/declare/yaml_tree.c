@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
+#include "tools/admin/declare/yaml_text.h"
 
 #define NO_MEMORY "the file needs too much memory"
 #define TOO_DEEP  "lists and mappings are nested more than %u levels deep"
@@ -137,6 +138,7 @@ static enum status take_scalar(struct reading *reading, const yaml_event_t *even
         return refuse(reading, line, "a value is longer than %u bytes", YAML_TREE_TEXT_BYTES_MAX);
     if (memchr(text.base, 0, text.size_bytes) != NULL)
         return refuse(reading, line, "a value contains a NUL character");
+    TRY(yaml_text_check_value(text_trim(text), line, reading->error));
     like.text =
         is_null(event, text) ? "" : (const char *)arena_copy(reading->arena, text_trim(text)).base;
     TRY(make_node(reading, like, &node));
@@ -216,18 +218,6 @@ static size_t line_at(struct bytes text, size_t offset)
     return line;
 }
 
-/* A comment in a code page such as Latin-1 does no harm. No valid value has a question mark. */
-static void replace_foreign_bytes(char *text, size_t size_bytes)
-{
-    for (size_t at = 0; at < size_bytes;) {
-        size_t step = text_utf8_size(bytes_make(text + at, size_bytes - at));
-
-        if (step == 0)
-            text[at++] = '?';
-        at += step;
-    }
-}
-
 static enum status refuse_syntax(
     struct reading *reading, const yaml_parser_t *parser, struct bytes text)
 {
@@ -286,12 +276,12 @@ enum status yaml_tree_parse(struct mem *mem, struct arena *arena, struct bytes f
         return refuse(reading, 0, "the file is larger than %u MiB", YAML_TREE_BYTES_MAX >> 20);
     char *text = (char *)mem_alloc(mem, TEXT_DECODED_BYTES(file.size_bytes));
     enum status status = text_decode(file, text, &text_bytes);
-    if (status == STATUS_OK) {
-        replace_foreign_bytes(text, text_bytes);
-        status = parse(reading, bytes_make(text, text_bytes));
-    } else {
+    if (status == STATUS_OK)
+        status = yaml_text_clean(text, &text_bytes, error);
+    else
         status = refuse(reading, 0, "this is not a text file");
-    }
+    if (status == STATUS_OK)
+        status = parse(reading, bytes_make(text, text_bytes));
     HASH_CLEAR(hh, reading->anchors);
     mem_free(mem, text);
     *out = reading->root;

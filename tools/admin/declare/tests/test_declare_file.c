@@ -69,6 +69,47 @@ Test(declare_file, every_form_gives_the_same_topic)
     expect_orders(bytes_make(wide, 2 + 2 * strlen(forms[0])));
 }
 
+#define NBSP       "\u00A0"
+#define ZERO_WIDTH "\u200B"
+
+Test(declare_file, comments_and_special_spaces_change_nothing)
+{
+#define FIELDS "\"name\": \"Orders\", \"type\": \"fifo\", \"maxSendTps\":5"
+    static const char *const forms[] = {
+        "// the shop's \u201Ctopics\u201D: all\r\n{\"topics\": [ // \"one\r\n{" FIELDS
+        "// tps\r\n}]}//",
+        "/* a\n * b: [ */{\"topics\"/**/: [/* {\"name\": \"old\"}, */ {" FIELDS "/* # */}]} /***/",
+        "# it's JSON /*\n{\"topics\": [{" FIELDS ",},# one\n],}",
+        NBSP "{\n" NBSP NBSP "\"topics\"" NBSP ":" NBSP "[{" FIELDS NBSP "}]\u3000}" NBSP "\n",
+        "{\xA0\"topics\":\xA0[{" FIELDS "}]}",
+        ZERO_WIDTH "{" ZERO_WIDTH "\"topics\": [\uFEFF{" FIELDS ZERO_WIDTH "}]}",
+        "{\"topics\": [{\"name\": \"" ZERO_WIDTH "Orders" NBSP "\", \"type\": \"fifo\\u00a0\", "
+        "\"maxSendTps\": 5}]}",
+        "topics:\n" NBSP "-" NBSP "name:" NBSP "Orders" NBSP "# x\n" NBSP " " NBSP
+        "type: fifo // y\n   maxSendTps: 5",
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(forms); i++)
+        expect_orders(bytes_from_text(forms[i]));
+}
+
+Test(declare_file, a_misplaced_character_is_named)
+{
+#define NAMED(name) "/* one\ntwo */ {\"topics\": [\n{\"name\": " name "}]}"
+    expect_error(NAMED("\"my" NBSP "orders\""), 3, "non-breaking space (U+00A0)");
+    expect_error(NAMED("\"my\\u00a0orders\""), 3, "non-breaking space (U+00A0)");
+    expect_error(NAMED("\"my-" ZERO_WIDTH "orders\""), 3, "zero-width space (U+200B)");
+    expect_error(NAMED("\"my\u2013orders\""), 3, "dash (U+2013)");
+    expect_error(NAMED("\u201Corders\u201D"), 3, "curly quote (U+201C)");
+    expect_error(NAMED("\"orders\u201D"), 3, "curly quote (U+201D)");
+    expect_error(NAMED("\x93orders\x94"), 3, "byte 0x93 is not UTF-8");
+    expect_error(NAMED("\"a\"\uFF0C\"queues\": 1"), 3, "full-width comma (U+FF0C)");
+    expect_error(NAMED("\"a\" /* x"), 3, "has no */");
+    expect_error(NAMED("\"a\", \"type\": \"\\\" // x\""), 3, "cannot be \"\" // x\"");
+    expect_error(NAMED("\"a\", \"queues\": 4#2"), 3, "cannot be \"4#2\"");
+    expect_error("rules:\n- {user: u, topic: t, actions: pub, from: 10.0.0.0//8}", 2, "networks");
+}
+
 Test(declare_file, names_stay_text_and_aliases_share_settings)
 {
     static const char *const names[] = { "007", "1e3", "no", "null" };
