@@ -73,6 +73,7 @@ enum status fsm_group_update(struct fsm_call *call)
     wanted.group.number = before.group.number;
     wanted.group.created_ms = before.group.created_ms;
     wanted.group.reused_ms = before.group.reused_ms;
+    wanted.group.mirror_id = before.group.mirror_id;
     return fsm_call_put(call, &wanted);
 }
 

@@ -281,10 +281,13 @@ enum status fsm_instance_update(struct fsm_call *call)
     set_open_routes(call, &row.instance);
     if ((call->command->position & META_SETS_AUTO_CREATE) != 0)
         row.instance.auto_create_topics = wanted->auto_create_topics;
+    if ((call->command->position & META_SETS_MIRRORED) != 0 && call->format >= FORMAT_SETTINGS)
+        row.instance.mirrored_settings = wanted->mirrored_settings;
     if (wanted->spare_broker != META_SPARE_UNSET)
         row.instance.spare_broker = wanted->spare_broker;
     if (row.instance.retention_ms == before.retention_ms &&
         row.instance.spare_broker == before.spare_broker &&
+        row.instance.mirrored_settings == before.mirrored_settings &&
         has_same_tuning(&row.instance, &before) &&
         bytes_equal(row.instance.broker_name, before.broker_name) &&
         row.instance.auto_create_topics == before.auto_create_topics &&

@@ -1,10 +1,16 @@
-/* The command TOPIC_MIRROR: whether `tidectl mirror` copies a topic from another cluster.
+/* The commands by which `tidectl mirror` makes topics and groups copies of those in another cluster.
+ * TOPIC_MIRROR sets a topic's state:
  *
  *   no topic, or NONE --> FOLLOWING --> SWITCHED        FOLLOWING or SWITCHED --> NONE
  *
  * Each step may be repeated. A switched topic never follows again, because it may hold messages
  * that its source does not have. Metadata cannot know whether a topic is empty: its shards check
- * that when a lane begins (net/proto/mirror.h). */
+ * that when a lane begins (net/proto/mirror.h).
+ *
+ * With META_MIRROR_UPDATES, TOPIC_MIRROR gives a following topic its source's queues and settings.
+ * With META_MIRROR_REPLACES, it deletes a topic that the mirror has found empty, and creates the
+ * command's topic in its place. These two and GROUP_MIRROR name the row's id, so that a delayed
+ * command cannot change a later row of the same name. */
 #include "meta/state/fsm_call.h"
 
 static enum status refuse_other_source(struct fsm_call *call, const struct meta_topic *topic)
@@ -61,6 +67,81 @@ static enum status follow(struct fsm_call *call, const struct meta_topic *asked)
     return fsm_call_unchanged(call, &row);
 }
 
+static enum status refuse_changed(struct fsm_call *call, const char *kind, struct bytes name)
+{
+    return fsm_call_refuse(call, STATUS_CONFLICT,
+        "%s %.*s has changed since the mirror looked at it", kind, FSM_NAME(name));
+}
+
+static enum status update(
+    struct fsm_call *call, const struct meta_topic *asked, struct meta_row *row)
+{
+    struct meta_topic *topic = &row->topic;
+
+    if (topic->mirror != META_MIRROR_FOLLOWING || asked->queue_count < topic->queue_count)
+        return refuse_changed(call, "topic", topic->name);
+    if (!bytes_equal(topic->mirror_source, asked->mirror_source))
+        return refuse_other_source(call, topic);
+    topic->type = asked->type;
+    topic->permission = asked->permission;
+    topic->max_send_tps = asked->max_send_tps;
+    topic->queue_count = asked->queue_count;
+    topic->mirror_queues = asked->mirror_queues;
+    topic->ordered_queue_count = asked->ordered_queue_count;
+    topic->write_queue_count =
+        asked->write_queue_count == asked->queue_count ? 0 : asked->write_queue_count;
+    const char *why = row_rule_topic(topic);
+    return why != NULL ? fsm_call_refuse(call, STATUS_INVALID, "%s", why) : fsm_call_put(call, row);
+}
+
+static enum status replace(
+    struct fsm_call *call, const struct meta_topic *asked, const struct meta_row *row)
+{
+    const char *why = row_rule_topic(asked);
+
+    if (row->topic.mirror == META_MIRROR_SWITCHED)
+        return refuse_changed(call, "topic", row->topic.name);
+    if (why != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    TRY(fsm_topic_delete(call));
+    return fsm_topic_new(call, &call->command->row);
+}
+
+static enum status adapt(struct fsm_call *call, const struct meta_topic *asked)
+{
+    struct meta_row row;
+
+    TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
+    if (row.topic.id.value != asked->id.value)
+        return refuse_changed(call, "topic", asked->name);
+    if (call->command->position == META_MIRROR_UPDATES)
+        return update(call, asked, &row);
+    if (call->command->position == META_MIRROR_REPLACES)
+        return replace(call, asked, &row);
+    return fsm_call_refuse(call, STATUS_INVALID, "a mirror updates a topic or replaces it");
+}
+
+/* The group takes all settings of the command. It also takes the creation time, because a group
+ * without a position begins at the messages that were stored after that time. */
+enum status fsm_group_mirror(struct fsm_call *call)
+{
+    struct meta_row wanted = call->command->row, before;
+
+    if (wanted.table != META_TABLE_GROUP || wanted.group.mirror_id == 0)
+        return fsm_call_refuse(call, STATUS_INVALID, "the source's group is missing");
+    const char *why = row_rule_group(&wanted.group);
+    if (why != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    TRY(fsm_call_find(call, META_TABLE_GROUP, &before));
+    if (before.group.id.value != wanted.group.id.value)
+        return refuse_changed(call, "group", wanted.group.name);
+    wanted.group.number = before.group.number;
+    wanted.group.reused_ms = before.group.reused_ms;
+    if (wanted.group.created_ms == 0 || wanted.group.created_ms > call->command->time_ms)
+        wanted.group.created_ms = call->command->time_ms;
+    return fsm_call_put(call, &wanted);
+}
+
 enum status fsm_topic_mirror(struct fsm_call *call)
 {
     const struct meta_topic *asked = &call->command->row.topic;
@@ -68,6 +149,8 @@ enum status fsm_topic_mirror(struct fsm_call *call)
 
     if (call->command->row.table != META_TABLE_TOPIC)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
+    if (call->command->position != 0 && call->format >= FORMAT_SETTINGS)
+        return adapt(call, asked);
     if (asked->mirror == META_MIRROR_FOLLOWING)
         return follow(call, asked);
     TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));

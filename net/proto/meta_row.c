@@ -129,6 +129,7 @@ static const struct field instance_fields[] = {
     { "delay_levels", FIELD_TEXT, AT(instance.delay_levels), 0, 17 },
     { "max_pull_messages", FIELD_U32, AT(instance.max_pull_messages), 0, 17 },
     { "open_routes", FIELD_U8, AT(instance.open_routes), META_SWITCH_OFF, 17 },
+    { "mirrored_settings", FIELD_U8, AT(instance.mirrored_settings), UINT8_MAX, 17 },
 };
 
 static const struct field shard_fields[] = {
@@ -215,6 +216,7 @@ static const struct field group_fields[] = {
     { "number", FIELD_U32, AT(group.number), 0, 14 },
     { "reused_ms", FIELD_U64, AT(group.reused_ms), 0, 16 },
     { "is_paused", FIELD_BOOL, AT(group.is_paused), 0, 17 },
+    { "mirror_id", FIELD_U64, AT(group.mirror_id), 0, 17 },
 };
 
 static const struct field user_fields[] = {

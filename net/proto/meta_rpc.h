@@ -198,10 +198,13 @@ struct meta_instance {
     struct bytes delay_levels;  /* as delay_levels_format() writes them; empty: the default */
     uint32_t max_pull_messages; /* in one classic pull; 0: PULL_MESSAGES_DEFAULT */
     uint8_t open_routes;        /* enum meta_switch: classic route queries need no credentials */
+    /* One bit for each setting that a mirror has copied. The mirror defines the bits. */
+    uint8_t mirrored_settings;
 };
 
 /* In `position` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */
 #define META_SETS_AUTO_CREATE 1u
+#define META_SETS_MIRRORED    2u /* the same for mirrored_settings */
 
 static inline struct bytes meta_instance_broker_name(const struct meta_instance *instance)
 {
@@ -287,6 +290,9 @@ static inline int meta_segment_place(const struct meta_segment *segment, struct 
 
 #define META_MIRROR_SOURCE_BYTES_MAX 255u
 #define META_MIRROR_QUEUES_BYTES_MAX 4096u
+/* In `position` of TOPIC_MIRROR, from format 17 on. See meta/state/fsm_mirror.c. */
+#define META_MIRROR_UPDATES  1u
+#define META_MIRROR_REPLACES 2u
 
 struct meta_topic {
     struct topic_id id;
@@ -337,6 +343,7 @@ struct meta_group {
     uint32_t number;          /* unique among the instance's groups; 0: none yet */
     uint64_t reused_ms;       /* as in meta_topic */
     bool is_paused;           /* its consumers get no messages */
+    uint64_t mirror_id;       /* the id of the group at a TideMQ source that it copies; 0: none */
 };
 
 #define META_USER_NETWORKS_BYTES_MAX 512u

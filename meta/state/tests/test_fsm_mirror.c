@@ -155,3 +155,66 @@ Test(fsm_mirror, a_copied_group_keeps_its_creation_time_unless_that_is_in_the_fu
     cr_assert_eq(group_created_ms("ahead", 1900000000000), 1800000000000);
     cr_assert_eq(group_created_ms("plain", 0), 1800000000000);
 }
+
+static enum status adapt(uint64_t how, struct meta_topic topic)
+{
+    return fsm_fixture_apply(&fixture,
+        &(struct meta_command){ .type = META_TOPIC_MIRROR,
+            .position = how,
+            .row = { .table = META_TABLE_TOPIC, .topic = topic } },
+        &heard);
+}
+
+Test(fsm_mirror, only_a_following_topic_with_the_named_id_is_updated_or_replaced)
+{
+    struct meta_topic topic = orders(META_MIRROR_FOLLOWING);
+
+    fsm_fixture_raise(&fixture, FORMAT_SETTINGS);
+    cr_assert_eq(mirror(topic), STATUS_OK);
+    topic.id = heard.rows[0].topic.id;
+    topic.queue_count = 12;
+    topic.ordered_queue_count = 8;
+    topic.permission = META_PERM_READ;
+    cr_assert_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(heard.rows[0].topic.id.value, topic.id.value);
+    cr_assert_eq(heard.rows[0].topic.queue_count, 12);
+    cr_assert_eq(heard.rows[0].topic.ordered_queue_count, 8);
+    cr_assert_eq(heard.rows[0].topic.permission, META_PERM_READ);
+    topic.queue_count = 8;
+    cr_assert_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_CONFLICT);
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_OK, "%s", heard.text);
+    cr_assert(heard.rows[0].deleted);
+    const struct meta_topic made = heard.rows[1].topic;
+
+    cr_assert_neq(made.id.value, topic.id.value);
+    cr_assert_eq(made.queue_count, 8);
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_CONFLICT, "a repeated command");
+    topic.id = made.id;
+    cr_assert_eq(mirror(orders(META_MIRROR_SWITCHED)), STATUS_OK);
+    cr_assert_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_CONFLICT);
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_CONFLICT);
+}
+
+Test(fsm_mirror, a_group_remembers_which_group_it_copies)
+{
+    struct meta_command command = { .type = META_GROUP_CREATE,
+        .row = { .table = META_TABLE_GROUP,
+            .group = { .instance = { 1 }, .name = BYTES_LITERAL("billing"), .max_attempts = 3 } } };
+    struct meta_group *group = &command.row.group;
+
+    fsm_fixture_raise(&fixture, FORMAT_SETTINGS);
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+    const struct group_id id = heard.rows[0].group.id;
+
+    command.type = META_GROUP_MIRROR;
+    group->mirror_id = 70;
+    group->created_ms = 1;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_CONFLICT);
+    group->id = id;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+    command.type = META_GROUP_UPDATE;
+    group->mirror_id = group->created_ms = 0;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(heard.rows[0].group.mirror_id, 70);
+    cr_assert_eq(heard.rows[0].group.created_ms, 1);
+}
