@@ -200,7 +200,10 @@ struct meta_instance {
     uint8_t open_routes;        /* enum meta_switch: classic route queries need no credentials */
     /* One bit for each setting that a mirror has copied. The mirror defines the bits. */
     uint8_t mirrored_settings;
+    struct bytes own_users; /* what a mirror may not overwrite, see net/proto/own_users.h */
 };
+
+#define META_OWN_USERS_BYTES_MAX 2561u
 
 /* In `position` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */
 #define META_SETS_AUTO_CREATE 1u
