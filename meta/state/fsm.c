@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
+#include "meta/state/fsm_user.h"
 
 #define ARENA_BYTES_MAX (16u << 20)
 #define COUNTER_BYTES   48
@@ -348,6 +349,7 @@ enum status fsm_apply(struct fsm *fsm, uint64_t index, struct bytes entry, struc
     TRY(fsm_events_around(&fsm->call, run));
     TRY(fsm_bill_observe(&fsm->call));
     TRY(fsm_deleted_observe(&fsm->call));
+    TRY(fsm_user_mirror_observe(&fsm->call));
     /* A refusal changes nothing, or it would not be one. */
     ASSERT_IF(fsm->call.status != STATUS_OK, store_changes(fsm->call.store)->row_count == 0);
     out->status = fsm->call.status;

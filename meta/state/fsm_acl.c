@@ -178,8 +178,10 @@ enum status fsm_user_access(struct fsm_call *call)
     }
     if (!bytes_equal(before.networks, row.user.networks) ||
         !bytes_equal(before.rules, row.user.rules) ||
-        before.is_restricted != row.user.is_restricted)
+        before.is_restricted != row.user.is_restricted) {
+        TRY(fsm_user_mirror_note_change(call, &before));
         return fsm_call_put(call, &row);
+    }
     meta_row_hide_secrets(&row);
     return fsm_call_unchanged(call, &row);
 }

@@ -88,6 +88,7 @@ enum status fsm_user_rotate(struct fsm_call *call)
     TRY(fsm_user_find(call, &row));
     if (fsm_user_is_too_short(&call->command->row.user))
         return fsm_call_refuse(call, STATUS_INVALID, "a secret key has at least 8 characters");
+    TRY(fsm_user_mirror_note_change(call, &row.user));
     row.user.secret_key = call->command->row.user.secret_key;
     row.user.sealed = call->command->row.user.sealed;
     if (call->format >= FORMAT_MIRROR) /* it differs after each rotation, whatever the clock says */
@@ -104,6 +105,7 @@ enum status fsm_user_update(struct fsm_call *call)
         meta_row_hide_secrets(&row);
         return fsm_call_unchanged(call, &row);
     }
+    TRY(fsm_user_mirror_note_change(call, &row.user));
     row.user.is_admin = call->command->row.user.is_admin;
     return fsm_call_put(call, &row);
 }
@@ -113,6 +115,7 @@ enum status fsm_user_delete(struct fsm_call *call)
     struct meta_row row;
 
     TRY(fsm_user_find(call, &row));
+    TRY(fsm_user_mirror_note_deletion(call, &row.user));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "users", row.user.instance));
     return fsm_call_put(call, &row);

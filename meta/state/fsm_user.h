@@ -9,3 +9,12 @@ bool fsm_user_is_too_short(const struct meta_user *user);
 MUST_USE enum status fsm_user_find(struct fsm_call *call, struct meta_row *out);
 /* Refuses a new user whose rules or networks are invalid, or whose networks are taken. */
 MUST_USE enum status fsm_acl_check(struct fsm_call *call, const struct meta_user *user);
+/* Records that an operator changes or deletes a user, so that no mirror undoes that after the
+ * first switch. `before` is the user as it is stored. It never refuses. */
+MUST_USE enum status fsm_user_mirror_note_change(
+    struct fsm_call *call, const struct meta_user *before);
+/* The same for USER_DELETE. If a mirror has sent the command, it is checked instead. */
+MUST_USE enum status fsm_user_mirror_note_deletion(
+    struct fsm_call *call, const struct meta_user *before);
+/* After each command: if it made the first switch of a standby, the instance's row says so. */
+MUST_USE enum status fsm_user_mirror_observe(struct fsm_call *call);
