@@ -338,14 +338,14 @@ static int extras_copy(struct mirror_run *run)
     mem_free(run->admin->mem, pairs);
     if (!run->has_extras && (is_fine || problem.code != ADMIN_UNREACHABLE))
         run->copy.extras_began_ms = 0;
-    if (is_fine && !run->has_extras && !run->source->has_refused_user)
+    if (is_fine && !run->has_extras)
         mirror_copy_tell(&run->copy, &run->extras_problem, NULL, NULL);
     if (is_fine)
         return MIRROR_GOES_ON;
     run->has_extras = false;
     if (problem.code == ADMIN_UNREACHABLE)
         return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
-    /* A user or a timer that cannot be copied is no reason to stop the messages. */
+    /* A timer that cannot be copied is no reason to stop the messages. */
     mirror_copy_tell(&run->copy, &run->extras_problem, &problem, "mirror run");
     return MIRROR_GOES_ON;
 }
@@ -377,6 +377,8 @@ static int round_run(struct mirror_run *run, bool is_seen)
             code = mirror_run_failure(run, &run->target_outage, &problem, began_ms);
         mirror_run_flows_feed(run); /* a group that has moved opens its retries */
     }
+    if (code == MIRROR_GOES_ON && !run->is_interrupted)
+        code = mirror_run_users_copy(run);
     if (code == MIRROR_GOES_ON && is_hopeless(run))
         return mirror_run_exit_code(run);
     return code == MIRROR_GOES_ON ? mirror_run_outages_judge(run) : code;

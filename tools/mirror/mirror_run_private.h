@@ -40,6 +40,10 @@ void mirror_run_rows_judge(struct mirror_run *run);
 /* Gives the last look at the source to the flows, and adds the flows that have become necessary. */
 void mirror_run_flows_feed(struct mirror_run *run);
 
+/* Copies users (mirror_run_users.c), and sets run->has_extras if more of them wait. Returns as
+ * mirror_run_failure() does. */
+int mirror_run_users_copy(struct mirror_run *run);
+
 /* Sends the positions that have changed. */
 bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *problem);
 void mirror_run_positions_forget(struct mirror_run *run);

@@ -156,6 +156,20 @@ struct mirror_pair {
     const struct meta_topic *target;
 };
 
+/* One comparison of the users of a TideMQ source with those of the target. */
+struct mirror_users_step {
+    /* in */
+    bool is_read_only; /* nothing is copied, and each user that would be is told as a gap */
+    /* Called in each step for each user that is a gap. It must not run the loop. */
+    void (*tell)(void *context, struct bytes access_key, const struct mirror_problem *problem);
+    void *context;
+
+    /* out */
+    bool is_complete;       /* false: a view was missing, so not all users were compared */
+    bool has_more;          /* some users wait for the next step, and have not been told */
+    bool has_target_failed; /* the problem of a failed step is the target's */
+};
+
 struct mirror_source;
 
 /* Functions that return bool fill in `problem` when they return false. */
@@ -175,12 +189,15 @@ struct mirror_source_ops {
     void (*read)(struct mirror_source *source, struct mirror_read *read);
     /* Drops the read; its done() is not called. */
     void (*cancel)(struct mirror_source *source, struct mirror_read *read);
-    /* Copies a bounded step of what only TideMQ has: users, access rules and waiting delayed
-     * messages. A running mirror calls it in each round, and again at once while *has_more is set.
-     * NULL at an Apache source. */
+    /* Copies a bounded step of the waiting delayed messages. A running mirror calls it in each
+     * round, and again at once while *has_more is set. NULL at an Apache source. */
     bool (*copy_extras)(struct mirror_source *source, struct admin_meta *target,
         const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
         struct mirror_problem *problem);
+    /* Copies a bounded step of the users and their access rules. NULL at an Apache source.
+     * Precondition: catalog() has succeeded. */
+    bool (*copy_users)(struct mirror_source *source, struct admin_meta *target,
+        struct mirror_users_step *step, struct mirror_problem *problem);
     /* Precondition: no read is open. */
     void (*close)(struct mirror_source *source);
 };
@@ -188,7 +205,6 @@ struct mirror_source_ops {
 struct mirror_source {
     const struct mirror_source_ops *ops;
     bool is_tidemq;
-    bool has_refused_user; /* copy_extras() reports such a user once, but this stays set */
 };
 
 /* How to reach Apache RocketMQ. All but `name_servers` may be NULL. */

@@ -84,9 +84,9 @@ void tidemq_read(struct mirror_source *base, struct mirror_read *read);
 void tidemq_read_cancel(struct mirror_source *base, struct mirror_read *read);
 void tidemq_read_close(struct tidemq *source);
 
-/* Both copy a bounded step, and set *has_more if more is left. They never clear it. */
-bool tidemq_users_copy(struct tidemq *source, struct admin_meta *target, bool *has_more,
-    struct mirror_problem *problem);
+bool tidemq_users_copy(struct mirror_source *base, struct admin_meta *target,
+    struct mirror_users_step *step, struct mirror_problem *problem);
+/* Copies a bounded step, and sets *has_more if more is left. It never clears it. */
 bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
     const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
     struct mirror_problem *problem);

@@ -223,23 +223,16 @@ static bool catalog_make(struct mirror_source *base, const struct mirror_selecti
 
 /* ---- the source ------------------------------------------------------------------------------ */
 
-/* A user that cannot be copied does not keep the timers from being copied, nor the reverse. */
 static bool copy_extras(struct mirror_source *base, struct admin_meta *target,
     const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
     struct mirror_problem *problem)
 {
     struct tidemq *source = tidemq_of(base);
-    struct mirror_problem of_users;
 
     *has_more = false;
     if (source->instance.value == 0 && !tidemq_view(source, problem))
         return false;
-    bool has_timers = tidemq_timers_copy(source, target, pairs, pair_count, has_more, problem);
-    if (tidemq_users_copy(source, target, has_more, &of_users))
-        return has_timers;
-    if (has_timers || of_users.code != ADMIN_UNREACHABLE) /* such a problem is reported only once */
-        *problem = of_users;
-    return false;
+    return tidemq_timers_copy(source, target, pairs, pair_count, has_more, problem);
 }
 
 static void source_close(struct mirror_source *base)
@@ -266,6 +259,7 @@ struct mirror_source *mirror_tidemq_open(
         .read = tidemq_read,
         .cancel = tidemq_read_cancel,
         .copy_extras = copy_extras,
+        .copy_users = tidemq_users_copy,
         .close = source_close };
 
     if (instance[0] == 0 || strlen(instance) > NAME_BYTES_MAX) {

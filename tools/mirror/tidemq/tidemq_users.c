@@ -1,26 +1,35 @@
-/* Keeps the target's copies of users equal to the users of a TideMQ source: their secrets, networks
- * and access rules (meta/state/fsm_user_mirror.c). It compares the two views, so it sends nothing
- * while they agree, and reads a secret only for a new or rotated user.
+/* Copies the users of a TideMQ source: their secrets, networks and access rules. It compares the
+ * two views, so it sends nothing while they agree, and reads a secret only when it has changed.
+ * tools/mirror/core/mirror_user.h decides about each user, and meta/state/fsm_user_mirror.c refuses
+ * a change that a newer view would have ruled out.
  *
- * Only copies from this source are changed or deleted. Copying ends with the first switch: from
- * then on the target's operators own its users, and a source that returns must not undo their
- * work. */
+ * Copying ends when no topic follows the source any more because all have been switched. */
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "tools/mirror/core/mirror_user.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
 
-#define CHANGES_MAX 8u /* in one step */
-#define RETRY_NS    (60000 * MIRROR_NS_PER_MS)
+#define CALLS_MAX 8u /* users that one step sends commands for */
+#define RETRY_NS  (60000 * MIRROR_NS_PER_MS)
 
-/* A version of a source's user that the target has refused. */
-struct refusal {
-    uint64_t version;
+/* What commands have found out about a user. Each command leaves a record in an audit log, so it is
+ * not repeated in every step. */
+struct memo {
+    uint64_t id; /* a hash of the user's versions that it is about */
+    /* of a comparison of secrets */
+    bool has_same_secret;
+    /* of a refusal */
+    enum status status;
     uint64_t retry_ns;
+    uint64_t target_hash; /* the refusal may end with any change of the target's users */
+    struct mirror_problem problem;
 };
 
 struct tidemq_users {
-    struct mirror_buffer refusals; /* sorted */
-    bool has_ended;
+    struct mirror_buffer memos; /* those that the last step used, sorted */
+    bool had_more;
+    bool has_told_end;
 };
 
 struct named {
@@ -28,22 +37,31 @@ struct named {
     const struct meta_user *user;
 };
 
-/* The views change during each call, so a change has its own copy of the row. */
-struct change {
-    bool is_deletion, needs_secret;
-    bool is_taken; /* by a user of the target's instance that is no copy from this source */
-    uint64_t version;
-    struct meta_row row;
-    uint8_t bytes[META_ROW_BYTES_MAX];
+/* The views change during each call, so a step finds its users again by their keys. */
+struct key {
+    char text[NAME_BYTES_MAX + 1];
 };
 
 struct copying {
     struct tidemq *source;
     struct admin_meta *target;
-    uint64_t mark; /* the mirror_source of the copies */
+    struct mirror_users_step *step;
+    struct mirror_user_target state; /* as of the last state_take() */
+    uint64_t target_hash;            /* of the target's users when the step began */
+    struct mirror_buffer memos;      /* for the next step */
+    uint32_t call_count;
+    char flag[NAME_BYTES_MAX + 16]; /* " --instance NAME" of the target, or empty */
 };
 
 /* ---- comparing ------------------------------------------------------------------------------- */
+
+static uint64_t version_hash(const struct meta_user *user, uint64_t seed)
+{
+    const struct own_users_version version = own_users_version_of(user);
+
+    return checksum_xxh3_seeded(
+        bytes_make(&version, sizeof(version)), checksum_xxh3_seeded(user->access_key, seed));
+}
 
 static struct mirror_buffer users_list(
     const struct admin_view *view, struct instance_id instance, struct mem *mem)
@@ -69,244 +87,465 @@ static const struct meta_user *users_find(const struct mirror_buffer *list, cons
                : NULL;
 }
 
-/* Returns a hash of all that is copied. */
-static uint64_t version_of(const struct meta_user *user)
+static void key_add(const struct copying *copying, const struct meta_user *there,
+    const struct meta_user *here, struct mirror_buffer *keys)
 {
-    const uint64_t parts[] = { checksum_xxh3(user->access_key), checksum_xxh3(user->networks),
-        checksum_xxh3(user->rules), user->created_ms, user->rotated_ms, user->enabled,
-        user->is_admin, user->is_restricted };
+    if (mirror_user_judge(&copying->state, there, here, false) == MIRROR_USER_FINE)
+        return;
+    struct key key = { { 0 } };
 
-    return checksum_xxh3(bytes_make(parts, sizeof(parts)));
+    (void)text_copy(key.text, sizeof(key.text), (there != NULL ? there : here)->access_key);
+    mirror_buffer_add(keys, copying->source->admin->mem, &key, sizeof(key));
 }
 
-static bool change_keep(struct change *change, const struct meta_user *user)
-{
-    const struct meta_row row = { .table = META_TABLE_USER, .user = *user };
-    struct writer out = writer_make(change->bytes, sizeof(change->bytes));
-
-    meta_row_encode(&out, &row);
-    change->version = version_of(user);
-    return meta_row_decode(&(struct reader){ writer_slice(&out) }, &change->row) == STATUS_OK;
-}
-
-static struct refusal *refusal_of(const struct tidemq *source, uint64_t version)
-{
-    return (struct refusal *)mirror_buffer_find(
-        &source->users->refusals, sizeof(struct refusal), version);
-}
-
-static bool is_put_off(const struct tidemq *source, const struct meta_user *user)
-{
-    const struct refusal *refusal = refusal_of(source, version_of(user));
-
-    return refusal != NULL && env_now_ns(source->admin->env) < refusal->retry_ns;
-}
-
-/* Deletions come first: a revoked key is urgent, and its networks may have gone to another user. */
-static bool change_find(const struct copying *copying, const struct mirror_buffer *there,
-    const struct mirror_buffer *here, struct change *out)
-{
-    struct named named;
-
-    out->is_deletion = out->needs_secret = out->is_taken = false;
-    for (size_t at = 0; at < here->used_bytes; at += sizeof(named)) {
-        memcpy(&named, here->base + at, sizeof(named));
-        out->is_deletion =
-            named.user->mirror_source == copying->mark && users_find(there, &named) == NULL;
-        if (out->is_deletion)
-            return change_keep(out, named.user);
-    }
-    bool has_refused = false;
-    for (size_t at = 0; at < there->used_bytes; at += sizeof(named)) {
-        memcpy(&named, there->base + at, sizeof(named));
-        const struct meta_user *user = named.user, *copy = users_find(here, &named);
-
-        out->is_taken = copy != NULL && copy->mirror_source != copying->mark;
-        if (copy != NULL && !out->is_taken && version_of(copy) == version_of(user))
-            continue;
-        if (is_put_off(copying->source, user)) {
-            has_refused = true;
-            continue;
-        }
-        out->needs_secret = copy == NULL || copy->created_ms != user->created_ms ||
-                            copy->rotated_ms != user->rotated_ms;
-        return change_keep(out, user);
-    }
-    copying->source->base.has_refused_user = has_refused;
-    return false;
-}
-
-/* A view that is being loaded lacks rows, and the users of a deleted instance disappear with it.
- * Neither means that a key was revoked. */
-static bool change_next(const struct copying *copying, struct change *out)
+/* Lists the users that need a look. Deletions come first: a revoked key is urgent, and its networks
+ * may have gone to another user. */
+static struct mirror_buffer keys_list(struct copying *copying)
 {
     const struct tidemq *source = copying->source;
-    const struct admin_view *view = &source->meta->view;
     struct mem *mem = source->admin->mem;
-
-    if (!view->is_whole || !copying->target->view.is_whole ||
-        source->meta->view_status != STATUS_OK ||
-        admin_view_instance(view, source->instance) == NULL)
-        return false;
-    struct mirror_buffer there = users_list(view, source->instance, mem);
+    struct mirror_buffer there = users_list(&source->meta->view, source->instance, mem);
     struct mirror_buffer here =
         users_list(&copying->target->view, copying->target->instance.id, mem);
-    bool is_found = change_find(copying, &there, &here, out);
+    struct mirror_buffer keys = { 0 };
+    struct named named;
+
+    for (size_t at = 0; at < here.used_bytes; at += sizeof(named)) {
+        memcpy(&named, here.base + at, sizeof(named));
+        copying->target_hash += version_hash(named.user, 0);
+        if (users_find(&there, &named) == NULL)
+            key_add(copying, NULL, named.user, &keys);
+    }
+    for (size_t at = 0; at < there.used_bytes; at += sizeof(named)) {
+        memcpy(&named, there.base + at, sizeof(named));
+        key_add(copying, named.user, users_find(&here, &named), &keys);
+    }
     mirror_buffer_free(&there, mem);
     mirror_buffer_free(&here, mem);
-    return is_found;
+    return keys;
 }
 
-/* ---- changing -------------------------------------------------------------------------------- */
+/* Returns false if the views cannot be compared. A view that is being loaded lacks rows, and the
+ * users of a deleted instance disappear with it. Neither means that a key was revoked. */
+static bool state_take(struct copying *copying)
+{
+    const struct admin_meta *there = copying->source->meta, *here = copying->target;
+    const struct meta_instance *instance = admin_view_instance(&here->view, here->instance.id);
 
-static void command_run(struct admin_meta *meta, enum meta_command_type type,
-    const struct meta_user *user, struct admin_answer *out)
+    if (!there->view.is_whole || !here->view.is_whole || there->view_status != STATUS_OK ||
+        instance == NULL || admin_view_instance(&there->view, copying->source->instance) == NULL)
+        return false;
+    copying->state.own_users = instance->own_users;
+    return true;
+}
+
+/* Returns why no user is copied, or NULL. */
+static const char *end_reason(struct copying *copying)
+{
+    const struct admin_view *view = &copying->target->view;
+    const struct meta_row *there =
+        admin_view_next(&copying->source->meta->view, META_TABLE_CLUSTER, NULL);
+    const struct meta_row *here = admin_view_next(view, META_TABLE_CLUSTER, NULL);
+    bool has_following = false;
+
+    if (there != NULL && here != NULL && uuid_equal(there->cluster.uuid, here->cluster.uuid))
+        return "both instances are in one cluster, where an access key can exist only once";
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_TOPIC, copying->target->instance.id) {
+        if (!bytes_equal_text(row->topic.mirror_source, copying->source->identity))
+            continue;
+        has_following |= row->topic.mirror == META_MIRROR_FOLLOWING;
+        copying->state.has_switched_topic |= row->topic.mirror == META_MIRROR_SWITCHED;
+    }
+    return copying->state.has_switched_topic && !has_following
+               ? "all topics have been switched, so change users at the target from now on"
+               : NULL;
+}
+
+/* ---- gaps ------------------------------------------------------------------------------------ */
+
+static void explain_taken(const struct copying *copying, const char *key, bool is_in_instance,
+    struct mirror_problem *problem)
+{
+    (void)mirror_problem_set(problem, ADMIN_CONFLICT, NULL,
+        "user %s cannot be copied: the target cluster has a user of its own with this access key",
+        key);
+    (void)mirror_problem_hint(problem,
+        "delete that user at the target with `tidectl user delete %s%s`; the mirror then copies the "
+        "source's within a minute",
+        key, is_in_instance ? copying->flag : " --instance NAME");
+}
+
+static void explain_conflict(const struct copying *copying, const char *key,
+    enum mirror_user_verdict verdict, struct mirror_problem *problem)
+{
+    const char *what = "its rights at the source differ, so a revocation may be missing here";
+    const char *why = "the target has changed this user too";
+
+    if (verdict == MIRROR_USER_NOT_DELETED)
+        what = "it was deleted at the source, but its key still works here";
+    if (verdict == MIRROR_USER_OTHER_SECRET)
+        what = "the source has another secret for it";
+    if (verdict == MIRROR_USER_NOT_CREATED) {
+        what = "the target lacks the user that the source has now";
+        why = "it was deleted here";
+    }
+    if (mirror_user_is_unrecorded(&copying->state))
+        why = "the target has no complete record of its own changes of users";
+    (void)mirror_problem_set(problem, ADMIN_CONFLICT,
+        "give the user the same access rules, networks and admin right in both clusters; `tidectl "
+        "acl list` and `tidectl user list` show them",
+        "user %s is not copied after the first switch, because %s: %s", key, why, what);
+    if (verdict == MIRROR_USER_NOT_DELETED)
+        (void)mirror_problem_hint(
+            problem, "delete it at the target with `tidectl user delete %s%s`", key, copying->flag);
+    if (verdict == MIRROR_USER_OTHER_SECRET)
+        (void)mirror_problem_hint(problem,
+            "give it the source's secret at the target with `tidectl user rotate %s --secret-file "
+            "FILE%s`, or delete it at the source",
+            key, copying->flag);
+    if (verdict == MIRROR_USER_NOT_CREATED)
+        (void)mirror_problem_hint(problem,
+            "delete it at the source, or create it at the target with the source's rights and "
+            "`tidectl user create %s --secret-file FILE%s`",
+            key, copying->flag);
+}
+
+/* For a step that only compares. */
+static void explain_pending(const char *key, enum mirror_user_verdict verdict, bool has_copy,
+    struct mirror_problem *problem)
+{
+    const char *what = !has_copy                            ? "is missing at the target"
+                       : verdict == MIRROR_USER_DELETE      ? "still exists only at the target"
+                       : verdict == MIRROR_USER_COPY_RIGHTS ? "has other rights at the target"
+                                                            : "has another secret or other rights "
+                                                              "at the target";
+
+    (void)mirror_problem_set(problem, ADMIN_CONFLICT,
+        "check that `tidectl mirror run` is running, and read its warnings", "user %s %s", key,
+        what);
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* Returns false for an outage. The caller judges a refusal. */
+static bool command_run(struct copying *copying, struct admin_meta *meta,
+    enum meta_command_type type, const struct meta_user *user, struct admin_answer *out,
+    struct mirror_problem *problem)
 {
     const struct meta_command command = { .type = type,
         .row = { .table = META_TABLE_USER, .user = *user } };
 
+    ASSERT(type == META_USER_SECRET || meta == copying->target);
+    ASSERT(type == META_USER_SECRET || !copying->step->is_read_only);
     admin_meta_command(meta, &command, admin_deadline_ns(meta->admin), out);
-}
-
-/* Puts the user off. Returns false with the problem the first time, and true after that. */
-static bool refuse(struct copying *copying, const struct change *change, const char *why,
-    const char *hint, struct mirror_problem *problem)
-{
-    struct tidemq *source = copying->source;
-    const struct refusal refusal = { change->version, env_now_ns(source->admin->env) + RETRY_NS };
-    struct refusal *known = refusal_of(source, change->version);
-
-    source->base.has_refused_user = true;
-    if (known != NULL) {
-        *known = refusal;
+    if (out->status == STATUS_OK || status_class(out->status) == STATUS_CLASS_FINAL)
         return true;
-    }
-    mirror_buffer_add(&source->users->refusals, source->admin->mem, &refusal, sizeof(refusal));
-    mirror_buffer_sort(&source->users->refusals, sizeof(refusal));
-    return mirror_problem_set(problem, ADMIN_CONFLICT, hint, "user %.*s cannot be copied: %s",
-        ADMIN_TEXT(change->row.user.access_key), why);
+    copying->step->has_target_failed = meta == copying->target;
+    return mirror_ask_explain_meta(
+        meta == copying->target ? "target" : "source", out->status, out->text, problem);
 }
 
-static bool refuse_taken(
-    struct copying *copying, const struct change *change, struct mirror_problem *problem)
+static bool secret_read(struct copying *copying, bool is_of_target, const char *key,
+    struct admin_answer *out, struct mirror_problem *problem)
 {
-    return refuse(copying, change, "the target cluster has a user of its own with this access key",
-        "delete that user at the target with `tidectl user delete`; the mirror then copies the "
-        "source's within a minute",
-        problem);
+    const struct meta_user user = { .access_key = bytes_from_text(key),
+        .instance = is_of_target ? copying->target->instance.id : copying->source->instance };
+
+    return command_run(copying, is_of_target ? copying->target : copying->source->meta,
+        META_USER_SECRET, &user, out, problem);
 }
 
-static bool user_put(struct copying *copying, const struct change *change, struct meta_user user,
-    struct mirror_problem *problem)
+/* Returns no bytes if the secret was refused or is damaged. */
+static struct bytes secret_of(const struct admin_answer *answer)
 {
-    struct admin_answer answer, second;
+    return answer->status == STATUS_OK && answer->row.table == META_TABLE_USER
+               ? answer->row.user.secret_key
+               : BYTES_NONE;
+}
+
+static void secret_wipe(const struct admin_answer *answer)
+{
+    struct bytes secret = secret_of(answer); /* it lies in our copy of the answer */
+
+    if (secret.size_bytes > 0)
+        explicit_bzero((void *)(uintptr_t)secret.base, secret.size_bytes);
+}
+
+static bool secrets_compare(
+    struct copying *copying, const char *key, struct memo *memo, struct mirror_problem *problem)
+{
+    struct admin_answer there, here = { .status = STATUS_NOT_FOUND };
+    bool is_fine = secret_read(copying, false, key, &there, problem) &&
+                   secret_read(copying, true, key, &here, problem);
+
+    memo->has_same_secret =
+        secret_of(&there).size_bytes > 0 && bytes_equal(secret_of(&there), secret_of(&here));
+    secret_wipe(&there);
+    secret_wipe(&here);
+    return is_fine;
+}
+
+static void refuse(struct memo *memo, const char *key, const struct admin_answer *answer)
+{
+    ASSERT(answer->status != STATUS_OK);
+    memo->status = answer->status;
+    (void)mirror_problem_set(&memo->problem, ADMIN_CONFLICT, "the mirror tries again every minute",
+        "user %s cannot be copied: %s", key, answer->text);
+}
+
+/* Sends USER_MIRROR or USER_DELETE to the target, and sets memo->status. */
+static bool user_write(struct copying *copying, enum meta_command_type type, const char *key,
+    struct meta_user user, struct memo *memo, struct mirror_problem *problem)
+{
+    struct admin_answer answer;
 
     user.id.value = 0;
     user.instance = copying->target->instance.id;
-    user.mirror_source = copying->mark;
-    command_run(copying->target, META_USER_MIRROR, &user, &answer);
+    user.access_key = bytes_from_text(key);
+    user.mirror_source = copying->state.mark;
+    if (!command_run(copying, copying->target, type, &user, &answer, problem))
+        return false;
+    memo->status = STATUS_OK;
     if (answer.status == STATUS_OK)
         return true;
+    refuse(memo, key, &answer);
     if (answer.status == STATUS_EXISTS)
-        return refuse_taken(copying, change, problem);
-    if (status_class(answer.status) != STATUS_CLASS_FINAL)
-        return mirror_ask_explain_meta("target", answer.status, answer.text, problem);
-    if (answer.status == STATUS_CONFLICT) {
-        /* Another user has one of its networks. A new secret or a revoked right must not wait. */
-        user.networks = BYTES_NONE;
-        command_run(copying->target, META_USER_MIRROR, &user, &second);
-    }
-    return refuse(copying, change, answer.text, "the mirror tries again every minute", problem);
+        explain_taken(copying, key, false, &memo->problem);
+    if (answer.status != STATUS_CONFLICT)
+        return true;
+    /* Another user has one of its networks. A new secret or a revoked right must not wait. */
+    user.networks = BYTES_NONE;
+    return command_run(copying, copying->target, type, &user, &answer, problem);
 }
 
-static bool change_apply(
-    struct copying *copying, const struct change *change, struct mirror_problem *problem)
+static bool user_copy_all(
+    struct copying *copying, const char *key, struct memo *memo, struct mirror_problem *problem)
 {
-    const struct meta_user key = { .instance = change->row.user.instance,
-        .access_key = change->row.user.access_key };
     struct admin_answer answer;
 
-    if (change->is_taken)
-        return refuse_taken(copying, change, problem);
-    if (change->is_deletion) {
-        command_run(copying->target, META_USER_DELETE, &key, &answer);
-        return answer.status == STATUS_OK || answer.status == STATUS_NOT_FOUND ||
-               mirror_ask_explain_meta("target", answer.status, answer.text, problem);
+    /* The view does not show the users of other instances. A command without a secret finds out
+     * whether the key is still taken, and spares the source's audit log. */
+    if (memo->status == STATUS_EXISTS && admin_view_find(&copying->target->view, META_TABLE_USER,
+                                             copying->target->instance.id, key) == NULL) {
+        if (!user_write(copying, META_USER_MIRROR, key, (struct meta_user){ .is_restricted = true },
+                memo, problem))
+            return false;
+        if (memo->status == STATUS_EXISTS)
+            return true;
     }
-    if (!change->needs_secret)
-        return user_put(copying, change, change->row.user, problem);
-    command_run(copying->source->meta, META_USER_SECRET, &key, &answer);
-    if (answer.status == STATUS_NOT_FOUND) /* it has just been deleted */
+    if (!secret_read(copying, false, key, &answer, problem))
+        return false;
+    if (answer.status != STATUS_OK) {
+        refuse(memo, key, &answer);
+    } else if (secret_of(&answer).size_bytes == 0) {
+        memo->status = STATUS_CORRUPT;
+        (void)mirror_problem_set(&memo->problem, ADMIN_CONFLICT,
+            "give it a new one there with `tidectl user rotate`",
+            "user %s cannot be copied: its secret is damaged at the source", key);
+    } else {
+        bool is_fine = user_write(copying, META_USER_MIRROR, key, answer.row.user, memo, problem);
+
+        secret_wipe(&answer);
+        return is_fine;
+    }
+    return true;
+}
+
+static bool user_copy_rights(struct copying *copying, const char *key,
+    const struct meta_user *there, struct memo *memo, struct mirror_problem *problem)
+{
+    uint8_t bytes[META_ROW_BYTES_MAX];
+    struct meta_row row = { .table = META_TABLE_USER, .user = *there };
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    /* `there` lies in the view, which changes during a call. */
+    meta_row_hide_secrets(&row);
+    meta_row_encode(&out, &row);
+    enum status status = meta_row_decode(&(struct reader){ writer_slice(&out) }, &row);
+    ASSERT(status == STATUS_OK);
+    return user_write(copying, META_USER_MIRROR, key, row.user, memo, problem);
+}
+
+/* Both views must show what a command has found or done. Else it would look like a further change
+ * or like a gap. */
+static bool views_take(struct copying *copying, struct mirror_problem *problem)
+{
+    enum status status = admin_meta_view(copying->target, admin_deadline_ns(copying->target->admin));
+
+    if (status == STATUS_OK)
         return tidemq_view(copying->source, problem);
-    if (answer.status != STATUS_OK)
-        return mirror_ask_explain_meta("source", answer.status, answer.text, problem);
-    struct bytes secret = answer.row.user.secret_key;
-    if (answer.row.table != META_TABLE_USER || secret.size_bytes == 0)
-        return refuse(copying, change, "its secret is damaged at the source",
-            "give it a new one there with `tidectl user rotate`", problem);
-    bool is_fine = user_put(copying, change, answer.row.user, problem);
-    explicit_bzero((void *)(uintptr_t)secret.base, secret.size_bytes); /* our copy of the answer */
-    /* The answer may be newer than the view, which would look like a further change. */
-    return is_fine && (version_of(&answer.row.user) == change->version ||
-                          tidemq_view(copying->source, problem));
+    copying->step->has_target_failed = true;
+    return mirror_ask_explain_meta("target", status, NULL, problem);
+}
+
+/* ---- one user -------------------------------------------------------------------------------- */
+
+struct finding {
+    const struct meta_user *there, *here; /* in the views; each may be NULL */
+    enum mirror_user_verdict verdict;
+    uint64_t memo_id;
+};
+
+static struct finding finding_of(const struct copying *copying, const char *key)
+{
+    const struct meta_row *there = admin_view_find(
+        &copying->source->meta->view, META_TABLE_USER, copying->source->instance, key);
+    const struct meta_row *here =
+        admin_view_find(&copying->target->view, META_TABLE_USER, copying->target->instance.id, key);
+    struct finding found = { .there = there != NULL ? &there->user : NULL,
+        .here = here != NULL ? &here->user : NULL };
+
+    if (there == NULL && here == NULL)
+        return found;
+    found.verdict = mirror_user_judge(&copying->state, found.there, found.here, false);
+    found.memo_id = version_hash(there != NULL ? found.there : found.here, there != NULL);
+    if (found.verdict == MIRROR_USER_OTHER_SECRET && here != NULL)
+        found.memo_id = version_hash(found.here, found.memo_id);
+    return found;
+}
+
+static bool is_change(enum mirror_user_verdict verdict)
+{
+    return verdict == MIRROR_USER_DELETE || verdict == MIRROR_USER_COPY_ALL ||
+           verdict == MIRROR_USER_COPY_RIGHTS;
+}
+
+/* `memo` is NULL if no command has been sent for these versions. */
+static bool needs_call(
+    const struct copying *copying, enum mirror_user_verdict verdict, const struct memo *memo)
+{
+    if (!is_change(verdict) || copying->step->is_read_only)
+        return verdict == MIRROR_USER_OTHER_SECRET && memo == NULL;
+    return memo == NULL || memo->status == STATUS_OK ||
+           env_now_ns(copying->source->admin->env) >= memo->retry_ns ||
+           (memo->target_hash != copying->target_hash && !copying->source->users->had_more);
+}
+
+static bool user_call(struct copying *copying, const char *key, const struct finding *found,
+    struct memo *memo, struct mirror_problem *problem)
+{
+    memo->retry_ns = env_now_ns(copying->source->admin->env) + RETRY_NS;
+    memo->target_hash = copying->target_hash;
+    if (found->verdict == MIRROR_USER_OTHER_SECRET)
+        return secrets_compare(copying, key, memo, problem);
+    if (found->verdict == MIRROR_USER_DELETE)
+        return user_write(copying, META_USER_DELETE, key, (struct meta_user){ 0 }, memo, problem);
+    if (found->verdict == MIRROR_USER_COPY_ALL)
+        return user_copy_all(copying, key, memo, problem);
+    ASSERT(found->verdict == MIRROR_USER_COPY_RIGHTS);
+    return user_copy_rights(copying, key, found->there, memo, problem);
+}
+
+/* `memo` is NULL, or is about the versions that were found. */
+static void user_tell(
+    struct copying *copying, const char *key, const struct finding *found, const struct memo *memo)
+{
+    enum mirror_user_verdict verdict = found->verdict;
+    struct mirror_users_step *step = copying->step;
+    struct mirror_problem problem;
+
+    if (verdict == MIRROR_USER_OTHER_SECRET && memo != NULL)
+        verdict =
+            mirror_user_judge(&copying->state, found->there, found->here, memo->has_same_secret);
+    if (verdict == MIRROR_USER_FINE)
+        return;
+    if (verdict == MIRROR_USER_TAKEN) {
+        explain_taken(copying, key, true, &problem);
+    } else if (is_change(verdict) && step->is_read_only) {
+        explain_pending(key, verdict, found->here != NULL, &problem);
+    } else if (is_change(verdict) && memo != NULL && memo->status != STATUS_OK) {
+        problem = memo->problem;
+    } else if (is_change(verdict) || (verdict == MIRROR_USER_OTHER_SECRET && memo == NULL)) {
+        step->has_more = true;
+        return;
+    } else {
+        explain_conflict(copying, key, verdict, &problem);
+    }
+    step->tell(step->context, bytes_from_text(key), &problem);
+}
+
+static bool user_settle(struct copying *copying, const char *key, struct mirror_problem *problem)
+{
+    struct finding found = finding_of(copying, key);
+    const struct memo *known = (const struct memo *)mirror_buffer_find(
+        &copying->source->users->memos, sizeof(*known), found.memo_id);
+    struct memo memo = known != NULL ? *known : (struct memo){ .id = found.memo_id };
+
+    if (copying->call_count < CALLS_MAX && needs_call(copying, found.verdict, known)) {
+        copying->call_count++;
+        if (!user_call(copying, key, &found, &memo, problem) || !views_take(copying, problem))
+            return false;
+        if (!state_take(copying))
+            return true;
+        found = finding_of(copying, key);
+        known = memo.id == found.memo_id ? &memo : NULL;
+    }
+    if (known != NULL && found.verdict != MIRROR_USER_FINE)
+        mirror_buffer_add(&copying->memos, copying->source->admin->mem, known, sizeof(*known));
+    user_tell(copying, key, &found, known);
+    return true;
 }
 
 /* ---- the step -------------------------------------------------------------------------------- */
 
-/* Returns why users are not copied, or NULL. */
-static const char *end_reason(const struct tidemq *source, const struct admin_meta *target)
+static bool users_settle(struct copying *copying, struct mirror_problem *problem)
 {
-    const struct meta_row *there = admin_view_next(&source->meta->view, META_TABLE_CLUSTER, NULL);
-    const struct meta_row *here = admin_view_next(&target->view, META_TABLE_CLUSTER, NULL);
+    struct tidemq_users *users = copying->source->users;
+    struct mem *mem = copying->source->admin->mem;
+    struct mirror_buffer keys = keys_list(copying);
+    bool is_fine = true, has_views = true;
 
-    if (there != NULL && here != NULL && uuid_equal(there->cluster.uuid, here->cluster.uuid))
-        return "both instances are in one cluster, where an access key can exist only once";
-    ADMIN_VIEW_EACH_OF (row, &target->view, META_TABLE_TOPIC, target->instance.id) {
-        if (row->topic.mirror == META_MIRROR_SWITCHED &&
-            bytes_equal_text(row->topic.mirror_source, source->identity))
-            return "a topic has been switched, so change users at the target from now on";
+    for (size_t at = 0; is_fine && has_views && at < keys.used_bytes; at += sizeof(struct key)) {
+        is_fine = user_settle(copying, (const char *)keys.base + at, problem);
+        has_views = state_take(copying);
     }
-    return NULL;
+    copying->step->is_complete = is_fine && has_views;
+    if (copying->step->is_complete) {
+        const struct mirror_buffer old = users->memos;
+
+        users->memos = copying->memos;
+        copying->memos = old;
+        mirror_buffer_sort(&users->memos, sizeof(struct memo));
+    }
+    users->had_more = copying->step->has_more;
+    mirror_buffer_free(&copying->memos, mem);
+    mirror_buffer_free(&keys, mem);
+    return is_fine;
 }
 
-bool tidemq_users_copy(struct tidemq *source, struct admin_meta *target, bool *has_more,
-    struct mirror_problem *problem)
+bool tidemq_users_copy(struct mirror_source *base, struct admin_meta *target,
+    struct mirror_users_step *step, struct mirror_problem *problem)
 {
+    struct tidemq *source = tidemq_of(base);
     /* An instance that is created again under its old name is another source of users. */
-    struct copying copying = { source, target,
-        checksum_xxh3_seeded(bytes_from_text(source->identity), source->instance.value) | 1 };
-    struct change change;
+    struct copying copying = { .source = source,
+        .target = target,
+        .step = step,
+        .state.mark =
+            checksum_xxh3_seeded(bytes_from_text(source->identity), source->instance.value) | 1 };
 
+    ASSERT(source->instance.value != 0);
+    step->has_more = step->is_complete = step->has_target_failed = false;
     if (source->users == NULL)
         source->users =
             (struct tidemq_users *)mem_alloc(source->admin->mem, sizeof(*source->users));
-    for (uint32_t i = 0; !source->users->has_ended; i++) {
-        const char *reason = end_reason(source, target);
-
-        if (reason != NULL) {
-            admin_note(source->admin, "note: users and access rules are not copied: %s", reason);
-            source->users->has_ended = true;
-        } else if (!change_next(&copying, &change)) {
-            break;
-        } else if (i == CHANGES_MAX) {
-            *has_more = true;
-            break;
-        } else if (!change_apply(&copying, &change, problem)) {
-            *has_more = *has_more || problem->code == ADMIN_CONFLICT;
-            return false;
-        } else {
-            enum status status = admin_meta_view(target, admin_deadline_ns(source->admin));
-
-            if (status != STATUS_OK)
-                return mirror_ask_explain_meta("target", status, NULL, problem);
-        }
-    }
-    return true;
+    if (step->is_read_only && !views_take(&copying, problem))
+        return false;
+    if (!state_take(&copying))
+        return true;
+    const char *reason = end_reason(&copying);
+    if (reason != NULL && !source->users->has_told_end && !step->is_read_only)
+        admin_note(source->admin, "note: users and access rules are not copied: %s", reason);
+    source->users->has_told_end = step->is_complete = reason != NULL;
+    if (!bytes_equal_text(target->instance.name, "default"))
+        (void)text_format(copying.flag, sizeof(copying.flag), " --instance %.*s",
+            ADMIN_TEXT(target->instance.name));
+    return reason != NULL || users_settle(&copying, problem);
 }
 
 void tidemq_users_close(struct tidemq *source)
 {
     if (source->users != NULL)
-        mirror_buffer_free(&source->users->refusals, source->admin->mem);
+        mirror_buffer_free(&source->users->memos, source->admin->mem);
     mem_free(source->admin->mem, source->users);
 }
