@@ -52,6 +52,13 @@ struct mirror_topic {
     uint64_t message_bytes; /* an estimate of one message's size, set by survey(); 0: not known */
 };
 
+/* A LITE topic of a TideMQ source. Only its row is copied. */
+struct mirror_lite {
+    struct bytes name;
+    struct meta_topic settings;
+    bool has_messages; /* false also if the source's format is too old to tell */
+};
+
 /* The first offset of a queue that a group has not consumed. */
 struct mirror_commit {
     uint32_t topic, queue; /* indexes in the catalog */
@@ -103,6 +110,12 @@ struct mirror_catalog {
     struct mirror_topic *topics; /* by name */
     struct mirror_group *groups; /* by name */
     uint32_t topic_count, group_count;
+
+    /* Only a TideMQ source has these. */
+    struct meta_instance instance;   /* its settings that a standby copies, as they are stored */
+    struct mirror_lite *lites;       /* the selected ones */
+    struct meta_group *other_groups; /* those that the selection leaves out */
+    uint32_t lite_count, other_group_count;
 
     /* These are set by survey(). */
     struct mirror_client *clients;
