@@ -290,7 +290,7 @@ uint64_t tls_context_ca_ends_ms(const struct tls_context *context)
 
 const char *tls_context_refusal(const struct tls_context *context)
 {
-    return context->refusal;
+    return context != NULL ? context->refusal : ""; /* a simulation runs without TLS */
 }
 
 void tls_context_destroy(struct tls_context *context)

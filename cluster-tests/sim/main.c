@@ -250,6 +250,7 @@ static void print_result(const struct sim_result *result)
             (unsigned long long)result->grey_ms);
     sim_quota_print(&result->quota, stdout);
     sim_years_print(&result->years, stdout);
+    sim_regions_print(&result->regions, stdout);
 }
 
 static void sum_up(struct program *program, const struct sim_result *result)
@@ -257,6 +258,7 @@ static void sum_up(struct program *program, const struct sim_result *result)
     program->virtual_ms += result->virtual_ms;
     sim_quota_add(&program->sum.quota, &result->quota);
     sim_years_add(&program->sum.years, &result->years);
+    sim_regions_add(&program->sum.regions, &result->regions);
     program->sum.bill.hours += result->bill.hours;
     program->sum.bill.failovers += result->bill.failovers;
     program->sum.bill.handovers += result->bill.handovers;

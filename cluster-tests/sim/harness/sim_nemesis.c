@@ -400,6 +400,42 @@ static void end(struct sim_nemesis *nemesis, struct sim_op *op)
     cuts_again(nemesis);
 }
 
+void sim_nemesis_begin(struct sim_nemesis *nemesis, struct sim_operator *op)
+{
+    sim_drain_begin(&nemesis->drain, op);
+    sim_voters_begin(&nemesis->voters, op);
+    sim_turnover_begin(&nemesis->turnover, op, nemesis->atlas);
+    sim_scrub_begin(&nemesis->scrub, op);
+    sim_grey_begin(&nemesis->grey, op, nemesis);
+    sim_stale_begin(&nemesis->stale, op);
+}
+
+uint64_t sim_nemesis_step(struct sim_nemesis *nemesis, uint64_t now_us)
+{
+    uint64_t next_us = sim_drain_step(&nemesis->drain, now_us);
+
+    next_us = u64_min(next_us, sim_voters_step(&nemesis->voters, now_us));
+    next_us = u64_min(next_us, sim_turnover_step(&nemesis->turnover, now_us));
+    next_us = u64_min(next_us, sim_scrub_step(nemesis, now_us));
+    next_us = u64_min(next_us, sim_grey_step(&nemesis->grey, now_us));
+    next_us = u64_min(next_us, sim_stale_step(nemesis, now_us));
+    for (uint32_t i = 0; i < nemesis->count; i++) {
+        struct sim_op *op = &nemesis->ops[i];
+
+        if (op->is_omitted)
+            continue;
+        if (!op->is_begun && op->at_us <= now_us)
+            begin(nemesis, op);
+        if (op->is_begun && !op->is_over && op->until_us <= now_us)
+            end(nemesis, op);
+        if (!op->is_begun)
+            next_us = u64_min(next_us, op->at_us);
+        else if (!op->is_over)
+            next_us = u64_min(next_us, op->until_us);
+    }
+    return next_us;
+}
+
 void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
 {
     struct sim_world *world = nemesis->world;
@@ -408,29 +444,8 @@ void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
 
     cuts_again(nemesis);
     for (uint64_t now_us = 0; now_us < end_us;) {
-        uint64_t next_us = u64_min(end_us, sim_drain_step(&nemesis->drain, now_us));
-
-        next_us = u64_min(next_us, sim_voters_step(&nemesis->voters, now_us));
-        next_us = u64_min(next_us, sim_turnover_step(&nemesis->turnover, now_us));
-        next_us = u64_min(next_us, sim_scrub_step(nemesis, now_us));
-        next_us = u64_min(next_us, sim_grey_step(&nemesis->grey, now_us));
-        next_us = u64_min(next_us, sim_stale_step(nemesis, now_us));
-        for (uint32_t i = 0; i < nemesis->count; i++) {
-            struct sim_op *op = &nemesis->ops[i];
-
-            if (op->is_omitted)
-                continue;
-            if (!op->is_begun && op->at_us <= now_us)
-                begin(nemesis, op);
-            if (op->is_begun && !op->is_over && op->until_us <= now_us)
-                end(nemesis, op);
-            if (!op->is_begun)
-                next_us = u64_min(next_us, op->at_us);
-            else if (!op->is_over)
-                next_us = u64_min(next_us, op->until_us);
-        }
-        sim_world_run_until(world, start_ns + next_us * US);
-        now_us = next_us;
+        now_us = u64_min(end_us, sim_nemesis_step(nemesis, now_us));
+        sim_world_run_until(world, start_ns + now_us * US);
     }
 }
 

@@ -40,6 +40,10 @@ struct sim_nemesis {
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);
+/* Gives the faults that an operator causes their operator. Call it after the draw. */
+void sim_nemesis_begin(struct sim_nemesis *nemesis, struct sim_operator *op);
+/* Begins and ends what is due at `now_us` of the phase under faults. Returns when the next is. */
+uint64_t sim_nemesis_step(struct sim_nemesis *nemesis, uint64_t now_us);
 /* Runs the world for so long, with all that goes wrong meanwhile. */
 void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms);
 /* Nothing is in the way of anybody: wrong clocks are not, nor a disk that stays full. Nodes that

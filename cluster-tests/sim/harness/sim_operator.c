@@ -241,7 +241,7 @@ void sim_operator_open(struct sim_operator *op, struct sim_world *world)
     for (uint32_t i = 0; i < world->options.meta; i++) {
         struct env_address *address = &meta.addresses[meta.address_count++];
 
-        (void)text_format(address->host, sizeof(address->host), "m%u", i + 1);
+        (void)text_format(address->host, sizeof(address->host), "%sm%u", world->prefix, i + 1);
         address->port = 9701;
     }
     op->meta = meta_client_create(&meta);

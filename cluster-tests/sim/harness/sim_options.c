@@ -7,6 +7,7 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_grey.h"
+#include "cluster-tests/sim/scenarios/regions/sim_regions.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_space.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_stale.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_years.h"
@@ -169,6 +170,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
                 sim_grey_draw(options);
             if (table[i].at == offsetof(struct sim_options, deletions) && number != 0)
                 sim_space_draw(options);
+            if (table[i].at == offsetof(struct sim_options, mirror) && number == 2)
+                sim_regions_draw(options);
             if (table[i].at == offsetof(struct sim_options, offsets) && number != 0)
                 options->retention_s = 0;
             if (table[i].at == offsetof(struct sim_options, offsets) && number == 2)

@@ -19,7 +19,7 @@
 #include "cluster-tests/sim/scenarios/tenants/sim_neighbour.h"
 #include "cluster-tests/sim/scenarios/messages/sim_offsets.h"
 #include "cluster-tests/sim/scenarios/mirror/sim_mirror.h"
-#include "cluster-tests/sim/scenarios/mirror/sim_standby.h"
+#include "cluster-tests/sim/scenarios/regions/sim_regions.h"
 #include "cluster-tests/sim/harness/sim_operator.h"
 #include "cluster-tests/sim/scenarios/messages/sim_priority.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_restore.h"
@@ -506,7 +506,8 @@ static void account(struct run *run)
     result->unserved_ms = run->watch.unserved_ms;
     for (uint32_t i = 0; i < run->world.count; i++)
         result->restarts += u32_max(run->world.nodes[i].starts, 1) - 1;
-    memcpy(result->begun, run->nemesis.begun, sizeof(result->begun));
+    for (unsigned i = 0; i < SIM_FAULT_COUNT; i++)
+        result->begun[i] += run->nemesis.begun[i];
     memcpy(result->years.done, run->world.deeds, sizeof(run->world.deeds));
     if (run->options->history_path != NULL) {
         FILE *out = fopen(run->options->history_path, "w");
@@ -702,23 +703,13 @@ static void mirror_story(struct run *run)
     sim_mirror_destroy(mirror);
 }
 
-static void standby_story(struct run *run)
+static void regions_story(struct run *run)
 {
-    struct sim_standby *standby = sim_standby_start(&run->op);
+    struct sim_regions *regions = sim_regions_create(&run->op, &run->nemesis, run->options);
 
-    sim_nemesis_run(&run->nemesis, run->world.options.seconds * 1000);
-    sim_nemesis_heal(&run->nemesis);
-    sim_operator_replace(&run->op);
-    check_text(run, sim_drain_end(&run->nemesis.drain));
-    const char *undrained = sim_standby_drain(standby);
-    power_cut_of_all(run);
-    if (undrained != NULL)
-        fail(run, SIM_NO_LIVENESS, "%s", undrained);
-    else
-        check_text(run, sim_standby_judge(standby));
-    sim_client_stop(run->clients);
+    sim_regions_run(regions);
     judge(run);
-    sim_standby_destroy(standby);
+    sim_regions_end(regions, run->result);
 }
 
 void sim_run(const struct sim_run_options *options, struct sim_result *out)
@@ -736,12 +727,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_operator_open(&run->op, &run->world);
     sim_elastic_open(&run->elastic, &run->op);
     sim_nemesis_draw(&run->nemesis, &run->world);
-    sim_drain_begin(&run->nemesis.drain, &run->op);
-    sim_voters_begin(&run->nemesis.voters, &run->op);
-    sim_turnover_begin(&run->nemesis.turnover, &run->op, run->nemesis.atlas);
-    sim_scrub_begin(&run->nemesis.scrub, &run->op);
-    sim_grey_begin(&run->nemesis.grey, &run->op, &run->nemesis);
-    sim_stale_begin(&run->nemesis.stale, &run->op);
+    sim_nemesis_begin(&run->nemesis, &run->op);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];
@@ -753,7 +739,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
         else if (run->world.options.recreate != 0)
             recreate_story(run);
         else if (run->world.options.mirror == 2)
-            standby_story(run);
+            regions_story(run);
         else if (run->world.options.mirror != 0)
             mirror_story(run);
         else if (run->world.options.deletions == 0)

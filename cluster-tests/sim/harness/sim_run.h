@@ -5,6 +5,7 @@
 #include "cluster-tests/checkers/check.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_bill.h"
 #include "cluster-tests/sim/harness/sim_nemesis.h"
+#include "cluster-tests/sim/scenarios/regions/sim_regions.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_quota.h"
 
 enum sim_exit {
@@ -42,6 +43,7 @@ struct sim_result {
     struct sim_quota_figures quota;
     struct sim_bill_figures bill;
     struct sim_years_figures years;
+    struct sim_regions_figures regions;
 };
 
 void sim_run(const struct sim_run_options *run, struct sim_result *out);

@@ -87,6 +87,13 @@ struct tls_context *sim_tls_other(struct sim_world *world, enum tls_role role, s
     return sim_tls_is_on(world) ? make_internal(world, world->operator_env, role, uuid) : NULL;
 }
 
+struct tls_context *sim_tls_operator(struct sim_world *world, struct env *env)
+{
+    const struct uuid uuid = { { 0x0E } };
+
+    return sim_tls_is_on(world) ? make_internal(world, env, TLS_ROLE_OPERATOR, uuid) : NULL;
+}
+
 struct tls_context *sim_tls_public(struct sim_node *node)
 {
     const char *const names[] = { node->name };

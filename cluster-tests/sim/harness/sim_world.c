@@ -90,7 +90,8 @@ static void name_voters(const struct sim_world *world, char *out, size_t out_byt
     size_t used = 0;
 
     for (uint32_t i = 1; i <= world->options.meta; i++) {
-        (void)text_format(out + used, out_bytes - used, "%s%u@m%u:9700", i == 1 ? "" : ",", i, i);
+        (void)text_format(out + used, out_bytes - used, "%s%u@%sm%u:9700", i == 1 ? "" : ",", i,
+            world->prefix, i);
         used = strlen(out);
     }
 }
@@ -102,8 +103,8 @@ static void configure_meta(struct sim_node *node)
     config_defaults(&meta_config_table, config);
     SET(config->data, "/meta");
     SET(config->name, "meta-%u", node->number);
-    SET(config->listen, "m%u:9701", node->number);
-    SET(config->raft, "m%u:9700", node->number);
+    SET(config->listen, "%s:9701", node->name);
+    SET(config->raft, "%s:9700", node->name);
     config->bootstrap = true;
     config->election_ms = node->world->options.grey != 0 ? 1000 : 250; /* a network's default */
     config->bill_speed = SIM_BILL_SPEED;
@@ -126,7 +127,7 @@ static void configure_storage(struct sim_node *node)
     sim_scrub_configure(&node->world->options, config);
     SET(config->data, "/data");
     SET(config->name, "storage-%u", node->number);
-    SET(config->listen, "s%u:9711", node->number);
+    SET(config->listen, "%s:9711", node->name);
     sim_world_meta_addresses(node->world, config->meta, sizeof(config->meta));
     config->first_volume_bytes = config->volume_bytes =
         node->world->options.volume_kib / 4 * 4 * 1024;
@@ -150,9 +151,9 @@ static void configure_compute(struct sim_node *node)
     if (node->world->options.transactions != 0)
         config->transaction_check_count = SIM_CHECK_COUNT;
     SET(config->name, "compute-%u", node->number);
-    SET(config->listen, "c%u:8081", node->number);
-    SET(config->http, "c%u:0", node->number);
-    SET(config->rpc, "c%u:9721", node->number);
+    SET(config->listen, "%s:8081", node->name);
+    SET(config->http, "%s:0", node->name);
+    SET(config->rpc, "%s:9721", node->name);
     sim_world_meta_addresses(node->world, config->meta, sizeof(config->meta));
     config->allow_clear = true;
     config->linger_min_ms = config->linger_idle_ms = 200;
@@ -175,7 +176,7 @@ static void add_node(struct sim_world *world, enum sim_role role, uint32_t numbe
     node->world = world;
     node->role = role;
     node->number = number;
-    SET(node->name, "%c%u", letters[role], number);
+    SET(node->name, "%s%c%u", world->prefix, letters[role], number);
     memset(node->uuid.bytes, (int)(0x10 * ((unsigned)role + 1) + number), sizeof(node->uuid.bytes));
     node->machine = env_sim_node_add(world->sim, node->name);
     env_sim_clock_drift(node->machine, drift - (int32_t)world->options.drift_ppm);
@@ -193,27 +194,52 @@ static void add_machines(struct sim_world *world)
     char name[16];
 
     for (uint32_t i = 0; i < SIM_MACHINES; i++) {
-        SET(name, "k%u", i + 1);
+        SET(name, "%sk%u", world->prefix, i + 1);
         world->machines[i] = env_sim_node_add(world->sim, name);
         world->machine_env[i] = env_sim_node_start(world->machines[i]);
     }
-    world->operator_machine = env_sim_node_add(world->sim, "op");
+    SET(name, "%sop", world->prefix);
+    world->operator_machine = env_sim_node_add(world->sim, name);
     world->operator_env = env_sim_node_start(world->operator_machine);
 }
 
 static bool log_expects(void *context, const struct env_sim_node *machine, struct bytes line)
 {
-    const struct sim_world *world = (const struct sim_world *)context;
+    const struct sim_world *world = (const struct sim_world *)context, *other = world->other;
 
+    for (uint32_t i = 0; other != NULL && i < other->count; i++) {
+        if (other->nodes[i].machine == machine)
+            world = other;
+    }
     return world->log_expects != NULL && world->log_expects(world->look_context, machine, line);
+}
+
+static void populate(struct sim_world *world, const struct sim_options *options)
+{
+    const uint32_t counts[] = { (uint32_t)options->meta,
+        (options->restore != 0 ? 4 : (uint32_t)options->storage) + sim_turnover_spares(options),
+        (uint32_t)options->compute };
+
+    for (int role = SIM_META; role <= SIM_COMPUTE; role++) {
+        for (uint32_t i = 1; i <= counts[role]; i++)
+            add_node(world, (enum sim_role)role, i);
+    }
+    for (uint32_t i = 1; i <= sim_voters_spares(options); i++) {
+        add_node(world, SIM_META, (uint32_t)options->meta + i);
+        world->nodes[world->count - 1].is_absent = world->nodes[world->count - 1].is_removed = true;
+    }
+    add_machines(world);
+    sim_tls_open(world);
+    sim_upgrade_draw(world);
+    for (uint32_t i = 0; i < world->count; i++) {
+        if (!world->nodes[i].is_held)
+            sim_world_start(&world->nodes[i]);
+    }
 }
 
 void sim_world_create(struct sim_world *world, const struct sim_options *options, bool is_verbose)
 {
     struct env_sim_options sim;
-    const uint32_t counts[] = { (uint32_t)options->meta,
-        (options->restore != 0 ? 4 : (uint32_t)options->storage) + sim_turnover_spares(options),
-        (uint32_t)options->compute };
 
     memset(world, 0, sizeof(*world));
     world->options = *options;
@@ -233,6 +259,7 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
         world->options.retention_s = world->options.sleep_ms = world->options.secrets = 0;
     if (options->settings != 0)
         world->options.secrets = 0;
+    world->prefix = "";
     world->is_verbose = is_verbose;
     sql_process_init();
     env_sim_options_default(&sim, options->seed);
@@ -246,21 +273,24 @@ void sim_world_create(struct sim_world *world, const struct sim_options *options
     world->start_ns = env_sim_now_ns(world->sim);
     prng_init(&world->supervisor, options->seed ^ 0x5e11e5u);
     memset(world->cluster.bytes, 0xC1, sizeof(world->cluster.bytes));
-    for (int role = SIM_META; role <= SIM_COMPUTE; role++) {
-        for (uint32_t i = 1; i <= counts[role]; i++)
-            add_node(world, (enum sim_role)role, i);
-    }
-    for (uint32_t i = 1; i <= sim_voters_spares(options); i++) {
-        add_node(world, SIM_META, (uint32_t)options->meta + i);
-        world->nodes[world->count - 1].is_absent = world->nodes[world->count - 1].is_removed = true;
-    }
-    add_machines(world);
-    sim_tls_open(world);
-    sim_upgrade_draw(world);
-    for (uint32_t i = 0; i < world->count; i++) {
-        if (!world->nodes[i].is_held)
-            sim_world_start(&world->nodes[i]);
-    }
+    populate(world, options);
+}
+
+void sim_world_create_beside(
+    struct sim_world *world, const struct sim_options *options, struct sim_world *first)
+{
+    ASSERT(first->other == NULL);
+    memset(world, 0, sizeof(*world));
+    world->options = *options;
+    world->prefix = "w";
+    world->is_verbose = first->is_verbose;
+    world->sim = first->sim;
+    world->start_ns = first->start_ns;
+    world->other = first;
+    first->other = world;
+    prng_init(&world->supervisor, options->seed ^ 0x5e11e5u);
+    memset(world->cluster.bytes, 0xC2, sizeof(world->cluster.bytes));
+    populate(world, options);
 }
 
 void sim_world_destroy(struct sim_world *world)
@@ -271,7 +301,10 @@ void sim_world_destroy(struct sim_world *world)
     for (uint32_t i = 0; i < SIM_MACHINES; i++)
         env_sim_node_kill(world->machines[i]);
     env_sim_node_kill(world->operator_machine);
-    env_sim_destroy(world->sim);
+    if (world->other != NULL)
+        world->other->other = NULL;
+    else
+        env_sim_destroy(world->sim);
 }
 
 /* ---- lives ------------------------------------------------------------------------------------
@@ -442,15 +475,22 @@ static void supervise(struct sim_node *node)
         sim_world_start(node);
 }
 
+static void supervise_all(struct sim_world *world)
+{
+    for (uint32_t i = 0; i < world->count; i++)
+        supervise(&world->nodes[i]);
+    if (world->look != NULL)
+        world->look(world->look_context);
+}
+
 void sim_world_run_until(struct sim_world *world, uint64_t until_ns)
 {
     uint64_t now_ns;
 
     while ((now_ns = env_sim_now_ns(world->sim)) < until_ns) {
         env_sim_run_until(world->sim, u64_min(now_ns + SLICE_NS, until_ns));
-        for (uint32_t i = 0; i < world->count; i++)
-            supervise(&world->nodes[i]);
-        if (world->look != NULL)
-            world->look(world->look_context);
+        supervise_all(world);
+        if (world->other != NULL)
+            supervise_all(world->other);
     }
 }

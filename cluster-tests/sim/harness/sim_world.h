@@ -59,6 +59,8 @@ struct sim_node {
 struct sim_world {
     struct sim_options options;
     struct env_sim_world *sim;
+    const char *prefix;      /* of the names of its machines; empty unless it is a second cluster */
+    struct sim_world *other; /* the other cluster in the same simulation, or NULL */
     struct prng supervisor;
     struct sim_node nodes[SIM_NODES_OF_CLUSTER];
     uint32_t count;
@@ -83,6 +85,10 @@ struct sim_world {
 };
 
 void sim_world_create(struct sim_world *world, const struct sim_options *options, bool is_verbose);
+/* Adds a second cluster to the simulation of `first`. The names of its machines begin with "w", and
+ * running either world runs both. Destroy the second one first. */
+void sim_world_create_beside(
+    struct sim_world *world, const struct sim_options *options, struct sim_world *first);
 void sim_world_destroy(struct sim_world *world);
 void sim_world_start(struct sim_node *node);
 /* is_cut: the power goes; else kill -9. Of one that is down: nothing. */

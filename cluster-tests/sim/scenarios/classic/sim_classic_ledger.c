@@ -62,7 +62,7 @@ struct bytes sim_classic_ledger_property(struct bytes properties, const char *ke
     return BYTES_NONE;
 }
 
-static MUST_USE enum status decode(struct reader *in, struct sim_classic_message *out)
+enum status sim_classic_ledger_decode(struct reader *in, struct sim_classic_message *out)
 {
     struct bytes skipped;
     uint32_t sys_flag, body_bytes;
@@ -92,7 +92,7 @@ bool sim_classic_ledger_read(
 {
     if (reader_left(in) == 0)
         return false;
-    if (decode(in, out) != STATUS_OK) {
+    if (sim_classic_ledger_decode(in, out) != STATUS_OK) {
         sim_classic_ledger_fail(ledger, "an answer has a malformed message");
         return false;
     }

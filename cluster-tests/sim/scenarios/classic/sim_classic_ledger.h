@@ -73,6 +73,8 @@ struct sim_classic_message {
     struct bytes body, properties;
 };
 
+/* Reads the next message of a pull's answer, and sets all but `value` and `entry`. */
+MUST_USE enum status sim_classic_ledger_decode(struct reader *in, struct sim_classic_message *out);
 /* Only the first failure is kept. */
 PRINTF_LIKE(2, 3)
 void sim_classic_ledger_fail(struct sim_classic_ledger *ledger, const char *format, ...);
