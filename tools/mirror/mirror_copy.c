@@ -210,6 +210,16 @@ void mirror_copy_track_clear(struct mirror_copy *copy, struct mirror_track *trac
     }
 }
 
+void mirror_copy_track_reset(struct mirror_copy *copy, struct mirror_track *track)
+{
+    mirror_copy_track_clear(copy, track);
+    if (track->is_stopped)
+        mirror_copy_tell(copy, &track->problem, NULL, NULL);
+    track->id.value = 0;
+    track->is_stopped = track->has_lost_lane = false;
+    track->is_held = true;
+}
+
 void mirror_copy_track_remove(struct mirror_copy *copy, struct mirror_track *track)
 {
     mirror_copy_track_clear(copy, track);

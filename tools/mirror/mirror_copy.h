@@ -27,10 +27,12 @@ struct mirror_track {
     enum mirror_kind kind;
     struct topic_id id; /* here; 0 before the first flow */
     bool accepts_loss;
-    bool is_held;    /* by its owner, who may let it go on */
-    bool is_stopped; /* until the mirror is started again */
-    bool is_shut;    /* of deferred retries: the group may still consume them at the source */
-    bool is_listed;  /* for the owner: the newest picture has it */
+    bool is_held;      /* by its owner, who may let it go on */
+    bool is_stopped;   /* until the mirror is started again, or its owner resets it */
+    bool is_shut;      /* of deferred retries: the group may still consume them at the source */
+    bool has_lost_lane; /* it was stopped because a shard no longer has one of its cursors */
+    bool was_switched; /* for the owner: in the last picture that had its row */
+    bool is_listed;    /* for the owner: the newest picture has it */
     uint32_t write_queue_count; /* for the owner: the source's count when it was last followed */
     struct mirror_problem *problem;       /* why it is not copied completely, or NULL */
     uint64_t copied_count, skipped_count; /* by this process */
@@ -65,6 +67,7 @@ struct mirror_flow {
     struct mirror_read read;
     uint64_t read_offset, read_digest; /* behind the last message that was read, and its digest */
     uint64_t read_began_ms;
+    uint64_t doubted_ms; /* since when the source's queue has seemed replaced; 0: it does not */
     uint64_t single_end; /* before this offset, each batch has one message */
     uint32_t reserved_bytes, charged_bytes;
     bool needs_drain; /* the next read waits until all batches are stored */
@@ -125,6 +128,8 @@ struct mirror_track *mirror_copy_track(
 void mirror_copy_track_remove(struct mirror_copy *copy, struct mirror_track *track);
 /* Removes the track's flows. New ones begin at the shards' cursors. */
 void mirror_copy_track_clear(struct mirror_copy *copy, struct mirror_track *track);
+/* Removes the track's flows, ends its stop, and holds it. It can then be used for another row. */
+void mirror_copy_track_reset(struct mirror_copy *copy, struct mirror_track *track);
 /* Stops the track for good, and warns of the problem. Its flows stay, but do nothing any more. */
 void mirror_copy_track_stop(
     struct mirror_copy *copy, struct mirror_track *track, const struct mirror_problem *problem);

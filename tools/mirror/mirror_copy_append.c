@@ -176,6 +176,7 @@ static void on_no_lane(struct mirror_flow *flow)
 {
     struct mirror_problem problem;
 
+    flow->track->has_lost_lane = flow->has_cursor;
     if (flow->has_cursor)
         (void)mirror_problem_set(&problem, ADMIN_CONFLICT, "run the mirror again",
             "queue %u here has lost its cursor, as after a restore", flow->lane.queue);

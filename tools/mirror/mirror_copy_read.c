@@ -244,6 +244,21 @@ static void on_unstorable(struct mirror_flow *flow, const char *reason)
     mirror_copy_lose(flow, flow->read_offset + 1, text.why);
 }
 
+/* A TideMQ topic or group that was deleted looks as if it had lost its messages. Only a later
+ * picture can tell the two apart. Returns true if the flow waits for one. */
+static bool awaits_picture(struct mirror_flow *flow)
+{
+    const struct mirror_picture *picture = flow->copy->picture;
+
+    if (flow->doubted_ms == 0)
+        flow->doubted_ms = mirror_copy_now_ms(flow->copy);
+    if (picture != NULL && (!flow->copy->source->is_tidemq || picture->began_ms > flow->doubted_ms))
+        return false;
+    flow->needs_check = true;
+    read_pause(flow, FAILURE_PAUSE_MS);
+    return true;
+}
+
 /* The source's queue is not the one that was copied so far. */
 static void on_replaced(struct mirror_flow *flow, const struct mirror_read *read)
 {
@@ -251,7 +266,7 @@ static void on_replaced(struct mirror_flow *flow, const struct mirror_read *read
     struct mirror_problem problem;
     char place[MIRROR_PLACE_BYTES], evidence[MIRROR_TEXT_BYTES];
 
-    if (drains_first(flow))
+    if (drains_first(flow) || awaits_picture(flow))
         return;
     mirror_copy_place(flow, place);
     if (read->status != STATUS_CORRUPT && read->status != STATUS_TOO_LARGE &&
@@ -263,9 +278,8 @@ static void on_replaced(struct mirror_flow *flow, const struct mirror_read *read
         (void)text_format(evidence, sizeof(evidence),
             "the message at offset %" PRIu64 " of %s is not the one that was copied", read->offset,
             place);
-    (void)mirror_picture_explain_replaced(flow->track->kind,
-        picture != NULL ? mirror_picture_row(picture, bytes_from_text(flow->track->name)) : NULL,
-        evidence, &problem);
+    (void)mirror_picture_explain_replaced(
+        picture, flow->track->kind, bytes_from_text(flow->track->name), evidence, &problem);
     mirror_copy_track_stop(flow->copy, flow->track, &problem);
 }
 
@@ -298,6 +312,8 @@ static void on_check(struct mirror_flow *flow, const struct mirror_read *read)
         flow->needs_check = false; /* an expired message cannot be compared */
     else
         read_pause(flow, EMPTY_PAUSE_MS);
+    if (!flow->needs_check)
+        flow->doubted_ms = 0;
 }
 
 /* Returns the message as the shard wants it (net/proto/mirror.h). */

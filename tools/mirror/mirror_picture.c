@@ -45,6 +45,7 @@ static void rows_copy(struct mirror_picture *picture, const struct mirror_target
     picture->group_rows = group;
     picture->group_row_count = group_count;
     picture->has_mirrors = picture->has_switched = false;
+    picture->has_other_source = false;
     for (; (row = admin_view_next_of(view, META_TABLE_TOPIC, target->instance, row)) != NULL;
         topic++) {
         *topic = row->topic;
@@ -53,7 +54,11 @@ static void rows_copy(struct mirror_picture *picture, const struct mirror_target
         topic->mirror_queues = arena_copy(arena, topic->mirror_queues);
         picture->has_mirrors |= topic->mirror != META_MIRROR_NONE;
         picture->has_switched |= topic->mirror == META_MIRROR_SWITCHED;
+        picture->has_other_source |= topic->mirror == META_MIRROR_FOLLOWING &&
+                                     !bytes_equal(topic->mirror_source, picture->catalog.identity);
     }
+    picture->is_standby = picture->source != NULL && picture->source->is_tidemq &&
+                          mirror_target_has_settings(target) && !picture->has_other_source;
     for (; (row = admin_view_next_of(view, META_TABLE_GROUP, target->instance, row)) != NULL;
         group++) {
         *group = row->group;
@@ -71,7 +76,8 @@ const struct meta_topic *mirror_picture_row(const struct mirror_picture *picture
         &key, picture->topic_rows, picture->topic_row_count, sizeof(key), topic_row_compare);
 }
 
-static const struct meta_group *group_row(const struct mirror_picture *picture, struct bytes name)
+const struct meta_group *mirror_picture_group_row(
+    const struct mirror_picture *picture, struct bytes name)
 {
     const struct meta_group key = { .name = name };
 
@@ -90,6 +96,16 @@ const struct mirror_picture_group *mirror_picture_group(
 {
     return (const struct mirror_picture_group *)bsearch(
         &name, picture->groups, picture->group_count, sizeof(*picture->groups), group_compare);
+}
+
+bool mirror_picture_has_switched_group(
+    const struct mirror_picture *picture, const struct mirror_group *group)
+{
+    for (uint32_t i = 0; i < group->commit_count; i++) {
+        if (mirror_picture_is_switched(&picture->topics[group->commits[i].topic]))
+            return true;
+    }
+    return group->commit_count == 0 && picture->has_switched;
 }
 
 /* ---- lanes ----------------------------------------------------------------------------------- */
@@ -223,6 +239,18 @@ static const char *topic_refusal(
     return refusal;
 }
 
+/* Returns true if the row copies an earlier group of the same name. A row without the source's id
+ * has only its creation time to show that. */
+static bool is_earlier(const struct mirror_picture *picture, const struct meta_group *row,
+    const struct meta_group *source)
+{
+    if (!picture->source->is_tidemq || picture->has_other_source)
+        return false;
+    if (row->mirror_id != 0)
+        return row->mirror_id != source->id.value;
+    return source->reused_ms != 0 && source->created_ms > row->created_ms;
+}
+
 static void groups_relate(struct mirror_picture *picture)
 {
     picture->group_count = picture->catalog.group_count;
@@ -231,11 +259,16 @@ static void groups_relate(struct mirror_picture *picture)
         struct mirror_picture_group *group = &picture->groups[i];
 
         group->source = &picture->catalog.groups[i];
-        group->row = group_row(picture, group->source->name);
+        group->row = mirror_picture_group_row(picture, group->source->name);
         if (group->row == NULL)
             group->refusal = name_rule_group(group->source->name, FORMAT_MIRROR);
         if (group->row == NULL && group->refusal == NULL)
             group->refusal = row_rule_group(&group->source->settings);
+        if (group->row == NULL || !is_earlier(picture, group->row, &group->source->settings))
+            continue;
+        group->earlier = group->row;
+        if (picture->is_standby)
+            group->row = NULL;
     }
 }
 
@@ -245,7 +278,7 @@ static void group_topic_relate(
     struct bytes name = topic->source->group;
     const struct mirror_picture_group *group = mirror_picture_group(picture, name);
 
-    topic->group = group_row(picture, name);
+    topic->group = group != NULL ? group->row : mirror_picture_group_row(picture, name);
     topic->is_deferred =
         mirror_layout_is_deferred(topic->source, picture->source->is_tidemq, shard_count);
     topic->refusal = group != NULL ? group->refusal : NULL;
@@ -254,6 +287,21 @@ static void group_topic_relate(
     else
         topic->verdict = topic->refusal != NULL ? MIRROR_NOT_ALLOWED : MIRROR_NEW;
     lanes_make(picture, shard_count, topic, (struct topic_id){ 0 });
+}
+
+/* A standby gives an empty topic the source's type and queues. */
+static bool shape_judge(struct mirror_target *target, struct mirror_picture_topic *topic,
+    struct mirror_problem *problem)
+{
+    bool is_empty = false;
+
+    if (topic->verdict != MIRROR_OTHER_SHAPE &&
+        (topic->verdict != MIRROR_EMPTY || topic->row->type == topic->source->settings.type))
+        return true;
+    if (!mirror_target_is_empty(target, topic->row, &is_empty, problem))
+        return false;
+    topic->verdict = is_empty ? MIRROR_EMPTY : MIRROR_HAS_MESSAGES;
+    return true;
 }
 
 static bool topic_relate(struct mirror_picture *picture, struct mirror_target *target,
@@ -274,6 +322,11 @@ static bool topic_relate(struct mirror_picture *picture, struct mirror_target *t
         !mirror_target_has_messages(target, row, &facts.has_messages, problem))
         return false;
     topic->verdict = picture->source == NULL ? MIRROR_RESUMABLE : mirror_layout_verdict(&facts);
+    /* A TideMQ topic never loses queues. */
+    if (topic->verdict == MIRROR_QUEUES_CHANGED && picture->source->is_tidemq)
+        topic->verdict = MIRROR_REPLACED;
+    if (picture->is_standby && !shape_judge(target, topic, problem))
+        return false;
     bool is_ours = is_marked && topic->verdict != MIRROR_OTHER_SOURCE;
     lanes_make(picture, target->shard_count, topic, is_ours ? row->id : (struct topic_id){ 0 });
     return true;
@@ -464,7 +517,13 @@ bool mirror_picture_retake_target(
     else if (!mirror_target_cursors(target, &picture->cursors, problem))
         return false;
     groups_relate(picture);
-    return topics_relate(picture, target, problem);
+    if (!topics_relate(picture, target, problem))
+        return false;
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        if (picture->groups[i].earlier != NULL)
+            picture->groups[i].remedy = mirror_picture_group_remedy(picture, &picture->groups[i]);
+    }
+    return true;
 }
 
 static bool source_look(
@@ -482,6 +541,18 @@ static bool source_look(
     return (parts & MIRROR_PICTURE_SURVEY) == 0 || source->ops->survey(source, catalog, problem);
 }
 
+/* An operator's current context may be the source, where a remedy would delete the live topic. */
+static void flags_write(struct mirror_picture *picture, const struct mirror_target *target)
+{
+    const char *context = target->meta->admin->place.context;
+    bool has_context = context != NULL && context[0] != 0;
+    bool is_default = strcmp(target->name, "default") == 0;
+
+    (void)text_format(picture->flags, sizeof(picture->flags), "%s%s%s%s",
+        is_default ? "" : " --instance ", is_default ? "" : target->name,
+        has_context ? " --context " : "", has_context ? context : "");
+}
+
 bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *source,
     struct mirror_target *target, const struct mirror_selection *selection, unsigned parts,
     struct mirror_problem *problem)
@@ -489,6 +560,8 @@ bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *s
     struct mem *mem = target->meta->admin->mem;
 
     *picture = (struct mirror_picture){ .source = source, .selection = *selection };
+    picture->began_ms = env_now_ns(target->meta->admin->env) / MIRROR_NS_PER_MS + 1;
+    flags_write(picture, target);
     arena_init(&picture->arena, mem, ARENA_BYTES);
     arena_init(&picture->catalog.arena, mem, ARENA_BYTES);
     if (source != NULL && !source_look(picture, parts, problem))

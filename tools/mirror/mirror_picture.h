@@ -39,7 +39,11 @@ struct mirror_picture_topic {
 struct mirror_picture_group {
     const struct mirror_group *source;
     const struct meta_group *row; /* NULL: the target has none */
-    const char *refusal;          /* the rule that forbids its name or settings, or NULL */
+    /* The row here, if it copies an earlier group of that name at a TideMQ source. A standby's `row`
+     * is then NULL, so that nothing of the new group is mixed with the old one's positions. */
+    const struct meta_group *earlier;
+    const char *remedy;  /* with `earlier` */
+    const char *refusal; /* the rule that forbids its name or settings, or NULL */
     /* With MIRROR_PICTURE_POSITIONS: one for each of source->commits. The outcome is NO_LANE also
      * if the lane or the group is not here yet. It is 0 where positions are never copied: in dead
      * letters and in deferred retries. */
@@ -50,6 +54,10 @@ struct mirror_picture {
     struct mirror_source *source;  /* borrowed; may be NULL */
     struct mirror_catalog catalog; /* empty without a source */
     bool has_source;               /* the source has answered, so a failure was the target's */
+    uint64_t began_ms;             /* on the clock of mirror_copy_now_ms() */
+    /* The source is TideMQ, the target has format 17, and none of its topics follows another source.
+     * Only then may a run replace empty topics, and make groups and the instance equal. */
+    bool is_standby;
     /* Entry i belongs to topic i of the catalog. The selected topics that are mirrors here but are
      * not in the catalog follow, by name: with a source only those that were copied from it, and
      * without one all, followed by the dead letters and retries that have cursors. */
@@ -62,13 +70,16 @@ struct mirror_picture {
     /* The brokers that may hold messages but were not seen, as "a, b": the silent ones, and those
      * that only the selected topics' queue maps name. A name server forgets a stopped broker. */
     char absent_brokers[MIRROR_TEXT_BYTES];
+    struct meta_group *group_rows; /* all of the instance, by name */
+    uint32_t group_row_count;
 
     /* private */
+    bool has_other_source;         /* a topic follows it */
+    char flags[MIRROR_TEXT_BYTES]; /* that name the target in a command; each follows a space */
     struct arena arena;
     struct mirror_selection selection;
     struct meta_topic *topic_rows; /* by name */
-    struct meta_group *group_rows; /* by name */
-    uint32_t topic_row_count, group_row_count;
+    uint32_t topic_row_count;
 };
 
 /* `source` may be NULL: the picture then has what the target alone knows. `parts` is a set of enum
@@ -88,6 +99,12 @@ void mirror_picture_free(struct mirror_picture *picture, struct mem *mem);
 /* Returns the target's topic of that name, mirrored or not, or NULL. */
 const struct meta_topic *mirror_picture_row(
     const struct mirror_picture *picture, struct bytes name);
+const struct meta_group *mirror_picture_group_row(
+    const struct mirror_picture *picture, struct bytes name);
+/* Returns true if one of the group's topics is switched. For a group without positions, any topic
+ * of the instance counts. */
+bool mirror_picture_has_switched_group(
+    const struct mirror_picture *picture, const struct mirror_group *group);
 /* Returns the source's group of that name, or NULL. */
 const struct mirror_picture_group *mirror_picture_group(
     const struct mirror_picture *picture, struct bytes name);
@@ -104,11 +121,17 @@ bool mirror_picture_check(const struct mirror_picture *picture,
 /* The same for a group. */
 bool mirror_picture_check_group(
     const struct mirror_picture_group *group, struct mirror_problem *problem);
+/* Returns the `remedy` of a group that has an earlier row. */
+const char *mirror_picture_group_remedy(
+    const struct mirror_picture *picture, const struct mirror_picture_group *group);
+/* Like mirror_picture_check(), for a LITE topic. One without messages needs only its row. */
+bool mirror_picture_check_lite(const struct mirror_picture *picture, const struct mirror_lite *lite,
+    struct mirror_problem *problem);
 
-/* Describes that a queue of the source is no longer the one that was copied. `evidence` says how
- * that shows. `row` is the topic here, or NULL. Returns false. */
-bool mirror_picture_explain_replaced(enum mirror_kind kind, const struct meta_topic *row,
-    const char *evidence, struct mirror_problem *problem);
+/* Describes that a queue of the source's topic `name` is no longer the one that was copied.
+ * `evidence` says how that shows. Returns false. */
+bool mirror_picture_explain_replaced(const struct mirror_picture *picture, enum mirror_kind kind,
+    struct bytes name, const char *evidence, struct mirror_problem *problem);
 /* Describes that the cursor's runner copies its topic already. Returns false. */
 bool mirror_picture_explain_lease(
     const struct mirror_cursor *cursor, struct mirror_problem *problem);

@@ -1,5 +1,6 @@
 /* Puts the verdicts of a picture into words, each with its remedy. See mirror_picture.h. */
 #include "base/text.h"
+#include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/mirror_picture.h"
 #include "tools/mirror/mirror_problem.h"
 
@@ -15,6 +16,23 @@
 #define SWITCHED_HINT                                                                              \
     "the switched topic stays as it is; move the source's remaining messages with `tidectl "       \
     "message import` or a consumer, and leave the topic out with --topic"
+
+/* Makes the hint name the one command after which a running mirror continues. Returns false. */
+static bool delete_hint(const struct mirror_picture *picture, const char *kind, struct bytes name,
+    struct mirror_problem *problem)
+{
+    const char *quote = memchr(name.base, '|', name.size_bytes) != NULL ? "'" : "";
+
+    return mirror_problem_hint(problem,
+        "at the standby, run `tidectl %s delete %s%.*s%s%s`, which deletes its messages there; the "
+        "mirror then continues by itself",
+        kind, quote, ADMIN_TEXT(name), quote, picture->flags);
+}
+
+static bool is_tidemq(const struct mirror_picture *picture)
+{
+    return picture->source != NULL && picture->source->is_tidemq;
+}
 
 static bool has_queue_at(const struct mirror_topic *topic, struct bytes broker)
 {
@@ -40,8 +58,8 @@ static bool added_explain(const struct mirror_picture *picture,
 {
     const char *hint =
         picture->source->is_tidemq
-            ? "delete the topic here with `tidectl topic delete`, and run the mirror again to copy "
-              "all its queues"
+            ? "a running mirror adds them once the target has format 17; if it has an earlier one, "
+              "upgrade its nodes and run `tidectl cluster upgrade finalize`"
             : "if the added queues are empty, give the topic its former queues at the source; "
               "otherwise delete it here with `tidectl topic delete`, and run the mirror again to "
               "copy all its queues";
@@ -71,22 +89,33 @@ static bool changed_explain(
         ADMIN_TEXT(topic->row->mirror_queues), map);
 }
 
-bool mirror_picture_explain_replaced(enum mirror_kind kind, const struct meta_topic *row,
-    const char *evidence, struct mirror_problem *problem)
+bool mirror_picture_explain_replaced(const struct mirror_picture *picture, enum mirror_kind kind,
+    struct bytes name, const char *evidence, struct mirror_problem *problem)
 {
+    const struct meta_topic *row = mirror_picture_row(picture, name);
+    bool is_switched = row != NULL && row->mirror == META_MIRROR_SWITCHED;
     const char *hint = "check that the flags name the right source; " COPY_AGAIN_HINT;
 
     if (kind != MIRROR_TOPIC)
         hint = "unless the group already consumes here, delete it here with `tidectl group delete` "
                "and run the mirror again, which copies its positions and dead letters anew";
-    else if (row != NULL && row->mirror == META_MIRROR_SWITCHED)
+    else if (is_switched)
         hint = SWITCHED_HINT;
-    return mirror_problem_set(problem, ADMIN_CONFLICT, hint,
+    (void)mirror_problem_set(problem, ADMIN_CONFLICT, hint,
         "%s: the source has lost messages, or the %s was created again", evidence,
         kind == MIRROR_TOPIC ? "topic" : "group");
+    if (!is_tidemq(picture) || is_switched)
+        return false;
+    if (kind == MIRROR_TOPIC)
+        return delete_hint(picture, "topic", name, problem);
+    const struct mirror_topic *topic = (const struct mirror_topic *)mirror_catalog_find(
+        name, picture->catalog.topics, picture->catalog.topic_count, sizeof(*topic));
+
+    return topic != NULL && !picture->has_switched &&
+           delete_hint(picture, "group", topic->group, problem);
 }
 
-bool mirror_picture_check(const struct mirror_picture *picture,
+static bool verdict_check(const struct mirror_picture *picture,
     const struct mirror_picture_topic *topic, struct mirror_problem *problem)
 {
     struct bytes broker;
@@ -138,8 +167,10 @@ bool mirror_picture_check(const struct mirror_picture *picture,
             "the topic was deleted and created again at the source, and this is the copy of the "
             "earlier one");
     case MIRROR_GONE:
-        if (topic->row->mirror == META_MIRROR_SWITCHED)
-            break; /* removing it from the source is the last step of a migration */
+        /* Removing a topic from the source is the last step of a migration. A TideMQ source lists
+         * its topics also while nodes are down, so it lacks only those that were deleted. */
+        if (topic->row->mirror == META_MIRROR_SWITCHED || is_tidemq(picture))
+            break;
         return mirror_problem_set(problem, ADMIN_NOT_FOUND,
             "start its brokers; if it was deleted, open the copy with `tidectl mirror switch "
             "--force`, or delete the copy with `tidectl topic delete`",
@@ -148,9 +179,62 @@ bool mirror_picture_check(const struct mirror_picture *picture,
     return true;
 }
 
+bool mirror_picture_check(const struct mirror_picture *picture,
+    const struct mirror_picture_topic *topic, struct mirror_problem *problem)
+{
+    bool is_in_the_way = topic->verdict == MIRROR_REPLACED ||
+                         topic->verdict == MIRROR_OTHER_SHAPE ||
+                         topic->verdict == MIRROR_HAS_MESSAGES;
+
+    if (verdict_check(picture, topic, problem))
+        return true;
+    /* Without a mirror in it, the instance may be the wrong one, and its topic may be in use. */
+    return is_in_the_way && is_tidemq(picture) && picture->has_mirrors &&
+           !mirror_picture_is_switched(topic) &&
+           delete_hint(picture, "topic", topic->name, problem);
+}
+
+bool mirror_picture_check_lite(const struct mirror_picture *picture, const struct mirror_lite *lite,
+    struct mirror_problem *problem)
+{
+    const struct meta_topic *row = mirror_picture_row(picture, lite->name);
+
+    if (row != NULL && row->type != META_TOPIC_LITE) {
+        (void)mirror_problem_set(problem, ADMIN_CONFLICT, SWITCHED_HINT,
+            "it is a LITE topic at the source, but the topic here has another type");
+        return row->mirror != META_MIRROR_SWITCHED &&
+               delete_hint(picture, "topic", lite->name, problem);
+    }
+    if (!lite->has_messages)
+        return true;
+    (void)mirror_problem_set(problem, ADMIN_CONFLICT, NULL,
+        "it has messages at the source, and a mirror does not copy those of a LITE topic");
+    return mirror_problem_hint(problem,
+        "if a failover may lose them, run the mirror with --accept-loss '%.*s'",
+        ADMIN_TEXT(lite->name));
+}
+
+const char *mirror_picture_group_remedy(
+    const struct mirror_picture *picture, const struct mirror_picture_group *group)
+{
+    if (mirror_picture_has_switched_group(picture, group->source))
+        return "topics are switched, so the group here stays as it is; move its consumers here, "
+               "and "
+               "delete the group at the source";
+    if (picture->is_standby)
+        return "keep the mirror running: it removes those positions";
+    return "upgrade the target's nodes, and run `tidectl cluster upgrade finalize`; the mirror "
+           "then "
+           "removes those positions";
+}
+
 bool mirror_picture_check_group(
     const struct mirror_picture_group *group, struct mirror_problem *problem)
 {
+    if (group->earlier != NULL)
+        return mirror_problem_set(problem, ADMIN_CONFLICT, group->remedy,
+            "the group was created again at the source, and the copy has the positions of the "
+            "earlier one");
     return group->refusal == NULL ||
            mirror_problem_set(problem, ADMIN_USAGE, GROUP_HINT,
                "TideMQ does not allow this group, so its positions and dead letters are not "

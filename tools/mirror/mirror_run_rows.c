@@ -1,9 +1,10 @@
-/* Follows the topics and groups of the source: creates their rows here, and keeps a track for each
- * topic. See mirror_run_private.h. */
+/* Follows the topics and groups of the source: has their rows made, and keeps a track for each
+ * topic. See mirror_run_rows.h. */
+#include "tools/mirror/mirror_run_rows.h"
+
 #include "base/assert.h"
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
-#include "tools/mirror/mirror_run_private.h"
 
 #define WHAT_BYTES (2 * NAME_BYTES_MAX)
 
@@ -32,117 +33,81 @@ void mirror_run_subject_remove(struct mirror_run *run, struct mirror_subject *su
     mem_free(run->admin->mem, subject);
 }
 
-/* ---- creating rows --------------------------------------------------------------------------- */
-
-/* Returns false only for an outage. A refusal concerns this topic alone. */
-static bool topic_create(struct mirror_run *run, const struct mirror_picture *picture,
-    const struct mirror_picture_topic *topic, struct mirror_track *track,
-    struct mirror_problem *problem)
+void mirror_run_rows_tell(struct mirror_run *run, const char *kind, struct bytes name,
+    const struct mirror_problem *problem)
 {
-    struct mirror_target *target = run->target;
-    bool has_messages = false;
-    bool is_fine = mirror_target_follow(target, topic->source, picture->catalog.identity, problem);
+    struct mirror_subject *subject = mirror_run_subject(run, kind, name);
 
-    /* A producer may have sent something between the picture and the mark. */
-    if (is_fine && topic->verdict == MIRROR_EMPTY)
-        is_fine = mirror_target_has_messages(target, topic->row, &has_messages, problem);
-    if (is_fine && has_messages)
-        is_fine = mirror_target_mark(target, topic->row, META_MIRROR_NONE, problem);
-    if (!is_fine && problem->code == ADMIN_UNREACHABLE)
-        return false;
-    if (!is_fine)
-        mirror_copy_track_stop(&run->copy, track, problem);
-    else if (run->picture != NULL && !has_messages)
-        admin_note(run->admin, "topic %s: copying begins", track->name);
-    return true;
+    if (!subject->is_listed)
+        mirror_copy_tell(&run->copy, &subject->problem, problem, subject->name);
+    subject->is_listed = true;
 }
 
-bool mirror_run_wants_group(const struct mirror_picture *picture, const struct mirror_group *group)
+bool mirror_run_rows_refusal(
+    struct mirror_run *run, const char *kind, struct bytes name, struct mirror_problem *problem)
 {
-    bool has_topic = false;
-
-    for (uint32_t i = 0; i < group->commit_count; i++) {
-        const struct mirror_picture_topic *topic = &picture->topics[group->commits[i].topic];
-
-        if (topic->kind == MIRROR_TOPIC && mirror_layout_is_copied(topic->verdict))
-            return true;
-        has_topic = has_topic || topic->kind == MIRROR_TOPIC;
-    }
-    return !has_topic;
-}
-
-static bool group_create(struct mirror_run *run, const struct mirror_picture_group *group,
-    struct mirror_subject *subject, struct mirror_problem *problem)
-{
-    if (mirror_target_group_create(run->target, group->source, problem))
-        return true;
+    ASSERT(problem->code != ADMIN_DONE);
     if (problem->code == ADMIN_UNREACHABLE)
         return false;
-    mirror_copy_tell(&run->copy, &subject->problem, problem, subject->name);
+    if (problem->hint[0] == 0)
+        (void)mirror_problem_hint(
+            problem, "remove the cause at the target; a running mirror then tries again");
+    mirror_run_rows_tell(run, kind, name, problem);
     return true;
 }
 
-/* Returns true if the selection has topics, and all of them are refused. */
+/* ---- creating rows --------------------------------------------------------------------------- */
+
+/* Returns true if the selection has topics, and all of them are refused. The flags may then name the
+ * wrong source, so the run changes nothing. A copy of this very source rules that out. */
 static bool is_all_refused(const struct mirror_picture *picture)
 {
     bool has_topic = false;
 
     for (uint32_t i = 0; i < picture->topic_count; i++) {
-        if (picture->topics[i].kind != MIRROR_TOPIC)
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        if (topic->kind != MIRROR_TOPIC)
             continue;
-        if (mirror_layout_is_copied(picture->topics[i].verdict))
+        if (mirror_layout_is_copied(topic->verdict) ||
+            (picture->source->is_tidemq &&
+                (topic->verdict == MIRROR_GONE || topic->verdict == MIRROR_REPLACED)))
             return false;
         has_topic = true;
     }
     return has_topic;
 }
 
-/* A topic or group that was deleted here during the run is not created again: that would undo an
- * operator's decision, and deliver its messages a second time. */
 bool mirror_run_rows_create(
     struct mirror_run *run, struct mirror_picture *picture, struct mirror_problem *problem)
 {
-    bool is_changed = false;
+    bool has_new_topics = false, has_new_groups = false;
 
     ASSERT(picture != run->picture);
     if (is_all_refused(picture))
         return true;
     if (run->picture == NULL)
         mirror_run_settings_begin(run, picture);
-    for (uint32_t i = 0; i < picture->catalog.topic_count && !run->is_interrupted; i++) {
-        const struct mirror_picture_topic *topic = &picture->topics[i];
-
-        if (topic->kind != MIRROR_TOPIC ||
-            (topic->verdict != MIRROR_NEW && topic->verdict != MIRROR_EMPTY))
-            continue;
-        struct mirror_track *track = mirror_copy_track(&run->copy, topic->name, topic->kind);
-
-        if (track->id.value != 0 || track->is_stopped)
-            continue;
-        if (!topic_create(run, picture, topic, track, problem))
-            return false;
-        is_changed = true;
-    }
-    for (uint32_t i = 0; i < picture->group_count && !run->is_interrupted; i++) {
-        const struct mirror_picture_group *group = &picture->groups[i];
-
-        if (group->row != NULL || group->refusal != NULL ||
-            !mirror_run_wants_group(picture, group->source))
-            continue;
-        struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
-
-        if (subject->group.value != 0)
-            continue;
-        if (!group_create(run, group, subject, problem))
-            return false;
-        is_changed = true;
-    }
-    if (is_changed && !mirror_picture_retake_target(picture, run->target, problem))
+    /* Which groups are wanted depends on the verdicts of their topics. */
+    if (!mirror_run_topics_follow(run, picture, &has_new_topics, problem) ||
+        (has_new_topics && !mirror_picture_retake_target(picture, run->target, problem)))
+        return false;
+    if (!mirror_run_groups_follow(run, picture, &has_new_groups, problem) ||
+        (has_new_groups && !mirror_picture_retake_target(picture, run->target, problem)))
         return false;
     return run->is_interrupted || mirror_run_settings_follow(run, picture, problem);
 }
 
 /* ---- verdicts -------------------------------------------------------------------------------- */
+
+/* Returns true if the track has flows for a row that is gone, or for a topic that the source no
+ * longer has. Whatever has stopped such a track does not concern the next copy. */
+static bool is_obsolete(const struct mirror_picture_topic *topic, const struct mirror_track *track)
+{
+    return topic->verdict == MIRROR_GONE || topic->verdict == MIRROR_REPLACED ||
+           (track->id.value != 0 &&
+               (topic->row == NULL || topic->row->id.value != track->id.value));
+}
 
 static void topic_judge(
     struct mirror_run *run, const struct mirror_picture_topic *topic, struct mirror_track *track)
@@ -150,7 +115,13 @@ static void topic_judge(
     struct mirror_problem problem;
     char what[WHAT_BYTES];
 
-    if (track->id.value != 0 && (topic->row == NULL || topic->row->id.value != track->id.value)) {
+    if (run->source->is_tidemq && is_obsolete(topic, track) &&
+        (topic->row != NULL || !track->was_switched))
+        mirror_copy_track_reset(&run->copy, track);
+    if (track->is_stopped)
+        return;
+    if ((track->id.value != 0 || track->was_switched) &&
+        (topic->row == NULL || (track->id.value != 0 && topic->row->id.value != track->id.value))) {
         (void)mirror_problem_set(&problem, ADMIN_NOT_FOUND,
             "run the mirror again to copy it from the start, or leave it out with --topic",
             "the topic was deleted here while it was being copied");
@@ -159,9 +130,9 @@ static void topic_judge(
     }
     bool is_refused =
         !mirror_picture_check(run->picture, topic, &problem) && problem.code != ADMIN_UNREACHABLE;
-
     bool was_held = track->is_held;
 
+    track->was_switched = mirror_picture_is_switched(topic);
     track->is_held = !mirror_layout_is_copied(topic->verdict);
     if (track->is_held)
         mirror_copy_track_clear(&run->copy, track);
@@ -175,45 +146,13 @@ static void topic_judge(
 static void group_topic_judge(
     struct mirror_run *run, const struct mirror_picture_topic *topic, struct mirror_track *track)
 {
+    if (track->is_stopped && !run->source->is_tidemq)
+        return;
+    /* A mirror of other topics may have found first that the group was created again. */
+    if (topic->group == NULL || topic_owner_group(track->id).value != topic->group->id.value ||
+        track->has_lost_lane)
+        mirror_copy_track_reset(&run->copy, track);
     track->is_held = topic->group == NULL;
-    if (topic->group == NULL || topic_owner_group(track->id).value != topic->group->id.value) {
-        mirror_copy_track_clear(&run->copy, track);
-        track->id.value = 0;
-    }
-}
-
-static bool has_anything_to_lose(
-    const struct mirror_picture *picture, const struct mirror_group *group)
-{
-    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
-        const struct mirror_topic *topic = &picture->catalog.topics[i];
-
-        if (topic->kind == MIRROR_DEAD && bytes_equal(topic->group, group->name))
-            return true;
-    }
-    return group->commit_count > 0;
-}
-
-static void group_judge(struct mirror_run *run, const struct mirror_picture_group *group)
-{
-    struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
-    struct mirror_problem problem;
-
-    subject->is_listed = true;
-    if (group->row != NULL) {
-        subject->has_moved = subject->has_moved && subject->group.value == group->row->id.value;
-        subject->group = group->row->id;
-        mirror_copy_tell(&run->copy, &subject->problem, NULL, subject->name);
-    } else if (subject->group.value != 0) {
-        (void)mirror_problem_set(&problem, ADMIN_NOT_FOUND,
-            "run the mirror again to create it anew, or delete it at the source too",
-            "the group was deleted here, so its positions and dead letters are no longer copied");
-        mirror_copy_tell(&run->copy, &subject->problem, &problem, subject->name);
-    } else if (!mirror_picture_check_group(group, &problem)) {
-        if (!has_anything_to_lose(run->picture, group->source))
-            problem.code = ADMIN_DONE;
-        mirror_copy_tell(&run->copy, &subject->problem, &problem, subject->name);
-    }
 }
 
 static void notes_tell(struct mirror_run *run)
@@ -223,13 +162,8 @@ static void notes_tell(struct mirror_run *run)
 
     for (const struct mirror_note *note = catalog->notes;
         catalog->note_count > 0 && note < catalog->notes + catalog->note_count; note++) {
-        struct mirror_subject *subject = mirror_run_subject(run, "", note->subject);
-
-        if (subject->is_listed)
-            continue;
-        subject->is_listed = true;
         (void)mirror_problem_set(&problem, ADMIN_DONE, NULL, "%.*s", ADMIN_TEXT(note->text));
-        mirror_copy_tell(&run->copy, &subject->problem, &problem, subject->name);
+        mirror_run_rows_tell(run, "", note->subject, &problem);
     }
 }
 
@@ -271,13 +205,15 @@ void mirror_run_rows_judge(struct mirror_run *run)
         track->is_listed = true;
         track->accepts_loss =
             run->losses.has != NULL && run->losses.has(run->losses.context, topic->name);
-        if (!track->is_stopped && topic->kind == MIRROR_TOPIC)
+        if (topic->kind == MIRROR_TOPIC)
             topic_judge(run, topic, track);
-        else if (!track->is_stopped)
+        else
             group_topic_judge(run, topic, track);
     }
-    for (uint32_t i = 0; i < picture->group_count; i++)
-        group_judge(run, &picture->groups[i]);
+    /* Both clusters have answered, so a standby outlasts whatever keeps its lanes from beginning. */
+    run->has_started = run->has_started || run->source->is_tidemq;
+    mirror_run_topics_tell(run);
+    mirror_run_groups_tell(run);
     notes_tell(run);
     unlisted_remove(run);
 }

@@ -6,11 +6,13 @@
  * nothing.
  *
  * A run that resumes a copy cannot know what changed while no mirror ran. It gives the mirrored
- * topics and groups the source's values once, or a standby might never be resumed. */
+ * topics and groups the source's values once, or a standby might never be resumed.
+ *
+ * For a standby, mirror_run_instance.c follows the instance's settings instead. */
 #include "base/assert.h"
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
-#include "tools/mirror/mirror_run_private.h"
+#include "tools/mirror/mirror_run_rows.h"
 
 /* Notes the outcome of a command. Returns false only for an outage, after which it is repeated. */
 static bool outcome_tell(struct admin *admin, bool is_done, const char *kind, struct bytes name,
@@ -106,17 +108,6 @@ static bool is_any_switched(const struct mirror_picture *picture)
     return false;
 }
 
-/* Returns true if one of the group's topics is switched. For a group without positions, any topic
- * of the instance counts. */
-static bool is_switched(const struct mirror_picture *picture, const struct mirror_group *group)
-{
-    for (uint32_t i = 0; i < group->commit_count; i++) {
-        if (mirror_picture_is_switched(&picture->topics[group->commits[i].topic]))
-            return true;
-    }
-    return group->commit_count == 0 && picture->has_switched;
-}
-
 static bool has_moved(const struct mirror_picture_group *group)
 {
     ASSERT(group->positions != NULL);
@@ -132,7 +123,7 @@ static bool pause_follow(struct mirror_run *run, struct mirror_picture *picture,
     const struct mirror_picture_group *group, struct mirror_problem *problem)
 {
     if (group->row == NULL || !mirror_run_wants_group(picture, group->source) ||
-        is_switched(picture, group->source))
+        mirror_picture_has_switched_group(picture, group->source))
         return true;
     struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
     /* The row may be older than what standby_follow() has just stored. */
@@ -154,30 +145,31 @@ static bool pause_follow(struct mirror_run *run, struct mirror_picture *picture,
     return true;
 }
 
-/* A standby also takes over all other settings, until the first topic is switched. It does not take
- * over a topic's permission, because a planned failover closes the source's topics. */
+/* The groups of a TideMQ source also take over all other settings, until the first topic is
+ * switched. */
 static bool standby_follow(
     struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem)
 {
     ASSERT(run->source->is_tidemq);
     ASSERT(!is_any_switched(picture));
-    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
-        const struct mirror_picture_topic *topic = &picture->topics[i];
-
-        if (topic->row != NULL && topic->verdict == MIRROR_RESUMABLE &&
-            !mirror_target_topic_update(run->target, topic->row, topic->source, problem) &&
-            problem->code == ADMIN_UNREACHABLE)
-            return false;
-    }
     for (uint32_t i = 0; i < picture->group_count; i++) {
         const struct mirror_picture_group *group = &picture->groups[i];
 
         if (group->row != NULL && mirror_run_wants_group(picture, group->source) &&
             !mirror_target_group_update(run->target, group->row, group->source, problem) &&
-            problem->code == ADMIN_UNREACHABLE)
+            !mirror_run_rows_refusal(run, "group", group->source->name, problem))
             return false;
     }
     return true;
+}
+
+static bool instance_follow(
+    struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem)
+{
+    if (picture->is_standby)
+        return mirror_run_instance_follow(run, picture, problem);
+    return levels_follow(run, picture->catalog.delay_levels, problem) &&
+           pull_limit_follow(run, picture->catalog.max_pull_messages, problem);
 }
 
 /* ---- the whole ------------------------------------------------------------------------------- */
@@ -214,8 +206,7 @@ bool mirror_run_settings_follow(
     /* The values of the other brokers alone would look like a change. */
     if (picture->absent_brokers[0] != 0)
         return true;
-    if (!picture->has_switched && (!levels_follow(run, catalog->delay_levels, problem) ||
-                                      !pull_limit_follow(run, catalog->max_pull_messages, problem)))
+    if (!picture->has_switched && !instance_follow(run, picture, problem))
         return false;
     for (uint32_t i = 0; i < catalog->topic_count; i++) {
         if (!write_queues_follow(run, &picture->topics[i], problem))

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/proto/mirror_read.h"
 #include "net/tls_context.h"
 #include "tools/admin/admin_limit.h"
 #include "tools/mirror/core/mirror_layout.h"
@@ -185,6 +186,42 @@ bool mirror_target_has_messages(struct mirror_target *target, const struct meta_
     return is_fine;
 }
 
+/* Returns true if an answer to ASK_MIRROR_LOOK from `first` on shows that the topic holds something,
+ * or ends before that is known. */
+static bool facts_show_content(struct bytes answer, struct topic_id topic, struct topic_id first)
+{
+    struct reader in = { answer };
+    struct mirror_fact fact;
+
+    while (reader_copy(&in, &fact, sizeof(fact)) == STATUS_OK) {
+        if (fact.kind == MIRROR_FACT_MORE ? fact.topic.value == first.value
+                                          : fact.topic.value == topic.value && fact.count > 0)
+            return true;
+    }
+    return false;
+}
+
+bool mirror_target_is_empty(struct mirror_target *target, const struct meta_topic *row, bool *out,
+    struct mirror_problem *problem)
+{
+    const struct topic_id ids[] = { row->id, topic_timers(row->id), topic_half(row->id) };
+    bool is_fine = true, is_empty = true;
+
+    ASSERT(mirror_target_has_settings(target));
+    for (size_t i = 0; is_fine && is_empty && i < ARRAY_COUNT(ids); i++) {
+        const struct mirror_look look = { .topic = ids[i] };
+        struct mirror_ask *asks =
+            asks_for_all(target, ASK_MIRROR_LOOK, bytes_make(&look, sizeof(look)));
+
+        is_fine = asks_run(target, asks, target->shard_count, sizeof(struct mirror_fact), problem);
+        for (uint32_t k = 0; is_empty && k < target->shard_count; k++)
+            is_empty = !facts_show_content(mirror_buffer_bytes(&asks[k].answer), row->id, ids[i]);
+        mirror_asks_destroy(target->meta->admin->mem, asks, target->shard_count);
+    }
+    *out = is_fine && is_empty;
+    return is_fine;
+}
+
 /* ---- positions ------------------------------------------------------------------------------- */
 
 bool mirror_target_positions(struct mirror_target *target, struct mirror_position *positions,
@@ -245,25 +282,24 @@ static bool command_run(struct mirror_target *target, const struct meta_command 
     return answer.status == STATUS_OK || meta_explain(answer.status, answer.text, problem);
 }
 
-static bool topic_command(
-    struct mirror_target *target, const struct meta_topic *row, struct mirror_problem *problem)
+static bool topic_command(struct mirror_target *target, enum meta_command_type type,
+    const struct meta_topic *row, struct mirror_problem *problem)
 {
-    const struct meta_command command = { .type = META_TOPIC_MIRROR,
+    const struct meta_command command = { .type = type,
         .row = { .table = META_TABLE_TOPIC, .topic = *row } };
 
     return command_run(target, &command, problem);
 }
 
-bool mirror_target_follow(struct mirror_target *target, const struct mirror_topic *source,
-    struct bytes identity, struct mirror_problem *problem)
+bool mirror_target_topic_row(const struct mirror_target *target, const struct mirror_topic *source,
+    struct bytes identity, char *map, struct meta_topic *out, struct mirror_problem *problem)
 {
     const struct meta_topic *settings = &source->settings;
-    char map[MIRROR_MAP_BYTES];
 
     if (!mirror_layout_map(source, map) || identity.size_bytes > META_MIRROR_SOURCE_BYTES_MAX)
         return mirror_problem_set(problem, ADMIN_REFUSED, "leave the topic out with --topic",
             "the names of the source and its brokers are too long to be stored");
-    const struct meta_topic row = { .instance = target->instance,
+    *out = (struct meta_topic){ .instance = target->instance,
         .name = source->name,
         .type = settings->type,
         .permission = settings->permission,
@@ -274,8 +310,70 @@ bool mirror_target_follow(struct mirror_target *target, const struct mirror_topi
         .mirror = META_MIRROR_FOLLOWING,
         .mirror_source = identity,
         .mirror_queues = bytes_from_text(map) };
+    return true;
+}
 
-    return topic_command(target, &row, problem);
+bool mirror_target_follow(
+    struct mirror_target *target, const struct meta_topic *wanted, struct mirror_problem *problem)
+{
+    ASSERT(wanted->mirror == META_MIRROR_FOLLOWING);
+    return topic_command(target, META_TOPIC_MIRROR, wanted, problem);
+}
+
+bool mirror_target_topic_create(
+    struct mirror_target *target, const struct meta_topic *wanted, struct mirror_problem *problem)
+{
+    ASSERT(wanted->mirror == META_MIRROR_NONE);
+    return topic_command(target, META_TOPIC_CREATE, wanted, problem);
+}
+
+static bool topic_adapt(struct mirror_target *target, uint64_t how, const struct meta_topic *row,
+    const struct meta_topic *wanted, struct mirror_problem *problem)
+{
+    struct meta_command command = { .type = META_TOPIC_MIRROR,
+        .position = how,
+        .row = { .table = META_TABLE_TOPIC, .topic = *wanted } };
+
+    ASSERT(mirror_target_has_settings(target));
+    command.row.topic.id = row->id;
+    return command_run(target, &command, problem);
+}
+
+bool mirror_target_topic_reshape(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *wanted, struct mirror_problem *problem)
+{
+    return topic_adapt(target, META_MIRROR_UPDATES, row, wanted, problem);
+}
+
+bool mirror_target_topic_replace(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *wanted, struct mirror_problem *problem)
+{
+    return topic_adapt(target, META_MIRROR_REPLACES, row, wanted, problem);
+}
+
+bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *wanted, struct mirror_problem *problem)
+{
+    struct meta_topic update = { .instance = target->instance,
+        .name = row->name,
+        .permission = wanted->permission,
+        .max_send_tps = wanted->max_send_tps != 0 ? wanted->max_send_tps : CAPACITY_TPS_NONE };
+
+    if (row->type == META_TOPIC_LITE) {
+        update.queue_count = u32_max(wanted->queue_count, row->queue_count);
+        update.lite_ttl_ms = wanted->lite_ttl_ms != 0 ? wanted->lite_ttl_ms : META_LITE_TTL_NONE;
+    }
+    return topic_command(target, META_TOPIC_UPDATE, &update, problem);
+}
+
+bool mirror_target_set_permission(struct mirror_target *target, const struct meta_topic *row,
+    uint8_t permission, struct mirror_problem *problem)
+{
+    const struct meta_topic update = {
+        .instance = target->instance, .name = row->name, .permission = permission
+    };
+
+    return topic_command(target, META_TOPIC_UPDATE, &update, problem);
 }
 
 bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *row,
@@ -285,7 +383,7 @@ bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *r
 
     ASSERT(mark != META_MIRROR_FOLLOWING);
     wanted.mirror = (uint8_t)mark;
-    return topic_command(target, &wanted, problem);
+    return topic_command(target, META_TOPIC_MIRROR, &wanted, problem);
 }
 
 static struct meta_command group_command(const struct mirror_target *target,
@@ -297,6 +395,7 @@ static struct meta_command group_command(const struct mirror_target *target,
 
     row->id.value = 0;
     row->number = 0;
+    row->mirror_id = 0;
     row->instance = target->instance;
     row->name = source->name;
     row->is_paused = row->is_paused && mirror_target_has_settings(target);
@@ -306,22 +405,22 @@ static struct meta_command group_command(const struct mirror_target *target,
 bool mirror_target_group_create(
     struct mirror_target *target, const struct mirror_group *source, struct mirror_problem *problem)
 {
-    const struct meta_command command = group_command(target, META_GROUP_CREATE, source);
+    struct meta_command command = group_command(target, META_GROUP_CREATE, source);
 
+    if (mirror_target_has_settings(target))
+        command.row.group.mirror_id = source->settings.id.value;
     return command_run(target, &command, problem) || problem->code == ADMIN_CONFLICT;
 }
 
-bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
-    const struct mirror_topic *source, struct mirror_problem *problem)
+bool mirror_target_group_adopt(struct mirror_target *target, const struct meta_group *row,
+    const struct meta_group *source, struct mirror_problem *problem)
 {
-    uint32_t cap = source->settings.max_send_tps;
-    const struct meta_command command = { .type = META_TOPIC_UPDATE,
-        .row = { .table = META_TABLE_TOPIC,
-            .topic = { .instance = target->instance,
-                .name = row->name,
-                .max_send_tps = cap != 0 ? cap : CAPACITY_TPS_NONE } } };
+    const struct mirror_group group = { .name = row->name, .settings = *source };
+    struct meta_command command = group_command(target, META_GROUP_MIRROR, &group);
 
-    return cap == row->max_send_tps || command_run(target, &command, problem);
+    command.row.group.id = row->id;
+    command.row.group.mirror_id = source->id.value;
+    return command_run(target, &command, problem);
 }
 
 bool mirror_target_group_update(struct mirror_target *target, const struct meta_group *row,
@@ -392,6 +491,16 @@ bool mirror_target_tune(struct mirror_target *target, const char *table, uint32_
             .instance = { .name = bytes_from_text(target->name),
                 .delay_levels = bytes_from_text(table),
                 .max_pull_messages = max_pull_messages } } };
+
+    return command_run(target, &command, problem);
+}
+
+bool mirror_target_instance_update(struct mirror_target *target, const struct meta_instance *wanted,
+    struct mirror_problem *problem)
+{
+    const struct meta_command command = { .type = META_INSTANCE_UPDATE,
+        .position = META_SETS_AUTO_CREATE | META_SETS_MIRRORED,
+        .row = { .table = META_TABLE_INSTANCE, .instance = *wanted } };
 
     return command_run(target, &command, problem);
 }

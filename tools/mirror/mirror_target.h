@@ -41,22 +41,43 @@ bool mirror_target_positions(struct mirror_target *target, struct mirror_positio
 /* Finds out whether any queue of the topic has or had a message. */
 bool mirror_target_has_messages(struct mirror_target *target, const struct meta_topic *row,
     bool *out, struct mirror_problem *problem);
+/* Finds out whether the topic holds nothing now: no message, no waiting delayed message, and no open
+ * transaction. Precondition: the target has format 17. */
+bool mirror_target_is_empty(struct mirror_target *target, const struct meta_topic *row, bool *out,
+    struct mirror_problem *problem);
 
-/* Creates the topic as a mirror of `source`, or marks the empty topic of that name. */
-bool mirror_target_follow(struct mirror_target *target, const struct mirror_topic *source,
-    struct bytes identity, struct mirror_problem *problem);
+/* Fills in the row that a mirror of `source` has here. It borrows `map` (MIRROR_MAP_BYTES). */
+bool mirror_target_topic_row(const struct mirror_target *target, const struct mirror_topic *source,
+    struct bytes identity, char *map, struct meta_topic *out, struct mirror_problem *problem);
+/* Creates the mirror `wanted`, or marks the empty topic of that name. */
+bool mirror_target_follow(
+    struct mirror_target *target, const struct meta_topic *wanted, struct mirror_problem *problem);
+/* Creates a topic that is no mirror. */
+bool mirror_target_topic_create(
+    struct mirror_target *target, const struct meta_topic *wanted, struct mirror_problem *problem);
+/* These two need format 17. The first gives a following topic the type, queues and settings of
+ * `wanted`. The second deletes the topic, and creates `wanted`. */
+bool mirror_target_topic_reshape(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *wanted, struct mirror_problem *problem);
+bool mirror_target_topic_replace(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *wanted, struct mirror_problem *problem);
+/* Takes over the permission and the cap, and also the TTL and the added queues of a LITE topic. */
+bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *wanted, struct mirror_problem *problem);
+bool mirror_target_set_permission(struct mirror_target *target, const struct meta_topic *row,
+    uint8_t permission, struct mirror_problem *problem);
 /* Sets the mark of a mirrored topic: SWITCHED opens it, and NONE takes the mark off. `row` must not
  * point into the view, which changes meanwhile. */
 bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *row,
     enum meta_mirror mark, struct mirror_problem *problem);
-/* Creates the group with the source's settings. A group that exists already stays as it is. */
+/* Creates the group with the source's settings, and with its id if it has one. A group that exists
+ * already stays as it is. */
 bool mirror_target_group_create(struct mirror_target *target, const struct mirror_group *source,
     struct mirror_problem *problem);
-
-/* These two take over the source's settings if they differ: a topic's cap, and all of a group but
- * its pause. */
-bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
-    const struct mirror_topic *source, struct mirror_problem *problem);
+/* Gives the row the id, the creation time and the settings of a TideMQ source's group. */
+bool mirror_target_group_adopt(struct mirror_target *target, const struct meta_group *row,
+    const struct meta_group *source, struct mirror_problem *problem);
+/* Takes over all settings of the source's group but its pause, if they differ. */
 bool mirror_target_group_update(struct mirror_target *target, const struct meta_group *row,
     const struct mirror_group *source, struct mirror_problem *problem);
 
@@ -69,6 +90,9 @@ const struct meta_instance *mirror_target_instance(const struct mirror_target *t
 bool mirror_target_allows_levels(const struct mirror_target *target, const char *table);
 /* Sets the instance's delay levels and pull limit. An empty table or 0 keeps that setting. */
 bool mirror_target_tune(struct mirror_target *target, const char *table, uint32_t max_pull_messages,
+    struct mirror_problem *problem);
+/* Sends `wanted` as INSTANCE_UPDATE, with its auto_create_topics and mirrored_settings. */
+bool mirror_target_instance_update(struct mirror_target *target, const struct meta_instance *wanted,
     struct mirror_problem *problem);
 bool mirror_target_set_write_queues(struct mirror_target *target, const struct meta_topic *row,
     uint32_t count, struct mirror_problem *problem);

@@ -27,6 +27,8 @@ struct fake_topic *fake_topic_add(
     topic->kind = kind;
     topic->queue_count = queue_count;
     topic->body_bytes = 100;
+    topic->type = META_TOPIC_MIXED;
+    topic->permission = META_PERM_READ_WRITE;
     for (uint32_t i = 0; i < FAKE_QUEUES_MAX; i++)
         topic->queues[i] = (struct fake_queue){ .max_offset = message_count,
             .corrupt_offset = UINT64_MAX,
@@ -75,8 +77,9 @@ static void topic_list(struct mirror_catalog *out, uint64_t index)
     *topic = (struct mirror_topic){ .name = bytes_from_text(from->name),
         .kind = from->kind,
         .group = from->kind == MIRROR_TOPIC ? BYTES_NONE : BYTES_LITERAL(FAKE_GROUP),
-        .settings = { .type = META_TOPIC_MIXED,
-            .permission = META_PERM_READ_WRITE,
+        .settings = { .type = from->type,
+            .permission = from->permission,
+            .ordered_queue_count = from->ordered_queue_count,
             .write_queue_count = from->write_queue_count },
         .queues = (struct mirror_queue *)arena_alloc(
             &out->arena, from->queue_count * sizeof(*topic->queues)),
@@ -86,6 +89,9 @@ static void topic_list(struct mirror_catalog *out, uint64_t index)
             (struct mirror_queue){ .broker = bytes_from_text(i < half ? "broker-a" : "broker-b"),
                 .id = i % half,
                 .key = index << 32 | (uint64_t)(i / half) << 16 | i % half };
+    for (uint32_t i = 0; fake.has_no_brokers && i < topic->queue_count; i++)
+        topic->queues[i] =
+            (struct mirror_queue){ .id = i, .key = index << 32 | from->incarnation << 20 | i };
 }
 
 static bool on_catalog(UNUSED struct mirror_source *source,
@@ -122,6 +128,14 @@ static bool on_catalog(UNUSED struct mirror_source *source,
         .settings = { .max_attempts = GROUP_ATTEMPTS_DEFAULT, .is_paused = fake.is_paused },
         .commits = (struct mirror_commit *)arena_alloc(
             &out->arena, queue_count * sizeof(struct mirror_commit)) };
+    if (fake.has_no_brokers) {
+        out->broker_count = 0;
+        out->group_count = fake.group_id != 0;
+        out->groups->settings.id.value = fake.group_id;
+        out->instance = fake.instance;
+        out->lites = &fake.lite;
+        out->lite_count = fake.lite.name.size_bytes > 0;
+    }
     return true;
 }
 

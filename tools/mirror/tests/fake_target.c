@@ -2,6 +2,7 @@
 #include <criterion/criterion.h>
 
 #include "base/text.h"
+#include "net/proto/mirror_read.h"
 #include "tools/mirror/tests/fake_world.h"
 
 #define CALL_MS      4u
@@ -77,6 +78,26 @@ void fake_tool_meta_refresh(UNUSED struct admin_meta *meta)
 {
 }
 
+static void instance_update(struct meta_instance *row, const struct meta_command *command)
+{
+    static char levels[DELAY_LEVELS_TEXT_BYTES];
+    const struct meta_instance *wanted = &command->row.instance;
+
+    if (wanted->max_pull_messages != 0)
+        row->max_pull_messages = wanted->max_pull_messages;
+    if (wanted->delay_levels.size_bytes > 0) {
+        (void)text_copy(levels, sizeof(levels), wanted->delay_levels);
+        row->delay_levels =
+            bytes_from_text(strcmp(levels, DELAY_LEVELS_DEFAULT) != 0 ? levels : "");
+    }
+    if (wanted->retention_ms != 0)
+        row->retention_ms = wanted->retention_ms;
+    if (command->position != 0) {
+        row->auto_create_topics = wanted->auto_create_topics;
+        row->mirrored_settings = wanted->mirrored_settings;
+    }
+}
+
 /* Names and identities are literals of the tests, so only maps and levels need a copy. */
 void fake_tool_meta_command(UNUSED struct admin_meta *meta, const struct meta_command *command,
     UNUSED uint64_t deadline_ns, struct admin_answer *out)
@@ -87,20 +108,36 @@ void fake_tool_meta_command(UNUSED struct admin_meta *meta, const struct meta_co
     fake_sleep(CALL_MS);
     *out = (struct admin_answer){ .status = STATUS_OK };
     (void)text_copy(name, sizeof(name), meta_row_name(&command->row));
+    if (command->type == fake.lost_command) {
+        fake.lost_command = 0;
+        out->status = STATUS_TIMEOUT;
+        return;
+    }
+    if (command->type == META_TOPIC_MIRROR && command->position == META_MIRROR_REPLACES)
+        fake_row_delete(name);
+    if (fake_row(name) == NULL && fake.meta.view.count == fake.row_count_max) {
+        out->status = STATUS_TOO_LARGE;
+        (void)text_format(out->text, sizeof(out->text), "the instance has reached its limit");
+        return;
+    }
     struct meta_row *row = fake_row(name) != NULL ? fake_row(name) : fake_row_add(command->row);
 
-    if (command->type == META_GROUP_UPDATE)
+    if (command->type == META_GROUP_UPDATE || command->type == META_GROUP_MIRROR)
         row->group.is_paused = command->row.group.is_paused;
-    if (command->type == META_TOPIC_UPDATE)
+    if (command->type == META_GROUP_MIRROR)
+        row->group.mirror_id = command->row.group.mirror_id;
+    if (command->type == META_TOPIC_UPDATE && command->row.topic.permission != 0)
+        row->topic.permission = command->row.topic.permission;
+    else if (command->type == META_TOPIC_UPDATE)
         row->topic.write_queue_count =
             command->row.topic.write_queue_count % row->topic.queue_count;
-    if (command->type == META_INSTANCE_UPDATE && command->row.instance.max_pull_messages != 0) {
-        row->instance.max_pull_messages = command->row.instance.max_pull_messages;
-    } else if (command->type == META_INSTANCE_UPDATE) {
-        static char levels[DELAY_LEVELS_TEXT_BYTES];
+    if (command->type == META_INSTANCE_UPDATE)
+        instance_update(&row->instance, command);
+    if (command->type == META_TOPIC_MIRROR && command->position == META_MIRROR_UPDATES) {
+        const struct bytes own = row->topic.name;
 
-        (void)text_copy(levels, sizeof(levels), command->row.instance.delay_levels);
-        row->instance.delay_levels = bytes_from_text(levels);
+        row->topic = command->row.topic;
+        row->topic.name = own;
     }
     if (command->type == META_TOPIC_MIRROR) {
         char *map = maps[row->topic.id.value];
@@ -234,12 +271,31 @@ static void positions_take(struct reader in, struct writer *out)
     while (reader_copy(&in, &position, sizeof(position)) == STATUS_OK) {
         struct fake_queue *queue = fake_queue_of(position.lane.key);
 
-        cr_assert_leq(position.source_offset, queue->cursor.next, "it is beyond the copy");
+        cr_assert(position.is_question || position.source_offset <= queue->cursor.next,
+            "it is beyond the copy");
         queue->position_count += !position.is_question;
         if (!queue->has_moved && !position.is_question)
             queue->position = position.source_offset;
+        position.offset = queue->position;
         position.outcome = queue->has_moved ? MIRROR_POSITION_MOVED : MIRROR_POSITION_COPIED;
         writer_copy(out, &position, sizeof(position));
+    }
+}
+
+static void facts_put(struct writer *out)
+{
+    struct mirror_fact fact = { { fake.filled_topic }, .kind = MIRROR_FACT_QUEUE, .count = 1 };
+
+    writer_copy(out, &fact, sizeof(fact));
+    for (uint32_t i = 0; i < fake.topic_count; i++) {
+        for (uint32_t k = 0; k < FAKE_QUEUES_MAX; k++) {
+            const struct fake_queue *queue = &fake.topics[i].queues[k];
+
+            fact.topic = queue->cursor.lane.topic;
+            fact.count = queue->cursor.copied_count;
+            if (queue->has_lane)
+                writer_copy(out, &fact, sizeof(fact));
+        }
     }
 }
 
@@ -253,6 +309,8 @@ static enum status serve(const struct mirror_call *call, struct writer *out)
         reports_take(in, out);
     if (call->verb == ASK_MIRROR_POSITIONS)
         positions_take(in, out);
+    if (call->verb == ASK_MIRROR_LOOK)
+        facts_put(out);
     if (call->verb == ASK_QUEUES) {
         writer_u32_le(out, 0);
         writer_u64_le(out, 0);

@@ -36,6 +36,10 @@ struct fake_topic {
     enum mirror_kind kind;
     bool is_deleted;
     uint32_t queue_count, body_bytes, write_queue_count;
+    /* These count only with `has_no_brokers`. */
+    uint8_t type, permission;
+    uint32_t ordered_queue_count;
+    uint32_t incarnation; /* another value makes it a topic that was created again */
     struct fake_queue queues[FAKE_QUEUES_MAX];
 };
 
@@ -58,6 +62,10 @@ struct fake_world {
     const char *identity, *delay_levels;
     uint32_t max_pull_messages;
     bool is_paused;
+    bool has_no_brokers; /* the catalog has the form of a TideMQ source's */
+    uint64_t group_id;   /* with `has_no_brokers`; 0: the group is deleted */
+    struct meta_instance instance;
+    struct mirror_lite lite; /* without a name, there is none */
     enum fake_broker broker_b;
     bool is_source_down;
     uint64_t round_trip_ms, look_ms;
@@ -65,7 +73,9 @@ struct fake_world {
 
     struct meta_row rows[FAKE_ROWS_MAX];
     uint64_t next_id;
-    uint64_t filled_topic; /* the id of a topic that has messages from a producer */
+    uint64_t filled_topic;  /* the id of a topic that has messages from a producer */
+    uint32_t row_count_max; /* with so many rows, no further one is created; 0: no limit */
+    uint16_t lost_command;  /* the next command of this type is not carried out */
     bool is_shard_down[FAKE_SHARDS];
     uint32_t fault_in_hundred; /* of appends that are lost, or whose answer is lost */
     bool is_killed;            /* a run ends without giving its leases back */

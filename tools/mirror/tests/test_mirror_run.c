@@ -670,7 +670,7 @@ static void tick_changes_settings(uint64_t age_ms)
         assert_target(false, 2, "2s", 50); /* the operator's values stay until the source changes */
         source_set(false, 0, DELAY_LEVELS_DEFAULT, 32);
     } else if (age_ms == 26000) {
-        assert_target(false, 0, DELAY_LEVELS_DEFAULT, 32);
+        assert_target(false, 0, "", 32);
         source_set(true, 1, "3s", 64);
     } else if (age_ms == 38000) {
         assert_target(true, 1, "3s", 64);

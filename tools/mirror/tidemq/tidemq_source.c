@@ -87,6 +87,20 @@ static struct mirror_topic *topic_add(
     return topic;
 }
 
+static void lite_add(
+    const struct tidemq *source, struct mirror_catalog *catalog, const struct meta_topic *settings)
+{
+    const struct meta_row *cluster = admin_view_next(&source->meta->view, META_TABLE_CLUSTER, NULL);
+    struct mirror_lite *lite = &catalog->lites[catalog->lite_count++];
+
+    lite->settings = *settings;
+    lite->name = lite->settings.name = arena_copy(&catalog->arena, settings->name);
+    if (cluster == NULL || cluster->cluster.format < FORMAT_SETTINGS)
+        mirror_catalog_note(catalog, "topic_left_out", "topic", lite->name,
+            "A mirror does not copy the messages of a LITE topic, and a source before format 17 "
+            "does not tell whether it has any.");
+}
+
 /* Returns true if the selection has all topics. */
 static bool topics_add(
     struct tidemq *source, const struct mirror_selection *selection, struct mirror_catalog *catalog)
@@ -97,9 +111,7 @@ static bool topics_add(
         if (selection->has != NULL && !selection->has(selection->context, row->topic.name))
             continue;
         if (row->topic.type == META_TOPIC_LITE)
-            mirror_catalog_note(catalog, "topic_left_out", "topic", row->topic.name,
-                "A mirror does not copy LITE topics. Create the topic at the target, where its "
-                "lite topics will start empty.");
+            lite_add(source, catalog, &row->topic);
         else
             (void)topic_add(catalog, row->topic.name, &row->topic);
     }
@@ -133,8 +145,13 @@ static void groups_add(
     ADMIN_VIEW_EACH_OF (row, view, META_TABLE_GROUP, source->instance) {
         uint64_t id = row->group.id.value;
 
-        if (wanted != NULL && mirror_buffer_find(wanted, sizeof(id), id) == NULL)
+        if (wanted != NULL && mirror_buffer_find(wanted, sizeof(id), id) == NULL) {
+            struct meta_group *other = &catalog->other_groups[catalog->other_group_count++];
+
+            *other = row->group;
+            other->name = arena_copy(&catalog->arena, row->group.name);
             continue;
+        }
         struct mirror_group *group = &catalog->groups[catalog->group_count++];
         group->settings = row->group;
         group->name = group->settings.name = arena_copy(&catalog->arena, row->group.name);
@@ -185,6 +202,13 @@ static void settings_take(const struct meta_instance *instance, struct mirror_ca
     (void)text_copy(catalog->delay_levels, sizeof(catalog->delay_levels),
         levels.size_bytes > 0 ? levels : BYTES_LITERAL(DELAY_LEVELS_DEFAULT));
     catalog->max_pull_messages = meta_instance_pull_messages(instance);
+    catalog->instance = (struct meta_instance){ .retention_ms = instance->retention_ms,
+        .max_delay_ms = instance->max_delay_ms,
+        .broker_name = arena_copy(&catalog->arena, instance->broker_name),
+        .auto_create_topics = instance->auto_create_topics,
+        .delay_levels = arena_copy(&catalog->arena, levels),
+        .max_pull_messages = instance->max_pull_messages,
+        .open_routes = instance->open_routes };
 }
 
 static bool catalog_make(struct mirror_source *base, const struct mirror_selection *selection,
@@ -211,14 +235,21 @@ static bool catalog_make(struct mirror_source *base, const struct mirror_selecti
         &out->arena, topic_count + 2 * (size_t)group_count, sizeof(*out->topics));
     out->groups =
         (struct mirror_group *)mirror_catalog_array(&out->arena, group_count, sizeof(*out->groups));
+    out->lites =
+        (struct mirror_lite *)mirror_catalog_array(&out->arena, topic_count, sizeof(*out->lites));
+    out->other_groups = (struct meta_group *)mirror_catalog_array(
+        &out->arena, group_count, sizeof(*out->other_groups));
     if (topics_add(source, selection, out))
         groups_add(source, out, NULL);
     else
         consumers_add(source, out, &facts);
     qsort(out->topics, out->topic_count, sizeof(*out->topics), mirror_catalog_compare);
     qsort(out->groups, out->group_count, sizeof(*out->groups), mirror_catalog_compare);
+    bool is_fine = out->lite_count == 0 || selection->has != NULL ||
+                   tidemq_facts(source, false, &facts, problem);
+
     mirror_buffer_free(&facts, source->admin->mem);
-    return true;
+    return is_fine;
 }
 
 /* ---- the source ------------------------------------------------------------------------------ */

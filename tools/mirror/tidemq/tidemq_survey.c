@@ -51,6 +51,11 @@ static void facts_count(struct survey *survey, const struct mirror_buffer *facts
 
 static void topics_note(struct survey *survey)
 {
+    for (uint32_t i = 0; i < survey->catalog->lite_count; i++)
+        mirror_catalog_note(survey->catalog, "topic_left_out", "topic",
+            survey->catalog->lites[i].name,
+            "A mirror creates a LITE topic at the target, but does not copy its messages. Its lite "
+            "topics start empty.");
     for (uint32_t i = 0; i < survey->catalog->topic_count; i++) {
         const struct counts *counts = &survey->topics[i];
         struct bytes name = survey->catalog->topics[i].name;
@@ -99,9 +104,10 @@ static void instance_note(struct survey *survey)
     if (instance == NULL)
         return;
     mirror_catalog_note(survey->catalog, "instance_settings", "instance", instance->name,
-        "Of the instance's settings and quotas, only the delay levels and the pull limit are "
-        "copied. Give the target's instance at least "
-        "%u shards, a retention of at least %llu s, and the broker name %.*s.",
+        "The instance's capacity, storage limit and spare broker are not copied, and a target "
+        "before format 17 gets none of its settings. Give the target's instance at least %u "
+        "shards, "
+        "a retention of at least %llu s, and the broker name %.*s.",
         instance->shard_count, (unsigned long long)(instance->retention_ms / 1000),
         ADMIN_TEXT(meta_instance_broker_name(instance)));
 }

@@ -126,7 +126,8 @@ bool mirror_summary_check(const struct mirror_picture *picture,
             "a queue of %.*s ends at offset %" PRIu64
             " at the source, but the copy has reached %" PRIu64,
             ADMIN_TEXT(topic->name), ahead->source->max_offset, ahead->cursor->next);
-        return mirror_picture_explain_replaced(topic->kind, topic->row, evidence, problem);
+        return mirror_picture_explain_replaced(
+            picture, topic->kind, topic->name, evidence, problem);
     }
     if (count == 0)
         return true;

@@ -1,0 +1,214 @@
+/* Goal: a standby follows the administration of topics, groups and the instance without an operator,
+ * deletes no copied message, and tells what it lacks. Method: runs in fake_world.h, with changes at
+ * the source during a run and between two runs. */
+#include <criterion/criterion.h>
+
+#include "tools/mirror/tests/fake_world.h"
+
+#define ONCE    ((struct mirror_run){ .is_until_caught_up = true })
+#define FOLLOW  ((struct mirror_run){ 0 })
+#define STEP_MS 20000u /* between two changes; several pictures fit into it */
+
+static struct fake_topic *const orders = &fake.topics[0];
+
+static void begin(void)
+{
+    fake_begin();
+    fake.source.is_tidemq = fake.has_no_brokers = true;
+    fake.identity = "tidemq one/default";
+    fake.group_id = 70;
+}
+
+TestSuite(mirror_rows, .init = begin, .fini = fake_end);
+
+static void run_expect(struct mirror_run options, int code)
+{
+    cr_assert_eq(fake_run(options), code, "%s", fake.said);
+}
+
+static void said_expect(const char *text, unsigned count)
+{
+    cr_assert_eq(fake_said_count(text), count, "\"%s\" in: %s", text, fake.said);
+}
+
+/* Returns the exit code that the run would have now. */
+static int gap_code(void)
+{
+    return mirror_run_exit_code(&fake.run);
+}
+
+static void end_at(uint64_t age_ms, unsigned step)
+{
+    if (age_ms == (uint64_t)step * STEP_MS)
+        mirror_run_interrupt(&fake.run);
+}
+
+static void messages_replace(struct fake_topic *topic, uint64_t message_count)
+{
+    for (uint32_t i = 0; i < topic->queue_count; i++) {
+        topic->queues[i].history++;
+        topic->queues[i].max_offset = message_count;
+    }
+}
+
+static void topic_create_again(uint64_t message_count)
+{
+    orders->incarnation++;
+    messages_replace(orders, message_count);
+}
+
+/* ---- topics ---------------------------------------------------------------------------------- */
+
+Test(mirror_rows, added_queues_and_settings_follow)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10)->type = META_TOPIC_FIFO;
+    run_expect(ONCE, ADMIN_DONE);
+    const struct topic_id id = fake_row("orders")->topic.id;
+
+    orders->queue_count = 5;
+    orders->ordered_queue_count = 2;
+    orders->queues[4].commit = 3;
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(fake_row("orders")->topic.id.value, id.value);
+    cr_assert_eq(fake_row("orders")->topic.ordered_queue_count, 2);
+    cr_assert_eq(orders->queues[4].cursor.next, 10);
+    cr_assert_eq(orders->queues[4].position, 3);
+    orders->permission = META_PERM_READ;
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(fake_row("orders")->topic.permission, META_PERM_READ);
+}
+
+Test(mirror_rows, added_queues_are_a_gap_before_format_17)
+{
+    fake.rows[0].cluster.format = FORMAT_MIRROR;
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    run_expect(ONCE, ADMIN_DONE);
+    orders->queue_count = 4;
+    run_expect(ONCE, ADMIN_CONFLICT);
+    said_expect("cluster upgrade finalize", 1);
+}
+
+Test(mirror_rows, only_an_empty_topic_of_another_shape_is_replaced)
+{
+    const struct meta_row other = { .table = META_TABLE_TOPIC,
+        .topic = { .name = BYTES_LITERAL("orders"),
+            .type = META_TOPIC_DELAY,
+            .permission = META_PERM_READ_WRITE,
+            .queue_count = 8 } };
+
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake.filled_topic = fake_row_add(other)->topic.id.value;
+    run_expect(ONCE, ADMIN_CONFLICT);
+    cr_assert_eq(fake_row("orders")->topic.queue_count, 8);
+    fake.filled_topic = 0;
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(fake_row("orders")->topic.type, META_TOPIC_MIXED);
+    cr_assert_eq(fake_row("orders")->topic.permission, META_PERM_READ_WRITE);
+    cr_assert_eq(orders->queues[1].cursor.next, 10);
+}
+
+static void tick_creates_again(uint64_t age_ms)
+{
+    if (age_ms == STEP_MS)
+        topic_create_again(4);
+    end_at(age_ms, 2);
+}
+
+Test(mirror_rows, a_topic_that_is_created_again_is_not_taken_for_lost_messages)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake.admin.place.context = "west";
+    fake.on_tick = tick_creates_again;
+    run_expect(FOLLOW, ADMIN_CONFLICT);
+    said_expect("has lost messages", 0);
+    said_expect("`tidectl topic delete orders --context west`", 1);
+}
+
+Test(mirror_rows, an_empty_copy_needs_no_operator)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 4, 0);
+    run_expect(ONCE, ADMIN_DONE);
+    orders->queue_count = 2;
+    topic_create_again(4);
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(fake_row("orders")->topic.queue_count, 2);
+    cr_assert_eq(orders->queues[1].cursor.next, 4);
+}
+
+static void tick_deletes_here(uint64_t age_ms)
+{
+    if (age_ms == STEP_MS) {
+        fake_row_delete("orders");
+        fake_row_delete(FAKE_GROUP);
+    } else if (age_ms == 2 * STEP_MS) {
+        cr_assert(orders->queues[0].has_lane && fake_row(FAKE_GROUP) != NULL, "%s", fake.said);
+        cr_assert_eq(gap_code(), ADMIN_DONE);
+        fake_row("orders")->topic.mirror = META_MIRROR_SWITCHED;
+    } else if (age_ms == 3 * STEP_MS) {
+        fake_row_delete("orders");
+    }
+    end_at(age_ms, 4);
+}
+
+Test(mirror_rows, what_is_deleted_here_is_copied_again_until_its_switch)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake.on_tick = tick_deletes_here;
+    run_expect(FOLLOW, ADMIN_NOT_FOUND);
+    cr_assert_null(fake_row("orders"));
+}
+
+static void tick_lifts_the_limit(uint64_t age_ms)
+{
+    if (age_ms == STEP_MS) {
+        cr_assert_neq(gap_code(), ADMIN_DONE);
+        fake.row_count_max = 0;
+    }
+    end_at(age_ms, 2);
+}
+
+Test(mirror_rows, a_refused_row_is_a_gap_until_it_can_be_created)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake.row_count_max = fake.meta.view.count;
+    run_expect(ONCE, ADMIN_USAGE);
+    fake.on_tick = tick_lifts_the_limit;
+    run_expect(FOLLOW, ADMIN_DONE);
+    said_expect("topic orders: the instance has reached its limit", 1);
+    said_expect("group billing: the instance has reached its limit", 1);
+    cr_assert_eq(orders->queues[1].cursor.next, 10);
+}
+
+Test(mirror_rows, a_lite_topic_is_a_gap_only_with_messages)
+{
+    fake.lite = (struct mirror_lite){ .name = BYTES_LITERAL("chats"),
+        .settings = { .permission = META_PERM_READ_WRITE, .queue_count = 1, .lite_ttl_ms = 9000 } };
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(fake_row("chats")->topic.type, META_TOPIC_LITE);
+    cr_assert_eq(fake_row("chats")->topic.lite_ttl_ms, 9000);
+    fake.lite.has_messages = true;
+    run_expect(ONCE, ADMIN_CONFLICT);
+    said_expect("--accept-loss 'chats'", 1);
+}
+
+/* ---- the instance ---------------------------------------------------------------------------- */
+
+Test(mirror_rows, the_instance_returns_to_a_default_but_keeps_its_own_settings)
+{
+    struct meta_instance *own = &fake_row("default")->instance;
+
+    own->max_pull_messages = 64;
+    own->retention_ms = 100000;
+    fake.instance = (struct meta_instance){
+        .retention_ms = 200000, .delay_levels = BYTES_LITERAL("1s,9s"), .auto_create_topics = true
+    };
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert(bytes_equal_text(own->delay_levels, "1s,9s"));
+    cr_assert(own->auto_create_topics);
+    fake.instance = (struct meta_instance){ .retention_ms = 60000 };
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(own->delay_levels.size_bytes, 0);
+    cr_assert_not(own->auto_create_topics);
+    cr_assert_eq(own->retention_ms, 200000, "a shorter retention would delete copied messages");
+    cr_assert_eq(own->max_pull_messages, 64);
+}
