@@ -2,7 +2,7 @@
 #include "compute/monitoring/mirror_lag.h"
 
 #include "compute/shard/shard_group.h"
-#include "net/proto/mirror.h"
+#include "net/proto/mirror_state.h"
 
 /* A report is foreign input. With this limit the sum over any number of lanes cannot overflow. */
 #define LEFT_COUNT_MAX (UINT64_C(1) << 40)
@@ -24,6 +24,8 @@ static void visit_cursor(const struct mirror_cursor *cursor, void *context)
     const struct mirror_lag lane = { .lane_count = 1,
         .lag_ms = cursor->lag_ms,
         .left_count = u64_min(left_count, LEFT_COUNT_MAX),
+        .unknown_count = !mirror_cursor_is_reported(cursor) ||
+                         (left_count == 0 && cursor->lag_ms > MIRROR_LEASE_MS),
         .skipped_count = cursor->skipped_count };
     walk->visit(topic->id, &lane, walk->context);
 }
@@ -41,6 +43,7 @@ static void add_lane(UNUSED struct topic_id topic, const struct mirror_lag *lane
     sum->lane_count += lane->lane_count;
     sum->lag_ms = u64_max(sum->lag_ms, lane->lag_ms);
     sum->left_count += lane->left_count;
+    sum->unknown_count += lane->unknown_count;
     sum->skipped_count += lane->skipped_count;
 }
 

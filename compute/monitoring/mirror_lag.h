@@ -10,6 +10,7 @@ struct mirror_lag {
     uint64_t lane_count;
     uint64_t lag_ms;        /* the highest */
     uint64_t left_count;    /* messages at the source, as last reported */
+    uint64_t unknown_count; /* lanes for which it is not known what is left */
     uint64_t skipped_count; /* source offsets whose loss was accepted */
 };
 

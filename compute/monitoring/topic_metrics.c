@@ -21,7 +21,13 @@
 /* How far a family has come. Only the first family has the stages before SERIES. */
 enum stage { STAGE_BEGIN, STAGE_SHARDS, STAGE_SERIES };
 
-enum mirror_figure { MIRROR_LAG_MS = TALLY_FIGURES, MIRROR_LEFT, MIRROR_SKIPPED, TOPIC_FIGURES };
+enum mirror_figure {
+    MIRROR_LAG_MS = TALLY_FIGURES,
+    MIRROR_LEFT,
+    MIRROR_SKIPPED,
+    MIRROR_UNKNOWN,
+    TOPIC_FIGURES
+};
 
 enum instance_figure {
     INSTANCE_LATE_MS = TOPIC_FIGURES,
@@ -81,6 +87,7 @@ static void visit_lane(struct topic_id topic, const struct mirror_lag *lane, voi
         return;
     row->figures[MIRROR_LAG_MS] = u64_max(row->figures[MIRROR_LAG_MS], lane->lag_ms);
     row->figures[MIRROR_LEFT] += lane->left_count;
+    row->figures[MIRROR_UNKNOWN] += lane->unknown_count;
     row->figures[MIRROR_SKIPPED] += lane->skipped_count;
 }
 
@@ -226,6 +233,9 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
         metrics->next = (const struct topic_row *)metrics->next->hh.next) {
         if (metrics_must_pause(page))
             return;
+        if (figure == MIRROR_LEFT && metrics->next->figures[MIRROR_LEFT] == 0 &&
+            metrics->next->figures[MIRROR_UNKNOWN] > 0)
+            continue; /* an unknown amount is not 0 */
         if (labels_of(metrics->sources, metrics->next->id, figure, labels))
             metrics_put(page, family, labels, metrics->next->figures[figure]);
     }

@@ -44,7 +44,8 @@ static void answer(
         .arena = &console->arena,
         .has_leader = console_rows_leader(console, &leader) == STATUS_OK,
         .reports = console->health->reports,
-        .report_count = console->health->report_count };
+        .report_count = console->health->report_count,
+        .wall_ms = env_wall_ms(console->env) };
     if (console_judge(&facts, user, &value) == STATUS_OK)
         console_answer(console, request, CONSOLE_OK, value);
     else

@@ -6,11 +6,13 @@
 
 #include "base/text.h"
 #include "meta/lease.h"
+#include "meta/mirrors.h"
 
 #define TEXT(slice)   (int)(slice).size_bytes, (const char *)(slice).base
 #define SEGMENTS_MAX  20000u /* that one request reads, on the loop that Raft needs */
 #define CLOSED_MAX    64u    /* shards whose last segment one request reads */
-#define PROBLEM_BYTES (2 * NAME_BYTES_MAX + 256)
+#define MIRRORS_MAX   256u   /* instances whose mirrors one request reads */
+#define PROBLEM_BYTES (2 * HEALTH_TEXT_BYTES)
 
 struct judge {
     const struct console_facts *facts;
@@ -247,6 +249,37 @@ static bool segment_visit(void *context, const struct meta_row *row)
     return false;
 }
 
+static void mirror_visit(const struct health_finding *finding, void *context)
+{
+    add((struct judge *)context, finding->kind, bytes_from_text(finding->subject), "%s %s",
+        finding->problem, finding->advice);
+}
+
+/* Only operators get these findings, because they name topics and users that a key may not see. */
+static MUST_USE enum status judge_mirrors(struct judge *judge)
+{
+    struct store *store = judge->facts->store;
+    uint64_t now_ms = u64_max(judge->facts->wall_ms, store_time_ms(store));
+    struct mirror_states states = { .count = 0 };
+    enum status status = STATUS_OK;
+    struct meta_row row;
+    struct arena arena;
+
+    arena_init(&arena, judge->facts->arena->mem, MIRRORS_ARENA_BYTES);
+    for (uint32_t i = 0; i < MIRRORS_MAX && status == STATUS_OK; i++) {
+        arena_reset(&arena);
+        status = mirrors_read(
+            store, &arena, (struct instance_id){ states.instance.value + 1 }, now_ms, &states);
+        if (status != STATUS_OK || states.instance.value == 0)
+            break;
+        status = store_get(store, &arena, META_TABLE_INSTANCE, states.instance.value, 0, &row);
+        if (status == STATUS_OK)
+            health_mirror_states_judge(row.instance.name, &states, mirror_visit, judge);
+    }
+    arena_deinit(&arena);
+    return status;
+}
+
 /* Without a leader the rows may be stale, so only the nodes' own reports count. */
 static MUST_USE enum status judge_all(struct judge *judge)
 {
@@ -270,7 +303,8 @@ static MUST_USE enum status judge_all(struct judge *judge)
         return STATUS_OK;
     if (judge->census.there_count < judge->census.known_count && judge->may_lack_segments)
         TRY(store_all(store, META_TABLE_SEGMENT, segment_visit, judge));
-    return judge_nodes(judge);
+    TRY(judge_nodes(judge));
+    return judge_mirrors(judge);
 }
 
 enum status console_judge(

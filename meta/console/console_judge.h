@@ -1,9 +1,9 @@
 /* Judges the cluster's health for the console, from this voter's rows and the nodes' gauges.
  *
  * The rules are those of `tidectl cluster health` (meta/health/core/health.h). The console reports
- * what is critical, and nodes that are lost or have disk trouble. It asks no shards or replicas, so
- * every shard that does not serve is `shard.closed`. That command has the causes and the
- * remedies. */
+ * what is critical, nodes that are lost or have disk trouble, and what mirrors lack. It asks no
+ * shards or replicas, so every shard that does not serve is `shard.closed`. That command has the
+ * causes and the remedies. */
 #pragma once
 
 #include "meta/health/core/health.h"
@@ -18,6 +18,7 @@ struct console_facts {
     bool has_leader;
     const struct health_node *reports; /* of the nodes that were asked; a row has only its uuid */
     uint32_t report_count;
+    uint64_t wall_ms; /* stands in for the cluster time, which only the leader knows */
 };
 
 /* {"status","findings","omitted"}, the caller's to release. `user` is the instance of the caller,

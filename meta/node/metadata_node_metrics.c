@@ -74,4 +74,5 @@ void metadata_node_metrics_register(struct metadata_node *node)
         metrics, &(struct metrics_family){ text, about, METRIC_##type, collect, node, figure });
 #include "meta/instance_metrics.def"
 #undef METRIC
+    service_mirrors_register_metrics(node);
 }

@@ -190,6 +190,10 @@ void service_command_on_request(struct rpc_request *rpc, void *context); /* META
 /* A renewal came, or the node closes: answers may not have to wait any more. */
 void service_command_on_watched(struct metadata_node *node);
 
+/* service_mirrors.c */
+void service_mirrors_on_request(struct rpc_request *request, void *context);
+void service_mirrors_register_metrics(struct metadata_node *node);
+
 /* service_operators.c */
 void service_operators_note(struct metadata_node *node, const struct tls_peer *peer);
 void service_operators_on_request(struct rpc_request *request, void *context);

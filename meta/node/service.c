@@ -5,6 +5,7 @@
 #include "meta/state/token.h"
 #include "net/rpc/probe_service.h"
 #include "net/proto/backup.h"
+#include "net/proto/mirror_state.h"
 
 #define STORAGE  (1u << TLS_ROLE_STORAGE)
 #define COMPUTE  (1u << TLS_ROLE_COMPUTE)
@@ -277,6 +278,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, WITNESS_RECOVER, OPERATOR, recover_on_request, &node->recover);
     rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
     rpc_server_handle(server, META_OPERATORS, OPERATOR, service_operators_on_request, node);
+    rpc_server_handle(server, MIRROR_STATE_READ, READERS, service_mirrors_on_request, node);
     rpc_server_handle(server, META_LEDGER, READERS, on_duty, node);
     rpc_server_handle(server, EVENTS_READ, READERS, events_service_on_read, &node->events);
     rpc_server_handle(server, PROBE_GAUGES, READERS, on_gauges, node);

@@ -224,6 +224,8 @@ static void log_change(struct env *env, const struct tls_peer *peer,
     if ((peer->role != TLS_ROLE_OPERATOR && peer->role != TLS_ROLE_NONE && !is_console) ||
         status == STATUS_NOT_LEADER) /* the leader logs it */
         return;
+    if (command->type == META_MIRROR_NOTE) /* a mirror sends it every few seconds */
+        return;
     if (row->table == META_TABLE_SEGMENT) { /* a loss is accepted: whose */
         (void)text_format(
             shard, sizeof(shard), "%llu", (unsigned long long)row->segment.id.shard.value);

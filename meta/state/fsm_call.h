@@ -115,6 +115,8 @@ MUST_USE enum status fsm_instance_set_classic(
     struct fsm_call *call, struct meta_instance *instance);
 /* Creates the topic as TOPIC_CREATE does, with the row's mirror fields. */
 MUST_USE enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted);
+/* Removes the stored states of the instance's mirrors. */
+MUST_USE enum status fsm_mirror_states_remove(struct fsm_call *call, struct instance_id instance);
 /* Refuses while a restore is under way. */
 MUST_USE enum status fsm_restore_check_none(struct fsm_call *call);
 /* The new account of a restored instance begins behind what its logs brought. */

@@ -117,6 +117,7 @@ static MUST_USE enum status delete_first(struct batch *batch, struct meta_cluste
     TRY(row_delete(call, &row));
     fsm_call_add(call, &row);
     TRY(fsm_call_forget_counts(call, asked->id));
+    TRY(fsm_mirror_states_remove(call, asked->id));
     batch->instance = asked->id;
     TRY(delete_own(batch, META_TABLE_USER, cluster));
     TRY(delete_own(batch, META_TABLE_SHARD, cluster));

@@ -79,7 +79,7 @@ static const struct view views[] = {
     { "Outcome", .fields = CHANGE "user restricted keptDenyRules " },
     { "Overview", .fields = "instance topics mirroredTopics groups sendRate receiveRate storedBytes lag "
         "deadLetters behind:Group busiest:Topic " },
-    { "Mirror", .fields = "topic state mirror source queues copied left skipped lagMs lastMessage " },
+    { "Mirror", .fields = "topic state mirror source queues copied left skipped lagMs lastMessage hasGap " },
 
     { "Topic", .fields = CHANGE "topic id type queues writeQueues permission created maxSendTps number "
         "liteTtlMs orderedQueues mirror mirrorSource sendRate receiveRate storedBytes messages "

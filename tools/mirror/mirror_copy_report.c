@@ -1,7 +1,10 @@
 /* Tells each shard how far behind its lanes are, which also renews their leases (mirror_copy.h).
- * A stopped track is not reported, so the shards show its lag growing, as that of a dead mirror. */
+ * A stopped track is not reported, so the shards show its lag growing, as that of a dead mirror.
+ * A topic that the source has deleted has no flows, and is reported as having nothing left. */
+#include "base/assert.h"
 #include "base/list.h"
 #include "tools/mirror/mirror_copy_private.h"
+#include "tools/mirror/mirror_picture_gaps.h"
 
 #define REPORT_EVERY_MS  500u /* a shard adds the time since the last report to the lag */
 #define REPORT_MS        2000u
@@ -69,38 +72,69 @@ static bool is_reported(const struct mirror_flow *flow)
     return flow->has_cursor && flow->leased_ms == 0 && mirror_copy_is_running(flow->track);
 }
 
+/* The reports of one turn. A first pass only counts them, so that each call gets the right size. */
+struct turn {
+    struct mirror_copy *copy;
+    bool is_counting;
+    struct mirror_reporting *open[SHARDS_PER_INSTANCE_MAX];
+    uint32_t left_counts[SHARDS_PER_INSTANCE_MAX];
+};
+
+static void report_add(struct turn *turn, struct mirror_report report)
+{
+    struct mirror_copy *copy = turn->copy;
+    uint32_t shard = report.lane.shard;
+    struct mirror_reporting *reporting = turn->open[shard];
+
+    if (turn->is_counting) {
+        turn->left_counts[shard]++;
+        return;
+    }
+    ASSERT(turn->left_counts[shard] > 0);
+    if (reporting == NULL) {
+        reporting = (struct mirror_reporting *)mem_alloc(copy->env->mem, sizeof(*reporting));
+        reporting->copy = copy;
+        reporting->bytes = (uint8_t *)mem_alloc(copy->env->mem,
+            sizeof(copy->runner) +
+                u64_min(turn->left_counts[shard], REPORT_LANES_MAX) * sizeof(report));
+        turn->open[shard] = reporting;
+    }
+    report.lag_ms = u64_max(report.lag_ms, 1); /* see mirror_cursor_is_reported() */
+    memcpy(reporting->bytes + sizeof(copy->runner) + reporting->count++ * sizeof(report), &report,
+        sizeof(report));
+    if (--turn->left_counts[shard] == 0 || reporting->count == REPORT_LANES_MAX) {
+        reporting_send(reporting, shard);
+        turn->open[shard] = NULL;
+    }
+}
+
+static void reports_add(struct turn *turn)
+{
+    const struct mirror_picture *picture = turn->copy->picture;
+
+    for (const struct mirror_flow *flow = turn->copy->flows; flow != NULL;
+        flow = (const struct mirror_flow *)flow->hh.next) {
+        if (is_reported(flow))
+            report_add(
+                turn, (struct mirror_report){ flow->lane, u64_max(flow->source_end, flow->next),
+                          mirror_copy_flow_lag_ms(flow) });
+    }
+    for (uint32_t i = 0; picture != NULL && i < picture->topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        for (uint32_t k = 0; mirror_picture_is_deleted(picture, topic) && k < topic->lane_count;
+            k++)
+            report_add(turn, (struct mirror_report){ .lane = topic->lanes[k].lane });
+    }
+}
+
 static void reports_send(struct mirror_copy *copy)
 {
-    struct mirror_reporting *open[SHARDS_PER_INSTANCE_MAX] = { 0 };
-    uint32_t left_counts[SHARDS_PER_INSTANCE_MAX] = { 0 };
-    const struct mirror_flow *flow;
+    struct turn turn = { .copy = copy, .is_counting = true };
 
-    for (flow = copy->flows; flow != NULL; flow = (const struct mirror_flow *)flow->hh.next)
-        left_counts[flow->lane.shard] += is_reported(flow);
-    for (flow = copy->flows; flow != NULL; flow = (const struct mirror_flow *)flow->hh.next) {
-        uint32_t shard = flow->lane.shard;
-
-        if (!is_reported(flow))
-            continue;
-        const struct mirror_report report = { flow->lane, u64_max(flow->source_end, flow->next),
-            mirror_copy_flow_lag_ms(flow) };
-        struct mirror_reporting *reporting = open[shard];
-
-        if (reporting == NULL) {
-            reporting = (struct mirror_reporting *)mem_alloc(copy->env->mem, sizeof(*reporting));
-            reporting->copy = copy;
-            reporting->bytes = (uint8_t *)mem_alloc(
-                copy->env->mem, sizeof(copy->runner) +
-                                    u64_min(left_counts[shard], REPORT_LANES_MAX) * sizeof(report));
-            open[shard] = reporting;
-        }
-        memcpy(reporting->bytes + sizeof(copy->runner) + reporting->count++ * sizeof(report),
-            &report, sizeof(report));
-        if (--left_counts[shard] == 0 || reporting->count == REPORT_LANES_MAX) {
-            reporting_send(reporting, shard);
-            open[shard] = NULL;
-        }
-    }
+    reports_add(&turn);
+    turn.is_counting = false;
+    reports_add(&turn);
 }
 
 static void on_timer(struct env_timer *timer)

@@ -472,6 +472,7 @@ int mirror_run_follow(struct mirror_run *run)
             break;
         }
         progress_show(run, was_reached);
+        mirror_run_record(run, false);
         upkeep(run);
         /* Reaching the goals is a reason for an early round, but having reached them is not. */
         round_await(run, began_ms + ROUND_MS, !was_reached || !has_reached(run, false));
@@ -480,6 +481,7 @@ int mirror_run_follow(struct mirror_run *run)
     drain(run);
     mirror_copy_release(&run->copy);
     drain(run);
+    mirror_run_record(run, true);
     admin_progress_end(&run->progress);
     return code != MIRROR_GOES_ON ? code : mirror_run_exit_code(run);
 }

@@ -32,12 +32,21 @@ struct mirror_outage {
     struct mirror_problem problem;
 };
 
+/* What the run remembers about storing its state at the target; see mirror_run_record.c. */
+struct mirror_record {
+    uint64_t due_ms;  /* of the next write, unless the state changes before */
+    uint64_t hash;    /* of the state that was last written */
+    uint64_t seen_ms; /* when the last picture began that showed the whole source; 0: none has */
+    bool has_failed, has_told_format;
+};
+
 struct mirror_run {
     /* in */
     struct mirror_source *source;
     struct admin_meta *source_cluster; /* of a TideMQ source, else NULL */
     struct mirror_target *target;
     struct mirror_selection selection;
+    const char *selection_name; /* tells this mirror's state from others; NULL or "": all topics */
     struct mirror_selection losses; /* the topics of --accept-loss; without `has` there is none */
     uint64_t bytes_per_s;           /* 0: no limit */
     bool is_until_caught_up;
@@ -55,6 +64,7 @@ struct mirror_run {
     struct mirror_outage source_outage, target_outage;
     uint64_t looked_ms;  /* when the last look at the source began */
     uint64_t picture_ms; /* when the next picture is due */
+    struct mirror_record record;
     uint64_t certificates_ms;
     size_t compacted_bytes[2]; /* the arenas of the two clusters after their last compaction */
     struct mirror_sent *sent;  /* the positions that the shards have */

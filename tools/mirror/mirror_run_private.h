@@ -19,6 +19,10 @@ int mirror_run_failure(struct mirror_run *run, struct mirror_outage *outage,
 /* Ends a round. Returns MIRROR_GOES_ON, or the exit code for an outage that has lasted too long. */
 int mirror_run_outages_judge(struct mirror_run *run);
 
+/* Stores the run's gaps and lag at the target if they have changed, or if it is time. A failure
+ * does not disturb the copy, and the stored lag then grows. */
+void mirror_run_record(struct mirror_run *run, bool is_last);
+
 /* Returns the subject "KIND NAME", and creates it if there is none. `kind` may be empty. */
 struct mirror_subject *mirror_run_subject(
     struct mirror_run *run, const char *kind, struct bytes name);

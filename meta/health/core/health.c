@@ -250,22 +250,6 @@ static void judge_instance(struct health_judge *judge, const struct meta_instanc
             (unsigned long long)(instance->max_storage_bytes >> 19));
 }
 
-static void judge_mirror(struct health_judge *judge, const struct health_mirror *mirror)
-{
-    FIND(judge, HEALTH_MIRROR_LAG, mirror->instance->name,
-        "The copy of topic %.*s is %llu s behind its source%s. Topics that are more than %u s "
-        "behind: %u.",
-        TEXT(mirror->topic), (unsigned long long)(mirror->lag_ms / 1000),
-        mirror->is_stopped ? ", and no mirror reports on it" : "", HEALTH_MIRROR_LAG_MS / 1000,
-        mirror->topic_count);
-    ADVISE(judge, "%s",
-        mirror->is_stopped
-            ? "Read the log of `tidectl mirror run`, and start it again if it has ended."
-            : "This is normal during the first copy. If the lag grows, check the source, the "
-              "network and the mirror's --rate.");
-    COMMAND(judge, "tidectl mirror status --instance %.*s", TEXT(mirror->instance->name));
-}
-
 /* No node knows whether the tool is still at work, nor from which directory. */
 static void judge_restore(struct health_judge *judge)
 {
@@ -397,11 +381,11 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
         if (!facts->shards[i].row.is_asleep)
             judge_shard(&judge, &facts->shards[i]);
     }
-    for (uint32_t i = 0; i < facts->mirror_count; i++)
-        judge_mirror(&judge, &facts->mirrors[i]);
     judge_restore(&judge);
     judge_versions(&judge);
     health_judge_zones(&judge);
     health_judge_spares(&judge);
     health_judge_groups(&judge);
+    for (uint32_t i = 0; i < facts->mirror_count; i++)
+        health_judge_mirror(&judge, &facts->mirrors[i]);
 }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "net/proto/meta_rpc.h"
+#include "net/proto/mirror_state.h"
 #include "net/proto/probe.h"
 #include "net/proto/shard_report.h"
 #include "net/proto/voters.h"
@@ -90,13 +91,15 @@ struct health_shard {
     bool has_lost_blocks; /* storage nodes miss them, and no replica gives them */
 };
 
-/* An instance with mirrored topics whose lag is above HEALTH_MIRROR_LAG_MS. */
+/* An instance whose mirrors have states, or whose lanes lag by more than HEALTH_MIRROR_LAG_MS. */
 struct health_mirror {
     const struct meta_instance *instance;
-    uint32_t topic_count;
-    struct bytes topic; /* the one with the largest lag */
+    uint32_t topic_count; /* with such lanes, apart from those that a state names as gaps */
+    struct bytes topic;   /* the one with the largest lag */
     uint64_t lag_ms;
     bool is_stopped; /* no mirror reports on that topic */
+    bool is_unknown; /* its shard's owner has had no report, so the true lag may be larger */
+    struct mirror_states states;
 };
 
 struct health_facts {
@@ -192,6 +195,11 @@ struct health_report {
     uint32_t count;
     uint32_t omitted_count; /* the least severe, beyond the limit */
 };
+
+typedef void (*health_visit)(const struct health_finding *finding, void *context);
+/* A shared rule: visits the findings about the stored states of one instance's mirrors. */
+void health_mirror_states_judge(
+    struct bytes instance, const struct mirror_states *states, health_visit visit, void *context);
 
 void health_judge(const struct health_facts *facts, struct health_report *out);
 /* Has it a finding that may pass by itself? */

@@ -222,17 +222,6 @@ static void ask_for_losses(
     }
 }
 
-/* The shards are asked only if a node's gauge says that one of them is behind. */
-static void ask_for_mirrors(struct admin_meta *meta, struct health_facts *facts)
-{
-    bool is_behind = false;
-
-    for (uint32_t i = 0; i < facts->node_count; i++)
-        is_behind |= facts->nodes[i].mirror_lag_ms > HEALTH_MIRROR_LAG_MS;
-    if (is_behind)
-        health_mirrors_gather(meta, NODE_MS, facts);
-}
-
 /* ---- voters ---------------------------------------------------------------------------------- */
 
 /* Of a metadata service that does not list its members: its nodes, or where the tool looks. */
@@ -367,5 +356,5 @@ void health_gather(struct admin_meta *meta, struct health_facts *out)
     ask_authority(meta, out);
     ask_nodes(meta, nodes, shards, out);
     ask_for_losses(meta, shards, out);
-    ask_for_mirrors(meta, out);
+    health_mirrors_gather(meta, NODE_MS, out);
 }

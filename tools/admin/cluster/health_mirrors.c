@@ -3,6 +3,7 @@
 
 #include "net/proto/mirror.h"
 #include "tools/admin/admin_ask.h"
+#include "tools/admin/cluster/admin_mirrors.h"
 
 static bool is_following(const struct meta_row *row)
 {
@@ -35,12 +36,25 @@ static struct mirror_cursor worst_cursor(const struct admin_asked *asked, struct
     return worst;
 }
 
+/* The lanes of a topic that has stopped lag too, but the finding about its gap says more. */
+static bool is_gap(const struct mirror_states *states, const struct meta_topic *topic)
+{
+    const struct mirror_state *state = mirror_states_find(states, topic->id);
+
+    for (uint32_t i = 0; state != NULL && i < state->entry_count; i++) {
+        if (state->entries[i].kind == MIRROR_STATE_GAP &&
+            bytes_equal(mirror_state_topic_name(&state->entries[i]), topic->name))
+            return true;
+    }
+    return false;
+}
+
 static void add_topic(
     const struct admin_asked *asked, const struct meta_topic *topic, struct health_mirror *out)
 {
     const struct mirror_cursor worst = worst_cursor(asked, topic->id);
 
-    if (worst.lag_ms <= HEALTH_MIRROR_LAG_MS)
+    if (worst.lag_ms <= HEALTH_MIRROR_LAG_MS || is_gap(&out->states, topic))
         return;
     out->topic_count++;
     if (worst.lag_ms <= out->lag_ms)
@@ -48,6 +62,7 @@ static void add_topic(
     out->topic = topic->name;
     out->lag_ms = worst.lag_ms;
     out->is_stopped = worst.runner.id == 0 || worst.silent_ms >= MIRROR_LEASE_MS;
+    out->is_unknown = !mirror_cursor_is_reported(&worst);
 }
 
 /* An instance whose shards do not answer is left out, because other findings report those. */
@@ -77,18 +92,44 @@ static void ask_instance(struct admin_meta *meta, uint64_t limit_ms, struct heal
     admin_ask_free(meta, &asked);
 }
 
+/* `mirrors` has an entry for each instance of the facts. */
+static void states_read(struct admin_meta *meta, uint64_t limit_ms,
+    const struct health_facts *facts, struct health_mirror *mirrors)
+{
+    struct mirror_states states = { .count = 0 };
+
+    do {
+        struct instance_id first = { states.instance.value + 1 };
+        uint64_t deadline_ns = env_now_ns(meta->admin->env) + limit_ms * UINT64_C(1000000);
+
+        /* The leader has just answered, so a failure means an election, which other findings show. */
+        if (admin_mirrors_read(meta, first, deadline_ns, &meta->arena, &states) != STATUS_OK ||
+            states.instance.value < first.value)
+            return;
+        for (uint32_t i = 0; i < facts->instance_count; i++) {
+            if (facts->instances[i].id.value == states.instance.value)
+                mirrors[i].states = states;
+        }
+    } while (states.instance.value < UINT64_MAX);
+}
+
 void health_mirrors_gather(struct admin_meta *meta, uint64_t limit_ms, struct health_facts *facts)
 {
     struct health_mirror *mirrors = (struct health_mirror *)mem_alloc(
         meta->admin->mem, (facts->instance_count + 1) * sizeof(*mirrors));
+    bool is_behind = false;
 
+    for (uint32_t i = 0; i < facts->node_count; i++)
+        is_behind |= facts->nodes[i].mirror_lag_ms > HEALTH_MIRROR_LAG_MS;
     facts->mirrors = mirrors;
+    states_read(meta, 2 * limit_ms, facts, mirrors);
     for (uint32_t i = 0; i < facts->instance_count; i++) {
-        struct health_mirror mirror = { .instance = &facts->instances[i] };
+        struct health_mirror mirror = { .instance = &facts->instances[i],
+            .states = mirrors[i].states };
 
-        if (has_following_topic(&meta->view, mirror.instance->id))
+        if (is_behind && has_following_topic(&meta->view, mirror.instance->id))
             ask_instance(meta, limit_ms, &mirror);
-        if (mirror.topic_count > 0)
+        if (mirror.topic_count > 0 || mirror.states.count > 0)
             mirrors[facts->mirror_count++] = mirror;
     }
 }

@@ -1,6 +1,7 @@
 /* `mirror status`: what is left for each topic and group. Without the source it needs only
  * one question to each shard, so that the console can ask for it often. */
 #include "base/assert.h"
+#include "tools/mirror/mirror_picture_gaps.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 
 static const struct admin_flag flags[] = {
@@ -17,10 +18,12 @@ static const struct admin_flag flags[] = {
 
 struct status_report {
     struct json_value *topics, *groups, *runners;
-    uint64_t left_count, lag_ms;
-    bool knows_left, knows_lag;
-    bool is_behind; /* something is left, or may be */
-    bool has_gap;   /* the source was asked, and did not say for some queue what is left */
+    struct mirror_gaps gaps;
+    uint64_t left_count, lag_ms; /* the lag may be MIRROR_STATE_UNKNOWN */
+    bool knows_left, knows_lag;  /* of at least one topic */
+    bool is_behind;              /* something is left, or may be */
+    bool has_unknown;            /* it is not known for some queue what is left */
+    bool is_tidemq;              /* the source was asked, and is TideMQ */
 };
 
 /* ---- topics ---------------------------------------------------------------------------------- */
@@ -54,46 +57,101 @@ static const char *topic_state(
                : "copying";
 }
 
-/* `problem` is NULL if nothing is wrong with the topic. */
-static void topic_add(struct status_report *report, const struct mirror_picture_topic *topic,
-    const struct mirror_problem *problem)
+static uint64_t topic_lag_ms(const struct status_report *report,
+    const struct mirror_picture_topic *topic, const struct mirror_summary *sum)
+{
+    if (topic->row == NULL || topic->row->mirror == META_MIRROR_NONE)
+        return MIRROR_STATE_UNKNOWN;
+    /* Only TideMQ has more to copy than the queues, which the source has just shown. */
+    if (!report->is_tidemq && topic->source != NULL && sum->leased_count == 0 &&
+        sum->unknown_count == 0 && sum->left_count == 0 && sum->begun_count > 0)
+        return 0;
+    uint64_t reported_ms = mirror_gaps_reported_lag_ms(topic);
+    uint64_t stored_ms = mirror_gaps_stored_lag_ms(&report->gaps, topic->row);
+
+    if (reported_ms != MIRROR_STATE_UNKNOWN && sum->leased_count == sum->lane_count)
+        return reported_ms;
+    return stored_ms != MIRROR_STATE_UNKNOWN ? stored_ms : reported_ms;
+}
+
+static void gap_put(struct json_value *object, const struct json_value *gap)
+{
+    json_put_bool(object, "hasGap", gap != NULL);
+    json_put_text(object, "why", json_get_text(gap, "why", NULL));
+    json_put_text(object, "hint", json_get_text(gap, "hint", NULL));
+}
+
+static void topic_add(struct status_report *report, const struct mirror_picture_topic *topic)
 {
     static const char *const marks[] = { "none", "following", "switched" };
+    const struct json_value *gap =
+        mirror_gaps_find(&report->gaps, "topic", topic->name, MIRROR_STATE_GAP);
+    bool is_deleted =
+        mirror_gaps_find(&report->gaps, "topic", topic->name, MIRROR_STATE_DELETED) != NULL;
     const struct mirror_summary sum = mirror_summary_of_topic(topic);
     const struct meta_topic *row = topic->row;
     uint8_t mark = row != NULL ? (uint8_t)u64_min(row->mirror, META_MIRROR_SWITCHED) : 0;
-    bool knows_left = sum.lane_count > 0 && sum.unknown_count == 0;
-    bool knows_lag = sum.begun_count > 0 && (mark != META_MIRROR_SWITCHED || sum.leased_count > 0);
+    uint64_t left_count = gap != NULL ? json_get_u64(gap, "left", 0) : sum.left_count;
+    bool knows_left = gap != NULL ? left_count > 0 && sum.seen_count == sum.lane_count
+                                  : sum.lane_count > 0 && sum.unknown_count == 0;
+    bool is_idle = mark == META_MIRROR_SWITCHED && sum.leased_count == 0;
+    uint64_t lag_ms =
+        gap != NULL || is_idle ? MIRROR_STATE_UNKNOWN : topic_lag_ms(report, topic, &sum);
     struct json_value *object = json_make_object();
 
     mirror_result_put_name(object, "topic", topic->name);
-    json_put_text(object, "state", topic_state(topic, &sum, problem == NULL));
+    json_put_text(object, "state",
+        is_deleted && mark != META_MIRROR_SWITCHED ? "deleted"
+                                                   : topic_state(topic, &sum, gap == NULL));
     json_put_text(object, "mirror", marks[mark]);
     mirror_result_put_name(object, "source", row != NULL ? row->mirror_source : BYTES_NONE);
-    json_put_u64(object, "queues", mark != 0 ? row->queue_count : sum.lane_count);
+    mirror_result_put_count(object, "queues", mark != 0 ? row->queue_count : sum.lane_count,
+        mark != 0 || topic->source != NULL);
     mirror_result_put_count(object, "copied", sum.copied_count, sum.lane_count > 0);
-    mirror_result_put_count(object, "left", sum.left_count, knows_left);
+    mirror_result_put_count(object, "left", left_count, knows_left);
     mirror_result_put_count(object, "skipped", sum.skipped_count, sum.lane_count > 0);
-    mirror_result_put_count(object, "lagMs", sum.lag_ms, knows_lag);
+    mirror_result_put_count(object, "lagMs", lag_ms, lag_ms != MIRROR_STATE_UNKNOWN);
     json_put_text(object, "runner", sum.runner);
     mirror_result_put_time(object, "lastMessage", sum.last_time_ms);
-    mirror_result_put_problem(object, problem);
+    gap_put(object, gap);
     json_append(report->topics, object);
     runner_add(report, sum.runner);
-    report->left_count += sum.left_count;
-    report->knows_left |= knows_left;
-    report->knows_lag |= knows_lag;
-    report->lag_ms = u64_max(report->lag_ms, knows_lag ? sum.lag_ms : 0);
+    /* A switched topic that nothing copies or lists any more has finished its migration. */
+    bool is_over =
+        (is_idle && topic->source == NULL) || (is_deleted && topic->verdict == MIRROR_GONE);
+
+    report->knows_left |= knows_left || (is_over && is_deleted);
+    if (is_over)
+        return;
+    report->left_count += left_count;
+    report->has_unknown |= !knows_left;
+    report->knows_lag |= !is_idle;
+    report->lag_ms = u64_max(report->lag_ms, is_idle ? 0 : lag_ms);
     /* Without the source, only a fresh report of the mirror shows that nothing is left. Only the
      * mirror knows about waiting delayed messages, so its lag also counts with the source. */
-    bool is_unsure = !knows_left || sum.begun_count < sum.lane_count ||
-                     ((sum.seen_count < sum.lane_count || sum.leased_count > 0) &&
-                         sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
-    /* A switched topic that nothing copies or lists any more has finished its migration. */
-    bool is_over = mark == META_MIRROR_SWITCHED && topic->source == NULL && sum.leased_count == 0;
-    report->has_gap |= !knows_left && !is_over && sum.lane_count > 0 && topic->lanes != NULL &&
-                       topic->lanes[0].is_asked;
-    report->is_behind |= problem != NULL || sum.left_count > 0 || (is_unsure && !is_over);
+    report->is_behind |= left_count > 0 || sum.begun_count < sum.lane_count ||
+                         ((sum.seen_count < sum.lane_count || sum.leased_count > 0) &&
+                             sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
+}
+
+/* Adds the topics that only a stored state names, because they have no copy here. */
+static void uncopied_add(struct status_report *report)
+{
+    size_t listed_count = json_count(report->topics);
+
+    for (size_t i = 0; i < json_count(report->gaps.missing); i++) {
+        const struct json_value *gap = json_at(report->gaps.missing, i);
+        const char *name = json_get_text(gap, "topic", "%");
+        const struct mirror_picture_topic topic = { .name = bytes_from_text(name),
+            .verdict = strcmp(json_get_text(gap, "kind", ""), "gap") == 0 ? MIRROR_NOT_ALLOWED
+                                                                          : MIRROR_NEW };
+        bool is_listed = name[0] == '%';
+
+        for (size_t k = 0; k < listed_count && !is_listed; k++)
+            is_listed = strcmp(json_get_text(json_at(report->topics, k), "topic", ""), name) == 0;
+        if (!is_listed)
+            topic_add(report, &topic);
+    }
 }
 
 /* ---- groups ---------------------------------------------------------------------------------- */
@@ -103,15 +161,21 @@ static struct json_value *side_json(struct status_report *report,
 {
     const struct mirror_summary sum = mirror_summary_of_group(picture, group, kind);
     struct json_value *object = json_make_object();
+    /* Without the source, only a running mirror vouches for the lanes that have not begun. */
+    bool knows_left = sum.unknown_count == 0 &&
+                      (picture->source != NULL || json_count(report->runners) > 0) &&
+                      mirror_gaps_find(&report->gaps, "group", group, MIRROR_STATE_GAP) == NULL;
 
     json_put_u64(object, "copied", sum.copied_count);
-    mirror_result_put_count(object, "left", sum.left_count, sum.unknown_count == 0);
+    mirror_result_put_count(object, "left", sum.left_count, knows_left);
     json_put_u64(object, "skipped", sum.skipped_count);
     /* Retries whose copy has not begun still belong to the group at the source. */
     if (kind == MIRROR_DEAD || sum.begun_count > 0) {
         report->left_count += sum.left_count;
         report->is_behind |= sum.left_count > 0;
     }
+    if (sum.leased_count > 0 && sum.left_count > 0)
+        report->lag_ms = u64_max(report->lag_ms, sum.lag_ms);
     return object;
 }
 
@@ -185,16 +249,15 @@ static int picture_add(
     struct status_report *report, struct admin_meta *meta, const struct mirror_picture *picture)
 {
     const struct meta_group *last = NULL;
-    struct mirror_problem problem;
     int code = ADMIN_DONE;
 
-    report->has_gap = picture->absent_brokers[0] != 0;
+    report->has_unknown = picture->absent_brokers[0] != 0;
+    report->is_tidemq = picture->source != NULL && picture->source->is_tidemq;
     for (uint32_t i = 0; i < picture->topic_count; i++) {
         const struct mirror_picture_topic *topic = &picture->topics[i];
 
         if (topic->kind == MIRROR_TOPIC) {
-            topic_add(
-                report, topic, mirror_summary_check(picture, topic, &problem) ? NULL : &problem);
+            topic_add(report, topic);
         } else if (picture->source == NULL && topic->group != last) {
             last = topic->group;
             (void)group_add(report, meta, picture, topic->group->name, NULL);
@@ -216,6 +279,8 @@ static bool rows_suffice(struct status_report *report, const struct admin_meta *
     const struct meta_row **rows = admin_kind_sorted(meta, META_TABLE_TOPIC, NULL);
     bool is_spared = meta->instance.is_asleep && !may_wake, has_mirror = false;
 
+    if (is_spared)
+        mirror_gaps_collect(&report->gaps, &(struct mirror_picture){ 0 }, selection);
     for (size_t i = 0; rows[i] != NULL; i++) {
         const struct meta_topic *row = &rows[i]->topic;
         const struct mirror_picture_topic topic = {
@@ -227,22 +292,27 @@ static bool rows_suffice(struct status_report *report, const struct admin_meta *
             continue;
         has_mirror = true;
         if (is_spared)
-            topic_add(report, &topic, NULL);
+            topic_add(report, &topic);
     }
     mem_free(meta->admin->mem, (void *)rows);
+    if (!is_spared && !has_mirror)
+        mirror_gaps_collect(&report->gaps, &(struct mirror_picture){ 0 }, selection);
     return is_spared || !has_mirror;
 }
 
 static void report_put(struct json_value *status, const struct status_report *report)
 {
-    bool knows_left = report->knows_left && !report->has_gap;
+    const struct mirror_gaps *gaps = &report->gaps;
+    bool knows_left = report->knows_left && !report->has_unknown && !gaps->has_unknown_amount;
 
-    json_put_bool(status, "caughtUp", knows_left && !report->is_behind);
+    json_put_bool(status, "caughtUp", knows_left && !report->is_behind && !gaps->has_gap);
     mirror_result_put_count(status, "left", report->left_count, knows_left);
-    mirror_result_put_count(status, "lagMs", report->lag_ms, report->knows_lag);
+    mirror_result_put_count(status, "lagMs", report->lag_ms,
+        report->knows_lag && report->lag_ms != MIRROR_STATE_UNKNOWN && !gaps->has_gap);
     json_put(status, "runners", report->runners);
     json_put(status, "topics", report->topics);
     json_put(status, "groups", report->groups);
+    mirror_gaps_put(gaps, status);
 }
 
 /* Takes the picture with the source, or without it if it does not answer; `unreachable` then says
@@ -282,13 +352,18 @@ static int status_make(struct admin *admin, const struct admin_args *args,
 
     json_put_bytes(status, "instance", admin->service->instance.name);
     json_put_text(status, "source", NULL);
-    if (source != NULL || !rows_suffice(&report, admin->service, &selection, may_wake)) {
+    if (!mirror_gaps_init(&report.gaps, admin->service, &problem)) {
+        code = mirror_problem_fail(admin, &problem, "mirror status");
+    } else if (source != NULL || !rows_suffice(&report, admin->service, &selection, may_wake)) {
         code = mirror_target_open(target, admin->service, &problem)
                    ? picture_take(&picture, source, target, &selection, parts, &unreachable)
                    : mirror_problem_fail(admin, &problem, "mirror status");
-        if (code == ADMIN_DONE)
+        if (code == ADMIN_DONE) {
+            mirror_gaps_collect(&report.gaps, &picture, &selection);
             code = picture_add(&report, admin->service, &picture);
+        }
     }
+    uncopied_add(&report);
     report.is_behind |= unreachable.code != ADMIN_DONE;
     report_put(status, &report);
     *out = code == ADMIN_DONE ? json_share(status) : NULL;
@@ -307,6 +382,7 @@ static int status_make(struct admin *admin, const struct admin_args *args,
             code = mirror_problem_fail(admin, &unreachable, "source");
     }
     json_release(status);
+    mirror_gaps_deinit(&report.gaps);
     mirror_picture_free(&picture, admin->mem);
     return code;
 }

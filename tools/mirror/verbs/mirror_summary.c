@@ -5,10 +5,20 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/proto/mirror_state.h"
 #include "tools/admin/tenants/admin_group_query.h"
 #include "tools/mirror/mirror_problem.h"
 
 /* ---- lanes ----------------------------------------------------------------------------------- */
+
+bool mirror_summary_knows_left(const struct mirror_picture_lane *lane)
+{
+    if (lane->is_asked)
+        return lane->source != NULL && lane->source->is_seen;
+    /* A running mirror reports the last end that it saw, also while the source is away. */
+    return mirror_picture_is_leased(lane->cursor) && mirror_cursor_is_reported(lane->cursor) &&
+           (mirror_picture_left(lane) > 0 || lane->cursor->lag_ms <= MIRROR_SAFETY_LAG_MS_MAX);
+}
 
 static void lane_add(struct mirror_summary *sum, const struct mirror_picture_lane *lane)
 {
@@ -19,8 +29,7 @@ static void lane_add(struct mirror_summary *sum, const struct mirror_picture_lan
 
     sum->lane_count++;
     sum->seen_count += is_seen;
-    /* A running mirror reports the last end that it saw, also while that broker is away. */
-    sum->unknown_count += !is_seen && (!is_leased || lane->is_asked);
+    sum->unknown_count += !mirror_summary_knows_left(lane);
     sum->left_count += left_count;
     if (queue != NULL) {
         sum->stored_count += queue->max_offset - u64_min(queue->min_offset, queue->max_offset);
@@ -48,8 +57,9 @@ struct mirror_summary mirror_summary_of_topic(const struct mirror_picture_topic 
 
     for (uint32_t i = 0; i < topic->lane_count; i++)
         lane_add(&sum, &topic->lanes[i]);
-    /* A missing broker's queues have no lane if their copy has not begun. */
-    if (topic->verdict == MIRROR_BROKER_MISSING)
+    /* A queue that the source does not list now has no lane if its copy has not begun. */
+    if (topic->verdict == MIRROR_BROKER_MISSING ||
+        (topic->source == NULL && topic->row != NULL && sum.lane_count < topic->row->queue_count))
         sum.unknown_count = u32_max(sum.unknown_count, 1);
     return sum;
 }

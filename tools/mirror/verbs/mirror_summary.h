@@ -18,6 +18,8 @@ struct mirror_summary {
     const char *runner; /* borrowed from the picture; NULL: none */
 };
 
+/* Returns true if the source or a recent report tells how many of the lane's messages are left. */
+bool mirror_summary_knows_left(const struct mirror_picture_lane *lane);
 struct mirror_summary mirror_summary_of_topic(const struct mirror_picture_topic *topic);
 /* Sums up the dead letters or the retries of the group with that name. */
 struct mirror_summary mirror_summary_of_group(

@@ -4,6 +4,7 @@
  * the groups' final positions and marks the topics. Each step can be repeated, so an interrupted
  * command is simply run again. */
 #include "base/text.h"
+#include "tools/mirror/mirror_picture_gaps.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 
 #define WHAT       "mirror switch"
@@ -228,7 +229,8 @@ static uint32_t topics_check(struct switching *switching)
             mirror_switch_reason_add(reasons, "source_answers",
                 "leave out --source-gone, so that the switch is checked",
                 "the source is not gone: it answers");
-        else if (is_following(topic) && picture->source != NULL)
+        else if (is_following(topic) && picture->source != NULL &&
+                 !mirror_picture_is_deleted(picture, topic))
             mirror_switch_check(picture, topic, switching->watches[i], switching->words, reasons);
         unsafe_count += json_count(reasons) > 0;
         json_put_bytes(object, "topic", topic->name);
@@ -326,10 +328,62 @@ static int topics_switch(struct switching *switching)
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
+/* The picture of --all has only the mirrored topics, but the source may have others. */
+static void unmirrored_add(struct switching *switching, struct mirror_gaps *gaps)
+{
+    struct mirror_source *source = switching->source;
+    struct mirror_catalog catalog = { 0 };
+    struct mirror_problem problem;
+
+    arena_init(&catalog.arena, switching->admin->mem, SIZE_MAX / 2);
+    if (!source->ops->catalog(source, &(struct mirror_selection){ 0 }, &catalog, &problem)) {
+        catalog.topic_count = 0;
+        mirror_gaps_remark(gaps, "source", problem.why);
+    }
+    (void)mirror_problem_set(&problem, ADMIN_NOT_FOUND,
+        "if you need it here, copy it with `tidectl mirror run`, and then switch it",
+        "the source has this topic, but it is not mirrored");
+    for (uint32_t i = 0; i < catalog.topic_count; i++) {
+        const struct mirror_topic *topic = &catalog.topics[i];
+
+        if (topic->kind == MIRROR_TOPIC && topic_find(&switching->picture, topic->name) == NULL)
+            mirror_gaps_add(gaps, "topic", topic->name, &problem, 0);
+    }
+    arena_deinit(&catalog.arena);
+}
+
+/* A switch does not fail for lack of the states. Its report then promises no lag. */
+static void gaps_read(struct switching *switching, struct mirror_gaps *gaps)
+{
+    bool is_all = switching->args->word_count == 0;
+    const struct mirror_selection all = { 0 };
+    struct mirror_problem problem;
+
+    if (!mirror_gaps_init(gaps, switching->admin->service, &problem))
+        mirror_gaps_remark(gaps, "target", problem.why);
+    mirror_gaps_collect(gaps, &switching->picture, is_all ? &all : &switching->selection);
+    if (is_all && switching->picture.has_source)
+        unmirrored_add(switching, gaps);
+}
+
+/* Without a topic to switch there is no report, but a mirror may know why nothing was copied. */
+static void gaps_tell(struct switching *switching)
+{
+    struct mirror_gaps gaps;
+
+    gaps_read(switching, &gaps);
+    for (size_t i = 0; i < json_count(gaps.missing); i++)
+        admin_note(switching->admin, "note: %s is not copied: %s",
+            json_get_text(json_at(gaps.missing, i), "subject", "?"),
+            json_get_text(json_at(gaps.missing, i), "why", ""));
+    mirror_gaps_deinit(&gaps);
+}
+
 static struct json_value *report_make(struct switching *switching, bool is_refused)
 {
     struct json_value *report = json_make_object();
     struct admin *admin = switching->admin;
+    struct mirror_gaps gaps;
 
     for (size_t i = 0; i < json_count(switching->topics); i++) {
         struct json_value *object = json_at(switching->topics, i);
@@ -345,8 +399,11 @@ static struct json_value *report_make(struct switching *switching, bool is_refus
     json_put(report, "next",
         is_refused || admin->is_dry_run
             ? json_make_array()
-            : mirror_switch_next(&switching->picture, switching->target.name, switching->words,
-                  switching->is_gone));
+            : mirror_switch_next(
+                  &switching->picture, &switching->target, switching->words, switching->is_gone));
+    gaps_read(switching, &gaps);
+    mirror_switch_gaps_put(report, &switching->picture, &gaps);
+    mirror_gaps_deinit(&gaps);
     return report;
 }
 
@@ -360,6 +417,8 @@ static int switch_run(struct switching *switching, int (*confirm)(const struct a
                    ? look(switching)
                    : mirror_problem_fail(switching->admin, &problem, WHAT);
 
+    if (code == ADMIN_NOT_FOUND && args->word_count == 0)
+        gaps_tell(switching);
     if (code != ADMIN_DONE)
         return code;
     uint32_t unsafe_count = topics_check(switching);

@@ -7,6 +7,8 @@
 #include "base/text.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 
+#define REPORT_DELAY_MS 2000u /* a report to a shard may have been on its way for so long */
+
 /* ---- JSON ------------------------------------------------------------------------------------ */
 
 static struct json_value *queue_json(
@@ -28,10 +30,11 @@ static struct json_value *queue_json(
     mirror_result_put_count(object, "nextOffset", cursor->next, lane != NULL);
     mirror_result_put_time(object, "lastTime", cursor->last_time_ms);
     mirror_result_put_count(object, "targetEnd", cursor->max_offset, lane != NULL);
-    /* A new owner of the shard has not heard where the source ended. */
-    mirror_result_put_count(object, "left", lane != NULL ? mirror_picture_left(lane) : 0,
-        lane != NULL &&
-            (lane->source != NULL || cursor->runner.id != 0 || cursor->source_end != 0));
+    /* A mirror's report shows that some messages are left, but only the source that none are. */
+    uint64_t left_count = lane != NULL ? mirror_picture_left(lane) : 0;
+
+    mirror_result_put_count(object, "left", left_count,
+        left_count > 0 || (lane != NULL && lane->is_asked && mirror_summary_knows_left(lane)));
     json_put_u64(object, "skipped", cursor->skipped_count);
     return object;
 }
@@ -52,6 +55,92 @@ struct json_value *mirror_switch_queues(const struct mirror_picture_topic *topic
     return queues;
 }
 
+static void lag_put(struct json_value *object, const struct mirror_gaps *gaps, uint64_t lag_ms)
+{
+    bool is_known = lag_ms != MIRROR_STATE_UNKNOWN;
+
+    mirror_result_put_count(object, "lagMs", lag_ms, is_known);
+    mirror_result_put_time(object, "completeUntil",
+        is_known ? gaps->states.now_ms - u64_min(lag_ms, gaps->states.now_ms) : 0);
+}
+
+static bool is_missing(const struct mirror_gaps *gaps, struct bytes topic)
+{
+    return mirror_gaps_find(gaps, "topic", topic, MIRROR_STATE_GAP) != NULL ||
+           mirror_gaps_find(gaps, "topic", topic, MIRROR_STATE_UNFINISHED) != NULL;
+}
+
+/* Puts the topic's lag. Returns what it adds to the lag of the whole report. */
+static uint64_t topic_lag_put(
+    struct json_value *object, const struct mirror_picture_topic *topic, struct mirror_gaps *gaps)
+{
+    if (is_missing(gaps, topic->name)) {
+        const struct json_value *queues = json_get(object, "queues");
+
+        /* The lanes of such a topic may be those of an earlier topic, or only some of its lanes. */
+        for (size_t i = 0; i < json_count(queues); i++) {
+            if (json_get_u64(json_at(queues, i), "left", 0) == 0)
+                json_put_text(json_at(queues, i), "left", NULL);
+        }
+        lag_put(object, gaps, MIRROR_STATE_UNKNOWN);
+        return 0;
+    }
+    uint64_t lag_ms = mirror_gaps_stored_lag_ms(gaps, topic->row);
+
+    if (mirror_states_find(&gaps->states, topic->row->id) != NULL) {
+        lag_put(object, gaps, lag_ms);
+        return lag_ms;
+    }
+    uint64_t reported_ms = mirror_gaps_reported_lag_ms(topic);
+
+    lag_put(object, gaps, reported_ms + u64_min(REPORT_DELAY_MS, UINT64_MAX - reported_ms));
+    mirror_gaps_remark(gaps, "this report",
+        "no mirror has stored its state for some topics, so more may be missing than is named");
+    return MIRROR_STATE_UNKNOWN;
+}
+
+void mirror_switch_gaps_put(
+    struct json_value *report, const struct mirror_picture *picture, struct mirror_gaps *gaps)
+{
+    const struct json_value *objects = json_get(report, "topics");
+    uint64_t lag_ms = mirror_gaps_lag_ms(gaps);
+    struct mirror_problem problem;
+
+    for (uint32_t i = 0; i < picture->topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+        uint64_t skipped_count = mirror_summary_of_topic(topic).skipped_count;
+
+        /* The queues of a topic show their accepted losses themselves. */
+        if (topic->kind != MIRROR_TOPIC && skipped_count > 0) {
+            (void)mirror_problem_set(
+                &problem, ADMIN_DONE, NULL, "an operator has accepted the loss of some messages");
+            mirror_gaps_add(gaps, "topic", topic->name, &problem, skipped_count);
+        }
+        for (size_t k = 0; topic->row != NULL && k < json_count(objects); k++) {
+            if (bytes_equal_text(topic->name, json_get_text(json_at(objects, k), "topic", "")))
+                lag_ms = u64_max(lag_ms, topic_lag_put(json_at(objects, k), topic, gaps));
+        }
+    }
+    lag_put(report, gaps, lag_ms);
+    mirror_gaps_put(gaps, report);
+}
+
+/* Returns true if a topic of the instance still follows a TideMQ source. */
+static bool are_users_copied(const struct mirror_target *target)
+{
+    const struct bytes prefix = BYTES_LITERAL("tidemq ");
+
+    ADMIN_VIEW_EACH_OF (row, &target->meta->view, META_TABLE_TOPIC, target->instance) {
+        struct bytes source = row->topic.mirror_source;
+
+        if (row->topic.mirror == META_MIRROR_FOLLOWING &&
+            bytes_equal(
+                bytes_make(source.base, u64_min(source.size_bytes, prefix.size_bytes)), prefix))
+            return true;
+    }
+    return false;
+}
+
 PRINTF_LIKE(2, 3) static void step_add(struct json_value *next, const char *format, ...)
 {
     char text[MIRROR_RESULT_LINE_BYTES];
@@ -63,9 +152,10 @@ PRINTF_LIKE(2, 3) static void step_add(struct json_value *next, const char *form
     json_append_bytes(next, bytes_from_text(text));
 }
 
-struct json_value *mirror_switch_next(
-    const struct mirror_picture *picture, const char *instance, const char *words, bool is_gone)
+struct json_value *mirror_switch_next(const struct mirror_picture *picture,
+    const struct mirror_target *target, const char *words, bool is_gone)
 {
+    const char *instance = target->name;
     struct json_value *next = json_make_array();
     bool is_running = false;
 
@@ -86,6 +176,10 @@ struct json_value *mirror_switch_next(
         is_gone ? "consumers and the producers"
                 : "producers, and any group that has not started here,",
         instance);
+    if (are_users_copied(target))
+        step_add(next,
+            "Other topics are not switched yet, so a running mirror still copies the "
+            "source's changes of users. It no longer undoes the changes that you make here.");
     if (is_gone) {
         step_add(next, "Send again what is not here: the messages behind each queue's last copied "
                        "offset, the source's open transactions, and the delayed messages that "

@@ -13,6 +13,7 @@
 
 /* `mirror status` for the HTTP API. It never opens a source, and never wakes an instance. */
 extern const struct admin_command mirror_status_command;
+extern const struct admin_command mirror_forget_command;
 /* Why messages were not compared: the code in a result, and its meaning. */
 extern const char *const mirror_verify_reasons[MIRROR_COMPARE_UNREADABLE + 1][2];
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tools/mirror/mirror_problem.h"
+#include "tools/mirror/verbs/mirror_gaps.h"
 #include "tools/mirror/verbs/mirror_result.h"
 #include "tools/mirror/verbs/mirror_summary.h"
 #include "tools/mirror/verbs/mirror_verbs.h"
@@ -44,10 +45,13 @@ void mirror_switch_reason_add(struct json_value *reasons, const char *code, cons
 
 /* Returns an object for each queue of a mirrored topic, also if its copy has not begun. */
 struct json_value *mirror_switch_queues(const struct mirror_picture_topic *topic);
+/* Puts the lag into the report and into each of its "topics", and adds the gaps. */
+void mirror_switch_gaps_put(
+    struct json_value *report, const struct mirror_picture *picture, struct mirror_gaps *gaps);
 /* Returns the next steps as sentences. `picture` is the one that the checks have used, and `words`
  * are the source's flags. */
-struct json_value *mirror_switch_next(
-    const struct mirror_picture *picture, const char *instance, const char *words, bool is_gone);
+struct json_value *mirror_switch_next(const struct mirror_picture *picture,
+    const struct mirror_target *target, const char *words, bool is_gone);
 /* Tells what still waits at the source, which settings differ, and the reasons against the switch
  * of `topics`. The reasons are warnings, or notes if --force overrides them. */
 void mirror_switch_tell(struct admin *admin, const struct mirror_picture *picture,

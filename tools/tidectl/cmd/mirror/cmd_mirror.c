@@ -1,6 +1,7 @@
 /* tidectl mirror: its verbs. tools/mirror does their work. */
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "tools/tidectl/cmd/cmd.h"
@@ -96,6 +97,16 @@ static int switch_topics(struct admin *admin, const struct admin_args *args)
     return verb_run(admin, args, false, switch_verb, mirror_print_switch);
 }
 
+static void forget_print(UNUSED struct admin *admin, UNUSED const struct admin_args *args,
+    const struct json_value *result)
+{
+    printf("instance %s: %s\n", json_get_text(result, "instance", ""),
+        json_get_u64(result, "forgotten", 0) == 0 ? "no mirror has stored its state"
+        : json_get_bool(result, "dryRun", false)
+            ? "the stored state of its mirrors would be removed"
+            : "the stored state of its mirrors is removed");
+}
+
 const struct tool_command tool_cmd_mirror[] = {
     TOOL_COMMAND(plan, "mirror", "plan", "--from NAMESRV [--topic PATTERN]",
         "Show what a mirror would copy from another cluster, and what it cannot",
@@ -111,5 +122,6 @@ const struct tool_command tool_cmd_mirror[] = {
         "TOPIC... | --all [--from NAMESRV] [--source-gone]",
         "Open mirrored topics to producers, if that is safe",
         "tidectl mirror switch orders --from namesrv-1:9876", switch_flags, 0, ADMIN_WORDS_MAX),
+    { &mirror_forget_command, .print = forget_print },
     { 0 },
 };

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run.h"
+#include "tools/mirror/verbs/mirror_result.h"
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
 
 /* After a signal, a call to a cluster that does not answer is not awaited for longer. */
@@ -18,6 +19,7 @@ struct running {
     struct mirror_target target;
     struct mirror_run run;
     struct env_timer exit_timer;
+    char selection_name[MIRROR_FROM_WORDS_BYTES];
 };
 
 const struct admin_flag cmd_mirror_run_flags[] = {
@@ -38,6 +40,7 @@ const struct admin_flag cmd_mirror_run_flags[] = {
 struct totals {
     uint64_t left_count;
     uint32_t topic_count, problem_count;
+    bool has_unknown; /* more than `left_count` may be left */
 };
 
 static void problem_add(
@@ -53,12 +56,14 @@ static void problem_add(
 }
 
 static void track_add(const struct mirror_track *track, struct json_value *topics,
-    struct json_value *problems, struct totals *totals)
+    struct json_value *problems, bool is_source_away, struct totals *totals)
 {
     static const char *const kinds[] = {
         [MIRROR_TOPIC] = "topic", [MIRROR_DEAD] = "dead-letters", [MIRROR_RETRY] = "retries"
     };
     uint64_t left_count = mirror_run_left(track);
+    bool has_gap = track->problem != NULL && track->problem->code != ADMIN_DONE;
+    bool knows_left = left_count > 0 || (!has_gap && !is_source_away);
     char subject[2 * NAME_BYTES_MAX];
 
     if (track->kind != MIRROR_TOPIC && track->flows == NULL && track->problem == NULL)
@@ -67,14 +72,15 @@ static void track_add(const struct mirror_track *track, struct json_value *topic
 
     json_put_text(object, "topic", track->name);
     json_put_text(object, "kind", kinds[track->kind]);
-    json_put_bool(object, "stopped", track->problem != NULL);
+    json_put_bool(object, "stopped", has_gap);
     json_put_u64(object, "copied", track->copied_count);
     json_put_u64(object, "skipped", track->skipped_count);
-    json_put_u64(object, "left", left_count);
+    mirror_result_put_count(object, "left", left_count, knows_left);
+    totals->has_unknown |= !knows_left;
     json_append(topics, object);
     totals->left_count += left_count;
     totals->topic_count += track->kind == MIRROR_TOPIC && track->flows != NULL;
-    if (track->problem == NULL)
+    if (!has_gap)
         return;
     (void)text_format(subject, sizeof(subject), "topic %s", track->name);
     problem_add(problems, subject, track->problem);
@@ -89,7 +95,7 @@ static struct json_value *summary_make(
 
     for (const struct mirror_track *track = run->copy.tracks; track != NULL;
         track = (const struct mirror_track *)track->hh.next)
-        track_add(track, topics, problems, totals);
+        track_add(track, topics, problems, run->source_outage.since_ms != 0, totals);
     for (const struct mirror_subject *subject = run->subjects; subject != NULL;
         subject = (const struct mirror_subject *)subject->hh.next) {
         if (subject->problem != NULL)
@@ -105,7 +111,8 @@ static struct json_value *summary_make(
     json_put_u64(summary, "copied", run->copy.copied_count);
     json_put_u64(summary, "bytes", run->copy.copied_bytes);
     json_put_u64(summary, "skipped", run->copy.skipped_count);
-    json_put_u64(summary, "left", totals->left_count);
+    mirror_result_put_count(summary, "left", totals->left_count,
+        totals->left_count > 0 || (!totals->has_unknown && totals->problem_count == 0));
     json_put_u64(summary, "elapsedMs", mirror_copy_now_ms(&run->copy) - run->began_ms);
     json_put(summary, "topics", topics);
     json_put(summary, "problems", problems);
@@ -186,6 +193,21 @@ static int selection_check(const struct mirror_run *run, const struct admin_args
     return ADMIN_DONE;
 }
 
+/* Writes the patterns of --topic into `out` (MIRROR_FROM_WORDS_BYTES), and returns it. */
+static const char *selection_name(const struct admin_args *args, char *out)
+{
+    const struct admin_flag_value *patterns = admin_args_value(args, "topic");
+
+    out[0] = 0;
+    for (unsigned i = 0; i < patterns->list_count; i++) {
+        size_t used_bytes = strlen(out);
+
+        (void)text_format(
+            out + used_bytes, MIRROR_FROM_WORDS_BYTES - used_bytes, "'%s'", patterns->list[i]);
+    }
+    return out;
+}
+
 static int work(struct running *running, const struct admin_args *args)
 {
     struct mirror_run *run = &running->run;
@@ -216,6 +238,7 @@ int cmd_mirror_run(struct admin *admin, const struct admin_args *args)
             .source_cluster = running->from.cluster,
             .target = &running->target,
             .selection = mirror_from_selection(args, "topic"),
+            .selection_name = selection_name(args, running->selection_name),
             .losses = mirror_from_selection(args, "accept-loss"),
             .bytes_per_s = admin_args_number(args, "rate", 0),
             .is_until_caught_up = admin_args_has(args, "until-caught-up") };

@@ -66,6 +66,53 @@ static void cell_names(struct tool_table *table, const struct json_value *row, c
     tool_table_cell(table, "%s", text);
 }
 
+static void cell_amount(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    if (json_is_nothing(json_get(row, key)))
+        tool_table_cell(table, "unknown");
+    else
+        tool_table_cell(table, "%" PRIu64, json_get_u64(row, key, 0));
+}
+
+static void cell_lag(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    if (json_is_nothing(json_get(row, key)) &&
+        strcmp(json_get_text(row, "mirror", ""), "switched") != 0)
+        tool_table_cell(table, "unknown");
+    else
+        cmd_group_cell_age(table, row, key);
+}
+
+/* Prints the "gaps" and the "remarks" of a result. */
+static void gaps_print(const struct json_value *result)
+{
+    static const char *const keys[] = { "gaps", "remarks" };
+
+    for (size_t k = 0; k < ARRAY_COUNT(keys); k++) {
+        const struct json_value *rows = json_get(result, keys[k]);
+
+        if (json_count(rows) > 0)
+            printf("\n%s:\n", k == 0 ? "Not copied" : "Remarks");
+        for (size_t i = 0; i < json_count(rows); i++) {
+            const struct json_value *row = json_at(rows, i);
+            const char *hint = json_get_text(row, "hint", NULL);
+            const char *since = json_get_text(row, "since", NULL);
+            uint64_t left_count = json_get_u64(row, "left", 0);
+            char amount[64] = "an unknown amount is";
+
+            if (left_count > 0)
+                (void)text_format(amount, sizeof(amount), "at least %" PRIu64 " message%s",
+                    left_count, left_count == 1 ? " is" : "s are");
+            line_print("%s: %s%s%s%s", json_get_text(row, "subject", "?"),
+                json_get_text(row, "why", ""), hint != NULL ? " (hint: " : "",
+                hint != NULL ? hint : "", hint != NULL ? ")" : "");
+            if (k == 0)
+                line_print("  %s missing%s%s", amount, since != NULL ? "; known since " : "",
+                    since != NULL ? since : "");
+        }
+    }
+}
+
 /* ---- plan ------------------------------------------------------------------------------------ */
 
 void mirror_print_plan(
@@ -204,7 +251,10 @@ static void cell_side(struct tool_table *table, const struct json_value *row, co
     uint64_t left_count = json_get_u64(side, "left", 0);
     uint64_t skipped_count = json_get_u64(side, "skipped", 0);
 
-    if (copied_count + left_count + skipped_count == 0)
+    if (json_is_nothing(json_get(side, "left")))
+        tool_table_cell(table, "%" PRIu64 " copied, unknown left%s%.0" PRIu64 "%s", copied_count,
+            skipped_count > 0 ? ", " : "", skipped_count, skipped_count > 0 ? " lost" : "");
+    else if (copied_count + left_count + skipped_count == 0)
         tool_table_cell(table, "-");
     else
         tool_table_cell(table, "%" PRIu64 " copied%s%.0" PRIu64 "%s%s%.0" PRIu64 "%s", copied_count,
@@ -264,10 +314,10 @@ static const char *source_name(const struct json_value *status)
 {
     const struct json_value *topics = json_get(status, "topics");
     const char *name = json_get_text(json_get(status, "source"), "identity", NULL);
-    const char *first = json_get_text(json_at(topics, 0), "source", "?");
+    const char *first = json_get_text(json_at(topics, 0), "source", "its source");
 
     for (size_t i = 1; name == NULL && i < json_count(topics); i++) {
-        if (strcmp(json_get_text(json_at(topics, i), "source", "?"), first) != 0)
+        if (strcmp(json_get_text(json_at(topics, i), "source", first), first) != 0)
             name = "several sources";
     }
     return name != NULL ? name : first;
@@ -278,8 +328,8 @@ void mirror_print_status(
 {
     static const struct tool_column topic_columns[] = { { "TOPIC", "topic", NULL },
         { "STATE", "state", NULL }, { "QUEUES", "queues", NULL }, { "COPIED", "copied", NULL },
-        { "LEFT", "left", NULL }, { "ACCEPTED LOSS", "skipped", tool_cell_limit },
-        { "LAG", "lagMs", cmd_group_cell_age }, { "LAST COPIED MESSAGE", "lastMessage", NULL },
+        { "LEFT", "left", cell_amount }, { "ACCEPTED LOSS", "skipped", tool_cell_limit },
+        { "LAG", "lagMs", cell_lag }, { "LAST COPIED MESSAGE", "lastMessage", NULL },
         { "RUNNER", "runner", NULL }, { 0 } };
     static const struct tool_column group_columns[] = { { "GROUP", "group", NULL },
         { "STATE", "state", NULL }, { "MEMBERS AT SOURCE", "sourceMembers", NULL },
@@ -301,13 +351,14 @@ void mirror_print_status(
         line_print(is_reachable ? "The source has no matching topic for instance %s."
                                 : "No matching topic of instance %s is mirrored.",
             instance);
+        gaps_print(status);
         return;
     }
     line_print("mirror of %s into instance %s", source_name(status), instance);
     table_print(admin, topic_columns, topics);
     table_print(admin, is_reachable ? group_columns : alone_columns, json_get(status, "groups"));
-    problems_print(topics, "topic");
     problems_print(json_get(status, "groups"), "group");
+    gaps_print(status);
     advice_print(status, is_reachable ? mirror_from_words(args, words) : NULL);
     if (json_get(status, "verify") != NULL)
         verify_print(admin, json_get(status, "verify"));
@@ -315,12 +366,25 @@ void mirror_print_status(
 
 /* ---- switch ---------------------------------------------------------------------------------- */
 
+static void lag_print(const struct json_value *report)
+{
+    uint64_t lag_ms = json_get_u64(report, "lagMs", 0);
+
+    if (json_is_nothing(json_get(report, "lagMs")))
+        printf("\nThe lag is unknown, so any message behind the offsets above may be missing.\n");
+    else
+        printf("\nThe lag is %" PRIu64 " s: all that the source had stored by %s is here%s.\n",
+            (lag_ms + 999) / 1000, json_get_text(report, "completeUntil", "then"),
+            json_count(json_get(report, "gaps")) > 0 ? ", except for what is listed as not copied"
+                                                     : "");
+}
+
 void mirror_print_switch(
     struct admin *admin, UNUSED const struct admin_args *args, const struct json_value *report)
 {
     static const struct tool_column columns[] = { { "QUEUE", "queue", NULL },
         { "SOURCE QUEUE", "sourceQueue", NULL }, { "LAST COPIED OFFSET", "lastOffset", NULL },
-        { "STORED AT THE SOURCE", "lastTime", NULL }, { "KNOWN TO BE LEFT", "left", NULL },
+        { "STORED AT THE SOURCE", "lastTime", NULL }, { "KNOWN TO BE LEFT", "left", cell_amount },
         { "ACCEPTED LOSS", "skipped", tool_cell_limit }, { 0 } };
     const struct json_value *topics = json_get(report, "topics"), *next = json_get(report, "next");
     bool is_gone = json_get_bool(report, "sourceGone", false);
@@ -343,6 +407,9 @@ void mirror_print_switch(
         if (is_gone)
             tool_print_table(admin, columns, json_get(topic, "queues"));
     }
+    gaps_print(report);
+    if (is_gone)
+        lag_print(report);
     if (json_count(next) > 0)
         printf("\nNext:\n");
     for (size_t i = 0; i < json_count(next); i++)
