@@ -78,16 +78,11 @@ static bool is_all_refused(const struct mirror_picture *picture)
     return has_topic;
 }
 
-bool mirror_run_rows_create(
+static bool rows_follow(
     struct mirror_run *run, struct mirror_picture *picture, struct mirror_problem *problem)
 {
     bool has_new_topics = false, has_new_groups = false;
 
-    ASSERT(picture != run->picture);
-    if (is_all_refused(picture))
-        return true;
-    if (run->picture == NULL)
-        mirror_run_settings_begin(run, picture);
     /* Which groups are wanted depends on the verdicts of their topics. */
     if (!mirror_run_topics_follow(run, picture, &has_new_topics, problem) ||
         (has_new_topics && !mirror_picture_retake_target(picture, run->target, problem)))
@@ -96,6 +91,18 @@ bool mirror_run_rows_create(
         (has_new_groups && !mirror_picture_retake_target(picture, run->target, problem)))
         return false;
     return run->is_interrupted || mirror_run_settings_follow(run, picture, problem);
+}
+
+bool mirror_run_rows_create(
+    struct mirror_run *run, struct mirror_picture *picture, struct mirror_problem *problem)
+{
+    ASSERT(picture != run->picture);
+    if (run->picture == NULL)
+        mirror_run_settings_begin(run, picture);
+    if (is_all_refused(picture) || rows_follow(run, picture, problem))
+        return true;
+    run->is_resuming = run->is_resuming || run->source->is_tidemq;
+    return false;
 }
 
 /* ---- verdicts -------------------------------------------------------------------------------- */

@@ -6,7 +6,8 @@
  * nothing.
  *
  * A run that resumes a copy cannot know what changed while no mirror ran. It gives the mirrored
- * topics and groups the source's values once, or a standby might never be resumed.
+ * topics and groups the source's values once, or a standby might never be resumed. A standby
+ * does the same after an outage that has left the outcome of one of its commands unknown.
  *
  * For a standby, mirror_run_instance.c follows the instance's settings instead. */
 #include "base/assert.h"
@@ -118,12 +119,19 @@ static bool has_moved(const struct mirror_picture_group *group)
     return false;
 }
 
+/* A copy stays equal to its group also while none of the group's topics is copied. */
+static bool is_followed(
+    const struct mirror_picture *picture, const struct mirror_picture_group *group)
+{
+    return group->row != NULL && ((picture->is_standby && group->row->mirror_id != 0) ||
+                                     mirror_run_wants_group(picture, group->source));
+}
+
 /* A group that consumes here is left alone: the operator may pause it at the source to stop it. */
 static bool pause_follow(struct mirror_run *run, struct mirror_picture *picture,
     const struct mirror_picture_group *group, struct mirror_problem *problem)
 {
-    if (group->row == NULL || !mirror_run_wants_group(picture, group->source) ||
-        mirror_picture_has_switched_group(picture, group->source))
+    if (!is_followed(picture, group) || mirror_picture_has_switched_group(picture, group->source))
         return true;
     struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
     /* The row may be older than what standby_follow() has just stored. */
@@ -155,7 +163,7 @@ static bool standby_follow(
     for (uint32_t i = 0; i < picture->group_count; i++) {
         const struct mirror_picture_group *group = &picture->groups[i];
 
-        if (group->row != NULL && mirror_run_wants_group(picture, group->source) &&
+        if (is_followed(picture, group) &&
             !mirror_target_group_update(run->target, group->row, group->source, problem) &&
             !mirror_run_rows_refusal(run, "group", group->source->name, problem))
             return false;
@@ -184,6 +192,11 @@ void mirror_run_settings_begin(struct mirror_run *run, const struct mirror_pictu
         const struct meta_topic *row = picture->topics[i].row;
 
         run->is_resuming = run->is_resuming || (row != NULL && row->mirror != META_MIRROR_NONE);
+    }
+    for (uint32_t i = 0; i < picture->group_count; i++) {
+        const struct meta_group *row = picture->groups[i].row;
+
+        run->is_resuming = run->is_resuming || (row != NULL && row->mirror_id != 0);
     }
 }
 

@@ -108,6 +108,10 @@ void fake_tool_meta_command(UNUSED struct admin_meta *meta, const struct meta_co
     fake_sleep(CALL_MS);
     *out = (struct admin_answer){ .status = STATUS_OK };
     (void)text_copy(name, sizeof(name), meta_row_name(&command->row));
+    if (command->type == fake.unanswered_command) {
+        fake.unanswered_command = 0;
+        out->status = STATUS_TIMEOUT;
+    }
     if (command->type == fake.lost_command) {
         fake.lost_command = 0;
         out->status = STATUS_TIMEOUT;

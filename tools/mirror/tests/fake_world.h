@@ -73,9 +73,10 @@ struct fake_world {
 
     struct meta_row rows[FAKE_ROWS_MAX];
     uint64_t next_id;
-    uint64_t filled_topic;  /* the id of a topic that has messages from a producer */
-    uint32_t row_count_max; /* with so many rows, no further one is created; 0: no limit */
-    uint16_t lost_command;  /* the next command of this type is not carried out */
+    uint64_t filled_topic;       /* the id of a topic that has messages from a producer */
+    uint32_t row_count_max;      /* with so many rows, no further one is created; 0: no limit */
+    uint16_t lost_command;       /* the next command of this type is not carried out */
+    uint16_t unanswered_command; /* the next of this type is carried out, but times out */
     bool is_shard_down[FAKE_SHARDS];
     uint32_t fault_in_hundred; /* of appends that are lost, or whose answer is lost */
     bool is_killed;            /* a run ends without giving its leases back */

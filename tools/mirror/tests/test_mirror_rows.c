@@ -191,6 +191,25 @@ Test(mirror_rows, a_lite_topic_is_a_gap_only_with_messages)
     said_expect("--accept-loss 'chats'", 1);
 }
 
+/* ---- groups ---------------------------------------------------------------------------------- */
+
+static void tick_pauses_briefly(uint64_t age_ms)
+{
+    if (age_ms == STEP_MS)
+        fake.unanswered_command = META_GROUP_UPDATE;
+    fake.is_paused = fake.unanswered_command != 0;
+    end_at(age_ms, 2);
+}
+
+Test(mirror_rows, a_pause_with_an_unknown_outcome_ends_with_the_pause_at_the_source)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake.on_tick = tick_pauses_briefly;
+    run_expect(FOLLOW, ADMIN_DONE);
+    cr_assert_eq(fake.unanswered_command, 0);
+    cr_assert_not(fake_row(FAKE_GROUP)->group.is_paused, "%s", fake.said);
+}
+
 /* ---- the instance ---------------------------------------------------------------------------- */
 
 Test(mirror_rows, the_instance_returns_to_a_default_but_keeps_its_own_settings)
