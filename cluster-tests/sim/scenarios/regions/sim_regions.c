@@ -386,8 +386,16 @@ void sim_regions_draw(struct sim_options *options)
 {
     options->topics = options->groups = options->producers = 0; /* the run has its own */
     options->retention_s = options->sleep_ms = options->secrets = 0;
-    if (options->seed % 8 != 0) /* each start of a program with TLS costs much time */
+    /* Idle nodes and TLS take most of the time of a run, so most runs have small clusters. */
+    if (options->seed % 8 != 0)
         options->tls = 0;
+    if (options->seed % 4 != 0) {
+        options->meta = 1;
+        options->storage = 3;
+        options->compute = 2;
+        options->stays_full = u64_min(options->stays_full, 1);
+        options->clocks = u64_min(options->clocks, 2); /* fewer than half of the nodes */
+    }
 }
 
 static void choices_draw(struct sim_regions *regions, struct sim_options *standby)
