@@ -20,9 +20,8 @@
 
 /* The product does not follow these yet. */
 #define NOT_YET                                                                                    \
-    (1u << SIM_REGIONS_RESEND | 1u << SIM_REGIONS_PROTOCOL | 1u << SIM_REGIONS_PERMIT |            \
-        1u << SIM_REGIONS_RESIZE | 1u << SIM_REGIONS_TOPIC | 1u << SIM_REGIONS_GROUP |             \
-        1u << SIM_REGIONS_FEW_SHARDS)
+    (1u << SIM_REGIONS_RESEND | 1u << SIM_REGIONS_PROTOCOL | 1u << SIM_REGIONS_TOPIC |             \
+        1u << SIM_REGIONS_GROUP | 1u << SIM_REGIONS_FEW_SHARDS)
 
 /* ---- the ledger ------------------------------------------------------------------------------ */
 

@@ -120,10 +120,10 @@ static bool positions_compare(struct sim_actor *actor, uint32_t group, uint32_t 
         !positions_read(actor, SIM_STANDBY, group, topic, here))
         return differ(actor, "the positions of g%u in t%u cannot be read", group, topic);
     for (uint32_t queue = 0; queue < SIM_REGIONS_QUEUES_MAX; queue++) {
-        if (there[queue] != UINT64_MAX && there[queue] != here[queue])
+        if (there[queue] != here[queue] && (there[queue] != UINT64_MAX || here[queue] != 0))
             return differ(actor,
-                "g%u stands at %" PRIu64 " in queue %u of t%u, and at %" PRId64 " at the standby",
-                group, there[queue], queue, topic, (int64_t)here[queue]);
+                "g%u stands at %" PRId64 " in queue %u of t%u, and at %" PRId64 " at the standby",
+                group, (int64_t)there[queue], queue, topic, (int64_t)here[queue]);
     }
     return true;
 }
