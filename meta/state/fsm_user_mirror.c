@@ -85,7 +85,7 @@ enum status fsm_user_mirror_note_deletion(struct fsm_call *call, const struct me
         return list_put(call, instance, own_users_remove(list, before->access_key, memory));
     }
     /* A user that was made here may have the key and the secret of one at the source. Before the
-     * first switch, its deletion makes room for the copy. */
+     * first switch, its deletion frees the key for the copy. */
     if (before->mirror_source == 0 && (own_users_flags(list) & OWN_USERS_SWITCHED) != 0)
         return list_put(call, instance,
             own_users_add(list, before->access_key, (struct own_users_version){ 0 }, memory));

@@ -97,7 +97,8 @@ void mirror_compare_give_up(struct mirror_compare *compare)
 bool mirror_compare_continues(struct mirror_compare *compare)
 {
     if (compare->source_offset < compare->source_end) {
-        if (compare->target_offset < compare->target_end)
+        if (compare->target_offset < compare->target_end ||
+            (compare->may_be_loose && run_left(compare) == 0))
             return true;
         /* Behind the run, the message that was not found may be one whose loss was accepted. */
         if (compare->has_loss && run_left(compare) == 0)
@@ -131,6 +132,23 @@ void mirror_compare_add(struct mirror_compare *compare, const uint64_t *source,
     }
 }
 
+bool mirror_compare_pass(struct mirror_compare *compare, uint64_t digest)
+{
+    if (run_left(compare) > 0 || compare->source_offset >= compare->source_end)
+        return false;
+    compare->source_checksum = compare->source_checksum * CHECKSUM_FACTOR + digest;
+    compare->target_checksum = compare->target_checksum * CHECKSUM_FACTOR + digest;
+    compare->compared_count++;
+    compare->source_offset++;
+    return true;
+}
+
+void mirror_compare_lack(struct mirror_compare *compare, uint64_t source_offset)
+{
+    differ(compare, MIRROR_COMPARE_MISSING_HERE, source_offset, 1);
+    compare->target_checksum *= CHECKSUM_FACTOR;
+}
+
 bool mirror_compare_is_complete(const struct mirror_compare *compare)
 {
     for (uint32_t i = 0; i < compare->gap_count; i++) {
@@ -138,4 +156,16 @@ bool mirror_compare_is_complete(const struct mirror_compare *compare)
             return false;
     }
     return true;
+}
+
+/* Outside the run, the place of a copy is not known. A mirror puts no position behind the run, and
+ * what lies before the run is covered by an accepted loss. */
+uint64_t mirror_compare_skipped(
+    const struct mirror_cursor *cursor, uint64_t commit, uint64_t position)
+{
+    uint64_t first = u64_min(u64_max(commit, cursor->run_first), cursor->run_end);
+    uint64_t begin = u64_max(cursor->run_target + (first - cursor->run_first), cursor->min_offset);
+    uint64_t end = u64_min(position, cursor->run_target + (cursor->run_end - cursor->run_first));
+
+    return end - u64_min(begin, end);
 }

@@ -170,7 +170,8 @@ static void explain_taken(const struct copying *copying, const char *key, bool i
         "user %s cannot be copied: the target cluster has a user of its own with this access key",
         key);
     (void)mirror_problem_hint(problem,
-        "delete that user at the target with `tidectl user delete %s%s`; the mirror then copies the "
+        "delete that user at the target with `tidectl user delete %s%s`; the mirror then copies "
+        "the "
         "source's within a minute",
         key, is_in_instance ? copying->flag : " --instance NAME");
 }
@@ -194,7 +195,7 @@ static void explain_conflict(const struct copying *copying, const char *key,
     (void)mirror_problem_set(problem, ADMIN_CONFLICT,
         "give the user the same access rules, networks and admin right in both clusters; `tidectl "
         "acl list` and `tidectl user list` show them",
-        "user %s is not copied after the first switch, because %s: %s", key, why, what);
+        "it is not copied after the first switch, because %s: %s", why, what);
     if (verdict == MIRROR_USER_NOT_DELETED)
         (void)mirror_problem_hint(
             problem, "delete it at the target with `tidectl user delete %s%s`", key, copying->flag);
@@ -211,18 +212,18 @@ static void explain_conflict(const struct copying *copying, const char *key,
 }
 
 /* For a step that only compares. */
-static void explain_pending(const char *key, enum mirror_user_verdict verdict, bool has_copy,
-    struct mirror_problem *problem)
+static void explain_pending(
+    enum mirror_user_verdict verdict, bool has_copy, struct mirror_problem *problem)
 {
-    const char *what = !has_copy                            ? "is missing at the target"
-                       : verdict == MIRROR_USER_DELETE      ? "still exists only at the target"
-                       : verdict == MIRROR_USER_COPY_RIGHTS ? "has other rights at the target"
-                                                            : "has another secret or other rights "
-                                                              "at the target";
+    const char *why = "its secret or its rights differ from the source's";
 
+    if (verdict == MIRROR_USER_DELETE)
+        why = "it was deleted at the source, but its key still works here";
+    if (verdict == MIRROR_USER_COPY_RIGHTS)
+        why = "its access rules, networks or admin right differ from the source's";
     (void)mirror_problem_set(problem, ADMIN_CONFLICT,
-        "check that `tidectl mirror run` is running, and read its warnings", "user %s %s", key,
-        what);
+        "check that `tidectl mirror run` is running, and read its warnings", "%s",
+        has_copy ? why : "it has no copy here");
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
@@ -370,7 +371,8 @@ static bool user_copy_rights(struct copying *copying, const char *key,
  * or like a gap. */
 static bool views_take(struct copying *copying, struct mirror_problem *problem)
 {
-    enum status status = admin_meta_view(copying->target, admin_deadline_ns(copying->target->admin));
+    enum status status =
+        admin_meta_view(copying->target, admin_deadline_ns(copying->target->admin));
 
     if (status == STATUS_OK)
         return tidemq_view(copying->source, problem);
@@ -452,7 +454,7 @@ static void user_tell(
     if (verdict == MIRROR_USER_TAKEN) {
         explain_taken(copying, key, true, &problem);
     } else if (is_change(verdict) && step->is_read_only) {
-        explain_pending(key, verdict, found->here != NULL, &problem);
+        explain_pending(verdict, found->here != NULL, &problem);
     } else if (is_change(verdict) && memo != NULL && memo->status != STATUS_OK) {
         problem = memo->problem;
     } else if (is_change(verdict) || (verdict == MIRROR_USER_OTHER_SECRET && memo == NULL)) {

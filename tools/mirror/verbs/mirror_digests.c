@@ -18,8 +18,10 @@ static void on_read(struct mirror_read *read)
     digests->status = read->status;
     digests->min_offset = read->min_offset;
     digests->max_offset = read->max_offset;
-    for (uint32_t i = 0; i < count && read->messages[i].offset == read->offset + i; i++)
+    for (uint32_t i = 0; i < count && read->messages[i].offset == read->offset + i; i++) {
+        digests->is_delayed[digests->count] = read->messages[i].delivery_time_ms != 0;
         digests->digests[digests->count++] = mirror_digest(&read->messages[i]);
+    }
     if (digests->count > 0) {
         digests->first_time_ms = read->messages[0].store_time_ms;
     } else if (read->status == STATUS_OK || read->status == STATUS_NOT_FOUND) {

@@ -20,6 +20,7 @@ struct mirror_digests {
     uint64_t first_time_ms;
     uint32_t count;
     uint64_t digests[MIRROR_DIGESTS_MAX];
+    bool is_delayed[MIRROR_DIGESTS_MAX];
 
     /* private */
     struct mirror_read read;

@@ -1,6 +1,7 @@
 /* `mirror status --verify`: reads the topics and dead letters on both sides, and compares them. It
  * takes one queue after the other, and holds one read of each side in memory. The cursors of the
- * picture fix the range, so the mirror and producers may go on meanwhile. */
+ * picture fix the range, so the mirror and producers may go on meanwhile. Then it searches for all
+ * else that the target lacks (missing/mirror_missing.h). */
 #include <inttypes.h>
 
 #include "base/text.h"
@@ -8,6 +9,8 @@
 #include "tools/admin/admin_progress.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 #include "tools/mirror/verbs/mirror_digests.h"
+#include "tools/mirror/verbs/missing/mirror_missing.h"
+#include "tools/mirror/mirror_picture_gaps.h"
 
 #define RETRY_MS 250u
 
@@ -27,10 +30,17 @@ struct total {
     uint64_t compared_count, uncompared_count, different_count, source_checksum, target_checksum;
 };
 
+/* A message of the source that may lie anywhere behind the run (core/mirror_compare.h). */
+struct loose {
+    uint64_t digest, offset;
+    bool is_found;
+};
+
 struct verifying {
     struct admin *admin;
     struct mirror_catalog copy; /* of the target */
     struct mirror_digests there, here;
+    struct mirror_buffer loose; /* of the present queue */
     struct admin_progress progress;
     uint64_t done_count, total_count;
     int code; /* of the last read that failed */
@@ -45,6 +55,32 @@ static uint32_t digests_from(const struct mirror_digests *digests, uint64_t offs
                : digests->count - (uint32_t)(offset - digests->first);
 }
 
+/* Compares what has been read. */
+static void digests_add(struct verifying *verifying, struct mirror_compare *compare)
+{
+    const struct mirror_digests *there = &verifying->there, *here = &verifying->here;
+
+    for (uint32_t left; (left = digests_from(there, compare->source_offset)) > 0;) {
+        uint32_t at = there->count - left, count = 1;
+        const struct loose loose = { there->digests[at], compare->source_offset, false };
+        uint32_t here_count = digests_from(here, compare->target_offset);
+
+        if (compare->may_be_loose && there->is_delayed[at] &&
+            mirror_compare_pass(compare, loose.digest)) {
+            mirror_buffer_add(&verifying->loose, verifying->admin->mem, &loose, sizeof(loose));
+            continue;
+        }
+        if (compare->target_offset >= compare->target_end)
+            compare->may_be_loose = false;
+        while (count < left && !there->is_delayed[at + count])
+            count++;
+        mirror_compare_add(compare, there->digests + at, count,
+            here->digests + here->count - here_count, here_count);
+        if (compare->source_offset < loose.offset + count)
+            return;
+    }
+}
+
 /* Returns the side that could not be read, or NULL. */
 static const struct mirror_digests *step(
     struct verifying *verifying, struct mirror_compare *compare)
@@ -54,7 +90,9 @@ static const struct mirror_digests *step(
 
     if (digests_from(there, compare->source_offset) == 0)
         mirror_digests_start(there, compare->source_offset, left_count);
-    if (digests_from(here, compare->target_offset) == 0)
+    if (compare->target_offset >= compare->target_end)
+        here->status = STATUS_OK;
+    else if (digests_from(here, compare->target_offset) == 0)
         mirror_digests_start(
             here, compare->target_offset, compare->target_end - compare->target_offset);
     mirror_digests_wait(there);
@@ -67,15 +105,25 @@ static const struct mirror_digests *step(
         mirror_compare_target_bounds(compare, here->min_offset, here->max_offset);
     else if (here->status != STATUS_OK)
         return here;
-    uint32_t there_count = digests_from(there, compare->source_offset);
-    uint32_t here_count = digests_from(here, compare->target_offset);
-    mirror_compare_add(compare, there->digests + there->count - there_count, there_count,
-        here->digests + here->count - here_count, here_count);
+    digests_add(verifying, compare);
     return NULL;
 }
 
 /* A shard may move or a broker restart during a long comparison, so failed reads are repeated. But
  * once a side has stayed away for the whole timeout, the following queues do not wait again. */
+static bool may_repeat(struct verifying *verifying, const struct mirror_digests *failed,
+    uint64_t deadline_ns, struct mirror_problem *problem)
+{
+    bool is_unreachable = failed->problem.code == ADMIN_UNREACHABLE;
+
+    if (is_unreachable && verifying->code == ADMIN_DONE &&
+        admin_pause(verifying->admin, RETRY_MS, deadline_ns))
+        return true;
+    verifying->code = is_unreachable ? ADMIN_UNREACHABLE : ADMIN_FAILED;
+    return mirror_problem_set(problem, ADMIN_FAILED, NULL, "cannot read the %s: %s",
+        failed == &verifying->there ? "source" : "target", failed->problem.why);
+}
+
 static void queue_compare(
     struct verifying *verifying, struct mirror_compare *compare, struct mirror_problem *problem)
 {
@@ -93,18 +141,55 @@ static void queue_compare(
         const struct mirror_digests *failed = step(verifying, compare);
         if (failed == NULL) {
             deadline_ns = admin_deadline_ns(admin);
-        } else if (failed->problem.code != ADMIN_UNREACHABLE || verifying->code != ADMIN_DONE ||
-                   !admin_pause(admin, RETRY_MS, deadline_ns)) {
-            verifying->code =
-                failed->problem.code == ADMIN_UNREACHABLE ? ADMIN_UNREACHABLE : ADMIN_FAILED;
-            (void)mirror_problem_set(problem, ADMIN_FAILED, NULL, "cannot read the %s: %s",
-                failed == &verifying->there ? "source" : "target", failed->problem.why);
+        } else if (!may_repeat(verifying, failed, deadline_ns, problem)) {
             mirror_compare_give_up(compare);
         }
         admin_progress_update(&verifying->progress, verifying->done_count + compare->compared_count,
             verifying->total_count);
     }
     verifying->done_count += compare->compared_count;
+}
+
+static void loose_mark(struct mirror_buffer *buffer, uint64_t digest)
+{
+    struct loose *all = (struct loose *)(void *)buffer->base;
+    struct loose *at = (struct loose *)mirror_buffer_find(buffer, sizeof(*at), digest);
+
+    while (at != NULL && at > all && at[-1].digest == digest)
+        at--;
+    for (; at != NULL && at < all + buffer->used_bytes / sizeof(*at) && at->digest == digest; at++)
+        at->is_found = true;
+}
+
+/* Reads what lies behind the run a second time. If a part of it has expired here, a loose message
+ * that is not found may have been in that part. */
+static void loose_find(struct verifying *verifying, const struct mirror_cursor *cursor,
+    struct mirror_compare *compare, struct mirror_problem *problem)
+{
+    const struct loose *all = (const struct loose *)(const void *)verifying->loose.base;
+    uint64_t offset = cursor->run_target + (cursor->run_end - cursor->run_first);
+    uint64_t deadline_ns = admin_deadline_ns(verifying->admin);
+    struct mirror_digests *here = &verifying->here;
+
+    mirror_buffer_sort(&verifying->loose, sizeof(*all));
+    while (offset < cursor->max_offset) {
+        mirror_digests_start(here, offset, cursor->max_offset - offset);
+        mirror_digests_wait(here);
+        if (here->status == STATUS_NOT_FOUND)
+            return;
+        if (here->status == STATUS_OK) {
+            for (uint32_t i = 0; i < here->count; i++)
+                loose_mark(&verifying->loose, here->digests[i]);
+            offset += here->count;
+            deadline_ns = admin_deadline_ns(verifying->admin);
+        } else if (!may_repeat(verifying, here, deadline_ns, problem)) {
+            return;
+        }
+    }
+    for (size_t i = 0; i < verifying->loose.used_bytes / sizeof(*all); i++) {
+        if (!all[i].is_found)
+            mirror_compare_lack(compare, all[i].offset);
+    }
 }
 
 static void difference_explain(const struct mirror_compare *compare, struct mirror_problem *problem)
@@ -197,9 +282,14 @@ static struct json_value *lane_verify(struct verifying *verifying,
     struct mirror_compare compare;
 
     lane_begin(verifying, lane, &compare, &problem);
+    compare.may_be_loose = verifying->there.source->is_tidemq && topic->kind == MIRROR_TOPIC &&
+                           lane->cursor != NULL && lane->cursor->skipped_count == 0;
     queue_compare(verifying, &compare, &problem);
+    if (verifying->loose.used_bytes > 0 && lane->cursor != NULL)
+        loose_find(verifying, lane->cursor, &compare, &problem);
+    mirror_buffer_free(&verifying->loose, verifying->admin->mem);
     if (topic->verdict == MIRROR_QUEUES_ADDED && lane->lane.topic.value == 0 &&
-        mirror_picture_left(lane) > 0) {
+        mirror_picture_left(lane) > 0 && !verifying->there.source->is_tidemq) {
         verifying->code = ADMIN_FAILED;
         (void)mirror_problem_set(&problem, ADMIN_FAILED, NULL,
             "the queue was added at the source, and the mirror does not copy it");
@@ -264,12 +354,13 @@ static struct json_value *topic_verify(
         verifying->there.queue = i;
         json_append(queues, lane_verify(verifying, topic, &topic->lanes[i], &total));
     }
-    /* After a switch, it is normal that the source no longer has the topic. */
+    /* After a switch, it is normal that the source no longer has the topic. A mirror may follow a
+     * change of a TideMQ topic at any moment, so the search for what is missing judges that. */
     if (topic->verdict == MIRROR_BROKER_MISSING)
         verifying->code = ADMIN_UNREACHABLE;
     else if ((topic->verdict == MIRROR_QUEUES_CHANGED || topic->verdict == MIRROR_REPLACED ||
                  (topic->verdict == MIRROR_GONE && topic->row->mirror == META_MIRROR_FOLLOWING)) &&
-             total.result == RESULT_INCOMPLETE)
+             total.result == RESULT_INCOMPLETE && !verifying->there.source->is_tidemq)
         verifying->code = ADMIN_FAILED;
     /* A topic that was never copied has no difference, but it must not look verified. */
     if (total.result == RESULT_EQUAL && total.compared_count == 0 &&
@@ -283,10 +374,10 @@ static struct json_value *topic_verify(
     return object;
 }
 
-static int topics_verify(
-    struct verifying *verifying, const struct mirror_picture *picture, struct json_value *status)
+static int topics_verify(struct verifying *verifying, const struct mirror_picture *picture,
+    struct mirror_target *target, struct json_value *status)
 {
-    struct json_value *object = json_make_object(), *topics = json_make_array();
+    struct json_value *object = json_make_object(), *topics = json_make_array(), *missing;
     struct total total = { .result = RESULT_EQUAL };
 
     for (uint32_t i = 0; i < picture->topic_count; i++) {
@@ -299,14 +390,26 @@ static int topics_verify(
     }
     admin_progress_start(&verifying->progress, verifying->admin, "comparing", "messages");
     for (uint32_t i = 0; i < picture->topic_count; i++) {
-        if (is_verified(&picture->topics[i]))
+        if (is_verified(&picture->topics[i]) &&
+            !mirror_picture_is_deleted(picture, &picture->topics[i]))
             json_append(topics, topic_verify(verifying, &picture->topics[i], &total));
     }
     admin_progress_end(&verifying->progress);
+    const struct mirror_missing_sides sides = { .source = picture->source,
+        .target = target,
+        .selection = &picture->selection,
+        .copy = verifying->here.source,
+        .list_waiting = tidemq_waiting_list };
+    int code = mirror_missing_find(&sides, &missing);
+    if (code != ADMIN_DONE && total.result == RESULT_EQUAL)
+        total.result = RESULT_INCOMPLETE;
+    if (code == ADMIN_UNREACHABLE || verifying->code == ADMIN_DONE)
+        verifying->code = code;
     json_put_bool(object, "equal", total.result == RESULT_EQUAL);
     total_put(object, &total);
     json_put_u64(object, "uncompared", total.uncompared_count);
     json_put(object, "topics", topics);
+    json_put(object, "missing", missing);
     json_put(status, "verify", object);
     if (picture->absent_brokers[0] != 0)
         verifying->code = ADMIN_UNREACHABLE;
@@ -332,7 +435,7 @@ int mirror_verify_run(
     arena_init(&verifying->copy.arena, admin->mem, SIZE_MAX / 2);
     bool is_ready = copy->ops->catalog(copy, &all, &verifying->copy, &problem) &&
                     source->ops->look(source, &picture->catalog, &problem);
-    int code = is_ready ? topics_verify(verifying, picture, status)
+    int code = is_ready ? topics_verify(verifying, picture, target, status)
                         : mirror_problem_fail(admin, &problem, "--verify");
     copy->ops->close(copy);
     arena_deinit(&verifying->copy.arena);

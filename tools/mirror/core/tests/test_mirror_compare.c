@@ -146,3 +146,38 @@ Test(mirror_compare, follows_retention_and_failures_during_the_comparison)
     cr_expect_eq(compare.difference, MIRROR_COMPARE_NONE);
     cr_expect_not(mirror_compare_is_complete(&compare));
 }
+
+Test(mirror_compare, a_position_skips_only_copies_of_the_run)
+{
+    const struct mirror_cursor cursor = {
+        .next = 150, .run_first = 100, .run_end = 140, .run_target = 10, .min_offset = 15
+    };
+
+    cr_expect_eq(mirror_compare_skipped(&cursor, 120, 30), 0);
+    cr_expect_eq(mirror_compare_skipped(&cursor, 120, 20), 0);
+    cr_expect_eq(mirror_compare_skipped(&cursor, 120, 33), 3);
+    cr_expect_eq(mirror_compare_skipped(&cursor, 120, 99), 20);
+    cr_expect_eq(mirror_compare_skipped(&cursor, 50, 18), 3); /* the first five have expired */
+    cr_expect_eq(mirror_compare_skipped(&cursor, 145, 99), 0);
+}
+
+/* The source has 1, 2, 3, and the delayed message 3 became due here before 2 was copied. */
+Test(mirror_compare, a_loose_message_is_passed_over_behind_the_run)
+{
+    const struct mirror_cursor cursor = {
+        .next = 3, .run_end = 1, .copied_count = 3, .max_offset = 3
+    };
+    struct mirror_compare loose;
+
+    mirror_compare_init(&loose, &cursor, 0, 3);
+    loose.may_be_loose = true;
+    cr_assert(!mirror_compare_pass(&loose, 1));
+    mirror_compare_add(&loose, (const uint64_t[]){ 1, 2 }, 2, (const uint64_t[]){ 1, 3, 2 }, 3);
+    cr_assert(mirror_compare_continues(&loose));
+    cr_assert(mirror_compare_pass(&loose, 3));
+    cr_assert(!mirror_compare_continues(&loose));
+    cr_assert(loose.compared_count == 3 && loose.difference == MIRROR_COMPARE_NONE);
+    mirror_compare_lack(&loose, 2);
+    cr_assert(loose.difference == MIRROR_COMPARE_MISSING_HERE && loose.difference_offset == 2);
+    cr_assert_neq(loose.source_checksum, loose.target_checksum);
+}
