@@ -52,7 +52,7 @@ static MUST_USE enum status activity_decide(
     return STATUS_OK;
 }
 
-/* Removes the entries about topics that a newer state lists, because its mirror knows them better. */
+/* Removes the entries about topics that a newer state lists, whose mirror knows them better. */
 static MUST_USE enum status outdated_remove(struct store *store, struct arena *arena,
     const struct mirror_states *states, struct mirror_state *state)
 {

@@ -95,8 +95,8 @@ struct mirror_states {
     uint32_t count;
 };
 
-/* Writes the state into `out` (MIRROR_STATE_BYTES_MAX), and returns it. It adds to the head's counts.
- * What finds no space is left out: first the last entries, then the last topics.
+/* Writes the state into `out` (MIRROR_STATE_BYTES_MAX), and returns it. It adds the entries to the
+ * head's counts. What finds no space is left out: first the last entries, then the last topics.
  * Precondition: the topics and the entries are in order. */
 struct bytes mirror_state_encode(struct mem *mem, const struct mirror_state *state, uint8_t *out);
 /* Everything in *out lives in the arena. Its texts quote names from another cluster, so each byte

@@ -91,7 +91,7 @@ static void rows_put(void)
 static struct json_value *console_findings(uint64_t user)
 {
     struct arena arena;
-    const struct console_facts facts = { store, &arena, has_leader, reports, NODE_COUNT };
+    const struct console_facts facts = { store, &arena, has_leader, reports, NODE_COUNT, 1000 };
     struct json_value *health = NULL;
 
     rows_put();
@@ -143,6 +143,21 @@ Test(console_judge, disks_that_take_nothing)
 {
     reports[STORAGE_1].is_full = reports[STORAGE_2].is_hung = true;
     expect(0, "critical storage.no_quorum:shop storage.full:storage-1 storage.disk_hung:storage-2");
+}
+
+Test(console_judge, only_an_operator_hears_what_a_mirror_lacks)
+{
+    struct mirror_state_entry gap = { .subject = BYTES_LITERAL("topic payments") };
+    const struct mirror_state state = { .entries = &gap, .entry_count = 1 };
+    uint8_t item[MIRROR_STATE_BYTES_MAX];
+
+    cr_assert_eq(store_begin(store), STATUS_OK);
+    cr_assert_eq(store_item_put(store, STORE_KIND_MIRROR, (uint64_t)TRIAL * MIRROR_STATES_MAX,
+                     mirror_state_encode(fixture.client_env->mem, &state, item)),
+        STATUS_OK);
+    cr_assert_eq(store_commit(store, store_applied_index(store) + 1, 1), STATUS_OK);
+    expect(0, "warning mirror.gap:trial");
+    expect(TRIAL, "ok");
 }
 
 Test(console_judge, lost_voters)

@@ -120,7 +120,7 @@ void health_mirror_states_judge(
         return;
     struct health_finding finding = finding_of(instance, HEALTH_MIRROR_SHARDS);
 
-    SAY(finding.problem, "The mirror keeps running, but %.*s.", TEXT(shards->why));
+    SAY(finding.problem, "The mirror keeps running with too few shards: %.*s.", TEXT(shards->why));
     SAY(finding.advice, "An instance cannot get more shards. Mirror into a new instance that has "
                         "at least as many as the source.");
     visit(&finding, context);

@@ -102,7 +102,7 @@ static void states_read(struct admin_meta *meta, uint64_t limit_ms,
         struct instance_id first = { states.instance.value + 1 };
         uint64_t deadline_ns = env_now_ns(meta->admin->env) + limit_ms * UINT64_C(1000000);
 
-        /* The leader has just answered, so a failure means an election, which other findings show. */
+        /* The leader has just answered, so a failure means an election has begun. */
         if (admin_mirrors_read(meta, first, deadline_ns, &meta->arena, &states) != STATUS_OK ||
             states.instance.value < first.value)
             return;

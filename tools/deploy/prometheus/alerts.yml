@@ -293,10 +293,18 @@ groups:
   - name: tidemq-mirrors
     rules:
       - alert: TideMQMirrorLags
-        # The compute nodes export the lag, so it also grows when the mirror has died.
-        expr: max by (cluster, instance_id) (tidemq_compute_mirror_lag_milliseconds) / 1000 > 60
+        # The target exports both lags, so they also grow when the mirror has died. Restarts do not reset the second one,
+        # and only the first one exists before format 17.
+        expr: max by (cluster, instance_id) (tidemq_compute_mirror_lag_milliseconds or tidemq_instance_mirror_lag_milliseconds) / 1000 > 60
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The mirror into instance {{ $labels.instance_id }} is {{ $value | humanizeDuration }} behind its source, or has stopped."
           runbook: docs/operating/runbooks/mirror.md#a-mirror-is-behind-or-has-stopped
+      - alert: TideMQMirrorHasGaps
+        expr: max by (cluster, instance_id) (tidemq_instance_mirror_gaps_count) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror into instance {{ $labels.instance_id }} cannot copy {{ $value }} topics, groups or users. A failover would lose them."
+          runbook: docs/operating/runbooks/mirror.md#something-is-not-copied

@@ -330,3 +330,20 @@ tests:
       - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQMirrorLags",alertstate="firing"})', exp_samples: [{value: 1}]}
       - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQMirrorLags",alertstate="firing",instance_id="shop"})', exp_samples: [{value: 1}]}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQMirrorLags"})', exp_samples: []}
+  - name: MirrorLags, also when a restart has reset the lag of the shards
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_compute_mirror_lag_milliseconds{cluster="c",instance="a",instance_id="shop",topic="t"}', values: 900x60}
+      - {series: 'tidemq_instance_mirror_lag_milliseconds{cluster="c",instance="m",instance_id="shop"}', values: 9000x30 600000+60000x20}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQMirrorLags"})', exp_samples: []}
+      - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQMirrorLags",alertstate="firing",instance_id="shop"})', exp_samples: [{value: 1}]}
+  - name: MirrorHasGaps, and no longer after the switch
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_instance_mirror_gaps_count{cluster="c",instance="m",instance_id="shop"}', values: 0x30 2x20 stale}
+      - {series: 'tidemq_instance_mirror_gaps_count{cluster="c",instance="m",instance_id="well"}', values: 0x60}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQMirrorHasGaps"})', exp_samples: []}
+      - {eval_time: 50m, expr: 'count(ALERTS{alertname="TideMQMirrorHasGaps",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQMirrorHasGaps"})', exp_samples: []}

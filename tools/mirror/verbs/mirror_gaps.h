@@ -41,8 +41,8 @@ const struct json_value *mirror_gaps_find(const struct mirror_gaps *gaps, const 
     struct bytes name, enum mirror_state_kind wanted);
 
 /* These return MIRROR_STATE_UNKNOWN if they can promise nothing. The first is the lag by the stored
- * states, which is an upper bound. The second is the lag by the last reports to the shards, which is
- * more recent, but lacks the time that a report was on its way. */
+ * states, which is an upper bound. The second is the lag by the last reports to the shards, which
+ * is more recent, but lacks the time that a report was on its way. */
 uint64_t mirror_gaps_stored_lag_ms(const struct mirror_gaps *gaps, const struct meta_topic *row);
 uint64_t mirror_gaps_reported_lag_ms(const struct mirror_picture_topic *topic);
 /* Returns the largest lag of the states that were collected, which applies to all but `missing`. */

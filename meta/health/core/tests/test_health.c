@@ -18,6 +18,10 @@ static struct meta_segment segments[2];
 static const struct health_mirror behind = {
     .instance = &shop, .topic_count = 2, .topic = { (const uint8_t *)"orders", 6 }, .lag_ms = 61500
 };
+static struct mirror_state_entry lack;
+static struct mirror_state state = { .entries = &lack, .entry_count = 1, .is_active = true };
+static const struct health_mirror lacking = { .instance = &shop,
+    .states = { .all = &state, .count = 1 } };
 static struct health_facts facts;
 static struct health_report report;
 
@@ -236,6 +240,11 @@ static struct meta_group paused;
         "instance.full:shop", "$ tidectl instance update shop --max-storage 10MiB")                \
     X(mirror_lag, (facts.mirrors = &behind, facts.mirror_count = 1), "mirror.lag:shop",            \
         "$ tidectl mirror status --instance shop")                                                 \
+    X(mirror_gap, (facts.mirrors = &lacking, facts.mirror_count = 1), "mirror.gap:shop",           \
+        "$ tidectl mirror status --instance shop")                                                 \
+    X(mirror_shards,                                                                               \
+        (facts.mirrors = &lacking, facts.mirror_count = 1, lack.kind = MIRROR_STATE_SHARDS),       \
+        "mirror.shards:shop", "$ tidectl mirror status --instance shop")                           \
     X(restore, facts.is_restoring = true, "restore.unfinished", "$ tidectl cluster restore DIR")   \
     X(expires, nodes[C1].seconds_left[HEALTH_OF_NODE]--, "certificate.expires:c1",                 \
         "a$ journalctl -u tidemq-compute -n 100")                                                  \

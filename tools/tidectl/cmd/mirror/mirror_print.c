@@ -83,6 +83,15 @@ static void cell_lag(struct tool_table *table, const struct json_value *row, con
         cmd_group_cell_age(table, row, key);
 }
 
+/* Prints "SUBJECT: WHY (hint: HINT)". */
+static void subject_print(const struct json_value *row)
+{
+    const char *hint = json_get_text(row, "hint", NULL);
+
+    line_print("%s: %s%s%s%s", json_get_text(row, "subject", "?"), json_get_text(row, "why", ""),
+        hint != NULL ? " (hint: " : "", hint != NULL ? hint : "", hint != NULL ? ")" : "");
+}
+
 /* Prints the "gaps" and the "remarks" of a result. */
 static void gaps_print(const struct json_value *result)
 {
@@ -95,7 +104,6 @@ static void gaps_print(const struct json_value *result)
             printf("\n%s:\n", k == 0 ? "Not copied" : "Remarks");
         for (size_t i = 0; i < json_count(rows); i++) {
             const struct json_value *row = json_at(rows, i);
-            const char *hint = json_get_text(row, "hint", NULL);
             const char *since = json_get_text(row, "since", NULL);
             uint64_t left_count = json_get_u64(row, "left", 0);
             char amount[64] = "an unknown amount is";
@@ -103,9 +111,7 @@ static void gaps_print(const struct json_value *result)
             if (left_count > 0)
                 (void)text_format(amount, sizeof(amount), "at least %" PRIu64 " message%s",
                     left_count, left_count == 1 ? " is" : "s are");
-            line_print("%s: %s%s%s%s", json_get_text(row, "subject", "?"),
-                json_get_text(row, "why", ""), hint != NULL ? " (hint: " : "",
-                hint != NULL ? hint : "", hint != NULL ? ")" : "");
+            subject_print(row);
             if (k == 0)
                 line_print("  %s missing%s%s", amount, since != NULL ? "; known since " : "",
                     since != NULL ? since : "");
@@ -202,6 +208,7 @@ static void verify_print(struct admin *admin, const struct json_value *verify)
         { "SOURCE CHECKSUM", "sourceChecksum", NULL },
         { "TARGET CHECKSUM", "targetChecksum", NULL }, { 0 } };
     const struct json_value *topics = json_get(verify, "topics");
+    const struct json_value *missing = json_get(verify, "missing");
     uint64_t compared_count = json_get_u64(verify, "compared", 0);
     uint64_t uncompared_count = json_get_u64(verify, "uncompared", 0);
 
@@ -209,13 +216,17 @@ static void verify_print(struct admin *admin, const struct json_value *verify)
     printf("\n");
     for (size_t i = 0; i < json_count(topics); i++)
         topic_explain(json_at(topics, i));
+    for (size_t i = 0; i < json_count(missing); i++)
+        subject_print(json_at(missing, i));
     if (json_get_u64(verify, "different", 0) > 0)
         printf("The copy differs from the source. Check whether the source has lost messages or "
                "was replaced.\nTo copy a topic again, delete it here and start the mirror.\n");
     else
         printf("%" PRIu64 " message%s compared, and none differs%s.%s\n", compared_count,
             compared_count == 1 ? " was" : "s were",
-            json_get_bool(verify, "equal", false) ? "" : ", but the comparison is incomplete",
+            json_count(missing) > 0                 ? ", but the copy is incomplete"
+            : json_get_bool(verify, "equal", false) ? ""
+                                                    : ", but the comparison is incomplete",
             uncompared_count > 0 ? " -o json lists the offsets that were not compared." : "");
 }
 
