@@ -1,13 +1,23 @@
 /* See ask_mirror.h. */
 #include "compute/router/ask_mirror.h"
 
-#include "net/proto/mirror.h"
+#include "net/proto/mirror_retries.h"
 #include "net/proto/mirror_timers.h"
 
 static bool is_mirror_verb(uint16_t verb)
 {
     return verb == ASK_MIRROR_CURSORS || verb == ASK_MIRROR_APPEND || verb == ASK_MIRROR_REPORT ||
-           verb == ASK_MIRROR_POSITIONS || verb == ASK_MIRROR_TIMERS_COPY;
+           verb == ASK_MIRROR_POSITIONS || verb == ASK_MIRROR_TIMERS_COPY ||
+           verb == ASK_MIRROR_FORGET;
+}
+
+/* A holding queue may be in any shard. */
+static bool is_in_shard(const struct view_topic *topic, const struct view_instance *instance,
+    uint32_t queue, uint32_t shard)
+{
+    return mirror_queue_is_holding(topic->id, queue) ||
+           (queue < topic->queue_count &&
+               shard == cluster_view_shard_number(topic, instance->shard_count, queue));
 }
 
 static enum status check_append(struct cluster_view *view, const struct view_instance *instance,
@@ -22,8 +32,8 @@ static enum status check_append(struct cluster_view *view, const struct view_ins
         return STATUS_NOT_FOUND;
     if (topic->mirror == META_MIRROR_NONE && topic_owner_group(topic->id).value == 0)
         return STATUS_DENIED;
-    if (head.lane.queue >= topic->queue_count || head.lane.shard != request->shard ||
-        head.lane.shard != cluster_view_shard_number(topic, instance->shard_count, head.lane.queue))
+    if (head.lane.shard != request->shard ||
+        !is_in_shard(topic, instance, head.lane.queue, head.lane.shard))
         return STATUS_INVALID;
     return instance->is_full && reader_left(&in) > 0 ? STATUS_FULL : STATUS_OK;
 }
@@ -52,8 +62,7 @@ static enum status check_timers(struct cluster_view *view, const struct view_ins
 
         if (event.kind != MIRROR_TIMER_WAITS)
             continue;
-        if (topic == NULL || event.queue >= topic->queue_count ||
-            request->shard != cluster_view_shard_number(topic, instance->shard_count, event.queue))
+        if (topic == NULL || !is_in_shard(topic, instance, event.queue, request->shard))
             return STATUS_INVALID;
         if (instance->is_full)
             return STATUS_FULL;

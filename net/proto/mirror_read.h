@@ -54,6 +54,7 @@ enum mirror_fact_kind {
     MIRROR_FACT_TIMERS,    /* `count` delayed messages of the topic wait */
     MIRROR_FACT_HALVES,    /* `count` transactions of the topic are open */
     MIRROR_FACT_MORE,      /* the answer is full: ask again from this topic and queue on */
+    MIRROR_FACT_LITE,      /* a LITE topic has at least `count` messages; from format 17 on */
 };
 
 struct mirror_fact {

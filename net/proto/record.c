@@ -393,14 +393,26 @@ static bool age_is_valid(const struct record *record)
 static const struct codec age_codec = { .fields = { FIELD(time_ms), FIELD(kept_ms) },
     .is_valid = age_is_valid };
 
-static bool forget_is_valid(const struct record *record)
+static uint8_t forget_write(UNUSED struct writer *out, const struct record *record)
 {
-    return (record->forget.topic.value == 0) != (record->forget.group.value == 0);
+    return record->forget.topic.value != 0 && record->forget.group.value != 0 ? 2 : RECORD_VERSION;
+}
+
+static enum status forget_read(UNUSED struct reader *in, uint8_t version, struct record *out)
+{
+    const struct record_forget *forget = &out->forget;
+    bool is_valid = version == RECORD_VERSION
+                        ? (forget->topic.value == 0) != (forget->group.value == 0)
+                        : forget->group.value != 0 && forget->group.value < TOPIC_RETRY_BIT &&
+                              forget->topic.value == topic_retry(forget->group).value;
+
+    return is_valid ? STATUS_OK : STATUS_INVALID;
 }
 
 static const struct codec forget_codec = { .fields = { FIELD(time_ms), FIELD(forget.topic),
                                                FIELD(forget.group) },
-    .is_valid = forget_is_valid };
+    .write = forget_write,
+    .read = forget_read };
 
 static uint8_t lite_write(struct writer *out, const struct record *record)
 {

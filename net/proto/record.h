@@ -48,6 +48,7 @@
  *               group's dead letters: one record, so it is in one place. Versions as MESSAGE.
  *               In version 3 the group may have no position, and `offset` may be RECORD_NO_OFFSET.
  *               From format 15 on, a dead letter that a mirror has copied has that in any version.
+ *               From format 17 on, it has a name there instead (mirror_retries.h).
  *   RENEW       as INVISIBLE; they are renewed further
  *   BARRIER     time
  *               Says nothing: who wrote it still owned the shard.
@@ -59,7 +60,8 @@
  *               pause.
  *   FORGET      time topic group
  *               Metadata has that topic, or (topic 0) that group, no longer: what was known of it
- *               goes.
+ *               goes. Version 2 names a group and its retries: a mirror begins the group anew
+ *               (mirror_retries.h).
  *   METER       time unit_bytes advanced_weight sent delivered pulled pulled_weighted
  *               Usage in the rest of this block counts, by these rules, for the second of the
  *               block's first METER. sent, delivered: all units before it, as its author counted.
@@ -468,7 +470,7 @@ struct record_half {
     uint32_t check_count;
 };
 
-/* One of both is 0. */
+/* One of both is 0, unless the topic is the group's retries. */
 struct record_forget {
     struct topic_id topic;
     struct group_id group;

@@ -9,6 +9,7 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "net/proto/access_origin.h"
+#include "net/proto/mirror_retries.h"
 #include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/messages/admin_message_find.h"
 #include "tools/admin/messages/core/sort_keys.h"
@@ -22,6 +23,7 @@ struct letter {
     uint8_t fate;      /* enum search_resent, as far as it is known before a shard is asked */
     bool is_duplicate; /* a newer dead letter holds the same message */
     uint64_t identity; /* a hash of its message */
+    uint64_t name;     /* of a mirror's copy (mirror_retries.h); 0: none */
 };
 
 struct letters {
@@ -37,8 +39,8 @@ struct dead_letters {
     struct topic_id living; /* the last one that was found in the view */
     struct admin_search search;
     uint64_t floors[SHARDS_PER_INSTANCE_MAX]; /* 1 + position of the first that was found */
-    struct letters found, resent;
-    struct message_list list; /* its limit is 0 in a resend */
+    struct letters found, resent, named;      /* `named`: the listed letters that have a name */
+    struct message_list list;                 /* its limit is 0 in a resend */
     uint64_t counts[SEARCH_PENDING + 1], before_count, duplicate_count;
 };
 
@@ -86,10 +88,21 @@ static void duplicates_mark(struct letters *letters)
             all[i].identity == all[i + 1].identity && all[i].shard == all[i + 1].shard;
 }
 
+static const struct letter *letters_find(
+    const struct letters *sorted, uint32_t shard, uint64_t offset)
+{
+    const struct letter key = { .offset = offset, .shard = shard };
+
+    return sorted->count == 0 ? NULL
+                              : (const struct letter *)bsearch(&key, sorted->letters, sorted->count,
+                                    sizeof(key), letter_compare);
+}
+
+/* A resend that a mirror has copied may give the letter's name instead of its offset. */
 static bool was_resent(const struct dead_letters *dead, struct letter letter)
 {
-    return dead->resent.count > 0 && bsearch(&letter, dead->resent.letters, dead->resent.count,
-                                         sizeof(letter), letter_compare) != NULL;
+    return letters_find(&dead->resent, letter.shard, letter.offset) != NULL ||
+           (letter.name != 0 && letters_find(&dead->resent, letter.shard, letter.name) != NULL);
 }
 
 /* ---- finding --------------------------------------------------------------------------------- */
@@ -141,12 +154,20 @@ static bool on_letter(struct admin_search *search, uint32_t shard, const struct 
         return true;
     if (dead->floors[shard] == 0 || hit->position < dead->floors[shard])
         dead->floors[shard] = 1 + hit->position;
+    uint64_t name = mirror_letter_is_name(record->move.offset) ? record->move.offset : 0;
+    if (name != 0) /* a mirror may have copied the resend before the letter */
+        dead->floors[shard] = 1;
     if (dead->list.limit == 0)
         return letters_add(dead->admin->mem, &dead->found,
             (struct letter){ .offset = record->message.offset,
                 .shard = shard,
                 .fate = fate_of(dead, &record->move),
-                .identity = identity_of(hit, record) });
+                .identity = identity_of(hit, record),
+                .name = name });
+    if (name != 0 &&
+        !letters_add(dead->admin->mem, &dead->named,
+            (struct letter){ .offset = record->message.offset, .shard = shard, .name = name }))
+        return false;
     json_put_u64(admin_message_list_add(&dead->list, search, shard, hit, record), "attempts",
         record->move.attempt);
     return dead->list.shard_counts[shard] <= dead->list.limit;
@@ -198,12 +219,14 @@ static int list_fill(struct dead_letters *dead, const struct admin_args *args)
     ADMIN_TRY(code);
     ADMIN_TRY(admin_search_run(&dead->search));
     ADMIN_TRY(resent_find(dead));
+    letters_sort(&dead->named, letter_compare);
     for (uint32_t i = 0; i < dead->list.count; i++) {
         const struct message_row *row = &dead->list.rows[i];
         const struct letter letter = { .offset = json_get_u64(row->json, "offset", 0),
             .shard = row->shard };
+        const struct letter *named = letters_find(&dead->named, letter.shard, letter.offset);
 
-        json_put_bool(row->json, "resent", was_resent(dead, letter));
+        json_put_bool(row->json, "resent", was_resent(dead, named != NULL ? *named : letter));
     }
     return ADMIN_DONE;
 }
@@ -380,6 +403,7 @@ static int dlq(struct admin *admin, const struct admin_args *args, struct json_v
     int code = is_list ? list(&dead, args, out) : resend(&dead, args, out);
     mem_free(admin->mem, dead.found.letters);
     mem_free(admin->mem, dead.resent.letters);
+    mem_free(admin->mem, dead.named.letters);
     return code;
 }
 

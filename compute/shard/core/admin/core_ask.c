@@ -59,7 +59,7 @@ enum status core_ask_queues(struct shard_core *core, struct ask_work *work)
     TRY(reader_u64_le(&in, &topic.value));
     for (uint32_t i = shard_state_queue_index(state, topic, 0);
         i < state->queue_count && state->queues[i]->topic.value == topic.value &&
-        state->queues[i]->queue < QUEUES_MAX;
+        state->queues[i]->queue < (topic_is_retry(topic) ? SHARDS_PER_INSTANCE_MAX : QUEUES_MAX);
         i++) {
         struct writer *out = core_ask_answer(work, sizeof(uint32_t) + 2 * sizeof(uint64_t));
 

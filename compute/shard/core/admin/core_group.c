@@ -5,6 +5,7 @@
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/timer_page.h"
+#include "net/proto/mirror_retries.h"
 
 #define NO_OFFSET     UINT64_MAX
 #define TOPIC_IDS_END (UINT64_C(1) << 59) /* the bits from here on mark internal queues */
@@ -131,7 +132,7 @@ static void count_waiting_retries(const struct shard_state *state, struct group_
 {
     const struct topic_id timers = topic_timers(row->topic);
 
-    if (!topic_is_retry(row->topic))
+    if (!topic_is_retry(row->topic) || row->queue >= MIRROR_SURPLUS_FIRST)
         return;
     for (uint32_t i = shard_state_queue_index(state, timers, 0);
         i < state->queue_count && state->queues[i]->topic.value == timers.value; i++)
@@ -267,11 +268,13 @@ enum status core_ask_group_lag(struct shard_core *core, struct ask_work *work)
         const struct shard_queue *queue = state->queues[i];
         const struct consumption *group =
             shard_state_consumption(state, id, queue->topic, queue->queue);
+        bool is_summed =
+            queue->queue >= QUEUES_MAX || mirror_queue_is_holding(queue->topic, queue->queue);
 
-        if (group != NULL && queue->queue >= QUEUES_MAX)
+        if (group != NULL && is_summed)
             lite_add(core, work, walk, group);
         walk->topic = queue->topic;
-        walk->is_open = group != NULL ? queue->queue < QUEUES_MAX : is_listed(queue, id);
+        walk->is_open = group != NULL ? !is_summed : is_listed(queue, id);
         walk->queue = queue->queue + !walk->is_open;
         walk->row = core_group_counts(core, queue, group);
         ages_wanted(&walk->row, group, walk->offsets);

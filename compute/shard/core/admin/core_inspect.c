@@ -3,6 +3,7 @@
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/state/timer_page.h"
 #include "net/proto/inspect.h"
+#include "net/proto/mirror_retries.h"
 
 #define QUEUES_PER_COST 16u /* see core_ask_spend() */
 
@@ -51,7 +52,7 @@ enum status core_ask_topic_queues(struct shard_core *core, struct ask_work *work
 
     TRY(read_topic(work, &topic));
     while ((status = walk_next(core, work, topic, &queue)) == STATUS_OK) {
-        if (queue->queue >= QUEUES_MAX)
+        if (queue->queue >= QUEUES_MAX || mirror_queue_is_holding(topic, queue->queue))
             return STATUS_OK;
         const struct inspect_queue row = { queue->queue, queue->min_offset, queue->next_offset,
             queue->min_offset < queue->next_offset ? queue->last_time_ms : 0 };

@@ -4,6 +4,7 @@
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/resent_queue.h"
+#include "net/proto/mirror_retries.h"
 
 #define HOPS_MAX        65536u /* only a corrupt log has a cycle */
 #define READ_COST       4u     /* see core_ask_spend() */
@@ -50,8 +51,8 @@ enum status resent_trace_origin(
         struct message_cursor cursor = { 0 };
         struct record record = { .type = RECORD_BARRIER };
 
-        if (trace->at.offset == RECORD_NO_OFFSET)
-            return STATUS_NOT_FOUND; /* it died as a retry of a classic consumer */
+        if (!mirror_letter_has_original(trace->at.offset))
+            return STATUS_NOT_FOUND; /* it died as a retry of a classic consumer, or at a source */
         if (queue != NULL && !trace->is_letter && !resent_queue_holds_copies(queue))
             return STATUS_OK;
         TRY(resent_trace_read(core, work, trace, &cursor, &record));

@@ -4,10 +4,12 @@
 #include "compute/shard/core/admin/core_search.h"
 #include "compute/shard/core/classic/core_sent_back.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/mirror/core_dormant.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_send.h"
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/resent_queue.h"
+#include "net/proto/mirror_retries.h"
 
 #define MOVED_MAX       64u        /* messages in one step of an operation */
 #define MOVED_BYTES_MAX (1u << 20) /* the same; one message may be larger */
@@ -180,11 +182,13 @@ static bool may_move(const struct shard_core *core)
 static void copy_place(const struct moving *moving, struct record_message *message)
 {
     struct record_classic *classic = &message->classic;
+    bool is_held = mirror_queue_is_holding(message->topic, message->queue);
 
     message->delivery_time_ms = 0;
-    if (topic_is_retry(moving->topic)) {
+    if (topic_is_retry(moving->topic) && (!is_held || classic->origin.value == 0)) {
         classic->serial = u32_max(classic->serial, 1);
-        classic->origin = message->topic;
+        if (!is_held)
+            classic->origin = message->topic;
         message->topic = moving->topic;
         message->queue = moving->retry_queue;
         return;
@@ -292,20 +296,30 @@ static bool has_open(const struct consumption *group)
     return group != NULL && consumption_committed(group) < group->queue->next_offset;
 }
 
-/* Returns the group's position in its retry queue, or NULL if there is nothing to move now. */
-static struct consumption *movable_retries(const struct shard_core *core, struct group_id id)
+/* Returns the group's position in a queue of its retries whose number is at least `first`, or NULL
+ * if there is nothing to move now. */
+static struct consumption *movable_retries(
+    const struct shard_core *core, struct group_id id, uint32_t first)
 {
-    const struct shard_queue *queue = first_queue(&core->state, topic_retry(id));
-    struct consumption *group = queue == NULL ? NULL : shard_state_group(queue, id);
+    const struct shard_state *state = &core->state;
 
-    if (!has_open(group) || (group->marks & RECORD_MARK_USED) != 0 || !may_move(core))
+    if (!may_move(core) || queue_resent(id) >= RESENT_LEVELS_FIRST)
         return NULL;
-    return queue_resent(id) < RESENT_LEVELS_FIRST ? group : NULL;
+    for (uint32_t i = shard_state_queue_index(state, topic_retry(id), first);
+        i < state->queue_count && state->queues[i]->topic.value == topic_retry(id).value &&
+        state->queues[i]->queue < QUEUES_MAX;
+        i++) {
+        struct consumption *group = shard_state_group(state->queues[i], id);
+
+        if (has_open(group) && (group->marks & RECORD_MARK_USED) == 0)
+            return group;
+    }
+    return NULL;
 }
 
 bool core_retries_are_movable(const struct shard_core *core, struct group_id group)
 {
-    return movable_retries(core, group) != NULL;
+    return movable_retries(core, group, 0) != NULL;
 }
 
 void core_retries_offer(struct shard_core *core, struct group_id group)
@@ -316,15 +330,19 @@ void core_retries_offer(struct shard_core *core, struct group_id group)
 
 enum status core_retries_to_receives(struct shard_core *core, struct shard_receive *op)
 {
+    /* Retries that were copied before format 17 may have no position to be moved from. */
+    if (core_dormant_wake_retries(core, op->group))
+        core_retries_begin(core, op->group, op->retry.dead_queue);
     struct moving moving = {
-        .from = movable_retries(core, op->group), .waiter = &op->head.wait, .topic = op->topic
+        .from = movable_retries(core, op->group, 0), .waiter = &op->head.wait, .topic = op->topic
     };
 
     return moving.from == NULL || topic_is_retry(op->topic) ? STATUS_OK : move(core, &moving);
 }
 
 /* Whether the group consumes that topic by the classic protocol, and no consumer of the other
- * protocol still works on one of the copies. */
+ * protocol still works on one of the copies. A mirror may have stored copies in a shard without a
+ * queue of their topic. That shard cannot tell the protocol, so any consumer may take them. */
 static bool is_left_to_pulls(const struct shard_core *core, const struct consumption *copies)
 {
     const struct shard_state *state = &core->state;
@@ -333,8 +351,10 @@ static bool is_left_to_pulls(const struct shard_core *core, const struct consump
 
     if (copies->unacked_count > consumption_visible(copies, &since_ms))
         return false;
-    for (uint32_t i = shard_state_queue_index(state, topic, 0); state->queues[i] != copies->queue;
-        i++) {
+    uint32_t first = shard_state_queue_index(state, topic, 0);
+    if (state->queues[first]->queue >= QUEUES_MAX)
+        return true;
+    for (uint32_t i = first; state->queues[i] != copies->queue; i++) {
         if (core_use_find(core, copies->group, topic, state->queues[i]->queue) != NULL)
             return true;
     }
@@ -350,6 +370,10 @@ enum status core_retries_to_pulls(struct shard_core *core, struct shard_pull *op
 
     if (op->topic.value != topic_retry(op->group).value)
         return STATUS_OK;
+    struct moving held = moving;
+    held.from = movable_retries(core, op->group, MIRROR_SURPLUS_FIRST);
+    if (held.from != NULL)
+        TRY(move(core, &held));
     core_interest_on_time(core); /* deliveries whose time ran out count as visible */
     for (uint32_t i = 0; i < state->queue_count && moving.count == 0 && may_move(core);) {
         const struct topic_id topic = state->queues[i]->topic;

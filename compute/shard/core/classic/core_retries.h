@@ -7,6 +7,9 @@
  *   topic_retry() --a receive, while the retry queue is not in use (core_use.h)--> queue_resent()
  *   queue_resent() --a pull of the retry queue, while the topic is in use--> topic_retry()
  *
+ * A mirror also stores copies in holding queues (net/proto/mirror_retries.h). Any receive of the
+ * group, and any pull of its retries, moves those to queue_resent() of their first topic.
+ *
  * A move appends the copies in their order, and then advances the group's position in the queue
  * that they came from. A crash between the two can repeat copies, but cannot lose one. */
 #pragma once

@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/mirror/core_mirror.h"
 #include "compute/shard/core/ops/core_timer.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/state/timer_fold.h"
@@ -114,6 +115,22 @@ void core_dormant_wake(struct shard_core *core,
         else
             asleep = topic;
     }
+}
+
+bool core_dormant_wake_retries(struct shard_core *core, struct group_id group)
+{
+    const struct shard_state *state = &core->state;
+    const struct topic_id timers = topic_timers(topic_retry(group));
+
+    for (uint32_t i = shard_state_queue_index(state, timers, 0);
+        i < state->queue_count && state->queues[i]->topic.value == timers.value; i++) {
+        if (state->queues[i]->timers == NULL || !state->queues[i]->timers->is_dormant)
+            continue;
+        write_dormant(core,
+            (struct record_dormant){ .kind = RECORD_DORMANT_WAKE, .topic = topic_retry(group) });
+        return true;
+    }
+    return false;
 }
 
 bool core_dormant_has_any(const struct shard_core *core)
@@ -258,6 +275,9 @@ static enum status check_events(
         if (event.kind != MIRROR_TIMER_WAITS)
             continue;
         TRY(check_timer(work, &event, body));
+        if (mirror_queue_is_holding(event.topic, event.queue) &&
+            shard_core_format(core) < FORMAT_SETTINGS)
+            return STATUS_VERSION;
         if (core->is_full)
             return STATUS_FULL;
         if (core->restriction == SHARD_NO_GROWTH)
@@ -268,11 +288,13 @@ static enum status check_events(
 
 /* The timer may have fired at the source since the mirror read it, and its message may be here
  * already. Such a timer is left out. If it has not fired yet, it is overdue, and its message is
- * about to be copied. */
+ * about to be copied. A retry is never left out: it may come twice, but must not be missing. */
 static bool may_be_copied(const struct shard_core *core, const struct mirror_timer *event)
 {
     const struct shard_queue *queue = shard_state_queue(&core->state, event->topic, event->queue);
 
+    if (topic_is_retry(event->topic))
+        return false;
     for (uint32_t i = 0; queue != NULL && queue->lanes != NULL && i < queue->lanes->count; i++) {
         const struct record_cursor *cursor = &queue->lanes->at[i].cursor;
 
@@ -302,6 +324,8 @@ static enum status copy_timer(struct shard_core *core, struct ask_work *work,
     message->queue = event->queue;
     message->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
     uint64_t key = key_of(message);
+    if (topic_is_retry(event->topic))
+        core_mirror_begin_retries(core, event->topic, event->queue);
     core_timer_place(core, &record, !is_live);
     record.type = RECORD_CARRY; /* a copy is no send, and is not billed */
     shard_core_batch(core, RECORD_SMALL_BYTES_MAX + record_bytes(&record));

@@ -27,4 +27,6 @@ bool core_dormant_take(struct shard_core *core, const struct record_message *mes
 /* Wakes the dormant pages of switched topics, and those of retries whose group consumes here. */
 void core_dormant_wake(struct shard_core *core,
     bool (*is_switched)(struct topic_id topic, void *context), void *context);
+/* Wakes the group's retries for one of its receives. Returns true if some were dormant. */
+bool core_dormant_wake_retries(struct shard_core *core, struct group_id group);
 bool core_dormant_has_any(const struct shard_core *core);

@@ -92,6 +92,8 @@ void core_mirror_each(struct shard_core *core,
         /* A topic can have thousands of lite topics behind its queues, and none has a lane. */
         if (queue->queue >= QUEUES_MAX && queue->queue < UINT32_MAX)
             i = shard_state_queue_index(state, queue->topic, UINT32_MAX) - 1;
+        if (mirror_queue_is_hidden(queue->topic, queue->queue))
+            continue;
         for (uint32_t k = 0; queue->lanes != NULL && k < queue->lanes->count; k++) {
             const struct mirror_cursor cursor = cursor_of(core, queue, &queue->lanes->at[k], 0);
 
@@ -111,6 +113,8 @@ static void answer_topic(struct shard_core *core, struct ask_work *work, struct 
 
         if (topic.value != 0 && queue->topic.value != topic.value)
             break;
+        if (topic.value == 0 && mirror_queue_is_hidden(queue->topic, queue->queue))
+            continue;
         for (uint32_t k = 0; queue->lanes != NULL && k < queue->lanes->count; k++) {
             const struct mirror_cursor cursor =
                 cursor_of(core, queue, &queue->lanes->at[k], work->shard_number);

@@ -29,35 +29,44 @@ struct appending {
 
 /* ---- checking -------------------------------------------------------------------------------- */
 
-/* The message's lists are valid until the next call. */
+/* Reads a MESSAGE, or a RESEND of a hidden lane. Its lists are valid until the next call. */
 static enum status message_next(
-    struct appending *appending, struct reader *in, struct record_message *out, size_t *size_bytes)
+    struct appending *appending, struct reader *in, struct record *out, size_t *size_bytes)
 {
+    const struct mirror_lane *lane = &appending->head.lane;
     struct record_frame frame;
 
-    if (record_next(in, &frame) != STATUS_OK || frame.type != RECORD_MESSAGE)
+    if (record_next(in, &frame) != STATUS_OK)
+        return STATUS_INVALID;
+    struct bytes body = frame.body;
+    out->type = RECORD_MESSAGE;
+    if (frame.type != RECORD_MESSAGE &&
+        (frame.type != RECORD_RESEND || !mirror_queue_is_hidden(lane->topic, lane->queue) ||
+            record_decode(&frame, out) != STATUS_OK ||
+            record_message_body(&frame, &body) != STATUS_OK))
         return STATUS_INVALID;
     arena_reset(&appending->lists);
     *size_bytes = frame.size_bytes;
-    enum status status = record_message_decode(frame.body, &appending->lists, out);
+    enum status status = record_message_decode(body, &appending->lists, &out->message);
     return status == STATUS_OK ? STATUS_OK : STATUS_INVALID;
 }
 
 static enum status check_records(struct appending *appending)
 {
-    struct record_message message;
+    struct record record;
+    const struct record_message *message = &record.message;
     size_t size_bytes, slack_bytes = 0;
 
     for (struct reader in = { appending->records }; reader_left(&in) > 0; appending->count++) {
-        TRY(message_next(appending, &in, &message, &size_bytes));
-        if (message.message_type > META_TOPIC_PRIORITY ||
-            message.origin_topic.size_bytes > NAME_BYTES_MAX)
+        TRY(message_next(appending, &in, &record, &size_bytes));
+        if (message->message_type > META_TOPIC_PRIORITY ||
+            message->origin_topic.size_bytes > NAME_BYTES_MAX)
             return STATUS_INVALID;
-        size_t bound_bytes = record_message_check(&message);
+        size_t bound_bytes = record_message_check(message);
         if (bound_bytes == 0)
             return STATUS_TOO_LARGE;
         appending->size_bytes += size_bytes + GROWTH_BYTES_MAX;
-        if (message.delivery_time_ms != 0)
+        if (message->delivery_time_ms != 0)
             appending->size_bytes += CORE_DORMANT_RECORD_BYTES;
         slack_bytes = u64_max(slack_bytes, bound_bytes - u64_min(bound_bytes, size_bytes));
     }
@@ -77,7 +86,8 @@ static enum status check_request(const struct ask_work *work, struct appending *
     appending->records = in.rest;
     if (!lane_set_may_end_in(head->lane.topic, head->lane.queue) ||
         head->lane.shard != work->shard_number ||
-        (topic_owner_group(head->lane.topic).value != 0 && head->lane.queue != head->lane.shard))
+        (topic_owner_group(head->lane.topic).value != 0 && head->lane.queue != head->lane.shard &&
+            !mirror_queue_is_holding(head->lane.topic, head->lane.queue)))
         return STATUS_INVALID;
     if (head->expected != MIRROR_NO_OFFSET && head->first < head->expected)
         return STATUS_INVALID;
@@ -119,18 +129,20 @@ static uint64_t queue_end(const struct shard_core *core, const struct mirror_lan
     return queue == NULL ? 0 : queue->next_offset;
 }
 
-/* A receive moves retries only from a position. It counts as copied unless the group is here. */
-static void begin_retries(struct shard_core *core, const struct record_cursor *cursor)
+/* The position counts as copied unless the group is here. */
+void core_mirror_begin_retries(struct shard_core *core, struct topic_id retries, uint32_t number)
 {
-    const struct group_id group = topic_owner_group(cursor->topic);
+    const struct group_id group = topic_owner_group(retries);
+    const struct shard_queue *queue = shard_state_queue(&core->state, retries, number);
+    uint64_t first = queue == NULL ? 0 : queue->min_offset;
 
-    if (cursor->is_founder == 1 &&
-        shard_state_consumption(&core->state, group, cursor->topic, cursor->queue) == NULL &&
-        core_use_find(core, group, cursor->topic, cursor->queue) == NULL)
-        (void)shard_core_write(
-            core, &(struct record){ .type = RECORD_POSITION,
-                      .offset = { group, cursor->topic, cursor->queue, cursor->next, true } });
-    core_retries_begin(core, group, cursor->queue);
+    ASSERT(topic_is_retry(retries));
+    if ((queue == NULL ||
+            (queue->next_offset == first && shard_state_group(queue, group) == NULL)) &&
+        core_use_find(core, group, retries, number) == NULL)
+        (void)shard_core_write(core, &(struct record){ .type = RECORD_POSITION,
+                                         .offset = { group, retries, number, first, true } });
+    core_retries_begin(core, group, number);
 }
 
 static struct record_cursor begin_lane(struct shard_core *core, const struct mirror_append *head)
@@ -153,7 +165,7 @@ static struct record_cursor begin_lane(struct shard_core *core, const struct mir
         .run_end = head->first,
         .run_target = queue_end(core, name) };
     if (topic_is_retry(name->topic))
-        begin_retries(core, &cursor);
+        core_mirror_begin_retries(core, name->topic, name->queue);
     return cursor;
 }
 
@@ -199,14 +211,36 @@ static struct record_receipt letter_source(
     return from;
 }
 
-/* `record` has the message as it came, in `size_bytes`. Returns false if the message is here
- * already, because its copied timer has fired (core_dormant.h). */
+/* Returns how a RESEND here names the dead letter that `there` names at the source. The letter's
+ * offset is preferred, because letters that were copied before format 17 have no name. */
+static struct record_receipt letter_here(
+    const struct shard_core *core, const struct mirror_lane *name, struct record_receipt there)
+{
+    const struct group_id group = topic_owner_group(name->topic);
+    const struct mirror_lane letters = { topic_dead(group), (uint64_t)there.queue + 1, name->shard,
+        name->shard };
+    const struct lane *lane = core_mirror_lane(core, &letters);
+    struct record_receipt here = { .group = group,
+        .queue = name->shard,
+        .offset = mirror_letter_name((uint32_t)there.group.value, letters.key, there.offset) };
+
+    if (lane != NULL && there.offset >= lane->cursor.run_first &&
+        there.offset < lane->cursor.run_end)
+        here.offset = lane->cursor.run_target + (there.offset - lane->cursor.run_first);
+    return here;
+}
+
+/* `record` has the message of `source_offset` as it came, in `size_bytes`. Returns false if the
+ * message is here already, because its copied timer has fired (core_dormant.h). */
 static bool write_message(struct shard_core *core, const struct mirror_lane *name,
-    struct record *record, size_t size_bytes)
+    struct record *record, uint64_t source_offset, size_t size_bytes)
 {
     struct record_message *message = &record->message;
+    uint32_t source_group = message->queue;
     bool has_origin =
-        topic_owner_group(name->topic).value != 0 && message->topic.value < TOPIC_RETRY_BIT;
+        topic_owner_group(name->topic).value != 0 &&
+        (message->topic.value < TOPIC_RETRY_BIT ||
+            (topic_is_dead(message->topic) && mirror_queue_is_hidden(name->topic, name->queue)));
     const struct topic_id origin = { has_origin ? message->topic.value : 0 };
 
     message->topic = name->topic;
@@ -216,13 +250,18 @@ static bool write_message(struct shard_core *core, const struct mirror_lane *nam
     message->offset = queue_end(core, name);
     message->store_time_ms = record->time_ms = u64_max(core->now_ms, core->state.time_ms);
     message->classic.origin = origin;
-    record->type = topic_is_dead(name->topic) ? RECORD_MOVE : RECORD_MESSAGE;
-    if (record->type == RECORD_MOVE)
+    if (record->type == RECORD_RESEND) {
+        record->move = letter_here(core, name, record->move);
+    } else if (topic_is_dead(name->topic)) {
+        record->type = RECORD_MOVE;
         record->move = letter_source(&core->state, message, origin);
+        if (shard_core_format(core) >= FORMAT_SETTINGS)
+            record->move.offset = mirror_letter_name(source_group, name->key, source_offset);
+    }
     /* Only the classic part can tell a retry's way back to its first topic. */
     if (topic_is_retry(record->type == RECORD_MOVE ? record->move.topic : name->topic))
         message->classic.serial = u32_max(message->classic.serial, 1);
-    if (record->type == RECORD_MOVE)
+    if (record->type != RECORD_MESSAGE)
         (void)shard_core_write(core, record);
     else
         shard_core_write_sent(core, record, size_bytes + GROWTH_BYTES_MAX, sent_ids_key(message));
@@ -241,12 +280,13 @@ static void write_all(struct shard_core *core, struct appending *appending)
     shard_core_batch(core, appending->size_bytes);
     struct record_cursor cursor = lane != NULL ? lane->cursor : begin_lane(core, head);
     const struct record_cursor before = cursor;
+    uint64_t source_offset = head->first;
     advance(core, appending, &cursor);
     for (struct reader in = { appending->records }; reader_left(&in) > 0;) {
-        enum status status = message_next(appending, &in, &record.message, &size_bytes);
+        enum status status = message_next(appending, &in, &record, &size_bytes);
 
         ASSERT(status == STATUS_OK); /* check_records() has read the same bytes */
-        if (!write_message(core, &head->lane, &record, size_bytes)) {
+        if (!write_message(core, &head->lane, &record, source_offset++, size_bytes)) {
             cursor.run_first = before.run_first; /* the run ends before this append */
             cursor.run_end = before.run_end;
             cursor.run_target = before.run_target;
@@ -265,6 +305,9 @@ static enum status append(
     const struct mirror_append *head = &appending->head;
 
     TRY(check_request(work, appending));
+    if (mirror_queue_is_holding(head->lane.topic, head->lane.queue) &&
+        shard_core_format(core) < FORMAT_SETTINGS)
+        return STATUS_VERSION;
     enum status status = check_cursor(core, head);
     if (status != STATUS_OK) {
         core_mirror_answer(core, work, &head->lane);

@@ -1,8 +1,10 @@
 /* Core. Answers the questions of net/proto/mirror_read.h. Like every question, they are answered
  * only after a barrier, so a mirror never sees a message that is not durable. */
+#include "base/assert.h"
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/state/timer_page.h"
 #include "net/proto/mirror_read.h"
+#include "net/proto/mirror_retries.h"
 
 #define LOADS_MAX       64u /* a slow backlog must not delay the other queues for long */
 #define ITEMS_PER_COST  16u /* see core_ask_spend() */
@@ -56,6 +58,21 @@ static enum status need_block(
     return core_ask_load(core, work, position);
 }
 
+static bool wants_records(const struct mirror_wish *wish)
+{
+    return queue_is_resent(wish->queue) || mirror_queue_is_holding(wish->topic, wish->queue);
+}
+
+/* Returns the whole record under the cursor. A message is the last part of its record. */
+static struct bytes record_at(const struct message_cursor *cursor)
+{
+    const uint8_t *begin = cursor->block->raw + cursor->block->messages[cursor->message].at;
+    const struct bytes body = core_find_body(cursor);
+
+    ASSERT(begin < body.base);
+    return bytes_make(begin, (size_t)(body.base - begin) + body.size_bytes);
+}
+
 /* Returns AGAIN, or the status of the slice. */
 static enum status fill_slice(struct shard_core *core, struct ask_work *work,
     struct reading *reading, const struct mirror_wish *wish)
@@ -81,7 +98,7 @@ static enum status fill_slice(struct shard_core *core, struct ask_work *work,
         if (status != STATUS_OK || core_find_offset(&cursor) != offset)
             return end_at_gap(
                 reading, status == STATUS_OK ? core_find_offset(&cursor) : queue->next_offset);
-        struct bytes body = core_find_body(&cursor);
+        struct bytes body = wants_records(wish) ? record_at(&cursor) : core_find_body(&cursor);
         if (slice->message_count == wish->message_max)
             break;
         if (!has_space(reading, wish, core_ask_answer(work, 0)->used_bytes, body.size_bytes)) {
@@ -134,10 +151,11 @@ static enum status read_wish(struct shard_core *core, struct ask_work *work,
 }
 
 /* The queues of timers and of half messages have offsets of another meaning. */
-static bool is_readable(const struct mirror_wish *wish)
+static bool is_readable(const struct shard_core *core, const struct mirror_wish *wish)
 {
     return wish->topic.value != 0 && !topic_is_timers(wish->topic) && !topic_is_half(wish->topic) &&
-           wish->queue < QUEUES_MAX;
+           (wants_records(wish) ? shard_core_format(core) >= FORMAT_SETTINGS
+                                : wish->queue < QUEUES_MAX);
 }
 
 enum status core_ask_mirror_read(struct shard_core *core, struct ask_work *work)
@@ -152,7 +170,7 @@ enum status core_ask_mirror_read(struct shard_core *core, struct ask_work *work)
         return STATUS_INVALID;
     for (; reading->index < count && !reading->is_full; reading->index++) {
         memcpy(&wish, work->request.base + reading->index * sizeof(wish), sizeof(wish));
-        if (!is_readable(&wish))
+        if (!is_readable(core, &wish))
             return STATUS_INVALID;
         if (!core_ask_spend(work, reading->index % ITEMS_PER_COST == 0))
             return STATUS_AGAIN;
@@ -167,6 +185,7 @@ enum status core_ask_mirror_read(struct shard_core *core, struct ask_work *work)
 struct looking {
     bool is_begun;
     struct mirror_look look; /* the next queue is not before this one */
+    struct topic_id lite;    /* the last topic for which MIRROR_FACT_LITE was told */
 };
 
 static void tell(struct ask_work *work, struct mirror_fact fact)
@@ -221,6 +240,18 @@ static void tell_positions(const struct shard_queue *queue, struct ask_work *wor
                        .count = queue->groups[i]->unacked_count });
 }
 
+/* A topic may have a million lite topics, so only its first with messages is told. */
+static void tell_lite(
+    struct looking *looking, const struct shard_queue *queue, struct ask_work *work)
+{
+    if (queue->next_offset == queue->min_offset || looking->lite.value == queue->topic.value)
+        return;
+    looking->lite = queue->topic;
+    tell(work, (struct mirror_fact){ .topic = queue->topic,
+                   .kind = MIRROR_FACT_LITE,
+                   .count = queue->next_offset - queue->min_offset });
+}
+
 enum status core_ask_mirror_look(struct shard_core *core, struct ask_work *work)
 {
     struct looking *looking = (struct looking *)core_ask_state(work, sizeof(*looking));
@@ -248,6 +279,8 @@ enum status core_ask_mirror_look(struct shard_core *core, struct ask_work *work)
                            .topic = look->topic, .queue = look->queue, .kind = MIRROR_FACT_MORE });
             break;
         }
+        if (queue->lite_name != NULL && shard_core_format(core) >= FORMAT_SETTINGS)
+            tell_lite(looking, queue, work);
         if (queue->lite_name != NULL)
             continue;
         tell(work, queue_fact(state, queue));

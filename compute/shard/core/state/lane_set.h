@@ -5,7 +5,7 @@
 #pragma once
 
 #include "base/mem.h"
-#include "net/proto/mirror.h"
+#include "net/proto/mirror_retries.h"
 
 #define LANE_SET_LANES_MAX  1024u /* a group's retries or dead letters can have many in one queue */
 #define LANE_SET_LANE_BYTES 100u  /* encoded, at most */
@@ -32,7 +32,7 @@ static inline bool lane_set_may_end_in(struct topic_id topic, uint32_t queue)
 
     if (owner.value == 0)
         return topic.value != 0 && topic.value < TOPIC_RETRY_BIT && queue < QUEUES_MAX;
-    return queue < SHARDS_PER_INSTANCE_MAX &&
+    return (queue < SHARDS_PER_INSTANCE_MAX || mirror_queue_is_holding(topic, queue)) &&
            (topic.value == topic_dead(owner).value || topic.value == topic_retry(owner).value);
 }
 

@@ -470,7 +470,7 @@ static enum status fold_move(
     TRY(add_message(state, &record->message, position));
     if (record->message.classic.serial != 0)
         group = fold_classic_move(state, record);
-    else if (move->offset == RECORD_NO_OFFSET) /* a mirror's copy ends no delivery here */
+    else if (!mirror_letter_has_original(move->offset)) /* a mirror's copy ends no delivery */
         return STATUS_OK;
     else
         TRY(fold_group(state, move->group, move->topic, move->queue, false, &group));
@@ -697,11 +697,30 @@ static enum status fold_age(
     return STATUS_OK;
 }
 
+/* The group's dead letters stay, but their lanes end. */
+static void forget_mirrored_group(struct shard_state *state, struct group_id group)
+{
+    const struct topic_id dead = topic_dead(group);
+
+    footprint_forget(&state->footprints, state->mem, topic_retry(group), (struct group_id){ 0 });
+    shard_state_forget(state, topic_retry(group), (struct group_id){ 0 });
+    shard_state_forget(state, (struct topic_id){ 0 }, group);
+    for (uint32_t i = shard_state_queue_index(state, dead, 0);
+        i < state->queue_count && state->queues[i]->topic.value == dead.value; i++) {
+        mem_free(state->mem, state->queues[i]->lanes);
+        state->queues[i]->lanes = NULL;
+    }
+}
+
 /* While a checkpoint is loaded: its parts behind this record do not have it either. */
 static enum status fold_forget(
     struct shard_state *state, const struct record *record, UNUSED uint64_t position)
 {
     core_footprint_estimate(state);
+    if (record->forget.topic.value != 0 && record->forget.group.value != 0) {
+        forget_mirrored_group(state, record->forget.group);
+        return STATUS_OK;
+    }
     footprint_forget(&state->footprints, state->mem, record->forget.topic, record->forget.group);
     shard_state_forget(state, record->forget.topic, record->forget.group);
     return STATUS_OK;

@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "compute/shard/core/state/order.h"
+#include "net/proto/mirror_retries.h"
 #include "tools/admin/messages/core/sort_keys.h"
 
 #define EVENTS_FIRST 16u
@@ -367,7 +368,7 @@ const struct story_event *story_end_of(
         if (event->kind == STORY_DEAD
                 ? event->shard == shard && event->group.value == standing->group.value &&
                       (search_place_equal(event->from, standing->place) ||
-                          event->from.offset == RECORD_NO_OFFSET) /* it died as a classic retry */
+                          !mirror_letter_has_original(event->from.offset)) /* a retry, or a copy */
                 : event->kind != STORY_RESENT && is_same_delivery(event, &wanted))
             last = event;
     }
