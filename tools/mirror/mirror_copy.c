@@ -96,6 +96,8 @@ struct mirror_flow *mirror_copy_flow_add(
     /* A new owner of the shard has had no report, so its lag says nothing about the lane. */
     mirror_lag_init(&flow->lag, mirror_copy_now_ms(copy),
         cursor != NULL && cursor->source_end != 0 ? cursor->lag_ms : UINT64_MAX);
+    flow->settled_ms = flow->lag.fresh_ms;
+    flow->is_settled = flow->lag.is_known;
     track->id = flow->lane.topic;
     LL_PREPEND2(track->flows, flow, track_next);
     HASH_ADD(hh, copy->flows, lane, LANE_KEY_BYTES, flow);
@@ -111,6 +113,7 @@ void mirror_copy_flow_feed(struct mirror_flow *flow, const struct mirror_topic *
     /* A read at a silent broker would hold its part of the budget until it times out. */
     flow->source = queue->is_seen ? source : NULL;
     flow->source_index = index;
+    flow->source_id = source->settings.id;
     if (!queue->is_seen)
         return;
     if (!flow->has_cursor)
@@ -138,7 +141,30 @@ uint64_t mirror_copy_flow_lag_ms(const struct mirror_flow *flow)
     uint64_t now_ms = mirror_copy_now_ms(copy);
     uint64_t lag_ms = mirror_lag_ms(&flow->lag, now_ms, env_wall_ms(copy->env), flow->last_time_ms);
 
+    if (copy->source->is_tidemq && (int64_t)now_ms > flow->settled_ms)
+        lag_ms = u64_max(lag_ms, (uint64_t)((int64_t)now_ms - flow->settled_ms));
     return copy->extras_began_ms == 0 ? lag_ms : u64_max(lag_ms, now_ms - copy->extras_began_ms);
+}
+
+void mirror_copy_settle(struct mirror_copy *copy)
+{
+    for (struct mirror_flow *flow = copy->flows; flow != NULL;
+        flow = (struct mirror_flow *)flow->hh.next) {
+        if (flow->settling_ms != 0 &&
+            (!flow->is_settled || (int64_t)flow->settling_ms > flow->settled_ms)) {
+            flow->settled_ms = (int64_t)flow->settling_ms;
+            flow->is_settled = true;
+        }
+        flow->settling_ms = 0;
+    }
+    if (copy->source->is_tidemq)
+        mirror_copy_report_start(copy);
+}
+
+bool mirror_copy_flow_is_lag_known(const struct mirror_flow *flow)
+{
+    return flow->has_cursor && flow->lag.is_known &&
+           (flow->is_settled || !flow->copy->source->is_tidemq);
 }
 
 void mirror_copy_step(struct mirror_flow *flow)

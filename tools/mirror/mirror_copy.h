@@ -27,12 +27,12 @@ struct mirror_track {
     enum mirror_kind kind;
     struct topic_id id; /* here; 0 before the first flow */
     bool accepts_loss;
-    bool is_held;      /* by its owner, who may let it go on */
-    bool is_stopped;   /* until the mirror is started again, or its owner resets it */
-    bool is_shut;      /* of deferred retries: the group may still consume them at the source */
+    bool is_held;       /* by its owner, who may let it go on */
+    bool is_stopped;    /* until the mirror is started again, or its owner resets it */
+    bool is_shut;       /* of deferred retries: the group may still consume them at the source */
     bool has_lost_lane; /* it was stopped because a shard no longer has one of its cursors */
-    bool was_switched; /* for the owner: in the last picture that had its row */
-    bool is_listed;    /* for the owner: the newest picture has it */
+    bool was_switched;  /* for the owner: in the last picture that had its row */
+    bool is_listed;     /* for the owner: the newest picture has it */
     uint32_t write_queue_count; /* for the owner: the source's count when it was last followed */
     struct mirror_problem *problem;       /* why it is not copied completely, or NULL */
     uint64_t copied_count, skipped_count; /* by this process */
@@ -48,6 +48,11 @@ struct mirror_flow {
     struct mirror_track *track;
     struct mirror_flow *track_next;
     uint64_t goal; /* for the owner */
+    /* The owner's time as of which the retries, timers and positions that concern this lane are
+     * copied (mirror_snapshot.h). It may be before the clock's zero. */
+    int64_t settled_ms;
+    bool is_settled;      /* false: `settled_ms` is only the time at which the flow began */
+    uint64_t settling_ms; /* for the owner: the next `settled_ms`, once the positions are written */
 
     bool has_cursor;
     bool is_synced; /* the shard has confirmed the cursor, and no other mirror has the lease */
@@ -61,6 +66,7 @@ struct mirror_flow {
     /* private */
     struct mirror_copy *copy;
     uint32_t source_index;
+    struct topic_id source_id;          /* at a TideMQ source */
     uint64_t last_time_ms, last_digest; /* of the cursor */
     struct mirror_lag lag;
 
@@ -155,3 +161,7 @@ void mirror_copy_flow_feed(struct mirror_flow *flow, const struct mirror_topic *
 /* Makes all flows give back the catalog. They begin no read until they are fed again. */
 void mirror_copy_unbind(struct mirror_copy *copy);
 uint64_t mirror_copy_flow_lag_ms(const struct mirror_flow *flow);
+/* Makes each flow's `settling_ms` its `settled_ms`, and reports the new lags at once. */
+void mirror_copy_settle(struct mirror_copy *copy);
+/* Returns false during the lane's first copy, while its lag is only a lower bound. */
+bool mirror_copy_flow_is_lag_known(const struct mirror_flow *flow);

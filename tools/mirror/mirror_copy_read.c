@@ -329,6 +329,8 @@ static struct record_message message_for_target(
 
     made.topic.value = origin != NULL ? origin->id.value : 0;
     made.classic.origin.value = 0;
+    if (flow->track->kind == MIRROR_DEAD) /* see net/proto/mirror_retries.h */
+        made.queue = (uint32_t)flow->source_id.value;
     return made;
 }
 

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "meta/state/rules/name_rule.h"
 #include "meta/state/rules/row_rule.h"
+#include "net/proto/mirror_retries.h"
 #include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/mirror_problem.h"
 
@@ -169,6 +170,8 @@ static void lane_place(const struct mirror_picture *picture, uint32_t shard_coun
         lane->lane = mirror_layout_topic_lane(row, shard_count, place, lane->source->key);
     else
         return;
+    if (topic->kind == MIRROR_RETRY && !topic->is_deferred)
+        lane->lane.queue = mirror_retries_queue(index, shard_count);
     lane->cursor = cursor_find(picture, &lane->lane);
     if (lane->cursor == NULL && topic->kind == MIRROR_TOPIC) {
         lane->cursor = cursor_of_queue(picture, &lane->lane);
@@ -272,15 +275,19 @@ static void groups_relate(struct mirror_picture *picture)
     }
 }
 
-static void group_topic_relate(
-    struct mirror_picture *picture, uint32_t shard_count, struct mirror_picture_topic *topic)
+static void group_topic_relate(struct mirror_picture *picture, const struct mirror_target *target,
+    struct mirror_picture_topic *topic)
 {
+    uint32_t shard_count = target->shard_count;
+    /* From format 17 on, the retries of each source shard get a queue of their own. */
+    uint32_t retry_count =
+        mirror_target_has_settings(target) ? SHARDS_PER_INSTANCE_MAX : shard_count;
     struct bytes name = topic->source->group;
     const struct mirror_picture_group *group = mirror_picture_group(picture, name);
 
     topic->group = group != NULL ? group->row : mirror_picture_group_row(picture, name);
     topic->is_deferred =
-        mirror_layout_is_deferred(topic->source, picture->source->is_tidemq, shard_count);
+        mirror_layout_is_deferred(topic->source, picture->source->is_tidemq, retry_count);
     topic->refusal = group != NULL ? group->refusal : NULL;
     if (topic->group != NULL)
         topic->verdict = MIRROR_RESUMABLE;
@@ -378,7 +385,7 @@ static bool topics_relate(
         topic->name = topic->source->name;
         topic->kind = topic->source->kind;
         if (topic->kind != MIRROR_TOPIC)
-            group_topic_relate(picture, target->shard_count, topic);
+            group_topic_relate(picture, target, topic);
         else if (!topic_relate(picture, target, topic, problem))
             return false;
         if (topic->row != NULL)

@@ -5,14 +5,14 @@
 #include "base/text.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
+#include "tools/mirror/mirror_snapshot.h"
 
 #define ROUND_MS        1000u
 #define POLL_MS         50u
-#define PICTURE_MS      5000u  /* between two pictures, which find new topics and groups */
-#define PICTURE_SHARE   5u     /* pictures take at most a fifth of the time */
-#define EXTRAS_MS       500u   /* of one round */
-#define HOLD_MS         60000u /* positions wait at most so long for the extras */
-#define PATIENCE_MS     3000u  /* of one call to the target; the next round tries again */
+#define PICTURE_MS      5000u /* between two pictures, which find new topics and groups */
+#define PICTURE_SHARE   5u    /* pictures take at most a fifth of the time */
+#define EXTRAS_MS       500u  /* of one round */
+#define PATIENCE_MS     3000u /* of one call to the target; the next round tries again */
 #define LEASE_POLL_MS   250u
 #define LATE_REPORT_MS  1500u /* the last report of a dead mirror may arrive so much later */
 #define DRAIN_MS        800u
@@ -69,6 +69,7 @@ void mirror_run_deinit(struct mirror_run *run)
 {
     mirror_copy_deinit(&run->copy);
     mirror_run_positions_forget(run);
+    mirror_snapshots_drop(run, (struct topic_id){ 0 });
     while (run->subjects != NULL)
         mirror_run_subject_remove(run, run->subjects);
     mirror_copy_tell(&run->copy, &run->extras_problem, NULL, NULL);
@@ -103,7 +104,7 @@ int mirror_run_exit_code(const struct mirror_run *run)
 {
     for (const struct mirror_track *track = run->copy.tracks; track != NULL;
         track = (const struct mirror_track *)track->hh.next) {
-        if (track->problem != NULL)
+        if (track->problem != NULL && track->problem->code != ADMIN_DONE)
             return (int)track->problem->code;
     }
     for (const struct mirror_subject *subject = run->subjects; subject != NULL;
@@ -114,11 +115,14 @@ int mirror_run_exit_code(const struct mirror_run *run)
     return run->extras_problem != NULL ? (int)run->extras_problem->code : ADMIN_DONE;
 }
 
-/* Returns true if there are topics, and each of them waits for an operator. */
+/* Returns true if there are topics, and each of them waits for an operator. A standby goes on
+ * then, because its users and new topics still have to be copied. */
 static bool is_hopeless(const struct mirror_run *run)
 {
     bool has_problem = false;
 
+    if (run->source->is_tidemq && !run->is_until_caught_up)
+        return false;
     for (const struct mirror_track *track = run->copy.tracks; track != NULL;
         track = (const struct mirror_track *)track->hh.next) {
         if (track->kind == MIRROR_TOPIC &&
@@ -145,6 +149,13 @@ static bool has_reached(const struct mirror_run *run, bool is_to_end)
     return true;
 }
 
+/* Returns true if the positions of this pass have been copied, or a problem may hold them back. */
+static bool has_positions(const struct mirror_run *run)
+{
+    return mirror_snapshots_cover(run, run->pass_began_ms) ||
+           mirror_run_exit_code(run) != ADMIN_DONE;
+}
+
 /* `was_reached` says that the flows were at their goals before this round copied the positions. */
 static void progress_show(struct mirror_run *run, bool was_reached)
 {
@@ -158,7 +169,7 @@ static void progress_show(struct mirror_run *run, bool was_reached)
         }
     }
     if (!run->is_until_caught_up && !run->is_caught_up && !has_outage && lag_ms < CAUGHT_UP_MS &&
-        !run->has_extras && was_reached && has_reached(run, false)) {
+        !run->has_extras && was_reached && has_reached(run, false) && has_positions(run)) {
         run->is_caught_up = true;
         admin_note(
             run->admin, "caught up after %" PRIu64 " messages; following the source", copied_count);
@@ -234,7 +245,7 @@ int mirror_run_begin(struct mirror_run *run)
 
     ASSERT(run->picture == NULL);
     while (code == MIRROR_GOES_ON) {
-        run->looked_ms = now_ms(run);
+        run->looked_ms = run->grouped_ms = now_ms(run);
         if (mirror_picture_take(picture, run->source, run->target, &run->selection,
                 MIRROR_PICTURE_GROUPS, &problem))
             code = leases_await(run, picture);
@@ -270,7 +281,8 @@ static bool picture_adopt(
     return true;
 }
 
-/* Looks at the source, with a new picture if one is due. */
+/* Looks at the source, with a new picture if one is due. Without a picture, the queues of a TideMQ
+ * source are left to standby_copy(). */
 static int look(struct mirror_run *run, bool *is_seen)
 {
     const struct mirror_source_ops *ops = run->source->ops;
@@ -290,7 +302,7 @@ static int look(struct mirror_run *run, bool *is_seen)
             picture_destroy(run, picture);
         if (is_taken && picture_adopt(run, picture, &problem)) {
             run->picture_ms = now_ms(run) + u64_max(PICTURE_MS, PICTURE_SHARE * taken_ms);
-            run->looked_ms = began_ms;
+            run->looked_ms = run->grouped_ms = began_ms;
             *is_seen = true;
             return MIRROR_GOES_ON;
         }
@@ -302,12 +314,20 @@ static int look(struct mirror_run *run, bool *is_seen)
         /* The positions need neither a name server nor all shards. */
         began_ms = now_ms(run);
     }
-    if (!ops->look(run->source, &run->picture->catalog, &problem) ||
+    if ((!run->source->is_tidemq && !ops->look(run->source, &run->picture->catalog, &problem)) ||
         !ops->look_groups(run->source, &run->picture->catalog, &problem))
         return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
-    run->looked_ms = began_ms;
+    if (!run->source->is_tidemq)
+        run->looked_ms = began_ms;
+    run->grouped_ms = began_ms;
     *is_seen = true;
     return MIRROR_GOES_ON;
+}
+
+bool mirror_run_copies_timers(struct mirror_run *run, const struct mirror_picture_topic *topic)
+{
+    return topic->row != NULL && topic->verdict == MIRROR_RESUMABLE &&
+           mirror_copy_is_running(mirror_copy_track(&run->copy, topic->name, topic->kind));
 }
 
 static int extras_copy(struct mirror_run *run)
@@ -323,8 +343,7 @@ static int extras_copy(struct mirror_run *run)
     for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
         const struct mirror_picture_topic *topic = &picture->topics[i];
 
-        if (topic->row != NULL && topic->verdict == MIRROR_RESUMABLE &&
-            mirror_copy_is_running(mirror_copy_track(&run->copy, topic->name, topic->kind)))
+        if (mirror_run_copies_timers(run, topic))
             pairs[count++] = (struct mirror_pair){ topic->source, topic->row };
     }
     if (run->copy.extras_began_ms == 0)
@@ -350,29 +369,48 @@ static int extras_copy(struct mirror_run *run)
     return MIRROR_GOES_ON;
 }
 
-/* A classic consumer's position passes a failed message, which then waits as a timer. A failover
- * would lose that message if the position arrived first. The wait has a limit, because a group that
- * has no position here might skip much more. */
-static bool are_positions_held(const struct mirror_run *run)
+/* Reads the ends of a TideMQ source's queues, and copies its resent dead letters. A snapshot needs
+ * ends that were read after the timers were copied (mirror_snapshot.h). */
+static int standby_copy(struct mirror_run *run, bool *is_seen)
 {
-    return run->copy.extras_began_ms != 0 && now_ms(run) - run->copy.extras_began_ms < HOLD_MS;
+    struct mirror_catalog *catalog = &run->picture->catalog;
+    uint64_t began_ms = now_ms(run);
+    struct mirror_problem problem;
+
+    mirror_run_shards_judge(run);
+    *is_seen = run->source->ops->look(run->source, catalog, &problem);
+    if (!*is_seen)
+        return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
+    run->looked_ms = began_ms;
+    if (catalog->is_outdated)
+        run->picture_ms = 0;
+    mirror_run_flows_feed(run);
+    return mirror_run_copies_copy(run);
 }
 
 /* `is_seen` says that this round has looked at the source already. */
 static int round_run(struct mirror_run *run, bool is_seen)
 {
     struct mirror_problem problem;
+
+    mirror_snapshots_settle(run);
     int code = is_seen ? MIRROR_GOES_ON : look(run, &is_seen);
 
     run->has_extras = false;
     if (code == MIRROR_GOES_ON && is_seen && !run->is_interrupted) {
-        mirror_run_flows_feed(run);
+        mirror_run_copies_place(run);
+        mirror_snapshots_take(run, run->grouped_ms);
+        if (run->looked_ms == run->grouped_ms)
+            mirror_run_flows_feed(run);
         if (run->source->ops->copy_extras != NULL && !is_hopeless(run))
             code = extras_copy(run);
+        if (code == MIRROR_GOES_ON && run->source->is_tidemq && !run->is_interrupted)
+            code = standby_copy(run, &is_seen);
     }
-    if (code == MIRROR_GOES_ON && is_seen && !run->is_interrupted && !are_positions_held(run)) {
+    if (code == MIRROR_GOES_ON && is_seen && !run->is_interrupted) {
         uint64_t began_ms = now_ms(run);
 
+        mirror_snapshots_seal(run);
         if (!mirror_run_positions_copy(run, &problem))
             code = mirror_run_failure(run, &run->target_outage, &problem, began_ms);
         mirror_run_flows_feed(run); /* a group that has moved opens its retries */
@@ -411,7 +449,7 @@ static bool is_finished(struct mirror_run *run)
     uint64_t pass_ms = now_ms(run) - run->pass_began_ms;
 
     if (run->source_outage.since_ms != 0 || run->target_outage.since_ms != 0 || run->has_extras ||
-        !has_reached(run, false))
+        !has_reached(run, false) || !has_positions(run))
         return false;
     if (pass_ms < SHORT_PASS_MS || pass_ms >= run->pass_ms || has_reached(run, true))
         return true;

@@ -10,6 +10,7 @@
 #include "tools/mirror/mirror_copy.h"
 
 struct mirror_sent;
+struct mirror_snapshots;
 
 /* A group, or something else that the run has a remark about. */
 struct mirror_subject {
@@ -68,7 +69,9 @@ struct mirror_run {
     uint64_t certificates_ms;
     size_t compacted_bytes[2]; /* the arenas of the two clusters after their last compaction */
     struct mirror_sent *sent;  /* the positions that the shards have */
-    uint64_t sent_ms;          /* when they were last forgotten */
+    struct mirror_snapshots *snapshots;
+    uint64_t grouped_ms; /* when the last look at the groups began */
+    uint64_t sent_ms;    /* when they were last forgotten */
     uint64_t pass_began_ms,
         pass_ms;      /* the present pass towards the goals, and the last one's time */
     bool has_started; /* a follower outlasts outages from then on */

@@ -1,6 +1,8 @@
 /* Copies the groups' positions, and finds out which groups have moved. See mirror_run_private.h. */
 #include "base/assert.h"
+#include "net/proto/mirror_retries.h"
 #include "tools/mirror/mirror_run_private.h"
+#include "tools/mirror/mirror_snapshot.h"
 
 /* All positions are sent again so often. That repairs what a shard has lost, and frees the entries
  * of groups that are gone. A shard writes nothing for a position that it already has. */
@@ -12,15 +14,16 @@ struct sent_key {
 
 struct mirror_sent {
     struct sent_key key;
-    uint64_t source_offset;
+    uint64_t source_offset; /* MIRROR_NO_OFFSET: the shard was only asked, or did not answer */
     bool has_moved;
+    bool is_answered;
+    bool is_missing; /* the group has no position in that lane */
     UT_hash_handle hh;
 };
 
 struct sending {
-    struct mirror_position *positions;
-    struct mirror_subject **subjects; /* the group of each position */
-    uint32_t count;
+    struct mirror_buffer positions; /* of struct mirror_position */
+    struct mirror_buffer subjects;  /* of pointers: the group of each position */
 };
 
 void mirror_run_positions_forget(struct mirror_run *run)
@@ -61,7 +64,10 @@ static void sent_note(struct mirror_run *run, const struct mirror_position *posi
         sent->key = key_of(position);
         HASH_ADD(hh, run->sent, key, sizeof(sent->key), sent);
     }
-    sent->source_offset = position->source_offset;
+    bool is_answered = position->outcome != 0 && position->outcome != MIRROR_POSITION_NO_LANE;
+    sent->source_offset = is_answered ? position->source_offset : MIRROR_NO_OFFSET;
+    sent->is_missing = is_answered && position->offset == MIRROR_NO_OFFSET;
+    sent->is_answered = is_answered;
     sent->has_moved = position->outcome == MIRROR_POSITION_MOVED;
 }
 
@@ -97,98 +103,133 @@ static void waiting_groups_mark(const struct mirror_picture *picture, bool *is_w
     }
 }
 
-/* A classic consumer's position passes a message that it has sent back. Until the group's retries
- * are copied, a failover would lose that message, so its positions in topics stay where they are.
- * The wait ends within FORGET_MS, so stuck retries cannot hold a group back for ever. */
-static void held_groups_mark(struct mirror_run *run, bool *is_held)
+bool mirror_run_copies_positions(
+    const struct mirror_run *run, const struct mirror_picture_topic *topic)
 {
-    const struct mirror_picture *picture = run->picture;
+    return !topic->is_deferred && (topic->kind != MIRROR_DEAD || run->source->is_tidemq);
+}
 
-    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
-        const struct mirror_picture_topic *topic = &picture->topics[i];
-        const struct mirror_picture_group *group =
-            topic->kind == MIRROR_RETRY && !topic->is_deferred
-                ? mirror_picture_group(picture, topic->source->group)
-                : NULL;
+/* Until the check, the source's offsets may be those of other messages. */
+bool mirror_run_takes_positions(const struct mirror_flow *flow)
+{
+    return flow->is_synced && !flow->needs_check;
+}
 
-        for (uint32_t k = 0; group != NULL && k < topic->source->queue_count; k++) {
-            const struct mirror_queue *queue = &topic->source->queues[k];
-            const struct mirror_flow *flow =
-                mirror_copy_flow_find(&run->copy, &topic->lanes[k].lane);
+/* Returns the lane's cursor, or MIRROR_NO_OFFSET if the lane takes no position now. */
+static uint64_t cursor_of(const struct mirror_run *run, const struct mirror_lane *lane)
+{
+    if (mirror_queue_is_hidden(lane->topic, lane->queue)) {
+        const struct mirror_copies *queue = mirror_copies_find(&run->picture->catalog, lane->key);
 
-            is_held[group - picture->groups] |=
-                queue->max_offset > queue->min_offset &&
-                (flow == NULL || !flow->is_synced || flow->next < queue->max_offset);
-        }
+        return queue == NULL ? MIRROR_NO_OFFSET : queue->next;
+    }
+    const struct mirror_flow *flow = mirror_copy_flow_find(&run->copy, lane);
+    return flow != NULL && mirror_run_takes_positions(flow) ? flow->next : MIRROR_NO_OFFSET;
+}
+
+/* A lane that has begun since the snapshot may be in another queue than the snapshot expects. */
+static struct mirror_position position_at(
+    const struct mirror_run *run, struct group_id group, const struct mirror_lane *lane)
+{
+    const struct mirror_flow *flow = mirror_copy_flow_find(&run->copy, lane);
+
+    return (struct mirror_position){ .lane = flow != NULL ? flow->lane : *lane, .group = group };
+}
+
+static void sending_add(struct mirror_run *run, struct sending *sending,
+    const struct mirror_position *position, struct mirror_subject *subject)
+{
+    mirror_buffer_add(&sending->positions, run->admin->mem, position, sizeof(*position));
+    mirror_buffer_add(&sending->subjects, run->admin->mem, (const void *)&subject, sizeof(void *));
+}
+
+static void complete_collect(struct mirror_run *run, const struct mirror_picture_group *group,
+    const struct mirror_snapshot *snapshot, bool is_waiting, struct sending *sending)
+{
+    struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
+    struct mirror_point point;
+
+    for (struct reader in = { mirror_buffer_bytes(&snapshot->positions) };
+        reader_copy(&in, &point, sizeof(point)) == STATUS_OK;) {
+        struct mirror_position position = position_at(run, group->row->id, &point.lane);
+        const struct mirror_sent *sent = sent_find(run, &position);
+        uint64_t next = cursor_of(run, &point.lane);
+
+        position.source_offset = u64_min(point.offset, next);
+        position.is_question = sent != NULL && sent->source_offset == position.source_offset;
+        if (next == MIRROR_NO_OFFSET || (sent != NULL && sent->has_moved) ||
+            (position.is_question && (!is_waiting || subject->has_moved)))
+            continue;
+        sending_add(run, sending, &position, subject);
     }
 }
 
-static void group_collect(struct mirror_run *run, const struct mirror_picture_group *group,
-    bool is_waiting, bool is_held, struct sending *sending)
+/* Without a position, a classic consumer would begin at the end of the queue after a failover. So a
+ * group whose snapshot has to wait is first put at the beginning wherever it has no position. */
+static void pending_collect(struct mirror_run *run, const struct mirror_picture_group *group,
+    const struct mirror_snapshot *snapshot, struct sending *sending)
 {
     struct mirror_subject *subject = mirror_run_subject(run, "group", group->source->name);
+    struct mirror_point point;
 
-    for (uint32_t i = 0; i < group->source->commit_count; i++) {
-        const struct mirror_commit *commit = &group->source->commits[i];
-        const struct mirror_picture_topic *topic = &run->picture->topics[commit->topic];
-        const struct mirror_flow *flow =
-            mirror_copy_flow_find(&run->copy, &topic->lanes[commit->queue].lane);
-
-        /* Until the check, the source's offsets may be those of other messages. */
-        if (topic->kind == MIRROR_DEAD || topic->is_deferred || flow == NULL || !flow->is_synced ||
-            flow->needs_check)
-            continue;
-        struct mirror_position position = { .lane = flow->lane,
-            .group = group->row->id,
-            .source_offset = u64_min(commit->offset, flow->next) };
+    for (struct reader in = { mirror_buffer_bytes(&snapshot->positions) };
+        reader_copy(&in, &point, sizeof(point)) == STATUS_OK;) {
+        struct mirror_position position = position_at(run, group->row->id, &point.lane);
         const struct mirror_sent *sent = sent_find(run, &position);
 
-        position.is_question = sent != NULL && sent->source_offset == position.source_offset;
-        if (is_held && sent != NULL && topic->kind == MIRROR_TOPIC &&
-            position.source_offset > sent->source_offset)
+        if (cursor_of(run, &point.lane) == MIRROR_NO_OFFSET ||
+            (sent != NULL && sent->is_answered && (!sent->is_missing || sent->has_moved)))
             continue;
-        if ((sent != NULL && sent->has_moved) ||
-            (position.is_question && (!is_waiting || subject->has_moved)))
-            continue;
-        sending->subjects[sending->count] = subject;
-        sending->positions[sending->count++] = position;
+        position.is_question = sent == NULL || !sent->is_answered;
+        position.source_offset = position.is_question ? MIRROR_NO_OFFSET : 0;
+        sending_add(run, sending, &position, subject);
     }
+}
+
+static bool sending_run(
+    struct mirror_run *run, struct sending *sending, struct mirror_problem *problem)
+{
+    struct mirror_position *positions = (struct mirror_position *)(void *)sending->positions.base;
+    struct mirror_subject **subjects = (struct mirror_subject **)(void *)sending->subjects.base;
+    uint32_t count = (uint32_t)(sending->positions.used_bytes / sizeof(*positions));
+    bool is_fine = mirror_target_positions(run->target, positions, count, problem);
+
+    ASSERT(sending->subjects.used_bytes == count * sizeof(void *));
+    for (uint32_t i = 0; i < count; i++) {
+        struct mirror_flow *flow = mirror_copy_flow_find(&run->copy, &positions[i].lane);
+
+        sent_note(run, &positions[i]);
+        subjects[i]->has_moved |= positions[i].outcome == MIRROR_POSITION_MOVED;
+        if (flow != NULL && positions[i].outcome == 0)
+            flow->settling_ms = 0;
+    }
+    mirror_buffer_free(&sending->positions, run->admin->mem);
+    mirror_buffer_free(&sending->subjects, run->admin->mem);
+    return is_fine;
 }
 
 bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *problem)
 {
     const struct mirror_picture *picture = run->picture;
-    struct mem *mem = run->admin->mem;
-    bool *is_waiting = (bool *)mem_alloc(mem, picture->group_count + 1);
-    bool *is_held = (bool *)mem_alloc(mem, picture->group_count + 1);
-    size_t count_max = 1;
+    bool *is_waiting = (bool *)mem_alloc(run->admin->mem, picture->group_count + 1);
+    const struct mirror_snapshots *snapshots;
+    struct sending sending = { 0 };
 
     if (mirror_copy_now_ms(&run->copy) - run->sent_ms >= FORGET_MS)
         mirror_run_positions_forget(run);
-    for (uint32_t i = 0; i < picture->group_count; i++)
-        count_max += picture->groups[i].source->commit_count;
-    struct sending sending = { (struct mirror_position *)mem_realloc(
-                                   mem, NULL, count_max * sizeof(*sending.positions)),
-        (struct mirror_subject **)mem_realloc(mem, NULL, count_max * sizeof(void *)), 0 };
-
     waiting_groups_mark(picture, is_waiting);
-    held_groups_mark(run, is_held);
+    mirror_snapshots_date(run);
     for (uint32_t i = 0; i < picture->group_count; i++) {
-        if (picture->groups[i].row != NULL)
-            group_collect(run, &picture->groups[i], is_waiting[i], is_held[i], &sending);
+        if ((snapshots = mirror_snapshots_of_group(run, &picture->groups[i])) != NULL)
+            complete_collect(
+                run, &picture->groups[i], &snapshots->complete, is_waiting[i], &sending);
     }
-    ASSERT(sending.count < count_max);
-    bool is_fine = mirror_target_positions(run->target, sending.positions, sending.count, problem);
-    for (uint32_t i = 0; i < sending.count; i++) {
-        const struct mirror_position *position = &sending.positions[i];
-
-        if (position->outcome != 0 && position->outcome != MIRROR_POSITION_NO_LANE)
-            sent_note(run, position);
-        sending.subjects[i]->has_moved |= position->outcome == MIRROR_POSITION_MOVED;
+    mem_free(run->admin->mem, is_waiting);
+    bool is_fine = sending_run(run, &sending, problem);
+    mirror_copy_settle(&run->copy);
+    for (uint32_t i = 0; is_fine && i < picture->group_count; i++) {
+        if ((snapshots = mirror_snapshots_of_group(run, &picture->groups[i])) != NULL)
+            pending_collect(run, &picture->groups[i], &snapshots->pending, &sending);
     }
-    mem_free(mem, (void *)sending.subjects);
-    mem_free(mem, sending.positions);
-    mem_free(mem, is_held);
-    mem_free(mem, is_waiting);
-    return is_fine;
+    return is_fine && sending_run(run, &sending, problem);
 }

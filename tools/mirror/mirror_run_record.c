@@ -89,11 +89,6 @@ static void subjects_add(struct draft *draft)
 
 /* ---- topics ---------------------------------------------------------------------------------- */
 
-static bool flow_is_known(const struct mirror_flow *flow)
-{
-    return flow->has_cursor && flow->lag.is_known;
-}
-
 /* Returns true if each queue of the source either has a known lag or needs no lane yet. */
 static bool flows_judge(
     struct draft *draft, const struct mirror_picture_topic *topic, const struct mirror_track *track)
@@ -105,7 +100,7 @@ static bool flows_judge(
         const struct mirror_flow *flow =
             mirror_copy_flow_find(&draft->run->copy, &topic->lanes[i].lane);
 
-        if (flow != NULL && flow_is_known(flow))
+        if (flow != NULL && mirror_copy_flow_is_lag_known(flow))
             draft->lag_ms = u64_max(draft->lag_ms, mirror_copy_flow_lag_ms(flow));
         else if (flow != NULL || topic->kind == MIRROR_TOPIC)
             is_known = false;

@@ -78,6 +78,26 @@ struct mirror_group {
     struct bytes other_topics;
 };
 
+/* A queue of a TideMQ source that only one group reads. It holds copies of messages: resent dead
+ * letters, and retries that were moved for a gRPC consumer (net/proto/mirror_retries.h). */
+struct mirror_copies {
+    uint64_t key; /* a hash of the next three, which are the source's */
+    struct topic_id topic;
+    uint32_t queue, shard;
+    uint32_t group; /* its index in the catalog */
+    uint64_t min_offset, max_offset;
+    uint64_t commit; /* MIRROR_NO_OFFSET: the group had no position */
+
+    struct mirror_lane lane; /* set by the run; its topic id is 0 if the queue is not copied */
+    uint64_t next;           /* set by copy_copies(): the lane's cursor, or MIRROR_NO_OFFSET */
+};
+
+/* Returns true if the queue is known to be copied up to `end`. */
+static inline bool mirror_copies_reach(const struct mirror_copies *queue, uint64_t end)
+{
+    return end == 0 || (queue->next != MIRROR_NO_OFFSET && queue->next >= end);
+}
+
 struct mirror_client {
     bool is_producer;
     struct bytes group, id, address, language, version;
@@ -117,11 +137,23 @@ struct mirror_catalog {
     struct meta_group *other_groups; /* those that the selection leaves out */
     uint32_t lite_count, other_group_count;
 
+    /* These are set by look() and look_groups() of a TideMQ source. */
+    uint32_t shard_count;
+    bool can_read_copies;         /* its format allows that */
+    struct mirror_copies *copies; /* by key */
+    uint32_t copies_count, copies_capacity;
+    /* A shard has a topic, a queue or a group that may be newer than the catalog. */
+    bool is_outdated;
+    uint64_t known_ids[2]; /* private: 1 + the highest topic id and group id seen before it */
+
     /* These are set by survey(). */
     struct mirror_client *clients;
     struct mirror_note *notes;
     uint32_t client_count, note_count;
 };
+
+/* Returns the queue of copies with that key, or NULL. */
+struct mirror_copies *mirror_copies_find(const struct mirror_catalog *catalog, uint64_t key);
 
 struct mirror_selection {
     bool (*has)(const void *context, struct bytes topic); /* NULL: all topics */
@@ -207,6 +239,12 @@ struct mirror_source_ops {
     bool (*copy_extras)(struct mirror_source *source, struct admin_meta *target,
         const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
         struct mirror_problem *problem);
+    /* Returns a time, as mirror_copy_now_ms() does, or 0. Each timer that the topic had then has
+     * been copied, or has ended at the source by now. NULL at an Apache source. */
+    uint64_t (*timers_copied_ms)(struct mirror_source *source, const struct mirror_topic *topic);
+    /* Copies a bounded step of the catalog's queues of copies. NULL at an Apache source. */
+    bool (*copy_copies)(struct mirror_source *source, struct admin_meta *target,
+        struct mirror_catalog *catalog, bool *has_more, struct mirror_problem *problem);
     /* Copies a bounded step of the users and their access rules. NULL at an Apache source.
      * Precondition: catalog() has succeeded. */
     bool (*copy_users)(struct mirror_source *source, struct admin_meta *target,

@@ -257,67 +257,6 @@ Test(mirror_run, retries_of_a_tidemq_source_are_copied_all_along)
     cr_assert_eq(second->queues[0].position, 7);
 }
 
-static uint64_t timers_commit; /* the waiting retries of all messages before it have been copied */
-static bool are_timers_behind, are_timers_away;
-
-static bool timers_copy(UNUSED struct mirror_source *source, UNUSED struct admin_meta *target,
-    UNUSED const struct mirror_pair *pairs, UNUSED uint32_t pair_count, bool *has_more,
-    struct mirror_problem *problem)
-{
-    uint64_t commit = orders->queues[0].commit;
-
-    fake_sleep(200);
-    *has_more = are_timers_behind;
-    *problem = (struct mirror_problem){ ADMIN_UNREACHABLE, "a shard does not answer", "" };
-    if (!are_timers_behind && !are_timers_away)
-        timers_commit = commit;
-    return !are_timers_away;
-}
-
-static void tick_sends_back(uint64_t age_ms)
-{
-    struct fake_queue *queue = &orders->queues[0];
-
-    if (queue->position != FAKE_NO_POSITION)
-        cr_assert_leq(queue->position, timers_commit, "a failover would lose a retry");
-    queue->commit += age_ms < 15000;
-    are_timers_behind = age_ms >= 4000 && age_ms < 8000;
-    are_timers_away = age_ms >= 10000 && age_ms < 14000;
-    interrupt_at(age_ms, 20000);
-}
-
-Test(mirror_run, a_position_does_not_overtake_the_retries_that_wait_at_a_tidemq_source)
-{
-    struct mirror_source_ops ops = *fake.source.ops;
-
-    fake_topic_add("orders", MIRROR_TOPIC, 2, 1000)->queues[0].commit = 0;
-    ops.copy_extras = timers_copy;
-    fake.source = (struct mirror_source){ .ops = &ops, .is_tidemq = true };
-    fake.on_tick = tick_sends_back;
-    assert_exit(FOLLOW, ADMIN_DONE);
-    cr_assert_eq(orders->queues[0].position, orders->queues[0].commit);
-}
-
-static void tick_waits_for_the_position(uint64_t age_ms)
-{
-    if (age_ms == 50000)
-        cr_assert_eq(orders->queues[0].position, FAKE_NO_POSITION);
-    interrupt_at(age_ms, 70000);
-}
-
-Test(mirror_run, a_long_copy_of_timers_does_not_leave_a_group_without_a_position)
-{
-    struct mirror_source_ops ops = *fake.source.ops;
-
-    fake_topic_add("orders", MIRROR_TOPIC, 2, 1000)->queues[0].commit = 7;
-    ops.copy_extras = timers_copy;
-    fake.source = (struct mirror_source){ .ops = &ops, .is_tidemq = true };
-    are_timers_behind = true;
-    fake.on_tick = tick_waits_for_the_position;
-    assert_exit(FOLLOW, ADMIN_DONE);
-    cr_assert_eq(orders->queues[0].position, 7);
-}
-
 /* ---- outages --------------------------------------------------------------------------------- */
 
 static void tick_cuts_the_source(uint64_t age_ms)

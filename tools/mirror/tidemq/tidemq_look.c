@@ -4,6 +4,7 @@
 
 #include "base/checksum.h"
 #include "base/text.h"
+#include "net/proto/mirror_retries.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
 
 /* ---- the index ------------------------------------------------------------------------------- */
@@ -51,6 +52,8 @@ static bool page_take(struct mirror_ask *ask, struct mem *mem, struct mirror_buf
 
     if (size_bytes % sizeof(last) != 0)
         return false;
+    mirror_buffer_add(out, mem,
+        &(struct mirror_fact){ .queue = ask->shard, .kind = TIDEMQ_FACT_SHARD }, sizeof(last));
     mirror_buffer_add(out, mem, ask->answer.base, size_bytes);
     if (size_bytes > 0)
         memcpy(&last, ask->answer.base + size_bytes - sizeof(last), sizeof(last));
@@ -90,6 +93,126 @@ bool tidemq_facts(struct tidemq *source, bool with_groups, struct mirror_buffer 
     }
     mirror_asks_destroy(mem, asks, source->shard_count);
     return is_fine;
+}
+
+/* ---- what the catalog lacks ----------------------------------------------------------------- */
+
+/* Ids rise, so an id that was seen before the catalog was made is not new. It is missing from the
+ * catalog only because it was deleted or is not selected. */
+static void id_check(struct tidemq *source, struct mirror_catalog *catalog,
+    const struct tidemq_index *index, bool is_group, uint64_t id)
+{
+    source->newest_ids[is_group] = u64_max(source->newest_ids[is_group], id);
+    if (id >= catalog->known_ids[is_group] &&
+        tidemq_index_find(is_group ? &index->groups : &index->topics, id) == UINT32_MAX)
+        catalog->is_outdated = true;
+}
+
+/* Returns true if the selection has left out this group, which consumes a selected topic now. */
+static bool is_left_out(const struct mirror_catalog *catalog, struct group_id group)
+{
+    for (uint32_t i = 0; i < catalog->other_group_count; i++) {
+        if (catalog->other_groups[i].id.value == group.value)
+            return true;
+    }
+    return false;
+}
+
+static void catalog_check(struct tidemq *source, struct mirror_catalog *catalog,
+    const struct tidemq_index *index, const struct mirror_buffer *facts)
+{
+    struct mirror_fact fact;
+
+    for (size_t i = 0; i < ARRAY_COUNT(catalog->known_ids); i++) {
+        if (catalog->known_ids[i] == 0)
+            catalog->known_ids[i] = source->newest_ids[i] + 1;
+    }
+    catalog->shard_count = source->shard_count;
+    catalog->can_read_copies = admin_view_format(&source->meta->view) >= FORMAT_SETTINGS;
+    for (struct reader in = { mirror_buffer_bytes(facts) };
+        reader_copy(&in, &fact, sizeof(fact)) == STATUS_OK;) {
+        uint64_t owner = topic_owner_group(fact.topic).value;
+        uint32_t found = tidemq_index_find(&index->topics, fact.topic.value);
+
+        id_check(source, catalog, index, owner != 0, owner != 0 ? owner : fact.topic.value);
+        id_check(source, catalog, index, true, fact.group.value);
+        if (owner == 0 && found != UINT32_MAX &&
+            ((fact.queue >= catalog->topics[found].queue_count && fact.queue < QUEUES_MAX) ||
+                (fact.kind == MIRROR_FACT_POSITION && is_left_out(catalog, fact.group))))
+            catalog->is_outdated = true;
+    }
+}
+
+/* ---- queues of copies ------------------------------------------------------------------------ */
+
+/* Returns the group that reads a queue of copies, as far as the fact tells, or 0. */
+static uint64_t reader_of(const struct mirror_fact *fact)
+{
+    if (fact->kind == MIRROR_FACT_POSITION)
+        return fact->group.value;
+    return topic_is_retry(fact->topic) ? topic_owner_group(fact->topic).value
+                                       : fact->queue - QUEUE_RESENT_FIRST;
+}
+
+static void copies_store(
+    struct mirror_catalog *catalog, struct mem *mem, struct mirror_buffer *added)
+{
+    if (added->used_bytes == 0)
+        return;
+    mirror_buffer_add(
+        added, mem, catalog->copies, catalog->copies_count * sizeof(*catalog->copies));
+    mirror_buffer_sort(added, sizeof(*catalog->copies));
+    catalog->copies_count = (uint32_t)(added->used_bytes / sizeof(*catalog->copies));
+    if (catalog->copies_count > catalog->copies_capacity) {
+        catalog->copies_capacity = 2 * catalog->copies_count;
+        catalog->copies = (struct mirror_copies *)mirror_catalog_array(
+            &catalog->arena, catalog->copies_capacity, sizeof(*catalog->copies));
+    }
+    memcpy(catalog->copies, added->base, added->used_bytes);
+}
+
+/* Updates the bounds of the listed queues, and lists the others. A queue's position follows the
+ * queue in the facts. A queue of a priority level is listed only with that position, because its
+ * number does not name its group. */
+static void copies_set(struct tidemq *source, struct mirror_catalog *catalog,
+    const struct tidemq_index *index, const struct mirror_buffer *facts)
+{
+    struct mirror_buffer added = { 0 };
+    struct mirror_fact fact, after;
+    uint32_t shard = 0;
+
+    for (struct reader in = { mirror_buffer_bytes(facts) };
+        reader_copy(&in, &fact, sizeof(fact)) == STATUS_OK;) {
+        if (fact.kind == TIDEMQ_FACT_SHARD)
+            shard = fact.queue;
+        if ((fact.kind != MIRROR_FACT_QUEUE && fact.kind != MIRROR_FACT_CUT_QUEUE) ||
+            (!queue_is_resent(fact.queue) && !mirror_queue_is_holding(fact.topic, fact.queue)) ||
+            tidemq_index_find(&index->topics, fact.topic.value) == UINT32_MAX)
+            continue;
+        bool has_position =
+            reader_copy(&(struct reader){ in.rest }, &after, sizeof(after)) == STATUS_OK &&
+            after.kind == MIRROR_FACT_POSITION;
+        const uint64_t parts[] = { fact.topic.value, fact.queue, shard };
+        const struct mirror_copies queue = { .key = checksum_xxh3(bytes_make(parts, sizeof(parts))),
+            .topic = fact.topic,
+            .queue = fact.queue,
+            .shard = shard,
+            .group = tidemq_index_find(&index->groups, reader_of(has_position ? &after : &fact)),
+            .min_offset = fact.offset,
+            .max_offset = fact.offset + u64_min(fact.count, RECORD_START_OFFSET_MAX),
+            .commit = has_position ? after.offset : MIRROR_NO_OFFSET,
+            .next = MIRROR_NO_OFFSET };
+        struct mirror_copies *listed = mirror_copies_find(catalog, queue.key);
+
+        if (listed != NULL) {
+            listed->min_offset = queue.min_offset;
+            listed->max_offset = queue.max_offset;
+        } else if (queue.group != UINT32_MAX) {
+            mirror_buffer_add(&added, source->admin->mem, &queue, sizeof(queue));
+        }
+    }
+    copies_store(catalog, source->admin->mem, &added);
+    mirror_buffer_free(&added, source->admin->mem);
 }
 
 /* ---- where queues begin ---------------------------------------------------------------------- */
@@ -201,6 +324,8 @@ static void bounds_set(struct tidemq *source, struct mirror_catalog *catalog,
     ADMIN_VIEW_EACH_OF (row, view, META_TABLE_SHARD, source->instance)
         probing->trims[row->shard.number % SHARDS_PER_INSTANCE_MAX] = row->shard.trim;
     tidemq_index_init(&index, source->admin->mem, catalog);
+    catalog_check(source, catalog, &index, facts);
+    copies_set(source, catalog, &index, facts);
     for (size_t at = 0; at < facts->used_bytes; at += sizeof(fact)) {
         memcpy(&fact, facts->base + at, sizeof(fact));
         uint32_t found = tidemq_index_find(&index.topics, fact.topic.value);
@@ -365,8 +490,12 @@ bool tidemq_look_groups(
         if (is_fine)
             catalog->groups[i].member_count = 0;
     }
-    if (is_fine)
+    if (is_fine) {
+        catalog_check(source, catalog, &grouping.index, &facts);
+        catalog->copies_count = 0;
+        copies_set(source, catalog, &grouping.index, &facts);
         groups_set(&grouping, &facts);
+    }
     for (uint32_t i = 0; is_fine && i < client_count; i++) {
         uint32_t found = tidemq_index_find(&grouping.index.groups, clients[i].group.value);
 

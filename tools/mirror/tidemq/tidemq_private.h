@@ -8,6 +8,7 @@
  *   tidemq_read.c     reading messages
  *   tidemq_users.c    copying users
  *   tidemq_timers.c   copying waiting delayed messages
+ *   tidemq_copies.c   copying resent dead letters
  *
  * In a catalog, the `settings` of every topic and group have its id at the source. */
 #pragma once
@@ -30,10 +31,12 @@ struct tidemq {
 
     struct mirror_buffer group_ids; /* of the last catalog, as sorted u64 */
     struct mirror_buffer starts;    /* tidemq_look.c's */
+    uint64_t newest_ids[2];         /* the highest topic id and group id that a shard has told */
     struct tidemq_clients *clients;
     struct tidemq_reader *reader;
     struct tidemq_users *users;
     struct tidemq_timers *timers;
+    struct tidemq_copies *copies;
 };
 
 static inline struct tidemq *tidemq_of(struct mirror_source *source)
@@ -49,6 +52,9 @@ static inline uint32_t tidemq_shard_of(
 
 /* Brings the source's view up to date, and checks that it has the instance. */
 bool tidemq_view(struct tidemq *source, struct mirror_problem *problem);
+
+/* No shard tells this kind of fact. The facts behind it are those of shard `queue`. */
+#define TIDEMQ_FACT_SHARD UINT32_MAX
 
 /* Collects the struct mirror_fact of all shards. The caller frees `out`, also after a failure. */
 bool tidemq_facts(struct tidemq *source, bool with_groups, struct mirror_buffer *out,
@@ -91,4 +97,9 @@ bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
     const struct mirror_pair *pairs, uint32_t pair_count, bool *has_more,
     struct mirror_problem *problem);
 void tidemq_users_close(struct tidemq *source);
+uint64_t tidemq_timers_copied_ms(struct mirror_source *base, const struct mirror_topic *topic);
 void tidemq_timers_close(struct tidemq *source);
+
+bool tidemq_copies_copy(struct mirror_source *base, struct admin_meta *target,
+    struct mirror_catalog *catalog, bool *has_more, struct mirror_problem *problem);
+void tidemq_copies_close(struct tidemq *source);

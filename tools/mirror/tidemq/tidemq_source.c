@@ -275,6 +275,7 @@ static void source_close(struct mirror_source *base)
     tidemq_clients_close(source);
     tidemq_users_close(source);
     tidemq_timers_close(source);
+    tidemq_copies_close(source);
     mirror_buffer_free(&source->group_ids, mem);
     mirror_buffer_free(&source->starts, mem);
     mem_free(mem, source);
@@ -290,6 +291,8 @@ struct mirror_source *mirror_tidemq_open(
         .read = tidemq_read,
         .cancel = tidemq_read_cancel,
         .copy_extras = copy_extras,
+        .timers_copied_ms = tidemq_timers_copied_ms,
+        .copy_copies = tidemq_copies_copy,
         .copy_users = tidemq_users_copy,
         .close = source_close };
 

@@ -5,6 +5,7 @@
  * One question reads a shard's log for all topics. A topic that is far behind, such as a new one,
  * is asked for separately, so that it does not delay the others. */
 #include "base/checksum.h"
+#include "net/proto/mirror_retries.h"
 #include "net/proto/mirror_timers.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
 
@@ -25,9 +26,11 @@ struct place {
     uint64_t recalls; /* and their recalls up to here; MIRROR_TIMERS_NONE: it has no timers */
     uint64_t saved;   /* all shards of the target have a cursor here or later */
     uint64_t saved_ns;
+    uint64_t copied_ms; /* when the last question began whose answer reached the end of the log */
     uint32_t cursor_count;     /* while loading */
     bool is_current;           /* the last answer reached the end of the log */
     bool has_events, has_adds; /* in the answer that is being copied */
+    bool has_new_queue;        /* that answer has a timer for a queue that the target lacks yet */
 };
 
 struct tidemq_timers {
@@ -37,6 +40,7 @@ struct tidemq_timers {
     uint64_t tracks_hash;
     struct place *places; /* for each track and source shard; NULL: they have to be loaded */
     uint32_t turn;        /* the source shard with which the next step begins */
+    uint64_t asked_ms;    /* when this step began */
     bool is_behind;       /* an answer of this round did not reach the end of its log */
 };
 
@@ -69,26 +73,28 @@ static void places_drop(struct tidemq *source)
 
 /* ---- what is copied -------------------------------------------------------------------------- */
 
-/* Waiting retries can be copied only where queue i of the source's retries is queue i here. */
+/* Before format 17, a target with fewer shards has no place for the retries of the other shards. */
 static void retries_track(struct tidemq *source, const struct admin_meta *target)
 {
     const struct admin_view *view = &source->meta->view;
     struct mem *mem = source->admin->mem;
-    struct mirror_buffer groups = { 0 }; /* of the target: the hash of a name, and an id */
+    struct mirror_buffer groups = { 0 }; /* of the target: the hash of a name, an id, a mirror_id */
 
-    if (source->shard_count > source->timers->shard_count)
+    if (source->shard_count > source->timers->shard_count &&
+        admin_view_format(&target->view) < FORMAT_SETTINGS)
         return;
     ADMIN_VIEW_EACH_OF (row, &target->view, META_TABLE_GROUP, target->instance.id) {
-        const uint64_t entry[2] = { checksum_xxh3(row->group.name), row->group.id.value };
+        const uint64_t entry[3] = { checksum_xxh3(row->group.name), row->group.id.value,
+            row->group.mirror_id };
 
         mirror_buffer_add(&groups, mem, entry, sizeof(entry));
     }
-    mirror_buffer_sort(&groups, 2 * sizeof(uint64_t));
+    mirror_buffer_sort(&groups, 3 * sizeof(uint64_t));
     ADMIN_VIEW_EACH_OF (row, view, META_TABLE_GROUP, source->instance) {
         const uint64_t *entry = (const uint64_t *)mirror_buffer_find(
-            &groups, 2 * sizeof(uint64_t), checksum_xxh3(row->group.name));
+            &groups, 3 * sizeof(uint64_t), checksum_xxh3(row->group.name));
 
-        if (entry == NULL ||
+        if (entry == NULL || (entry[2] != 0 && entry[2] != row->group.id.value) ||
             mirror_buffer_find(&source->group_ids, sizeof(uint64_t), row->group.id.value) == NULL)
             continue;
         const struct track track = { topic_retry(row->group.id),
@@ -243,6 +249,9 @@ static enum status events_mark(struct copying *copying)
         struct place *place = place_of(copying->source, track, copying->span.shard);
         if (event.kind == MIRROR_TIMER_LOST)
             copying->lost = event.topic;
+        else if (event.kind == MIRROR_TIMER_WAITS && event.queue >= track->queue_count &&
+                 !topic_is_retry(event.topic))
+            place->has_new_queue = true;
         else if (event.kind == MIRROR_TIMER_WAITS)
             place->has_events = place->has_adds = true;
         else if (place->recalls != MIRROR_TIMERS_NONE)
@@ -268,13 +277,14 @@ static enum status events_add(struct copying *copying, struct arena *arena)
         event.topic = track->target;
         for (uint32_t i = 0; event.kind == MIRROR_TIMER_RECALLED && i < shard_count; i++)
             event_add(copying, i, &event, BYTES_NONE);
-        /* The queues of a topic that has grown at the source are not copied: that topic stops. */
-        if (event.kind != MIRROR_TIMER_WAITS || event.queue >= track->queue_count)
+        if (event.kind != MIRROR_TIMER_WAITS)
             continue;
-        if (topic_is_retry(track->target))
-            TRY(retry_add(copying, shard, &event, body, arena));
-        else
+        if (!topic_is_retry(track->target)) {
             event_add(copying, shard, &event, body);
+            continue;
+        }
+        event.queue = mirror_retries_queue(copying->span.shard, shard_count);
+        TRY(retry_add(copying, copying->span.shard % shard_count, &event, body, arena));
     }
     return STATUS_OK;
 }
@@ -324,7 +334,13 @@ static enum status prepare_copying(struct copying *copying)
         struct place *place = place_of(source, track, copying->span.shard);
         bool has_timers = place->recalls != MIRROR_TIMERS_NONE;
 
-        place->is_current = copying->span.has_more == 0;
+        place->is_current = copying->span.has_more == 0 && !place->has_new_queue;
+        if (place->has_new_queue) { /* the same blocks are read again after the topic has grown */
+            place->has_events = false;
+            continue;
+        }
+        if (place->is_current)
+            place->copied_ms = source->timers->asked_ms;
         place->next = u64_max(place->next, end);
         if (place->has_adds || has_timers)
             place->recalls = place->has_adds ? end : u64_max(place->recalls, end);
@@ -347,7 +363,7 @@ static enum status prepare_copying(struct copying *copying)
         reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;) {
         struct place *place = place_of(source, track_find(source, wish.topic), copying->span.shard);
 
-        place->has_events = place->has_adds = false;
+        place->has_events = place->has_adds = place->has_new_queue = false;
     }
     return status;
 }
@@ -421,6 +437,7 @@ static bool step(struct tidemq *source, struct admin_meta *target, struct mirror
         questions_add(source, shard, true, asks, &count);
         questions_add(source, shard, false, asks, &count);
     }
+    timers->asked_ms = env_now_ns(source->admin->env) / MIRROR_NS_PER_MS + 1;
     timers->turn = end == source->shard_count ? 0 : end;
     bool is_fine = mirror_asks_run(&source->link, "source", asks, count, problem);
     for (uint32_t i = 0; i < count && timers->places != NULL; i++) {
@@ -458,6 +475,18 @@ bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
         return false;
     *has_more = *has_more || timers->is_behind || timers->turn != 0;
     return true;
+}
+
+uint64_t tidemq_timers_copied_ms(struct mirror_source *base, const struct mirror_topic *topic)
+{
+    const struct tidemq *source = tidemq_of(base);
+    bool has_places = source->timers != NULL && source->timers->places != NULL;
+    const struct track *track = has_places ? track_find(source, topic->settings.id) : NULL;
+    uint64_t copied_ms = track == NULL ? 0 : UINT64_MAX;
+
+    for (uint32_t shard = 0; track != NULL && shard < source->shard_count; shard++)
+        copied_ms = u64_min(copied_ms, place_of(source, track, shard)->copied_ms);
+    return copied_ms;
 }
 
 void tidemq_timers_close(struct tidemq *source)

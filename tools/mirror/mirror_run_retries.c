@@ -1,0 +1,131 @@
+/* The part of a round that concerns the groups of a TideMQ source as a whole: it copies their
+ * resent dead letters, says what an earlier format cannot copy, and begins a group anew. See
+ * mirror_run_private.h and net/proto/mirror_retries.h. */
+#include "base/assert.h"
+#include "net/proto/mirror_retries.h"
+#include "tools/mirror/mirror_run_private.h"
+#include "tools/mirror/mirror_snapshot.h"
+
+#define STEPS_MS 500u /* of one round */
+#define FORMAT_HINT(side)                                                                          \
+    "upgrade all nodes of the " side ", then run `tidectl cluster upgrade finalize` there"
+
+struct mirror_copies *mirror_copies_find(const struct mirror_catalog *catalog, uint64_t key)
+{
+    const struct mirror_buffer all = { .base = (uint8_t *)catalog->copies,
+        .used_bytes = catalog->copies_count * sizeof(*catalog->copies) };
+
+    return (struct mirror_copies *)mirror_buffer_find(&all, sizeof(*catalog->copies), key);
+}
+
+/* Returns the side that cannot copy resent dead letters, or NULL. */
+static const char *old_side(const struct mirror_run *run)
+{
+    if (!mirror_target_has_settings(run->target))
+        return "standby";
+    return run->picture->catalog.can_read_copies ? NULL : "source";
+}
+
+void mirror_run_copies_place(struct mirror_run *run)
+{
+    struct mirror_picture *picture = run->picture;
+    bool is_possible = old_side(run) == NULL;
+
+    for (uint32_t i = 0; i < picture->catalog.copies_count; i++) {
+        struct mirror_copies *queue = &picture->catalog.copies[i];
+
+        ASSERT(queue->group < picture->group_count);
+        const struct meta_group *row = picture->groups[queue->group].row;
+        queue->lane = (struct mirror_lane){ 0 };
+        /* Two lanes may get the same queue. Their positions then stay behind, which is safe. */
+        if (row != NULL && is_possible)
+            queue->lane = (struct mirror_lane){ topic_retry(row->id), queue->key,
+                MIRROR_COPIES_FIRST + (uint32_t)(queue->key % (QUEUES_MAX - MIRROR_COPIES_FIRST)),
+                queue->shard % run->target->shard_count };
+    }
+}
+
+/* A `problem` of NULL says that the subject has none. */
+static void tell(struct mirror_run *run, const char *name, const struct mirror_problem *problem)
+{
+    struct mirror_subject *subject = mirror_run_subject(run, "", bytes_from_text(name));
+
+    subject->is_listed = true;
+    mirror_copy_tell(&run->copy, &subject->problem, problem, subject->name);
+}
+
+void mirror_run_shards_judge(struct mirror_run *run)
+{
+    uint32_t source_count = run->picture->catalog.shard_count, count = run->target->shard_count;
+    struct mirror_problem problem;
+
+    if (source_count <= count)
+        return;
+    (void)mirror_problem_set(&problem, ADMIN_DONE, NULL,
+        "the standby has fewer shards than the source (%u of %u), so it may not carry the source's "
+        "load after a failover",
+        count, source_count);
+    (void)mirror_problem_hint(
+        &problem, "set up the standby again in an instance with %u shards", source_count);
+    tell(run, "shards", &problem);
+    (void)mirror_problem_set(&problem, ADMIN_CONFLICT, FORMAT_HINT("standby"),
+        "a standby with fewer shards than the source needs format %u to copy the retries of "
+        "classic consumers, so a failover would lose them",
+        FORMAT_SETTINGS);
+    /* A run that ends by itself precedes a planned switch, which copies the retries later. */
+    if (run->is_until_caught_up)
+        problem.code = ADMIN_DONE;
+    tell(run, "retries", mirror_target_has_settings(run->target) ? NULL : &problem);
+}
+
+int mirror_run_copies_copy(struct mirror_run *run)
+{
+    struct mirror_catalog *catalog = &run->picture->catalog;
+    uint64_t began_ms = mirror_copy_now_ms(&run->copy);
+    const char *side = old_side(run);
+    struct mirror_problem problem;
+    bool is_fine = true, has_more = side == NULL && run->source->ops->copy_copies != NULL;
+
+    mirror_run_copies_place(run);
+    while (has_more) {
+        is_fine = run->source->ops->copy_copies(
+            run->source, run->target->meta, catalog, &has_more, &problem);
+        if (!is_fine || run->is_interrupted ||
+            mirror_copy_now_ms(&run->copy) - began_ms >= STEPS_MS)
+            break;
+    }
+    run->has_extras = run->has_extras || (is_fine && has_more);
+    if (!is_fine && problem.code == ADMIN_UNREACHABLE)
+        return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
+    if (side != NULL && catalog->copies_count > 0) {
+        is_fine =
+            mirror_problem_set(&problem, run->is_until_caught_up ? ADMIN_DONE : ADMIN_CONFLICT,
+                NULL, "they are not copied until the %s has format %u", side, FORMAT_SETTINGS);
+        (void)mirror_problem_hint(&problem, FORMAT_HINT("%s"), side);
+    }
+    tell(run, "resent dead letters", is_fine ? NULL : &problem);
+    return MIRROR_GOES_ON;
+}
+
+bool mirror_run_positions_restart(
+    struct mirror_run *run, struct group_id group, struct mirror_problem *problem)
+{
+    struct mirror_target *target = run->target;
+    struct mem *mem = run->admin->mem;
+    struct mirror_ask *asks = mirror_asks_create(mem, target->shard_count);
+    bool is_fine = true;
+
+    ASSERT(group.value != 0);
+    mirror_snapshots_drop(run, topic_retry(group));
+    mirror_run_positions_forget(run);
+    for (uint32_t i = 0; i < target->shard_count; i++) {
+        asks[i] = (struct mirror_ask){ .verb = ASK_MIRROR_FORGET, .shard = i };
+        mirror_buffer_add(&asks[i].request, mem, &group, sizeof(group));
+    }
+    mirror_asks_send(&target->link, asks, target->shard_count,
+        env_now_ns(run->admin->env) + target->patience_ms * MIRROR_NS_PER_MS, false);
+    for (uint32_t i = 0; is_fine && i < target->shard_count; i++)
+        is_fine = asks[i].call.status == STATUS_OK || mirror_target_explain(&asks[i].call, problem);
+    mirror_asks_destroy(mem, asks, target->shard_count);
+    return is_fine;
+}
