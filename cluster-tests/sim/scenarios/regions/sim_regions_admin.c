@@ -40,18 +40,21 @@ static void life_begin(
 
 static void topic_create(struct sim_actor *admin, uint32_t number)
 {
-    static const char *const types[] = { "mixed", "delay", "normal" };
+    static const struct {
+        const char *name;
+        enum meta_topic_type type;
+    } types[] = { { "mixed", META_TOPIC_MIXED }, { "delay", META_TOPIC_DELAY },
+        { "normal", META_TOPIC_NORMAL }, { "fifo", META_TOPIC_FIFO } };
     struct sim_regions_topic *topic = &admin->regions->topics[number];
     uint32_t type = number == 0 ? 0 : draw(admin, ARRAY_COUNT(types));
 
-    if (type == 1 && !sim_regions_has(admin->regions, SIM_REGIONS_DELAY))
-        type = 2;
-    topic->takes_delays = type != 2;
-    topic->takes_plain = type != 1;
+    if (types[type].type == META_TOPIC_DELAY && !sim_regions_has(admin->regions, SIM_REGIONS_DELAY))
+        type = 0;
+    topic->type = types[type].type;
     topic->queue_count = 1 + draw(admin, 3);
     topic->life.count++;
-    (void)RUN(
-        admin, "topic create t%u --type %s --queues %u", number, types[type], topic->queue_count);
+    (void)RUN(admin, "topic create t%u --type %s --queues %u", number, types[type].name,
+        topic->queue_count);
     life_begin(admin, &topic->life, META_TABLE_TOPIC, sim_regions_name('t', number).text);
 }
 
@@ -98,10 +101,12 @@ static bool topic_permit(struct sim_actor *admin)
 static void group_create(struct sim_actor *admin, uint32_t number)
 {
     struct sim_life *life = &admin->regions->groups[number].life;
+    uint32_t attempt_count = 2 + draw(admin, 4);
 
     life->count++;
     /* This is a conflict if a consumer has created the group first. */
-    (void)RUN(admin, "group create g%u --max-attempts %u", number, 2 + draw(admin, 4));
+    (void)RUN(admin, "group create g%u --max-attempts %u --order %s", number, attempt_count,
+        number == 0 && draw(admin, 4) == 0 ? "fifo" : "concurrent");
     life_begin(admin, life, META_TABLE_GROUP, sim_regions_name('g', number).text);
 }
 
@@ -119,12 +124,24 @@ static bool group_come_or_go(struct sim_actor *admin)
     return true;
 }
 
+static bool instance_change(struct sim_actor *admin)
+{
+    struct meta_command command = { .type = META_INSTANCE_UPDATE,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .name = BYTES_LITERAL("default"),
+                .max_pull_messages = PULL_MESSAGES_DEFAULT * (1 + draw(admin, 3)) } } };
+    struct admin_meta *meta = sim_regions_look(admin, SIM_SOURCE);
+
+    return meta != NULL &&
+           admin_meta_submit(meta, &command, admin_deadline_ns(meta->admin), "instance") == 0;
+}
+
 static bool setting_change(struct sim_actor *admin)
 {
     uint32_t topic = draw_row(admin, SIM_REGIONS_TOPICS);
     uint32_t group = draw_row(admin, SIM_REGIONS_GROUPS), number = draw(admin, 4);
 
-    switch (draw(admin, 8)) {
+    switch (draw(admin, 9)) {
     case 0:
         return RUN(admin, "topic update t%u --max-send-tps %u", topic, 1000 * number) == 0;
     case 1:
@@ -138,6 +155,8 @@ static bool setting_change(struct sim_actor *admin)
         return RUN(admin, "group update g%u --max-receive-tps %u", group, 1000 * number) == 0;
     case 5:
         return RUN(admin, "group pause g%u", group) == 0;
+    case 6:
+        return instance_change(admin);
     default:
         return RUN(admin, "group resume g%u", group) == 0;
     }

@@ -75,7 +75,8 @@ static bool topic_compare(struct sim_actor *actor, uint32_t number)
         return true;
     if (rows[SIM_STANDBY].deleted)
         return differ(actor, "the standby lacks t%u", number);
-    if (here->type != there->type || here->queue_count != there->queue_count)
+    if (here->type != there->type || here->queue_count != there->queue_count ||
+        here->ordered_queue_count != there->ordered_queue_count)
         return differ(actor, "t%u has another type or other queues", number);
     if (!is_local(actor, number) &&
         (here->permission != there->permission || here->max_send_tps != there->max_send_tps ||
@@ -233,6 +234,10 @@ void sim_regions_compare(struct sim_program *program)
 
     if (is_equal && regions->switch_ms != 0 && !regions->local.is_done)
         is_equal = differ(actor, "the partial switch has not succeeded");
+    if (is_equal && !regions->local.is_switching &&
+        meta_instance_pull_messages(&actor->metas[SIM_SOURCE]->instance) !=
+            meta_instance_pull_messages(&actor->metas[SIM_STANDBY]->instance))
+        is_equal = differ(actor, "the instance has another pull limit");
     for (uint32_t i = 0; is_equal && i < SIM_REGIONS_USERS; i++)
         is_equal = user_compare(actor, i);
     for (uint32_t i = 0; is_equal && i < SIM_REGIONS_TOPICS; i++)

@@ -182,7 +182,9 @@ static uint64_t known_id(struct sim_regions *regions, char letter, uint32_t numb
 static bool send(struct client *client, uint32_t value, uint64_t delay_ms)
 {
     struct sim_regions_name id = sim_regions_id(value);
-    struct sim_regions_name name = sim_regions_name('t', client->actor->regions->sent[value].topic);
+    const struct sim_regions *regions = client->actor->regions;
+    struct sim_regions_name name = sim_regions_name('t', regions->sent[value].topic);
+    struct sim_regions_name key = sim_regions_name('k', value % 5);
     uint64_t due_ms = env_wall_ms(client->actor->program.admin->env) + delay_ms;
     Google__Protobuf__Timestamp due = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
     V2(SendMessageRequest) request = V2_INIT(SEND_MESSAGE_REQUEST);
@@ -197,6 +199,10 @@ static bool send(struct client *client, uint32_t value, uint64_t delay_ms)
     system.message_type =
         delay_ms != 0 ? V2_ENUM(MESSAGE_TYPE__DELAY) : V2_ENUM(MESSAGE_TYPE__NORMAL);
     system.delivery_timestamp = delay_ms != 0 ? &due : NULL;
+    if (regions->topics[regions->sent[value].topic].type == META_TOPIC_FIFO) {
+        system.message_type = V2_ENUM(MESSAGE_TYPE__FIFO);
+        system.message_group = key.text;
+    }
     system.body_encoding = V2_ENUM(ENCODING__IDENTITY);
     message.topic = &topic;
     message.system_properties = &system;
@@ -220,8 +226,10 @@ void sim_regions_produce(struct sim_program *program)
     while (!regions->is_calm && regions->sent_count < SIM_REGIONS_VALUES_MAX) {
         uint32_t number = (uint32_t)prng_below(prng, SIM_REGIONS_TOPICS);
         const struct sim_regions_topic *topic = &regions->topics[number];
-        bool is_delayed = sim_regions_has(regions, SIM_REGIONS_DELAY) && topic->takes_delays &&
-                          (!topic->takes_plain || prng_chance(prng, 400));
+        bool is_delayed =
+            topic->type == META_TOPIC_DELAY ||
+            (topic->type == META_TOPIC_MIXED && sim_regions_has(regions, SIM_REGIONS_DELAY) &&
+                prng_chance(prng, 400));
         uint64_t delay_ms = is_delayed ? prng_between(prng, 1, SIM_REGIONS_DELAY_MS_MAX) : 0;
         uint32_t value = regions->sent_count++;
         struct sim_sent *sent = &regions->sent[value];
