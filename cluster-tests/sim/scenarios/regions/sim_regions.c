@@ -20,8 +20,8 @@
 
 /* The product does not follow these yet. */
 #define NOT_YET                                                                                    \
-    (1u << SIM_REGIONS_RESEND | 1u << SIM_REGIONS_PROTOCOL | 1u << SIM_REGIONS_TOPIC |             \
-        1u << SIM_REGIONS_GROUP | 1u << SIM_REGIONS_FEW_SHARDS)
+    (1u << SIM_REGIONS_RESEND | 1u << SIM_REGIONS_PROTOCOL | 1u << SIM_REGIONS_GROUP |             \
+        1u << SIM_REGIONS_FEW_SHARDS)
 
 /* ---- the ledger ------------------------------------------------------------------------------ */
 
@@ -410,7 +410,8 @@ static void choices_draw(struct sim_regions *regions, struct sim_options *standb
         regions->kinds = source->mirror_with;
     regions->ending = source->mirror_end != 0 ? (enum sim_ending)source->mirror_end
                       : ending < 5            ? SIM_ENDING_LOST
-                                              : SIM_ENDING_CALM;
+                      : ending < 8            ? SIM_ENDING_CALM
+                                              : SIM_ENDING_PARTIAL;
     if (!sim_regions_has(regions, SIM_REGIONS_FEW_SHARDS))
         shard_count = u64_max(shard_count, source->shards);
     *standby = *source;

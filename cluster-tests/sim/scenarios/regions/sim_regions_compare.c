@@ -205,15 +205,18 @@ static bool status_agrees(struct sim_actor *actor)
     int code = sim_regions_tool(
         actor, SIM_STANDBY, &status, "mirror status --from-context source --verify");
     const struct json_value *gaps = json_get(status, "gaps");
+    /* The source may have changed the user before the switch, and the operator after it. */
+    bool has_conflict = regions->local.is_done && json_count(gaps) == 1 &&
+                        strcmp(json_get_text(json_at(gaps, 0), "subject", ""), "user u0") == 0;
     bool agrees = false;
 
     sim_regions_show(actor, status);
-    if (code != ADMIN_DONE)
-        (void)differ(actor, "`mirror status --verify` exits with %d", code);
-    else if (json_count(gaps) > 0)
+    if (json_count(gaps) > 0 && !has_conflict)
         (void)differ(actor, "`mirror status` has a gap: %s: %s",
             json_get_text(json_at(gaps, 0), "subject", ""),
             json_get_text(json_at(gaps, 0), "why", ""));
+    else if (code != ADMIN_DONE && (code != ADMIN_FAILED || !has_conflict))
+        (void)differ(actor, "`mirror status --verify` exits with %d", code);
     else if (json_get_u64(status, "lagMs", UINT64_MAX) >= calm_ms)
         (void)differ(actor, "`mirror status` has a lag from before the calm");
     else if (!regions->local.is_switching && !json_get_bool(status, "caughtUp", false))

@@ -42,8 +42,7 @@ struct sim_life {
 struct sim_regions_topic {
     struct sim_life life;
     enum meta_topic_type type;
-    uint32_t queue_count;     /* in the cluster that the clients use */
-    uint32_t continued_count; /* by the operator of the standby */
+    uint32_t queue_count; /* in the cluster that the clients use */
 };
 
 struct sim_regions_group {

@@ -96,16 +96,14 @@ static void topic_continue(struct sim_actor *actor, uint32_t number, const char 
         sim_regions_fail(regions, "the hint for t%u does not name one command: %s", number, hint);
         return;
     }
-    if (topic->continued_count + 1 >= topic->life.count) {
+    if (topic->life.count < 2) {
         sim_regions_fail(regions, "t%u was not created again, but needs this: %s", number, hint);
         return;
     }
     begin += strlen(COMMAND_BEGINS);
     topic->life.copied_count = 0;
-    if (sim_regions_tool(actor, SIM_STANDBY, NULL, "%.*s", (int)(end - begin), begin) != ADMIN_DONE)
-        return;
-    topic->continued_count++;
-    regions->figures.continued_count++;
+    if (sim_regions_tool(actor, SIM_STANDBY, NULL, "%.*s", (int)(end - begin), begin) == ADMIN_DONE)
+        regions->figures.continued_count++;
 }
 
 static void topics_continue(struct sim_actor *actor)
@@ -115,7 +113,7 @@ static void topics_continue(struct sim_actor *actor)
     bool has_any = false;
 
     for (uint32_t i = 0; i < SIM_REGIONS_TOPICS; i++)
-        has_any |= regions->topics[i].continued_count + 1 < regions->topics[i].life.count;
+        has_any |= regions->topics[i].life.count > 1;
     if (has_any)
         (void)sim_regions_tool(actor, SIM_STANDBY, &status, "mirror status --from-context source");
     const struct json_value *topics = json_get(status, "topics");
