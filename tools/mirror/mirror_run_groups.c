@@ -23,6 +23,42 @@ bool mirror_run_wants_group(const struct mirror_picture *picture, const struct m
     return !has_topic;
 }
 
+/* Keeps the flows and positions of run->picture away from the group's row, also if an outage
+ * prevents the next picture. */
+static void group_hold(struct mirror_run *run, struct bytes name)
+{
+    struct mirror_picture *picture = run->picture;
+    const struct mirror_picture_group *group =
+        picture != NULL ? mirror_picture_group(picture, name) : NULL;
+
+    if (group == NULL)
+        return;
+    picture->groups[group - picture->groups].row = NULL;
+    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
+        const struct mirror_topic *topic = &picture->catalog.topics[i];
+
+        if (topic->kind != MIRROR_TOPIC && bytes_equal(topic->group, name))
+            mirror_copy_track_reset(
+                &run->copy, mirror_copy_track(&run->copy, topic->name, topic->kind));
+    }
+}
+
+static bool group_restart(struct mirror_run *run, const struct meta_group *row,
+    const struct meta_group *source, struct mirror_problem *problem)
+{
+    ASSERT(row->mirror_id != source->id.value);
+    group_hold(run, row->name);
+    if (!mirror_run_positions_restart(run, row->id, problem) ||
+        !mirror_target_group_adopt(run->target, row, source, problem))
+        return mirror_run_rows_refusal(run, "group", row->name, problem);
+    mirror_run_subject(run, "group", row->name)->has_moved = false;
+    admin_note(run->admin,
+        "group %.*s: it was created again at the source, so its positions and retries begin anew; "
+        "the copied dead letters stay",
+        ADMIN_TEXT(row->name));
+    return true;
+}
+
 /* A new copy of a group that was in use here would undo an operator's deletion, and deliver the
  * messages a second time. */
 static bool may_create(struct mirror_run *run, const struct mirror_picture *picture,
@@ -39,8 +75,12 @@ static bool group_follow(struct mirror_run *run, const struct mirror_picture *pi
     struct meta_group settings = source->settings;
     bool is_fine;
 
-    if (group->earlier != NULL)
-        return true;
+    if (group->earlier != NULL) {
+        if (!picture->is_standby || mirror_picture_has_switched_group(picture, source))
+            return true;
+        *is_changed = true;
+        return group_restart(run, group->earlier, &settings, problem);
+    }
     if (!mirror_run_wants_group(picture, source))
         return true;
     if (group->row == NULL && group->refusal == NULL && may_create(run, picture, group)) {
@@ -59,8 +99,22 @@ static bool group_follow(struct mirror_run *run, const struct mirror_picture *pi
 bool mirror_run_groups_follow(struct mirror_run *run, const struct mirror_picture *picture,
     bool *is_changed, struct mirror_problem *problem)
 {
+    const struct mirror_catalog *catalog = &picture->catalog;
+
     for (uint32_t i = 0; i < picture->group_count && !run->is_interrupted; i++) {
         if (!group_follow(run, picture, &picture->groups[i], is_changed, problem))
+            return false;
+    }
+    /* A group that is created again leaves the selection until it consumes a selected topic. */
+    for (uint32_t i = 0; i < catalog->other_group_count && !run->is_interrupted; i++) {
+        const struct meta_group *source = &catalog->other_groups[i];
+        const struct meta_group *row = mirror_picture_group_row(picture, source->name);
+
+        if (!picture->is_standby || picture->has_switched || row == NULL || row->mirror_id == 0 ||
+            row->mirror_id == source->id.value)
+            continue;
+        *is_changed = true;
+        if (!group_restart(run, row, source, problem))
             return false;
     }
     return true;

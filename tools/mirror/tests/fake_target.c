@@ -303,6 +303,20 @@ static void facts_put(struct writer *out)
     }
 }
 
+/* The world has only one group, so all positions and all lanes outside topics are its own. */
+static void group_forget(void)
+{
+    for (uint32_t i = 0; i < fake.topic_count; i++) {
+        for (uint32_t k = 0; k < FAKE_QUEUES_MAX; k++) {
+            struct fake_queue *queue = &fake.topics[i].queues[k];
+
+            queue->position = FAKE_NO_POSITION;
+            queue->has_moved = false;
+            queue->has_lane = queue->has_lane && fake.topics[i].kind == MIRROR_TOPIC;
+        }
+    }
+}
+
 static enum status serve(const struct mirror_call *call, struct writer *out)
 {
     const struct reader in = { call->bytes };
@@ -313,6 +327,8 @@ static enum status serve(const struct mirror_call *call, struct writer *out)
         reports_take(in, out);
     if (call->verb == ASK_MIRROR_POSITIONS)
         positions_take(in, out);
+    if (call->verb == ASK_MIRROR_FORGET)
+        group_forget();
     if (call->verb == ASK_MIRROR_LOOK)
         facts_put(out);
     if (call->verb == ASK_QUEUES) {

@@ -10,6 +10,7 @@
 #define STEP_MS 20000u /* between two changes; several pictures fit into it */
 
 static struct fake_topic *const orders = &fake.topics[0];
+static struct fake_topic *const letters = &fake.topics[1];
 
 static void begin(void)
 {
@@ -107,6 +108,33 @@ Test(mirror_rows, only_an_empty_topic_of_another_shape_is_replaced)
     cr_assert_eq(orders->queues[1].cursor.next, 10);
 }
 
+static void tick_deletes_and_creates(uint64_t age_ms)
+{
+    if (age_ms == STEP_MS) {
+        orders->is_deleted = true;
+    } else if (age_ms == 2 * STEP_MS) {
+        cr_assert_eq(gap_code(), ADMIN_DONE, "%s", fake.said);
+        orders->is_deleted = false;
+        topic_create_again(4);
+    } else if (age_ms == 3 * STEP_MS) {
+        cr_assert_eq(gap_code(), ADMIN_CONFLICT);
+        cr_assert_eq(orders->queues[0].cursor.copied_count, 10, "the old copy stays");
+        fake_row_delete("orders");
+    }
+    end_at(age_ms, 4);
+}
+
+Test(mirror_rows, a_deleted_topic_is_a_remark_and_a_new_one_needs_one_command)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake.on_tick = tick_deletes_and_creates;
+    run_expect(FOLLOW, ADMIN_DONE);
+    said_expect("topic orders: it was deleted at the source", 1);
+    said_expect("`tidectl topic delete orders`", 1);
+    said_expect("`tidectl", 1);
+    cr_assert_eq(orders->queues[1].cursor.next, 4);
+}
+
 static void tick_creates_again(uint64_t age_ms)
 {
     if (age_ms == STEP_MS)
@@ -192,6 +220,77 @@ Test(mirror_rows, a_lite_topic_is_a_gap_only_with_messages)
 }
 
 /* ---- groups ---------------------------------------------------------------------------------- */
+
+static void group_create_again(void)
+{
+    fake.group_id++;
+    fake.is_paused = false;
+    orders->queues[0].commit = FAKE_NO_POSITION;
+    letters->is_deleted = false;
+    messages_replace(letters, 2);
+}
+
+static void group_begin(void)
+{
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10)->queues[0].commit = 10;
+    fake_topic_add("%DLQ%" FAKE_GROUP, MIRROR_DEAD, 2, 5);
+    fake.is_paused = true;
+}
+
+static void new_group_expect(void)
+{
+    cr_assert_eq(fake_row(FAKE_GROUP)->group.mirror_id, 71);
+    cr_assert_not(fake_row(FAKE_GROUP)->group.is_paused);
+    cr_assert_eq(orders->queues[0].position, FAKE_NO_POSITION);
+    cr_assert_eq(letters->queues[0].cursor.next, 2);
+}
+
+Test(mirror_rows, a_group_that_was_created_again_between_two_runs_loses_its_positions)
+{
+    group_begin();
+    run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(orders->queues[0].position, 10);
+    const struct group_id id = fake_row(FAKE_GROUP)->group.id;
+
+    group_create_again();
+    run_expect(ONCE, ADMIN_DONE);
+    new_group_expect();
+    cr_assert_eq(fake_row(FAKE_GROUP)->group.id.value, id.value, "the row owns the dead letters");
+}
+
+static void tick_replaces_the_group(uint64_t age_ms)
+{
+    if (age_ms == STEP_MS) {
+        fake.group_id = 0;
+        letters->is_deleted = true;
+    } else if (age_ms == 2 * STEP_MS) {
+        cr_assert_eq(gap_code(), ADMIN_DONE, "%s", fake.said);
+        fake.group_id = 70;
+        fake.lost_command = META_GROUP_MIRROR;
+        group_create_again();
+    }
+    end_at(age_ms, 3);
+}
+
+Test(mirror_rows, a_follower_meets_a_deleted_group_and_its_successor)
+{
+    group_begin();
+    fake.on_tick = tick_replaces_the_group;
+    run_expect(FOLLOW, ADMIN_DONE);
+    said_expect("group billing: it was deleted at the source", 1);
+    cr_assert_eq(fake.lost_command, 0);
+    new_group_expect();
+}
+
+Test(mirror_rows, a_group_of_switched_topics_keeps_its_positions)
+{
+    group_begin();
+    run_expect(ONCE, ADMIN_DONE);
+    fake_row("orders")->topic.mirror = META_MIRROR_SWITCHED;
+    group_create_again();
+    run_expect(ONCE, ADMIN_CONFLICT);
+    cr_assert_eq(orders->queues[0].position, 10);
+}
 
 static void tick_pauses_briefly(uint64_t age_ms)
 {

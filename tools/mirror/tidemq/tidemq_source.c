@@ -101,6 +101,18 @@ static void lite_add(
             "does not tell whether it has any.");
 }
 
+static void lites_look(struct mirror_catalog *catalog, const struct mirror_buffer *facts)
+{
+    struct mirror_fact fact;
+
+    for (size_t at = 0; at < facts->used_bytes; at += sizeof(fact)) {
+        memcpy(&fact, facts->base + at, sizeof(fact));
+        for (uint32_t i = 0; fact.kind == MIRROR_FACT_LITE && i < catalog->lite_count; i++)
+            catalog->lites[i].has_messages |=
+                catalog->lites[i].settings.id.value == fact.topic.value;
+    }
+}
+
 /* Returns true if the selection has all topics. */
 static bool topics_add(
     struct tidemq *source, const struct mirror_selection *selection, struct mirror_catalog *catalog)
@@ -248,6 +260,8 @@ static bool catalog_make(struct mirror_source *base, const struct mirror_selecti
     bool is_fine = out->lite_count == 0 || selection->has != NULL ||
                    tidemq_facts(source, false, &facts, problem);
 
+    if (is_fine)
+        lites_look(out, &facts);
     mirror_buffer_free(&facts, source->admin->mem);
     return is_fine;
 }

@@ -86,11 +86,11 @@ static void groups_note(struct survey *survey)
                 "Messages that are delivered but not acknowledged: %llu. At the target the group "
                 "starts at the oldest of them in each queue, and attempts count from 1 again.",
                 (unsigned long long)counts->held);
-        if (counts->resent > 0)
+        if (counts->resent > 0 && !survey->catalog->can_read_copies)
             mirror_catalog_note(survey->catalog, "resent_messages", "group", name,
-                "Resent messages that it has not consumed yet: up to %llu. They are not copied. "
-                "Let "
-                "the group consume them at the source, or resend the dead letters at the target.",
+                "Resent messages that it has not consumed yet: up to %llu. They are not copied "
+                "until both clusters have format 17. Let the group consume them at the source, or "
+                "resend the dead letters at the target.",
                 (unsigned long long)counts->resent);
     }
 }
