@@ -19,6 +19,8 @@ static struct fake_queue *const first = &fake.topics[0].queues[0];
 static struct mirror_source copy;
 static uint64_t waiting_keys[2]; /* of one delayed message at the source and here; 0: none */
 static bool has_user_gap;
+static struct mirror_copies resent; /* without a key, there is none */
+static const struct mirror_source_ops *fake_ops;
 static struct env_timer timer;
 static void (*on_tick)(void);
 static char found[4096];
@@ -44,6 +46,14 @@ static bool compare_users(UNUSED struct mirror_source *source, UNUSED struct adm
         step->tell(step->context, BYTES_LITERAL("shop"), problem);
     step->is_complete = true;
     return true;
+}
+
+static bool look_groups(
+    struct mirror_source *source, struct mirror_catalog *catalog, struct mirror_problem *problem)
+{
+    catalog->copies = &resent;
+    catalog->copies_count = resent.key != 0;
+    return fake_ops->look_groups(source, catalog, problem);
 }
 
 /* The fake target keeps only `next` of a lane. Its offsets are those of the source. */
@@ -84,7 +94,6 @@ static void copy_make(bool is_tidemq)
 static int search(void)
 {
     static struct mirror_source_ops ops;
-    const struct mirror_source_ops *own = fake.source.ops;
     const struct mirror_missing_sides sides = { .source = &fake.source,
         .target = &fake.target,
         .selection = &(struct mirror_selection){ 0 },
@@ -93,14 +102,16 @@ static int search(void)
     uint64_t began_ms = fake_now_ms();
     struct json_value *list;
 
-    ops = *own;
+    fake_ops = fake.source.ops;
+    ops = *fake_ops;
+    ops.look_groups = look_groups;
     ops.copy_users = fake.source.is_tidemq ? compare_users : NULL;
     copy.ops = fake.source.ops = &ops;
     cursors_complete();
     env_timer_after_ms(fake.env, &timer, TICK_MS, on_timer);
     int code = mirror_missing_find(&sides, &list);
     env_timer_stop(fake.env, &timer);
-    fake.source.ops = own;
+    fake.source.ops = fake_ops;
     searched_ms = fake_now_ms() - began_ms;
     found[0] = 0;
     for (size_t i = 0; i < json_count(list); i++)
@@ -200,6 +211,18 @@ Test(mirror_missing, a_position_must_not_skip_messages)
     EXPECT_NOTHING();
 }
 
+Test(mirror_missing, resent_dead_letters_count_until_they_are_copied)
+{
+    copy_make(true);
+    resent = (struct mirror_copies){ .key = 77, .max_offset = 4, .commit = 4 };
+    EXPECT("group billing: 4 of its resent dead letters");
+    retries->queues[1].has_lane = true;
+    retries->queues[1].cursor = (struct mirror_cursor){ .lane.key = resent.key, .next = 3 };
+    EXPECT("group billing: 1 of its resent dead letters");
+    retries->queues[1].cursor.next = 4;
+    EXPECT_NOTHING();
+}
+
 Test(mirror_missing, delayed_messages_and_their_recalls_are_compared)
 {
     copy_make(true);
@@ -248,6 +271,24 @@ Test(mirror_missing, added_queues_and_a_topic_that_was_created_again_are_named)
     orders->queue_count--;
     orders->incarnation++;
     EXPECT("topic orders: the topic was deleted and created again");
+}
+
+static bool has_all(UNUSED const void *context, UNUSED struct bytes topic)
+{
+    return true;
+}
+
+Test(mirror_missing, the_messages_of_a_lite_topic_count_unless_their_loss_is_accepted)
+{
+    fake.lite = (struct mirror_lite){ .name = BYTES_LITERAL("chats"),
+        .settings = { .type = META_TOPIC_LITE, .permission = META_PERM_READ, .queue_count = 1 } };
+    copy_make(true);
+    EXPECT_NOTHING();
+    fake.lite.has_messages = true;
+    EXPECT("topic chats: it has messages at the source");
+    cr_assert_eq(fake_run((struct mirror_run){ .is_until_caught_up = true, .losses.has = has_all }),
+        ADMIN_DONE);
+    EXPECT_NOTHING();
 }
 
 Test(mirror_missing, deleted_and_own_rows_are_no_failure)

@@ -114,7 +114,8 @@ static bool look(struct mirror_missing *missing, struct mirror_problem *problem)
     mirror_missing_queues(missing);
     mirror_missing_positions(missing);
     return has_gaps && users_compare(missing, problem) &&
-           (!sides->source->is_tidemq || mirror_missing_waiting(missing, problem));
+           (!sides->source->is_tidemq || (mirror_missing_resent(missing, problem) &&
+                                             mirror_missing_waiting(missing, problem)));
 }
 
 static bool has_mirror(const struct mirror_picture *picture)

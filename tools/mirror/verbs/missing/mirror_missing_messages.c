@@ -95,12 +95,90 @@ void mirror_missing_queues(struct mirror_missing *missing)
     mirror_missing_add(missing, "", BYTES_LITERAL("source"), &problem, 1);
 }
 
+/* ---- resent dead letters --------------------------------------------------------------------- */
+
+/* Sets `next` of the group's queues of copies. Their lanes are hidden (net/proto/mirror_retries.h),
+ * so the picture lacks their cursors. */
+static bool cursors_load(
+    struct mirror_missing *missing, uint32_t group, struct mirror_problem *problem)
+{
+    struct mirror_target *target = missing->sides->target;
+    const struct topic_id retries = topic_retry(missing->picture.groups[group].row->id);
+    struct mirror_ask *asks = mirror_asks_create(missing->admin->mem, target->shard_count);
+    struct mirror_cursor cursor;
+
+    for (uint32_t i = 0; i < target->shard_count; i++) {
+        asks[i] = (struct mirror_ask){ .verb = ASK_MIRROR_CURSORS, .shard = i };
+        mirror_buffer_add(&asks[i].request, missing->admin->mem, &retries, sizeof(retries));
+    }
+    bool is_fine = mirror_asks_run(&target->link, "target", asks, target->shard_count, problem);
+    for (uint32_t i = 0; is_fine && i < target->shard_count; i++) {
+        struct reader in = { mirror_buffer_bytes(&asks[i].answer) };
+
+        while (reader_copy(&in, &cursor, sizeof(cursor)) == STATUS_OK) {
+            struct mirror_copies *queue =
+                mirror_copies_find(&missing->picture.catalog, cursor.lane.key);
+
+            if (queue != NULL && queue->group == group)
+                queue->next = cursor.next;
+        }
+    }
+    mirror_asks_destroy(missing->admin->mem, asks, target->shard_count);
+    return is_fine;
+}
+
+/* A consumed copy counts too, because it marks its dead letter as resent. */
+static void resent_compare(struct mirror_missing *missing, uint32_t group)
+{
+    const struct mirror_catalog *catalog = &missing->picture.catalog;
+    struct mirror_problem problem;
+    uint64_t count = 0;
+
+    for (uint32_t i = 0; i < catalog->copies_count; i++) {
+        const struct mirror_copies *queue = &catalog->copies[i];
+        uint64_t first = u64_max(queue->min_offset, queue->next), goal = queue->max_offset;
+
+        if (queue->group == group && first < goal &&
+            mirror_missing_is_suspect(missing, queue->key, &goal))
+            count += goal - u64_min(first, goal);
+    }
+    if (count == 0)
+        return;
+    (void)mirror_problem_set(&problem, ADMIN_FAILED, MIRROR_MISSING_HINT,
+        "%" PRIu64 " of its resent dead letters or moved retries %s not copied", count,
+        count == 1 ? "is" : "are");
+    mirror_missing_add(missing, "group", catalog->groups[group].name, &problem, count);
+}
+
+bool mirror_missing_resent(struct mirror_missing *missing, struct mirror_problem *problem)
+{
+    struct mirror_picture *picture = &missing->picture;
+    bool *has_any = (bool *)mem_alloc(missing->admin->mem, picture->group_count + 1);
+    bool is_fine = true;
+
+    for (uint32_t i = 0; i < picture->catalog.copies_count; i++) {
+        struct mirror_copies *queue = &picture->catalog.copies[i];
+
+        ASSERT(queue->group < picture->group_count);
+        queue->next = 0;
+        has_any[queue->group] |= queue->min_offset < queue->max_offset;
+    }
+    for (uint32_t i = 0; is_fine && i < picture->group_count; i++) {
+        if (has_any[i] && picture->groups[i].row != NULL)
+            is_fine = cursors_load(missing, i, problem);
+        if (has_any[i] && is_fine)
+            resent_compare(missing, i);
+    }
+    mem_free(missing->admin->mem, has_any);
+    return is_fine;
+}
+
 /* ---- positions ------------------------------------------------------------------------------- */
 
 /* Returns how many messages of the queue the group would miss here.
  *
- * The source was asked first, so a position here may rightly be ahead of the answer. Then the source
- * shows at a later look that it has reached the position that the first look found here. */
+ * The source was asked first, so a position here may rightly be ahead of the answer. A later look
+ * then shows that the source has reached the position that the first look found here. */
 static uint64_t skipped_count(
     struct mirror_missing *missing, const struct mirror_picture_group *group, uint32_t index)
 {

@@ -1,6 +1,6 @@
 /* What the files of the search share. mirror_missing.c repeats the looks and compares users,
- * mirror_missing_rows.c compares topics, groups and settings, and mirror_missing_messages.c compares
- * queues, positions and waiting messages. */
+ * mirror_missing_rows.c compares topics, groups and settings, and mirror_missing_messages.c
+ * compares queues, positions and waiting messages. */
 #pragma once
 
 #include "tools/mirror/mirror_problem.h"
@@ -38,5 +38,6 @@ void mirror_missing_tell(struct mirror_missing *missing, const char *kind, struc
 void mirror_missing_rows(struct mirror_missing *missing);
 void mirror_missing_queues(struct mirror_missing *missing);
 void mirror_missing_positions(struct mirror_missing *missing);
-/* Precondition: the source is TideMQ. */
+/* These two compare what only a TideMQ source has. */
+bool mirror_missing_resent(struct mirror_missing *missing, struct mirror_problem *problem);
 bool mirror_missing_waiting(struct mirror_missing *missing, struct mirror_problem *problem);
