@@ -97,7 +97,6 @@ struct mirror_flow *mirror_copy_flow_add(
     mirror_lag_init(&flow->lag, mirror_copy_now_ms(copy),
         cursor != NULL && cursor->source_end != 0 ? cursor->lag_ms : UINT64_MAX);
     flow->settled_ms = flow->lag.fresh_ms;
-    flow->is_settled = flow->lag.is_known;
     track->id = flow->lane.topic;
     LL_PREPEND2(track->flows, flow, track_next);
     HASH_ADD(hh, copy->flows, lane, LANE_KEY_BYTES, flow);

@@ -51,7 +51,7 @@ struct mirror_flow {
     /* The owner's time as of which the retries, timers and positions that concern this lane are
      * copied (mirror_snapshot.h). It may be before the clock's zero. */
     int64_t settled_ms;
-    bool is_settled;      /* false: `settled_ms` is only the time at which the flow began */
+    bool is_settled;      /* false: `settled_ms` is only inherited, maybe from a first copy */
     uint64_t settling_ms; /* for the owner: the next `settled_ms`, once the positions are written */
 
     bool has_cursor;

@@ -471,14 +471,38 @@ static void round_await(struct mirror_run *run, uint64_t due_ms, bool is_eager)
     }
 }
 
+/* Returns NULL after a failure. */
+static struct mirror_picture *picture_retake(struct mirror_run *run, struct mirror_problem *problem)
+{
+    struct mirror_picture *picture =
+        (struct mirror_picture *)mem_alloc(run->admin->mem, sizeof(*picture));
+
+    run->looked_ms = run->grouped_ms = now_ms(run);
+    if (mirror_picture_take(
+            picture, run->source, run->target, &run->selection, MIRROR_PICTURE_GROUPS, problem))
+        return picture;
+    picture_destroy(run, picture);
+    return NULL;
+}
+
+/* Both clusters have answered before, so a standby's mirror outlasts an outage from here on. */
 static int first_adopt(struct mirror_run *run)
 {
     struct mirror_picture *picture = run->picture;
     struct mirror_problem problem;
 
+    ASSERT(picture != NULL);
     run->picture = NULL;
-    if (!picture_adopt(run, picture, &problem))
-        return mirror_problem_fail(run->admin, &problem, "mirror run");
+    for (bool is_said = false; picture == NULL || !picture_adopt(run, picture, &problem);
+        is_said = true) {
+        if (problem.code != ADMIN_UNREACHABLE || !run->source->is_tidemq ||
+            run->is_until_caught_up || run->is_interrupted)
+            return mirror_problem_fail(run->admin, &problem, "mirror run");
+        if (!is_said)
+            mirror_problem_warn(run->admin, &problem, "waiting to begin");
+        nap(run, ROUND_MS);
+        picture = picture_retake(run, &problem);
+    }
     run->picture_ms = now_ms(run) + PICTURE_MS;
     run->target->patience_ms = u64_min(run->target->patience_ms, PATIENCE_MS);
     return MIRROR_GOES_ON;
