@@ -2,6 +2,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/mirror_copy_private.h"
 #include "tools/mirror/mirror_problem.h"
 
@@ -10,6 +11,32 @@
 uint64_t mirror_copy_now_ms(const struct mirror_copy *copy)
 {
     return env_now_ns(copy->env) / MIRROR_NS_PER_MS + 1;
+}
+
+bool mirror_copy_awaits_origin(
+    const struct mirror_copy *copy, struct bytes name, struct topic_id id)
+{
+    const struct mirror_picture *picture = copy->picture;
+    const struct mirror_track *track;
+
+    if (picture == NULL)
+        return true;
+    const struct mirror_catalog *catalog = &picture->catalog;
+    const struct mirror_topic *found = (const struct mirror_topic *)mirror_catalog_find(
+        name, catalog->topics, catalog->topic_count, sizeof(*found));
+    if (found == NULL || (id.value != 0 && id.value != found->settings.id.value))
+        return id.value != 0 && id.value < TOPIC_RETRY_BIT && id.value >= catalog->known_ids[0];
+    const struct mirror_picture_topic *topic = &picture->topics[found - catalog->topics];
+    if (topic->kind != MIRROR_TOPIC || mirror_picture_is_switched(topic))
+        return false;
+    HASH_FIND(hh, copy->tracks, name.base, (unsigned)name.size_bytes, track);
+    return topic->verdict == MIRROR_REPLACED ||
+           (topic->verdict == MIRROR_NEW && (track == NULL || !track->is_stopped));
+}
+
+static bool on_awaits_origin(const void *context, struct bytes name, struct topic_id id)
+{
+    return mirror_copy_awaits_origin((const struct mirror_copy *)context, name, id);
 }
 
 void mirror_copy_init(struct mirror_copy *copy, struct mirror_source *source,
@@ -21,6 +48,8 @@ void mirror_copy_init(struct mirror_copy *copy, struct mirror_source *source,
     env_secret(copy->env, &copy->runner.id, sizeof(copy->runner.id));
     copy->runner.id |= 1;
     (void)text_copy(copy->runner.name, sizeof(copy->runner.name), bytes_from_text(name));
+    source->awaits_origin = on_awaits_origin;
+    source->origin_context = copy;
     mirror_rate_init(&copy->rate, bytes_per_s, mirror_copy_now_ms(copy));
     mirror_copy_report_start(copy);
 }
@@ -48,6 +77,7 @@ void mirror_copy_deinit(struct mirror_copy *copy)
     ASSERT(copy->reserved_bytes == 0);
     env_timer_stop(copy->env, &copy->rate_timer);
     mirror_copy_report_stop(copy);
+    copy->source->awaits_origin = NULL;
 }
 
 void mirror_copy_tell(struct mirror_copy *copy, struct mirror_problem **kept,
@@ -117,6 +147,8 @@ void mirror_copy_flow_feed(struct mirror_flow *flow, const struct mirror_topic *
         return;
     if (!flow->has_cursor)
         flow->next = first;
+    if (flow->copy->picture != NULL && !flow->copy->picture->catalog.is_outdated)
+        flow->known_end = queue->max_offset;
     /* The messages of a shut track are left at the source on purpose, so they are no lag. */
     uint64_t end = flow->track->is_shut ? flow->next : queue->max_offset;
     flow->source_end = flow->track->is_shut ? end : u64_max(flow->source_end, end);

@@ -66,6 +66,8 @@ struct mirror_flow {
     /* private */
     struct mirror_copy *copy;
     uint32_t source_index;
+    /* Of a TideMQ group's lane: the picture knows the first topics of the messages before it. */
+    uint64_t known_end;
     struct topic_id source_id;          /* at a TideMQ source */
     uint64_t last_time_ms, last_digest; /* of the cursor */
     struct mirror_lag lag;
@@ -158,6 +160,10 @@ struct mirror_flow *mirror_copy_flow_add(
  * the flow borrows. A lane without a cursor will begin at `first`. */
 void mirror_copy_flow_feed(struct mirror_flow *flow, const struct mirror_topic *source,
     uint32_t index, uint64_t first, uint64_t looked_ms);
+/* A retry or a dead letter is stored with the id of its first topic here. Returns true if the copy
+ * of that topic is still to be created. `id` is the topic's id at a TideMQ source, or 0. */
+bool mirror_copy_awaits_origin(
+    const struct mirror_copy *copy, struct bytes name, struct topic_id id);
 /* Makes all flows give back the catalog. They begin no read until they are fed again. */
 void mirror_copy_unbind(struct mirror_copy *copy);
 uint64_t mirror_copy_flow_lag_ms(const struct mirror_flow *flow);

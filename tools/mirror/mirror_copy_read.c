@@ -35,10 +35,20 @@ static bool is_costly(const struct mirror_flow *flow)
     return flow->needs_check || flow->source_end > flow->read_offset;
 }
 
+/* Such a flow copies only what a look has seen, because later messages may come from a topic that
+ * the picture lacks. */
+static bool needs_origins(const struct mirror_flow *flow)
+{
+    return flow->track->kind != MIRROR_TOPIC && flow->copy->source->is_tidemq;
+}
+
 static bool wants_read(const struct mirror_flow *flow)
 {
     size_t unsent_bytes = 0;
 
+    if (needs_origins(flow) && !flow->needs_check && flow->read_offset == flow->known_end &&
+        flow->read_failed_ms == 0)
+        return false;
     for (const struct mirror_batch *batch = flow->batches; batch != NULL; batch = batch->next) {
         if (batch != flow->batches || !flow->is_calling)
             unsent_bytes += batch->used_bytes;
@@ -346,6 +356,13 @@ static void on_messages(struct mirror_flow *flow, const struct mirror_read *read
 
         if (message.offset != flow->read_offset) {
             read_pause(flow, EMPTY_PAUSE_MS); /* the next read meets the gap */
+            return;
+        }
+        if (needs_origins(flow) && (message.offset >= flow->known_end ||
+                                       mirror_copy_awaits_origin(flow->copy, message.origin_topic,
+                                           (struct topic_id){ 0 }))) {
+            if (message.offset != flow->known_end)
+                read_pause(flow, FAILURE_PAUSE_MS);
             return;
         }
         if (bound_bytes == 0) {

@@ -398,10 +398,10 @@ static int round_run(struct mirror_run *run, bool is_seen)
 
     run->has_extras = false;
     if (code == MIRROR_GOES_ON && is_seen && !run->is_interrupted) {
-        mirror_run_copies_place(run);
-        mirror_snapshots_take(run, run->grouped_ms);
         if (run->looked_ms == run->grouped_ms)
             mirror_run_flows_feed(run);
+        mirror_run_copies_place(run);
+        mirror_snapshots_take(run, run->grouped_ms);
         if (run->source->ops->copy_extras != NULL && !is_hopeless(run))
             code = extras_copy(run);
         if (code == MIRROR_GOES_ON && run->source->is_tidemq && !run->is_interrupted)

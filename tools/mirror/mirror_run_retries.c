@@ -26,6 +26,16 @@ static const char *old_side(const struct mirror_run *run)
     return run->picture->catalog.can_read_copies ? NULL : "source";
 }
 
+/* The copies of a topic that has no copy here yet wait for it. That topic is a gap meanwhile. */
+static bool awaits_topic(const struct mirror_run *run, const struct mirror_copies *queue)
+{
+    const struct mirror_catalog *catalog = &run->picture->catalog;
+
+    ASSERT(queue->topic_index < catalog->topic_count);
+    return mirror_copy_awaits_origin(
+        &run->copy, catalog->topics[queue->topic_index].name, queue->topic);
+}
+
 void mirror_run_copies_place(struct mirror_run *run)
 {
     struct mirror_picture *picture = run->picture;
@@ -37,6 +47,8 @@ void mirror_run_copies_place(struct mirror_run *run)
         ASSERT(queue->group < picture->group_count);
         const struct meta_group *row = picture->groups[queue->group].row;
         queue->lane = (struct mirror_lane){ 0 };
+        if (awaits_topic(run, queue))
+            continue;
         /* Two lanes may get the same queue. Their positions then stay behind, which is safe. */
         if (row != NULL && is_possible)
             queue->lane = (struct mirror_lane){ topic_retry(row->id), queue->key,

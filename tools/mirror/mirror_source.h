@@ -84,7 +84,7 @@ struct mirror_copies {
     uint64_t key; /* a hash of the next three, which are the source's */
     struct topic_id topic;
     uint32_t queue, shard;
-    uint32_t group; /* its index in the catalog */
+    uint32_t topic_index, group; /* indexes in the catalog */
     uint64_t min_offset, max_offset;
     uint64_t commit; /* MIRROR_NO_OFFSET: the group had no position */
 
@@ -144,7 +144,7 @@ struct mirror_catalog {
     uint32_t copies_count, copies_capacity;
     /* A shard has a topic, a queue or a group that may be newer than the catalog. */
     bool is_outdated;
-    uint64_t known_ids[2]; /* private: 1 + the highest topic id and group id seen before it */
+    uint64_t known_ids[2]; /* 1 + the highest topic id and group id seen before it */
 
     /* These are set by survey(). */
     struct mirror_client *clients;
@@ -256,6 +256,9 @@ struct mirror_source_ops {
 struct mirror_source {
     const struct mirror_source_ops *ops;
     bool is_tidemq;
+    /* Set by a run. It returns true if retries of that topic must not be copied yet. */
+    bool (*awaits_origin)(const void *context, struct bytes name, struct topic_id id);
+    const void *origin_context;
 };
 
 /* How to reach Apache RocketMQ. All but `name_servers` may be NULL. */

@@ -10,7 +10,8 @@
 static struct fake_queue *orders, *retries, *letters;
 static struct mirror_source_ops ops;
 static uint64_t end_ms, delay_ms, consume_until_ms, timers_ms;
-static bool are_timers_behind, are_timers_away, is_dying;
+static bool are_timers_behind, are_timers_away, is_dying, is_catalog_behind;
+static bool (*fake_look)(struct mirror_source *, struct mirror_catalog *, struct mirror_problem *);
 /* Of each message that has failed. The offset of its retry or dead letter is its own. */
 static uint64_t failed_ms[FAILURES_MAX];
 static bool has_timer_here[FAILURES_MAX];
@@ -172,4 +173,36 @@ Test(mirror_snapshots, positions_follow_a_reset_and_are_copied_in_dead_letters)
     cr_assert_eq(fake_run((struct mirror_run){ .is_until_caught_up = true }), ADMIN_DONE);
     cr_assert_eq(orders->position, 3);
     cr_assert_eq(letters->position, 5);
+}
+
+static bool look_with_news(
+    struct mirror_source *source, struct mirror_catalog *catalog, struct mirror_problem *problem)
+{
+    catalog->is_outdated = catalog->is_outdated || is_catalog_behind;
+    return fake_look(source, catalog, problem);
+}
+
+static void tick_hides_a_topic(uint64_t age_ms)
+{
+    static uint64_t known_count;
+
+    is_catalog_behind = age_ms >= 4000 && age_ms < 12000;
+    if (age_ms == 4200)
+        known_count = letters->max_offset;
+    if (age_ms == 11900) {
+        cr_assert_leq(letters->cursor.next, known_count, "their topic may be missing here");
+        cr_assert_gt(lag_ms(), 7500);
+    }
+    tick(age_ms);
+}
+
+Test(mirror_snapshots, an_outdated_catalog_holds_dead_letters_back_and_counts_as_lag)
+{
+    is_dying = true;
+    fake_look = ops.look;
+    ops.look = look_with_news;
+    fake.on_tick = tick_hides_a_topic;
+    follow();
+    cr_assert_eq(letters->cursor.next, letters->max_offset);
+    cr_assert_lt(lag_ms(), 2000);
 }

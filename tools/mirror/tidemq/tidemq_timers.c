@@ -30,7 +30,7 @@ struct place {
     uint32_t cursor_count;     /* while loading */
     bool is_current;           /* the last answer reached the end of the log */
     bool has_events, has_adds; /* in the answer that is being copied */
-    bool has_new_queue;        /* that answer has a timer for a queue that the target lacks yet */
+    bool must_wait; /* that answer has a timer whose queue or topic the target lacks yet */
 };
 
 struct tidemq_timers {
@@ -212,6 +212,16 @@ static void event_add(
     mirror_buffer_add(request, mem, body.base, body.size_bytes);
 }
 
+/* Returns the name of the topic that a retry was first sent to. It is empty if it is not known. */
+static struct bytes origin_name(const struct tidemq *source, const struct record_message *retry)
+{
+    if (retry->origin_topic.size_bytes > 0)
+        return retry->origin_topic;
+    const struct meta_row *row =
+        admin_view_by_id(&source->meta->view, META_TABLE_TOPIC, retry->classic.origin.value);
+    return row == NULL ? BYTES_NONE : row->topic.name;
+}
+
 /* A retry names the topic that it was first sent to by an id, which is another one here. */
 static enum status retry_add(struct copying *copying, uint32_t shard,
     const struct mirror_timer *event, struct bytes body, struct arena *arena)
@@ -222,9 +232,10 @@ static enum status retry_add(struct copying *copying, uint32_t shard,
 
     arena_reset(arena);
     TRY(record_message_decode(body, arena, &message));
+    const struct bytes name = origin_name(copying->source, &message);
     do
         row = admin_view_next_of(&target->view, META_TABLE_TOPIC, target->instance.id, row);
-    while (row != NULL && !bytes_equal(row->topic.name, message.origin_topic));
+    while (row != NULL && !bytes_equal(row->topic.name, name));
     message.classic.origin = row == NULL ? (struct topic_id){ 0 } : row->topic.id;
     size_t size_bytes = record_message_bytes(&message);
     struct writer out = writer_make(mem_realloc(target->admin->mem, NULL, size_bytes), size_bytes);
@@ -232,6 +243,20 @@ static enum status retry_add(struct copying *copying, uint32_t shard,
     event_add(copying, shard, event, bytes_after(writer_slice(&out), RECORD_HEADER_BYTES));
     mem_free(target->admin->mem, out.base);
     return STATUS_OK;
+}
+
+/* Returns true if the target lacks the timer's queue, or the first topic of a retry. */
+static bool must_wait(const struct copying *copying, const struct track *track,
+    const struct mirror_timer *event, struct bytes body)
+{
+    const struct mirror_source *base = &copying->source->base;
+    struct record_message message;
+
+    if (!topic_is_retry(event->topic))
+        return event->queue >= track->queue_count;
+    return base->awaits_origin != NULL && record_message_peek(body, &message) == STATUS_OK &&
+           base->awaits_origin(base->origin_context, origin_name(copying->source, &message),
+               message.classic.origin);
 }
 
 static enum status events_mark(struct copying *copying)
@@ -249,9 +274,8 @@ static enum status events_mark(struct copying *copying)
         struct place *place = place_of(copying->source, track, copying->span.shard);
         if (event.kind == MIRROR_TIMER_LOST)
             copying->lost = event.topic;
-        else if (event.kind == MIRROR_TIMER_WAITS && event.queue >= track->queue_count &&
-                 !topic_is_retry(event.topic))
-            place->has_new_queue = true;
+        else if (event.kind == MIRROR_TIMER_WAITS && must_wait(copying, track, &event, body))
+            place->must_wait = true;
         else if (event.kind == MIRROR_TIMER_WAITS)
             place->has_events = place->has_adds = true;
         else if (place->recalls != MIRROR_TIMERS_NONE)
@@ -334,8 +358,8 @@ static enum status prepare_copying(struct copying *copying)
         struct place *place = place_of(source, track, copying->span.shard);
         bool has_timers = place->recalls != MIRROR_TIMERS_NONE;
 
-        place->is_current = copying->span.has_more == 0 && !place->has_new_queue;
-        if (place->has_new_queue) { /* the same blocks are read again after the topic has grown */
+        place->is_current = copying->span.has_more == 0 && !place->must_wait;
+        if (place->must_wait) { /* the same blocks are read again once the target has it */
             place->has_events = false;
             continue;
         }
@@ -363,7 +387,7 @@ static enum status prepare_copying(struct copying *copying)
         reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;) {
         struct place *place = place_of(source, track_find(source, wish.topic), copying->span.shard);
 
-        place->has_events = place->has_adds = place->has_new_queue = false;
+        place->has_events = place->has_adds = place->must_wait = false;
     }
     return status;
 }
