@@ -18,11 +18,6 @@
 #define STEP_MS_MAX   300000u
 #define DAY_MS        86400000u
 
-/* The product does not follow these yet. */
-#define NOT_YET                                                                                    \
-    (1u << SIM_REGIONS_RESEND | 1u << SIM_REGIONS_PROTOCOL | 1u << SIM_REGIONS_GROUP |             \
-        1u << SIM_REGIONS_FEW_SHARDS)
-
 /* ---- the ledger ------------------------------------------------------------------------------ */
 
 void sim_regions_fail(struct sim_regions *regions, const char *format, ...)
@@ -405,7 +400,6 @@ static void choices_draw(struct sim_regions *regions, struct sim_options *standb
 
     for (unsigned kind = 0; kind < SIM_REGIONS_KIND_COUNT; kind++)
         regions->kinds |= (uint64_t)prng_chance(prng, 750) << kind;
-    regions->kinds &= ~(uint64_t)NOT_YET;
     if (source->mirror_with != 0)
         regions->kinds = source->mirror_with;
     regions->ending = source->mirror_end != 0 ? (enum sim_ending)source->mirror_end

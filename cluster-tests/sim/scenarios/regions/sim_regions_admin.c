@@ -74,12 +74,14 @@ static bool topic_come_or_go(struct sim_actor *admin)
     return true;
 }
 
+/* The partial switch is forced, which gives up queues that are not copied yet. */
 static bool topic_resize(struct sim_actor *admin)
 {
     uint32_t number = draw_row(admin, SIM_REGIONS_TOPICS);
     struct sim_regions_topic *topic = &admin->regions->topics[number];
 
-    if (topic->life.id == 0 || topic->queue_count == SIM_REGIONS_QUEUES_MAX)
+    if (topic->life.id == 0 || topic->queue_count == SIM_REGIONS_QUEUES_MAX ||
+ (number == 0 && admin->regions->ending == SIM_ENDING_PARTIAL))
         return false;
     topic->queue_count =
         (uint32_t)u64_min(topic->queue_count + 1 + draw(admin, 2), SIM_REGIONS_QUEUES_MAX);
