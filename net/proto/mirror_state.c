@@ -207,15 +207,26 @@ enum status mirror_states_decode(struct bytes in, struct arena *arena, struct mi
 
 /* ---- questions ------------------------------------------------------------------------------- */
 
-struct bytes mirror_state_topic_name(const struct mirror_state_entry *entry)
+/* Returns what follows the prefix, or an empty slice if the subject does not begin with it. */
+static struct bytes name_after(struct bytes subject, struct bytes prefix)
 {
-    const struct bytes prefix = BYTES_LITERAL("topic ");
-    struct reader in = { entry->subject };
+    struct reader in = { subject };
     struct bytes start;
 
     return reader_bytes(&in, prefix.size_bytes, &start) == STATUS_OK && bytes_equal(start, prefix)
                ? in.rest
                : BYTES_NONE;
+}
+
+struct bytes mirror_state_topic_name(const struct mirror_state_entry *entry)
+{
+    return name_after(entry->subject, BYTES_LITERAL("topic "));
+}
+
+bool mirror_state_has_amount(struct bytes subject)
+{
+    return name_after(subject, BYTES_LITERAL("user ")).size_bytes == 0 &&
+           name_after(subject, BYTES_LITERAL("instance ")).size_bytes == 0;
 }
 
 const struct mirror_state_topic *mirror_state_topic(

@@ -112,6 +112,8 @@ MUST_USE enum status mirror_states_decode(
 
 /* Returns NAME if the entry's subject is "topic NAME", and otherwise an empty slice. */
 struct bytes mirror_state_topic_name(const struct mirror_state_entry *entry);
+/* Returns false for a subject that has no messages, such as a user. */
+bool mirror_state_has_amount(struct bytes subject);
 /* Returns NULL if the state does not list the topic. */
 const struct mirror_state_topic *mirror_state_topic(
     const struct mirror_state *state, struct topic_id id);

@@ -9,6 +9,14 @@
 /* Returns the number of the topic's messages that are known not to be here. */
 uint64_t mirror_picture_lacking(const struct mirror_picture_topic *topic);
 
+static inline bool mirror_picture_is_of_tidemq(const struct meta_topic *row)
+{
+    const struct bytes prefix = BYTES_LITERAL("tidemq ");
+
+    return row->mirror_source.size_bytes > prefix.size_bytes &&
+           memcmp(row->mirror_source.base, prefix.base, prefix.size_bytes) == 0;
+}
+
 /* Returns true if the topic was deleted at the source. An Apache source cannot tell that, because
  * it also forgets the topics of a broker that is down. */
 static inline bool mirror_picture_is_deleted(

@@ -12,6 +12,7 @@
 #include "tools/admin/cluster/admin_mirrors.h"
 #include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/mirror_picture_gaps.h"
+#include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
 
 #define ARENA_BYTES  (SIZE_MAX / 2) /* the picture limits the size of a state */
@@ -27,6 +28,7 @@ struct draft {
     uint64_t now_ms, lag_ms; /* on the mirror's clock */
     bool has_unseen;         /* a queue without a flow was not seen, and may have messages */
     bool has_unfinished, has_gap;
+    bool is_last; /* the run is ending */
 };
 
 /* ---- entries --------------------------------------------------------------------------------- */
@@ -68,6 +70,7 @@ static int entry_compare(const void *left, const void *right)
 static void subjects_add(struct draft *draft)
 {
     const struct mirror_run *run = draft->run;
+    const struct admin_error *error = &run->admin->error;
 
     for (const struct mirror_subject *subject = run->subjects; subject != NULL;
         subject = (const struct mirror_subject *)subject->hh.next) {
@@ -81,6 +84,15 @@ static void subjects_add(struct draft *draft)
     }
     if (run->extras_problem != NULL)
         entry_add(draft, kind_of(run->extras_problem), "delayed messages", run->extras_problem, 0);
+    /* An outage ends a run only at its start, or with --until-caught-up. The lag shows that. */
+    if (draft->is_last && error->code != ADMIN_DONE && error->code != ADMIN_UNREACHABLE) {
+        struct mirror_problem problem;
+
+        (void)mirror_problem_set(
+            &problem, error->code, error->hint, "the mirror has ended: %s", error->text);
+        entry_add(draft, MIRROR_STATE_GAP, "the source", &problem, 0);
+        return;
+    }
     if (run->source_outage.is_said)
         entry_add(draft, MIRROR_STATE_OUTAGE, "source", &run->source_outage.problem, 0);
     if (run->target_outage.is_said)
@@ -300,7 +312,9 @@ static MUST_USE enum status draft_store(struct draft *draft, uint64_t limit_ms)
 
 void mirror_run_record(struct mirror_run *run, bool is_last)
 {
-    struct draft draft = { .run = run, .now_ms = mirror_copy_now_ms(&run->copy) };
+    struct draft draft = {
+        .run = run, .now_ms = mirror_copy_now_ms(&run->copy), .is_last = is_last
+    };
     struct mirror_record *record = &run->record;
 
     if (run->copy.picture == NULL) /* no round has judged the picture */

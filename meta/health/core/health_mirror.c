@@ -29,14 +29,16 @@ static void gaps_tell(const struct telling *telling, const struct mirror_state *
 
     for (const struct mirror_state_entry *entry = state->entries;
         entry < state->entries + state->entry_count && named_count < GAPS_NAMED_MAX; entry++) {
-        char amount[64] = "How much is missing is unknown.";
+        char amount[64] = "";
 
         if (entry->kind != MIRROR_STATE_GAP)
             continue;
         if (entry->left_count > 0)
-            SAY(amount, "Messages that are missing: at least %llu.",
+            SAY(amount, " Messages that are missing: at least %llu.",
                 (unsigned long long)entry->left_count);
-        SAY(finding.problem, "The mirror does not copy all of %.*s: %.*s. %s", TEXT(entry->subject),
+        else if (mirror_state_has_amount(entry->subject))
+            SAY(amount, " How much is missing is unknown.");
+        SAY(finding.problem, "The mirror does not copy all of %.*s: %.*s.%s", TEXT(entry->subject),
             TEXT(entry->why), amount);
         if (entry->hint.size_bytes > 0)
             SAY(finding.advice, "Remedy: %.*s.", TEXT(entry->hint));
@@ -120,7 +122,7 @@ void health_mirror_states_judge(
         return;
     struct health_finding finding = finding_of(instance, HEALTH_MIRROR_SHARDS);
 
-    SAY(finding.problem, "The mirror keeps running with too few shards: %.*s.", TEXT(shards->why));
+    SAY(finding.problem, "The mirror keeps running, but %.*s.", TEXT(shards->why));
     SAY(finding.advice, "An instance cannot get more shards. Mirror into a new instance that has "
                         "at least as many as the source.");
     visit(&finding, context);

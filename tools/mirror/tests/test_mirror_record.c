@@ -218,3 +218,17 @@ Test(mirror_record, a_topic_that_the_source_has_deleted_is_no_gap_and_does_not_l
     cr_assert_lt(json_get_u64(fail_over(), "lagMs", UINT64_MAX), 10000);
     cr_assert_str_eq(json_get_text(json_at(json_get(report, "remarks"), 0), "kind", ""), "deleted");
 }
+
+static void instance_deletion(uint64_t age_ms)
+{
+    if (age_ms == 10000)
+        fake_row_delete("default");
+}
+
+Test(mirror_record, the_error_that_ends_a_run_is_stored_as_a_gap)
+{
+    (void)fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    cr_assert_eq(follow(instance_deletion, 0), ADMIN_NOT_FOUND, "%s", fake.said);
+    cr_assert_eq(stored().head.gap_count, 1);
+    cr_assert(bytes_equal_text(stored().entries[0].subject, "the source"));
+}

@@ -77,7 +77,10 @@ static void entry_add(struct mirror_gaps *gaps, const struct mirror_state_entry 
         json_put(gaps->subjects, key, json_share(object));
     json_append(is_missing ? gaps->missing : gaps->remarks, object);
     gaps->has_gap |= entry->kind == MIRROR_STATE_GAP;
-    gaps->has_unknown_amount |= entry->kind == MIRROR_STATE_GAP && entry->left_count == 0;
+    if (entry->kind == MIRROR_STATE_GAP && mirror_state_has_amount(entry->subject)) {
+        gaps->lacks_messages = true;
+        gaps->has_unknown_amount |= entry->left_count == 0;
+    }
 }
 
 static struct bytes subject_of(const char *kind, struct bytes name, char *out)
@@ -214,6 +217,14 @@ const struct json_value *mirror_gaps_find(const struct mirror_gaps *gaps, const 
         json_get(gaps->subjects, key_of(subject_of(kind, name, subject), key));
 
     return strcmp(json_get_text(object, "kind", ""), kind_names[wanted]) == 0 ? object : NULL;
+}
+
+bool mirror_gaps_is_unfinished(const struct mirror_gaps *gaps, const struct meta_topic *row)
+{
+    const struct mirror_state *state = mirror_states_find(&gaps->states, row->id);
+
+    return state != NULL && !mirror_state_topic(state, row->id)->is_complete &&
+           mirror_state_silent_ms(state, gaps->states.now_ms) <= MIRROR_STATE_SILENT_MS;
 }
 
 uint64_t mirror_gaps_stored_lag_ms(const struct mirror_gaps *gaps, const struct meta_topic *row)

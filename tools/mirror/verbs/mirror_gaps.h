@@ -11,7 +11,8 @@ struct mirror_gaps {
      * missing because of a remark. */
     struct json_value *missing, *remarks;
     bool has_gap;            /* one of `missing` needs an operator */
-    bool has_unknown_amount; /* of such a gap */
+    bool lacks_messages;     /* because of such a gap */
+    bool has_unknown_amount; /* of those messages */
 
     /* private */
     struct arena arena;
@@ -40,6 +41,8 @@ void mirror_gaps_put(const struct mirror_gaps *gaps, struct json_value *result);
 const struct json_value *mirror_gaps_find(const struct mirror_gaps *gaps, const char *kind,
     struct bytes name, enum mirror_state_kind wanted);
 
+/* Returns true if a running mirror says that the topic's copy has not been complete yet. */
+bool mirror_gaps_is_unfinished(const struct mirror_gaps *gaps, const struct meta_topic *row);
 /* These return MIRROR_STATE_UNKNOWN if they can promise nothing. The first is the lag by the stored
  * states, which is an upper bound. The second is the lag by the last reports to the shards, which
  * is more recent, but lacks the time that a report was on its way. */

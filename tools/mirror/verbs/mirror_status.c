@@ -23,7 +23,6 @@ struct status_report {
     bool knows_left, knows_lag;  /* of at least one topic */
     bool is_behind;              /* something is left, or may be */
     bool has_unknown;            /* it is not known for some queue what is left */
-    bool is_tidemq;              /* the source was asked, and is TideMQ */
 };
 
 /* ---- topics ---------------------------------------------------------------------------------- */
@@ -63,9 +62,14 @@ static uint64_t topic_lag_ms(const struct status_report *report,
     if (topic->row == NULL || topic->row->mirror == META_MIRROR_NONE)
         return MIRROR_STATE_UNKNOWN;
     /* Only TideMQ has more to copy than the queues, which the source has just shown. */
-    if (!report->is_tidemq && topic->source != NULL && sum->leased_count == 0 &&
-        sum->unknown_count == 0 && sum->left_count == 0 && sum->begun_count > 0)
+    if (!mirror_picture_is_of_tidemq(topic->row) && topic->source != NULL &&
+        sum->leased_count == 0 && sum->unknown_count == 0 && sum->left_count == 0 &&
+        sum->begun_count > 0)
         return 0;
+    /* Until the first copy of its retries and delayed messages ends, the lanes' lag is too small. */
+    if (mirror_picture_is_of_tidemq(topic->row) &&
+        mirror_gaps_is_unfinished(&report->gaps, topic->row))
+        return MIRROR_STATE_UNKNOWN;
     uint64_t reported_ms = mirror_gaps_reported_lag_ms(topic);
     uint64_t stored_ms = mirror_gaps_stored_lag_ms(&report->gaps, topic->row);
 
@@ -101,8 +105,9 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
 
     mirror_result_put_name(object, "topic", topic->name);
     json_put_text(object, "state",
-        is_deleted && mark != META_MIRROR_SWITCHED ? "deleted"
-                                                   : topic_state(topic, &sum, gap == NULL));
+        is_deleted && mark != META_MIRROR_SWITCHED
+            ? "deleted"
+            : topic_state(topic, &sum, lag_ms != MIRROR_STATE_UNKNOWN));
     json_put_text(object, "mirror", marks[mark]);
     mirror_result_put_name(object, "source", row != NULL ? row->mirror_source : BYTES_NONE);
     mirror_result_put_count(object, "queues", mark != 0 ? row->queue_count : sum.lane_count,
@@ -129,7 +134,9 @@ static void topic_add(struct status_report *report, const struct mirror_picture_
     report->lag_ms = u64_max(report->lag_ms, is_idle ? 0 : lag_ms);
     /* Without the source, only a fresh report of the mirror shows that nothing is left. Only the
      * mirror knows about waiting delayed messages, so its lag also counts with the source. */
-    report->is_behind |= left_count > 0 || sum.begun_count < sum.lane_count ||
+    report->is_behind |= left_count > 0 ||
+                         (sum.leased_count > 0 && lag_ms == MIRROR_STATE_UNKNOWN) ||
+                         sum.begun_count < sum.lane_count ||
                          ((sum.seen_count < sum.lane_count || sum.leased_count > 0) &&
                              sum.lag_ms > MIRROR_SAFETY_LAG_MS_MAX);
 }
@@ -252,7 +259,6 @@ static int picture_add(
     int code = ADMIN_DONE;
 
     report->has_unknown = picture->absent_brokers[0] != 0;
-    report->is_tidemq = picture->source != NULL && picture->source->is_tidemq;
     for (uint32_t i = 0; i < picture->topic_count; i++) {
         const struct mirror_picture_topic *topic = &picture->topics[i];
 
@@ -308,7 +314,7 @@ static void report_put(struct json_value *status, const struct status_report *re
     json_put_bool(status, "caughtUp", knows_left && !report->is_behind && !gaps->has_gap);
     mirror_result_put_count(status, "left", report->left_count, knows_left);
     mirror_result_put_count(status, "lagMs", report->lag_ms,
-        report->knows_lag && report->lag_ms != MIRROR_STATE_UNKNOWN && !gaps->has_gap);
+        report->knows_lag && report->lag_ms != MIRROR_STATE_UNKNOWN && !gaps->lacks_messages);
     json_put(status, "runners", report->runners);
     json_put(status, "topics", report->topics);
     json_put(status, "groups", report->groups);

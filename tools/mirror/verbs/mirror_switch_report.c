@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "tools/mirror/mirror_picture_gaps.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 
 #define REPORT_DELAY_MS 2000u /* a report to a shard may have been on its way for so long */
@@ -128,14 +129,8 @@ void mirror_switch_gaps_put(
 /* Returns true if a topic of the instance still follows a TideMQ source. */
 static bool are_users_copied(const struct mirror_target *target)
 {
-    const struct bytes prefix = BYTES_LITERAL("tidemq ");
-
     ADMIN_VIEW_EACH_OF (row, &target->meta->view, META_TABLE_TOPIC, target->instance) {
-        struct bytes source = row->topic.mirror_source;
-
-        if (row->topic.mirror == META_MIRROR_FOLLOWING &&
-            bytes_equal(
-                bytes_make(source.base, u64_min(source.size_bytes, prefix.size_bytes)), prefix))
+        if (row->topic.mirror == META_MIRROR_FOLLOWING && mirror_picture_is_of_tidemq(&row->topic))
             return true;
     }
     return false;
@@ -157,13 +152,14 @@ struct json_value *mirror_switch_next(const struct mirror_picture *picture,
 {
     const char *instance = target->name;
     struct json_value *next = json_make_array();
-    bool is_running = false;
+    bool is_running = false, is_tidemq = false;
 
     for (uint32_t i = 0; i < picture->topic_count; i++)
         is_running |= mirror_summary_of_topic(&picture->topics[i]).leased_count > 0;
     for (uint32_t i = 0; i < picture->topic_count; i++) {
         const struct meta_topic *row = picture->topics[i].row;
 
+        is_tidemq |= row != NULL && mirror_picture_is_of_tidemq(row);
         if (row != NULL && row->mirror == META_MIRROR_SWITCHED &&
             (row->permission & META_PERM_WRITE) == 0)
             step_add(next,
@@ -181,9 +177,12 @@ struct json_value *mirror_switch_next(const struct mirror_picture *picture,
             "Other topics are not switched yet, so a running mirror still copies the "
             "source's changes of users. It no longer undoes the changes that you make here.");
     if (is_gone) {
-        step_add(next, "Send again what is not here: the messages behind each queue's last copied "
-                       "offset, the source's open transactions, and the delayed messages that "
-                       "waited at an Apache RocketMQ source.");
+        step_add(next, "Send again what is not here: %s",
+            is_tidemq ? "what is listed as not copied, what the source stored within "
+                        "the lag, and its open transactions."
+                      : "the messages behind each queue's last copied offset, the "
+                        "source's open transactions, and the delayed messages that "
+                        "waited at an Apache RocketMQ source.");
         step_add(next, "If the source comes back, keep clients away from it. A running mirror then "
                        "appends the rest of its messages here, behind the newer ones.");
         return next;

@@ -61,10 +61,12 @@ Test(health_mirror, each_gap_is_named_with_its_remedy_until_the_mirroring_ends)
 {
     add(MIRROR_STATE_GAP, "topic payments", 100);
     add(MIRROR_STATE_GAP, "user shop", 0);
+    add(MIRROR_STATE_GAP, "group billing", 0);
     add(MIRROR_STATE_SHARDS, "shards", 0);
     assert_says(0, "mirror.gap shop: The mirror does not copy all of topic payments: the reason. "
                    "Messages that are missing: at least 100. Remedy: the remedy.");
-    assert_says(0, "user shop: the reason. How much is missing is unknown.");
+    assert_says(0, "user shop: the reason. Remedy");
+    assert_says(0, "group billing: the reason. How much is missing is unknown.");
     assert_says(0, "mirror.shards shop");
     state.is_active = false;
     cr_assert_str_eq(judge(100 * HEALTH_MIRROR_LAG_MS), "");

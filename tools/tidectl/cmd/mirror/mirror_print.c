@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "net/proto/mirror_state.h"
 #include "tools/admin/admin_text.h"
 #include "tools/mirror/verbs/mirror_result.h"
 #include "tools/tidectl/cmd/mirror/cmd_mirror.h"
@@ -112,7 +113,8 @@ static void gaps_print(const struct json_value *result)
                 (void)text_format(amount, sizeof(amount), "at least %" PRIu64 " message%s",
                     left_count, left_count == 1 ? " is" : "s are");
             subject_print(row);
-            if (k == 0)
+            if (k == 0 &&
+                mirror_state_has_amount(bytes_from_text(json_get_text(row, "subject", ""))))
                 line_print("  %s missing%s%s", amount, since != NULL ? "; known since " : "",
                     since != NULL ? since : "");
         }
