@@ -76,7 +76,6 @@ static void entry_add(struct mirror_gaps *gaps, const struct mirror_state_entry 
     if (first == NULL || entry->kind == MIRROR_STATE_GAP)
         json_put(gaps->subjects, key, json_share(object));
     json_append(is_missing ? gaps->missing : gaps->remarks, object);
-    gaps->has_gap |= entry->kind == MIRROR_STATE_GAP;
     if (entry->kind == MIRROR_STATE_GAP && mirror_state_has_amount(entry->subject)) {
         gaps->lacks_messages = true;
         gaps->has_unknown_amount |= entry->left_count == 0;

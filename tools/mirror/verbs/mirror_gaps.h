@@ -10,8 +10,7 @@ struct mirror_gaps {
     /* Objects with "subject", "topic", "kind", "why", "hint", "since" and "left". Nothing is
      * missing because of a remark. */
     struct json_value *missing, *remarks;
-    bool has_gap;            /* one of `missing` needs an operator */
-    bool lacks_messages;     /* because of such a gap */
+    bool lacks_messages;     /* because of a gap that needs an operator */
     bool has_unknown_amount; /* of those messages */
 
     /* private */

@@ -311,7 +311,7 @@ static void report_put(struct json_value *status, const struct status_report *re
     const struct mirror_gaps *gaps = &report->gaps;
     bool knows_left = report->knows_left && !report->has_unknown && !gaps->has_unknown_amount;
 
-    json_put_bool(status, "caughtUp", knows_left && !report->is_behind && !gaps->has_gap);
+    json_put_bool(status, "caughtUp", knows_left && !report->is_behind && !gaps->lacks_messages);
     mirror_result_put_count(status, "left", report->left_count, knows_left);
     mirror_result_put_count(status, "lagMs", report->lag_ms,
         report->knows_lag && report->lag_ms != MIRROR_STATE_UNKNOWN && !gaps->lacks_messages);

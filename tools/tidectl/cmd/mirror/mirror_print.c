@@ -298,7 +298,8 @@ static void advice_print(const struct json_value *status, const char *words)
     else if (json_is_nothing(json_get(status, "left")))
         printf("It is not known what is left to copy.\n");
     else if (json_get_bool(status, "caughtUp", false))
-        printf("Nothing is left to copy.\n");
+        printf("%s is left to copy.\n",
+            json_count(json_get(status, "gaps")) > 0 ? "No message" : "Nothing");
     else
         printf("No message is known to be left, but not every topic has caught up.\n");
     if (!is_running)
