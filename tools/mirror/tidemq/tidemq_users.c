@@ -435,6 +435,7 @@ static bool user_call(struct copying *copying, const char *key, const struct fin
     if (found->verdict == MIRROR_USER_COPY_ALL)
         return user_copy_all(copying, key, memo, problem);
     ASSERT(found->verdict == MIRROR_USER_COPY_RIGHTS);
+    ASSERT(found->there != NULL);
     return user_copy_rights(copying, key, found->there, memo, problem);
 }
 
