@@ -13,6 +13,7 @@ import clients_data
 import cluster
 import mirror_data
 import settings_data
+import standby_data
 import typed
 
 # Journals of the replicas are alike and 16 MiB or more apart: a window that sees two at once.
@@ -203,6 +204,7 @@ def check_all(checks):
     mirror_data.check(checks, difference)
     clients_data.check(checks, difference)
     settings_data.check(checks, difference)
+    standby_data.check(checks, difference)
     checks.sends("new")
 
 

@@ -30,18 +30,8 @@ struct field {
     enum field_kind kind;
     size_t offset; /* in struct meta_row */
     uint32_t limit;
-    uint32_t since; /* the format that brought it, or APPENDED() of that format */
+    uint32_t since; /* the format that brought it */
 };
-
-/* Marks a field that stored rows of its own format may lack. Such fields are the last of their
- * format, and a row ends before those of them that are 0 and have only zeros behind them. */
-#define APPENDED_BIT     0x100u
-#define APPENDED(format) ((format) | APPENDED_BIT)
-
-static uint32_t field_since(const struct field *field)
-{
-    return field->since & ~APPENDED_BIT;
-}
 
 #define SIZED       0x80u
 #define SIZED_BYTES 7 /* in front of what `size` counts */
@@ -139,8 +129,8 @@ static const struct field instance_fields[] = {
     { "delay_levels", FIELD_TEXT, AT(instance.delay_levels), 0, 17 },
     { "max_pull_messages", FIELD_U32, AT(instance.max_pull_messages), 0, 17 },
     { "open_routes", FIELD_U8, AT(instance.open_routes), META_SWITCH_OFF, 17 },
-    { "mirrored_settings", FIELD_U8, AT(instance.mirrored_settings), UINT8_MAX, APPENDED(17) },
-    { "own_users", FIELD_BLOB, AT(instance.own_users), META_OWN_USERS_BYTES_MAX, APPENDED(17) },
+    { "mirrored_settings", FIELD_U8, AT(instance.mirrored_settings), UINT8_MAX, 17 },
+    { "own_users", FIELD_BLOB, AT(instance.own_users), META_OWN_USERS_BYTES_MAX, 17 },
 };
 
 static const struct field shard_fields[] = {
@@ -227,7 +217,7 @@ static const struct field group_fields[] = {
     { "number", FIELD_U32, AT(group.number), 0, 14 },
     { "reused_ms", FIELD_U64, AT(group.reused_ms), 0, 16 },
     { "is_paused", FIELD_BOOL, AT(group.is_paused), 0, 17 },
-    { "mirror_id", FIELD_U64, AT(group.mirror_id), 0, APPENDED(17) },
+    { "mirror_id", FIELD_U64, AT(group.mirror_id), 0, 17 },
 };
 
 static const struct field user_fields[] = {
@@ -332,9 +322,8 @@ uint32_t meta_row_format(const struct meta_row *row)
     for (unsigned i = 0; i < tables[row->table].count; i++) {
         const struct field *field = &tables[row->table].fields[i];
 
-        if (field_since(field) > format &&
-            !field_is_zero(field, (const uint8_t *)row + field->offset))
-            format = field_since(field);
+        if (field->since > format && !field_is_zero(field, (const uint8_t *)row + field->offset))
+            format = field->since;
     }
     return format;
 }
@@ -345,31 +334,14 @@ void meta_row_limit(struct meta_row *row, uint32_t format)
     for (unsigned i = 0; i < tables[row->table].count; i++) {
         const struct field *field = &tables[row->table].fields[i];
 
-        if (field_since(field) > format)
+        if (field->since > format)
             memset((uint8_t *)row + field->offset, 0, field_bytes(field));
     }
-}
-
-/* Returns how many of its table's fields a row of this format is written with. */
-static unsigned written_count(const struct meta_row *row, uint32_t format)
-{
-    unsigned count = tables[row->table].count;
-
-    for (; count > 0; count--) {
-        const struct field *field = &tables[row->table].fields[count - 1];
-        bool is_left_out = field->since == APPENDED(format) &&
-                           field_is_zero(field, (const uint8_t *)row + field->offset);
-
-        if (field_since(field) <= format && !is_left_out)
-            break;
-    }
-    return count;
 }
 
 void meta_row_encode(struct writer *out, const struct meta_row *row)
 {
     uint32_t format = meta_row_format(row);
-    unsigned count = written_count(row, format);
     bool is_sized = format > FORMAT_FIRST;
     size_t at = out->used_bytes;
 
@@ -379,10 +351,10 @@ void meta_row_encode(struct writer *out, const struct meta_row *row)
         writer_u8(out, (uint8_t)format);
         writer_u32_le(out, 0);
     }
-    for (unsigned i = 0; i < count; i++) {
+    for (unsigned i = 0; i < tables[row->table].count; i++) {
         const struct field *field = &tables[row->table].fields[i];
 
-        if (field_since(field) <= format)
+        if (field->since <= format)
             field_encode(out, field, (const uint8_t *)row + field->offset);
     }
     if (is_sized)
@@ -391,22 +363,15 @@ void meta_row_encode(struct writer *out, const struct meta_row *row)
 
 static MUST_USE enum status fields_decode(struct reader *in, uint32_t format, struct meta_row *out)
 {
-    unsigned count = 0;
-
     if (!table_is_known(out->table))
         return STATUS_VERSION;
     for (unsigned i = 0; i < tables[out->table].count; i++) {
         const struct field *field = &tables[out->table].fields[i];
 
-        if (field->since == APPENDED(format) && reader_left(in) == 0)
-            break;
-        if (field_since(field) <= format) {
+        if (field->since <= format)
             TRY(field_decode(in, field, (uint8_t *)out + field->offset));
-            count = i + 1;
-        }
     }
-    return meta_row_format(out) == format && written_count(out, format) == count ? STATUS_OK
-                                                                                 : STATUS_INVALID;
+    return meta_row_format(out) == format ? STATUS_OK : STATUS_INVALID;
 }
 
 enum status meta_row_decode(struct reader *in, struct meta_row *out)

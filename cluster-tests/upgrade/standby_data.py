@@ -1,0 +1,62 @@
+"""What a fixture holds from format 17 on: a standby with fewer shards than its source, a gap, a retry and a resent dead letter.
+`store` creates them and returns their list, and `check` fails over to that standby."""
+from typing import Any
+
+import classic_data
+import cluster
+import mirror_data
+from classic import wire
+
+FORMAT = 17
+SOURCE, COPY = "north", "south"
+TOPIC, TAKEN, GROUP = "claims", "taken", "auditors"
+BODIES = [f"claim {number}" for number in range(4)]
+RETRIED, RESENT = BODIES[1], BODIES[2]  # The group has consumed the others.
+CONFLICT = 5
+
+
+def fail_two(opened: cluster.Cluster, client: str) -> None:
+    """Consumes the topic as a classic consumer does, and sends two of its messages back."""
+    with classic_data.connect(client) as connection:
+        for queue, body in enumerate(BODIES):
+            classic_data.call(connection, wire.SEND, body.encode(), **classic_data.send_fields(TOPIC, queueId=queue))
+            pulled = classic_data.call(connection, wire.PULL, consumerGroup=GROUP, topic=TOPIC, queueId=queue, queueOffset=0,
+                                       maxMsgNums=1, sysFlag=4, subscription="*")
+            if body in (RETRIED, RESENT):
+                classic_data.call(connection, wire.SEND_BACK, offset=classic_data.decode(pulled["body"])[0]["place"], group=GROUP,
+                                  delayLevel=1 if body == RETRIED else -1, originTopic=TOPIC)
+            classic_data.call(connection, wire.COMMIT_OFFSET, consumerGroup=GROUP, topic=TOPIC, queueId=queue, commitOffset=1)
+    opened.do("message", "dlq", "resend", GROUP, "--all", "--instance", SOURCE)
+
+
+def store(opened: cluster.Cluster, *instance_flags: str) -> dict[str, Any]:
+    keys = {}
+    for instance, shards in ((SOURCE, "2"), (COPY, "1")):
+        opened.do("instance", "create", instance, "--shards", shards, *instance_flags)
+        keys[instance] = [instance, opened.ask("user", "create", instance, "--instance", instance)["secretKey"]]
+        opened.do("topic", "create", TAKEN, "--instance", instance)
+    opened.do("instance", "update", SOURCE, "--auto-create-topics", "true")
+    opened.do("topic", "create", TOPIC, "--queues", str(len(BODIES)), "--instance", SOURCE)
+    opened.do("group", "create", GROUP, "--instance", SOURCE)
+    opened.do("message", "send", TAKEN, "in the way", "--client", opened.client(COPY, *keys[COPY]))
+    fail_two(opened, opened.client(SOURCE, *keys[SOURCE]))
+    result = opened.run("mirror", "run", *mirror_data.source_flags(opened, SOURCE), "--instance", COPY, "--until-caught-up",
+                        "--timeout", "60s")
+    if result.returncode != CONFLICT:
+        raise cluster.Refused(f"the mirror did not end with the conflict of {TAKEN}: {result.stderr}")
+    return {"keys": keys[COPY]}
+
+
+def check(checks: Any, difference: Any) -> None:
+    """Runs the checks of a fixture.Checks. A list of an earlier format has none."""
+    if "standby" not in checks.wanted:
+        return
+    opened, here = checks.cluster, ("--instance", COPY)
+    report = opened.ask("mirror", "switch", "--all", "--source-gone", "--yes", *here)
+    checks.report("a failover names the stored gap", difference([f"topic {TAKEN}"], [gap["subject"] for gap in report["gaps"]]))
+    checks.report("a failover knows its lag", None if report["completeUntil"] else str(report))
+    checks.report("a copied dead letter is still marked as resent",
+                  difference(0, opened.ask("message", "dlq", "resend", GROUP, "--all", "--dry-run", *here)["resent"]))
+    received = opened.receive(opened.client(COPY, *checks.wanted["standby"]["keys"]), TOPIC, GROUP, 2, "--wait", "20s", "--ack")
+    checks.report("a group gets its copied retry and its resent letter",
+                  difference([RETRIED, RESENT], sorted(message["body"] for message in received)))
