@@ -326,6 +326,8 @@ static int look(struct mirror_run *run, bool *is_seen)
 
 bool mirror_run_copies_timers(struct mirror_run *run, const struct mirror_picture_topic *topic)
 {
+    if (topic->kind == MIRROR_RETRY)
+        return topic->group != NULL && !topic->is_deferred;
     return topic->row != NULL && topic->verdict == MIRROR_RESUMABLE &&
            mirror_copy_is_running(mirror_copy_track(&run->copy, topic->name, topic->kind));
 }
@@ -344,7 +346,7 @@ static int extras_copy(struct mirror_run *run)
         const struct mirror_picture_topic *topic = &picture->topics[i];
 
         if (mirror_run_copies_timers(run, topic))
-            pairs[count++] = (struct mirror_pair){ topic->source, topic->row };
+            pairs[count++] = (struct mirror_pair){ topic->source, topic->row, topic->group };
     }
     if (run->copy.extras_began_ms == 0)
         run->copy.extras_began_ms = began_ms;

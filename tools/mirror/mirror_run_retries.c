@@ -90,6 +90,15 @@ void mirror_run_shards_judge(struct mirror_run *run)
     tell(run, "retries", mirror_target_has_settings(run->target) ? NULL : &problem);
 }
 
+static bool has_copies(const struct mirror_catalog *catalog)
+{
+    for (uint32_t i = 0; i < catalog->copies_count; i++) {
+        if (catalog->copies[i].max_offset > catalog->copies[i].min_offset)
+            return true;
+    }
+    return false;
+}
+
 int mirror_run_copies_copy(struct mirror_run *run)
 {
     struct mirror_catalog *catalog = &run->picture->catalog;
@@ -109,7 +118,7 @@ int mirror_run_copies_copy(struct mirror_run *run)
     run->has_extras = run->has_extras || (is_fine && has_more);
     if (!is_fine && problem.code == ADMIN_UNREACHABLE)
         return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
-    if (side != NULL && catalog->copies_count > 0) {
+    if (side != NULL && has_copies(catalog)) {
         is_fine =
             mirror_problem_set(&problem, run->is_until_caught_up ? ADMIN_DONE : ADMIN_CONFLICT,
                 NULL, "they are not copied until the %s has format %u", side, FORMAT_SETTINGS);

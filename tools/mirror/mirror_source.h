@@ -195,10 +195,11 @@ struct mirror_read {
 
 /* ---- the source ------------------------------------------------------------------------------ */
 
-/* A mirrored topic, for the parts that only a TideMQ source has. */
+/* A mirrored topic, or the retries of a group, for the parts that only a TideMQ source has. */
 struct mirror_pair {
     const struct mirror_topic *source;
-    const struct meta_topic *target;
+    const struct meta_topic *target; /* of a topic, else NULL */
+    const struct meta_group *group;  /* of retries, else NULL */
 };
 
 /* One comparison of the users of a TideMQ source with those of the target. */

@@ -29,9 +29,8 @@ struct tidemq {
     uint32_t shard_count;
     struct mirror_link link;
 
-    struct mirror_buffer group_ids; /* of the last catalog, as sorted u64 */
-    struct mirror_buffer starts;    /* tidemq_look.c's */
-    uint64_t newest_ids[2];         /* the highest topic id and group id that a shard has told */
+    struct mirror_buffer starts; /* tidemq_look.c's */
+    uint64_t newest_ids[2];      /* the highest topic id and group id that a shard has told */
     struct tidemq_clients *clients;
     struct tidemq_reader *reader;
     struct tidemq_users *users;

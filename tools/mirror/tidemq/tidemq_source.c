@@ -153,7 +153,6 @@ static void groups_add(
 {
     const struct admin_view *view = &source->meta->view;
 
-    source->group_ids.used_bytes = 0;
     ADMIN_VIEW_EACH_OF (row, view, META_TABLE_GROUP, source->instance) {
         uint64_t id = row->group.id.value;
 
@@ -169,9 +168,7 @@ static void groups_add(
         group->name = group->settings.name = arena_copy(&catalog->arena, row->group.name);
         group_topic_add(source, catalog, group, MIRROR_DEAD);
         group_topic_add(source, catalog, group, MIRROR_RETRY);
-        mirror_buffer_add(&source->group_ids, source->admin->mem, &id, sizeof(id));
     }
-    mirror_buffer_sort(&source->group_ids, sizeof(uint64_t));
 }
 
 /* Adds the groups that have a position in one of the catalog's topics. */
@@ -290,7 +287,6 @@ static void source_close(struct mirror_source *base)
     tidemq_users_close(source);
     tidemq_timers_close(source);
     tidemq_copies_close(source);
-    mirror_buffer_free(&source->group_ids, mem);
     mirror_buffer_free(&source->starts, mem);
     mem_free(mem, source);
 }

@@ -4,6 +4,7 @@
  *
  * One question reads a shard's log for all topics. A topic that is far behind, such as a new one,
  * is asked for separately, so that it does not delay the others. */
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "net/proto/mirror_retries.h"
 #include "net/proto/mirror_timers.h"
@@ -16,7 +17,7 @@
 /* A topic, or the retries of a group. */
 struct track {
     struct topic_id source, target;
-    uint32_t queue_count, shard_base; /* at the target */
+    uint32_t queue_count, shard_base; /* of a topic, at the target */
     uint64_t is_switched;
 };
 
@@ -73,52 +74,25 @@ static void places_drop(struct tidemq *source)
 
 /* ---- what is copied -------------------------------------------------------------------------- */
 
-/* Before format 17, a target with fewer shards has no place for the retries of the other shards. */
-static void retries_track(struct tidemq *source, const struct admin_meta *target)
-{
-    const struct admin_view *view = &source->meta->view;
-    struct mem *mem = source->admin->mem;
-    struct mirror_buffer groups = { 0 }; /* of the target: the hash of a name, an id, a mirror_id */
-
-    if (source->shard_count > source->timers->shard_count &&
-        admin_view_format(&target->view) < FORMAT_SETTINGS)
-        return;
-    ADMIN_VIEW_EACH_OF (row, &target->view, META_TABLE_GROUP, target->instance.id) {
-        const uint64_t entry[3] = { checksum_xxh3(row->group.name), row->group.id.value,
-            row->group.mirror_id };
-
-        mirror_buffer_add(&groups, mem, entry, sizeof(entry));
-    }
-    mirror_buffer_sort(&groups, 3 * sizeof(uint64_t));
-    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_GROUP, source->instance) {
-        const uint64_t *entry = (const uint64_t *)mirror_buffer_find(
-            &groups, 3 * sizeof(uint64_t), checksum_xxh3(row->group.name));
-
-        if (entry == NULL || (entry[2] != 0 && entry[2] != row->group.id.value) ||
-            mirror_buffer_find(&source->group_ids, sizeof(uint64_t), row->group.id.value) == NULL)
-            continue;
-        const struct track track = { topic_retry(row->group.id),
-            topic_retry((struct group_id){ entry[1] }), source->shard_count, 0, 0 };
-        mirror_buffer_add(&source->timers->tracks, mem, &track, sizeof(track));
-    }
-    mirror_buffer_free(&groups, mem);
-}
-
-static void tracks_make(struct tidemq *source, const struct admin_meta *target,
-    const struct mirror_pair *pairs, uint32_t pair_count)
+static void tracks_make(struct tidemq *source, const struct mirror_pair *pairs, uint32_t pair_count)
 {
     struct tidemq_timers *timers = source->timers;
 
     timers->tracks.used_bytes = 0;
     for (const struct mirror_pair *pair = pairs; pair_count > 0; pair++, pair_count--) {
         const struct meta_topic *from = &pair->source->settings, *to = pair->target;
-        const struct track track = { from->id, to->id, to->queue_count, to->shard_base,
-            to->mirror == META_MIRROR_SWITCHED };
+        struct track track = { .source = from->id };
 
-        if (from->type == META_TOPIC_DELAY || from->type == META_TOPIC_MIXED)
-            mirror_buffer_add(&timers->tracks, source->admin->mem, &track, sizeof(track));
+        ASSERT((to == NULL) != (pair->group == NULL));
+        if (to == NULL)
+            track.target = topic_retry(pair->group->id);
+        else if (from->type == META_TOPIC_DELAY || from->type == META_TOPIC_MIXED)
+            track = (struct track){ from->id, to->id, to->queue_count, to->shard_base,
+                to->mirror == META_MIRROR_SWITCHED };
+        else
+            continue;
+        mirror_buffer_add(&timers->tracks, source->admin->mem, &track, sizeof(track));
     }
-    retries_track(source, target);
     mirror_buffer_sort(&timers->tracks, sizeof(struct track));
     uint64_t hash = checksum_xxh3(mirror_buffer_bytes(&timers->tracks));
     if (hash != timers->tracks_hash)
@@ -486,7 +460,7 @@ bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
         mirror_link_init(&source->timers->link, target, target->instance.id);
     }
     struct tidemq_timers *timers = source->timers;
-    tracks_make(source, target, pairs, pair_count);
+    tracks_make(source, pairs, pair_count);
     if (timers->tracks.used_bytes == 0)
         return true;
     if (timers->places == NULL && !places_load(source, problem)) {
