@@ -1,5 +1,5 @@
-/* The commands by which `tidectl mirror` makes topics and groups copies of those in another cluster.
- * TOPIC_MIRROR sets a topic's state:
+/* The commands by which `tidectl mirror` makes topics and groups copies of those in another
+ * cluster. TOPIC_MIRROR sets a topic's state:
  *
  *   no topic, or NONE --> FOLLOWING --> SWITCHED        FOLLOWING or SWITCHED --> NONE
  *

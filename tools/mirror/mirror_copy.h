@@ -75,8 +75,8 @@ struct mirror_flow {
     struct mirror_read read;
     uint64_t read_offset, read_digest; /* behind the last message that was read, and its digest */
     uint64_t read_began_ms;
-    uint64_t doubted_ms; /* since when the source's queue has seemed replaced; 0: it does not */
-    uint64_t single_end; /* before this offset, each batch has one message */
+    uint64_t uncertain_ms; /* since when the source's queue has seemed replaced; 0: it does not */
+    uint64_t single_end;   /* before this offset, each batch has one message */
     uint32_t reserved_bytes, charged_bytes;
     bool needs_drain; /* the next read waits until all batches are stored */
     bool is_reading, is_read_paused;

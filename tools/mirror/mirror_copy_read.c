@@ -260,9 +260,9 @@ static bool awaits_picture(struct mirror_flow *flow)
 {
     const struct mirror_picture *picture = flow->copy->picture;
 
-    if (flow->doubted_ms == 0)
-        flow->doubted_ms = mirror_copy_now_ms(flow->copy);
-    if (picture != NULL && (!flow->copy->source->is_tidemq || picture->began_ms > flow->doubted_ms))
+    if (flow->uncertain_ms == 0)
+        flow->uncertain_ms = mirror_copy_now_ms(flow->copy);
+    if (picture != NULL && (!flow->copy->source->is_tidemq || picture->began_ms > flow->uncertain_ms))
         return false;
     flow->needs_check = true;
     read_pause(flow, FAILURE_PAUSE_MS);
@@ -323,7 +323,7 @@ static void on_check(struct mirror_flow *flow, const struct mirror_read *read)
     else
         read_pause(flow, EMPTY_PAUSE_MS);
     if (!flow->needs_check)
-        flow->doubted_ms = 0;
+        flow->uncertain_ms = 0;
 }
 
 /* Returns the message as the shard wants it (net/proto/mirror.h). */

@@ -39,8 +39,9 @@ struct mirror_picture_topic {
 struct mirror_picture_group {
     const struct mirror_group *source;
     const struct meta_group *row; /* NULL: the target has none */
-    /* The row here, if it copies an earlier group of that name at a TideMQ source. A standby's `row`
-     * is then NULL, so that nothing of the new group is mixed with the old one's positions. */
+    /* The row here, if it copies an earlier group of that name at a TideMQ source. A standby's
+     * `row` is then NULL, so that nothing of the new group is mixed with the old one's
+     * positions. */
     const struct meta_group *earlier;
     const char *remedy;  /* with `earlier` */
     const char *refusal; /* the rule that forbids its name or settings, or NULL */
@@ -55,8 +56,8 @@ struct mirror_picture {
     struct mirror_catalog catalog; /* empty without a source */
     bool has_source;               /* the source has answered, so a failure was the target's */
     uint64_t began_ms;             /* on the clock of mirror_copy_now_ms() */
-    /* The source is TideMQ, the target has format 17, and none of its topics follows another source.
-     * Only then may a run replace empty topics, and make groups and the instance equal. */
+    /* The source is TideMQ, the target has format 17, and none of its topics follows another
+     * source. Only then may a run replace empty topics, and make groups and the instance equal. */
     bool is_standby;
     /* Entry i belongs to topic i of the catalog. The selected topics that are mirrors here but are
      * not in the catalog follow, by name: with a source only those that were copied from it, and
@@ -72,12 +73,12 @@ struct mirror_picture {
     char absent_brokers[MIRROR_TEXT_BYTES];
     struct meta_group *group_rows; /* all of the instance, by name */
     uint32_t group_row_count;
+    struct mirror_selection selection;
 
     /* private */
     bool has_other_source;         /* a topic follows it */
     char flags[MIRROR_TEXT_BYTES]; /* that name the target in a command; each follows a space */
     struct arena arena;
-    struct mirror_selection selection;
     struct meta_topic *topic_rows; /* by name */
     uint32_t topic_row_count;
 };

@@ -58,8 +58,8 @@ bool mirror_run_rows_refusal(
 
 /* ---- creating rows --------------------------------------------------------------------------- */
 
-/* Returns true if the selection has topics, and all of them are refused. The flags may then name the
- * wrong source, so the run changes nothing. A copy of this very source rules that out. */
+/* Returns true if the selection has topics, and all of them are refused. The flags may then name
+ * the wrong source, so the run changes nothing. A copy of this very source rules that out. */
 static bool is_all_refused(const struct mirror_picture *picture)
 {
     bool has_topic = false;
@@ -162,6 +162,20 @@ static void group_topic_judge(
     track->is_held = topic->group == NULL;
 }
 
+/* A full instance refuses appends until an operator acts, so it is more than a passing outage. */
+static void space_tell(struct mirror_run *run)
+{
+    const struct meta_instance *instance = mirror_target_instance(run->target);
+    struct mirror_problem problem;
+
+    if (!run->source->is_tidemq || run->is_until_caught_up || instance == NULL || !instance->is_full)
+        return;
+    (void)mirror_problem_set(&problem, ADMIN_REFUSED,
+        "raise its storage limit with `tidectl instance update`, or add storage",
+        "it is full at the standby, so new messages are not copied");
+    mirror_run_rows_tell(run, "instance", bytes_from_text(run->target->name), &problem);
+}
+
 static void notes_tell(struct mirror_run *run)
 {
     const struct mirror_catalog *catalog = &run->picture->catalog;
@@ -217,10 +231,12 @@ void mirror_run_rows_judge(struct mirror_run *run)
         else
             group_topic_judge(run, topic, track);
     }
-    /* Both clusters have answered, so a standby outlasts whatever keeps its lanes from beginning. */
+    /* Both clusters have answered, so a standby outlasts whatever keeps its lanes from
+     * beginning. */
     run->has_started = run->has_started || run->source->is_tidemq;
     mirror_run_topics_tell(run);
     mirror_run_groups_tell(run);
+    space_tell(run);
     notes_tell(run);
     unlisted_remove(run);
 }

@@ -2,8 +2,8 @@
  * new picture, and then gives the tracks their verdicts.
  *
  * The functions that return bool return false only for an outage. A refusal concerns one row: it
- * becomes a gap, and the next picture tries again. Each sets *is_changed if it has changed a row, so
- * that the picture's target side is out of date. */
+ * becomes a gap, and the next picture tries again. Each sets *is_changed if it has changed a row,
+ * so that the picture's target side is out of date. */
 #pragma once
 
 #include "tools/mirror/mirror_run_private.h"

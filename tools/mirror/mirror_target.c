@@ -186,8 +186,8 @@ bool mirror_target_has_messages(struct mirror_target *target, const struct meta_
     return is_fine;
 }
 
-/* Returns true if an answer to ASK_MIRROR_LOOK from `first` on shows that the topic holds something,
- * or ends before that is known. */
+/* Returns true if an answer to ASK_MIRROR_LOOK from `first` on shows that the topic holds
+ * something, or ends before that is known. */
 static bool facts_show_content(struct bytes answer, struct topic_id topic, struct topic_id first)
 {
     struct reader in = { answer };

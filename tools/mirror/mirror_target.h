@@ -41,8 +41,8 @@ bool mirror_target_positions(struct mirror_target *target, struct mirror_positio
 /* Finds out whether any queue of the topic has or had a message. */
 bool mirror_target_has_messages(struct mirror_target *target, const struct meta_topic *row,
     bool *out, struct mirror_problem *problem);
-/* Finds out whether the topic holds nothing now: no message, no waiting delayed message, and no open
- * transaction. Precondition: the target has format 17. */
+/* Finds out whether the topic holds nothing now: no message, no waiting delayed message, and no
+ * open transaction. Precondition: the target has format 17. */
 bool mirror_target_is_empty(struct mirror_target *target, const struct meta_topic *row, bool *out,
     struct mirror_problem *problem);
 

@@ -1,6 +1,6 @@
-/* Goal: a standby follows the administration of topics, groups and the instance without an operator,
- * deletes no copied message, and tells what it lacks. Method: runs in fake_world.h, with changes at
- * the source during a run and between two runs. */
+/* Goal: a standby follows the administration of topics, groups and the instance without an
+ * operator, deletes no copied message, and tells what it lacks. Method: runs in fake_world.h, with
+ * changes at the source during a run and between two runs. */
 #include <criterion/criterion.h>
 
 #include "tools/mirror/tests/fake_world.h"
@@ -329,4 +329,21 @@ Test(mirror_rows, the_instance_returns_to_a_default_but_keeps_its_own_settings)
     cr_assert_not(own->auto_create_topics);
     cr_assert_eq(own->retention_ms, 200000, "a shorter retention would delete copied messages");
     cr_assert_eq(own->max_pull_messages, 64);
+}
+
+static void tick_makes_space(uint64_t age_ms)
+{
+    if (age_ms == STEP_MS) {
+        cr_assert_eq(gap_code(), ADMIN_REFUSED);
+        fake_row("default")->instance.is_full = false;
+    }
+    end_at(age_ms, 2);
+}
+
+Test(mirror_rows, a_full_instance_is_a_gap_until_it_has_space)
+{
+    fake_row("default")->instance.is_full = true;
+    fake.on_tick = tick_makes_space;
+    run_expect(FOLLOW, ADMIN_DONE);
+    said_expect("instance default: it is full", 1);
 }
