@@ -66,7 +66,7 @@ static uint64_t topic_lag_ms(const struct status_report *report,
         sum->leased_count == 0 && sum->unknown_count == 0 && sum->left_count == 0 &&
         sum->begun_count > 0)
         return 0;
-    /* Until the first copy of its retries and delayed messages ends, the lanes' lag is too small. */
+    /* The lanes show too small a lag during the first copy of retries and delayed messages. */
     if (mirror_picture_is_of_tidemq(topic->row) &&
         mirror_gaps_is_unfinished(&report->gaps, topic->row))
         return MIRROR_STATE_UNKNOWN;
