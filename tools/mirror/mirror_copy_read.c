@@ -262,7 +262,8 @@ static bool awaits_picture(struct mirror_flow *flow)
 
     if (flow->uncertain_ms == 0)
         flow->uncertain_ms = mirror_copy_now_ms(flow->copy);
-    if (picture != NULL && (!flow->copy->source->is_tidemq || picture->began_ms > flow->uncertain_ms))
+    if (picture != NULL &&
+        (!flow->copy->source->is_tidemq || picture->began_ms > flow->uncertain_ms))
         return false;
     flow->needs_check = true;
     read_pause(flow, FAILURE_PAUSE_MS);

@@ -168,7 +168,8 @@ static void space_tell(struct mirror_run *run)
     const struct meta_instance *instance = mirror_target_instance(run->target);
     struct mirror_problem problem;
 
-    if (!run->source->is_tidemq || run->is_until_caught_up || instance == NULL || !instance->is_full)
+    if (!run->source->is_tidemq || run->is_until_caught_up || instance == NULL ||
+        !instance->is_full)
         return;
     (void)mirror_problem_set(&problem, ADMIN_REFUSED,
         "raise its storage limit with `tidectl instance update`, or add storage",
