@@ -48,25 +48,27 @@ void mirror_run_flows_feed(struct mirror_run *run);
  * mirror_run_failure() does. */
 int mirror_run_users_copy(struct mirror_run *run);
 
-/* These three return true if the run copies the topic's timers, if it copies positions in the topic,
- * and if the flow's offsets are known to be those of the source. */
+/* These three return true if the run copies the topic's timers, if it copies positions in the
+ * topic, and if the flow's offsets are known to be those of the source. */
 bool mirror_run_copies_timers(struct mirror_run *run, const struct mirror_picture_topic *topic);
 bool mirror_run_copies_positions(
     const struct mirror_run *run, const struct mirror_picture_topic *topic);
 bool mirror_run_takes_positions(const struct mirror_flow *flow);
 
 /* These three are for a TideMQ source (mirror_run_retries.c). The first gives the catalog's queues
- * of copies their lanes. The second copies them, and returns as mirror_run_failure() does. The third
- * tells what follows if the target has fewer shards. */
+ * of copies their lanes. The second copies them, and returns as mirror_run_failure() does. The
+ * third tells what follows if the target has fewer shards. */
 void mirror_run_copies_place(struct mirror_run *run);
 int mirror_run_copies_copy(struct mirror_run *run);
 void mirror_run_shards_judge(struct mirror_run *run);
 /* Makes the shards forget the positions and retries of a group here, and the lanes of its dead
- * letters. It may be repeated. Precondition: the group has no flows, and the target has format 17. */
+ * letters. It may be repeated. Precondition: the group has no flows, and the target has format 17.
+ * */
 bool mirror_run_positions_restart(
     struct mirror_run *run, struct group_id group, struct mirror_problem *problem);
 
-/* Sends the changed positions of the complete snapshots (mirror_snapshot.h), and renews the lags. */
+/* Sends the changed positions of the complete snapshots (mirror_snapshot.h), and renews the lags.
+ * */
 bool mirror_run_positions_copy(struct mirror_run *run, struct mirror_problem *problem);
 void mirror_run_positions_forget(struct mirror_run *run);
 /* Returns true if the group has left the source, so that its deferred retries may be copied. */

@@ -6,7 +6,8 @@
 #include "tools/mirror/mirror_run_private.h"
 #include "tools/mirror/mirror_snapshot.h"
 
-#define STEPS_MS 500u /* of one round */
+#define STEPS_MS   500u   /* of one round */
+#define WAITING_MS 10000u /* a snapshot that is older gets a remark */
 #define FORMAT_HINT(side)                                                                          \
     "upgrade all nodes of the " side ", then run `tidectl cluster upgrade finalize` there"
 
@@ -49,11 +50,15 @@ void mirror_run_copies_place(struct mirror_run *run)
         queue->lane = (struct mirror_lane){ 0 };
         if (awaits_topic(run, queue))
             continue;
-        /* Two lanes may get the same queue. Their positions then stay behind, which is safe. */
-        if (row != NULL && is_possible)
-            queue->lane = (struct mirror_lane){ topic_retry(row->id), queue->key,
-                MIRROR_COPIES_FIRST + (uint32_t)(queue->key % (QUEUES_MAX - MIRROR_COPIES_FIRST)),
-                queue->shard % run->target->shard_count };
+        if (row == NULL || !is_possible)
+            continue;
+        /* Copies name their topic here, so a new copy of that topic needs a new lane. Two lanes may
+         * get the same queue. Their positions then stay behind, which is safe. */
+        const struct meta_topic *topic = picture->topics[queue->topic_index].row;
+        uint64_t number = queue->key + (topic == NULL ? 0 : topic->id.value);
+        queue->lane = (struct mirror_lane){ topic_retry(row->id), queue->key,
+            MIRROR_COPIES_FIRST + (uint32_t)(number % (QUEUES_MAX - MIRROR_COPIES_FIRST)),
+            queue->shard % run->target->shard_count };
     }
 }
 
@@ -90,6 +95,34 @@ void mirror_run_shards_judge(struct mirror_run *run)
     tell(run, "retries", mirror_target_has_settings(run->target) ? NULL : &problem);
 }
 
+/* Says why a group's other topics lag while one of its topics waits for an operator. */
+static void waiting_judge(struct mirror_run *run)
+{
+    const struct mirror_picture *picture = run->picture;
+    struct mirror_problem problem, *found = NULL;
+
+    for (uint32_t i = 0; found == NULL && i < picture->group_count; i++) {
+        const struct mirror_group *group = picture->groups[i].source;
+        const struct mirror_snapshots *own = mirror_snapshots_of_group(run, &picture->groups[i]);
+
+        if (own == NULL || own->pending.taken_ms == 0 ||
+            own->pending.taken_ms + WAITING_MS > mirror_copy_now_ms(&run->copy))
+            continue;
+        for (uint32_t k = 0; found == NULL && k < group->commit_count; k++) {
+            const struct mirror_picture_topic *topic = &picture->topics[group->commits[k].topic];
+
+            if (topic->kind != MIRROR_TOPIC || topic->verdict != MIRROR_REPLACED)
+                continue;
+            (void)mirror_problem_set(&problem, ADMIN_DONE, "follow the hint of that topic",
+                "the retries, dead letters and positions of group %.*s wait for topic %.*s, so the "
+                "lag of the group's other topics grows too",
+                ADMIN_TEXT(group->name), ADMIN_TEXT(topic->name));
+            found = &problem;
+        }
+    }
+    tell(run, "positions", found);
+}
+
 static bool has_copies(const struct mirror_catalog *catalog)
 {
     for (uint32_t i = 0; i < catalog->copies_count; i++) {
@@ -107,6 +140,7 @@ int mirror_run_copies_copy(struct mirror_run *run)
     struct mirror_problem problem;
     bool is_fine = true, has_more = side == NULL && run->source->ops->copy_copies != NULL;
 
+    waiting_judge(run);
     mirror_run_copies_place(run);
     while (has_more) {
         is_fine = run->source->ops->copy_copies(

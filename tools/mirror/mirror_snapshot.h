@@ -8,15 +8,15 @@
  * The positions are therefore kept in a *snapshot*, which goes through these stages:
  *
  *   taken     The positions have been read.
- *   sealed    After that, the waiting retries were copied. After that again, the ends of the group's
- *             queues were read. A retry that became due in between is before those ends.
+ *   sealed    After that, the waiting retries were copied. After that again, the ends of the
+ *             group's queues were read. A retry that became due in between is before those ends.
  *   complete  The lanes have reached those ends. The positions are written from now on.
  *
  * A snapshot waits for fixed ends, so steady traffic cannot starve it. A restarted mirror needs no
  * earlier snapshot, because the positions at the standby are those of a complete one.
  *
- * A topic with delayed messages has snapshots without positions, because its messages also move from
- * timers into queues. No lane is fresher than the last complete snapshots that concern it. */
+ * A topic with delayed messages has snapshots without positions, because its messages also move
+ * from timers into queues. No lane is fresher than the last complete snapshots that concern it. */
 #pragma once
 
 #include "tools/mirror/mirror_ask.h"

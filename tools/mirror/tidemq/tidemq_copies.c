@@ -44,7 +44,7 @@ static struct group_id group_of(
 /* A lane begins anew if its group is created again in either cluster. */
 static uint64_t cache_key(const struct mirror_catalog *catalog, const struct mirror_copies *queue)
 {
-    const uint64_t parts[] = { queue->key, queue->lane.topic.value,
+    const uint64_t parts[] = { queue->key, queue->lane.topic.value, queue->lane.queue,
         group_of(catalog, queue).value };
 
     return checksum_xxh3(bytes_make(parts, sizeof(parts)));

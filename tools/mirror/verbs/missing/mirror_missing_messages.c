@@ -120,7 +120,7 @@ static bool cursors_load(
                 mirror_copies_find(&missing->picture.catalog, cursor.lane.key);
 
             if (queue != NULL && queue->group == group)
-                queue->next = cursor.next;
+                queue->next = u64_max(queue->next, cursor.next);
         }
     }
     mirror_asks_destroy(missing->admin->mem, asks, target->shard_count);
