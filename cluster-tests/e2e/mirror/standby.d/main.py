@@ -19,6 +19,7 @@ from regions import (
     time_text,
     waiting_count,
 )
+from replicated import ReplicatedStory
 
 STANDBY = "--context west --from-context east"
 BACK = "--context east --instance home --from-context west --from-instance default"
@@ -59,7 +60,9 @@ class Story:
                              "--ack", "--wait", "60s")["messages"]
         return {(message["queue"], message["offset"]): message["body"] for message in messages}
 
-    # ---- the steps ----
+    def steps(self):
+        return (self.set_up, self.copy_users, self.measure_lag, self.cut_link, self.copy_timers, self.fail_over, self.fire_timers,
+                self.go_back)
 
     def set_up(self):
         """the plan lists the topics and what is not copied, and the mirror copies topics of all types"""
@@ -224,9 +227,7 @@ class Story:
 
 
 def main(run):
-    story = Story(run)
-    for step in (story.set_up, story.copy_users, story.measure_lag, story.cut_link, story.copy_timers, story.fail_over, story.fire_timers,
-                 story.go_back):
+    for step in (ReplicatedStory if "replicated" in run.selected else Story)(run).steps():
         began = time.monotonic()
         step()
         check(True, f"{step.__doc__} ({time.monotonic() - began:.1f} s)")

@@ -31,15 +31,19 @@ def time_text(seconds):
 
 
 class Regions:
-    def __init__(self, run):
+    def __init__(self, run, is_replicated=False):
+        """A replicated source has several nodes of each role, and more shards than its standby."""
         self.run, self.link = run, Link(run.folder)
         self.east, self.west = run.new_cluster(), run.new_cluster()
         self.environment = {name: value for name, value in self.east.environment().items() if name != "TIDEMQ_DIR"}
         self.environment["TIDEMQ_CONFIG"] = str(run.folder / "config.toml")
-        self.start(self.east)
-        self.start(self.west)
+        if is_replicated:
+            self.east.start({}, "--replicated")
+        else:
+            self.start(self.east)
+        self.start(self.west, shard_count=2 if is_replicated else 4)
         (run.folder / "config.toml").write_text("".join(
-            f'[contexts.{name}]\nmeta = "{cluster.nodes()["meta-1"]["rpc"]}"\ntls = "{cluster.folder}/operator"\n'
+            f'[contexts.{name}]\nmeta = "{voters(cluster)}"\ntls = "{cluster.folder}/operator"\n'
             for name, cluster in (("east", self.east), ("west", self.west))))
 
     def start(self, cluster, shard_count=4):
@@ -80,16 +84,25 @@ class Regions:
         return Mirror(self.run, self.link.wrap(self.words(command), near, far, ROUND_TRIP_SECONDS), self.environment)
 
 
+def voters(cluster):
+    return ",".join(node["rpc"] for name, node in cluster.nodes().items() if name.startswith("meta"))
+
+
 def is_alive(pid):
     with contextlib.suppress(OSError), open(f"/proc/{pid}/stat") as stat:
         return stat.read().rsplit(")", 1)[1].split()[0] != "Z"
     return False
 
 
+def samples(cluster, node, metric):
+    """Returns the values of a metric, whatever its labels are."""
+    with urllib.request.urlopen(f"http://{cluster.nodes()[node]['http']}/metrics") as page:
+        return [int(value) for value in re.findall(rf"^{metric}(?:{{.*}})? (\d+)$", page.read().decode(), re.MULTILINE)]
+
+
 def waiting_count(cluster):
     """Returns the number of delayed messages that wait in the cluster."""
-    with urllib.request.urlopen(f"http://{cluster.nodes()['compute-1']['http']}/metrics") as page:
-        return next(int(line.split()[1]) for line in page if line.startswith(b"tidemq_compute_timers_count "))
+    return samples(cluster, "compute-1", "tidemq_compute_timers_count")[0]
 
 
 def exported(cluster, topic, *flags):
@@ -118,12 +131,16 @@ def bodies(cluster, keys, topic, *flags):
     return sorted(json.loads(line)["body"] for line in cluster.run(*words).splitlines()) if count else []
 
 
+def send_fields(topic, queue, properties=""):
+    return {"producerGroup": "producers", "topic": topic, "defaultTopic": "TBW102", "queueId": queue, "defaultTopicQueueNums": QUEUES,
+            "sysFlag": 0, "bornTimestamp": int(time.time() * 1000), "flag": 0,
+            "properties": f"UNIQ_KEY\1{os.urandom(16).hex().upper()}\2{properties}"}
+
+
 def send(cluster, keys, topic, body, queue=0, properties=""):
     """Sends as a classic client, and returns the response."""
     with wire.Connection(cluster.address(), keys) as connection:
-        return connection.call(wire.SEND, body.encode(), producerGroup="producers", topic=topic, defaultTopic="TBW102", queueId=queue,
-                               defaultTopicQueueNums=QUEUES, sysFlag=0, bornTimestamp=int(time.time() * 1000), flag=0,
-                               properties=f"UNIQ_KEY\1{os.urandom(16).hex().upper()}\2{properties}")
+        return connection.call(wire.SEND, body.encode(), **send_fields(topic, queue, properties))
 
 
 def pull(cluster, keys, group, topic, queue):
