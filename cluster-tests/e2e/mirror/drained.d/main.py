@@ -83,7 +83,7 @@ class Steps:
     def long_key(self):
         self.send("broker-a", UNIQ_KEY="K" * 300)
         self.expect("after a message with an id of 300 bytes")
-        verify = self.cluster.query("mirror", "status", "--verify", *self.source)["verify"]
+        verify = self.cluster.query("mirror", "status", "--verify", "--topic", "orders", *self.source)["verify"]
         check(verify["equal"] and verify["compared"] > 40, "that message is copied and verified", verify)
 
     def pop(self):

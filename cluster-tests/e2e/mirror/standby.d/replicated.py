@@ -57,6 +57,11 @@ class ReplicatedStory:
     def verify(self):
         return self.regions.follow(f"tidectl mirror status {STANDBY} --verify")
 
+    def assert_not_verified(self, *subjects):
+        done = self.regions.follow(f"tidectl mirror status {STANDBY} --verify", "-o", "json")
+        missing = {entry["subject"].split()[-1] for entry in json.loads(done.stdout)["verify"]["missing"]}
+        assert done.returncode != 0 and missing >= set(subjects), done
+
     def wait_until_copied(self):
         """Waits until the reported lag promises everything that the source has now."""
         now = time.time()
@@ -144,8 +149,7 @@ class ReplicatedStory:
         self.tried = self.receive(east, "notes", "trial", 2)
         east.run("user", "delete", "clerk", "--yes")
         east.add_user("courier")
-        verified = self.verify()
-        assert verified.returncode != 0 and "refunds" in verified.stdout + verified.stderr, verified
+        self.assert_not_verified("refunds", "courier")
         self.mirror.start()
         self.wait_until_same("topic", "orders", "queues")
         self.wait_until_same("group", "trial", "maxAttempts")
@@ -189,8 +193,8 @@ class ReplicatedStory:
         self.wait(lambda: command in self.mirror.said(), "the mirror names the same command")
         self.wait(lambda: samples(self.west, "meta-1", GAPS) == [1], "the metric of the alert counts the gap")
         self.wait(lambda: "carts" in str(self.findings().get("mirror.gap")), "the health check names the topic")
-        verified = self.verify()
-        assert verified.returncode != 0 and "carts" in verified.stdout + verified.stderr, verified
+        if self.run.is_full:  # The command waits for a running mirror before it fails.
+            self.assert_not_verified("carts")
         assert {message["body"] for message in exported(self.west, "carts")} == set(self.notes), "the old copy has changed"
         done = self.tidectl(*shlex.split(command)[1:], *(() if "--context" in command else ("--context", "west")), "--yes")
         assert done.returncode == 0, done
