@@ -73,8 +73,8 @@ class Mailer(Application):
 
     def work(self, connection):
         self.call(connection, wire.HEARTBEAT, wire.heartbeat("the-mailer", self.GROUP, self.topic))
-        for topic in (self.topic, self.RETRIES) if self.reads_retries else (self.topic,):
-            for queue in self.queues(connection, topic):
+        for topic in (self.topic, self.RETRIES):
+            for queue in self.queues(connection, topic) if topic == self.topic or self.reads_retries else ():
                 self.consume(connection, {"consumerGroup": self.GROUP, "topic": topic, "queueId": queue})
         self.stopping.wait(0.2)
 

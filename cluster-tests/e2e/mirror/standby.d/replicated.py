@@ -32,7 +32,7 @@ class ReplicatedStory:
         self.east, self.west = self.regions.east, self.regions.west
 
     def steps(self):
-        return (self.set_up, self.administer, self.administer_without_mirror, self.kill_nodes, self.recreate_topic,
+        return (self.set_up, self.administer, self.administer_without_mirror, self.continue_topic, self.kill_nodes,
                 *([self.raise_alert] if self.run.is_full else []), self.resend_letters, self.fail_over, self.consume_orders,
                 self.consume_letters, self.consume_notes)
 
@@ -72,6 +72,13 @@ class ReplicatedStory:
 
         self.wait(is_promised, "the lag covers the present")
 
+    def wait_for_gap(self, topic):
+        def gaps():
+            return [gap for gap in self.status()["gaps"] if gap["topic"] == topic and gap["kind"] == "gap"]
+
+        self.wait(gaps, f"the status shows that {topic} is not copied")
+        return gaps()[0]
+
     def wait_until_sound(self):
         self.wait(lambda: not self.status()["gaps"] and samples(self.west, "meta-1", GAPS) == [0], "no gap is left")
         self.wait_until_copied()
@@ -90,6 +97,10 @@ class ReplicatedStory:
     def fill(self, topic, queue_count, word):
         self.east.run("topic", "create", topic, "--queues", queue_count)
         return [send(self.east, self.keys, topic, f"{word} {i}", i % queue_count) for i in range(NOTE_COUNT)]
+
+    def replace_topic(self, topic):
+        self.east.run("topic", "delete", topic, "--yes")
+        self.fill(topic, 3, "new note")
 
     def receive(self, cluster, topic, group, count, wait="60s"):
         found = as_client(cluster, self.keys, "receive", topic, "--group", group, "--count", count, "--ack", "--wait", wait)
@@ -117,8 +128,8 @@ class ReplicatedStory:
         assert self.receive(east, "notes", "trial", NOTE_COUNT) == self.notes
         self.shop, self.mailer = Shop(east, self.keys, "orders"), Mailer(east, self.keys, "orders")
         self.mirror = Mirror(self.run, self.regions.words(f"tidectl mirror run {STANDBY}"), self.regions.environment)
-        self.wait(lambda: self.status()["topics"], "the copy has begun")
-        self.wait_until_sound()
+        self.wait(lambda: self.findings().keys() == {"mirror.shards"}, "the health check warns of the shards")
+        self.wait_until_copied()
         self.wait(lambda: self.west.query("group", "show", "audit")["lag"] == 0, "the position of audit is copied")
 
     def administer(self):
@@ -134,11 +145,11 @@ class ReplicatedStory:
         self.wait_until_same("group", "billing", "maxAttempts")
         self.wait(lambda: west.query("acl", "list", "clerk") == east.query("acl", "list", "clerk"), "the rule is copied")
         self.wait(lambda: any(remark["topic"] == "old" for remark in self.status()["remarks"]), "the status mentions the deleted topic")
-        self.wait_until_sound()
+        assert "old" not in [gap["topic"] for gap in self.status()["gaps"]] and "topic old" not in str(self.findings())
         assert len(exported(west, "old")) == NOTE_COUNT
 
     def administer_without_mirror(self):
-        """--verify fails for what a killed mirror has missed, and a new mirror catches up with all of it"""
+        """--verify fails for what a killed mirror has missed, and a new mirror follows the changes"""
         east, west = self.east, self.west
         self.mirror.kill()
         self.fill("refunds", 2, "refund")
@@ -149,16 +160,32 @@ class ReplicatedStory:
         self.tried = self.receive(east, "notes", "trial", 2)
         east.run("user", "delete", "clerk", "--yes")
         east.add_user("courier")
-        self.assert_not_verified("refunds", "courier")
+        self.replace_topic("carts")
+        self.assert_not_verified("refunds", "courier", "carts")
         self.mirror.start()
         self.wait_until_same("topic", "orders", "queues")
         self.wait_until_same("group", "trial", "maxAttempts")
         self.wait(lambda: {user["accessKey"] for user in west.query("user", "list")} == {"default", "shop", "courier"}, "the users follow")
-        self.wait_until_sound()
-        assert stored_count(west, "refunds") == NOTE_COUNT
+        self.wait_until_same("topic", "refunds", "queues")
+        self.wait(lambda: stored_count(west, "refunds") == NOTE_COUNT, "the new topic is copied")
+
+    def continue_topic(self):
+        """a topic that is created again is reported everywhere, and the one command that the mirror names continues it"""
+        command, = re.findall(r"`(tidectl [^`]*)`", self.wait_for_gap("carts")["hint"])
+        self.wait(lambda: command in self.mirror.said(), "the mirror names the same command")
+        self.wait(lambda: samples(self.west, "meta-1", GAPS) == [1], "the metric of the alert counts the gap")
+        self.wait(lambda: "carts" in str(self.findings().get("mirror.gap")), "the health check names the topic")
+        if self.run.is_full:  # The command waits for a running mirror before it fails.
+            self.assert_not_verified("carts")
+        assert {message["body"] for message in exported(self.west, "carts")} == set(self.notes), "the old copy has changed"
+        done = self.tidectl(*shlex.split(command)[1:], "--yes")
+        assert done.returncode == 0, done
+        self.wait_until_same("topic", "carts", "queues")
+        self.wait(lambda: {message["body"] for message in exported(self.west, "carts")} == {f"new {note}" for note in self.notes},
+                  "the new topic is copied")
 
     def kill_nodes(self):
-        """the copy is equal after nodes of each role were killed under traffic"""
+        """after nodes of each role were killed under traffic, no gap is reported and --verify passes"""
         east = self.east
         leader = next(voter["name"] for voter in east.query("meta", "list")["nodes"] if voter["role"] == "leader")
         victims = [[leader, "storage-1"], [min(east.owners())]]
@@ -178,28 +205,6 @@ class ReplicatedStory:
             for name in names:
                 east.run("dev", "start", name)
         self.wait_until_sound()
-
-    def replace_topic(self, topic):
-        """Deletes a topic and creates it again. Returns the gap that the standby reports."""
-        self.east.run("topic", "delete", topic, "--yes")
-        self.fill(topic, 3, "new note")
-        self.wait(lambda: any(gap["topic"] == topic for gap in self.status()["gaps"]), f"the status shows that {topic} is not copied")
-        return next(gap for gap in self.status()["gaps"] if gap["topic"] == topic)
-
-    def recreate_topic(self):
-        """a topic that is created again is reported everywhere, and the one command that the mirror names continues it"""
-        gap = self.replace_topic("carts")
-        command, = re.findall(r"`(tidectl [^`]*)`", gap["hint"])
-        self.wait(lambda: command in self.mirror.said(), "the mirror names the same command")
-        self.wait(lambda: samples(self.west, "meta-1", GAPS) == [1], "the metric of the alert counts the gap")
-        self.wait(lambda: "carts" in str(self.findings().get("mirror.gap")), "the health check names the topic")
-        if self.run.is_full:  # The command waits for a running mirror before it fails.
-            self.assert_not_verified("carts")
-        assert {message["body"] for message in exported(self.west, "carts")} == set(self.notes), "the old copy has changed"
-        done = self.tidectl(*shlex.split(command)[1:], *(() if "--context" in command else ("--context", "west")), "--yes")
-        assert done.returncode == 0, done
-        self.wait_until_sound()
-        assert {message["body"] for message in exported(self.west, "carts")} == {f"new {note}" for note in self.notes}
 
     def raise_alert(self):
         """a dead mirror raises the alert and the finding, also after the standby's nodes have restarted"""
@@ -239,6 +244,7 @@ class ReplicatedStory:
         prepared = time.time()
         self.wait_until_copied()
         self.replace_topic("drafts")
+        self.wait_for_gap("drafts")
         self.regions.destroy(self.east)
         destroyed = time.time()
         self.shop.stop()
