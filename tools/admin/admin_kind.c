@@ -19,6 +19,12 @@ const struct admin_flag admin_kind_figures_flags[] = {
     { 0 },
 };
 
+const struct admin_flag admin_kind_delete_flags[] = {
+    ADMIN_FLAG(BOOL, "if-standby", "", "refuse unless the instance is a standby before its switch"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+
 int admin_kind_begin(
     struct admin *admin, const struct admin_args *args, const struct admin_kind *kind)
 {
@@ -52,6 +58,36 @@ int admin_kind_find(struct admin *admin, const struct admin_args *args, struct m
         return admin_meta_unknown(admin, kind->name, args->words[0]);
     *out = *row;
     return ADMIN_DONE;
+}
+
+int admin_kind_check_standby(
+    struct admin *admin, const struct admin_args *args, const struct admin_kind *kind)
+{
+    bool is_following = false, is_in_use = false;
+    char what[NAME_BYTES_MAX + 8];
+
+    if (!admin_args_has(args, "if-standby"))
+        return ADMIN_DONE;
+    ADMIN_TRY(admin_kind_begin(admin, args, kind));
+    const struct admin_meta *meta = admin->service;
+
+    /* A group may consume any topic that is switched. */
+    ADMIN_VIEW_EACH_OF (row, &meta->view, META_TABLE_TOPIC, meta->instance.id) {
+        is_following |= row->topic.mirror == META_MIRROR_FOLLOWING;
+        is_in_use |= row->topic.mirror == META_MIRROR_SWITCHED &&
+                     (kind->table == META_TABLE_GROUP ||
+                         bytes_equal(row->topic.name, bytes_from_text(args->words[0])));
+    }
+    if (is_following && !is_in_use)
+        return ADMIN_DONE;
+    (void)text_format(what, sizeof(what), "%s %s", kind->name, args->words[0]);
+    if (is_in_use)
+        return admin_fail(admin, ADMIN_CONFLICT, what, NULL,
+            "it was not deleted, because applications may use it here since the switch");
+    return admin_fail(admin, ADMIN_CONFLICT, what,
+        "select the standby with --context and --instance",
+        "it was not deleted, because the instance %.*s is not a standby",
+        ADMIN_TEXT(meta->instance.name));
 }
 
 static int compare_names(const void *left, const void *right)

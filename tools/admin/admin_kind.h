@@ -17,6 +17,7 @@ struct admin_kind {
     ADMIN_FLAG(TEXT, "instance", "NAME", "name of the instance (default: default)")
 extern const struct admin_flag admin_kind_flags[];         /* that one alone */
 extern const struct admin_flag admin_kind_figures_flags[]; /* and --settings */
+extern const struct admin_flag admin_kind_delete_flags[];  /* and --if-standby */
 
 /* Opens admin->service with a view, unless it is open. Its instance is the one that the command
  * names: by --instance if the kind is of one, by its first word if the kind is the instances. */
@@ -24,6 +25,11 @@ int admin_kind_begin(
     struct admin *admin, const struct admin_args *args, const struct admin_kind *kind);
 /* The row of the command's kind that its first word names. */
 int admin_kind_find(struct admin *admin, const struct admin_args *args, struct meta_row *out);
+/* With --if-standby, this fails unless the instance follows a mirror, and the topic or group that
+ * the first word names is not in use here. A mirror's remedies have that flag, so that they delete
+ * nothing if an operator runs them at the source, or after a failover. */
+int admin_kind_check_standby(
+    struct admin *admin, const struct admin_args *args, const struct admin_kind *kind);
 /* The rows of one table in meta->instance whose names match `pattern` (NULL: all), sorted by name.
  * NULL ends the array. The caller frees it, and it is valid until the view changes. */
 const struct meta_row **admin_kind_sorted(

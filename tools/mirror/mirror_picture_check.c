@@ -24,8 +24,8 @@ static bool delete_hint(const struct mirror_picture *picture, const char *kind, 
     const char *quote = memchr(name.base, '|', name.size_bytes) != NULL ? "'" : "";
 
     return mirror_problem_hint(problem,
-        "at the standby, run `tidectl %s delete %s%.*s%s%s`, which deletes its messages there; the "
-        "mirror then continues by itself",
+        "at the standby, run `tidectl %s delete %s%.*s%s --if-standby%s`, which deletes its "
+        "messages there; the mirror then continues by itself",
         kind, quote, ADMIN_TEXT(name), quote, picture->flags);
 }
 
@@ -188,9 +188,11 @@ bool mirror_picture_check(const struct mirror_picture *picture,
 
     if (verdict_check(picture, topic, problem))
         return true;
-    /* Without a mirror in it, the instance may be the wrong one, and its topic may be in use. */
-    return is_in_the_way && is_tidemq(picture) && picture->has_mirrors &&
-           !mirror_picture_is_switched(topic) &&
+    bool is_copy = topic->row != NULL && topic->row->mirror == META_MIRROR_FOLLOWING;
+
+    /* The instance's own topic may be in use after a switch, or if the instance is the wrong one. */
+    return is_in_the_way && is_tidemq(picture) &&
+           (is_copy || (picture->has_mirrors && !picture->has_switched)) &&
            delete_hint(picture, "topic", topic->name, problem);
 }
 

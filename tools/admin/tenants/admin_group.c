@@ -108,6 +108,7 @@ static int remove_one(struct admin *admin, const struct admin_args *args, struct
 {
     struct meta_command command = { .type = META_GROUP_DELETE };
 
+    ADMIN_TRY(admin_kind_check_standby(admin, args, &groups));
     ADMIN_TRY(admin_kind_find(admin, args, &command.row));
     return admin_kind_change(admin->service, &groups, &command, args->words[0], "deleted", out);
 }
@@ -195,6 +196,6 @@ const struct admin_command admin_group_pause = ADMIN_COMMAND("group", "pause", "
 const struct admin_command admin_group_resume = ADMIN_COMMAND("group", "resume", "NAME",
     "Deliver messages to a paused group again", "tidectl group resume billing", admin_kind_flags, 1,
     1, .kind = &groups, .run = pause_or_resume);
-const struct admin_command admin_group_delete =
-    ADMIN_COMMAND("group", "delete", "NAME", "Delete a group and its offsets",
-        "tidectl group delete billing", admin_kind_flags, 1, 1, .kind = &groups, .run = remove_one);
+const struct admin_command admin_group_delete = ADMIN_COMMAND("group", "delete", "NAME",
+    "Delete a group and its offsets", "tidectl group delete billing", admin_kind_delete_flags, 1, 1,
+    .kind = &groups, .run = remove_one);

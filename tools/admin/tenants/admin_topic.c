@@ -130,6 +130,7 @@ static int remove_one(struct admin *admin, const struct admin_args *args, struct
 {
     struct meta_command command = { .type = META_TOPIC_DELETE };
 
+    ADMIN_TRY(admin_kind_check_standby(admin, args, &topics));
     return change(admin, args, &command, "deleted", out);
 }
 
@@ -220,4 +221,4 @@ const struct admin_command admin_topic_update = ADMIN_COMMAND("topic", "update",
     .run = update);
 const struct admin_command admin_topic_delete =
     ADMIN_COMMAND("topic", "delete", "NAME", "Delete a topic and its messages",
-        "tidectl topic delete orders", admin_kind_flags, 1, 1, .run = remove_one);
+        "tidectl topic delete orders", admin_kind_delete_flags, 1, 1, .run = remove_one);
