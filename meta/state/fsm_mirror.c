@@ -12,6 +12,7 @@
  * command's topic in its place. These two and GROUP_MIRROR name the row's id, so that a delayed
  * command cannot change a later row of the same name. */
 #include "meta/state/fsm_call.h"
+#include "meta/state/rules/name_rule.h"
 
 static enum status refuse_other_source(struct fsm_call *call, const struct meta_topic *topic)
 {
@@ -94,15 +95,35 @@ static enum status update(
     return why != NULL ? fsm_call_refuse(call, STATUS_INVALID, "%s", why) : fsm_call_put(call, row);
 }
 
+/* A refusal must not follow the deletion, so this function first checks all that the creation could
+ * refuse. */
 static enum status replace(
     struct fsm_call *call, const struct meta_topic *asked, const struct meta_row *row)
 {
-    const char *why = row_rule_topic(asked);
+    const struct meta_topic *old = &row->topic;
+    const char *why = name_rule_topic(asked->name, call->format);
+    struct meta_row instance;
+    uint64_t count;
 
-    if (row->topic.mirror == META_MIRROR_SWITCHED)
-        return refuse_changed(call, "topic", row->topic.name);
+    /* A topic that takes sends may have got a message since the mirror found it empty. */
+    if (old->mirror == META_MIRROR_SWITCHED ||
+        (old->mirror == META_MIRROR_NONE && (old->permission & META_PERM_WRITE) != 0))
+        return refuse_changed(call, "topic", old->name);
+    if (why == NULL)
+        why = row_rule_topic(asked);
     if (why != NULL)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", why);
+    /* The topics of a deleted instance stay until a sweep removes them. */
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, old->instance.value, &instance));
+    TRY(fsm_call_count(call, "topics", old->instance.value, 0, &count));
+    if (count > FSM_TOPICS_MAX)
+        return fsm_call_refuse(call, STATUS_TOO_LARGE, "the instance has too many topics");
+    /* The answer has both rows, and it must fit into STORE_ANSWER_BYTES_MAX. */
+    if (old->mirror_queues.size_bytes + asked->mirror_queues.size_bytes >
+        META_MIRROR_QUEUES_BYTES_MAX)
+        return fsm_call_refuse(call, STATUS_TOO_LARGE,
+            "the lists of the source's queues are too long to replace topic %.*s: delete it here",
+            FSM_NAME(old->name));
     TRY(fsm_topic_delete(call));
     return fsm_topic_new(call, &call->command->row);
 }

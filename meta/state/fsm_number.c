@@ -127,6 +127,19 @@ enum status fsm_number_keep(struct fsm_call *call, struct meta_row *row)
     return STATUS_OK;
 }
 
+/* The rows of a deleted instance outlive its pools until the sweep, and a delayed command may still
+ * name them. For any other row, a number that its pool has not issued means damage. */
+static MUST_USE enum status check_is_garbage(struct fsm_call *call, const struct meta_row *row)
+{
+    struct meta_row instance;
+    enum status status = store_get(
+        call->store, call->arena, META_TABLE_INSTANCE, meta_row_instance(row).value, 0, &instance);
+
+    if (status == STATUS_NOT_FOUND)
+        return STATUS_OK;
+    return status == STATUS_OK ? STATUS_CORRUPT : status;
+}
+
 enum status fsm_number_release(struct fsm_call *call, struct meta_row *row)
 {
     struct number_pool pool;
@@ -135,7 +148,7 @@ enum status fsm_number_release(struct fsm_call *call, struct meta_row *row)
         return STATUS_OK;
     TRY(pool_load(call, row, &pool));
     if (pool.freed_count == pool.issued_max)
-        return STATUS_CORRUPT;
+        return check_is_garbage(call, row);
     if (pool_is_empty(&pool)) /* another row may be waiting for this number */
         TRY(fsm_number_start_search(call));
     pool.freed[pool.freed_count++] = (uint16_t)*number_of(row);

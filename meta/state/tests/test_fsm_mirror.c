@@ -1,5 +1,6 @@
 /* Goal: a topic goes from following to switched and never back, each step may be repeated, and no
  * other command sets or loses its mark. Method: commands against a store. */
+#include "base/text.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 
@@ -217,4 +218,60 @@ Test(fsm_mirror, a_group_remembers_which_group_it_copies)
     cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
     cr_assert_eq(heard.rows[0].group.mirror_id, 70);
     cr_assert_eq(heard.rows[0].group.created_ms, 1);
+}
+
+Test(fsm_mirror, a_topic_that_takes_sends_is_not_replaced)
+{
+    struct meta_topic topic = orders(META_MIRROR_FOLLOWING);
+
+    fsm_fixture_raise(&fixture, FORMAT_SETTINGS);
+    cr_assert_eq(mirror(topic), STATUS_OK);
+    topic.id = heard.rows[0].topic.id;
+    cr_assert_eq(mirror(orders(META_MIRROR_NONE)), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_CONFLICT);
+    const struct meta_command closing = { .type = META_TOPIC_UPDATE,
+        .row = { .table = META_TABLE_TOPIC,
+            .topic = { .instance = { 1 }, .name = topic.name, .permission = META_PERM_READ } } };
+
+    cr_assert_eq(fsm_fixture_apply(&fixture, &closing, &heard), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_OK, "%s", heard.text);
+}
+
+Test(fsm_mirror, a_replacement_whose_answer_could_not_be_stored_is_refused)
+{
+    static char map[META_MIRROR_QUEUES_BYTES_MAX];
+    struct meta_topic topic = orders(META_MIRROR_FOLLOWING);
+
+    fsm_fixture_raise(&fixture, FORMAT_SETTINGS);
+    memset(map, 'a', sizeof(map));
+    topic.mirror_queues = bytes_make(map, sizeof(map));
+    cr_assert_eq(mirror(topic), STATUS_OK, "%s", heard.text);
+    topic.id = heard.rows[0].topic.id;
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_TOO_LARGE);
+}
+
+/* The deletion of an instance leaves its topics to a sweep, which takes 1024 rows in each step. */
+Test(fsm_mirror, a_topic_of_a_deleted_instance_is_not_replaced_but_may_be_deleted)
+{
+    const struct meta_command deletion = { .type = META_INSTANCE_DELETE,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .id = { 1 }, .name = BYTES_LITERAL("default") } } };
+    struct meta_command command = { .type = META_TOPIC_MIRROR,
+        .row = { .table = META_TABLE_TOPIC, .topic = orders(META_MIRROR_FOLLOWING) } };
+    char name[16];
+
+    fsm_fixture_raise(&fixture, FORMAT_SETTINGS);
+    for (uint32_t i = 1; i <= 1100; i++) {
+        (void)text_format(name, sizeof(name), "topic%u", i);
+        command.row.topic.name = bytes_from_text(name);
+        memset(command.request, 0xee, sizeof(command.request));
+        memcpy(command.request, &i, sizeof(i));
+        cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+    }
+    command.row.topic.id = heard.rows[0].topic.id;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &deletion, &heard), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, command.row.topic), STATUS_NOT_FOUND);
+    cr_assert_str_eq(heard.text, "no such instance");
+    command = (struct meta_command){ .type = META_TOPIC_DELETE, .row = command.row };
+    cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
 }
