@@ -99,6 +99,7 @@ struct health_mirror {
     uint64_t lag_ms;
     bool is_stopped; /* no mirror reports on that topic */
     bool is_unknown; /* its shard's owner has had no report, so the true lag may be larger */
+    bool is_unread;  /* a topic follows a source, but the states could not be read */
     struct mirror_states states;
 };
 

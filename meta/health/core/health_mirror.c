@@ -146,6 +146,14 @@ static void lanes_judge(struct health_judge *judge, const struct health_mirror *
     COMMAND(judge, "tidectl mirror status --instance %.*s", TEXT(mirror->instance->name));
 }
 
+static void unread_judge(struct health_judge *judge, const struct health_mirror *mirror)
+{
+    FIND(judge, HEALTH_MIRROR_LAG, mirror->instance->name,
+        "The mirror's stored state could not be read, so its lag and its gaps are unknown.");
+    ADVISE(judge, "Run this command again. The metadata service may have been electing a leader.");
+    COMMAND(judge, "tidectl mirror status --instance %.*s", TEXT(mirror->instance->name));
+}
+
 struct adding {
     struct health_judge *judge;
     bool skips_lag;
@@ -178,5 +186,7 @@ void health_judge_mirror(struct health_judge *judge, const struct health_mirror 
     }
     if (adding.skips_lag)
         lanes_judge(judge, mirror);
+    else if (mirror->is_unread)
+        unread_judge(judge, mirror);
     health_mirror_states_judge(mirror->instance->name, &mirror->states, finding_add, &adding);
 }

@@ -92,8 +92,9 @@ static void ask_instance(struct admin_meta *meta, uint64_t limit_ms, struct heal
     admin_ask_free(meta, &asked);
 }
 
-/* `mirrors` has an entry for each instance of the facts. */
-static void states_read(struct admin_meta *meta, uint64_t limit_ms,
+/* `mirrors` has an entry for each instance of the facts. Returns the highest instance id up to which
+ * all states were read. */
+static uint64_t states_read(struct admin_meta *meta, uint64_t limit_ms,
     const struct health_facts *facts, struct health_mirror *mirrors)
 {
     struct mirror_states states = { .count = 0 };
@@ -102,15 +103,16 @@ static void states_read(struct admin_meta *meta, uint64_t limit_ms,
         struct instance_id first = { states.instance.value + 1 };
         uint64_t deadline_ns = env_now_ns(meta->admin->env) + limit_ms * UINT64_C(1000000);
 
-        /* The leader has just answered, so a failure means an election has begun. */
-        if (admin_mirrors_read(meta, first, deadline_ns, &meta->arena, &states) != STATUS_OK ||
-            states.instance.value < first.value)
-            return;
+        if (admin_mirrors_read(meta, first, deadline_ns, &meta->arena, &states) != STATUS_OK)
+            return first.value - 1;
+        if (states.instance.value < first.value)
+            break;
         for (uint32_t i = 0; i < facts->instance_count; i++) {
             if (facts->instances[i].id.value == states.instance.value)
                 mirrors[i].states = states;
         }
     } while (states.instance.value < UINT64_MAX);
+    return UINT64_MAX;
 }
 
 void health_mirrors_gather(struct admin_meta *meta, uint64_t limit_ms, struct health_facts *facts)
@@ -122,14 +124,16 @@ void health_mirrors_gather(struct admin_meta *meta, uint64_t limit_ms, struct he
     for (uint32_t i = 0; i < facts->node_count; i++)
         is_behind |= facts->nodes[i].mirror_lag_ms > HEALTH_MIRROR_LAG_MS;
     facts->mirrors = mirrors;
-    states_read(meta, 2 * limit_ms, facts, mirrors);
+    uint64_t read_id = states_read(meta, 2 * limit_ms, facts, mirrors);
     for (uint32_t i = 0; i < facts->instance_count; i++) {
         struct health_mirror mirror = { .instance = &facts->instances[i],
             .states = mirrors[i].states };
 
+        mirror.is_unread = mirror.instance->id.value > read_id &&
+                           has_following_topic(&meta->view, mirror.instance->id);
         if (is_behind && has_following_topic(&meta->view, mirror.instance->id))
             ask_instance(meta, limit_ms, &mirror);
-        if (mirror.topic_count > 0 || mirror.states.count > 0)
+        if (mirror.topic_count > 0 || mirror.states.count > 0 || mirror.is_unread)
             mirrors[facts->mirror_count++] = mirror;
     }
 }

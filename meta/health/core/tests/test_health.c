@@ -349,6 +349,18 @@ Test(health, a_mirror_that_is_behind_or_has_stopped)
     cr_assert_not_null(strstr(finding->advice, "start it again"));
 }
 
+Test(health, a_mirror_whose_state_was_not_read_does_not_count_as_well)
+{
+    const struct health_mirror mirror = { .instance = &shop, .is_unread = true };
+
+    make_well();
+    facts.mirrors = &mirror;
+    facts.mirror_count = 1;
+    health_judge(&facts, &report);
+    cr_assert_eq(health_worst(&report), HEALTH_WARNING);
+    cr_assert_not_null(strstr(report.findings[0].problem, "its lag and its gaps are unknown"));
+}
+
 Test(health, what_passes_counts_only_if_it_is_seen_twice)
 {
     static struct health_report first;
