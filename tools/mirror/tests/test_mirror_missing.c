@@ -18,7 +18,7 @@ static struct fake_queue *const first = &fake.topics[0].queues[0];
 
 static struct mirror_source copy;
 static uint64_t waiting_keys[2]; /* of one delayed message at the source and here; 0: none */
-static bool has_user_gap;
+static bool has_user_gap, has_unread_users;
 static struct mirror_copies resent; /* without a key, there is none */
 static const struct mirror_source_ops *fake_ops;
 static struct env_timer timer;
@@ -45,6 +45,7 @@ static bool compare_users(UNUSED struct mirror_source *source, UNUSED struct adm
     if (has_user_gap)
         step->tell(step->context, BYTES_LITERAL("shop"), problem);
     step->is_complete = true;
+    step->has_more = has_unread_users && step->context != NULL;
     return true;
 }
 
@@ -247,6 +248,14 @@ Test(mirror_missing, empty_topics_groups_and_users_count)
     EXPECT("topic fresh: it has no copy here");
     cr_assert(strstr(found, "group billing: it has no copy here"), "%s", found);
     cr_assert(strstr(found, "user shop: it differs"), "%s", found);
+}
+
+Test(mirror_missing, users_that_were_not_compared_do_not_count_as_equal)
+{
+    copy_make(true);
+    has_unread_users = true;
+    cr_assert_eq(search(), ADMIN_UNREACHABLE);
+    cr_assert(strstr(found, "not everything could be compared"), "%s", found);
 }
 
 Test(mirror_missing, settings_count_until_the_switch)

@@ -188,6 +188,19 @@ Test(mirror_record, without_a_state_a_failover_promises_only_what_the_shards_hav
     cr_assert(json_is_nothing(json_get(fail_over(), "lagMs")));
 }
 
+Test(mirror_record, a_failover_says_that_the_mirror_had_a_selection)
+{
+    struct mirror_run run = ONCE;
+
+    (void)fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    run.selection_name = "ord*";
+    cr_assert_eq(fake_run(run), ADMIN_DONE, "%s", fake.said);
+    (void)fail_over();
+    const struct json_value *remark = json_at(json_get(report, "remarks"), 0);
+
+    cr_assert_not_null(strstr(json_get_text(remark, "why", ""), "--topic"));
+}
+
 Test(mirror_record, an_unfinished_first_copy_has_no_lag)
 {
     (void)fake_topic_add("orders", MIRROR_TOPIC, 2, 10000000);

@@ -100,6 +100,17 @@ static uint64_t topic_lag_put(
     return MIRROR_STATE_UNKNOWN;
 }
 
+/* Without the source, no report can name the topics that a mirror was told to leave out. */
+static void selections_remark(struct mirror_gaps *gaps)
+{
+    for (uint32_t i = 0; i < gaps->states.count; i++) {
+        if (gaps->is_relevant[i] && gaps->states.all[i].selection.size_bytes > 0)
+            mirror_gaps_remark(gaps, "other topics",
+                "a mirror ran with --topic, so the source may have topics that are neither "
+                "copied nor named here");
+    }
+}
+
 void mirror_switch_gaps_put(
     struct json_value *report, const struct mirror_picture *picture, struct mirror_gaps *gaps)
 {
@@ -122,6 +133,8 @@ void mirror_switch_gaps_put(
                 lag_ms = u64_max(lag_ms, topic_lag_put(json_at(objects, k), topic, gaps));
         }
     }
+    if (!picture->has_source)
+        selections_remark(gaps);
     lag_put(report, gaps, lag_ms);
     mirror_gaps_put(gaps, report);
 }

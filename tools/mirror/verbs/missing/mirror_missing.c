@@ -92,8 +92,9 @@ static bool users_compare(struct mirror_missing *missing, struct mirror_problem 
     step = (struct mirror_users_step){ .is_read_only = true, .tell = on_user, .context = missing };
     if (!source->ops->copy_users(source, target, &step, problem))
         return false;
-    return step.is_complete || mirror_problem_set(problem, ADMIN_UNREACHABLE, NULL,
-                                   "the list of users is not complete yet");
+    return (step.is_complete && !step.has_more) ||
+           mirror_problem_set(
+               problem, ADMIN_UNREACHABLE, NULL, "the list of users is not complete yet");
 }
 
 static bool look(struct mirror_missing *missing, struct mirror_problem *problem)

@@ -380,6 +380,25 @@ void mirror_print_status(
 
 /* ---- switch ---------------------------------------------------------------------------------- */
 
+/* Returns the end of the sentence on the lag, which names what the lag does not cover. */
+static const char *lag_exception(const struct json_value *report)
+{
+    const struct json_value *topics = json_get(report, "topics");
+    bool has_gaps = json_count(json_get(report, "gaps")) > 0;
+
+    for (size_t i = 0; i < json_count(topics); i++) {
+        const struct json_value *queues = json_get(json_at(topics, i), "queues");
+
+        for (size_t k = 0; k < json_count(queues); k++) {
+            if (json_get_u64(json_at(queues, k), "skipped", 0) > 0)
+                return has_gaps
+                           ? ", except for the accepted losses and what is listed as not copied"
+                           : ", except for the accepted losses";
+        }
+    }
+    return has_gaps ? ", except for what is listed as not copied" : "";
+}
+
 static void lag_print(const struct json_value *report)
 {
     uint64_t lag_ms = json_get_u64(report, "lagMs", 0);
@@ -387,10 +406,10 @@ static void lag_print(const struct json_value *report)
     if (json_is_nothing(json_get(report, "lagMs")))
         printf("\nThe lag is unknown, so any message behind the offsets above may be missing.\n");
     else
-        printf("\nThe lag is %" PRIu64 " s: all that the source had stored by %s is here%s.\n",
+        printf("\nThe lag is %" PRIu64
+               " s: for the topics above, all that the source had stored by %s is here%s.\n",
             (lag_ms + 999) / 1000, json_get_text(report, "completeUntil", "then"),
-            json_count(json_get(report, "gaps")) > 0 ? ", except for what is listed as not copied"
-                                                     : "");
+            lag_exception(report));
 }
 
 void mirror_print_switch(
