@@ -1,11 +1,14 @@
 /* The first byte says as what the rest is read: row, command, answer, watch item, renewal, results.
  * What is accepted must encode to bytes that decode and encode to themselves. */
 #include "base/assert.h"
+#include "base/compress.h"
 #include "base/text.h"
 #include "net/proto/access_rule.h"
 #include "net/proto/copies.h"
 #include "net/proto/events.h"
 #include "net/proto/meta_rpc.h"
+#include "net/proto/mirror_state.h"
+#include "net/proto/own_users.h"
 #include "net/proto/probe.h"
 #include "net/proto/quota.h"
 #include "net/proto/voters.h"
@@ -212,6 +215,62 @@ static void check_witness(struct bytes in)
         outcome.items.size_bytes < in.size_bytes);
 }
 
+/* The metadata leader encodes a decoded state again, so the encoder must accept each of them. */
+static void check_mirror_state(struct bytes in, struct arena *arena)
+{
+    uint8_t again[MIRROR_STATE_BYTES_MAX];
+    struct mirror_state state;
+
+    if (mirror_state_decode(in, arena, &state) != STATUS_OK)
+        return;
+    ASSERT(mirror_state_behind_ms(&state, 1000) <= 1000);
+    for (uint32_t i = 0; i < state.topic_count; i++)
+        ASSERT(mirror_state_topic(&state, state.topics[i].id) == &state.topics[i]);
+    enum status status =
+        mirror_state_decode(mirror_state_encode(arena->mem, &state, again), arena, &state);
+    ASSERT(status == STATUS_OK);
+}
+
+/* The input also serves as the body of a state, because a fuzzer rarely finds a zstd frame. */
+static void check_mirror_states(struct bytes in)
+{
+    const struct mirror_state_head head = { .body_bytes = (uint32_t)in.size_bytes };
+    uint8_t state[MIRROR_STATE_BYTES_MAX];
+    size_t frame_bytes = sizeof(state) - sizeof(head);
+    struct mirror_states states;
+    struct arena arena;
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    arena_init(&arena, &mem, 32u << 20);
+    check_mirror_state(in, &arena);
+    struct compress *compress = compress_create(&mem);
+    memcpy(state, &head, sizeof(head));
+    if (in.size_bytes > 0 &&
+        compress_encode(compress, in, state + sizeof(head), &frame_bytes) == STATUS_OK)
+        check_mirror_state(bytes_make(state, sizeof(head) + frame_bytes), &arena);
+    compress_destroy(compress);
+    if (mirror_states_decode(in, &arena, &states) == STATUS_OK)
+        ASSERT(states.count <= MIRROR_STATES_MAX);
+    arena_deinit(&arena);
+    mem_deinit(&mem);
+}
+
+/* A row may have any bytes as its list. An added user is found, unless the list is marked partial. */
+static void check_own_users(struct bytes in)
+{
+    uint8_t added[META_OWN_USERS_BYTES_MAX], removed[META_OWN_USERS_BYTES_MAX];
+    const struct bytes key = BYTES_LITERAL("shop");
+    struct own_users_version version = { 1, 1 };
+
+    if (in.size_bytes > META_OWN_USERS_BYTES_MAX)
+        return;
+    struct bytes list = own_users_add(in, key, version, added);
+    ASSERT(own_users_find(list, key, &version) || (own_users_flags(list) & OWN_USERS_PARTIAL) != 0);
+    list = own_users_remove(list, key, removed);
+    ASSERT(!own_users_find(list, key, &version));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     struct meta_answer answer;
@@ -243,6 +302,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         check_voters(in);
         check_copies(in);
         check_rules(in);
+        check_mirror_states(in);
+        check_own_users(in);
         break;
     }
     return 0;
