@@ -13,8 +13,8 @@ MUST_USE enum status fsm_acl_check(struct fsm_call *call, const struct meta_user
  * first switch. `before` is the user as it is stored. It never refuses. */
 MUST_USE enum status fsm_user_mirror_note_change(
     struct fsm_call *call, const struct meta_user *before);
-/* The same for USER_DELETE. If a mirror has sent the command, it is checked instead. */
+/* Does the same for USER_DELETE. If a mirror has sent the command, it checks the command instead. */
 MUST_USE enum status fsm_user_mirror_note_deletion(
     struct fsm_call *call, const struct meta_user *before);
-/* After each command: if it made the first switch of a standby, the instance's row says so. */
+/* Runs after each command. If that made a standby's first switch, it marks the instance's row. */
 MUST_USE enum status fsm_user_mirror_observe(struct fsm_call *call);

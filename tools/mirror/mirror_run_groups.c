@@ -46,7 +46,7 @@ static void group_hold(struct mirror_run *run, struct bytes name)
 static bool group_restart(struct mirror_run *run, const struct meta_group *row,
     const struct meta_group *source, struct mirror_problem *problem)
 {
-    ASSERT(row->mirror_id != source->id.value);
+    ASSERT(row->mirror_id == 0 || row->mirror_id != source->id.value);
     group_hold(run, row->name);
     if (!mirror_run_positions_restart(run, row->id, problem) ||
         !mirror_target_group_adopt(run->target, row, source, problem))

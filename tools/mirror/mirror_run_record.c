@@ -234,7 +234,8 @@ static void draft_fill(struct draft *draft)
         run->record.seen_ms = run->picture->began_ms;
 }
 
-/* Amounts and reasons may change in each round, so they wait for the next regular write. */
+/* Hashes what causes a write at once. Amounts and reasons may change in each round, so the hash
+ * leaves them out, and they wait for the next regular write. */
 static uint64_t draft_hash(const struct draft *draft)
 {
     const struct mirror_state *state = &draft->state;

@@ -17,7 +17,7 @@ static bool empty_replace(struct mirror_target *target, const struct meta_topic 
     *is_replaced = false;
     if (!mirror_target_is_empty(target, row, &is_empty, problem))
         return false;
-    /* A producer may send at any time, so only the answer of a closed topic counts. */
+    /* A producer may send at any time, so the shards are asked again once the topic is closed. */
     if (is_empty && is_open) {
         if (!mirror_target_set_permission(target, row, META_PERM_READ, problem) ||
             !mirror_target_is_empty(target, row, &is_empty, problem))
@@ -133,7 +133,7 @@ static bool topic_update(struct mirror_run *run, const struct mirror_picture *pi
 
 /* ---- LITE topics ----------------------------------------------------------------------------- */
 
-/* Their rows are ordinary topics here, because their messages are not copied. */
+/* A LITE topic's row here is not marked as a mirror, because its messages are not copied. */
 static bool lite_follow(struct mirror_run *run, const struct mirror_picture *picture,
     const struct mirror_lite *lite, bool *is_changed, struct mirror_problem *problem)
 {

@@ -18,7 +18,7 @@ static void on_gap(void *context, struct bytes access_key, const struct mirror_p
     mirror_copy_tell(&run->copy, &subject->problem, problem, subject->name);
 }
 
-/* Afterwards, all subjects of users are listed, so that the next picture does not remove them. */
+/* Runs one step. It leaves the subjects of users listed, so that the next picture keeps them. */
 static bool step_run(
     struct mirror_run *run, struct mirror_users_step *step, struct mirror_problem *problem)
 {

@@ -52,7 +52,7 @@ enum status fsm_mirror_note(struct fsm_call *call)
     struct meta_row row;
     struct slots slots;
 
-    call->is_read = true; /* a mirror repeats it for ever, which would flush the audit */
+    call->is_read = true; /* records of this frequent command would crowd out the audit log */
     if (state.size_bytes <= sizeof(head) || state.size_bytes > sizeof(item))
         return fsm_call_refuse(call, STATUS_INVALID, "that is no state of a mirror");
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, call->command->position, &row));

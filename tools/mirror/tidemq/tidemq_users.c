@@ -171,8 +171,7 @@ static void explain_taken(const struct copying *copying, const char *key, bool i
         key);
     (void)mirror_problem_hint(problem,
         "delete that user at the target with `tidectl user delete %s%s`; the mirror then copies "
-        "the "
-        "source's within a minute",
+        "the source's within a minute",
         key, is_in_instance ? copying->flag : " --instance NAME");
 }
 
@@ -211,7 +210,7 @@ static void explain_conflict(const struct copying *copying, const char *key,
             key, copying->flag);
 }
 
-/* For a step that only compares. */
+/* Describes a change that a read-only step has found, and that no mirror has copied yet. */
 static void explain_pending(
     enum mirror_user_verdict verdict, bool has_copy, struct mirror_problem *problem)
 {
