@@ -1,14 +1,21 @@
 /* Any bytes as a series of a mirror's requests. A shard's core must not crash or leak, a refused
  * append must store nothing, and another owner must get the same state from the log.
  *
- *   input := (step u8, request blob)*     step: a verb, or a send, a checkpoint or a trim */
+ *   input := (step u8, request blob)*     step: a verb, a send, a checkpoint, a trim, or the
+ *                                         upgrade to FORMAT_SETTINGS */
 #include "base/assert.h"
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/ops/core_send.h"
 
 #define STEPS_MAX 64u
 
-enum step { STEP_SEND = ASK_MIRROR_POSITIONS - ASK_MIRROR_CURSORS + 1, STEP_TRIM, STEP_CHECKPOINT };
+enum step {
+    STEP_SEND = ASK_MIRROR_POSITIONS - ASK_MIRROR_CURSORS + 1,
+    STEP_TRIM,
+    STEP_CHECKPOINT,
+    STEP_UPGRADE,
+    STEP_FORGET
+};
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
@@ -37,6 +44,8 @@ static void take_step(struct shard_core *core, uint8_t step, struct bytes reques
     else if (step == STEP_SEND)
         (void)!core_send(
             core, &(struct shard_send){ .topic = { 1 }, .messages = &message, .message_count = 1 });
+    else if (step == STEP_FORGET)
+        ask(core, ASK_MIRROR_FORGET, request);
     else if (step == STEP_TRIM)
         shard_core_trim(core, core->next_position);
     while (step == STEP_CHECKPOINT && !shard_core_checkpoint_step(core))
@@ -64,7 +73,7 @@ static void replay(struct shard_core *core, struct shard_state readers[2])
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     const struct shard_limits limits = shard_core_limits(&(struct shard_limits){ 0 });
-    const uint32_t format = FORMAT_MIRROR;
+    uint32_t format = FORMAT_MIRROR;
     struct reader in = { bytes_make(data, size_bytes) };
     struct shard_state readers[2];
     struct shard_core core;
@@ -82,6 +91,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
                          reader_blob(&in, ASK_APPEND_BYTES_MAX, &request) == STATUS_OK;
         i++) {
         shard_core_time(&core, 1000000 + i * 1000);
+        if (step == STEP_UPGRADE)
+            format = FORMAT_SETTINGS;
         take_step(&core, step, request);
         replay(&core, readers);
     }
