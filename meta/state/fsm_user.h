@@ -13,7 +13,7 @@ MUST_USE enum status fsm_acl_check(struct fsm_call *call, const struct meta_user
  * first switch. `before` is the user as it is stored. It never refuses. */
 MUST_USE enum status fsm_user_mirror_note_change(
     struct fsm_call *call, const struct meta_user *before);
-/* Does the same for USER_DELETE. If a mirror has sent the command, it checks the command instead. */
+/* Does the same for USER_DELETE. A mirror's command is checked instead of recorded. */
 MUST_USE enum status fsm_user_mirror_note_deletion(
     struct fsm_call *call, const struct meta_user *before);
 /* Runs after each command. If that made a standby's first switch, it marks the instance's row. */

@@ -256,7 +256,7 @@ static void check_mirror_states(struct bytes in)
     mem_deinit(&mem);
 }
 
-/* A row may have any bytes as its list. An added user is found, unless the list is marked partial. */
+/* A row may have any bytes as its list. An added user is found, unless the list is full. */
 static void check_own_users(struct bytes in)
 {
     uint8_t added[META_OWN_USERS_BYTES_MAX], removed[META_OWN_USERS_BYTES_MAX];

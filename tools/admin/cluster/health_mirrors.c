@@ -92,8 +92,8 @@ static void ask_instance(struct admin_meta *meta, uint64_t limit_ms, struct heal
     admin_ask_free(meta, &asked);
 }
 
-/* `mirrors` has an entry for each instance of the facts. Returns the highest instance id up to which
- * all states were read. */
+/* `mirrors` has an entry for each instance of the facts. Returns the highest instance id up to
+ * which all states were read. */
 static uint64_t states_read(struct admin_meta *meta, uint64_t limit_ms,
     const struct health_facts *facts, struct health_mirror *mirrors)
 {
