@@ -190,7 +190,7 @@ bool mirror_picture_check(const struct mirror_picture *picture,
         return true;
     bool is_copy = topic->row != NULL && topic->row->mirror == META_MIRROR_FOLLOWING;
 
-    /* The instance's own topic may be in use after a switch, or if the instance is the wrong one. */
+    /* The instance's own topic may be in use after a switch, or if this is the wrong instance. */
     return is_in_the_way && is_tidemq(picture) &&
            (is_copy || (picture->has_mirrors && !picture->has_switched)) &&
            delete_hint(picture, "topic", topic->name, problem);

@@ -302,7 +302,11 @@ static void advice_print(const struct json_value *status, const char *words)
             json_count(json_get(status, "gaps")) > 0 ? "No message" : "Nothing");
     else
         printf("No message is known to be left, but not every topic has caught up.\n");
-    if (!is_running)
+    /* A mirror shows itself only on the topics that it copies, but it stores gaps without any. */
+    if (!is_running && json_count(json_get(status, "gaps")) > 0 &&
+        !has_row(topics, "mirror", "following") && !has_row(topics, "mirror", "switched"))
+        printf("No mirror is copying a topic.\n");
+    else if (!is_running)
         line_print("No mirror is running.%s%s",
             words != NULL ? " To start one: tidectl mirror run" : "", words != NULL ? words : "");
     else if (has_row(topics, "state", "stopped"))
