@@ -81,7 +81,7 @@ static bool topic_resize(struct sim_actor *admin)
     struct sim_regions_topic *topic = &admin->regions->topics[number];
 
     if (topic->life.id == 0 || topic->queue_count == SIM_REGIONS_QUEUES_MAX ||
- (number == 0 && admin->regions->ending == SIM_ENDING_PARTIAL))
+        (number == 0 && admin->regions->ending == SIM_ENDING_PARTIAL))
         return false;
     topic->queue_count =
         (uint32_t)u64_min(topic->queue_count + 1 + draw(admin, 2), SIM_REGIONS_QUEUES_MAX);
@@ -114,9 +114,13 @@ static void group_create(struct sim_actor *admin, uint32_t number)
 
 static bool group_come_or_go(struct sim_actor *admin)
 {
-    uint32_t number = draw_row(admin, SIM_REGIONS_GROUPS);
+    uint32_t number = draw(admin, SIM_REGIONS_GROUPS);
     struct sim_life *life = &admin->regions->groups[number].life;
     bool is_deletion = life->id != 0;
+
+    /* After a switch, a group that is created again is a gap: its copy may be in use. */
+    if (is_deletion && admin->regions->ending == SIM_ENDING_PARTIAL)
+        return false;
 
     life->id = 0;
     if (is_deletion)

@@ -33,12 +33,6 @@ static void rows_find(
     }
 }
 
-/* After a partial switch, the standby's operator owns the rows t0, g0 and u0. */
-static bool is_local(const struct sim_actor *actor, uint32_t number)
-{
-    return number == 0 && actor->regions->local.is_switching;
-}
-
 /* ---- topics ---------------------------------------------------------------------------------- */
 
 /* A switched topic stores a delayed message when its own timer fires, so its order may differ. */
@@ -53,15 +47,16 @@ static bool queue_compare(
             return differ(actor, "queue %u of t%u cannot be read", queue, number);
     }
     for (uint32_t i = 0; i < counts[SIM_SOURCE]; i++) {
-        uint32_t at = is_local(actor, number) ? 0 : i;
+        uint32_t at = sim_regions_is_local(actor->regions, number) ? 0 : i;
 
         while (at < counts[SIM_STANDBY] && values[SIM_STANDBY][at] != values[SIM_SOURCE][i])
             at++;
-        if (at >= counts[SIM_STANDBY] || (at != i && !is_local(actor, number)))
+        if (at >= counts[SIM_STANDBY] || (at != i && !sim_regions_is_local(actor->regions, number)))
             return differ(actor, "the standby lacks message %u at offset %u of queue %u of t%u",
                 values[SIM_SOURCE][i], i, queue, number);
     }
-    return is_local(actor, number) || counts[SIM_SOURCE] == counts[SIM_STANDBY] ||
+    return sim_regions_is_local(actor->regions, number) ||
+           counts[SIM_SOURCE] == counts[SIM_STANDBY] ||
            differ(actor, "the standby has more messages in queue %u of t%u", queue, number);
 }
 
@@ -78,7 +73,7 @@ static bool topic_compare(struct sim_actor *actor, uint32_t number)
     if (here->type != there->type || here->queue_count != there->queue_count ||
         here->ordered_queue_count != there->ordered_queue_count)
         return differ(actor, "t%u has another type or other queues", number);
-    if (!is_local(actor, number) &&
+    if (!sim_regions_is_local(actor->regions, number) &&
         (here->permission != there->permission || here->max_send_tps != there->max_send_tps ||
             meta_topic_write_queues(here) != meta_topic_write_queues(there)))
         return differ(actor, "t%u has other settings", number);
@@ -115,7 +110,7 @@ static bool positions_compare(struct sim_actor *actor, uint32_t group, uint32_t 
 {
     uint64_t there[SIM_REGIONS_QUEUES_MAX], here[SIM_REGIONS_QUEUES_MAX];
 
-    if (actor->regions->topics[topic].life.id == 0 || is_local(actor, topic))
+    if (actor->regions->topics[topic].life.id == 0 || sim_regions_is_local(actor->regions, topic))
         return true;
     if (!positions_read(actor, SIM_SOURCE, group, topic, there) ||
         !positions_read(actor, SIM_STANDBY, group, topic, here))
@@ -177,7 +172,8 @@ static bool user_compare(struct sim_actor *actor, uint32_t number)
     const struct meta_user *there = &rows[SIM_SOURCE].user, *here = &rows[SIM_STANDBY].user;
 
     rows_find(actor, META_TABLE_USER, name.text, rows);
-    if (is_local(actor, number) || (rows[SIM_SOURCE].deleted && rows[SIM_STANDBY].deleted))
+    if (sim_regions_is_local(actor->regions, number) ||
+        (rows[SIM_SOURCE].deleted && rows[SIM_STANDBY].deleted))
         return true;
     if (rows[SIM_SOURCE].deleted || rows[SIM_STANDBY].deleted)
         return differ(
@@ -208,6 +204,9 @@ static bool status_agrees(struct sim_actor *actor)
     /* The source may have changed the user before the switch, and the operator after it. */
     bool has_conflict = regions->local.is_done && json_count(gaps) == 1 &&
                         strcmp(json_get_text(json_at(gaps, 0), "subject", ""), "user u0") == 0;
+    /* With a gap, only single topics have a lag. */
+    const struct json_value *lagging =
+        has_conflict ? json_at(json_get(status, "topics"), 1) : status;
     bool agrees = false;
 
     sim_regions_show(actor, status);
@@ -217,7 +216,7 @@ static bool status_agrees(struct sim_actor *actor)
             json_get_text(json_at(gaps, 0), "why", ""));
     else if (code != ADMIN_DONE && (code != ADMIN_FAILED || !has_conflict))
         (void)differ(actor, "`mirror status --verify` exits with %d", code);
-    else if (json_get_u64(status, "lagMs", UINT64_MAX) >= calm_ms)
+    else if (json_get_u64(lagging, "lagMs", UINT64_MAX) >= calm_ms)
         (void)differ(actor, "`mirror status` has a lag from before the calm");
     else if (!regions->local.is_switching && !json_get_bool(status, "caughtUp", false))
         (void)differ(actor, "`mirror status` does not say that the mirror has caught up");

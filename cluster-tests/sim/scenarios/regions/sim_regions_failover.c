@@ -71,8 +71,12 @@ static bool switch_all(struct sim_actor *actor, struct promise *promise)
     json_release(report);
     if (code != ADMIN_DONE)
         sim_regions_fail(regions, "`mirror switch --all --source-gone` exits with %d", code);
-    for (uint32_t i = 0; regions->quiet_ms != 0 && i < SIM_REGIONS_TOPICS; i++)
+    for (uint32_t i = 0; regions->quiet_ms != 0 && i < SIM_REGIONS_TOPICS; i++) {
+        if (promise->horizons_ms[i] == 0 && regions->topics[i].life.id != 0 &&
+            !sim_regions_is_local(regions, i))
+            sim_regions_fail(regions, "after a calm, the report promises nothing for t%u", i);
         promise->horizons_ms[i] = u64_max(promise->horizons_ms[i], regions->quiet_ms + 1);
+    }
     if (regions->quiet_ms != 0)
         memset(promise->has_gap, 0, sizeof(promise->has_gap));
     return code == ADMIN_DONE;
@@ -220,7 +224,7 @@ static void topic_audit(struct sim_actor *actor, const struct promise *promise, 
                 sim_regions_fail(regions, "t%u has message %u once too often", number, values[i]);
             if (sent->recalled_ms != 0 && sent->recalled_ms < promise->horizons_ms[number] &&
                 sent->topic_id != 0 && sent->topic_id == regions->topics[number].life.id &&
-                !(number == 0 && regions->local.is_switching))
+                !sim_regions_is_local(regions, number))
                 sim_regions_fail(regions, "t%u has the recalled message %u", number, values[i]);
             is_stored[values[i]] = true;
         }

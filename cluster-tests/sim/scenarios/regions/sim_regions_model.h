@@ -127,6 +127,12 @@ static inline bool sim_regions_has(const struct sim_regions *regions, enum sim_r
     return (regions->kinds >> kind & 1) != 0;
 }
 
+/* After a partial switch, the standby's operator owns the rows t0, g0 and u0. */
+static inline bool sim_regions_is_local(const struct sim_regions *regions, uint32_t number)
+{
+    return number == 0 && regions->local.is_switching;
+}
+
 static inline uint64_t sim_regions_now_ms(const struct sim_regions *regions)
 {
     return sim_world_now_ms(regions->worlds[SIM_SOURCE]);
