@@ -1,5 +1,6 @@
 /* Copies the groups' positions, and finds out which groups have moved. See mirror_run_private.h. */
 #include "base/assert.h"
+#include "base/bug.h"
 #include "net/proto/mirror_retries.h"
 #include "tools/mirror/mirror_run_private.h"
 #include "tools/mirror/mirror_snapshot.h"
@@ -156,6 +157,9 @@ static void complete_collect(struct mirror_run *run, const struct mirror_picture
         uint64_t next = cursor_of(run, &point.lane);
 
         position.source_offset = u64_min(point.offset, next);
+        if (BUG(run->admin->env, mirror_position_never_back) && sent != NULL &&
+            sent->source_offset != MIRROR_NO_OFFSET)
+            position.source_offset = u64_max(position.source_offset, sent->source_offset);
         position.is_question = sent != NULL && sent->source_offset == position.source_offset;
         if (next == MIRROR_NO_OFFSET || (sent != NULL && sent->has_moved) ||
             (position.is_question && (!is_waiting || subject->has_moved)))

@@ -3,6 +3,7 @@
  * A standby replaces a row that cannot become the copy, but only while that row holds no message.
  * Otherwise the topic is a gap until an operator deletes the row. */
 #include "base/assert.h"
+#include "base/bug.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_rows.h"
 
@@ -25,6 +26,7 @@ static bool empty_replace(struct mirror_target *target, const struct meta_topic 
         if (!is_empty)
             return mirror_target_set_permission(target, row, row->permission, problem);
     }
+    is_empty = is_empty || BUG(target->meta->admin->env, mirror_replaces_full_topic);
     *is_replaced = is_empty && mirror_target_topic_replace(target, row, wanted, problem);
     return *is_replaced || !is_empty;
 }
@@ -113,7 +115,8 @@ static bool topic_update(struct mirror_run *run, const struct mirror_picture *pi
     if (!mirror_target_topic_row(
             run->target, topic->source, picture->catalog.identity, map, &wanted, problem))
         return mirror_run_rows_refusal(run, "topic", topic->name, problem);
-    bool has_grown = wanted.queue_count != row->queue_count;
+    bool has_grown =
+        wanted.queue_count != row->queue_count && !BUG(run->admin->env, mirror_ignores_new_queues);
     bool is_reshaped = mirror_target_has_settings(run->target) &&
                        (has_grown || wanted.type != row->type ||
                            wanted.ordered_queue_count != row->ordered_queue_count);

@@ -3,6 +3,7 @@
 #include "tools/mirror/mirror_snapshot.h"
 
 #include "base/assert.h"
+#include "base/bug.h"
 #include "net/proto/mirror_retries.h"
 #include "tools/mirror/mirror_run_private.h"
 
@@ -237,7 +238,8 @@ static void settle(struct mirror_run *run, struct mirror_snapshots *snapshots)
     ASSERT(pending->taken_ms >= snapshots->complete.taken_ms);
     for (struct reader in = { mirror_buffer_bytes(&pending->ends) };
         reach == REACHED && reader_copy(&in, &end, sizeof(end)) == STATUS_OK;)
-        reach = reach_of(run, &end);
+        reach =
+            BUG(run->admin->env, mirror_position_outruns_letters) ? REACHED : reach_of(run, &end);
     if (reach == NO_LANE)
         snapshot_free(run, pending);
     if (reach != REACHED)

@@ -5,6 +5,7 @@
  *
  * Copying ends when no topic follows the source any more because all have been switched. */
 #include "base/assert.h"
+#include "base/bug.h"
 #include "base/checksum.h"
 #include "base/text.h"
 #include "tools/mirror/core/mirror_user.h"
@@ -113,7 +114,8 @@ static struct mirror_buffer keys_list(struct copying *copying)
     for (size_t at = 0; at < here.used_bytes; at += sizeof(named)) {
         memcpy(&named, here.base + at, sizeof(named));
         copying->target_hash += version_hash(named.user, 0);
-        if (users_find(&there, &named) == NULL)
+        if (users_find(&there, &named) == NULL &&
+            !BUG(source->admin->env, mirror_keeps_deleted_user))
             key_add(copying, NULL, named.user, &keys);
     }
     for (size_t at = 0; at < there.used_bytes; at += sizeof(named)) {

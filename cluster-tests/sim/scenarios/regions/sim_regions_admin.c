@@ -324,18 +324,20 @@ void sim_regions_administer(struct sim_program *program)
         { SIM_REGIONS_TOPIC, 2, topic_come_or_go }, { SIM_REGIONS_GROUP, 1, group_come_or_go },
         { SIM_REGIONS_USER, 6, user_change } };
     struct sim_actor *admin = sim_regions_actor(program);
-    uint32_t weight_sum = 0;
+    uint32_t weights[ARRAY_COUNT(deeds)], weight_sum = 0;
 
     program->admin->timeout_ms = TIMEOUT_MS;
-    for (size_t i = 0; i < ARRAY_COUNT(deeds); i++)
-        weight_sum += deeds[i].weight;
-    while (!admin->regions->is_calm) {
+    for (size_t i = 0; i < ARRAY_COUNT(deeds); i++) {
+        weights[i] = sim_regions_has(admin->regions, deeds[i].kind) ? deeds[i].weight : 0;
+        weight_sum += weights[i];
+    }
+    while (weight_sum > 0 && !admin->regions->is_calm) {
         size_t index = 0;
 
-        for (uint32_t lot = draw(admin, weight_sum); lot >= deeds[index].weight; index++)
-            lot -= deeds[index].weight;
+        for (uint32_t lot = draw(admin, weight_sum); lot >= weights[index]; index++)
+            lot -= weights[index];
         ASSERT(index < ARRAY_COUNT(deeds));
-        if (sim_regions_has(admin->regions, deeds[index].kind) && deeds[index].run(admin))
+        if (deeds[index].run(admin))
             admin->regions->figures.kinds[deeds[index].kind]++;
         sim_program_sleep(program, draw(admin, PAUSE_MS_MAX));
     }
