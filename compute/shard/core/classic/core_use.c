@@ -129,7 +129,11 @@ static struct core_use *use_touch(
             core_park_wake(core, topic_retry(group), 0); /* see core_retries_to_pulls() */
     }
     use_renew(core, use);
-    marks_change(core, position_of(core, use->key), RECORD_MARK_USED, 0);
+    const struct consumption *position = position_of(core, use->key);
+    /* A consumer that has outlived a mirror's source may be ahead of the copy. It would skip the
+     * waiting and the held retries, which get those offsets here as soon as the use begins. */
+    bool is_reset = position != NULL && position->is_copied && topic_is_retry(topic);
+    marks_change(core, position, RECORD_MARK_USED | (is_reset ? RECORD_MARK_RESET : 0), 0);
     return use;
 }
 
