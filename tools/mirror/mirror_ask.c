@@ -5,7 +5,8 @@
 
 #include "base/assert.h"
 
-#define RETRY_MS 100u
+#define RETRY_MS            100u
+#define UNKNOWN_RETRIES_MAX 5u /* see is_topic_gone() */
 
 /* ---- buffers --------------------------------------------------------------------------------- */
 
@@ -114,6 +115,14 @@ static void ask_on_timer(struct env_timer *timer)
     mirror_link_call((struct mirror_link *)ask->call.context, &ask->call);
 }
 
+/* A node that does not know the topic of an order may be a moment behind. If that lasts, the topic
+ * was deleted, and only a new picture helps. */
+static bool is_topic_gone(struct mirror_ask *ask)
+{
+    return (ask->verb == ASK_MIRROR_TIMERS_COPY || ask->verb == ASK_MIRROR_APPEND) &&
+           ask->call.status == STATUS_NOT_FOUND && ++ask->unknown_count > UNKNOWN_RETRIES_MAX;
+}
+
 static void ask_on_done(struct mirror_call *call)
 {
     struct mirror_ask *ask = CONTAINER_OF(call, struct mirror_ask, call);
@@ -121,7 +130,7 @@ static void ask_on_done(struct mirror_call *call)
 
     if (ask->is_missing_empty && call->is_answered && call->status == STATUS_NOT_FOUND)
         call->status = STATUS_OK;
-    if (call->status != STATUS_OK && mirror_link_is_transient(call) &&
+    if (call->status != STATUS_OK && mirror_link_is_transient(call) && !is_topic_gone(ask) &&
         env_now_ns(admin->env) + MIRROR_NS_PER_MS * 2 * RETRY_MS < call->deadline_ns) {
         env_timer_after_ms(admin->env, &ask->timer, RETRY_MS, ask_on_timer);
         return;
@@ -152,6 +161,7 @@ void mirror_asks_send(struct mirror_link *link, struct mirror_ask *asks, uint32_
             continue;
         ask->open_count = &open_count;
         ask->is_missing_empty = is_missing_empty;
+        ask->unknown_count = 0;
         open_count++;
         mirror_link_call(link, &ask->call);
     }
@@ -168,10 +178,13 @@ bool mirror_asks_run(struct mirror_link *link, const char *side, struct mirror_a
     for (uint32_t i = 0; i < count; i++) {
         const struct mirror_call *call = &asks[i].call;
 
+        if (call->status == STATUS_OK)
+            continue;
         /* CONFLICT: another mirror has changed the timers' cursors, which are now read again. */
-        if (call->status != STATUS_OK)
-            return mirror_ask_explain(call, side,
-                mirror_link_is_transient(call) || call->status == STATUS_CONFLICT, problem);
+        (void)mirror_ask_explain(
+            call, side, mirror_link_is_transient(call) || call->status == STATUS_CONFLICT, problem);
+        problem->is_of_target = strcmp(side, "target") == 0;
+        return false;
     }
     return true;
 }

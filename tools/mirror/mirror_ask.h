@@ -36,6 +36,7 @@ struct mirror_ask {
 
     /* private */
     bool is_missing_empty;
+    uint32_t unknown_count;
     struct env_timer timer;
     uint32_t *open_count;
 };

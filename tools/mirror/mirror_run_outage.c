@@ -26,7 +26,7 @@ int mirror_run_failure(struct mirror_run *run, struct mirror_outage *outage,
 {
     if (problem->code != ADMIN_UNREACHABLE)
         return mirror_problem_fail(run->admin, problem, "mirror run");
-    mirror_run_outage(run, outage, problem, since_ms);
+    mirror_run_outage(run, problem->is_of_target ? &run->target_outage : outage, problem, since_ms);
     return MIRROR_GOES_ON;
 }
 

@@ -18,6 +18,7 @@ struct mirror_problem {
     enum admin_code code; /* ADMIN_UNREACHABLE is the only one that a running mirror retries */
     char why[MIRROR_TEXT_BYTES];
     char hint[MIRROR_TEXT_BYTES];
+    bool is_of_target; /* a call of the source's code has failed at the target */
 };
 
 /* ---- the catalog: what the source has -------------------------------------------------------- */

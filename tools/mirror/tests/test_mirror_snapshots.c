@@ -24,7 +24,7 @@ static bool timers_copy(UNUSED struct mirror_source *source, UNUSED struct admin
 
     fake_sleep(300); /* retries that become due meanwhile are not copied as timers */
     *has_more = are_timers_behind;
-    *problem = (struct mirror_problem){ ADMIN_UNREACHABLE, "a shard does not answer", "" };
+    *problem = (struct mirror_problem){ .code = ADMIN_UNREACHABLE, .why = "a shard is down" };
     if (are_timers_behind || are_timers_away)
         return !are_timers_away;
     for (uint64_t i = retries->max_offset; !is_dying && i < orders->commit; i++)

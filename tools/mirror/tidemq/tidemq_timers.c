@@ -32,6 +32,9 @@ struct place {
     bool is_current;           /* the last answer reached the end of the log */
     bool has_events, has_adds; /* in the answer that is being copied */
     bool must_wait; /* that answer has a timer whose queue or topic the target lacks yet */
+    /* It had to wait, and is not asked for until the other places have caught up. An answer begins
+     * at the earliest place of its question, so this one would hold the others back. */
+    bool is_set_aside;
 };
 
 struct tidemq_timers {
@@ -70,6 +73,15 @@ static void places_drop(struct tidemq *source)
 {
     mem_free(source->admin->mem, source->timers->places);
     source->timers->places = NULL;
+}
+
+static void places_take_up(struct tidemq *source)
+{
+    uint32_t track_count;
+
+    (void)tracks_of(source, &track_count);
+    for (size_t i = 0; i < (size_t)track_count * source->shard_count; i++)
+        source->timers->places[i].is_set_aside = false;
 }
 
 /* ---- what is copied -------------------------------------------------------------------------- */
@@ -223,14 +235,19 @@ static enum status retry_add(struct copying *copying, uint32_t shard,
 static bool must_wait(const struct copying *copying, const struct track *track,
     const struct mirror_timer *event, struct bytes body)
 {
-    const struct mirror_source *base = &copying->source->base;
+    struct tidemq *source = copying->source;
+    const struct mirror_source *base = &source->base;
     struct record_message message;
 
     if (!topic_is_retry(event->topic))
         return event->queue >= track->queue_count;
-    return base->awaits_origin != NULL && record_message_peek(body, &message) == STATUS_OK &&
-           base->awaits_origin(base->origin_context, origin_name(copying->source, &message),
-               message.classic.origin);
+    if (base->awaits_origin == NULL || record_message_peek(body, &message) != STATUS_OK)
+        return false;
+    const struct topic_id origin = message.classic.origin;
+    /* No look tells the id of a deleted topic. Without this, every catalog would take it as new. */
+    if (origin.value < TOPIC_RETRY_BIT)
+        source->newest_ids[0] = u64_max(source->newest_ids[0], origin.value);
+    return base->awaits_origin(base->origin_context, origin_name(source, &message), origin);
 }
 
 static enum status events_mark(struct copying *copying)
@@ -335,6 +352,7 @@ static enum status prepare_copying(struct copying *copying)
         place->is_current = copying->span.has_more == 0 && !place->must_wait;
         if (place->must_wait) { /* the same blocks are read again once the target has it */
             place->has_events = false;
+            place->is_set_aside = true;
             continue;
         }
         if (place->is_current)
@@ -414,7 +432,7 @@ static void questions_add(struct tidemq *source, uint32_t shard, bool is_current
             .topic = tracks[i].source, .from = place->next, .recalls_from = place->recalls
         };
 
-        if (place->is_current != is_current)
+        if (place->is_current != is_current || place->is_set_aside)
             continue;
         if (count++ % MIRROR_TIMERS_TOPICS_MAX == 0)
             asks[(*ask_count)++] = (struct mirror_ask){ .verb = ASK_MIRROR_TIMERS, .shard = shard };
@@ -467,6 +485,8 @@ bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
         places_drop(source);
         return false;
     }
+    if (timers->turn == 0 && !timers->is_behind)
+        places_take_up(source);
     if (timers->turn == 0)
         timers->is_behind = false;
     if (!step(source, target, problem))
