@@ -51,10 +51,12 @@ enum mirror_fact_kind {
     MIRROR_FACT_CUT_QUEUE, /* the same, but retention may have taken the first of these */
     MIRROR_FACT_POSITION,  /* a group has consumed all below `offset`, and holds `count` others */
     MIRROR_FACT_MEMBERS,   /* a group has `count` classic members */
-    MIRROR_FACT_TIMERS,    /* `count` delayed messages of the topic wait */
-    MIRROR_FACT_HALVES,    /* `count` transactions of the topic are open */
-    MIRROR_FACT_MORE,      /* the answer is full: ask again from this topic and queue on */
-    MIRROR_FACT_LITE,      /* a LITE topic has at least `count` messages; from format 17 on */
+    /* `count` delayed messages of the topic wait. From format 17 on, none of them has been due for
+     * more than `offset` milliseconds. */
+    MIRROR_FACT_TIMERS,
+    MIRROR_FACT_HALVES, /* `count` transactions of the topic are open */
+    MIRROR_FACT_MORE,   /* the answer is full: ask again from this topic and queue on */
+    MIRROR_FACT_LITE,   /* a LITE topic has at least `count` messages; from format 17 on */
 };
 
 struct mirror_fact {

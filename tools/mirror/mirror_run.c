@@ -380,6 +380,7 @@ static int standby_copy(struct mirror_run *run, bool *is_seen)
     struct mirror_problem problem;
 
     mirror_run_shards_judge(run);
+    mirror_run_origins_judge(run);
     *is_seen = run->source->ops->look(run->source, catalog, &problem);
     if (!*is_seen)
         return mirror_run_failure(run, &run->source_outage, &problem, began_ms);

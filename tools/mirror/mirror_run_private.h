@@ -61,6 +61,8 @@ bool mirror_run_takes_positions(const struct mirror_flow *flow);
 void mirror_run_copies_place(struct mirror_run *run);
 int mirror_run_copies_copy(struct mirror_run *run);
 void mirror_run_shards_judge(struct mirror_run *run);
+/* Tells of dead letters and retries that name a deleted copy (mirror_run_origins.c). */
+void mirror_run_origins_judge(struct mirror_run *run);
 /* Makes the shards forget the positions and retries of a group here, and the lanes of its dead
  * letters. It may be repeated. Precondition: the group has no flows, and the target has format 17.
  * */

@@ -161,11 +161,25 @@ static bool has_timers_of(
            source->ops->timers_copied_ms(source, topic->source) >= taken_ms;
 }
 
+/* The target leaves out a delayed message that was due when it was copied, because its message may
+ * be here already (core_dormant.c). Returns true if the last look shows that all of those have
+ * fired, so that they are before the ends. */
+static bool have_due_timers_fired(const struct mirror_run *run,
+    const struct mirror_picture_topic *topic, struct mirror_snapshot *snapshot)
+{
+    if (snapshot->scanned_ms == 0)
+        snapshot->scanned_ms = run->looked_ms;
+    ASSERT(snapshot->scanned_ms <= run->looked_ms);
+    return topic->source->overdue_ms <= run->looked_ms - snapshot->scanned_ms;
+}
+
 static void ends_add(struct mirror_run *run, const struct mirror_picture_topic *topic,
     struct mirror_snapshot *snapshot)
 {
     bool may_seal = has_timers_of(run, topic, snapshot->taken_ms);
 
+    if (may_seal && topic->kind == MIRROR_TOPIC)
+        may_seal = have_due_timers_fired(run, topic, snapshot);
     for (uint32_t i = 0; may_seal && i < topic->source->queue_count; i++) {
         const struct mirror_queue *queue = &topic->source->queues[i];
 

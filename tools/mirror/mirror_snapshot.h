@@ -29,8 +29,9 @@ struct mirror_point {
 };
 
 struct mirror_snapshot {
-    uint64_t began_ms; /* before the positions were read; 0: the catalog was outdated */
-    uint64_t taken_ms; /* after they were read; 0: there is no snapshot */
+    uint64_t began_ms;   /* before the positions were read; 0: the catalog was outdated */
+    uint64_t taken_ms;   /* after they were read; 0: there is no snapshot */
+    uint64_t scanned_ms; /* of a topic: its timers were copied by then; 0: not yet */
     bool is_sealed;
     bool is_blocked;                      /* while sealing: some timers or ends are missing */
     struct mirror_buffer positions, ends; /* of struct mirror_point */

@@ -50,6 +50,8 @@ struct mirror_topic {
     /* Sorted by broker and id. Queue i of a TOPIC becomes queue i here. */
     struct mirror_queue *queues;
     uint32_t queue_count;
+    /* Set by look() of a TideMQ source: how long its oldest waiting timer has been due, or 0. */
+    uint64_t overdue_ms;
     uint64_t message_bytes; /* an estimate of one message's size, set by survey(); 0: not known */
 };
 

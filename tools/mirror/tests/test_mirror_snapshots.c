@@ -206,3 +206,34 @@ Test(mirror_snapshots, an_outdated_catalog_holds_dead_letters_back_and_counts_as
     cr_assert_eq(letters->cursor.next, letters->max_offset);
     cr_assert_lt(lag_ms(), 2000);
 }
+
+static uint64_t due_ms; /* of a timer that the source does not fire; 0: there is none */
+
+static bool look_at_late_timers(
+    struct mirror_source *source, struct mirror_catalog *catalog, struct mirror_problem *problem)
+{
+    bool is_seen = fake_look(source, catalog, problem);
+
+    catalog->topics[0].overdue_ms = due_ms == 0 ? 5 : fake_now_ms() - due_ms;
+    return is_seen;
+}
+
+static void tick_stalls_a_timer(uint64_t age_ms)
+{
+    if (age_ms == 4000 || age_ms == 19000)
+        cr_assert_lt(lag_ms(), 3500, "timers that fire a little late starve no snapshot");
+    if (age_ms == 14000)
+        cr_assert_gt(lag_ms(), 9000);
+    if (age_ms == 4000 || age_ms == 14000)
+        due_ms = age_ms == 4000 ? fake_now_ms() : 0;
+    tick(age_ms);
+}
+
+Test(mirror_snapshots, a_delayed_message_that_is_overdue_at_the_source_counts_as_lag)
+{
+    consume_until_ms = 0;
+    fake_look = ops.look;
+    ops.look = look_at_late_timers;
+    fake.on_tick = tick_stalls_a_timer;
+    follow();
+}

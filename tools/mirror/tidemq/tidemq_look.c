@@ -305,6 +305,7 @@ static bool probes_run(
 static void bounds_reset(struct mirror_catalog *catalog, bool is_seen)
 {
     for (uint32_t i = 0; i < catalog->topic_count; i++) {
+        catalog->topics[i].overdue_ms = 0;
         for (uint32_t k = 0; k < catalog->topics[i].queue_count; k++) {
             struct mirror_queue *queue = &catalog->topics[i].queues[k];
 
@@ -331,6 +332,9 @@ static void bounds_set(struct tidemq *source, struct mirror_catalog *catalog,
         memcpy(&fact, facts->base + at, sizeof(fact));
         uint32_t found = tidemq_index_find(&index.topics, fact.topic.value);
 
+        if (fact.kind == MIRROR_FACT_TIMERS && found != UINT32_MAX)
+            catalog->topics[found].overdue_ms =
+                u64_max(catalog->topics[found].overdue_ms, fact.offset);
         if ((fact.kind != MIRROR_FACT_QUEUE && fact.kind != MIRROR_FACT_CUT_QUEUE) ||
             found == UINT32_MAX || fact.queue >= catalog->topics[found].queue_count)
             continue;

@@ -207,15 +207,32 @@ static void tell_members(const struct member_set *set, struct ask_work *work)
     }
 }
 
-static struct mirror_fact queue_fact(
-    const struct shard_state *state, const struct shard_queue *queue)
+/* Returns an upper bound of how long a timer of the page has been due without firing. */
+static uint64_t overdue_ms(const struct shard_core *core, const struct timer_page *page)
 {
+    if (page == NULL || page->is_dormant || page->waiting_count == 0 ||
+        page->queue->queue >= timer_page_number(core->cluster_ms) + TIMER_PAGE_OF_HOUR ||
+        shard_core_format(core) < FORMAT_SETTINGS)
+        return 0;
+    uint64_t due_ms = u64_min(timer_page_due_ms(page), timer_page_far_ms(page));
+    /* That leaves out the spots whose timers are being fired. */
+    for (const struct timer_spot *spot = core->due.phase == DUE_IDLE ? NULL
+                                                                     : timer_page_find(page, 0);
+        spot != NULL; spot = timer_page_find(page, spot->position + 1))
+        due_ms = u64_min(due_ms, spot->due_ms);
+    return core->cluster_ms - u64_min(due_ms, core->cluster_ms);
+}
+
+static struct mirror_fact queue_fact(const struct shard_core *core, const struct shard_queue *queue)
+{
+    const struct shard_state *state = &core->state;
     const struct queue_index_entry *first = queue_index_first(&queue->index);
     bool is_cut = first != NULL && state->trim > 0 && first->position <= state->trim;
 
     if (topic_is_timers(queue->topic))
         return (struct mirror_fact){ .topic = topic_of_timers(queue->topic),
             .kind = MIRROR_FACT_TIMERS,
+            .offset = overdue_ms(core, queue->timers),
             .count = queue->timers == NULL ? 0 : queue->timers->waiting_count };
     if (topic_is_half(queue->topic))
         return (struct mirror_fact){ .topic = topic_of_half(queue->topic),
@@ -283,7 +300,7 @@ enum status core_ask_mirror_look(struct shard_core *core, struct ask_work *work)
             tell_lite(looking, queue, work);
         if (queue->lite_name != NULL)
             continue;
-        tell(work, queue_fact(state, queue));
+        tell(work, queue_fact(core, queue));
         if (look->with_groups != 0)
             tell_positions(queue, work);
     }

@@ -1,6 +1,7 @@
 /* Retries and resent dead letters at a standby (net/proto/mirror_retries.h). Each test copies some
  * into one shard, and then consumes as a group does after a failover. */
 #include "compute/shard/core/mirror/tests/mirror_harness.h"
+#include "net/proto/mirror_read.h"
 #include "net/proto/mirror_retries.h"
 #include "net/proto/mirror_timers.h"
 
@@ -165,5 +166,35 @@ Test(core_mirror_retries, an_earlier_format_has_none_of_this)
     head.lane = (struct mirror_lane){ topic_dead(GROUP), 1, 0, 0 };
     cr_assert_eq(append(NEW, 0, "d"), STATUS_OK);
     cr_expect_eq(named_offset(head.lane.topic, 0, 0), RECORD_NO_OFFSET);
+    mirror_end();
+}
+
+static uint64_t looked_overdue_ms(void)
+{
+    const struct mirror_look look = { 0 };
+    struct mirror_fact fact;
+    struct reader in;
+    uint64_t overdue_ms = 0;
+
+    cr_assert_eq(
+        harness_ask(&test.harness, ASK_MIRROR_LOOK, bytes_make(&look, sizeof(look)), &in.rest),
+        STATUS_OK);
+    while (reader_copy(&in, &fact, sizeof(fact)) == STATUS_OK)
+        overdue_ms += fact.kind == MIRROR_FACT_TIMERS ? fact.offset : 0;
+    return overdue_ms;
+}
+
+Test(core_mirror_retries, a_look_tells_how_long_a_timer_has_been_due)
+{
+    begin(0);
+    classic_wait(&test, 2 * 3600000u);
+    timer_copy(0, 5000);
+    cr_expect_str_eq(classic_receive(&test), ""); /* it wakes the timer */
+    cr_expect_eq(looked_overdue_ms(), 0);
+    test.harness.now_ms += 8000;
+    shard_core_time(core, test.harness.now_ms);
+    cr_expect_eq(looked_overdue_ms(), 3000);
+    classic_wait(&test, 0);
+    cr_expect_eq(looked_overdue_ms(), 0);
     mirror_end();
 }
