@@ -23,8 +23,8 @@ bool mirror_run_wants_group(const struct mirror_picture *picture, const struct m
     return !has_topic;
 }
 
-/* Keeps the flows and positions of run->picture away from the group's row, also if an outage
- * prevents the next picture. */
+/* Keeps the flows, timers and positions of run->picture away from the group's row, also if an
+ * outage prevents the next picture. */
 static void group_hold(struct mirror_run *run, struct bytes name)
 {
     struct mirror_picture *picture = run->picture;
@@ -37,9 +37,11 @@ static void group_hold(struct mirror_run *run, struct bytes name)
     for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
         const struct mirror_topic *topic = &picture->catalog.topics[i];
 
-        if (topic->kind != MIRROR_TOPIC && bytes_equal(topic->group, name))
-            mirror_copy_track_reset(
-                &run->copy, mirror_copy_track(&run->copy, topic->name, topic->kind));
+        if (topic->kind == MIRROR_TOPIC || !bytes_equal(topic->group, name))
+            continue;
+        picture->topics[i].group = NULL;
+        mirror_copy_track_reset(
+            &run->copy, mirror_copy_track(&run->copy, topic->name, topic->kind));
     }
 }
 
