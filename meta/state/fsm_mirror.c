@@ -8,7 +8,7 @@
  * that when a lane begins (net/proto/mirror.h).
  *
  * With META_MIRROR_UPDATES, TOPIC_MIRROR gives a following topic its source's queues and settings.
- * With META_MIRROR_REPLACES, it deletes a topic that the mirror has found empty, and creates the
+ * With META_MIRROR_REPLACES, it deletes a copy that the mirror has found empty, and creates the
  * command's topic in its place. These two and GROUP_MIRROR name the row's id, so that a delayed
  * command cannot change a later row of the same name. */
 #include "meta/state/fsm_call.h"
@@ -105,9 +105,8 @@ static enum status replace(
     struct meta_row instance;
     uint64_t count;
 
-    /* A topic that takes sends may have got a message since the mirror found it empty. */
-    if (old->mirror == META_MIRROR_SWITCHED ||
-        (old->mirror == META_MIRROR_NONE && (old->permission & META_PERM_WRITE) != 0))
+    /* Any other topic may have got a producer's message since the mirror found it empty. */
+    if (old->mirror != META_MIRROR_FOLLOWING)
         return refuse_changed(call, "topic", old->name);
     if (why == NULL)
         why = row_rule_topic(asked);

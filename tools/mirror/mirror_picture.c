@@ -296,7 +296,7 @@ static void group_topic_relate(struct mirror_picture *picture, const struct mirr
     lanes_make(picture, shard_count, topic, (struct topic_id){ 0 });
 }
 
-/* A standby gives an empty topic the source's type and queues. */
+/* A standby gives an empty topic the source's type and more queues. */
 static bool shape_judge(struct mirror_target *target, struct mirror_picture_topic *topic,
     struct mirror_problem *problem)
 {
@@ -307,7 +307,12 @@ static bool shape_judge(struct mirror_target *target, struct mirror_picture_topi
         return true;
     if (!mirror_target_is_empty(target, topic->row, &is_empty, problem))
         return false;
-    topic->verdict = is_empty ? MIRROR_EMPTY : MIRROR_HAS_MESSAGES;
+    bool can_adapt = topic->row->type != META_TOPIC_LITE &&
+                     topic->row->queue_count <= topic->source->queue_count;
+
+    topic->verdict = !is_empty   ? MIRROR_HAS_MESSAGES
+                     : can_adapt ? MIRROR_EMPTY
+                                 : MIRROR_OTHER_SHAPE;
     return true;
 }
 
@@ -549,17 +554,6 @@ static bool source_look(
 }
 
 /* An operator's current context may be the source, where a remedy would delete the live topic. */
-static void flags_write(struct mirror_picture *picture, const struct mirror_target *target)
-{
-    const char *context = target->meta->admin->place.context;
-    bool has_context = context != NULL && context[0] != 0;
-    bool is_default = strcmp(target->name, "default") == 0;
-
-    (void)text_format(picture->flags, sizeof(picture->flags), "%s%s%s%s",
-        is_default ? "" : " --instance ", is_default ? "" : target->name,
-        has_context ? " --context " : "", has_context ? context : "");
-}
-
 bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *source,
     struct mirror_target *target, const struct mirror_selection *selection, unsigned parts,
     struct mirror_problem *problem)
@@ -568,7 +562,8 @@ bool mirror_picture_take(struct mirror_picture *picture, struct mirror_source *s
 
     *picture = (struct mirror_picture){ .source = source, .selection = *selection };
     picture->began_ms = env_now_ns(target->meta->admin->env) / MIRROR_NS_PER_MS + 1;
-    flags_write(picture, target);
+    mirror_target_flags(
+        target->meta->admin, bytes_from_text(target->name), picture->flags, sizeof(picture->flags));
     arena_init(&picture->arena, mem, ARENA_BYTES);
     arena_init(&picture->catalog.arena, mem, ARENA_BYTES);
     if (source != NULL && !source_look(picture, parts, problem))

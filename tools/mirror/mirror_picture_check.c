@@ -7,6 +7,8 @@
 #define REPLACE_HINT                                                                               \
     "mirror into another instance with --instance, delete the topic here with `tidectl topic "     \
     "delete`, or leave it out with --topic"
+#define EMPTY_HINT                                                                                 \
+    "delete the empty topic here with `tidectl topic delete`; the mirror then creates it"
 #define GROUP_HINT                                                                                 \
     "move its consumers to a group that TideMQ allows, and delete this group at the source"
 #define COPY_AGAIN_HINT                                                                            \
@@ -151,8 +153,10 @@ static bool verdict_check(const struct mirror_picture *picture,
         return mirror_problem_set(problem, ADMIN_CONFLICT, REPLACE_HINT,
             "the topic already has messages here, and a mirror needs an empty topic");
     case MIRROR_OTHER_SHAPE:
-        return mirror_problem_set(problem, ADMIN_CONFLICT,
-            "delete the empty topic here with `tidectl topic delete`; the mirror then creates it",
+        if (topic->row->type == META_TOPIC_LITE)
+            return mirror_problem_set(problem, ADMIN_CONFLICT, EMPTY_HINT,
+                "it is a LITE topic here, but has another type at the source");
+        return mirror_problem_set(problem, ADMIN_CONFLICT, EMPTY_HINT,
             "the topic has %u queues here, but %u at the source", topic->row->queue_count,
             topic->source->queue_count);
     case MIRROR_OTHER_SOURCE:

@@ -1,7 +1,8 @@
 /* Gives each topic of the source a row of the same shape here. See mirror_run_rows.h.
  *
- * A standby replaces a row that cannot become the copy, but only while that row holds no message.
- * Otherwise the topic is a gap until an operator deletes the row. */
+ * A standby replaces an outdated copy only while that copy holds no message. It never deletes a
+ * topic of the target's own, because a producer's message may be on its way there. A row that
+ * cannot become the copy is a gap until an operator deletes it. */
 #include "base/assert.h"
 #include "base/bug.h"
 #include "tools/mirror/mirror_problem.h"
@@ -11,21 +12,12 @@
 static bool empty_replace(struct mirror_target *target, const struct meta_topic *row,
     const struct meta_topic *wanted, bool *is_replaced, struct mirror_problem *problem)
 {
-    bool is_open = row->mirror == META_MIRROR_NONE && (row->permission & META_PERM_WRITE) != 0;
     bool is_empty = false;
 
-    ASSERT(row->mirror != META_MIRROR_SWITCHED);
+    ASSERT(row->mirror == META_MIRROR_FOLLOWING);
     *is_replaced = false;
     if (!mirror_target_is_empty(target, row, &is_empty, problem))
         return false;
-    /* A producer may send at any time, so the shards are asked again once the topic is closed. */
-    if (is_empty && is_open) {
-        if (!mirror_target_set_permission(target, row, META_PERM_READ, problem) ||
-            !mirror_target_is_empty(target, row, &is_empty, problem))
-            return false;
-        if (!is_empty)
-            return mirror_target_set_permission(target, row, row->permission, problem);
-    }
     is_empty = is_empty || BUG(target->meta->admin->env, mirror_replaces_full_topic);
     *is_replaced = is_empty && mirror_target_topic_replace(target, row, wanted, problem);
     return *is_replaced || !is_empty;
@@ -33,20 +25,28 @@ static bool empty_replace(struct mirror_target *target, const struct meta_topic 
 
 /* ---- topics whose messages are copied -------------------------------------------------------- */
 
-/* Creates the row, or marks the empty one. */
-static bool topic_mark(struct mirror_target *target, const struct mirror_picture_topic *topic,
-    const struct meta_topic *wanted, bool *is_marked, struct mirror_problem *problem)
+/* Creates the row, or marks the empty one. A standby gives that one the source's shape. */
+static bool topic_mark(struct mirror_target *target, const struct mirror_picture *picture,
+    const struct mirror_picture_topic *topic, const struct meta_topic *wanted, bool *is_marked,
+    struct mirror_problem *problem)
 {
+    const struct meta_topic *row = topic->row;
+    bool is_reshaped = row != NULL && picture->is_standby &&
+                       (row->type != wanted->type || row->queue_count != wanted->queue_count);
     bool has_messages = false;
 
+    if (is_reshaped && row->queue_count < wanted->queue_count &&
+        !mirror_target_set_queues(target, row, wanted->queue_count, problem))
+        return false;
     if (!mirror_target_follow(target, wanted, problem))
         return false;
     /* A producer may have sent something between the picture and the mark. */
-    if (topic->row != NULL &&
-        !mirror_target_has_messages(target, topic->row, &has_messages, problem))
+    if (row != NULL && !mirror_target_has_messages(target, row, &has_messages, problem))
         return false;
     *is_marked = !has_messages;
-    return *is_marked || mirror_target_mark(target, topic->row, META_MIRROR_NONE, problem);
+    if (has_messages)
+        return mirror_target_mark(target, row, META_MIRROR_NONE, problem);
+    return !is_reshaped || mirror_target_topic_reshape(target, row, wanted, problem);
 }
 
 static bool needs_row(const struct mirror_picture *picture,
@@ -76,14 +76,11 @@ static bool topic_follow(struct mirror_run *run, const struct mirror_picture *pi
     mirror_copy_track_reset(&run->copy, track);
     bool is_fine = mirror_target_topic_row(
         run->target, topic->source, picture->catalog.identity, map, &wanted, problem);
-    bool is_in_the_way = row != NULL && picture->is_standby &&
-                         (topic->verdict == MIRROR_REPLACED || row->type != wanted.type ||
-                             row->queue_count != wanted.queue_count);
 
-    if (is_fine && is_in_the_way)
+    if (is_fine && topic->verdict == MIRROR_REPLACED)
         is_fine = empty_replace(run->target, row, &wanted, &is_made, problem);
     else if (is_fine)
-        is_fine = topic_mark(run->target, topic, &wanted, &is_made, problem);
+        is_fine = topic_mark(run->target, picture, topic, &wanted, &is_made, problem);
     *is_changed = *is_changed || is_made || topic->verdict == MIRROR_EMPTY;
     if (!is_fine && (problem->code == ADMIN_UNREACHABLE || picture->source->is_tidemq))
         return mirror_run_rows_refusal(run, "topic", topic->name, problem);
@@ -153,8 +150,7 @@ static bool lite_follow(struct mirror_run *run, const struct mirror_picture *pic
 
     if (row == NULL)
         is_fine = is_made = mirror_target_topic_create(run->target, &wanted, problem);
-    else if (picture->is_standby && row->mirror != META_MIRROR_SWITCHED &&
-             (row->type != META_TOPIC_LITE || row->queue_count > wanted.queue_count))
+    else if (picture->is_standby && row->mirror == META_MIRROR_FOLLOWING)
         is_fine = empty_replace(run->target, row, &wanted, &is_made, problem);
     if (is_fine && !is_made && row != NULL && row->type == META_TOPIC_LITE &&
         (row->permission != wanted.permission || row->max_send_tps != wanted.max_send_tps ||
@@ -200,7 +196,11 @@ void mirror_run_topics_tell(struct mirror_run *run)
 
         if (mirror_picture_check_lite(picture, lite, &problem))
             continue;
-        if (run->losses.has != NULL && run->losses.has(run->losses.context, lite->name))
+        const struct meta_topic *row = mirror_picture_row(picture, lite->name);
+
+        /* --accept-loss gives up the messages, but a topic of another type is still in the way. */
+        if (run->losses.has != NULL && run->losses.has(run->losses.context, lite->name) &&
+            (row == NULL || row->type == META_TOPIC_LITE))
             (void)mirror_problem_set(&problem, ADMIN_DONE, NULL, "%s", problem.why);
         mirror_run_rows_tell(run, "topic", lite->name, &problem);
     }

@@ -366,11 +366,11 @@ bool mirror_target_topic_update(struct mirror_target *target, const struct meta_
     return topic_command(target, META_TOPIC_UPDATE, &update, problem);
 }
 
-bool mirror_target_set_permission(struct mirror_target *target, const struct meta_topic *row,
-    uint8_t permission, struct mirror_problem *problem)
+bool mirror_target_set_queues(struct mirror_target *target, const struct meta_topic *row,
+    uint32_t count, struct mirror_problem *problem)
 {
     const struct meta_topic update = {
-        .instance = target->instance, .name = row->name, .permission = permission
+        .instance = target->instance, .name = row->name, .queue_count = count
     };
 
     return topic_command(target, META_TOPIC_UPDATE, &update, problem);
@@ -503,4 +503,16 @@ bool mirror_target_instance_update(struct mirror_target *target, const struct me
         .row = { .table = META_TABLE_INSTANCE, .instance = *wanted } };
 
     return command_run(target, &command, problem);
+}
+
+void mirror_target_flags(
+    const struct admin *admin, struct bytes instance, char *out, size_t out_bytes)
+{
+    const char *context = admin->place.context;
+    bool has_context = context != NULL && context[0] != 0;
+    bool is_default = bytes_equal_text(instance, "default");
+
+    (void)text_format(out, out_bytes, "%s%.*s%s%s", is_default ? "" : " --instance ",
+        is_default ? 0 : (int)instance.size_bytes, (const char *)instance.base,
+        has_context ? " --context " : "", has_context ? context : "");
 }

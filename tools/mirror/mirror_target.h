@@ -64,8 +64,8 @@ bool mirror_target_topic_replace(struct mirror_target *target, const struct meta
 /* Takes over the permission and the cap, and also the TTL and the added queues of a LITE topic. */
 bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
     const struct meta_topic *wanted, struct mirror_problem *problem);
-bool mirror_target_set_permission(struct mirror_target *target, const struct meta_topic *row,
-    uint8_t permission, struct mirror_problem *problem);
+bool mirror_target_set_queues(struct mirror_target *target, const struct meta_topic *row,
+    uint32_t count, struct mirror_problem *problem);
 /* Sets the mark of a mirrored topic: SWITCHED opens it, and NONE takes the mark off. `row` must not
  * point into the view, which changes meanwhile. */
 bool mirror_target_mark(struct mirror_target *target, const struct meta_topic *row,
@@ -100,5 +100,8 @@ bool mirror_target_set_write_queues(struct mirror_target *target, const struct m
 bool mirror_target_group_put(
     struct mirror_target *target, const struct meta_group *row, struct mirror_problem *problem);
 
+/* Writes the flags that select the target in a remedy's command, each with a space before it. */
+void mirror_target_flags(
+    const struct admin *admin, struct bytes instance, char *out, size_t out_bytes);
 /* Describes why a shard did not carry out a call. Returns false. */
 bool mirror_target_explain(const struct mirror_call *call, struct mirror_problem *problem);

@@ -220,7 +220,7 @@ Test(fsm_mirror, a_group_remembers_which_group_it_copies)
     cr_assert_eq(heard.rows[0].group.created_ms, 1);
 }
 
-Test(fsm_mirror, a_topic_that_takes_sends_is_not_replaced)
+Test(fsm_mirror, a_topic_that_is_no_copy_is_not_replaced)
 {
     struct meta_topic topic = orders(META_MIRROR_FOLLOWING);
 
@@ -234,7 +234,7 @@ Test(fsm_mirror, a_topic_that_takes_sends_is_not_replaced)
             .topic = { .instance = { 1 }, .name = topic.name, .permission = META_PERM_READ } } };
 
     cr_assert_eq(fsm_fixture_apply(&fixture, &closing, &heard), STATUS_OK, "%s", heard.text);
-    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_OK, "%s", heard.text);
+    cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_CONFLICT, "a send may be on its way");
 }
 
 Test(fsm_mirror, a_replacement_whose_answer_could_not_be_stored_is_refused)

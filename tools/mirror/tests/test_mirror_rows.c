@@ -89,23 +89,44 @@ Test(mirror_rows, added_queues_are_a_gap_before_format_17)
     said_expect("cluster upgrade finalize", 1);
 }
 
-Test(mirror_rows, only_an_empty_topic_of_another_shape_is_replaced)
+Test(mirror_rows, only_an_empty_topic_of_another_shape_is_adapted)
 {
     const struct meta_row other = { .table = META_TABLE_TOPIC,
         .topic = { .name = BYTES_LITERAL("orders"),
             .type = META_TOPIC_DELAY,
             .permission = META_PERM_READ_WRITE,
-            .queue_count = 8 } };
+            .queue_count = 1 } };
 
     fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
-    fake.filled_topic = fake_row_add(other)->topic.id.value;
+    const uint64_t id = fake_row_add(other)->topic.id.value;
+
+    fake.filled_topic = id;
     run_expect(ONCE, ADMIN_CONFLICT);
-    cr_assert_eq(fake_row("orders")->topic.queue_count, 8);
+    cr_assert_eq(fake_row("orders")->topic.queue_count, 1);
     fake.filled_topic = 0;
     run_expect(ONCE, ADMIN_DONE);
+    cr_assert_eq(fake_row("orders")->topic.id.value, id);
     cr_assert_eq(fake_row("orders")->topic.type, META_TOPIC_MIXED);
     cr_assert_eq(fake_row("orders")->topic.permission, META_PERM_READ_WRITE);
     cr_assert_eq(orders->queues[1].cursor.next, 10);
+}
+
+/* A message may be on its way to any queue of the standby's own topic. */
+Test(mirror_rows, an_empty_topic_with_more_queues_is_a_gap_and_is_not_deleted)
+{
+    const struct meta_row other = { .table = META_TABLE_TOPIC,
+        .topic = { .name = BYTES_LITERAL("orders"),
+            .type = META_TOPIC_MIXED,
+            .permission = META_PERM_READ_WRITE,
+            .queue_count = 8 } };
+
+    fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    const uint64_t id = fake_row_add(other)->topic.id.value;
+
+    run_expect(ONCE, ADMIN_CONFLICT);
+    said_expect("has 8 queues here, but 2 at the source", 1);
+    cr_assert_eq(fake_row("orders")->topic.id.value, id);
+    cr_assert_eq(fake_row("orders")->topic.permission, META_PERM_READ_WRITE);
 }
 
 static void tick_deletes_and_creates(uint64_t age_ms)

@@ -9,6 +9,7 @@
 #include "base/checksum.h"
 #include "base/text.h"
 #include "tools/mirror/core/mirror_user.h"
+#include "tools/mirror/mirror_target.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
 
 #define CALLS_MAX 8u /* users that one step sends commands for */
@@ -51,7 +52,7 @@ struct copying {
     uint64_t target_hash;            /* of the target's users when the step began */
     struct mirror_buffer memos;      /* for the next step */
     uint32_t call_count;
-    char flag[NAME_BYTES_MAX + 16]; /* " --instance NAME" of the target, or empty */
+    char flag[MIRROR_TEXT_BYTES / 2]; /* from mirror_target_flags() */
 };
 
 /* ---- comparing ------------------------------------------------------------------------------- */
@@ -541,9 +542,7 @@ bool tidemq_users_copy(struct mirror_source *base, struct admin_meta *target,
     if (reason != NULL && !source->users->has_told_end && !step->is_read_only)
         admin_note(source->admin, "note: users and access rules are not copied: %s", reason);
     source->users->has_told_end = step->is_complete = reason != NULL;
-    if (!bytes_equal_text(target->instance.name, "default"))
-        (void)text_format(copying.flag, sizeof(copying.flag), " --instance %.*s",
-            ADMIN_TEXT(target->instance.name));
+    mirror_target_flags(target->admin, target->instance.name, copying.flag, sizeof(copying.flag));
     return reason != NULL || users_settle(&copying, problem);
 }
 

@@ -33,5 +33,5 @@ static int forget(struct admin *admin, const struct admin_args *args, struct jso
 }
 
 const struct admin_command mirror_forget_command = ADMIN_COMMAND("mirror", "forget",
-    "[--instance NAME]", "Remove the gaps and the lag that mirrors which have ended left behind",
+    "[--instance NAME]", "Remove the stored gaps and lag of an instance's mirrors",
     "tidectl mirror forget --instance shop", flags, 0, 0, .run = forget);

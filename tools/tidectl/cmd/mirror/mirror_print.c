@@ -303,7 +303,7 @@ static void advice_print(const struct json_value *status, const char *words)
     else
         printf("No message is known to be left, but not every topic has caught up.\n");
     /* A mirror shows itself only on the topics that it copies, but it stores gaps without any. */
-    if (!is_running && json_count(json_get(status, "gaps")) > 0 &&
+    if (!is_running && !json_is_nothing(json_get(json_at(json_get(status, "gaps"), 0), "since")) &&
         !has_row(topics, "mirror", "following") && !has_row(topics, "mirror", "switched"))
         printf("No mirror is copying a topic.\n");
     else if (!is_running)
