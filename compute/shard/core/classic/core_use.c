@@ -8,6 +8,7 @@
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_read.h"
 #include "compute/shard/core/classic/core_lock.h"
+#include "compute/shard/core/state/lane_set.h"
 
 #define ENDS_MAX 1024u /* in one turn of the loop */
 
@@ -132,7 +133,9 @@ static struct core_use *use_touch(
     const struct consumption *position = position_of(core, use->key);
     /* A consumer that has outlived a mirror's source may be ahead of the copy. It would skip the
      * waiting and the held retries, which get those offsets here as soon as the use begins. */
-    bool is_reset = position != NULL && position->is_copied && topic_is_retry(topic);
+    bool is_copied = position != NULL && position->is_copied;
+    bool is_reset = is_copied && topic_is_retry(topic);
+    use->is_inherited |= is_copied;
     marks_change(core, position, RECORD_MARK_USED | (is_reset ? RECORD_MARK_RESET : 0), 0);
     return use;
 }
@@ -248,6 +251,18 @@ static enum status commit(
     return STATUS_OK;
 }
 
+/* A consumer that has outlived a mirror's source brings the source's offsets. Behind the copied
+ * messages, those are the offsets of other messages here, so it is sent back as by a reset. */
+static void turn_back_if_ahead(struct shard_core *core, const struct core_use *use, uint64_t offset)
+{
+    const struct consumption *group = use->is_inherited ? position_of(core, use->key) : NULL;
+    const struct lane_set *lanes = group == NULL ? NULL : group->queue->lanes;
+
+    if (lanes != NULL && offset != consumption_committed(group) &&
+        offset > lane_run_target_end(&lanes->at[0].cursor))
+        marks_change(core, group, RECORD_MARK_RESET, 0);
+}
+
 enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op)
 {
     const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
@@ -255,6 +270,7 @@ enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op
 
     if (use == NULL)
         return STATUS_OVERLOAD;
+    turn_back_if_ahead(core, use, op->offset);
     if (position_of(core, use->key) != NULL || !(op->needs_position || topic_is_retry(op->topic)))
         TRY(commit(core, use, op->offset, &is_written));
     op->head.wait.position = is_written ? shard_core_position(core) : SHARD_NO_POSITION;
@@ -308,6 +324,8 @@ enum status core_use_pull(
     if (is_first && op->offset < use->floor_offset)
         use->floor_offset = 0; /* the application has moved back by itself */
     TRY(turn_back_if_stale(core, use, op));
+    turn_back_if_ahead(core, use, op->offset);
+    use->is_inherited = false;
     /* A later step must not commit again: a newer commit may have come while the pull waited. */
     if (op->has_commit && (is_first || BUG(core, pull_commits_again)))
         TRY(commit(core, use, op->commit_offset, &is_written));

@@ -27,6 +27,7 @@ struct core_use {
      * `read_position` on. Both are 0 after a reset. */
     uint64_t read_offset, read_position;
     bool is_turned_back; /* a pull has been told of the pending reset */
+    bool is_inherited;   /* the use began at a mirror's position, and has had no pull yet */
     /* Where the last reset has moved the group; 0 after a pull below that. A lite pull consumer
      * repeats its old commit until it gets a new message, so lower commits are dropped. */
     uint64_t floor_offset;
