@@ -1,7 +1,6 @@
 /* See sim_program.h. */
 #include "cluster-tests/sim/harness/sim_program.h"
 
-#include <sanitizer/asan_interface.h>
 #include <sys/mman.h>
 
 #include "base/assert.h"
@@ -17,11 +16,13 @@
 #endif
 #endif
 #if defined(HAS_SANITIZER) || defined(__SANITIZE_ADDRESS__)
+#include <sanitizer/asan_interface.h>
 #define SWITCH_START(frames, stack, size)  __sanitizer_start_switch_fiber(frames, stack, size)
 #define SWITCH_FINISH(frames, stack, size) __sanitizer_finish_switch_fiber(frames, stack, size)
 #else
-#define SWITCH_START(frames, stack, size)  (void)(frames)
-#define SWITCH_FINISH(frames, stack, size) (void)(frames)
+#define ASAN_UNPOISON_MEMORY_REGION(base, size) (void)(base)
+#define SWITCH_START(frames, stack, size)       (void)(frames)
+#define SWITCH_FINISH(frames, stack, size)      (void)(frames)
 #endif
 
 /* The functions of a struct admin_host get no context. */
