@@ -58,6 +58,7 @@ TEXTS = [
     ("version", r"^commit +(.*(?:\n.+)*)", "<commit and libraries>"),
     ("message send", rf" in ({NUMBER} s \({NUMBER}/s, p50 {NUMBER} ms, p99 {NUMBER} ms\))", "# s (#/s, p50 # ms, p99 # ms)"),
     ("mirror run", rf" in ({NUMBER}) s", "#"),
+    ("mirror switch", r"The lag is ([^:]+):", "#"),
     ("tidectl dev", r"( +\d+) ms$", " #"),
     ("", r"\bprocess (\d+)", "#"),
     ("status|meta snapshot", r"\bindex (\d+)", "#"),
