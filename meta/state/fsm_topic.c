@@ -123,6 +123,11 @@ enum status fsm_topic_delete(struct fsm_call *call)
     struct meta_row row;
 
     TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
+    /* A command with an id is not meant for a later topic of the same name. */
+    uint64_t id = call->format >= FORMAT_SETTINGS ? call->command->row.topic.id.value : 0;
+    if (id != 0 && id != row.topic.id.value)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "topic %.*s has been created again, so it was not deleted", FSM_NAME(row.topic.name));
     row.deleted = true;
     TRY(fsm_call_one_less(call, "topics", row.topic.instance));
     TRY(fsm_reuse_remember(call, &row));

@@ -19,12 +19,6 @@ const struct admin_flag admin_kind_figures_flags[] = {
     { 0 },
 };
 
-const struct admin_flag admin_kind_delete_flags[] = {
-    ADMIN_FLAG(BOOL, "if-standby", "", "refuse unless the instance is a standby before its switch"),
-    ADMIN_FLAG_INSTANCE,
-    { 0 },
-};
-
 int admin_kind_begin(
     struct admin *admin, const struct admin_args *args, const struct admin_kind *kind)
 {

@@ -15,9 +15,10 @@ struct admin_kind {
 
 #define ADMIN_FLAG_INSTANCE                                                                        \
     ADMIN_FLAG(TEXT, "instance", "NAME", "name of the instance (default: default)")
+#define ADMIN_FLAG_IF_STANDBY                                                                      \
+    ADMIN_FLAG(BOOL, "if-standby", "", "refuse unless the instance is a standby before its switch")
 extern const struct admin_flag admin_kind_flags[];         /* that one alone */
 extern const struct admin_flag admin_kind_figures_flags[]; /* and --settings */
-extern const struct admin_flag admin_kind_delete_flags[];  /* and --if-standby */
 
 /* Opens admin->service with a view, unless it is open. Its instance is the one that the command
  * names: by --instance if the kind is of one, by its first word if the kind is the instances. */

@@ -1,4 +1,6 @@
 /* Puts the verdicts of a picture into words, each with its remedy. See mirror_picture.h. */
+#include <inttypes.h>
+
 #include "base/text.h"
 #include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/mirror_picture.h"
@@ -19,16 +21,20 @@
     "the switched topic stays as it is; move the source's remaining messages with `tidectl "       \
     "message import` or a consumer, and leave the topic out with --topic"
 
-/* Makes the hint name the one command after which a running mirror continues. Returns false. */
-static bool delete_hint(const struct mirror_picture *picture, const char *kind, struct bytes name,
-    struct mirror_problem *problem)
+/* Makes the hint name the one command after which a running mirror continues. It has a topic's id,
+ * because an operator may run it when the next copy exists already. Returns false. */
+static bool delete_hint(const struct mirror_picture *picture, const struct meta_topic *row,
+    struct bytes name, struct mirror_problem *problem)
 {
     const char *quote = memchr(name.base, '|', name.size_bytes) != NULL ? "'" : "";
+    char id[32] = "";
 
+    if (row != NULL)
+        (void)text_format(id, sizeof(id), " --id %" PRIu64, row->id.value);
     return mirror_problem_hint(problem,
-        "at the standby, run `tidectl %s delete %s%.*s%s --if-standby%s`, which deletes its "
+        "at the standby, run `tidectl %s delete %s%.*s%s --if-standby%s%s`, which deletes its "
         "messages there; the mirror then continues by itself",
-        kind, quote, ADMIN_TEXT(name), quote, picture->flags);
+        row != NULL ? "topic" : "group", quote, ADMIN_TEXT(name), quote, id, picture->flags);
 }
 
 static bool is_tidemq(const struct mirror_picture *picture)
@@ -109,12 +115,12 @@ bool mirror_picture_explain_replaced(const struct mirror_picture *picture, enum 
     if (!is_tidemq(picture) || is_switched)
         return false;
     if (kind == MIRROR_TOPIC)
-        return delete_hint(picture, "topic", name, problem);
+        return row != NULL && delete_hint(picture, row, name, problem);
     const struct mirror_topic *topic = (const struct mirror_topic *)mirror_catalog_find(
         name, picture->catalog.topics, picture->catalog.topic_count, sizeof(*topic));
 
     return topic != NULL && !picture->has_switched &&
-           delete_hint(picture, "group", topic->group, problem);
+           delete_hint(picture, NULL, topic->group, problem);
 }
 
 static bool verdict_check(const struct mirror_picture *picture,
@@ -197,7 +203,7 @@ bool mirror_picture_check(const struct mirror_picture *picture,
     /* The instance's own topic may be in use after a switch, or if this is the wrong instance. */
     return is_in_the_way && is_tidemq(picture) &&
            (is_copy || (picture->has_mirrors && !picture->has_switched)) &&
-           delete_hint(picture, "topic", topic->name, problem);
+           delete_hint(picture, topic->row, topic->name, problem);
 }
 
 bool mirror_picture_check_lite(const struct mirror_picture *picture, const struct mirror_lite *lite,
@@ -209,7 +215,7 @@ bool mirror_picture_check_lite(const struct mirror_picture *picture, const struc
         (void)mirror_problem_set(problem, ADMIN_CONFLICT, SWITCHED_HINT,
             "it is a LITE topic at the source, but the topic here has another type");
         return row->mirror != META_MIRROR_SWITCHED &&
-               delete_hint(picture, "topic", lite->name, problem);
+               delete_hint(picture, row, lite->name, problem);
     }
     if (!lite->has_messages)
         return true;

@@ -19,10 +19,9 @@ struct mirror_subject {
 
     /* private */
     struct group_id group; /* the id that the group had here last; 0: none yet */
-    uint64_t
-        searched_id; /* see mirror_run_origins.c: the newest topic here that was searched for */
-    bool has_moved;  /* the group consumes here */
-    bool was_paused; /* at the source, when its settings were last followed */
+    uint64_t searched_id;  /* the newest copy that mirror_run_origins.c has searched for */
+    bool has_moved;        /* the group consumes here */
+    bool was_paused;       /* at the source, when its settings were last followed */
     bool is_listed;
     UT_hash_handle hh;
 };

@@ -132,6 +132,18 @@ static const struct mirror_picture_topic *copy_after(
     return found;
 }
 
+/* Once the source has deleted a topic, its letters and retries are of no use there either. */
+static bool is_still_copied(const struct mirror_picture *picture, uint64_t id)
+{
+    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        if (topic->row != NULL && topic->row->id.value == id)
+            return topic->verdict != MIRROR_REPLACED;
+    }
+    return false;
+}
+
 static bool group_judge(struct mirror_run *run, const struct mirror_picture_group *group,
     struct mirror_problem *problem)
 {
@@ -144,6 +156,8 @@ static bool group_judge(struct mirror_run *run, const struct mirror_picture_grou
         subject->searched_id = id.value;
         mirror_copy_tell(&run->copy, &subject->problem, NULL, NULL);
     }
+    if (subject->problem != NULL && !is_still_copied(picture, subject->searched_id))
+        mirror_copy_tell(&run->copy, &subject->problem, NULL, NULL);
     while (subject->problem == NULL && !run->is_interrupted) {
         struct seeking seeking = { .run = run,
             .topic = copy_after(picture, group->source, subject->searched_id) };
@@ -161,8 +175,7 @@ static bool group_judge(struct mirror_run *run, const struct mirror_picture_grou
             "group would not get them after a failover",
             ADMIN_TEXT(seeking.topic->name));
         (void)mirror_problem_hint(problem,
-            "run `tidectl group delete %.*s%s` for the standby, and the mirror copies the group "
-            "again",
+            "run `tidectl group delete %.*s --if-standby%s`, and the mirror copies the group again",
             ADMIN_TEXT(group->row->name), picture->flags);
         mirror_copy_tell(&run->copy, &subject->problem, problem, subject->name);
     }

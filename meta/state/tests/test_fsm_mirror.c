@@ -237,6 +237,20 @@ Test(fsm_mirror, a_topic_that_is_no_copy_is_not_replaced)
     cr_assert_eq(adapt(META_MIRROR_REPLACES, topic), STATUS_CONFLICT, "a send may be on its way");
 }
 
+Test(fsm_mirror, a_deletion_with_an_id_spares_a_later_topic)
+{
+    struct meta_command deletion = { .type = META_TOPIC_DELETE,
+        .row = { .table = META_TABLE_TOPIC, .topic = orders(META_MIRROR_NONE) } };
+
+    fsm_fixture_raise(&fixture, FORMAT_SETTINGS);
+    cr_assert_eq(mirror(orders(META_MIRROR_FOLLOWING)), STATUS_OK);
+    deletion.row.topic.id.value = heard.rows[0].topic.id.value + 1;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &deletion, &heard), STATUS_CONFLICT);
+    deletion.row.topic.id.value--;
+    deletion.request[0] = 0xdd;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &deletion, &heard), STATUS_OK, "%s", heard.text);
+}
+
 Test(fsm_mirror, a_replacement_whose_answer_could_not_be_stored_is_refused)
 {
     static char map[META_MIRROR_QUEUES_BYTES_MAX];

@@ -104,6 +104,9 @@ static int update(struct admin *admin, const struct admin_args *args, struct jso
     return ADMIN_DONE;
 }
 
+static const struct admin_flag delete_flags[] = { ADMIN_FLAG_IF_STANDBY, ADMIN_FLAG_INSTANCE,
+    { 0 } };
+
 static int remove_one(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct meta_command command = { .type = META_GROUP_DELETE };
@@ -196,6 +199,6 @@ const struct admin_command admin_group_pause = ADMIN_COMMAND("group", "pause", "
 const struct admin_command admin_group_resume = ADMIN_COMMAND("group", "resume", "NAME",
     "Deliver messages to a paused group again", "tidectl group resume billing", admin_kind_flags, 1,
     1, .kind = &groups, .run = pause_or_resume);
-const struct admin_command admin_group_delete = ADMIN_COMMAND("group", "delete", "NAME",
-    "Delete a group and its offsets", "tidectl group delete billing", admin_kind_delete_flags, 1, 1,
-    .kind = &groups, .run = remove_one);
+const struct admin_command admin_group_delete =
+    ADMIN_COMMAND("group", "delete", "NAME", "Delete a group and its offsets",
+        "tidectl group delete billing", delete_flags, 1, 1, .kind = &groups, .run = remove_one);

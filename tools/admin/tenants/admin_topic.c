@@ -126,11 +126,27 @@ static int update(struct admin *admin, const struct admin_args *args, struct jso
     return change(admin, args, &command, "updated", out);
 }
 
+static const struct admin_flag delete_flags[] = {
+    ADMIN_FLAG_IF_STANDBY,
+    ADMIN_FLAG(NUMBER, "id", "ID", "refuse unless the topic has this id"),
+    ADMIN_FLAG_INSTANCE,
+    { 0 },
+};
+
 static int remove_one(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
-    struct meta_command command = { .type = META_TOPIC_DELETE };
+    const struct topic_id id = { admin_args_number(args, "id", 0) };
+    struct meta_command command = { .type = META_TOPIC_DELETE, .row.topic.id = id };
 
     ADMIN_TRY(admin_kind_check_standby(admin, args, &topics));
+    ADMIN_TRY(admin_kind_begin(admin, args, &topics));
+    const struct meta_row *row = admin_view_find(
+        &admin->service->view, META_TABLE_TOPIC, admin->service->instance.id, args->words[0]);
+
+    /* The service compares the id too, but not in a dry run or before format 17. */
+    if (admin_args_has(args, "id") && row != NULL && row->topic.id.value != id.value)
+        return admin_fail(admin, ADMIN_CONFLICT, "topic delete", NULL,
+            "topic %s has another id, so it was not deleted", args->words[0]);
     return change(admin, args, &command, "deleted", out);
 }
 
@@ -221,4 +237,4 @@ const struct admin_command admin_topic_update = ADMIN_COMMAND("topic", "update",
     .run = update);
 const struct admin_command admin_topic_delete =
     ADMIN_COMMAND("topic", "delete", "NAME", "Delete a topic and its messages",
-        "tidectl topic delete orders", admin_kind_delete_flags, 1, 1, .run = remove_one);
+        "tidectl topic delete orders", delete_flags, 1, 1, .run = remove_one);

@@ -151,7 +151,7 @@ Test(mirror_rows, a_deleted_topic_is_a_remark_and_a_new_one_needs_one_command)
     fake.on_tick = tick_deletes_and_creates;
     run_expect(FOLLOW, ADMIN_DONE);
     said_expect("topic orders: it was deleted at the source", 1);
-    said_expect("`tidectl topic delete orders --if-standby`", 1);
+    said_expect("`tidectl topic delete orders --if-standby --id ", 1);
     said_expect("`tidectl", 1);
     cr_assert_eq(orders->queues[1].cursor.next, 4);
 }
@@ -170,7 +170,8 @@ Test(mirror_rows, a_topic_that_is_created_again_is_not_taken_for_lost_messages)
     fake.on_tick = tick_creates_again;
     run_expect(FOLLOW, ADMIN_CONFLICT);
     said_expect("has lost messages", 0);
-    said_expect("`tidectl topic delete orders --if-standby --context west`", 1);
+    said_expect("`tidectl topic delete orders --if-standby --id ", 1);
+    said_expect(" --context west`", 1);
 }
 
 Test(mirror_rows, an_empty_copy_needs_no_operator)
