@@ -44,7 +44,7 @@ static const char *key_of(struct bytes subject, char *out)
     size_t size_bytes = u64_min(subject.size_bytes, SUBJECT_BYTES - 1);
 
     for (size_t i = 0; i < size_bytes; i++)
-        out[i] = subject.base[i] < ' ' || subject.base[i] > '~' ? '?' : (char)subject.base[i];
+        out[i] = (char)(subject.base[i] < ' ' || subject.base[i] > '~' ? '?' : subject.base[i]);
     out[size_bytes] = 0;
     return out;
 }

@@ -86,8 +86,10 @@ static void on_call_timer(struct env_timer *timer)
     call->done(call);
 }
 
-void __wrap_mirror_link_call(struct mirror_link *link, struct mirror_call *call);
-void __wrap_mirror_link_call(UNUSED struct mirror_link *link, struct mirror_call *call)
+/* The linker calls this function instead of mirror_link_call(). */
+void fake_call(struct mirror_link *link, struct mirror_call *call) __asm__(
+    "__wrap_mirror_link_call");
+void fake_call(UNUSED struct mirror_link *link, struct mirror_call *call)
 {
     env_timer_after_ms(admin.env, &call->timer, 1, on_call_timer);
 }
