@@ -108,8 +108,9 @@ void health_mirror_states_judge(
     const struct telling telling = { instance, visit, context };
     const struct mirror_state_entry *shards = NULL;
 
-    for (const struct mirror_state *state = states->all; state < states->all + states->count;
-        state++) {
+    for (uint32_t i = 0; i < states->count; i++) {
+        const struct mirror_state *state = &states->all[i];
+
         if (!state->is_active)
             continue;
         if (mirror_state_behind_ms(state, states->now_ms) > HEALTH_MIRROR_LAG_MS)
