@@ -134,7 +134,7 @@ void fake_tool_meta_command(UNUSED struct admin_meta *meta, const struct meta_co
         row->topic.permission = command->row.topic.permission;
     else if (command->type == META_TOPIC_UPDATE && command->row.topic.queue_count != 0)
         row->topic.queue_count = command->row.topic.queue_count;
-    else if (command->type == META_TOPIC_UPDATE)
+    else if (command->type == META_TOPIC_UPDATE && row->topic.queue_count != 0)
         row->topic.write_queue_count =
             command->row.topic.write_queue_count % row->topic.queue_count;
     if (command->type == META_INSTANCE_UPDATE)

@@ -64,6 +64,7 @@ static void asks_run(
     for (uint32_t i = 0; i < step->count; i++) {
         if (asks[i].verb == 0 || asks[i].call.status == STATUS_OK)
             continue;
+        ASSERT(step->queues[i] != NULL); /* a queue that has left the step gets no ask */
         step->queues[i]->next = MIRROR_NO_OFFSET;
         step->queues[i] = NULL;
     }

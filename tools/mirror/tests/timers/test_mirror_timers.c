@@ -3,6 +3,7 @@
  * each of two groups. Each answer covers only one block. */
 #include <criterion/criterion.h>
 
+#include "base/assert.h"
 #include "base/env_sim/env_sim.h"
 #include "net/proto/mirror_timers.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
@@ -67,6 +68,7 @@ static void timers_answer(struct bytes request, struct writer *out)
     for (struct reader in = { request }; reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;) {
         uint32_t group = (uint32_t)topic_owner_group(wish.topic).value - 1;
 
+        ASSERT(group < ARRAY_COUNT(retry_blocks));
         if (wish.from == span.begin && retry_blocks[group] == span.begin)
             retry_write(out, group);
     }
