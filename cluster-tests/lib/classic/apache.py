@@ -4,6 +4,7 @@ The servers are Apache's own, with small heaps and small store files. Topics and
 mqadmin needs seconds of CPU time for each call.
 """
 import argparse
+import collections
 import contextlib
 import json
 import os
@@ -23,6 +24,7 @@ from classic.agent import BUILT
 CREATE_TOPIC, UPDATE_BROKER, MIN_OFFSET, CLUSTER_INFO, CREATE_GROUP, SEND_BATCH, DELETE_EXPIRED = 17, 25, 31, 106, 200, 320, 329
 KEYS = ("administrator", "secret-of-admin")  # Version 4 needs keys of at least seven characters.
 WAIT_SECONDS = 300
+REUSE_SECONDS = 30  # The servers close a connection that was idle for 120 s.
 BROKER_SETTINGS = {
     "brokerClusterName": "DefaultCluster", "brokerId": 0,
     "autoCreateTopicEnable": "false", "mappedFileSizeCommitLog": 16 << 20, "mappedFileSizeConsumeQueue": 200000,
@@ -61,6 +63,7 @@ class Apache:
         self.host, self.keys = state["host"], KEYS if state["acl"] else None
         self.brokers = [name for name in self.ports if name != "namesrv"]
         self.secret_file, self.certificate = self.folder / "secret", self.folder / "tls.crt"
+        self.idle = collections.defaultdict(collections.deque)  # For each server, pairs of a connection and the time of its last use.
 
     @classmethod
     def create(cls, folder, port_base, version="5.5.1", brokers=2, acl=False, tls=False, settings=None, java_flags=(),
@@ -101,7 +104,9 @@ class Apache:
         words = (BUILT / f"apache-{self.version}.command").read_text().splitlines()
         properties = {"user.home": self.folder / home, "rocketmq.home.dir": self.folder, "rocketmq.namesrv.addr": self.address(),
                       "rmq.logback.configurationFile": self.folder / "conf/rmq.logback.xml", "java.net.preferIPv4Stack": "true",
-                      "com.rocketmq.remoting.client.connect.timeout": 20000}
+                      "com.rocketmq.remoting.client.connect.timeout": 20000,
+                      # A broker would close its connection to a slow name server after 3 s, which removes the broker from all routes.
+                      "com.rocketmq.remoting.client.closeSocketIfTimeout": "false"}
         if self.has_tls:
             properties |= {"tls.enable": "true", "tls.server.mode": "enforcing", "tls.test.mode.enable": "false",
                            "tls.server.certPath": self.certificate, "tls.server.keyPath": self.folder / "tls.key"}
@@ -155,6 +160,7 @@ class Apache:
             time.sleep(0.05)
         for server in servers or self.ports:
             (self.folder / f"{server}.pid").unlink(missing_ok=True)
+            self.idle[server].clear()
 
     def kill(self, *servers):
         self.stop(*servers, how=signal.SIGKILL)
@@ -169,11 +175,20 @@ class Apache:
         tls = ssl.create_default_context(cafile=self.certificate) if self.has_tls else None
         return wire.Connection(self.address(server), self.keys, tls=tls)
 
+    def reuse_or_connect(self, server):
+        """A TLS handshake for each call would keep a new JVM too busy to answer its brokers in time."""
+        with contextlib.suppress(IndexError):
+            connection, used = self.idle[server].pop()
+            if time.monotonic() < used + REUSE_SECONDS:
+                return connection
+        return self.connect(server)
+
     def call(self, server, code, body=b"", allowed=(0,), **fields):
-        with self.connect(server) as connection:
-            response = connection.call(code, body, **fields)
+        connection = self.reuse_or_connect(server)
+        response = connection.call(code, body, **fields)
         if not response:
             raise ConnectionError(f"{server} closed the connection")
+        self.idle[server].append((connection, time.monotonic()))
         assert response["code"] in allowed, f"{server} answered the request {code} with {response['code']}: {response.get('remark')}"
         return response
 

@@ -201,6 +201,15 @@ class Case:
             ends = offsets(wire.MAX_OFFSET)
             wait_until(lambda: committed() == ends, lambda: f"the group has committed {committed()}, and the queues end at {ends}")
 
+    def stop_committed(self, consumer):
+        """Stops a consumer that has consumed everything, and waits until its group has committed that."""
+        # The Go client closes its socket directly after its last one-way commits. If a response arrives at that moment, the client's
+        # kernel discards the commits that it has not sent yet. So only its periodic commits are certain to arrive.
+        if not consumer.agent.is_java:
+            self.wait_for_commits()
+        consumer.stop()
+        self.wait_for_commits()
+
 
 class Traffic(contextlib.AbstractContextManager):
     """Sends in the background. Like an application, it repeats a failed send before it goes on to the next message."""

@@ -96,8 +96,7 @@ def group_moves(case):
     before, classic_failures = producer.send(drafts(case, 20)), producer.send(drafts(case, 4, {"failures": "1", "retryLevel": "4"}))
     expect(before, classic)
     expect(classic_failures, classic, event="failed")
-    classic.stop()
-    case.wait_for_commits()
+    case.stop_committed(classic)
 
     # For 30 s after the last pull, the queues still belong to the classic protocol.
     between, grpc_failures = producer.send(drafts(case, 20)), producer.send(drafts(case, 4, {"unacknowledged": "yes"}))

@@ -228,8 +228,7 @@ def resume(case, kind="push"):
     case.create_topic()
     producer, first = case.producer(), case.consumer(kind)
     expect(producer.send(case.drafts(30)), first)
-    first.stop()
-    case.wait_for_commits()
+    case.stop_committed(first)
     expect(producer.send(case.drafts(30)), case.consumer(kind))
 
 
