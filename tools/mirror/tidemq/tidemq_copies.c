@@ -20,6 +20,7 @@ struct known_cursor {
 struct tidemq_copies {
     struct mirror_link link;      /* to the target */
     struct mirror_buffer cursors; /* sorted struct known_cursor */
+    uint32_t turn;                /* see tidemq_copies_select() */
 };
 
 /* Ask i of each round trip belongs to queue i. */
@@ -263,6 +264,22 @@ static bool is_behind(const struct mirror_copies *queue)
     return queue->lane.topic.value != 0 && !mirror_copies_reach(queue, queue->max_offset);
 }
 
+uint32_t tidemq_copies_select(
+    struct mirror_catalog *catalog, uint32_t *turn, struct mirror_copies **out, uint32_t count_max)
+{
+    uint32_t first = *turn, count = 0;
+
+    for (uint32_t i = 0; i < catalog->copies_count && count < count_max; i++) {
+        uint32_t at = (first + i) % catalog->copies_count;
+
+        if (is_behind(&catalog->copies[at])) {
+            out[count++] = &catalog->copies[at];
+            *turn = at + 1;
+        }
+    }
+    return count;
+}
+
 bool tidemq_copies_copy(struct mirror_source *base, struct admin_meta *target,
     struct mirror_catalog *catalog, bool *has_more, struct mirror_problem *problem)
 {
@@ -282,9 +299,8 @@ bool tidemq_copies_copy(struct mirror_source *base, struct admin_meta *target,
             &source->copies->cursors, sizeof(*known), cache_key(catalog, queue));
 
         queue->next = known == NULL ? MIRROR_NO_OFFSET : known->next;
-        if (is_behind(queue) && step.count < QUEUES_AT_ONCE)
-            step.queues[step.count++] = queue;
     }
+    step.count = tidemq_copies_select(catalog, &source->copies->turn, step.queues, QUEUES_AT_ONCE);
     struct mirror_ask *reads = mirror_asks_create(mem, step.count);
     cursors_load(&step);
     slices_read(&step, reads);

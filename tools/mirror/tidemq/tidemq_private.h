@@ -99,6 +99,10 @@ void tidemq_users_close(struct tidemq *source);
 uint64_t tidemq_timers_copied_ms(struct mirror_source *base, const struct mirror_topic *topic);
 void tidemq_timers_close(struct tidemq *source);
 
+/* Selects the queues that are behind, and returns their number. The search starts at `turn` and
+ * advances it, so that queues which stay behind cannot starve the others. */
+uint32_t tidemq_copies_select(
+    struct mirror_catalog *catalog, uint32_t *turn, struct mirror_copies **out, uint32_t count_max);
 bool tidemq_copies_copy(struct mirror_source *base, struct admin_meta *target,
     struct mirror_catalog *catalog, bool *has_more, struct mirror_problem *problem);
 void tidemq_copies_close(struct tidemq *source);
