@@ -5,7 +5,9 @@
 #include "meta/watch.h"
 
 #include "base/assert.h"
+#include "base/bug.h"
 #include "base/list.h"
+#include "net/proto/witness.h"
 
 #define RING_COUNT_MAX 65536u
 #define ITEM_BYTES     (64u << 10)
@@ -480,6 +482,9 @@ void watch_begin(struct watch *watch, struct rpc_request *request)
     /* Who has seen more than we have would go back in time; only a leader may say that it must. */
     bool is_behind =
         wanted.from_index > watch->index && !watch->options.leads(watch->options.context);
+    /* A voter that a recovery has left behind may still lead its old majority. */
+    is_behind |= witness_era(wanted.from_index) > witness_era(watch->index) &&
+                 !BUG(watch->env, earlier_era_watched);
     /* A recovery needs storage nodes and operators, so they may begin with a stale state. A compute
      * node, which alone asks for secrets, would serve clients with credentials that may have been
      * revoked. */

@@ -14,6 +14,7 @@
 #include "net/rpc/revoked.h"
 
 #define DISK_FAILED_NAME "disk.failed"
+#define LEADERLESS_MS    3000u /* longer than an election */
 #define FOREIGN_REMEDY                                                                             \
     "Check --data and --tls, and put this node's own files back. If the journal beside it is "     \
     "this "                                                                                        \
@@ -35,6 +36,7 @@ struct storage_node {
     struct epochs epochs;
     struct storage_metrics metrics;
     struct env_req req, flag_req;
+    struct env_timer leaderless_timer;
     char path[ENV_PATH_BYTES_MAX];
     char address[ENV_HOST_BYTES_MAX + 16];
     char reason[JOURNAL_ERROR_BYTES];
@@ -43,10 +45,13 @@ struct storage_node {
     uint64_t started_ns;
     uint32_t closing_count;
     bool is_new, is_busy, is_stopping, is_closed, has_failed_before, is_flagging;
+    bool has_rows;   /* a voter has sent its state */
+    bool is_started; /* the server answers all methods */
 };
 
 static void node_close(struct storage_node *node);
 static void node_write_identity(struct storage_node *node);
+static void node_on_leaderless(struct env_timer *timer);
 
 static struct storage_node *node_of(struct env_req *req)
 {
@@ -212,12 +217,15 @@ static void node_on_index(void *context)
     if (revoked_snapshot_end(&node->revoked))
         revoked_screen(&node->revoked, node->server);
     epochs_on_index(&node->epochs);
+    if (!node->has_rows && !node->is_stopping)
+        env_timer_after_ms(node->env, &node->leaderless_timer, LEADERLESS_MS, node_on_leaderless);
+    node->has_rows = true;
 }
 
-static void node_listen(struct storage_node *node)
+/* Returns false if the node is refused. */
+static bool node_open_server(struct storage_node *node)
 {
     struct rpc_server_options options = { .env = node->env, .tls = node->options.tls };
-    struct env_address bound;
     uint32_t holder_pid = 0;
     enum status status = text_parse_address(bytes_from_text(node->config->listen),
         options.address.host, sizeof(options.address.host), &options.address.port);
@@ -228,20 +236,42 @@ static void node_listen(struct storage_node *node)
     if (status == STATUS_IN_USE && holder_pid != 0) {
         node_refuse(node, status, "--listen: %s is in use by process %u. " REFUSAL_PORT_IN_USE,
             node->config->listen, holder_pid);
-        return;
+        return false;
     }
     if (status != STATUS_OK) {
         node_refuse(
             node, status, "--listen: %s: %s", node->config->listen, refusal_of_port(status));
-        return;
+        return false;
     }
+    witness_node_attach(storage_meta_client_witness(node->meta), node->server);
+    if (!BUG(node->env, storage_lets_removed_in))
+        revoked_screen(&node->revoked, node->server);
+    return true;
+}
+
+/* The start waits for a metadata leader. If the voters cannot elect one, only a recovery helps, and
+ * the recovery needs this node's list of segments. So the node answers that one call already. */
+static void node_on_leaderless(struct env_timer *timer)
+{
+    struct storage_node *node = CONTAINER_OF(timer, struct storage_node, leaderless_timer);
+
+    if (node->server == NULL && !node->is_busy && !BUG(node->env, holdings_need_leader) &&
+        node_open_server(node))
+        rpc_server_restrict(node->server, WITNESS_HOLDINGS);
+}
+
+static void node_listen(struct storage_node *node)
+{
+    struct env_address bound;
+
+    if (node->server == NULL && !node_open_server(node))
+        return;
+    rpc_server_restrict(node->server, 0);
+    node->is_started = true;
     node->service = (struct storage_service){ .env = node->env,
         .store = node->store,
         .epochs = &node->epochs,
         .witness = storage_meta_client_witness(node->meta) };
-    witness_node_attach(node->service.witness, node->server);
-    if (!BUG(node->env, storage_lets_removed_in))
-        revoked_screen(&node->revoked, node->server);
     storage_service_attach(&node->service, node->server);
     node_attach_upkeep(node);
     rpc_server_handle(
@@ -653,6 +683,7 @@ static void node_close(struct storage_node *node)
     ASSERT(node->is_stopping);
     if (node->closing_count > 0 || node->is_flagging)
         return;
+    env_timer_stop(node->env, &node->leaderless_timer);
     node->closing_count++;
     if (node->server != NULL) {
         node->closing_count++;
@@ -733,11 +764,11 @@ const char *storage_node_not_ready(const struct storage_node *node)
         return "stopping";
     if (node->store == NULL || node->meta == NULL)
         return "reading the journal";
-    if (node->server == NULL && !node->is_busy)
+    if (!node->is_started && !node->is_busy)
         return "waiting for the metadata service";
     if (node->store->journal.is_failed)
         return "the disk failed: replace it";
-    if (node->server == NULL)
+    if (!node->is_started)
         return segment_store_is_full(node->store) ? "waiting for space on the disk"
                                                   : "starting the journal";
     if (segment_store_is_full(node->store))

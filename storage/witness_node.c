@@ -81,6 +81,24 @@ static bool is_paused(const struct witness_node *witness)
            env_now_ns(witness->link.env) < witness->paused_until_ns;
 }
 
+/* Returns false if another survivor's recovery is under way. `survivor` is zero for the recovery of
+ * stale metadata, in which Raft's majority decides between two recovered voters. */
+static bool pause_begin(struct witness_node *witness, struct uuid survivor)
+{
+    uint64_t era = witness_era(witness->link.report.mark.index);
+
+    if (!is_paused(witness) || era > witness->paused_era)
+        witness->paused_for = (struct uuid){ { 0 } };
+    if (uuid_is_zero(witness->paused_for))
+        witness->paused_for = survivor;
+    if (!uuid_is_zero(survivor) && !uuid_equal(survivor, witness->paused_for))
+        return false;
+    witness->paused_until_ns =
+        env_now_ns(witness->link.env) + WITNESS_NODE_PAUSE_MS * UINT64_C(1000000);
+    witness->paused_era = era;
+    return true;
+}
+
 void witness_node_on_row(struct witness_node *witness, const struct meta_row *row)
 {
     struct segment_table *table = &witness->store->table;
@@ -205,17 +223,19 @@ static void on_holdings(struct rpc_request *request, void *context)
     struct witness_holdings holdings = { .node = witness->link.report.node,
         .has_leader = witness_link_has_leader(&witness->link) };
     struct reader in = { request->payload };
-    bool pauses;
+    struct uuid survivor = { { 0 } };
+    enum status status = witness->link.is_stopped ? STATUS_UNAVAILABLE : STATUS_OK;
+    bool pauses = false;
 
-    if (witness->link.is_stopped || reader_flag(&in, &pauses) != STATUS_OK) {
-        rpc_request_answer(
-            request, witness->link.is_stopped ? STATUS_UNAVAILABLE : STATUS_INVALID, BYTES_NONE);
+    if (status == STATUS_OK &&
+        (reader_flag(&in, &pauses) != STATUS_OK ||
+            (reader_left(&in) > 0 && reader_uuid(&in, &survivor) != STATUS_OK)))
+        status = STATUS_INVALID;
+    if (status == STATUS_OK && pauses && !holdings.has_leader && !pause_begin(witness, survivor))
+        status = STATUS_CONFLICT;
+    if (status != STATUS_OK) {
+        rpc_request_answer(request, status, BYTES_NONE);
         return;
-    }
-    if (pauses && !holdings.has_leader) {
-        witness->paused_until_ns =
-            env_now_ns(witness->link.env) + WITNESS_NODE_PAUSE_MS * UINT64_C(1000000);
-        witness->paused_era = witness_era(witness->link.report.mark.index);
     }
     uint8_t *rows = witness_file_holdings(witness->file, &holdings);
     size_t lists_bytes = (size_t)table->fence_count * WITNESS_FENCE_BYTES +

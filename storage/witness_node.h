@@ -6,7 +6,8 @@
  *  - It refuses a fence that calls a segment the last one while it holds a later one. That proves
  *    that the metadata has forgotten a segment, even where no mark shows it.
  *  - It tells `tidectl meta recover` which segments it holds. From then on it begins no further
- *    segment until it has seen the recovered metadata, which could not name that segment. */
+ *    segment until it has seen the recovered metadata, which could not name that segment.
+ *  - It pauses for one surviving voter at a time, so that two survivors cannot both take over. */
 #pragma once
 
 #include "net/rpc/rpc_server.h"
@@ -30,6 +31,7 @@ struct witness_node {
     struct witness_file *file;
     uint64_t paused_until_ns; /* 0: new segments are not paused */
     uint64_t paused_era;
+    struct uuid paused_for; /* the surviving voter that the pause serves, or zero */
     void (*on_closed)(void *context);
     void (*on_open)(void *context);
     void *context;

@@ -12,6 +12,14 @@
 #define SUBJECT_BYTES (NAME_BYTES_MAX + 32)
 #define ITEM_BYTES    (2 * META_TEXT_BYTES_MAX + 16)
 
+struct salvage_row { /* one storage node's version of a row */
+    uint64_t id;
+    uint32_t queue_count; /* of a topic */
+    struct witness_mark mark;
+    uint32_t node_index;
+    struct bytes bytes; /* begin with the encoded row; borrowed */
+};
+
 void salvage_say(struct salvage *salvage, enum witness_item_kind kind, const char *subject,
     const char *format, ...)
 {
@@ -364,20 +372,58 @@ static MUST_USE enum status row_restore(struct salvage *salvage, const struct me
     return fsm_number_start_search(&call);
 }
 
-/* The state has this row already. Only a topic's new queues matter: they may hold messages. */
+/* The state has given the id of `row` to `before`, in a command that a deposed leader never got
+ * committed. The logs store messages and offsets by id, so they belong to `row`. */
+static MUST_USE enum status row_displace(struct salvage *salvage, const struct meta_row *row,
+    struct meta_row *before, struct arena *arena, const char *subject)
+{
+    struct fsm_call call = {
+        .store = salvage->store, .arena = arena, .format = store_format(salvage->store)
+    };
+    const char *table = meta_row_table_name(row->table);
+    char other[SUBJECT_BYTES];
+    struct meta_row instance;
+    uint64_t count;
+    enum status status = store_get(
+        salvage->store, arena, META_TABLE_INSTANCE, meta_row_instance(row).value, 0, &instance);
+
+    if (status != STATUS_OK) /* a restore from a backup keeps the ids of a deleted instance */
+        return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+    salvage->outcome.missing_count++;
+    (void)text_format(other, sizeof(other), "%s %.*s", table, FSM_NAME(name_of(before)));
+    salvage_say(salvage, WITNESS_RECOVERED, subject, "It is back in the instance %.*s.",
+        FSM_NAME(instance.instance.name));
+    salvage_say(salvage, WITNESS_NOTE, other,
+        "The id %llu belongs to %s instead. Check that this %s exists after the recovery.",
+        (unsigned long long)witness_row_id(row), subject, table);
+    if (salvage->index == 0)
+        return STATUS_OK;
+    TRY(fsm_call_count(&call, row->table == META_TABLE_TOPIC ? "topics" : "groups",
+        meta_row_instance(before).value, UINT64_MAX, &count));
+    TRY(fsm_number_release(&call, before));
+    before->deleted = true;
+    TRY(store_put(salvage->store, before));
+    return row_restore(salvage, row);
+}
+
+/* The state has given out the id of this row already. A topic's new queues may hold messages. */
 static MUST_USE enum status row_compare(
     struct salvage *salvage, const struct meta_row *row, const char *subject)
 {
+    struct arena *arena = store_scratch(salvage->store);
     struct meta_row before;
 
-    if (row->table != META_TABLE_TOPIC)
+    if (row->table != META_TABLE_TOPIC && row->table != META_TABLE_GROUP)
         return STATUS_OK;
-    enum status status = store_get(
-        salvage->store, store_scratch(salvage->store), row->table, row->topic.id.value, 0, &before);
-    if (status == STATUS_NOT_FOUND ||
-        (status == STATUS_OK && before.topic.queue_count >= row->topic.queue_count))
+    enum status status =
+        store_get(salvage->store, arena, row->table, witness_row_id(row), 0, &before);
+    if (status != STATUS_OK)
+        return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+    if (!bytes_equal(name_of(&before), name_of(row)) ||
+        meta_row_instance(&before).value != meta_row_instance(row).value)
+        return row_displace(salvage, row, &before, arena, subject);
+    if (row->table != META_TABLE_TOPIC || before.topic.queue_count >= row->topic.queue_count)
         return STATUS_OK;
-    TRY(status);
     salvage->outcome.missing_count++;
     salvage_say(
         salvage, WITNESS_RECOVERED, subject, "It has %u queues again.", row->topic.queue_count);
@@ -419,30 +465,64 @@ static MUST_USE enum status row_recover(
     return STATUS_OK;
 }
 
-/* The node with the latest mark has the latest rows. */
-static struct bytes latest_rows(const struct salvage *salvage)
+/* Queues are only added, so a topic with more of them is the later version. */
+static int by_id_latest_first(const void *a, const void *b)
 {
-    uint32_t best = 0;
+    const struct salvage_row *x = (const struct salvage_row *)a;
+    const struct salvage_row *y = (const struct salvage_row *)b;
+    int order = compare(x->id, y->id);
 
-    for (uint32_t i = 1; i < salvage->node_count; i++) {
-        if (witness_is_before(salvage->nodes[best].mark, salvage->nodes[i].mark))
-            best = i;
+    order = order != 0 ? order : compare(y->queue_count, x->queue_count);
+    order = order != 0 ? order
+                       : witness_is_before(x->mark, y->mark) - witness_is_before(y->mark, x->mark);
+    return order != 0 ? order : compare(x->node_index, y->node_index);
+}
+
+/* A node gets its mark and its rows from different voters, and at different times. So the latest
+ * mark does not prove the latest rows, and the rows of all nodes count. */
+static MUST_USE enum status rows_collect(struct salvage *salvage, enum meta_table table)
+{
+    size_t capacity = 0;
+    struct meta_row row;
+
+    salvage->row_count = 0;
+    for (uint32_t i = 0; i < salvage->node_count; i++) {
+        for (struct reader in = { salvage->nodes[i].rows }; reader_left(&in) > 0;) {
+            struct bytes bytes = in.rest;
+
+            TRY(meta_row_decode(&in, &row));
+            if (row.table != table)
+                continue;
+            if (salvage->row_count == capacity) {
+                capacity = 2 * capacity + 64;
+                salvage->rows = (struct salvage_row *)mem_realloc(
+                    salvage->mem, salvage->rows, capacity * sizeof(salvage->rows[0]));
+            }
+            ASSERT(salvage->rows != NULL);
+            salvage->rows[salvage->row_count++] = (struct salvage_row){ witness_row_id(&row),
+                table == META_TABLE_TOPIC ? row.topic.queue_count : 0, salvage->nodes[i].mark, i,
+                bytes };
+        }
     }
-    return salvage->node_count == 0 ? BYTES_NONE : salvage->nodes[best].rows;
+    if (salvage->row_count > 0)
+        qsort(salvage->rows, salvage->row_count, sizeof(salvage->rows[0]), by_id_latest_first);
+    return STATUS_OK;
 }
 
 static MUST_USE enum status table_recover(struct salvage *salvage, uint32_t table)
 {
     const char *kind = meta_row_table_name(witness_noted_tables[table]);
-    struct reader rows = { latest_rows(salvage) };
     uint64_t known, highest = 0, named_count = 0;
     struct meta_row row;
 
     TRY(store_count_get(salvage->store, bytes_from_text(kind), &known));
-    while (reader_left(&rows) > 0) {
-        TRY(meta_row_decode(&rows, &row));
-        if (row.table != witness_noted_tables[table])
+    TRY(rows_collect(salvage, witness_noted_tables[table]));
+    for (size_t i = 0; i < salvage->row_count; i++) {
+        struct reader in = { salvage->rows[i].bytes };
+
+        if (i > 0 && salvage->rows[i].id == salvage->rows[i - 1].id)
             continue;
+        TRY(meta_row_decode(&in, &row));
         named_count += witness_row_id(&row) > known;
         TRY(row_recover(salvage, &row, known));
     }
@@ -460,16 +540,18 @@ static MUST_USE enum status table_recover(struct salvage *salvage, uint32_t tabl
 
 static void say_commands(struct salvage *salvage)
 {
-    char count[64] = "An unknown number of entries";
+    char count[96] = "The last entries of the metadata log may be";
 
-    if (salvage->latest.index > salvage->last.index &&
-        witness_era(salvage->latest.index) == witness_era(salvage->last.index))
-        (void)text_format(count, sizeof(count), "At least %llu entries",
+    if (witness_era(salvage->latest.index) > witness_era(salvage->last.index))
+        (void)text_format(
+            count, sizeof(count), "An unknown number of entries of the metadata log are");
+    else if (salvage->latest.index > salvage->last.index)
+        (void)text_format(count, sizeof(count), "At least %llu entries of the metadata log are",
             (unsigned long long)(salvage->latest.index - salvage->last.index));
     salvage_say(salvage, WITNESS_GONE, "commands",
-        "%s of the metadata log are forgotten. Their changes of settings, deletions, rotated"
-        " secrets, revocations, tokens and audit records are undone: repeat them. Compute nodes"
-        " that joined in them have to join again.",
+        "%s forgotten. Their changes of settings, deletions, rotated secrets, revocations, tokens"
+        " and audit records are undone: repeat them. Compute nodes that joined in them have to"
+        " join again.",
         count);
 }
 
@@ -496,6 +578,7 @@ void salvage_deinit(struct salvage *salvage)
     mem_free(salvage->mem, salvage->nodes);
     mem_free(salvage->mem, salvage->copies);
     mem_free(salvage->mem, salvage->fences);
+    mem_free(salvage->mem, salvage->rows);
     *salvage = (struct salvage){ .mem = salvage->mem,
         .bug = salvage->bug,
         .store = salvage->store,

@@ -39,6 +39,8 @@ struct salvage { /* zeroed but for the inputs */
     size_t copy_count;
     struct witness_fence *fences; /* sorted by shard */
     size_t fence_count;
+    struct salvage_row *rows; /* of one table, sorted by id, the latest version first */
+    size_t row_count;
     struct uuid strangers[8]; /* storage nodes that did not answer, and that the state lacks */
     uint32_t stranger_count;
 };

@@ -249,6 +249,23 @@ static void follow_copies(struct piece *piece)
     }
 }
 
+/* The row may come from a command that a deposed leader never got committed. The majority then
+ * opened the same segment on other nodes, and the next owner has to fence those. */
+static void follow_owner(struct piece *piece)
+{
+    struct meta_segment *row = &piece->row;
+
+    for (size_t i = 0; i < piece->copy_count; i++) {
+        const struct witness_copy *copy = &piece->copies[i].copy;
+
+        if (copy->length == 0 || copy->replica_count != row->replica_count)
+            continue;
+        piece->is_changed |= memcmp(row->replicas, copy->replicas, sizeof(row->replicas)) != 0;
+        memcpy(row->replicas, copy->replicas, sizeof(row->replicas));
+        return;
+    }
+}
+
 /* No storage node has the segments between `before` and the next one. One row stands for them, as
  * an accepted loss, so that the positions behind them stay as they are. */
 static MUST_USE enum status put_gap(
@@ -308,6 +325,8 @@ static MUST_USE enum status piece_finish(
     bool is_sealed = row->state == META_SEGMENT_SEALED;
     if (is_sealed)
         follow_copies(piece);
+    else
+        follow_owner(piece);
     piece->is_changed |= !uuid_is_zero(row->incoming);
     row->incoming = row->outgoing = (struct uuid){ { 0 } };
     if (piece->is_changed && is_sealed)

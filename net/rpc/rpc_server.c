@@ -46,6 +46,7 @@ struct rpc_server {
     bool is_closing;
     struct rpc_method *methods; /* sorted by number */
     uint32_t method_count;
+    uint16_t only_method; /* 0: all methods are answered */
     struct rpc_session *sessions;
     uint32_t inflight_count;
     rpc_server_judge judge; /* or NULL */
@@ -396,6 +397,10 @@ static void session_on_call(struct rpc_session *session, struct frame *frame)
         session_refuse_call(session, &frame->header, STATUS_UNAUTHENTICATED);
         return;
     }
+    if (server->only_method != 0 && frame->header.method != server->only_method) {
+        session_refuse_call(session, &frame->header, STATUS_UNAVAILABLE);
+        return;
+    }
     if (method == NULL) {
         session_refuse_call(session, &frame->header, STATUS_UNSUPPORTED);
         return;
@@ -698,6 +703,12 @@ void rpc_server_handle(
     }
     server->methods[at] = (struct rpc_method){ method, roles, handler, context };
     server->method_count++;
+}
+
+void rpc_server_restrict(struct rpc_server *server, uint16_t method)
+{
+    ASSERT_IF(method != 0, server_find(server, method) != NULL);
+    server->only_method = method;
 }
 
 static void server_on_listener_closed(void *context)

@@ -50,10 +50,12 @@ struct rpc_server_options {
 MUST_USE enum status rpc_server_open(
     const struct rpc_server_options *options, struct rpc_server **out, uint32_t *holder_pid);
 void rpc_server_address(struct rpc_server *server, struct env_address *out);
-/* Before the first call. `roles`: bit (1 << enum tls_role) of each role that may call it; others
- * get DENIED. A clear connection (tests) counts as every role. */
+/* Before the first call of `method`. `roles`: bit (1 << enum tls_role) of each role that may call
+ * it; others get DENIED. A clear connection (tests) counts as every role. */
 void rpc_server_handle(
     struct rpc_server *server, uint16_t method, uint32_t roles, rpc_handler handler, void *context);
+/* Answers only `method` from now on, and all other calls with UNAVAILABLE. 0 ends that. */
+void rpc_server_restrict(struct rpc_server *server, uint16_t method);
 enum rpc_server_verdict {
     RPC_SERVER_ADMITTED,
     RPC_SERVER_REFUSED, /* each call ends UNAUTHENTICATED, those that wait and streams too */

@@ -2,6 +2,7 @@
  * refuses a fence that overlooks a segment. */
 #include <criterion/criterion.h>
 
+#include "storage/tests/node_fixture.h"
 #include "storage/tests/segment_store_fixture.h"
 #include "storage/witness_node.h"
 
@@ -202,4 +203,51 @@ Test(witness_node, a_fence_that_overlooks_a_later_segment_is_refused_and_reporte
     cr_assert_not(segment_table_find(&fixture.store->table, second.segment)->is_deleted);
     segment_store_fixture_close(&fixture);
     segment_store_fixture_free(&fixture);
+}
+
+static void voter_on_report(struct rpc_request *request, void *context)
+{
+    uint8_t bytes[WITNESS_STANDING_BYTES];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    witness_standing_encode(&out, (const struct witness_standing *)context);
+    rpc_request_answer(request, STATUS_OK, writer_slice(&out));
+}
+
+/* Asks for the holdings and a pause. A `survivor` of 0 is not sent. */
+static enum status pause_for(struct node_fixture *node, uint8_t survivor)
+{
+    const uint8_t request[17] = { 1, survivor };
+
+    node_fixture_call(node, WITNESS_HOLDINGS, bytes_make(request, survivor == 0 ? 1 : 17));
+    return node->call_status;
+}
+
+Test(witness_node, without_a_leader_it_tells_its_holdings_to_one_survivor_and_serves_nothing)
+{
+    static struct node_fixture node;
+    static struct witness_standing standing;
+
+    node_fixture_open(&node, 1);
+    rpc_server_handle(node.meta, WITNESS_REPORT, UINT32_MAX, voter_on_report, &standing);
+    cr_assert_not(node_fixture_start(&node));
+    cr_expect_str_eq(storage_node_not_ready(node.node), "waiting for the metadata service");
+    cr_expect_eq(pause_for(&node, 1), STATUS_OK);
+    cr_expect_eq(pause_for(&node, 2), STATUS_CONFLICT);
+    cr_expect_eq(pause_for(&node, 0), STATUS_OK);
+    cr_expect_eq(pause_for(&node, 2), STATUS_CONFLICT);
+    cr_expect_eq(pause_for(&node, 1), STATUS_OK);
+    node_fixture_run_ms(&node, WITNESS_NODE_PAUSE_MS);
+    cr_expect_eq(pause_for(&node, 2), STATUS_OK);
+    node_fixture_call(&node, WITNESS_HOLDINGS, BYTES_LITERAL("\1short"));
+    cr_expect_eq(node.call_status, STATUS_INVALID);
+    node_fixture_call(&node, STORAGE_APPEND, BYTES_NONE);
+    cr_expect_eq(node.call_status, STATUS_UNAVAILABLE);
+
+    standing.has_leader = true;
+    node_fixture_run_ms(&node, 2000);
+    cr_expect_null(storage_node_not_ready(node.node));
+    node_fixture_call(&node, STORAGE_APPEND, BYTES_NONE);
+    cr_expect_neq(node.call_status, STATUS_UNAVAILABLE);
+    node_fixture_free(&node);
 }

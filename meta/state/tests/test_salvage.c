@@ -15,6 +15,7 @@ static uint8_t copy_bytes[NODES][2048], row_bytes[2048], order_bytes[16384];
 static struct writer copies[NODES], rows;
 static struct witness_holdings told; /* by every node, but for the copies */
 static uint32_t answering = 0xf;
+static uint32_t row_holders = 0xf; /* the other nodes have a later mark, but no rows */
 static char said[8192];
 static uint32_t absent_count;
 
@@ -114,7 +115,8 @@ static enum status run(uint64_t index)
 
         told.node = meta_fixture_uuid(0x20 + i);
         told.copies = writer_slice(&copies[i]);
-        told.rows = writer_slice(&rows);
+        told.rows = (row_holders >> i & 1) != 0 ? writer_slice(&rows) : BYTES_NONE;
+        told.mark.term = told.mark.index = (row_holders >> i & 1) != 0 ? 0 : 1;
         witness_holdings_encode(&one, &told);
         if ((answering >> i & 1) != 0)
             writer_blob(&order, writer_slice(&one));
@@ -277,4 +279,48 @@ Test(salvage, a_recovered_topic_keeps_its_number_and_no_other_topic_gets_it)
     next.row.topic.name = BYTES_LITERAL("next");
     apply(next);
     cr_expect_eq(heard.rows[0].topic.number, 4);
+}
+
+Test(salvage, a_topic_comes_back_that_only_a_node_with_an_earlier_mark_has_seen)
+{
+    struct meta_row topic = orders(3).row;
+
+    topic.topic.id.value = told.highest_ids[1] = 2;
+    topic.topic.name = BYTES_LITERAL("late");
+    meta_row_encode(&rows, &topic);
+    row_holders = 4;
+    cr_assert_eq(run(ERA), STATUS_OK);
+    cr_expect_eq(get(META_TABLE_TOPIC, 2, 0).topic.queue_count, 3);
+    cr_expect_null(strstr(said, "gone topic"), "%s", said);
+}
+
+/* The state is a deposed leader's. The majority gave the id 1 to `first`, and then made `orders`. */
+Test(salvage, an_id_returns_to_the_topic_that_the_storage_nodes_have_seen)
+{
+    struct meta_row first = orders(3).row, second = orders(2).row;
+
+    fsm_fixture_raise(&fixture, FORMAT_CLASSIC);
+    apply((struct meta_command){ .type = META_NUMBER_ASSIGN });
+    first.topic.name = BYTES_LITERAL("first");
+    first.topic.id.value = first.topic.number = 1;
+    second.topic.id.value = second.topic.number = 2;
+    told.highest_ids[1] = 2;
+    meta_row_encode(&rows, &first);
+    meta_row_encode(&rows, &second);
+    cr_assert_eq(run(ERA), STATUS_OK);
+    cr_expect(bytes_equal_text(get(META_TABLE_TOPIC, 1, 0).topic.name, "first"));
+    cr_expect_eq(get(META_TABLE_TOPIC, 1, 0).topic.number, 1);
+    cr_expect(bytes_equal_text(get(META_TABLE_TOPIC, 2, 0).topic.name, "orders"));
+    EXPECT_SAID("note topic orders: The id 1 belongs to topic first");
+}
+
+/* The same for a segment: the majority opened it on other nodes. */
+Test(salvage, an_open_segment_gets_the_replicas_that_its_copies_name)
+{
+    hold(7, COPY(1, 1, 0, 5, 5, .first = 0));
+    hold(0xe, COPY(1, 2, 5, 4, OPEN, .replicas = { meta_fixture_uuid(0x23) }));
+    cr_assert_eq(run(ERA), STATUS_OK);
+    const struct meta_segment open = get(META_TABLE_SEGMENT, 1, 2).segment;
+    cr_expect_eq(meta_segment_place(&open, meta_fixture_uuid(0x23)), 0);
+    cr_expect_lt(meta_segment_place(&open, meta_fixture_uuid(0x20)), 0);
 }
