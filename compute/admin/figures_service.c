@@ -61,7 +61,7 @@ static bool is_wanted(const struct figures_call *call, struct topic_id topic)
 static void add_sleeping(struct group_id group, const struct group_queue *queue,
     UNUSED uint64_t buried_count, void *context)
 {
-    if (!is_wanted((struct figures_call *)context, queue->topic))
+    if (group.value == 0 || !is_wanted((struct figures_call *)context, queue->topic))
         return;
     struct figures_row *row =
         row_at((struct figures_key){ queue->topic, FIGURES_GROUP, group.value }, context);

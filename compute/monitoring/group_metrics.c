@@ -33,6 +33,7 @@ struct row_key {
     struct group_id group;
 };
 
+/* The row of a group's unhandled dead letters has topic 0, and their number in `sum.ready`. */
 struct group_row {
     struct row_key key;
     bool has_position; /* in this scrape */
@@ -79,9 +80,15 @@ static void visit_queue(
     struct group_id group, const struct group_queue *queue, uint64_t buried_count, void *context)
 {
     struct group_metrics *metrics = (struct group_metrics *)context;
+
+    if (group.value == 0) { /* see core_gauges_step() */
+        const struct row_key key = { .group = topic_owner_group(queue->topic) };
+
+        row_at(metrics, &metrics->rows, key)->sum.ready += queue->ready;
+        return;
+    }
     struct group_row *row =
         row_at(metrics, &metrics->rows, (struct row_key){ 0, queue->topic, group });
-
     metrics->position_count += !row->has_position;
     row->has_position = true;
     row->count += buried_count;
@@ -171,6 +178,8 @@ static uint64_t figure_of(const struct group_row *row, enum group_figure figure)
         [FIGURE_LAG_MS] = row->sum.lag_ms,
         [FIGURE_READY_MS] = row->sum.ready_ms };
 
+    if (figure == FIGURE_UNHANDLED)
+        return row->sum.ready;
     return figure < ARRAY_COUNT(figures) ? figures[figure] : row->count;
 }
 
@@ -178,6 +187,8 @@ static bool is_shown(const struct group_row *row, enum group_figure figure)
 {
     if (figure == FIGURE_CONSUMERS || figure == FIGURE_PRODUCERS)
         return (row->key.group.value == 0) == (figure == FIGURE_PRODUCERS);
+    if (figure == FIGURE_UNHANDLED)
+        return row->key.topic.value == 0;
     return figure == FIGURE_DEAD ? row->count > 0 || heap_contains(&row->shown)
                                  : heap_contains(&row->shown);
 }

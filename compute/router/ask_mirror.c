@@ -8,7 +8,7 @@ static bool is_mirror_verb(uint16_t verb)
 {
     return verb == ASK_MIRROR_CURSORS || verb == ASK_MIRROR_APPEND || verb == ASK_MIRROR_REPORT ||
            verb == ASK_MIRROR_POSITIONS || verb == ASK_MIRROR_TIMERS_COPY ||
-           verb == ASK_MIRROR_FORGET;
+           verb == ASK_MIRROR_FORGET || verb == ASK_MIRROR_HANDLED;
 }
 
 /* A holding queue may be in any shard. */

@@ -31,7 +31,7 @@ struct figures_head {
     struct figures_shards asleep; /* their snapshots give only the lag */
 };
 
-enum figures_kind { FIGURES_TOPIC, FIGURES_GROUP, FIGURES_QUEUE };
+enum figures_kind { FIGURES_TOPIC, FIGURES_GROUP, FIGURES_QUEUE, FIGURES_HANDLED };
 
 /* No two rows of an answer have the same key. */
 struct figures_key {
@@ -60,6 +60,7 @@ struct figures_row {
             uint64_t min_offset, max_offset;
             uint64_t last_time_ms; /* 0: it is empty */
         } queue;
+        uint64_t handled_count; /* of dead letters; from format 17 on */
     };
 };
 

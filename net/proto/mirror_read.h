@@ -54,9 +54,10 @@ enum mirror_fact_kind {
     /* `count` delayed messages of the topic wait. From format 17 on, none of them has been due for
      * more than `offset` milliseconds. */
     MIRROR_FACT_TIMERS,
-    MIRROR_FACT_HALVES, /* `count` transactions of the topic are open */
-    MIRROR_FACT_MORE,   /* the answer is full: ask again from this topic and queue on */
-    MIRROR_FACT_LITE,   /* a LITE topic has at least `count` messages; from format 17 on */
+    MIRROR_FACT_HALVES,  /* `count` transactions of the topic are open */
+    MIRROR_FACT_MORE,    /* the answer is full: ask again from this topic and queue on */
+    MIRROR_FACT_LITE,    /* a LITE topic has at least `count` messages; from format 17 on */
+    MIRROR_FACT_HANDLED, /* `count` dead letters from `offset` on are handled (handled.h) */
 };
 
 struct mirror_fact {

@@ -861,6 +861,16 @@ static const struct codec wait_codec = { .fields = { FIELD(time_ms), FIELD(wait.
                                              FIELD(wait.word), FIELD(wait.bits) },
     .is_valid = wait_is_valid };
 
+static bool handled_is_valid(const struct record *record)
+{
+    return topic_is_dead(record->handled.topic) && record->handled.bits != 0;
+}
+
+static const struct codec handled_codec = { .fields = { FIELD(time_ms), FIELD(handled.topic),
+                                                FIELD(handled.queue), FIELD(handled.word),
+                                                FIELD(handled.bits) },
+    .is_valid = handled_is_valid };
+
 static const struct field checkpoint_fields[][FIELDS_MAX + 1] = {
     [RECORD_CHECKPOINT_BEGIN] = { FIELD(checkpoint.time_ms), FIELD(checkpoint.raw_bytes),
         FIELD(checkpoint.trim), FIELD(checkpoint.message_count), FIELD(checkpoint.delivery_count) },

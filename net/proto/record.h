@@ -161,6 +161,8 @@
  *                 6 CLEAR   the topic's dormant pages and its cursors are gone
  *   READER      time topic queue key is_admitted stale_pull stale_commit
  *               All that the queue knows about one reader from now on (core_reader.h).
+ *   HANDLED     time topic queue word bits
+ *               These dead letters are handled (handled.h). Bit n stands for offset 64 * word + n.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -355,6 +357,12 @@ struct record_wait {
     uint64_t word, bits;
 };
 
+struct record_handled {
+    struct topic_id topic;
+    uint32_t queue;
+    uint64_t word, bits;
+};
+
 struct record_offset {
     struct group_id group;
     struct topic_id topic;
@@ -546,6 +554,7 @@ struct record {
         struct record_filter filter;
         struct record_claim claim;
         struct record_wait wait;
+        struct record_handled handled;
         struct record_offset offset; /* of a START: without a group */
         struct record_cursor cursor;
         struct record_marks marks;

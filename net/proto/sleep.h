@@ -42,7 +42,8 @@ struct sleep_topic {
     uint64_t timer_count, half_count;
 };
 
-/* One group in all of a topic's queues in the shard. The figures are those of group_queue. */
+/* One group in all of a topic's queues in the shard. The figures are those of group_queue.
+ * From format 17 on, a queue of dead letters has one with group 0: `ready` counts the unhandled. */
 struct sleep_group {
     uint64_t topic, group;
     uint64_t ready, lag_ms, ready_ms, inflight;

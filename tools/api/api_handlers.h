@@ -10,6 +10,7 @@ int api_messages_search(struct api_call *call);
 int api_messages_tail(struct api_call *call);
 int api_messages_dead(struct api_call *call);
 int api_messages_resend(struct api_call *call);
+int api_messages_handle(struct api_call *call);
 int api_messages_show(struct api_call *call);
 int api_messages_story(struct api_call *call);
 int api_messages_body(struct api_call *call);

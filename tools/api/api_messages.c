@@ -174,6 +174,22 @@ int api_messages_resend(struct api_call *call)
     return code;
 }
 
+int api_messages_handle(struct api_call *call)
+{
+    int code = api_request_is_true(&call->request, "all") ? api_call_confirm(call) : ADMIN_DONE;
+    struct api_input input;
+
+    timed_input(call, NULL, &input);
+    if (!call->caller.sees_all) /* the command takes a hidden topic for a deleted one */
+        api_call_set(&input, "skip-deleted", "true");
+    if (code == ADMIN_DONE)
+        code = api_call_run(call, &input);
+    if (code == ADMIN_NOT_FOUND && !call->caller.sees_all &&
+        api_request_text(&call->request, "id", NULL) != NULL)
+        return api_call_fail(call, ADMIN_NOT_FOUND, "no dead letter that you may mark has this id");
+    return code;
+}
+
 /* ---- one message ----------------------------------------------------------------------------- */
 
 /* Runs a search by id with an answer of this schema, whose member `key` lists what was found. */

@@ -85,6 +85,7 @@ int api_reports_overview(struct api_call *call)
         put_sum(object, topics, "storedBytes", false);
         put_sum(object, groups, "lag", false);
         put_sum(object, groups, "deadLetters", false);
+        put_sum(object, groups, "unhandledDeadLetters", false);
         json_put(object, "behind", largest(groups, "lag"));
         json_put(object, "busiest", largest(topics, "sendRate"));
     }

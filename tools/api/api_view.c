@@ -78,7 +78,7 @@ struct view {
 static const struct view views[] = {
     { "Outcome", .fields = CHANGE "user restricted keptDenyRules " },
     { "Overview", .fields = "instance topics mirroredTopics groups sendRate receiveRate storedBytes lag "
-        "deadLetters behind:Group busiest:Topic " },
+        "deadLetters unhandledDeadLetters behind:Group busiest:Topic " },
     { "Mirror", .fields = "topic state mirror source queues copied left skipped lagMs lastMessage hasGap " },
 
     { "Topic", .fields = CHANGE "topic id type queues writeQueues permission created maxSendTps number "
@@ -88,7 +88,7 @@ static const struct view views[] = {
     { "TopicGroup", .fields = "group lag lagMs ", has_visible_group },
 
     { "Group", .fields = CHANGE COUNTS "group id order maxAttempts retry orderedRetryMs maxRenewMs created "
-        "maxReceiveTps lite paused deadLetters receiveRate complete topics:GroupTopic "
+        "maxReceiveTps lite paused deadLetters unhandledDeadLetters receiveRate complete topics:GroupTopic "
         "members:Member subscriptionsDiffer differingFilters:Filters locks:Lock may " },
     { "GroupTopic", .fields = COUNTS "topic queues:GroupQueue " },
     { "GroupQueue", .fields = COUNTS "queue shard minOffset maxOffset consumed delivered " },
@@ -109,13 +109,14 @@ static const struct view views[] = {
     { "Message", .fields = "messageId topic queue offset shard position type state stored born bornHost tag "
         "keys properties:* messageGroup originTopic deliveryTime priority liteTopic bodyBytes "
         "plainBytes bodyEncoding body bodyBase64Url bodyBegin bodyBeginBase64Url attempts resent "
-        "place ", is_readable },
+        "handled place ", is_readable },
     { "Story", .fields = "messageId events:StoryEvent groups:Standing more " },
     { "StoryEvent", .fields = "at event shard position group topic queue offset attempt until from detail ",
         is_told },
     { "Standing", .fields = "group topic queue offset state detail ", is_told },
     { "Resent", .fields = CHANGE "group resent resentBefore expired topicDeleted ofLiteTopics pending "
-        "duplicates " },
+        "duplicates handledBefore " },
+    { "Handled", .fields = CHANGE "group handled handledBefore " },
     { "Recalled", .fields = "messageId recalled dryRun " },
     { "Transactions", .fields = "open transactions:Transaction " },
     { "Transaction", .fields = "messageId transactionId topic queue stored checks nextCheck outcome dryRun " },

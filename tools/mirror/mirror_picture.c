@@ -208,6 +208,20 @@ static void lanes_make(struct mirror_picture *picture, uint32_t shard_count,
         lane_compare);
 }
 
+bool mirror_picture_handled(
+    const struct mirror_picture_topic *topic, uint32_t lane_index, struct mirror_letters *out)
+{
+    const struct mirror_picture_lane *lane = &topic->lanes[lane_index];
+
+    if (topic->kind != MIRROR_DEAD || lane->source == NULL || lane->source->handled_count == 0 ||
+        lane->lane.topic.value == 0)
+        return false;
+    *out = (struct mirror_letters){ .queue = lane->source,
+        .group = topic_owner_group(topic->source->settings.id),
+        .lane = lane->lane };
+    return true;
+}
+
 uint64_t mirror_picture_left(const struct mirror_picture_lane *lane)
 {
     const struct mirror_queue *queue = lane->source;

@@ -141,6 +141,11 @@ bool mirror_picture_explain_lease(
  * deferred retry lane that has not begun counts all its messages, also those that were consumed. */
 uint64_t mirror_picture_left(const struct mirror_picture_lane *lane);
 
+/* Returns true, and fills in *out, if that lane has a place here and handled dead letters at the
+ * source. */
+bool mirror_picture_handled(
+    const struct mirror_picture_topic *topic, uint32_t lane_index, struct mirror_letters *out);
+
 static inline bool mirror_picture_is_switched(const struct mirror_picture_topic *topic)
 {
     return topic->row != NULL && topic->row->mirror == META_MIRROR_SWITCHED;

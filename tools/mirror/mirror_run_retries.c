@@ -1,5 +1,5 @@
 /* The part of a round that concerns the groups of a TideMQ source as a whole: it copies their
- * resent dead letters, says what an earlier format cannot copy, and begins a group anew. See
+ * resent and handled dead letters, says what an earlier format cannot copy, and begins a group anew. See
  * mirror_run_private.h and net/proto/mirror_retries.h. */
 #include "base/assert.h"
 #include "net/proto/mirror_retries.h"
@@ -132,6 +132,53 @@ static bool has_copies(const struct mirror_catalog *catalog)
     return false;
 }
 
+static bool has_all_copies(const struct mirror_catalog *catalog, struct group_id group)
+{
+    for (uint32_t i = 0; i < catalog->copies_count; i++) {
+        const struct mirror_copies *queue = &catalog->copies[i];
+
+        if (catalog->groups[queue->group].settings.id.value == group.value &&
+            !mirror_copies_reach(queue, queue->max_offset))
+            return false;
+    }
+    return !catalog->is_outdated;
+}
+
+/* Call it after the copies of this round's look were copied. */
+static int handled_copy(struct mirror_run *run)
+{
+    const struct mirror_picture *picture = run->picture;
+    uint64_t began_ms = mirror_copy_now_ms(&run->copy);
+    struct mirror_buffer lanes = { 0 };
+    struct mirror_problem problem;
+    struct mirror_letters letters;
+    bool is_fine = true;
+
+    for (uint32_t i = 0; i < picture->catalog.topic_count; i++) {
+        for (uint32_t k = 0; k < picture->topics[i].lane_count; k++) {
+            if (!mirror_picture_handled(&picture->topics[i], k, &letters))
+                continue;
+            letters.is_ready = has_all_copies(&picture->catalog, letters.group);
+            mirror_buffer_add(&lanes, run->admin->mem, &letters, sizeof(letters));
+        }
+    }
+    uint32_t count = (uint32_t)(lanes.used_bytes / sizeof(letters));
+    if (count > 0 && mirror_target_has_settings(run->target))
+        is_fine = run->source->ops->copy_handled(run->source, run->target->meta,
+            (const struct mirror_letters *)(const void *)lanes.base, count, &run->has_extras,
+            &problem);
+    else if (count > 0)
+        is_fine = mirror_problem_set(&problem,
+            run->is_until_caught_up ? ADMIN_DONE : ADMIN_CONFLICT, FORMAT_HINT("standby"),
+            "their marks are not copied until the standby has format %u", FORMAT_SETTINGS);
+    mirror_buffer_free(&lanes, run->admin->mem);
+    if (!is_fine && problem.code == ADMIN_UNREACHABLE)
+        return mirror_run_failure(run, &run->source_outage, &problem, began_ms);
+    if (count > 0)
+        tell(run, "handled dead letters", is_fine ? NULL : &problem);
+    return MIRROR_GOES_ON;
+}
+
 int mirror_run_copies_copy(struct mirror_run *run)
 {
     struct mirror_catalog *catalog = &run->picture->catalog;
@@ -159,7 +206,7 @@ int mirror_run_copies_copy(struct mirror_run *run)
         (void)mirror_problem_hint(&problem, FORMAT_HINT("%s"), side);
     }
     tell(run, "resent dead letters", is_fine ? NULL : &problem);
-    return MIRROR_GOES_ON;
+    return handled_copy(run);
 }
 
 bool mirror_run_positions_restart(

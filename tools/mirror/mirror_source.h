@@ -40,6 +40,8 @@ struct mirror_queue {
     bool is_seen; /* false: its broker did not answer, and the rest is from an earlier look */
     uint64_t min_offset, max_offset;
     uint64_t last_time_ms; /* the store time of its newest message; 0: not known */
+    /* So many dead letters of a TideMQ source are handled, from that offset on. */
+    uint64_t handled_count, handled_from;
 };
 
 struct mirror_topic {
@@ -100,6 +102,14 @@ static inline bool mirror_copies_reach(const struct mirror_copies *queue, uint64
 {
     return end == 0 || (queue->next != MIRROR_NO_OFFSET && queue->next >= end);
 }
+
+/* A queue of a TideMQ source that has handled dead letters (net/proto/handled.h). */
+struct mirror_letters {
+    const struct mirror_queue *queue;
+    struct group_id group; /* at the source */
+    struct mirror_lane lane;
+    bool is_ready; /* the target has all resent copies of that group that the last look has seen */
+};
 
 struct mirror_client {
     bool is_producer;
@@ -249,6 +259,14 @@ struct mirror_source_ops {
     /* Copies a bounded step of the catalog's queues of copies. NULL at an Apache source. */
     bool (*copy_copies)(struct mirror_source *source, struct admin_meta *target,
         struct mirror_catalog *catalog, bool *has_more, struct mirror_problem *problem);
+    /* Copies a bounded step of the marks of handled dead letters. `lanes` lists all that have any.
+     * It sets *has_more if the next round should come at once. NULL at an Apache source. */
+    bool (*copy_handled)(struct mirror_source *source, struct admin_meta *target,
+        const struct mirror_letters *lanes, uint32_t count, bool *has_more,
+        struct mirror_problem *problem);
+    /* Counts the copied dead letters of a lane that are handled only at the source. */
+    bool (*compare_handled)(struct mirror_source *source, struct admin_meta *target,
+        const struct mirror_letters *letters, uint64_t *out_count, struct mirror_problem *problem);
     /* Copies a bounded step of the users and their access rules. NULL at an Apache source.
      * Precondition: catalog() has succeeded. */
     bool (*copy_users)(struct mirror_source *source, struct admin_meta *target,

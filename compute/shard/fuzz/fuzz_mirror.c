@@ -14,7 +14,10 @@ enum step {
     STEP_TRIM,
     STEP_CHECKPOINT,
     STEP_UPGRADE,
-    STEP_FORGET
+    STEP_FORGET,
+    STEP_HANDLED_LIST,
+    STEP_HANDLED_MARK,
+    STEP_HANDLED_COPY
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
@@ -46,6 +49,12 @@ static void take_step(struct shard_core *core, uint8_t step, struct bytes reques
             core, &(struct shard_send){ .topic = { 1 }, .messages = &message, .message_count = 1 });
     else if (step == STEP_FORGET)
         ask(core, ASK_MIRROR_FORGET, request);
+    else if (step == STEP_HANDLED_LIST)
+        ask(core, ASK_HANDLED_LIST, request);
+    else if (step == STEP_HANDLED_MARK)
+        ask(core, ASK_HANDLED_MARK, request);
+    else if (step == STEP_HANDLED_COPY)
+        ask(core, ASK_MIRROR_HANDLED, request);
     else if (step == STEP_TRIM)
         shard_core_trim(core, core->next_position);
     while (step == STEP_CHECKPOINT && !shard_core_checkpoint_step(core))

@@ -1,5 +1,6 @@
 /* The operation `message dlq`. List and resend both ask the logs which dead letters were resent
- * before. So a resend that was cut short is given again as it is, and does the rest.
+ * before. So a resend that was cut short is given again as it is, and does the rest. The shards
+ * know which letters are handled (handled_letters.h).
  *
  * After a reset a message can die a second time. Only its newest dead letter is resent. */
 #include <inttypes.h>
@@ -13,8 +14,11 @@
 #include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/messages/admin_message_find.h"
 #include "tools/admin/messages/core/sort_keys.h"
+#include "tools/admin/messages/handled_letters.h"
 
 #define LETTERS_MAX (1u << 24) /* of each kind that one command keeps in mind */
+
+static const char *const list_flags[] = { "body-limit", "unhandled" };
 
 /* The queue of a shard's dead letters has the shard's number. */
 struct letter {
@@ -40,8 +44,10 @@ struct dead_letters {
     struct admin_search search;
     uint64_t floors[SHARDS_PER_INSTANCE_MAX]; /* 1 + position of the first that was found */
     struct letters found, resent, named;      /* `named`: the listed letters that have a name */
-    struct message_list list;                 /* its limit is 0 in a resend */
-    uint64_t counts[SEARCH_PENDING + 1], before_count, duplicate_count;
+    struct message_list list;                 /* its limit is 0 unless the action is `list` */
+    struct handled_letters handled;
+    bool skips_handled, skips_deleted;
+    uint64_t counts[SEARCH_PENDING + 1], before_count, duplicate_count, handled_count;
 };
 
 static bool letters_add(struct mem *mem, struct letters *letters, struct letter letter)
@@ -152,6 +158,11 @@ static bool on_letter(struct admin_search *search, uint32_t shard, const struct 
     if (record->type != RECORD_MOVE ||
         access_origin_covers(search->meta->denials, &record->message))
         return true;
+    if (dead->skips_deleted && is_deleted(dead, record->move.topic))
+        return true;
+    if (dead->list.limit != 0 && dead->skips_handled &&
+        handled_letters_has(&dead->handled, shard, record->message.offset))
+        return true;
     if (dead->floors[shard] == 0 || hit->position < dead->floors[shard])
         dead->floors[shard] = 1 + hit->position;
     uint64_t name = mirror_letter_is_name(record->move.offset) ? record->move.offset : 0;
@@ -183,6 +194,14 @@ static bool on_resend(struct admin_search *search, uint32_t shard,
                (struct letter){ .offset = record->move.offset, .shard = shard });
 }
 
+static int size_check(const struct dead_letters *dead)
+{
+    if (u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
+        return ADMIN_DONE;
+    return admin_fail(dead->admin, ADMIN_REFUSED, dead->what, "use a shorter --time range",
+        "the group has too many dead letters for one command (limit: %u)", LETTERS_MAX);
+}
+
 static int resent_find(struct dead_letters *dead)
 {
     struct admin_search *search = &dead->search;
@@ -200,10 +219,103 @@ static int resent_find(struct dead_letters *dead)
         ADMIN_TRY(admin_search_run(search));
     }
     letters_sort(&dead->resent, letter_compare);
-    if (u32_max(dead->found.count, dead->resent.count) < LETTERS_MAX)
+    return size_check(dead);
+}
+
+/* All that are named are found before one is changed. */
+static int named_find(struct dead_letters *dead, const char *const *ids, unsigned id_count)
+{
+    char none[192];
+
+    dead->search.query.by = SEARCH_BY_ID;
+    for (unsigned i = 0; i < id_count; i++) {
+        uint32_t count = dead->found.count;
+        bool is_repeated = false;
+
+        for (unsigned k = 0; k < i; k++)
+            is_repeated |= strcmp(ids[k], ids[i]) == 0;
+        if (is_repeated)
+            continue;
+        dead->search.query.text = bytes_from_text(ids[i]);
+        ADMIN_TRY(admin_search_run(&dead->search));
+        (void)text_format(none, sizeof(none), "no dead letter has the id %.100s", ids[i]);
+        if (dead->found.count == count)
+            return admin_search_none(&dead->search, none, "tidectl message dlq list GROUP");
+    }
+    return ADMIN_DONE;
+}
+
+/* The letters that `resend` or `handle` is about. */
+struct choice {
+    const char *ids[ADMIN_WORDS_MAX + ADMIN_REPEAT_MAX];
+    unsigned id_count;                 /* 0: all */
+    char detail[ASK_DETAIL_BYTES_MAX]; /* for the audit */
+};
+
+static int choice_read(struct dead_letters *dead, const struct admin_args *args, struct choice *out)
+{
+    const struct admin_flag_value *flag = &args->values[admin_args_index(args, "id")];
+    const char *action = args->words[0];
+    char what[32], hint[96];
+
+    (void)text_format(what, sizeof(what), "message dlq %s", action);
+    (void)text_format(hint, sizeof(hint),
+        "to %s fewer messages, give their ids, or use --all with --time", action);
+    if (admin_args_has(args, "limit"))
+        return admin_fail(
+            dead->admin, ADMIN_USAGE, what, hint, "--limit applies only to `message dlq list`");
+    for (size_t i = 0; i < ARRAY_COUNT(list_flags); i++) {
+        if (admin_args_has(args, list_flags[i]))
+            return admin_fail(dead->admin, ADMIN_USAGE, what, "remove it",
+                "--%s applies only to `message dlq list`", list_flags[i]);
+    }
+    out->id_count = 0;
+    for (unsigned i = 2; i < args->word_count; i++)
+        out->ids[out->id_count++] = args->words[i];
+    for (unsigned i = 0; i < flag->list_count; i++)
+        out->ids[out->id_count++] = flag->list[i];
+    (void)text_format(hint, sizeof(hint), "for example, tidectl %s billing --all --time -2h", what);
+    if (admin_args_has(args, "all") == (out->id_count > 0))
+        return admin_fail(dead->admin, ADMIN_USAGE, what, hint, "give either message ids or --all");
+    (void)text_format(out->detail, sizeof(out->detail), "time=%.64s ids=%s",
+        admin_args_text(args, "time", "any"), out->id_count == 0 ? "all" : "");
+    for (unsigned i = 0; i < out->id_count; i++) {
+        size_t used_bytes = strlen(out->detail);
+
+        (void)text_format(out->detail + used_bytes, sizeof(out->detail) - used_bytes, "%s%.100s",
+            i > 0 ? "," : "", out->ids[i]);
+    }
+    dead->handled.note =
+        (struct ask_note){ bytes_from_text(dead->name), bytes_from_text(out->detail), false };
+    return ADMIN_DONE;
+}
+
+static int choice_find(struct dead_letters *dead, const struct choice *choice)
+{
+    return choice->id_count == 0 ? admin_search_run(&dead->search)
+                                 : named_find(dead, choice->ids, choice->id_count);
+}
+
+static bool is_handled(const struct dead_letters *dead, const struct letter *letter)
+{
+    return handled_letters_has(&dead->handled, letter->shard, letter->offset);
+}
+
+static int letter_mark(struct dead_letters *dead, const struct letter *letter)
+{
+    return handled_letters_mark(&dead->handled, letter->shard,
+        (struct handled_word){ letter->offset / HANDLED_WORD_BITS,
+            UINT64_C(1) << letter->offset % HANDLED_WORD_BITS });
+}
+
+static int format_check(const struct dead_letters *dead)
+{
+    if (handled_letters_are_kept(dead->admin->service))
         return ADMIN_DONE;
-    return admin_fail(dead->admin, ADMIN_REFUSED, dead->what, "use a shorter --time range",
-        "the group has too many dead letters for one command (limit: %u)", LETTERS_MAX);
+    return admin_fail(dead->admin, ADMIN_FAILED, dead->what,
+        "upgrade all nodes, then run `tidectl cluster upgrade finalize`",
+        "to keep track of handled dead letters, the cluster needs format %u; nothing was changed",
+        HANDLED_FORMAT);
 }
 
 /* ---- list ------------------------------------------------------------------------------------ */
@@ -212,11 +324,15 @@ static int list_fill(struct dead_letters *dead, const struct admin_args *args)
 {
     int code = admin_message_list_limit(&dead->list, &dead->search, args);
 
-    if (args->word_count > 2 || admin_args_has(args, "all"))
+    if (args->word_count > 2 || admin_args_has(args, "all") || admin_args_has(args, "id"))
         return admin_fail(dead->admin, ADMIN_USAGE, "message dlq list",
             "use --limit N or --time to choose what is listed",
             "this command does not accept message ids or --all");
     ADMIN_TRY(code);
+    dead->skips_handled = admin_args_has(args, "unhandled");
+    if (dead->skips_handled)
+        ADMIN_TRY(format_check(dead));
+    ADMIN_TRY(handled_letters_read(&dead->handled, true));
     ADMIN_TRY(admin_search_run(&dead->search));
     ADMIN_TRY(resent_find(dead));
     letters_sort(&dead->named, letter_compare);
@@ -225,8 +341,11 @@ static int list_fill(struct dead_letters *dead, const struct admin_args *args)
         const struct letter letter = { .offset = json_get_u64(row->json, "offset", 0),
             .shard = row->shard };
         const struct letter *named = letters_find(&dead->named, letter.shard, letter.offset);
+        bool is_resent = was_resent(dead, named != NULL ? *named : letter);
 
-        json_put_bool(row->json, "resent", was_resent(dead, named != NULL ? *named : letter));
+        json_put_bool(row->json, "resent", is_resent);
+        json_put_bool(row->json, "handled",
+            handled_letters_are_kept(dead->admin->service) ? is_handled(dead, &letter) : is_resent);
     }
     return ADMIN_DONE;
 }
@@ -261,9 +380,25 @@ static int order_give(
     return ADMIN_DONE;
 }
 
-static int orders_give(struct dead_letters *dead, const char *detail)
+/* A shard marks the letters that it resends. This marks those that need no resend of their own:
+ * duplicates, and letters that were resent before the cluster kept marks. */
+static int skipped_mark(struct dead_letters *dead)
 {
-    struct ask_note note = { bytes_from_text(dead->name), bytes_from_text(detail), false };
+    if (!handled_letters_are_kept(dead->admin->service))
+        return ADMIN_DONE;
+    for (uint32_t i = 0; i < dead->found.count; i++) {
+        const struct letter *letter = &dead->found.letters[i];
+
+        if (!is_handled(dead, letter) && letter->fate == SEARCH_RESENT &&
+            (letter->is_duplicate || was_resent(dead, *letter)))
+            ADMIN_TRY(letter_mark(dead, letter));
+    }
+    return handled_letters_flush(&dead->handled);
+}
+
+static int orders_give(struct dead_letters *dead)
+{
+    struct ask_note note = dead->handled.note;
     struct search_resend order = { .group = dead->group };
 
     duplicates_mark(&dead->found);
@@ -277,6 +412,8 @@ static int orders_give(struct dead_letters *dead, const char *detail)
             dead->before_count++;
         else if (letter->is_duplicate)
             dead->duplicate_count++;
+        else if (dead->skips_handled && is_handled(dead, letter))
+            dead->handled_count++;
         else if (letter->fate != SEARCH_RESENT)
             dead->counts[letter->fate]++;
         else
@@ -290,7 +427,7 @@ static int orders_give(struct dead_letters *dead, const char *detail)
         note.is_sequel = true;
         order.count = 0;
     }
-    return ADMIN_DONE;
+    return skipped_mark(dead);
 }
 
 static int resend_report(struct dead_letters *dead, int code, struct json_value **out)
@@ -306,6 +443,7 @@ static int resend_report(struct dead_letters *dead, int code, struct json_value 
     json_put_u64(object, "ofLiteTopics", counts[SEARCH_OF_LITE]);
     json_put_u64(object, "pending", counts[SEARCH_PENDING]);
     json_put_u64(object, "duplicates", dead->duplicate_count);
+    json_put_u64(object, "handledBefore", dead->handled_count);
     *out = object;
     if (code != ADMIN_DONE) {
         admin_warn(dead->admin); /* the advice refers to this error, so it must follow it */
@@ -326,53 +464,75 @@ static int resend_report(struct dead_letters *dead, int code, struct json_value 
     return code;
 }
 
-/* All that are named are found before one is resent. */
-static int named_find(struct dead_letters *dead, const struct admin_args *args)
+static int resend(struct dead_letters *dead, const struct admin_args *args, struct json_value **out)
 {
-    char none[192];
+    struct choice choice = { .id_count = 0 };
 
-    dead->search.query.by = SEARCH_BY_ID;
-    for (unsigned i = 2; i < args->word_count; i++) {
-        uint32_t count = dead->found.count;
-        bool is_repeated = false;
+    ADMIN_TRY(choice_read(dead, args, &choice));
+    dead->skips_handled = choice.id_count == 0 && !admin_args_has(args, "include-handled");
+    ADMIN_TRY(choice_find(dead, &choice));
+    ADMIN_TRY(handled_letters_read(&dead->handled, true));
+    ADMIN_TRY(resent_find(dead));
+    return admin_search_check(&dead->search, resend_report(dead, orders_give(dead), out));
+}
 
-        for (unsigned k = 2; k < i; k++)
-            is_repeated |= strcmp(args->words[k], args->words[i]) == 0;
-        if (is_repeated)
-            continue;
-        dead->search.query.text = bytes_from_text(args->words[i]);
-        ADMIN_TRY(admin_search_run(&dead->search));
-        (void)text_format(none, sizeof(none), "no dead letter has the id %.100s", args->words[i]);
-        if (dead->found.count == count)
-            return admin_search_none(&dead->search, none, "tidectl message dlq list GROUP");
+/* ---- handle ---------------------------------------------------------------------------------- */
+
+/* Marks every letter that the shards had when they were asked, without reading their logs. */
+static int queues_mark(struct dead_letters *dead)
+{
+    struct handled_letters *handled = &dead->handled;
+
+    dead->handled_count = handled_letters_unhandled_count(handled);
+    for (uint32_t shard = 0; shard < SHARDS_PER_INSTANCE_MAX; shard++) {
+        const struct handled_queue *queue = &handled->queues[shard];
+
+        dead->before_count += queue->handled_count;
+        for (uint64_t number = queue->min_offset / HANDLED_WORD_BITS;
+            number <= queue->max_offset / HANDLED_WORD_BITS; number++) {
+            uint64_t bits = handled_bits_between(number, queue->min_offset, queue->max_offset) &
+                            ~handled_words_find(handled->words[shard], number);
+
+            ADMIN_TRY(handled_letters_mark(handled, shard, (struct handled_word){ number, bits }));
+        }
     }
     return ADMIN_DONE;
 }
 
-static int resend(struct dead_letters *dead, const struct admin_args *args, struct json_value **out)
+static int found_mark(struct dead_letters *dead, const struct choice *choice)
 {
-    bool is_all = admin_args_has(args, "all");
-    char detail[ASK_DETAIL_BYTES_MAX];
+    ADMIN_TRY(choice_find(dead, choice));
+    ADMIN_TRY(size_check(dead));
+    letters_sort(&dead->found, letter_compare);
+    for (uint32_t i = 0; i < dead->found.count; i++) {
+        const struct letter *letter = &dead->found.letters[i];
 
-    if (admin_args_has(args, "limit"))
-        return admin_fail(dead->admin, ADMIN_USAGE, "message dlq resend",
-            "to resend fewer messages, give their ids, or use --all with --time",
-            "--limit applies only to `message dlq list`");
-    if (admin_args_has(args, "body-limit"))
-        return admin_fail(dead->admin, ADMIN_USAGE, "message dlq resend", "remove it",
-            "--body-limit applies only to `message dlq list`");
-    if (is_all == (args->word_count > 2))
-        return admin_fail(dead->admin, ADMIN_USAGE, "message dlq resend",
-            "for example, tidectl message dlq resend billing --all --time -2h",
-            "give either message ids or --all");
-    (void)text_format(detail, sizeof(detail), "time=%.64s ids=%s",
-        admin_args_text(args, "time", "any"), is_all ? "all" : "");
-    for (unsigned i = 2; i < args->word_count; i++)
-        (void)text_format(detail + strlen(detail), sizeof(detail) - strlen(detail), "%s%.100s",
-            i > 2 ? "," : "", args->words[i]);
-    ADMIN_TRY(is_all ? admin_search_run(&dead->search) : named_find(dead, args));
-    ADMIN_TRY(resent_find(dead));
-    return admin_search_check(&dead->search, resend_report(dead, orders_give(dead, detail), out));
+        if (is_handled(dead, letter)) {
+            dead->before_count++;
+            continue;
+        }
+        ADMIN_TRY(letter_mark(dead, letter));
+        dead->handled_count++;
+    }
+    return ADMIN_DONE;
+}
+
+static int handle(struct dead_letters *dead, const struct admin_args *args, struct json_value **out)
+{
+    struct choice choice = { .id_count = 0 };
+
+    ADMIN_TRY(choice_read(dead, args, &choice));
+    ADMIN_TRY(format_check(dead));
+    ADMIN_TRY(handled_letters_read(&dead->handled, true));
+    bool is_whole = choice.id_count == 0 && !admin_args_has(args, "time") && !dead->skips_deleted &&
+                    dead->search.meta->denials.size_bytes == 0;
+    ADMIN_TRY(is_whole ? queues_mark(dead) : found_mark(dead, &choice));
+    ADMIN_TRY(handled_letters_flush(&dead->handled));
+    *out = json_make_object();
+    json_put_text(*out, "group", dead->name);
+    json_put_u64(*out, "handled", dead->handled_count);
+    json_put_u64(*out, "handledBefore", dead->before_count);
+    return admin_search_check(&dead->search, ADMIN_DONE);
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
@@ -381,15 +541,21 @@ static int dlq(struct admin *admin, const struct admin_args *args, struct json_v
 {
     struct admin_meta *meta = admin->service;
     bool is_list = strcmp(args->words[0], "list") == 0;
+    bool is_resend = strcmp(args->words[0], "resend") == 0;
     struct dead_letters dead = { .admin = admin, .name = args->words[1], .list.mem = admin->mem };
     const struct meta_row *row;
 
-    if (!is_list && strcmp(args->words[0], "resend") != 0)
-        return admin_fail(admin, ADMIN_USAGE, "message dlq", "use list or resend",
+    if (!is_list && !is_resend && strcmp(args->words[0], "handle") != 0)
+        return admin_fail(admin, ADMIN_USAGE, "message dlq", "use list, resend or handle",
             "unknown action \"%s\"", args->words[0]);
+    if (admin_args_has(args, "include-handled") && !is_resend)
+        return admin_fail(admin, ADMIN_USAGE, "message dlq", "remove it",
+            "--include-handled applies only to `message dlq resend`");
     ADMIN_TRY(admin_message_named(meta, META_TABLE_GROUP, dead.name, &row));
     (void)text_format(dead.what, sizeof(dead.what), "group %s", dead.name);
     dead.group = row->group.id;
+    dead.skips_deleted = admin_args_has(args, "skip-deleted");
+    dead.handled = (struct handled_letters){ .meta = meta, .group = dead.group, .what = dead.what };
     dead.search = (struct admin_search){ .meta = meta,
         .what = dead.what,
         .shard = ASK_EVERY_SHARD,
@@ -400,7 +566,10 @@ static int dlq(struct admin *admin, const struct admin_args *args, struct json_v
         .on_hit = on_letter,
         .context = &dead };
     ADMIN_TRY(admin_search_time(admin, args, &dead.search.query));
-    int code = is_list ? list(&dead, args, out) : resend(&dead, args, out);
+    int code = is_list     ? list(&dead, args, out)
+               : is_resend ? resend(&dead, args, out)
+                           : handle(&dead, args, out);
+    handled_letters_deinit(&dead.handled);
     mem_free(admin->mem, dead.found.letters);
     mem_free(admin->mem, dead.resent.letters);
     mem_free(admin->mem, dead.named.letters);
@@ -408,7 +577,12 @@ static int dlq(struct admin *admin, const struct admin_args *args, struct json_v
 }
 
 static const struct admin_flag dlq_flags[] = {
-    ADMIN_FLAG(BOOL, "all", "", "resend all dead letters that were not resent before"),
+    ADMIN_FLAG(BOOL, "all", "", "resend or mark all dead letters that are not handled yet"),
+    ADMIN_FLAG(LIST, "id", "ID", "a further message id; may be repeated 64 times"),
+    ADMIN_FLAG(BOOL, "include-handled", "", "also resend those that were marked as handled",
+        .needs = "all"),
+    ADMIN_FLAG(BOOL, "skip-deleted", "", "leave out the dead letters of deleted topics"),
+    ADMIN_FLAG(BOOL, "unhandled", "", "list only those that are not handled"),
     ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
         "only messages that became dead letters in this time range, such as -2h"),
     ADMIN_FLAG(NUMBER, "limit", "N", "list at most N dead letters, oldest first (default: 32)"),
@@ -417,8 +591,8 @@ static const struct admin_flag dlq_flags[] = {
     { 0 },
 };
 
-const struct admin_command admin_message_dlq =
-    ADMIN_COMMAND("message", "dlq", "list GROUP | resend GROUP ID... | resend GROUP --all",
-        "List a group's dead letters, or resend them to the group",
-        "tidectl message dlq resend billing --all --time -2h", dlq_flags, 2, ADMIN_WORDS_MAX,
-        .kind = &admin_search_kind, .is_view = true, .view_word = "list", .run = dlq);
+const struct admin_command admin_message_dlq = ADMIN_COMMAND("message", "dlq",
+    "list GROUP | resend|handle GROUP ID... | resend|handle GROUP --all",
+    "List a group's dead letters, resend them to the group, or mark them as handled",
+    "tidectl message dlq resend billing --all --time -2h", dlq_flags, 2, ADMIN_WORDS_MAX,
+    .kind = &admin_search_kind, .is_view = true, .view_word = "list", .run = dlq);

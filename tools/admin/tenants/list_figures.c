@@ -5,6 +5,7 @@
 #include "tools/admin/tenants/list_figures.h"
 
 #include "base/hash.h"
+#include "net/proto/handled.h"
 #include "tools/admin/cluster/cluster_json.h"
 
 #define CALL_MS 2000u /* a list waits no longer for a silent node */
@@ -17,7 +18,8 @@ struct list_part {
 /* The sum of a topic, of a queue, or of a group in all topics. That of a group has topic 0. */
 struct list_sum {
     struct figures_row row;
-    uint64_t reader_count; /* of a topic */
+    uint64_t reader_count;  /* of a topic */
+    uint64_t handled_count; /* of a topic of dead letters */
     UT_hash_handle hh;
 };
 
@@ -91,6 +93,12 @@ static void add_topic(struct list_sum *sum, struct run run)
     }
 }
 
+static void add_handled(struct list_sum *sum, struct run run)
+{
+    for (const struct list_part *part = run.first; part < run.end; part++)
+        sum->handled_count += part->row.handled_count;
+}
+
 /* As in `group show`, a group that reads a topic is behind by all messages of the queues in which
  * it has no position. Returns whether it reads the topic. */
 static bool add_group(struct figures_row *sum, struct run group, struct run topic)
@@ -153,6 +161,8 @@ static void add_parts(struct list_figures *figures)
             add_topic(sum, run);
         else if (key.kind == FIGURES_QUEUE)
             sum_make(figures, key)->row = run.first->row;
+        else if (key.kind == FIGURES_HANDLED)
+            add_handled(sum, run);
         else if (key.kind == FIGURES_GROUP && group != NULL)
             sum->reader_count += add_group(&group->row, run, topic);
     }
@@ -194,6 +204,7 @@ void list_figures_finish(struct list_figures *figures, const struct admin_view *
         figures->knows_stored &= is_served;
         figures->knows_lag &= is_served || figures_shards_has(&figures->answered.asleep, i);
     }
+    figures->knows_handled = figures->knows_stored && admin_view_format(view) >= HANDLED_FORMAT;
     if (figures->part_count == 0)
         return;
     qsort(figures->parts, figures->part_count, sizeof(*figures->parts), compare_parts);
@@ -329,10 +340,13 @@ void list_figures_put_group(
     const struct list_figures *figures, struct group_id group, struct json_value *object)
 {
     const struct figures_row *row = &sum_or_zero(figures, key_of_group(group))->row;
+    const struct list_sum *dead = sum_or_zero(figures, key_of_topic(topic_dead(group)));
+    uint64_t dead_count = dead->row.topic.message_count;
 
     list_figures_put_lag(figures, group, object);
-    list_figures_put_count(object, "deadLetters", figures->knows_stored,
-        sum_or_zero(figures, key_of_topic(topic_dead(group)))->row.topic.message_count);
+    list_figures_put_count(object, "deadLetters", figures->knows_stored, dead_count);
+    list_figures_put_count(object, "unhandledDeadLetters", figures->knows_handled,
+        dead_count - u64_min(dead_count, dead->handled_count));
     put_rate(object, "receiveRate", figures->knows_traffic, row->group.received_per_1000_s);
 }
 

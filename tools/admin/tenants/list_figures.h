@@ -9,8 +9,8 @@
 
 struct list_figures {
     struct mem *mem;
-    struct figures_head answered;                /* by all nodes so far */
-    bool knows_lag, knows_stored, knows_traffic; /* set by list_figures_finish() */
+    struct figures_head answered;                               /* by all nodes so far */
+    bool knows_lag, knows_stored, knows_handled, knows_traffic; /* set by list_figures_finish() */
 
     /* private */
     struct list_part *parts; /* the rows of all answers */
@@ -44,7 +44,7 @@ void list_figures_put_queue(const struct list_figures *figures, struct topic_id 
 /* Puts lag and lagMs. */
 void list_figures_put_lag(
     const struct list_figures *figures, struct group_id group, struct json_value *object);
-/* Puts these two, deadLetters and receiveRate. */
+/* Puts these two, deadLetters, unhandledDeadLetters and receiveRate. */
 void list_figures_put_group(
     const struct list_figures *figures, struct group_id group, struct json_value *object);
 /* True if the group has a position in one of the topics that were asked about. */

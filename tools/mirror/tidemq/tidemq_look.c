@@ -311,7 +311,8 @@ static void bounds_reset(struct mirror_catalog *catalog, bool is_seen)
 
             queue->is_seen = is_seen;
             if (is_seen)
-                queue->min_offset = queue->max_offset = queue->last_time_ms = 0;
+                queue->min_offset = queue->max_offset = queue->last_time_ms = queue->handled_count =
+                    0;
         }
     }
 }
@@ -335,10 +336,15 @@ static void bounds_set(struct tidemq *source, struct mirror_catalog *catalog,
         if (fact.kind == MIRROR_FACT_TIMERS && found != UINT32_MAX)
             catalog->topics[found].overdue_ms =
                 u64_max(catalog->topics[found].overdue_ms, fact.offset);
-        if ((fact.kind != MIRROR_FACT_QUEUE && fact.kind != MIRROR_FACT_CUT_QUEUE) ||
-            found == UINT32_MAX || fact.queue >= catalog->topics[found].queue_count)
+        if (found == UINT32_MAX || fact.queue >= catalog->topics[found].queue_count)
             continue;
         struct mirror_queue *queue = &catalog->topics[found].queues[fact.queue];
+        if (fact.kind == MIRROR_FACT_HANDLED) {
+            queue->handled_from = fact.offset;
+            queue->handled_count = fact.count;
+        }
+        if (fact.kind != MIRROR_FACT_QUEUE && fact.kind != MIRROR_FACT_CUT_QUEUE)
+            continue;
         queue->min_offset = fact.offset;
         queue->max_offset = fact.offset + u64_min(fact.count, UINT64_MAX - fact.offset);
         queue->last_time_ms = fact.last_time_ms;

@@ -9,6 +9,7 @@
  *   tidemq_users.c    copying users
  *   tidemq_timers.c   copying waiting delayed messages
  *   tidemq_copies.c   copying resent dead letters
+ *   tidemq_handled.c  copying which dead letters are handled
  *
  * In a catalog, the `settings` of every topic and group have its id at the source. */
 #pragma once
@@ -36,6 +37,7 @@ struct tidemq {
     struct tidemq_users *users;
     struct tidemq_timers *timers;
     struct tidemq_copies *copies;
+    struct tidemq_handled *handled;
 };
 
 static inline struct tidemq *tidemq_of(struct mirror_source *source)
@@ -106,3 +108,10 @@ uint32_t tidemq_copies_select(
 bool tidemq_copies_copy(struct mirror_source *base, struct admin_meta *target,
     struct mirror_catalog *catalog, bool *has_more, struct mirror_problem *problem);
 void tidemq_copies_close(struct tidemq *source);
+
+bool tidemq_handled_copy(struct mirror_source *base, struct admin_meta *target,
+    const struct mirror_letters *lanes, uint32_t count, bool *has_more,
+    struct mirror_problem *problem);
+bool tidemq_handled_compare(struct mirror_source *base, struct admin_meta *target,
+    const struct mirror_letters *letters, uint64_t *out_count, struct mirror_problem *problem);
+void tidemq_handled_close(struct tidemq *source);

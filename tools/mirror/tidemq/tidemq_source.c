@@ -287,6 +287,7 @@ static void source_close(struct mirror_source *base)
     tidemq_users_close(source);
     tidemq_timers_close(source);
     tidemq_copies_close(source);
+    tidemq_handled_close(source);
     mirror_buffer_free(&source->starts, mem);
     mem_free(mem, source);
 }
@@ -303,6 +304,8 @@ struct mirror_source *mirror_tidemq_open(
         .copy_extras = copy_extras,
         .timers_copied_ms = tidemq_timers_copied_ms,
         .copy_copies = tidemq_copies_copy,
+        .copy_handled = tidemq_handled_copy,
+        .compare_handled = tidemq_handled_compare,
         .copy_users = tidemq_users_copy,
         .close = source_close };
 

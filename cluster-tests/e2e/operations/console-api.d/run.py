@@ -200,8 +200,15 @@ def check_messages(opened: dict[str, list[str]]) -> None:
     check([m["messageId"] for m in do(NARROW, "listDeadLetters", group="opengroup")["messages"]] == [plain], "and its dead letter")
     do(OPERATOR, "grantRule", user=NARROW, topic="opentopic", actions="sub", deny=True)
     refused(404, "a visible topic that it may not read is not resent", NARROW, "resendDeadLetters", group="opengroup", id=plain)
+    refused(404, "and is not marked", NARROW, "handleDeadLetters", group="opengroup", id=[plain])
     refused(404, "revoking an allow rule leaves that deny rule", OPERATOR, "revokeRule", user=NARROW, topic="opentopic", allow=True)
     do(OPERATOR, "revokeRule", user=NARROW, topic="opentopic", deny=True, **{"from": "none"})
+    check(do(NARROW, "handleDeadLetters", group="opengroup", id=[plain, plain])["handled"] == 1, "it marks the dead letter as handled")
+    marked = do(NARROW, "handleDeadLetters", group="opengroup", all=True, confirm="opengroup")
+    check((marked["handled"], marked["handledBefore"]) == (0, 1), "marking all leaves out hidden topics", marked)
+    unhandled = do(OPERATOR, "listDeadLetters", group="opengroup", unhandled=True)["messages"]
+    check([(m["originTopic"], m["handled"]) for m in unhandled] == [("hidtopic", False)], "so that letter is unhandled", unhandled)
+    check(soon(lambda: do(BOSS, "overview")["unhandledDeadLetters"] == 1), "and so does the overview")
     check(do(NARROW, "resendDeadLetters", group="opengroup", id=plain)["resent"] == 1, "it resends the dead letter")
     events = [event["event"] for event in do(NARROW, "messageStory", id=plain)["events"]]
     check(events == ["sent", "reset", "delivered", "dead-lettered", "resent"], "the story tells all of it", events)
@@ -236,6 +243,7 @@ def check_guards(own: dict[str, str]) -> None:
 
     all_refused("a destructive change needs its name", 400, OPERATOR, {}, confirm=False)
     refused(400, "and so does resending all", OPERATOR, "resendDeadLetters", group="opengroup", all=True, confirm="other")
+    refused(400, "and marking all", OPERATOR, "handleDeadLetters", group="opengroup", all=True, confirm="other")
     all_refused("a change needs the header that forms cannot send", 403, OPERATOR, {"X-TideMQ-Request": ""})
     all_refused("a change from another origin is refused", 403, OPERATOR, {"Origin": "https://elsewhere.example"})
     all_refused("and so is one that the browser calls cross-site", 403, OPERATOR, {"Sec-Fetch-Site": "cross-site"})

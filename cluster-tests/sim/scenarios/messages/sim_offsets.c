@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "net/grpc/grpc.h"
 #include "net/proto/group.h"
+#include "net/proto/handled.h"
 #include "net/proto/search.h"
 
 #define MS           UINT64_C(1000000)
@@ -15,6 +16,13 @@
 #define ARENA_BYTES  (1u << 20)
 #define RESEND_COUNT 8u /* dead letters in one order */
 #define PULL_GROUP   "pulls"
+#define MODEL_WORDS  64u /* later dead letters are not judged */
+
+/* The first group's dead letters in one shard. */
+struct letters_model {
+    uint64_t end; /* the letters below it exist; 0 until the shard has listed some */
+    uint64_t must[MODEL_WORDS], may[MODEL_WORDS]; /* be handled */
+};
 
 struct sim_offsets {
     struct sim_operator *op;     /* borrowed */
@@ -26,11 +34,15 @@ struct sim_offsets {
     struct group_topic topics[SIM_TOPICS_MAX];
     struct group_id groups[SIM_GROUPS_MAX];
     uint64_t next_letters[SHARDS_PER_INSTANCE_MAX]; /* the first that was not resent yet */
+    struct letters_model letters[SHARDS_PER_INSTANCE_MAX];
+    uint64_t mark_count;
+    const char *why; /* the first wrong list of handled letters */
     /* the call */
     struct rpc_call call;
     uint64_t invoked_us;
     struct group_reset reset;
     struct search_resend resend;
+    struct handled_word mark; /* in the shard resend.queue */
     uint32_t group;
     bool is_whole; /* every shard said OK */
     /* the operator's progress */
@@ -108,6 +120,49 @@ static void note_reset(
     }
 }
 
+static void letters_note(struct letters_model *model, struct handled_word word, bool is_done)
+{
+    if (word.number >= MODEL_WORDS)
+        return;
+    model->may[word.number] |= word.bits;
+    if (is_done)
+        model->must[word.number] |= word.bits & handled_bits_between(word.number, 0, model->end);
+}
+
+static void note_handled(struct sim_offsets *offsets, const struct ask_answer *answer)
+{
+    struct letters_model *model = &offsets->letters[answer->shard];
+    struct handled_queue queue;
+    struct handled_word word;
+    struct bytes words;
+    uint64_t count = 0;
+
+    if (answer->status != STATUS_OK || offsets->why != NULL)
+        return;
+    enum status status = handled_answer_decode(answer->bytes, &queue, &words);
+    ASSERT(status == STATUS_OK);
+    model->end = queue.max_offset;
+    for (struct reader in = { words }; reader_copy(&in, &word, sizeof(word)) == STATUS_OK;)
+        count += (uint64_t)__builtin_popcountll(word.bits);
+    if (count != queue.handled_count)
+        offsets->why = "a shard's count of handled dead letters differs from its list";
+    for (uint64_t number = 0; number < MODEL_WORDS; number++) {
+        uint64_t bits = handled_words_find(words, number);
+        uint64_t stored = handled_bits_between(number, queue.min_offset, queue.max_offset);
+
+        if ((model->must[number] & stored & ~bits) != 0)
+            offsets->why = "a dead letter that was marked or resent is not handled";
+        if ((bits & ~(model->may[number] & stored)) != 0)
+            offsets->why = "a dead letter is handled that was neither marked nor resent";
+        model->must[number] |= bits;
+    }
+}
+
+static bool is_for_one_shard(uint16_t verb)
+{
+    return verb == ASK_RESEND || verb == ASK_HANDLED_MARK;
+}
+
 /* An order that has failed may still have resent some of its dead letters. */
 static void note_resend(struct sim_offsets *offsets, const struct ask_answer *answer)
 {
@@ -122,6 +177,10 @@ static void note_resend(struct sim_offsets *offsets, const struct ask_answer *an
             continue;
         struct history_event *event =
             event_add(offsets, HISTORY_RESEND, topic_dead(order->group), order->queue);
+        letters_note(&offsets->letters[order->queue],
+            (struct handled_word){ order->offsets[i] / HANDLED_WORD_BITS,
+                UINT64_C(1) << order->offsets[i] % HANDLED_WORD_BITS },
+            is_ok);
         event->offset = order->offsets[i];
         event->outcome = is_ok ? HISTORY_OK : HISTORY_INFO;
         offsets->resent_count += is_ok;
@@ -139,7 +198,8 @@ static void on_answer(struct rpc_call *call)
     arena_init(&arena, world->operator_env->mem, ARENA_BYTES);
     offsets->is_calling = false;
     offsets->is_whole = true;
-    for (uint32_t shard = 0; shard < (verb == ASK_RESEND ? 1 : world->options.shards); shard++) {
+    for (uint32_t shard = 0; shard < (is_for_one_shard(verb) ? 1 : world->options.shards);
+        shard++) {
         struct ask_answer answer = { shard, call->status, BYTES_NONE };
         enum status status = call->status == STATUS_OK ? ask_answer_next(&in, &answer) : STATUS_OK;
 
@@ -149,6 +209,13 @@ static void on_answer(struct rpc_call *call)
             note_lag(offsets, &answer, &arena);
         if (verb == ASK_RESEND)
             note_resend(offsets, &answer);
+        if (verb == ASK_HANDLED_LIST)
+            note_handled(offsets, &answer);
+        if (verb == ASK_HANDLED_MARK) {
+            letters_note(
+                &offsets->letters[offsets->resend.queue], offsets->mark, offsets->is_whole);
+            offsets->mark_count += offsets->is_whole;
+        }
         if (verb != ASK_GROUP_RESET)
             continue;
         sim_world_say(world, "reset of shard %u, kind %u: %s", shard, offsets->reset.to,
@@ -169,15 +236,19 @@ static void call_start(struct sim_offsets *offsets, uint16_t verb)
     struct writer request = writer_make(inner, sizeof(inner)),
                   out = writer_make(outer, sizeof(outer));
 
-    if (verb == ASK_GROUP_LAG)
+    if (verb == ASK_GROUP_LAG || verb == ASK_HANDLED_LIST || verb == ASK_HANDLED_MARK)
         writer_u64_le(&request, offsets->groups[offsets->group].value);
     else if (verb == ASK_RESEND)
         search_resend_encode(&request, &offsets->resend);
     else
         group_reset_encode(&request, &offsets->reset);
+    if (verb == ASK_HANDLED_LIST)
+        writer_u64_le(&request, 1);
+    if (verb == ASK_HANDLED_MARK)
+        writer_copy(&request, &offsets->mark, sizeof(offsets->mark));
     ask_request_encode(
         &out, &(struct ask_request){ .instance = { offsets->op->judged },
-                  .shard = verb == ASK_RESEND ? offsets->resend.queue : ASK_EVERY_SHARD,
+                  .shard = is_for_one_shard(verb) ? offsets->resend.queue : ASK_EVERY_SHARD,
                   .verb = verb,
                   .note.subject = BYTES_LITERAL("g0"),
                   .bytes = writer_slice(&request) });
@@ -218,6 +289,18 @@ static void resend_start(struct sim_offsets *offsets)
     call_start(offsets, ASK_RESEND);
 }
 
+/* The mark is about the letters that the next resend would take, and those around them. */
+static void handled_start(struct sim_offsets *offsets, uint16_t verb)
+{
+    uint32_t shard = (uint32_t)prng_below(&offsets->prng, offsets->op->world->options.shards);
+
+    offsets->group = 0;
+    offsets->resend.queue = shard;
+    offsets->mark = (struct handled_word){ offsets->next_letters[shard] / HANDLED_WORD_BITS,
+        prng_below(&offsets->prng, UINT64_MAX) };
+    call_start(offsets, verb);
+}
+
 static void on_timer(struct env_timer *timer)
 {
     struct sim_offsets *offsets = CONTAINER_OF(timer, struct sim_offsets, timer);
@@ -230,6 +313,8 @@ static void on_timer(struct env_timer *timer)
     } else if (world->options.offsets == 2 && !offsets->is_settled &&
                prng_chance(&offsets->prng, 700)) {
         resend_start(offsets);
+    } else if (world->options.offsets == 2 && !offsets->is_settled && lot < 50) {
+        handled_start(offsets, lot < 20 ? ASK_HANDLED_MARK : ASK_HANDLED_LIST);
     } else if (lot < 80 || offsets->is_settled) {
         offsets->group =
             lot % 2 == 0 ? 0 : (uint32_t)prng_below(&offsets->prng, world->options.groups);
@@ -331,10 +416,14 @@ const char *sim_offsets_settle(struct sim_offsets *offsets)
         run_ms(world, 100);
     }
     bool is_whole = offsets->is_whole;
+    if (world->options.offsets == 2) {
+        handled_start(offsets, ASK_HANDLED_LIST);
+        stop(offsets);
+    }
     offsets->is_stopped = false;
     offsets->is_settled = true;
     on_timer(&offsets->timer);
-    return is_whole ? NULL : "no reset was answered by all shards after the heal";
+    return is_whole ? offsets->why : "no reset was answered by all shards after the heal";
 }
 
 static void on_closed(void *context)
@@ -348,8 +437,10 @@ void sim_offsets_end(struct sim_offsets *offsets)
         return;
     stop(offsets);
     sim_world_say(offsets->op->world,
-        "the lag of %llu queues was told, and %llu dead letters were resent",
-        (unsigned long long)offsets->lag_count, (unsigned long long)offsets->resent_count);
+        "the lag of %llu queues was told, %llu dead letters were resent, and %llu orders marked "
+        "some",
+        (unsigned long long)offsets->lag_count, (unsigned long long)offsets->resent_count,
+        (unsigned long long)offsets->mark_count);
     rpc_peers_close(offsets->peers, on_closed, offsets);
     while (!offsets->is_closed)
         run_ms(offsets->op->world, 1);

@@ -5,7 +5,8 @@
  * everything.
  *
  * With --offsets=2 messages die at their first failure, and the operator also resends the first
- * group's dead letters between its resets, which are rarer. */
+ * group's dead letters between its resets, which are rarer. It marks some letters as handled, and
+ * checks that a shard lists each acknowledged mark or resend, and none that was never asked for. */
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_client.h"

@@ -26,6 +26,8 @@ static void add_queue(
             row->topic.oldest_age_ms = u64_max(row->topic.oldest_age_ms,
                 core->now_ms - u64_min(core->now_ms, stored.first_time_ms));
     }
+    if (queue->handled != NULL)
+        row_at(walk, queue->topic, FIGURES_HANDLED, 0)->handled_count += queue->handled->count;
     if (walk->only.value != 0 && queue->queue < QUEUES_MAX) {
         row = row_at(walk, queue->topic, FIGURES_QUEUE, queue->queue);
         row->queue.min_offset = stored.min_offset;

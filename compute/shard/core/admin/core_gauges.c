@@ -1,12 +1,24 @@
 /* See core_gauges.h. */
 #include "compute/shard/core/admin/core_gauges.h"
 
+#include "compute/shard/core/admin/core_handled.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/state/footprint.h"
 #include "compute/shard/core/state/timer_page.h"
 #include "net/proto/sleep.h"
 
 #define PAIRS_MAX (META_GAUGES_BYTES_MAX / 4u) /* no pair is encoded in fewer bytes */
+
+static bool counts_unhandled(const struct shard_core *core, const struct shard_queue *queue)
+{
+    return topic_is_dead(queue->topic) && queue->queue < QUEUES_MAX &&
+           shard_core_format(core) >= HANDLED_FORMAT;
+}
+
+static uint64_t unhandled_count(const struct shard_queue *letters)
+{
+    return letters->next_offset - letters->min_offset - core_handled_count(letters);
+}
 
 /* ---- while the shard is served --------------------------------------------------------------- */
 
@@ -48,6 +60,10 @@ bool core_gauges_step(struct shard_core *core, struct state_key *at, uint32_t *l
             return false;
         }
         (*left)--;
+        if (counts_unhandled(core, queue))
+            visit((struct group_id){ 0 },
+                &(struct group_queue){ .topic = queue->topic, .ready = unhandled_count(queue) }, 0,
+                context);
     }
     return true;
 }
@@ -136,6 +152,17 @@ static bool add_groups(struct snapshot *snapshot, bool with_lag)
     return true;
 }
 
+/* Returns false if there is no space. */
+static bool add_unhandled(struct snapshot *snapshot, const struct shard_queue *queue)
+{
+    if (!counts_unhandled(snapshot->core, queue) || unhandled_count(queue) == 0)
+        return true;
+    struct sleep_group *pair = pair_at(snapshot, queue->topic.value, 0);
+    if (pair != NULL)
+        pair->ready += unhandled_count(queue);
+    return pair != NULL;
+}
+
 /* The internal queues of one topic stand together. False: there is no space. */
 static bool add_waiting(struct snapshot *snapshot, const struct shard_queue *queue)
 {
@@ -194,7 +221,8 @@ bool core_gauges_snapshot(struct shard_core *core, uint64_t time_ms, struct bill
     core_interest_on_time(core);
     bool fits = add_groups(snapshot, true);
     for (uint32_t i = 0; fits && i < core->state.queue_count; i++)
-        fits = add_waiting(snapshot, core->state.queues[i]);
+        fits = add_waiting(snapshot, core->state.queues[i]) &&
+               add_unhandled(snapshot, core->state.queues[i]);
     if (fits)
         (void)add_groups(snapshot, false);
     fits = fits && snapshot_encode(snapshot, out);

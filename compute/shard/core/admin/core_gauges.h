@@ -6,7 +6,10 @@
 
 /* core_group_each() in steps. It visits the positions from the key *at on, and takes one from
  * *left for each position and each queue. True: it has reached the end. False: *left is 0, and *at
- * says where to go on. The state may change between two steps. */
+ * says where to go on. The state may change between two steps.
+ *
+ * From format 17 on it also visits each queue of dead letters, with group 0. In that row, `ready`
+ * is the number of unhandled letters. */
 bool core_gauges_step(struct shard_core *core, struct state_key *at, uint32_t *left,
     core_group_visit visit, void *context);
 

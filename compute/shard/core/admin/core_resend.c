@@ -3,9 +3,11 @@
  * One RESEND record copies a dead letter into a queue of the topic that it came from
  * (resent_queue.h). The dead letter stays, so a crash loses nothing. The copy is a new message to
  * the group: its attempts begin at 1 and its retention begins now. An order that is repeated within
- * the minute of sent_ids.h makes no second copy, so records may be written before the last call. */
+ * the minute of sent_ids.h makes no second copy, so records may be written before the last call.
+ * From format 17 on, a HANDLED record follows the copy (core_handled.h). */
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_lite.h"
+#include "compute/shard/core/admin/core_handled.h"
 #include "compute/shard/core/admin/core_search.h"
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_retries.h"
@@ -23,6 +25,8 @@ struct resending {
     struct search_resend order;
     uint32_t done_count;
     uint64_t burst_bytes;
+    bool has_marked_trimmed;
+    uint64_t trimmed_position; /* for core_handled_mark_trimmed() */
 
     /* of the next letter */
     struct resent_trace letter, origin;
@@ -135,6 +139,15 @@ static enum status letter_resend(struct shard_core *core, struct ask_work *work,
     return STATUS_OK;
 }
 
+/* Returns the order's queue of dead letters, or NULL if the letters cannot be marked. */
+static const struct shard_queue *markable(
+    const struct shard_core *core, const struct search_resend *order)
+{
+    if (shard_core_format(core) < HANDLED_FORMAT)
+        return NULL;
+    return shard_state_queue(&core->state, topic_dead(order->group), order->queue);
+}
+
 enum status core_ask_resend(struct shard_core *core, struct ask_work *work)
 {
     struct resending *resending = (struct resending *)core_ask_state(work, sizeof(*resending));
@@ -146,13 +159,21 @@ enum status core_ask_resend(struct shard_core *core, struct ask_work *work)
         letter_begin(resending);
         resending->is_begun = true;
     }
+    const struct shard_queue *letters = markable(core, &resending->order);
+    if (letters != NULL && !resending->has_marked_trimmed)
+        TRY(core_handled_mark_trimmed(core, work, letters, &resending->trimmed_position));
+    resending->has_marked_trimmed = true;
     while (resending->done_count < resending->order.count) {
+        uint64_t offset = resending->letter.at.offset;
         enum search_resent outcome;
         enum status status = letter_resend(core, work, resending, &outcome);
 
         if (work->op->head.wait.load_position != SHARD_NO_POSITION)
             resending->burst_bytes = 0;
         TRY(status);
+        if (letters != NULL && outcome == SEARCH_RESENT) /* a full bitmap must not stop a resend */
+            (void)core_handled_mark(core, letters,
+                (struct handled_word){ offset_set_word(offset), offset_set_bit(offset) });
         writer_u8(core_ask_answer(work, 1), (uint8_t)outcome);
         resending->done_count++;
         letter_begin(resending);

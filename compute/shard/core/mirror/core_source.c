@@ -303,6 +303,12 @@ enum status core_ask_mirror_look(struct shard_core *core, struct ask_work *work)
         tell(work, queue_fact(core, queue));
         if (look->with_groups != 0)
             tell_positions(queue, work);
+        if (queue->handled != NULL)
+            tell(work, (struct mirror_fact){ .topic = queue->topic,
+                           .queue = queue->queue,
+                           .kind = MIRROR_FACT_HANDLED,
+                           .offset = queue->min_offset,
+                           .count = queue->handled->count });
     }
     return STATUS_OK;
 }

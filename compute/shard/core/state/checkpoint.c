@@ -17,15 +17,17 @@ enum object_kind { OBJECT_QUEUE = 1, OBJECT_GROUP = 2, OBJECT_ORDERED = 8, OBJEC
 
 #define OBJECT_MIRRORED 48 /* before a queue, which is followed by its lanes */
 #define OBJECT_READERS  56 /* before a queue and its lanes, which are followed by its readers */
+#define OBJECT_HANDLED  64 /* before all of these, which are followed by the handled letters */
 
 #define MARK_COPIED 4u /* among the marks of OBJECT_MARKS: consumption.is_copied */
 
 #define HEAD_BYTES_MAX 96
 
 static_assert((MARK_COPIED & RECORD_MARKS_ALL) == 0, "no MARKS record has this bit");
-static_assert(
-    CHECKPOINT_QUEUE_BYTES_MAX + LANE_SET_BYTES_MAX + READER_SET_BYTES_MAX < RECORD_PART_BYTES_MAX,
-    "a queue with lanes and readers fits");
+static_assert(CHECKPOINT_QUEUE_BYTES_MAX + LANE_SET_BYTES_MAX + READER_SET_BYTES_MAX +
+                      OFFSET_SET_WORD_BYTES * (OFFSET_SET_WORDS_MAX + 1) <
+                  RECORD_PART_BYTES_MAX,
+    "a queue with lanes, readers and handled dead letters fits");
 
 size_t checkpoint_object_bytes(
     const struct shard_queue *queue, const struct consumption *consumption)
@@ -34,6 +36,8 @@ size_t checkpoint_object_bytes(
 
     if (consumption == NULL)
         head_bytes += lane_set_bytes(queue->lanes) + reader_set_bytes(queue->readers);
+    if (consumption == NULL && queue->handled != NULL)
+        head_bytes += (size_t)OFFSET_SET_WORD_BYTES * (queue->handled->word_count + 1);
     if (consumption == NULL && queue->timers != NULL)
         return head_bytes + queue_index_bytes(&queue->index) + timer_page_bytes(queue->timers);
     if (consumption == NULL && queue->halves != NULL)
@@ -64,6 +68,8 @@ void checkpoint_object_encode(
         consumption == NULL ? CONSUMPTION_PLAIN : consumption_form(consumption);
     unsigned queue_kind = queue->timers == NULL ? OBJECT_QUEUE : OBJECT_TIMERS;
 
+    if (consumption == NULL && queue->handled != NULL)
+        writer_u8(out, OBJECT_HANDLED);
     if (consumption == NULL && queue->readers != NULL)
         writer_u8(out, OBJECT_READERS);
     if (consumption == NULL && queue->lanes != NULL)
@@ -106,6 +112,8 @@ void checkpoint_object_encode(
         lane_set_encode(out, queue->lanes);
     if (queue->readers != NULL)
         reader_set_encode(out, queue->readers);
+    if (queue->handled != NULL)
+        offset_set_encode(out, queue->handled);
 }
 
 /* `need` bytes behind the first `used` ones, which stay. */
@@ -407,7 +415,7 @@ static enum status marked_object_decode(
     return STATUS_OK;
 }
 
-enum status checkpoint_object_decode(
+static enum status readers_object_decode(
     struct reader *in, struct shard_state *state, struct state_key *key)
 {
     uint8_t kind;
@@ -421,6 +429,26 @@ enum status checkpoint_object_decode(
     if (queue == NULL || key->group != 0 || key->queue >= QUEUES_MAX)
         return STATUS_INVALID;
     return reader_set_decode(in, state->mem, &queue->readers);
+}
+
+enum status checkpoint_object_decode(
+    struct reader *in, struct shard_state *state, struct state_key *key)
+{
+    uint8_t kind;
+
+    if (reader_left(in) == 0 || in->rest.base[0] != OBJECT_HANDLED)
+        return readers_object_decode(in, state, key);
+    TRY(reader_u8(in, &kind));
+    TRY(readers_object_decode(in, state, key));
+    struct shard_queue *queue =
+        shard_state_queue(state, (struct topic_id){ key->topic }, key->queue);
+    if (queue == NULL || key->group != 0 || !topic_is_dead(queue->topic))
+        return STATUS_INVALID;
+    queue->handled = (struct offset_set *)mem_alloc(state->mem, sizeof(*queue->handled));
+    TRY(offset_set_decode(in, state->mem, queue->next_offset, queue->handled));
+    return queue->handled->count > 0 && offset_set_next(queue->handled, 0) >= queue->min_offset
+               ? STATUS_OK
+               : STATUS_INVALID;
 }
 
 /* All objects of [loaded, end), in key order. */

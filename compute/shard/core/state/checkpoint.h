@@ -17,6 +17,7 @@
  * (record.h) has 40:u8 and marks:u8; 4 is added to them if a mirror has copied its position.
  * A queue that a mirror writes to stands between 48:u8 and its lanes (lane_set.h).
  * Around all that, a queue with readers has 56:u8 and its readers (reader_set.h).
+ * Around that again, a queue with handled dead letters has 64:u8 and their offsets (offset_set.h).
  * Kinds 20 and 21 are in lite_state.h. */
 #pragma once
 

@@ -36,6 +36,11 @@ void offset_set_clear(struct offset_set *set, struct mem *mem)
     *set = (struct offset_set){ 0 };
 }
 
+struct offset_word offset_set_at(const struct offset_set *set, uint32_t index)
+{
+    return *word_at(set, index);
+}
+
 uint64_t offset_set_bits(const struct offset_set *set, uint64_t word)
 {
     uint32_t i = word_index(set, word);

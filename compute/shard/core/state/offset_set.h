@@ -44,6 +44,8 @@ static inline uint64_t offset_set_lowest(uint64_t word, uint64_t bits)
 }
 
 void offset_set_clear(struct offset_set *set, struct mem *mem);
+/* Precondition: `index` is below word_count. */
+struct offset_word offset_set_at(const struct offset_set *set, uint32_t index);
 uint64_t offset_set_bits(const struct offset_set *set, uint64_t word);
 /* The lowest offset from `offset` on, or OFFSET_SET_NONE. */
 uint64_t offset_set_next(const struct offset_set *set, uint64_t offset);

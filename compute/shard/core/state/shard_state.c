@@ -40,6 +40,17 @@ static void consumption_destroy(struct shard_state *state, struct consumption *c
     mem_free(state->mem, consumption);
 }
 
+void shard_state_handled_trim(struct shard_state *state, struct shard_queue *queue, uint64_t end)
+{
+    if (queue->handled == NULL)
+        return;
+    offset_set_trim(queue->handled, state->mem, end);
+    if (queue->handled->count > 0)
+        return;
+    mem_free(state->mem, queue->handled);
+    queue->handled = NULL;
+}
+
 static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
 {
     for (uint32_t i = 0; i < queue->group_count; i++)
@@ -47,6 +58,7 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
     mem_free(state->mem, queue->groups);
     mem_free(state->mem, queue->lanes);
     mem_free(state->mem, queue->readers);
+    shard_state_handled_trim(state, queue, UINT64_MAX);
     timer_fold_drop(state, queue);
     half_set_destroy(queue->halves, state->mem);
     lite_state_drop_queue(state, queue);
@@ -323,6 +335,8 @@ uint64_t shard_state_memory(struct shard_state *state)
         if (queue->lanes != NULL)
             state->memory_bytes += queue->lanes->count * sizeof(struct lane);
         state->memory_bytes += reader_set_bytes(queue->readers);
+        if (queue->handled != NULL)
+            state->memory_bytes += queue->handled->word_count * sizeof(struct offset_word);
         if (queue->timers != NULL)
             state->memory_bytes += timer_page_memory(queue->timers);
         for (uint32_t k = 0; k < queue->group_count; k++) {

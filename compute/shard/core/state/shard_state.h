@@ -51,6 +51,7 @@ struct shard_queue {
     char *lite_name;            /* owned; NULL: it is no lite topic */
     struct lane_set *lanes;     /* owned; NULL: no mirror has written to it */
     struct reader_set *readers; /* owned; NULL: none */
+    struct offset_set *handled; /* owned: the dead letters that are handled; NULL: none */
 
     /* private */
     uint32_t group_capacity;
@@ -159,6 +160,8 @@ void shard_state_prefetch_behind(const struct shard_state *state, uint32_t i);
 struct shard_queue *shard_state_queue_make(
     struct shard_state *state, struct topic_id topic, uint32_t queue);
 void shard_state_queue_drop(struct shard_state *state, struct shard_queue *queue);
+/* Removes the offsets below `end` from the queue's handled dead letters. */
+void shard_state_handled_trim(struct shard_state *state, struct shard_queue *queue, uint64_t end);
 struct consumption *shard_state_consumption_make(
     struct shard_state *state, struct shard_queue *queue, struct group_id group);
 /* All queues of the topic; where that is 0, the group in every queue. */

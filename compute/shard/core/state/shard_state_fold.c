@@ -9,6 +9,7 @@
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/state/shard_state.h"
 #include "compute/shard/core/state/timer_fold.h"
+#include "net/proto/handled.h"
 
 static bool is_loaded(const struct shard_state *state, struct state_key key)
 {
@@ -635,6 +636,25 @@ static enum status fold_resend(
     return STATUS_OK;
 }
 
+static enum status fold_handled(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    const struct record_handled *mark = &record->handled;
+    struct shard_queue *queue = shard_state_queue(state, mark->topic, mark->queue);
+
+    if (queue == NULL) /* it comes with a later part, or began in a gap */
+        return STATUS_OK;
+    uint64_t bits =
+        mark->bits & handled_bits_between(mark->word, queue->min_offset, queue->next_offset);
+    if (bits == 0)
+        return STATUS_OK;
+    if (queue->handled == NULL)
+        queue->handled = (struct offset_set *)mem_alloc(state->mem, sizeof(*queue->handled));
+    return offset_set_add(queue->handled, state->mem, mark->word, bits) || state->has_gap
+               ? STATUS_OK
+               : STATUS_CORRUPT;
+}
+
 static enum status fold_index(
     struct shard_state *state, const struct record *record, uint64_t position)
 {
@@ -757,6 +777,7 @@ static void trim_queue(struct shard_state *state, struct shard_queue *queue, uin
         min_offset = queue_index_first(&queue->index)->offset;
     }
     queue->min_offset = u64_max(queue->min_offset, min_offset);
+    shard_state_handled_trim(state, queue, queue->min_offset);
     for (uint32_t i = 0; i < queue->group_count; i++) {
         struct consumption *group = queue->groups[i];
 

@@ -1,6 +1,7 @@
 /* Any bytes as the answer of a TideMQ source. The parsers must not crash or leak, and must let
  * through only the messages that were asked for. */
 #include "base/assert.h"
+#include "net/proto/handled.h"
 #include "net/proto/mirror_timers.h"
 #include "tools/mirror/tidemq/tidemq_answer.h"
 
@@ -27,6 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     const struct reader whole = { bytes_make(data, size_bytes) };
     struct tidemq_client client;
     struct mirror_timer event;
+    struct handled_queue letters;
     struct arena arena;
     struct bytes body;
     struct mem mem;
@@ -38,6 +40,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         ASSERT(client.id.size_bytes <= NAME_BYTES_MAX);
     for (struct reader in = whole; mirror_timer_next(&in, &event, &body) == STATUS_OK;)
         ASSERT(event.kind <= MIRROR_TIMER_LOST);
+    if (handled_answer_decode(whole.rest, &letters, &body) == STATUS_OK)
+        ASSERT(handled_words_find(body, UINT64_MAX) == 0);
     arena_deinit(&arena);
     mem_deinit(&mem);
     return 0;

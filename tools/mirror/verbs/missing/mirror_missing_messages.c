@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/checksum.h"
 #include "tools/mirror/core/mirror_compare.h"
 #include "tools/mirror/verbs/mirror_result.h"
 #include "tools/mirror/verbs/missing/mirror_missing_private.h"
@@ -150,6 +151,40 @@ static void resent_compare(struct mirror_missing *missing, uint32_t group)
     mirror_missing_add(missing, "group", catalog->groups[group].name, &problem, count);
 }
 
+/* Compares the marks of one group's dead letters. */
+static bool handled_compare(struct mirror_missing *missing,
+    const struct mirror_picture_topic *topic, struct mirror_problem *problem)
+{
+    struct mirror_source *source = missing->sides->source;
+    struct mirror_target *target = missing->sides->target;
+    struct mirror_letters letters;
+    struct mirror_problem finding;
+    uint64_t count = 0;
+
+    for (uint32_t i = 0; i < topic->lane_count; i++) {
+        if (!mirror_picture_handled(topic, i, &letters))
+            continue;
+        uint64_t lacked = letters.queue->handled_count, goal = lacked;
+        if (mirror_target_has_settings(target) &&
+            !source->ops->compare_handled(source, target->meta, &letters, &lacked, problem))
+            return false;
+        const uint64_t parts[] = { ASK_MIRROR_HANDLED, letters.group.value, letters.lane.key };
+        if (lacked == 0 || !mirror_missing_is_suspect(
+                               missing, checksum_xxh3(bytes_make(parts, sizeof(parts))), &goal))
+            continue;
+        /* The marks that are newer than the first look may still be on their way. */
+        uint64_t newer = u64_max(letters.queue->handled_count, goal) - goal;
+        count += lacked - u64_min(lacked, newer);
+    }
+    if (count == 0)
+        return true;
+    (void)mirror_problem_set(&finding, ADMIN_FAILED, MIRROR_MISSING_HINT,
+        "%" PRIu64 " of its dead letters %s handled only at the source", count,
+        count == 1 ? "is" : "are");
+    mirror_missing_add(missing, "group", topic->source->group, &finding, count);
+    return true;
+}
+
 bool mirror_missing_resent(struct mirror_missing *missing, struct mirror_problem *problem)
 {
     struct mirror_picture *picture = &missing->picture;
@@ -169,6 +204,8 @@ bool mirror_missing_resent(struct mirror_missing *missing, struct mirror_problem
         if (has_any[i] && is_fine)
             resent_compare(missing, i);
     }
+    for (uint32_t i = 0; is_fine && i < picture->catalog.topic_count; i++)
+        is_fine = handled_compare(missing, &picture->topics[i], problem);
     mem_free(missing->admin->mem, has_any);
     return is_fine;
 }

@@ -124,6 +124,7 @@ static const struct tool_column dead_columns[] = {
     { "RESENT", "resent", NULL },
     { "KEY", "keys", cell_keys },
     { "BODY", "body", cell_body },
+    { "HANDLED", "handled", NULL },
     { 0 },
 };
 
@@ -244,9 +245,17 @@ static void dlq_print(
 {
     uint64_t pending_count = json_get_u64(result, "pending", 0);
     uint64_t duplicate_count = json_get_u64(result, "duplicates", 0);
+    uint64_t handled_count = json_get_u64(result, "handledBefore", 0);
 
     if (strcmp(args->words[0], "list") == 0) {
         tool_print_table(admin, dead_columns, json_get(result, "messages"));
+        return;
+    }
+    if (strcmp(args->words[0], "handle") == 0) {
+        printf("group %s: %s %" PRIu64 " dead letters as handled; %" PRIu64
+               " were handled before\n",
+            args->words[1], admin->is_dry_run ? "would mark" : "marked",
+            json_get_u64(result, "handled", 0), handled_count);
         return;
     }
     printf("group %s: %s %" PRIu64 " dead letters; %" PRIu64 " were resent before\n",
@@ -258,6 +267,10 @@ static void dlq_print(
     if (duplicate_count > 0)
         printf("%" PRIu64 " were skipped: each has a newer dead letter of the same message\n",
             duplicate_count);
+    if (handled_count > 0)
+        printf("%" PRIu64
+               " were skipped because they are handled; --include-handled resends them\n",
+            handled_count);
 }
 
 static void transactions_print(
