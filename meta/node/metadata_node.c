@@ -147,7 +147,10 @@ static bool is_trusted(void *context, bool has_state)
 
 static void on_members(void *context)
 {
-    voters_on_members(&((struct metadata_node *)context)->voters);
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    voters_on_members(&node->voters);
+    survivor_on_members(&node->survivor);
 }
 
 static void on_part_failed(void *context, enum status status, const char *reason)
@@ -174,7 +177,11 @@ static void on_founded(void *context)
 
 static void on_witnesses_tick(void *context)
 {
-    recover_look(&((struct metadata_node *)context)->recover);
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    roll_call_look(&node->roll_call);
+    survivor_look(&node->survivor);
+    recover_look(&node->recover);
 }
 
 static enum status on_recovered(void *context)
@@ -227,7 +234,7 @@ static void assemble_security(struct metadata_node *node)
         .context = node };
 }
 
-static void assemble_voters(struct metadata_node *node)
+static void assemble_recovery(struct metadata_node *node)
 {
     node->witnesses = (struct witnesses){ .env = node->env,
         .directory = node->config->data,
@@ -241,6 +248,23 @@ static void assemble_voters(struct metadata_node *node)
         .on_tick = on_witnesses_tick,
         .resume_duties = resume_duties,
         .context = node };
+    node->roll_call = (struct roll_call){ .env = node->env,
+        .life = &node->life,
+        .identity = &node->id.identity,
+        .tls = node->options.tls,
+        .store = node->store,
+        .raft = node->raft,
+        .witnesses = &node->witnesses,
+        .on_removed = metadata_node_register_on_removed,
+        .context = node };
+    node->survivor = (struct survivor){ .env = node->env,
+        .life = &node->life,
+        .identity = &node->id.identity,
+        .store = node->store,
+        .raft = node->raft,
+        .keeper = node->keeper,
+        .witnesses = &node->witnesses,
+        .roll_call = &node->roll_call };
     node->recover = (struct recover){ .env = node->env,
         .directory = node->config->data,
         .life = &node->life,
@@ -250,9 +274,14 @@ static void assemble_voters(struct metadata_node *node)
         .clock = &node->propose.clock,
         .reconcile = &node->reconcile,
         .witnesses = &node->witnesses,
+        .survivor = &node->survivor,
         .events = &node->events,
         .on_other_state = on_recovered,
         .context = node };
+}
+
+static void assemble_voters(struct metadata_node *node)
+{
     node->voters = (struct voters){ .env = node->env,
         .config = node->config,
         .life = &node->life,
@@ -274,6 +303,7 @@ static void assemble_voters(struct metadata_node *node)
         .context = node };
     voters_probe_on_state(&node->voters);
     witnesses_init(&node->witnesses);
+    roll_call_init(&node->roll_call);
 }
 
 static struct raft_node *raft_create(struct metadata_node *node)
@@ -295,6 +325,7 @@ static struct raft_node *raft_create(struct metadata_node *node)
         .bootstrap = node->is_fresh,
         .applied_index = store_applied_index(node->store),
         .applied_term = store_applied_term(node->store),
+        .survivor_index = survivor_index(node->store),
         .waiting_limit = (uint32_t)config->waiting_limit,
         .trailing_entries = config->trailing_entries,
         .on_open = metadata_node_open_on_raft,
@@ -366,6 +397,7 @@ void metadata_node_assemble(struct metadata_node *node)
         .reconcile = &node->reconcile,
         .name = config->name };
     assemble_security(node);
+    assemble_recovery(node);
     assemble_voters(node);
 }
 
@@ -522,7 +554,7 @@ void metadata_node_close_step(struct metadata_node *node)
 {
     ASSERT(node->sm.now == NODE_CLOSING);
     if (node->server != NULL || node->has_req || node->has_space_req ||
-        node->registration.client != NULL)
+        node->registration.client != NULL || node->roll_call.open_count > 0)
         return;
     if (node->raft != NULL) { /* it tells whoever still has a proposal in it */
         if (!node->is_raft_closing)
@@ -553,6 +585,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
     if (node->fsm != NULL) { /* it has its parts */
         voters_stop(&node->voters);
         witnesses_stop(&node->witnesses);
+        roll_call_stop(&node->roll_call);
         scaler_stop(node->scaler);
         biller_stop(node->biller);
         sleep_stop(node->sleep);

@@ -107,6 +107,8 @@ struct metadata_node {
     struct replicator_metrics copies;
     struct voters voters;
     struct witnesses witnesses;
+    struct roll_call roll_call;
+    struct survivor survivor;
     struct recover recover;
     struct authority authority;
     struct revoked revoked;
@@ -215,6 +217,8 @@ void metadata_node_metrics_register(struct metadata_node *node);
 /* metadata_node_register.c. Alone: the cluster's row and ours, then a step of opening. */
 void metadata_node_register_alone(struct metadata_node *node);
 void metadata_node_register_begin(struct metadata_node *node); /* if it has not yet */
+/* Stops a voter that the cluster has removed. The context is the node. */
+void metadata_node_register_on_removed(void *context, struct bytes why);
 /* The next three are callbacks of struct voters. The context is the node. */
 void metadata_node_register_follow(void *context, bool has_new_members);
 /* Another wants to join: a node that was alone is one of several from now on. Else `why` says why

@@ -91,6 +91,19 @@ void metadata_node_register_alone(struct metadata_node *node)
 
 static void on_timer(struct env_timer *timer);
 
+void metadata_node_register_on_removed(void *context, struct bytes why)
+{
+    struct metadata_node *node = (struct metadata_node *)context;
+
+    node->is_removed = true;
+    metadata_node_fail(node, STATUS_UNAUTHENTICATED,
+        "%s: the cluster refuses this node: %.*s. After `tidectl meta remove` or `tidectl meta "
+        "recover-quorum`, an old voter cannot return. To use this host again, empty this "
+        "directory, "
+        "and start the node with --join and a token from `tidectl token create --role meta`",
+        node->config->data, (int)why.size_bytes, (const char *)why.base);
+}
+
 static void refused(struct metadata_node *node, const struct meta_client_call *call)
 {
     struct bytes reason = call->answer.text;
@@ -101,6 +114,10 @@ static void refused(struct metadata_node *node, const struct meta_client_call *c
                                      : status_text(call->status));
     node->is_removed =
         memmem(reason.base, reason.size_bytes, VOTERS_REMOVED, strlen(VOTERS_REMOVED)) != NULL;
+    if (node->is_removed && node->sm.now == NODE_SERVING) {
+        metadata_node_register_on_removed(node, reason);
+        return;
+    }
     metadata_node_fail(node, call->status, "%s: the cluster refuses this node: %.*s%s",
         node->config->data, (int)reason.size_bytes, (const char *)reason.base,
         node->is_removed ? "" : remedy_of(call->status, reason));

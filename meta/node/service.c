@@ -148,6 +148,7 @@ static void put_nodes(struct writer *out, void *context)
     const struct lease *lease = &node->reconcile.lease;
 
     witnesses_put_cuts(&node->witnesses, out);
+    survivor_put_returns(&node->survivor, out);
     for (uint32_t i = 0; node->reconcile.is_leading && i < lease->count; i++) {
         const struct lease_node *other = &lease->nodes[i];
 
@@ -218,6 +219,11 @@ static enum rpc_server_verdict judge_rowless(struct uuid uuid, void *context)
                : RPC_SERVER_UNKNOWN;
 }
 
+static void on_voter_refused(struct uuid uuid, void *context)
+{
+    survivor_on_revoked(&((struct metadata_node *)context)->survivor, uuid);
+}
+
 void service_screen(struct metadata_node *node)
 {
     revoked_screen(&node->revoked, node->server);
@@ -253,6 +259,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
 {
     authority_register(&node->authority, server);
     node->revoked.judge_rowless = judge_rowless;
+    node->revoked.on_voter_refused = on_voter_refused;
     node->revoked.context = node;
     revoked_screen(&node->revoked, server);
     rpc_server_handle(server, META_COMMAND, NODES | OPERATOR, service_command_on_request, node);
@@ -274,7 +281,8 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, VOTERS_CHANGE, OPERATOR, voters_change_on_request, &node->voters);
     rpc_server_handle(server, VOTERS_PROBE, META, voters_probe_on_request, &node->voters);
     rpc_server_handle(
-        server, WITNESS_REPORT, NODES | OPERATOR, witnesses_on_report, &node->witnesses);
+        server, WITNESS_REPORT, NODES | OPERATOR, survivor_on_report, &node->survivor);
+    rpc_server_handle(server, WITNESS_SURVIVE, OPERATOR, recover_on_request, &node->recover);
     rpc_server_handle(server, WITNESS_RECOVER, OPERATOR, recover_on_request, &node->recover);
     rpc_server_handle(server, BACKUP_META, OPERATOR, service_backup_on_request, node);
     rpc_server_handle(server, META_OPERATORS, OPERATOR, service_operators_on_request, node);

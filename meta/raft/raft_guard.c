@@ -28,6 +28,9 @@ enum raft_node_match raft_node_match(const struct raft_node *node, struct witnes
 
     if (mark.index > raft_log_last(&node->log))
         return RAFT_NODE_LACKS;
+    /* An operator has given up that era, whatever term it has reached since. */
+    if (witness_era(mark.index) < witness_era(raft_log_last(&node->log)))
+        return RAFT_NODE_HAS;
     /* The entry is trimmed. Terms never fall along a log, so only a later term proves a fork. */
     if (ours.index == 0)
         return mark.term <= node->log.snapshot.term ? RAFT_NODE_HAS : RAFT_NODE_FORKS;
@@ -42,6 +45,11 @@ void raft_node_guard(struct raft_node *node, const struct raft_node_guard *guard
     node->guard = *guard;
 }
 
+void raft_node_hold(struct raft_node *node, bool is_held)
+{
+    node->is_held = is_held;
+}
+
 /* A non-voter decides nothing, and a sole voter has no election to wait for. */
 static bool is_guarded(struct raft_node *node)
 {
@@ -53,7 +61,7 @@ static bool is_guarded(struct raft_node *node)
 bool raft_guard_may_campaign(struct raft_node *node)
 {
     return !is_guarded(node) ||
-           (!node->guard.is_waiting && !node->guard.is_stale &&
+           (!node->is_held && !node->guard.is_waiting && !node->guard.is_stale &&
                !witness_is_before(
                    raft_node_mark(node, raft_log_last(&node->log)), node->guard.floor));
 }
@@ -98,12 +106,40 @@ static bool admits_leader(struct raft_node *node, const struct raft_received *re
     return false;
 }
 
+/* Returns an index that the sender's log has reached, or 0 if the message names none. */
+static uint64_t sender_index(const struct raft_message *message)
+{
+    switch (message->type) {
+    case RAFT_APPEND_ENTRIES:
+        return message->append_entries.prev_log_index;
+    case RAFT_APPEND_ENTRIES_RESULT:
+        return message->append_entries_result.last_log_index;
+    case RAFT_INSTALL_SNAPSHOT:
+        return message->install_snapshot.last_index;
+    case RAFT_REQUEST_VOTE:
+        return message->request_vote.last_log_index;
+    case RAFT_TIMEOUT_NOW:
+        return message->timeout_now.last_log_index;
+    case RAFT_REQUEST_VOTE_RESULT:
+        break;
+    }
+    return 0;
+}
+
+/* A recovery has left the sender behind. Its term may be higher, and must not depose a leader. */
+static bool is_left_behind(struct raft_node *node, const struct raft_received *received)
+{
+    return raft_voters_find(&node->voters, received->envelope.from_id) == NULL &&
+           witness_era(sender_index(&received->message)) < witness_era(raft_log_last(&node->log)) &&
+           !BUG(node->env, earlier_era_heard);
+}
+
 bool raft_guard_admits(struct raft_node *node, const struct raft_received *received)
 {
     const struct raft_message *message = &received->message;
     const struct raft_request_vote *vote = &message->request_vote;
 
-    if (node->guard.is_waiting && is_guarded(node))
+    if ((node->guard.is_waiting && is_guarded(node)) || is_left_behind(node, received))
         return false;
     switch (message->type) {
     case RAFT_REQUEST_VOTE:

@@ -39,6 +39,7 @@ struct raft_node_options {
     bool bootstrap;            /* write the first entry: the directory is new */
     uint64_t applied_index;    /* what the state machine holds */
     uint64_t applied_term;     /* of that entry */
+    uint64_t survivor_index;   /* of the last era that a voter began alone; 0: none */
     uint32_t waiting_limit;    /* proposals; above it OVERLOAD */
     uint64_t trailing_entries; /* kept below a snapshot; > 256 */
 
@@ -172,15 +173,18 @@ enum raft_node_match {
 };
 
 void raft_node_guard(struct raft_node *node, const struct raft_node_guard *guard);
+/* While it is held, the voter does not campaign, whatever its guard says. */
+void raft_node_hold(struct raft_node *node, bool is_held);
 /* The mark is all zero if the entry is not in the log. */
 struct witness_mark raft_node_mark(const struct raft_node *node, uint64_t index);
 enum raft_node_match raft_node_match(const struct raft_node *node, struct witness_mark mark);
 
 /* ---- a new era (raft_era.c): call these three in this order, in one turn --------------------- */
 
-/* Applies the whole log, committed or not. AGAIN: the node is busy, and nothing was applied. */
-MUST_USE enum status raft_node_apply_all(struct raft_node *node);
+/* Applies the log up to `last`, committed or not. AGAIN: the node is busy, and nothing was applied. */
+MUST_USE enum status raft_node_apply_up_to(struct raft_node *node, uint64_t last);
 /* The index and term at which the caller has to commit its state. Both are above `known`. */
 struct witness_mark raft_node_next_era(struct raft_node *node, struct witness_mark known);
-/* The state is durable at `start`. */
-void raft_node_begin_era(struct raft_node *node, struct witness_mark start);
+/* The state is durable at `start`. With `is_alone`, this node becomes the only member.
+ * Precondition for that: it is a member. */
+void raft_node_begin_era(struct raft_node *node, struct witness_mark start, bool is_alone);

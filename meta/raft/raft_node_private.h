@@ -62,6 +62,7 @@ struct raft_node {
     bool is_installing;                      /* a snapshot is being fetched: apply nothing */
     uint64_t install_count;
     struct raft_node_guard guard;
+    bool is_held;
     uint64_t forked_term;  /* of the last leader that contradicted applied entries; 0: none */
     uint64_t forgot_ns;    /* when a follower last lacked acknowledged entries; 0: never */
     bool has_snapshot_row; /* it is durable, the core was not told */

@@ -175,5 +175,6 @@ Test(leader, the_wait_has_an_end)
         env_sim_cut(fixture->ones[leader].node, fixture->ones[(leader + i) % VOTERS].node, true);
     cr_expect_leq(leave(fixture, leader, -1), ELECTION_NS + ELECTION_NS / 10);
     cr_expect_neq(agreed_leader(fixture), leader);
+    voters_fixture_heal(fixture); /* a connect over a cut link never ends */
     voters_fixture_destroy(fixture);
 }

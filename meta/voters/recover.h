@@ -1,10 +1,11 @@
 /* `tidectl meta recover` at the voter whose state is kept. The voter adds to its state what the
  * storage nodes hold (state/salvage.h), and begins a new era with it (raft/raft_era.c). This is the
- * only change of the state that is no entry of the log: the other voters get it as a snapshot. */
+ * only change of the state that is no entry of the log: the other voters get it as a snapshot.
+ * `tidectl meta recover-quorum` does the same, and also shuts out those voters (survivor.h). */
 #pragma once
 
 #include "meta/events_service.h"
-#include "meta/voters/witnesses.h"
+#include "meta/voters/survivor.h"
 #include "net/rpc/rpc_server.h"
 
 struct recover {
@@ -18,6 +19,7 @@ struct recover {
     const struct cluster_clock *clock;
     struct reconcile *reconcile;
     struct witnesses *witnesses;
+    struct survivor *survivor;
     struct events_service *events;
     enum status (*on_other_state)(void *context); /* the whole state was replaced */
     void *context;
@@ -27,6 +29,6 @@ struct recover {
     struct tls_peer caller;
 };
 
-/* The rpc_handler of WITNESS_RECOVER; the context is the struct recover. */
+/* The rpc_handler of WITNESS_RECOVER and WITNESS_SURVIVE; the context is the struct recover. */
 void recover_on_request(struct rpc_request *request, void *context);
 void recover_look(struct recover *recover);

@@ -15,9 +15,11 @@
 #define PROBE_BYTES_MAX (64u << 10) /* of an answer */
 
 /* An answer also has these gauges, which /metrics has not. Their label is that of probe_label(). */
-#define PROBE_LINK_CUT    "link_cut"     /* 1: calls to that node have had no answer for seconds */
-#define PROBE_WALL_MS     "node_wall_ms" /* from the leader: the clock of a node, if it is far off */
-#define PROBE_STALLED     "node_stalled" /* from the leader, 1: a shard of that node takes no writes */
+#define PROBE_LINK_CUT "link_cut"     /* 1: calls to that node have had no answer for seconds */
+#define PROBE_WALL_MS  "node_wall_ms" /* from the leader: the clock of a node, if it is far off */
+#define PROBE_STALLED  "node_stalled" /* from the leader, 1: a shard of that node takes no writes */
+/* From a voter, 1: that node was shut out and has returned. Without a label: how many have. */
+#define PROBE_OLD_VOTER   "old_voter"
 #define PROBE_LABEL_BYTES 48u
 
 struct probe {

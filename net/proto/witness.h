@@ -15,6 +15,7 @@ enum witness_method {
     WITNESS_HOLDINGS =
         0x0171,               /* to a storage node: u8, 1 to pause new segments; answer: holdings */
     WITNESS_RECOVER = 0x0172, /* to one voter: witness_order; answer: witness_outcome */
+    WITNESS_SURVIVE = 0x0173, /* the same, and that voter continues as the only one */
 };
 
 /* One entry of the metadata log. The chain is a checksum of the log up to that entry, so it also
@@ -32,9 +33,12 @@ static inline uint64_t witness_era(uint64_t index)
     return index >> WITNESS_ERA_BITS;
 }
 
-/* Orders marks as Raft orders logs in an election. */
+/* Orders marks as Raft orders logs in an election, but by their eras first: voters that were left
+ * behind by a recovery can reach any term. */
 static inline bool witness_is_before(struct witness_mark a, struct witness_mark b)
 {
+    if (witness_era(a.index) != witness_era(b.index))
+        return a.index < b.index;
     return a.term != b.term ? a.term < b.term : a.index < b.index;
 }
 

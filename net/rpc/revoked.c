@@ -104,6 +104,9 @@ static enum rpc_server_verdict judge(const struct tls_peer *peer, const void *co
 
     memcpy(uuid.bytes, peer->node_uuid, sizeof(uuid.bytes));
     const struct revoked_entry *entry = find(revoked, uuid);
+    if (entry != NULL && entry->is_revoked && peer->role == TLS_ROLE_META &&
+        revoked->on_voter_refused != NULL)
+        revoked->on_voter_refused(uuid, revoked->context);
     if (entry != NULL)
         return entry->is_revoked ? RPC_SERVER_REFUSED : RPC_SERVER_ADMITTED;
     if (peer->role != TLS_ROLE_COMPUTE || !enrol_uuid_is_marked(uuid))

@@ -18,6 +18,8 @@ struct revoked { /* zeroed, with `mem` */
     struct mem *mem;
     /* Of a compute node that has enrolled and has no row. NULL: it is unknown. */
     enum rpc_server_verdict (*judge_rowless)(struct uuid node, void *context);
+    /* A metadata node is being refused. May be NULL. */
+    void (*on_voter_refused)(struct uuid node, void *context);
     void *context;
 
     /* private */

@@ -23,6 +23,8 @@ void cmd_instance_say_after_deletion(struct admin_meta *meta);
 
 extern const struct admin_flag cmd_meta_recover_flags[];
 int cmd_meta_recover(struct admin *admin, const struct admin_args *args);
+extern const struct admin_flag cmd_meta_recover_quorum_flags[];
+int cmd_meta_recover_quorum(struct admin *admin, const struct admin_args *args);
 
 int cmd_shard_accept_loss(struct admin *admin, const struct admin_args *args);
 

@@ -382,5 +382,9 @@ const struct tool_command tool_cmd_meta[] = {
     TOOL_COMMAND(cmd_meta_recover, "meta", "recover", "",
         "Recover stale metadata from the storage nodes, and report what cannot be recovered",
         "tidectl meta recover --dry-run", cmd_meta_recover_flags, 0, 0),
+    TOOL_COMMAND(cmd_meta_recover_quorum, "meta", "recover-quorum", "[NODE]",
+        "Continue with one surviving voter after a majority is permanently lost, and shut out the "
+        "others",
+        "tidectl meta recover-quorum --dry-run", cmd_meta_recover_quorum_flags, 0, 1),
     { 0 },
 };
