@@ -7,6 +7,8 @@
 #include "base/assert.h"
 #include "base/bug.h"
 #include "base/list.h"
+#include "meta/state/store/store_instance.h"
+#include "net/proto/meta_scope.h"
 #include "net/proto/witness.h"
 
 #define RING_COUNT_MAX 65536u
@@ -38,6 +40,7 @@ struct watcher {
     struct watch *watch;
     struct rpc_request *request;
     bool with_secrets;
+    struct instance_id instance; /* that its first snapshot is limited to; 0: none */
     bool is_stuck; /* a secret that it needs does not open here */
     enum watcher_state state;
     uint64_t sent_index;   /* CATCH_UP, FOLLOWING: changes up to here were sent */
@@ -311,8 +314,8 @@ static bool send_rows(struct watcher *watcher)
     bool is_done;
 
     item_begin(&item, watch->item, ITEM_BYTES + META_ROW_BYTES_MAX);
-    enum status status =
-        store_each(watch->options.store, watcher->table, &a, &b, snapshot_visit, &item, &is_done);
+    enum status status = store_instance_each(watch->options.store, watcher->table,
+        watcher->instance, &a, &b, snapshot_visit, &item, &is_done);
     if (status != STATUS_OK) { /* state.db cannot be read: the apply path stops the node */
         LOG_EVENT(watch->env, LOG_WARN, "watch.unreadable", "status=%s", status_name(status));
         return false;
@@ -324,10 +327,12 @@ static bool send_rows(struct watcher *watcher)
     if (!is_done)
         return true;
     watcher->a = watcher->b = 0;
-    if (watcher->table == META_TABLE_LAST)
+    if (watcher->table == META_TABLE_LAST) {
         watcher->state = CATCH_UP;
-    else
+        watcher->instance.value = 0; /* by the next snapshot, the name may be another instance's */
+    } else {
         watcher->table = (enum meta_table)(watcher->table + 1);
+    }
     return true;
 }
 
@@ -460,12 +465,26 @@ static void on_cancel(struct rpc_request *request)
     watcher_end((struct watcher *)request->context, STATUS_CANCELLED);
 }
 
+/* Returns 0 for a name that is not found, because this voter may be behind. */
+static struct instance_id instance_of(struct store *store, const struct meta_scope *scope)
+{
+    enum meta_table table = scope->kind == META_SCOPE_USER ? META_TABLE_USER : META_TABLE_INSTANCE;
+    struct meta_row row;
+
+    if (scope->kind == META_SCOPE_ALL ||
+        store_find(store, store_scratch(store), table, 0, scope->name, &row) != STATUS_OK)
+        return (struct instance_id){ 0 };
+    return table == META_TABLE_USER ? row.user.instance : row.instance.id;
+}
+
 void watch_begin(struct watch *watch, struct rpc_request *request)
 {
     struct meta_watch_request wanted;
+    struct meta_scope scope;
     struct reader in = { request->payload };
 
-    if (meta_watch_request_decode(&in, &wanted) != STATUS_OK || reader_left(&in) != 0) {
+    if (meta_watch_request_decode(&in, &wanted) != STATUS_OK ||
+        meta_scope_decode(in.rest, &scope) != STATUS_OK) {
         rpc_request_answer(request, STATUS_INVALID, BYTES_NONE);
         return;
     }
@@ -508,6 +527,7 @@ void watch_begin(struct watch *watch, struct rpc_request *request)
     watcher->watch = watch;
     watcher->request = request;
     watcher->with_secrets = wanted.with_secrets;
+    watcher->instance = instance_of(watch->options.store, &scope);
     request->context = watcher;
     request->on_cancel = on_cancel;
     watcher->state = is_known ? FOLLOWING : BEGIN;

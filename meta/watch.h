@@ -4,7 +4,7 @@
  * meanwhile are in the ring and follow before SNAPSHOT_END. An index counts within the history of
  * one start: a node that was restored from a backup goes through old indexes again, with other
  * changes. Secrets go to compute nodes that ask. These get only the segments whose replicas have
- * changed. */
+ * changed. A watcher may limit its snapshot to one instance (net/proto/meta_scope.h). */
 #pragma once
 
 #include "meta/security/seal_row.h"

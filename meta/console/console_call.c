@@ -5,7 +5,7 @@
 #include "meta/billing/core/tallies.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
-#include "meta/state/store/store.h"
+#include "meta/state/store/store_instance.h"
 #include "net/proto/sleep.h"
 
 #define WAITING_MAX   64u /* requests that wait for other nodes */
@@ -239,12 +239,11 @@ static void draft_step(struct draft *draft)
 
 /* ---- the bill: reading the state ------------------------------------------------------------- */
 
-static bool shard_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool shard_visit(void *context, const struct meta_row *row)
 {
     struct draft *draft = (struct draft *)context;
 
-    (void)encoded;
-    if (row->shard.instance.value == draft->instance.value && row->shard.epoch != 0)
+    if (row->shard.epoch != 0)
         draft->shards[draft->shard_count++] = (struct draft_shard){ .draft = draft,
             .id = row->shard.id.value,
             .owner = row->shard.owner.node,
@@ -266,7 +265,7 @@ static MUST_USE enum status draft_read(struct console *console, struct draft *dr
     for (uint64_t seq = head->unsettled_seq; seq <= head->open_seq; seq++)
         TRY(store_item_get(ledger, &draft->arena, LEDGER_HOUR,
             ledger_key(draft->instance.value, seq), &draft->hours[draft->hour_count++]));
-    TRY(console_rows_each(console, META_TABLE_SHARD, shard_visit, draft));
+    TRY(store_instance_all(ledger, META_TABLE_SHARD, draft->instance, shard_visit, draft));
     for (uint32_t i = 0; i < draft->shard_count; i++) {
         struct draft_shard *shard = &draft->shards[i];
         struct meta_row node;

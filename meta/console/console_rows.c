@@ -1,5 +1,6 @@
 /* Answers from rows alone. Each field is put by its name: rows hold secrets. */
 #include "meta/console/console_private.h"
+#include "meta/state/store/store_instance.h"
 
 enum status console_rows_each(
     struct console *console, enum meta_table table, store_visit visit, void *context)
@@ -139,18 +140,15 @@ enum status console_rows_instances(
 }
 
 struct owners {
-    struct instance_id instance;
     uint32_t count;
     struct uuid nodes[SHARDS_PER_INSTANCE_MAX];
 };
 
-static bool owner_visit(void *context, const struct meta_row *row, struct bytes encoded)
+static bool owner_visit(void *context, const struct meta_row *row)
 {
     struct owners *owners = (struct owners *)context;
-    bool is_new =
-        row->shard.instance.value == owners->instance.value && !uuid_is_zero(row->shard.owner.node);
+    bool is_new = !uuid_is_zero(row->shard.owner.node);
 
-    (void)encoded;
     for (uint32_t i = 0; i < owners->count && is_new; i++)
         is_new = !uuid_equal(owners->nodes[i], row->shard.owner.node);
     if (is_new)
@@ -161,11 +159,11 @@ static bool owner_visit(void *context, const struct meta_row *row, struct bytes 
 enum status console_rows_capacity(
     struct console *console, const struct meta_instance *instance, struct json_value **out)
 {
-    struct owners owners = { .instance = instance->id };
+    struct owners owners = { .count = 0 };
     uint32_t running_count = 0;
     struct meta_row row;
 
-    TRY(console_rows_each(console, META_TABLE_SHARD, owner_visit, &owners));
+    TRY(store_instance_all(console->store, META_TABLE_SHARD, instance->id, owner_visit, &owners));
     for (uint32_t i = 0; i < owners.count; i++) { /* a shard names its owner even if that is lost */
         enum status status = store_node(console->store, &console->arena, owners.nodes[i], &row);
 

@@ -7,6 +7,7 @@
 #include "meta/raft/raft_node_private.h"
 #include "meta/tests/meta_fixture.h"
 #include "meta/node/metadata_node_private.h"
+#include "net/rpc/meta_client_scope.h"
 
 #define TOPICS_MAX 4096
 
@@ -425,4 +426,42 @@ Test(watch, a_compute_node_gets_only_moved_segments)
         meta_fixture_crash(&fixture);
         meta_fixture_deinit(&fixture);
     }
+}
+
+/* Returns how many topics a snapshot has. The instance "default" has 3, and "other" has 5. */
+static uint32_t topics_in_scope(enum meta_scope_kind kind, const char *name)
+{
+    static struct meta_fixture fixture;
+    static struct meta_fixture_answer answer;
+    static struct follower follower;
+    struct meta_client_watch_handlers hears = handlers(&follower);
+    struct meta_command other = meta_fixture_instance("other", 1);
+
+    begin(&fixture, 1);
+    follower = (struct follower){ .fixture = &fixture };
+    meta_fixture_command(&fixture, &other, &answer);
+    for (unsigned i = 0; i < 8; i++) {
+        const char topic[] = { 't', (char)('0' + i), 0 };
+        struct meta_command command = meta_fixture_topic(i % 3 == 0 ? 1 : 2, topic, 1);
+
+        meta_fixture_command(&fixture, &command, &answer);
+        cr_assert_eq(answer.status, STATUS_OK, "%s", answer.text);
+    }
+    meta_client_scope(fixture.meta, (struct meta_scope){ kind, bytes_from_text(name) });
+    meta_client_watch(fixture.meta, &hears, false);
+    catch_up(&follower);
+    uint32_t count = follower.topic_count;
+    change(&fixture, META_TOPIC_CREATE, 50);
+    catch_up(&follower);
+    cr_assert(follower.topics[50]);
+    meta_fixture_deinit(&fixture);
+    return count;
+}
+
+/* Goal: a scope limits the snapshot, and a name that the voter does not know limits nothing. */
+Test(watch, a_snapshot_of_one_instance)
+{
+    cr_expect_eq(topics_in_scope(META_SCOPE_USER, "AK"), 3);
+    cr_expect_eq(topics_in_scope(META_SCOPE_INSTANCE, "other"), 5);
+    cr_expect_eq(topics_in_scope(META_SCOPE_INSTANCE, "AK"), 8);
 }

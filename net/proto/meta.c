@@ -22,6 +22,7 @@
 #include "net/proto/bill.h"
 #include "net/proto/events.h"
 #include "net/proto/fields.h"
+#include "net/proto/meta_scope.h"
 
 #define HEAD_FIRST  1
 #define HEAD_SIZED  2
@@ -305,6 +306,29 @@ enum status meta_watch_request_decode(struct reader *in, struct meta_watch_reque
 
     TRY(fields_decode(in, FIELDS(watch_request_fields), &request));
     *out = request;
+    return STATUS_OK;
+}
+
+void meta_scope_encode(struct writer *out, const struct meta_scope *scope)
+{
+    if (scope->kind == META_SCOPE_ALL)
+        return;
+    writer_u8(out, (uint8_t)scope->kind);
+    writer_blob(out, scope->name);
+}
+
+enum status meta_scope_decode(struct bytes rest, struct meta_scope *out)
+{
+    struct reader in = { rest };
+    struct bytes name = BYTES_NONE;
+    uint8_t kind = META_SCOPE_ALL;
+
+    if (rest.size_bytes > 0 && (reader_u8(&in, &kind) != STATUS_OK ||
+                                   (kind != META_SCOPE_INSTANCE && kind != META_SCOPE_USER) ||
+                                   reader_blob(&in, NAME_BYTES_MAX, &name) != STATUS_OK ||
+                                   name.size_bytes == 0 || reader_left(&in) != 0))
+        return STATUS_INVALID;
+    *out = (struct meta_scope){ (enum meta_scope_kind)kind, name };
     return STATUS_OK;
 }
 

@@ -2,7 +2,7 @@
  * share. */
 #pragma once
 
-#include "net/rpc/meta_client.h"
+#include "net/rpc/meta_client_scope.h"
 
 #define PLACES_MAX META_CLIENT_PLACES_MAX
 
@@ -20,6 +20,7 @@ struct meta_client_watcher {
     const struct meta_client_watch_handlers *handlers;   /* borrowed; NULL: no watch */
     void (*on_revoked)(struct bytes why, void *context); /* or NULL */
     bool with_secrets;
+    struct meta_scope scope;
     bool asking;          /* `call` is in flight */
     bool in_snapshot;     /* between BEGIN and END */
     uint64_t index;       /* reached; 0: nothing yet */

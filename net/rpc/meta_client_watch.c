@@ -53,6 +53,8 @@ static void watch_on_done(struct rpc_call *call)
     meta->watch.asking = false;
     if (meta->closing)
         return;
+    if (call->status == STATUS_INVALID) /* a voter of an earlier version knows no scopes */
+        meta->watch.scope = (struct meta_scope){ .kind = META_SCOPE_ALL };
     meta_client_watch_retry(meta);
     if (call->status == STATUS_UNAUTHENTICATED && meta->watch.on_revoked != NULL &&
         meta_answer_decode(call->answer, &answer) == STATUS_OK)
@@ -164,7 +166,7 @@ static void watch_ask(struct meta_client *meta)
 {
     struct meta_client_watcher *watch = &meta->watch;
     struct meta_watch_request request = { watch->index, watch->with_secrets, watch->history };
-    uint8_t payload[32];
+    uint8_t payload[32 + META_SCOPE_BYTES_MAX];
     struct writer out = writer_make(payload, sizeof(payload));
 
     if (meta->closing)
@@ -177,6 +179,8 @@ static void watch_ask(struct meta_client *meta)
         request = (struct meta_watch_request){ watch->whole_index, watch->with_secrets, 0 };
     watch->in_snapshot = false;
     meta_watch_request_encode(&out, &request);
+    meta_scope_encode(&out, &watch->scope);
+    ASSERT(!out.failed);
     memset(&watch->call, 0, sizeof(watch->call));
     watch->call.method = META_WATCH;
     watch->call.payload = writer_slice(&out);
@@ -197,6 +201,13 @@ void meta_client_watch(
     if (!place_is_asked(&meta->places[meta->watch.target]))
         meta->watch.target = meta->leader;
     watch_ask(meta);
+}
+
+void meta_client_scope(struct meta_client *meta, struct meta_scope scope)
+{
+    ASSERT(meta->watch.handlers == NULL);
+    if (scope.name.size_bytes > 0 && scope.name.size_bytes <= NAME_BYTES_MAX)
+        meta->watch.scope = scope;
 }
 
 void meta_client_watch_revoked(

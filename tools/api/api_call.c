@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "net/rpc/meta_client_scope.h"
 #include "tools/admin/admin_text.h"
 
 #define SENTENCE_BYTES 2048
@@ -113,15 +114,29 @@ static int outcome_take(struct api_call *call, int code)
     return code;
 }
 
+/* A user needs only the rows of its own instance, whichever instance the path names. An operator's
+ * change may depend on others, because access keys are unique in the whole cluster. */
+static struct meta_scope scope_of(const struct api_call *call)
+{
+    if (!call->caller.is_operator)
+        return (struct meta_scope){ META_SCOPE_USER, bytes_from_text(call->request.user) };
+    if (strcmp(call->route->method, "GET") == 0)
+        return (struct meta_scope){ META_SCOPE_INSTANCE, bytes_from_text(call->instance) };
+    return (struct meta_scope){ .kind = META_SCOPE_ALL };
+}
+
 int api_call_begin(struct api_call *call)
 {
     struct admin *admin = call->admin;
 
     ASSERT(admin->service == NULL);
+    ASSERT(call->instance != NULL);
     admin->service = (struct admin_meta *)mem_alloc(admin->mem, sizeof(*admin->service));
     int code = admin_meta_open(admin, admin->service);
-    return outcome_take(
-        call, code != ADMIN_DONE ? code : admin_meta_look(admin->service, "cluster"));
+    if (code != ADMIN_DONE)
+        return outcome_take(call, code);
+    meta_client_scope(admin->service->client, scope_of(call));
+    return outcome_take(call, admin_meta_look(admin->service, "cluster"));
 }
 
 static int prepare(struct api_call *call, const struct api_input *input)

@@ -143,6 +143,7 @@ enum status store_cache_take_out(struct store *store, enum meta_table table, str
     struct reader in = { encoded };
     struct meta_row row;
 
+    TRY(store_instance_take_out(store, table, encoded));
     if (table != META_TABLE_SHARD || !store->cache.has_desired)
         return STATUS_OK;
     if (meta_row_decode(&in, &row) != STATUS_OK || row.table != table)
@@ -157,6 +158,7 @@ enum status store_cache_take_out(struct store *store, enum meta_table table, str
 
 void store_cache_put(struct store *store, const struct meta_row *row, struct bytes encoded)
 {
+    store_instance_put(store, row);
     if (row->table == META_TABLE_NODE && store->cache.has_nodes)
         node_put(store, row, encoded);
     if (row->table == META_TABLE_SHARD && store->cache.has_desired && !row->deleted)
@@ -172,5 +174,6 @@ void store_cache_clear(struct store *store)
     mem_free(store->mem, (void *)cache->nodes);
     while (cache->desired != NULL)
         desired_drop(store, cache->desired);
+    store_instance_clear(store);
     *cache = (struct store_cache){ 0 };
 }

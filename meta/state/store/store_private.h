@@ -1,6 +1,6 @@
-/* The store's state, shared by its four files: store.c has the rows, counters and remembered
+/* The store's state, shared by its files: store.c has the rows, counters and remembered
  * responses, store_item.c the table of items, store_copy.c the snapshot file, and store_cache.c
- * what is kept in memory. */
+ * and store_instance.c what is kept in memory. */
 #pragma once
 
 #include "base/sql.h"
@@ -11,6 +11,8 @@ struct store_cache {
     struct store_cached_node **nodes; /* in the order of their ids */
     uint32_t node_count, node_capacity;
     struct store_desired *desired;
+    bool has_ids[META_TABLE_LAST + 1]; /* `ids` is loaded for that table */
+    struct store_ids *ids;
 };
 
 struct store {
@@ -52,3 +54,8 @@ MUST_USE enum status store_cache_take_out(
 /* Called with each row that has been written or deleted. */
 void store_cache_put(struct store *store, const struct meta_row *row, struct bytes encoded);
 void store_cache_clear(struct store *store);
+/* The same three for the ids of each instance's rows. The cache calls them. */
+MUST_USE enum status store_instance_take_out(
+    struct store *store, enum meta_table table, struct bytes encoded);
+void store_instance_put(struct store *store, const struct meta_row *row);
+void store_instance_clear(struct store *store);

@@ -7,6 +7,7 @@
 #include "net/proto/copies.h"
 #include "net/proto/events.h"
 #include "net/proto/meta_rpc.h"
+#include "net/proto/meta_scope.h"
 #include "net/proto/mirror_state.h"
 #include "net/proto/own_users.h"
 #include "net/proto/probe.h"
@@ -170,6 +171,7 @@ static void check_small(struct bytes in)
     struct meta_renew_result result;
     struct meta_status_result status;
     struct meta_watch_request request;
+    struct meta_scope scope;
 
     if (meta_renew_decode(&reader, &renew) == STATUS_OK)
         ASSERT(renew.state <= META_NODE_REMOVED);
@@ -182,6 +184,8 @@ static void check_small(struct bytes in)
     reader.rest = in;
     if (meta_watch_request_decode(&reader, &request) == STATUS_OK)
         ASSERT(reader_left(&reader) < in.size_bytes);
+    if (meta_scope_decode(in, &scope) == STATUS_OK)
+        ASSERT((scope.kind == META_SCOPE_ALL) == (scope.name.size_bytes == 0));
 }
 
 static void check_copies(struct bytes in)

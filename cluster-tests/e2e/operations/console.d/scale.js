@@ -1,9 +1,9 @@
-// The measurements of cluster-tests/e2e/operations/console-scale.
+// The measurements of cluster-tests/e2e/operations/console-scale with many topics and groups.
 const assert = require('node:assert/strict');
-const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const { setTimeout: sleep } = require('node:timers/promises');
-const { check, clear, read, run, scratch, soon, tidectl, told, visitorOf } = require('./harness');
+const { check, clear, read, run, scratch, tidectl, told, visitorOf } = require('./harness');
+const { cpuSecondsOf, loadMs, switchMs } = require('./timing');
 
 const COUNT = 5000, ACTIVE = 50, LOADS = 3, IDLE_SECONDS = 30, OPEN_SECONDS = 120;
 const base = clear('meta-1'), numbers = Array.from({ length: COUNT }, (_, index) => index + 1);
@@ -16,14 +16,7 @@ const pagesOf = (id) => [
   [`messages/${id}`, '#timeline', /Sent/], ['dead-letters/group-7', '#letters', /no dead letters/], ['audit', '#audit', /group_create/], ['bills', '#hours', /draft/],
 ];
 
-// The CPU time of each role, with that of the child processes which have ended.
-function cpuSeconds() {
-  const ticks = Number(execFileSync('getconf', ['CLK_TCK']));
-  return JSON.parse(read('cluster.json')).nodes.map(({ name, pid }) => {
-    const fields = fs.readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1).split(' ');
-    return [name, fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0) / ticks];
-  });
-}
+const cpuSeconds = () => JSON.parse(read('cluster.json')).nodes.map(({ name, pid }) => [name, cpuSecondsOf(pid)]);
 
 async function percentOfCore(what, seconds) {
   const before = cpuSeconds(), begun = performance.now();
@@ -32,27 +25,6 @@ async function percentOfCore(what, seconds) {
   const total = shares.reduce((sum, [, share]) => sum + share, 0);
   console.log(`# ${what}: ${total.toFixed(1)} % of a core (${shares.map(([name, share]) => `${name} ${share.toFixed(1)}`).join(', ')})`);
   return total;
-}
-
-// From the start of the navigation, with all files and requests, to the frame that shows the content.
-async function loadMs(browser, [address, selector, pattern]) {
-  const { identifier } = await browser.call('Page.addScriptToEvaluateOnNewDocument', { source: `new MutationObserver(() => {
-    if (${pattern}.test(document.querySelector('${selector}')?.textContent)) requestAnimationFrame(() => setTimeout(() => { window.usableMs ??= performance.now(); }));
-  }).observe(document, { childList: true, subtree: true });` });
-  await browser.load(`${base}/#/default/${address}`);
-  try {
-    return await soon(async () => (await browser.value('window.usableMs')) ?? assert.fail(`${selector} does not show ${pattern}`));
-  } finally {
-    await browser.call('Page.removeScriptToEvaluateOnNewDocument', { identifier });
-  }
-}
-
-// From a click on a link, in a console that is already open.
-async function switchMs(browser, [address]) {
-  await browser.value('location.hash = "#/default/none"');
-  await sleep(500);
-  const begun = await browser.value(`window.usableMs = null; location.hash = '#/default/${address}'; performance.now()`);
-  return await soon(async () => (await browser.value('window.usableMs')) ?? assert.fail(`${address} is not shown`)) - begun;
 }
 
 run(async (browser) => {
@@ -70,12 +42,12 @@ run(async (browser) => {
   for (const page of pages) {
     await check(`${page[0]} is usable with ${COUNT} topics and groups`, async () => {
       const times = [];
-      while (times.length < LOADS) times.push(Math.round(await loadMs(browser, page)));
-      console.log(`# ${page[0]}: usable after ${times.join(', ')} ms when loaded anew, and ${Math.round(await switchMs(browser, page))} ms after a link (target: 1000 ms)`);
+      while (times.length < LOADS) times.push(Math.round(await loadMs(browser, `${base}/#/default`, page)));
+      console.log(`# ${page[0]}: usable after ${times.join(', ')} ms when loaded anew, and ${Math.round(await switchMs(browser, 'default', page))} ms after a link (target: 1000 ms)`);
     });
   }
   await check('the filter finds one of the topics', async () => {
-    await loadMs(browser, pages[1]);
+    await loadMs(browser, `${base}/#/default`, pages[1]);
     const ms = await browser.value(`(() => { const input = document.querySelector('#topics input'), begun = performance.now();
       input.value = 'topic-4711'; input.dispatchEvent(new Event('input')); return performance.now() - begun; })()`);
     assert.match(await browser.text('#topics tbody'), /^topic-4711\s(?!.*topic-)/s);
