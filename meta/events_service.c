@@ -10,16 +10,22 @@
 
 struct page {
     struct writer out;
-    uint64_t since_ms;
+    const struct events_request *asked;
     bool has_more;
 };
+
+static bool is_wanted(const struct events_request *asked, const struct events_record *record)
+{
+    return record->time_ms >= asked->since_ms &&
+           (asked->instance.size_bytes == 0 || bytes_equal(record->instance, asked->instance));
+}
 
 static bool page_visit(void *context, UNUSED uint64_t key, struct bytes row)
 {
     struct page *page = (struct page *)context;
     struct events_record record;
 
-    if (events_record_decode(row, &record) == STATUS_OK && record.time_ms < page->since_ms)
+    if (events_record_decode(row, &record) == STATUS_OK && !is_wanted(page->asked, &record))
         return true;
     page->has_more = page->out.used_bytes + row.size_bytes + 16 > EVENTS_PAGE_BYTES_MAX;
     if (!page->has_more)
@@ -42,7 +48,7 @@ void events_service_on_read(struct rpc_request *request, void *context)
     const struct bill_keys keys = { audit_ring_kind((enum events_ring)asked.ring), asked.after + 1,
         UINT64_MAX };
     uint8_t *bytes = (uint8_t *)mem_alloc(events->env->mem, EVENTS_PAGE_BYTES_MAX);
-    struct page page = { writer_make(bytes, EVENTS_PAGE_BYTES_MAX), asked.since_ms, false };
+    struct page page = { writer_make(bytes, EVENTS_PAGE_BYTES_MAX), &asked, false };
 
     writer_u8(&page.out, 0);
     status = store_item_each(events->store, &keys, page_visit, &page);

@@ -26,7 +26,7 @@ static enum status read_audit(struct meta_fixture *fixture, uint64_t since_ms, u
     record_count = page_count = 0;
     do {
         const struct events_request request = { EVENTS_AUDIT,
-            record_count == 0 ? 0 : records[record_count - 1].key, since_ms, index };
+            record_count == 0 ? 0 : records[record_count - 1].key, since_ms, index, BYTES_NONE };
         uint8_t bytes[32];
         struct writer out = writer_make(bytes, sizeof(bytes));
 

@@ -62,6 +62,8 @@ enum status events_record_decode(struct bytes in, struct events_record *out)
 void events_request_encode(struct writer *out, const struct events_request *request)
 {
     fields_encode(out, FIELDS(request_fields), request);
+    if (request->instance.size_bytes > 0)
+        writer_blob(out, request->instance);
 }
 
 enum status events_request_decode(struct bytes in, struct events_request *out)
@@ -72,6 +74,9 @@ enum status events_request_decode(struct bytes in, struct events_request *out)
     TRY(fields_decode(&reader, FIELDS(request_fields), &request));
     if (request.ring >= EVENTS_RING_COUNT || request.after == UINT64_MAX)
         return STATUS_INVALID;
+    if (reader_left(&reader) > 0 &&
+        reader_blob(&reader, NAME_BYTES_MAX, &request.instance) != STATUS_OK)
+        request.instance = BYTES_NONE;
     *out = request;
     return STATUS_OK;
 }

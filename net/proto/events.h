@@ -5,7 +5,7 @@
  *   record       key u64, time u64, index u64, type u16, status u16, is_unchanged u8, caller 16,
  *                from u64, to u64, subject blob, instance blob, detail blob,
  *                [user blob]
- *   EVENTS_READ  ring u8, after u64, since u64, index u64
+ *   EVENTS_READ  ring u8, after u64, since u64, index u64, [instance blob]
  *                answer: has_more u8, then records as blobs. AGAIN: this voter is behind `index` */
 #pragma once
 
@@ -100,9 +100,10 @@ struct events_record {
 
 struct events_request {
     uint8_t ring;
-    uint64_t after;    /* a key */
-    uint64_t since_ms; /* nothing older */
-    uint64_t index;    /* of a barrier; 0: whatever the voter has */
+    uint64_t after;        /* a key */
+    uint64_t since_ms;     /* nothing older */
+    uint64_t index;        /* of a barrier; 0: whatever the voter has */
+    struct bytes instance; /* only its records; empty: all. An earlier version ignores it */
 };
 
 void events_record_encode(struct writer *out, const struct events_record *record);

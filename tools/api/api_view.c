@@ -35,18 +35,11 @@ static bool is_told(const struct api_call *call, const struct json_value *row)
            (json_get_text(row, "group", NULL) == NULL || has_visible_group(call, row));
 }
 
-/* The audit names an instance, and an earlier instance of that name was another tenant's. Commands
- * on shards and segments name nodes. */
+/* The audit names an instance, and an earlier instance of that name was another tenant's. */
 static bool is_of_tenant(const struct api_call *call, const struct json_value *row)
 {
-    static const char *const hidden[] = { "shard_", "segment_", "restore" };
-    const char *command = json_get_text(row, "command", "");
     char created[TEXT_TIME_BYTES];
 
-    for (size_t i = 0; i < ARRAY_COUNT(hidden); i++) {
-        if (strncmp(command, hidden[i], strlen(hidden[i])) == 0)
-            return false;
-    }
     text_time(call->admin->service->instance.created_ms, created);
     return strcmp(json_get_text(row, "at", ""), created) >= 0;
 }
@@ -125,7 +118,7 @@ static const struct view views[] = {
     { "Secret", .fields = CHANGE "accessKey secretKey " },
     { "Rule", .fields = "user effect resource pattern actions from " },
     { "AuditEntry", .fields = "id at index operator operatorName user command object instance arguments "
-        "outcome ", is_of_tenant, put_anonymous_operator },
+        "outcome details ", is_of_tenant, put_anonymous_operator },
 
     { "Bills", .fields = "instance period from to total currency totals:BillItem closed examplePrices "
         "items:BillItem hours:Bill " },

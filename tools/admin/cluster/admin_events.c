@@ -29,6 +29,7 @@ struct admin_events {
     const char *instance; /* NULL: the entries of all instances, and of the cluster */
     bool is_audit;        /* else it reads the events */
     uint64_t since_ms;
+    uint64_t before; /* the key above all that are wanted */
     uint64_t after[EVENTS_RING_COUNT];
     struct events_record *records; /* RECORDS_MAX; slices are in meta.arena */
     uint32_t count;
@@ -55,6 +56,8 @@ static const struct admin_flag events_flags[] = {
 static const struct admin_flag audit_flags[] = {
     READING_FLAGS,
     ADMIN_FLAG(TEXT, "instance", "NAME", "list only the changes in this instance"),
+    ADMIN_FLAG(NUMBER, "before", "ID",
+        "list only the entries before the one with this id, which -o json shows", .is_http = true),
     { 0 },
 };
 
@@ -78,11 +81,15 @@ static int parse_since(struct admin *admin, const char *text, uint64_t *out)
 static MUST_USE enum status read_ring(
     struct admin_events *reading, uint8_t ring, uint64_t since_ms, uint64_t index)
 {
+    /* The ring that names the operators belongs to no instance. */
+    bool is_narrow = reading->instance != NULL && ring != EVENTS_LASTING &&
+                     strlen(reading->instance) <= NAME_BYTES_MAX;
     uint8_t has_more = 1;
 
     while (has_more != 0) {
-        const struct events_request request = { ring, reading->after[ring], since_ms, index };
-        uint8_t bytes[32];
+        const struct events_request request = { ring, reading->after[ring], since_ms, index,
+            is_narrow ? bytes_from_text(reading->instance) : BYTES_NONE };
+        uint8_t bytes[32 + NAME_BYTES_MAX];
         struct writer out = writer_make(bytes, sizeof(bytes));
         struct events_record record;
         struct admin_answer answer;
@@ -145,13 +152,31 @@ static int by_key(const void *a, const void *b)
     return (of_a > of_b) - (of_a < of_b);
 }
 
-static void keep_instance(struct admin_events *reading)
+/* Commands on shards and segments name nodes, so a tenant does not get them. */
+static bool is_hidden(const struct admin *admin, const struct events_record *record)
+{
+    static const char *const hidden[] = { "shard_", "segment_", "restore" };
+
+    if (admin->actor == NULL || !meta_actor_is_tenant(bytes_from_text(admin->actor)))
+        return false;
+    for (size_t i = 0; i < ARRAY_COUNT(hidden); i++) {
+        if (strncmp(events_command_name(record->type), hidden[i], strlen(hidden[i])) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* This comes before the limit, so that only wanted records count toward it. */
+static void keep_wanted(struct admin_events *reading)
 {
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < reading->count; i++) {
-        if (bytes_equal_text(reading->records[i].instance, reading->instance))
-            reading->records[kept++] = reading->records[i];
+        const struct events_record *record = &reading->records[i];
+
+        if (record->key < reading->before && !is_hidden(reading->meta.admin, record) &&
+            (reading->instance == NULL || bytes_equal_text(record->instance, reading->instance)))
+            reading->records[kept++] = *record;
     }
     reading->count = kept;
 }
@@ -181,8 +206,7 @@ static MUST_USE enum status read_all(struct admin_events *reading)
         if (status == STATUS_INVALID && reading->after[EVENTS_USERS] == 0)
             status = STATUS_OK; /* a voter of a version that has no such ring */
     }
-    if (reading->instance != NULL)
-        keep_instance(reading);
+    keep_wanted(reading);
     qsort(reading->records, reading->count, sizeof(reading->records[0]), by_key);
     if (status == STATUS_OK && is_leaderless && !reading->is_leaderless)
         admin_note(admin,
@@ -192,15 +216,34 @@ static MUST_USE enum status read_all(struct admin_events *reading)
     return status;
 }
 
+/* The subject of a revocation is the operator's id, because several may have one name. */
+static void put_revoked_name(const struct admin_events *reading, const struct events_record *record,
+    struct json_value *entry)
+{
+    char details[ENROL_NAME_BYTES_MAX + 8];
+    struct uuid identity;
+
+    if (!reading->is_audit || record->type != META_OPERATOR_REVOKE ||
+        text_parse_hex(record->subject, identity.bytes, sizeof(identity.bytes)) != STATUS_OK ||
+        operator_name(reading, identity) == NULL)
+        return;
+    (void)text_format(details, sizeof(details), "name=%s", operator_name(reading, identity));
+    json_put_text(entry, "details", details);
+}
+
 /* Returns the newest `limit` records of the last read. */
 static struct json_value *entries_json(const struct admin_events *reading, uint64_t limit)
 {
     struct json_value *array = json_make_array();
 
     for (uint32_t i = reading->count - (uint32_t)u64_min(limit, reading->count); i < reading->count;
-        i++)
-        json_append(array, events_text_json(&reading->records[i],
-                               operator_name(reading, reading->records[i].caller)));
+        i++) {
+        const struct events_record *record = &reading->records[i];
+        struct json_value *entry = events_text_json(record, operator_name(reading, record->caller));
+
+        put_revoked_name(reading, record, entry);
+        json_append(array, entry);
+    }
     return array;
 }
 
@@ -232,6 +275,7 @@ int admin_events_begin(struct admin *admin, const struct admin_args *args,
     reading->what = is_audit ? "audit" : "events";
     reading->instance = is_audit ? admin_args_text(args, "instance", NULL) : NULL;
     reading->is_audit = is_audit;
+    reading->before = is_audit ? admin_args_number(args, "before", UINT64_MAX) : UINT64_MAX;
     reading->records =
         (struct events_record *)mem_alloc(admin->mem, RECORDS_MAX * sizeof(reading->records[0]));
     enum status status = read_all(reading);
@@ -240,7 +284,8 @@ int admin_events_begin(struct admin *admin, const struct admin_args *args,
             "the metadata service runs an older version that does not record these entries");
     if (status != STATUS_OK)
         return admin_meta_report(admin, status, reading->what, NULL);
-    if (reading->count == 0 && since == NULL && reading->instance == NULL)
+    if (reading->count == 0 && since == NULL && reading->instance == NULL &&
+        reading->before == UINT64_MAX)
         admin_note(admin,
             "nothing is recorded yet; an upgraded cluster starts recording after `tidectl "
             "upgrade finalize`");

@@ -8,6 +8,7 @@
 #include "net/proto/ask.h"
 #include "net/proto/enrol.h"
 #include "tools/admin/admin.h"
+#include "tools/admin/cluster/audit_details.h"
 #include "tools/admin/cluster/cluster_json.h"
 
 #define SAY(...)        (void)text_format(out, out_bytes, __VA_ARGS__)
@@ -104,7 +105,8 @@ static void describe_access(
     }
 }
 
-/* "retention_ms=86400000 max_tps=500": the fields of the command's row that are set. */
+/* "retention_ms=86400000 max_tps=500": the fields of the command's row that are set. Programs may
+ * read this text, so it keeps its numbers. People get that of audit_details.h. */
 static void arguments(const struct events_record *record, char *out, size_t out_bytes)
 {
     static const char *const marks[] = { "uncordon", "cordon", "drain" };
@@ -189,6 +191,8 @@ struct json_value *events_text_json(const struct events_record *record, const ch
     json_put_text(object, "arguments", text);
     json_put_text(object, "outcome",
         record->is_unchanged ? "UNCHANGED" : status_name(status_from_u32(record->status)));
+    audit_details_write(record, text, sizeof(text));
+    json_put_text(object, "details", text);
     return object;
 }
 
@@ -215,7 +219,7 @@ void events_text_line(const struct json_value *record, char out[EVENTS_LINE_BYTE
             name != NULL ? name : json_get_text(record, "operator", ""),
             json_get_text(record, "outcome", ""), json_get_text(record, "command", ""),
             is_within ? instance : "", is_within ? "/" : "", object,
-            json_get_text(record, "arguments", ""));
+            json_get_text(record, "details", ""));
     size_t end = strlen(out);
     for (; end > 0 && out[end - 1] == ' '; end--)
         out[end - 1] = 0;
