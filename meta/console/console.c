@@ -3,14 +3,12 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "meta/security/seal_keeper.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_route.h"
 #include "net/proto/access_rule.h"
 
 #define LOOP_PARTS  20u /* one address may use this part of the loop, in the long run */
 #define ARENA_BYTES (4u << 20)
-#define OPERATOR    "@operator" /* no access key has an @ */
 #define LOCAL       "@local"    /* the audit's name for who asks on loopback without a login */
 #define API         "/api/v1/"
 #define HEADERS_MAX 8u
@@ -75,55 +73,6 @@ static bool is_open(const struct console *console, const struct http_admin_reque
            console_access_is_local(request->peer, request->host);
 }
 
-static bool login_fits(
-    struct console *console, const struct http_admin_request *request, struct meta_user *out)
-{
-    struct bytes key = bytes_from_text(request->user), secret = bytes_from_text("");
-    struct seal_row_scratch scratch;
-    struct meta_row row;
-
-    if (bytes_equal_text(key, OPERATOR)) {
-        secret = bytes_from_text(console->password);
-    } else if (key.size_bytes > 0 && key.size_bytes <= NAME_BYTES_MAX &&
-               store_find(console->store, &console->arena, META_TABLE_USER, 0, key, &row) ==
-                   STATUS_OK &&
-               seal_keeper_open(metadata_node_keeper(console->voter), &row, &scratch) ==
-                   STATUS_OK &&
-               row.user.enabled && row.user.instance.value != 0) {
-        secret = row.user.secret_key;
-        *out = row.user;
-        out->secret_key = BYTES_NONE; /* it lies in `scratch` */
-    }
-    return console_access_is_secret(secret, bytes_from_text(request->password));
-}
-
-/* False: it was refused. `out` stays all zeros for an operator. */
-static bool log_in(
-    struct console *console, struct http_admin_request *request, struct meta_user *out)
-{
-    uint64_t now_ms = env_now_ms(console->env);
-    bool has_login = request->user != NULL && request->password != NULL;
-
-    if (!console_access_is_heard(&console->debts, request->peer, now_ms)) {
-        console_refuse(console, request, CONSOLE_TOO_MANY,
-            "too many requests or failed logins from this address: wait a few seconds");
-        return false;
-    }
-    bool fits = has_login && login_fits(console, request, out);
-    console_access_charge(&console->debts, request->peer, now_ms,
-        has_login && !fits ? CONSOLE_FAILED_LOGIN_MS : CONSOLE_REQUEST_MS);
-    if (fits)
-        return true;
-    uint64_t count = has_login ? ++console->failed_login_count : 0;
-    if (count != 0 && (count & (count - 1)) == 0) /* a line for each doubling */
-        LOG_EVENT(console->env, LOG_WARN, "console.login_refused", "peer=%s count=%llu",
-            request->peer, (unsigned long long)count);
-    console_refuse(console, request, CONSOLE_UNAUTHORIZED,
-        has_login ? "the access key or the secret is wrong"
-                  : "log in with an access key and its secret, or as " OPERATOR);
-    return false;
-}
-
 /* Returns NULL if this request's sender may make changes, else the reason. */
 static const char *why_no_changes(
     const struct console *console, const struct http_admin_request *request)
@@ -144,11 +93,12 @@ static bool is_reading(const struct http_admin_request *request)
 }
 
 /* A foreign page cannot add a header without a preflight request, which the port refuses. Reads of
- * foreign pages are refused too, because they start a process and may wake an instance. */
-static const char *why_forged(const struct http_admin_request *request)
+ * foreign pages are refused too, because they start a process and may wake an instance. A login
+ * changes nothing, so its Origin is not compared: it must work behind a proxy that changes Host. */
+static const char *why_forged(const struct http_admin_request *request, bool is_login)
 {
-    if (!console_access_is_own_origin(
-            request->origin, request->fetch_site, request->host, request->is_secure))
+    if (!console_access_is_own_origin(is_login ? NULL : request->origin, request->fetch_site,
+            request->host, request->is_secure))
         return "the request comes from a page of another site";
     if (!is_reading(request) && (request->mark == NULL || strcmp(request->mark, "1") != 0))
         return "a request that is not GET requires the header X-TideMQ-Request: 1";
@@ -168,8 +118,9 @@ static MUST_USE enum status instance_find(
 /* An instance's figures are sums over all its topics, so they need the right to see all of them.
  * Returns false if the request was refused. */
 static bool may_see_figures(struct console *console, struct http_admin_request *request,
-    const struct meta_user *user, struct bytes instance)
+    const struct console_login *login, struct bytes instance)
 {
+    const struct meta_user *user = &login->user;
     const struct access_policy policy = { user->rules, user->is_restricted, user->is_admin };
     struct access_question question = {
         .actions = ACCESS_GET, .resource = ACCESS_TOPIC, .name = BYTES_LITERAL("*")
@@ -181,14 +132,15 @@ static bool may_see_figures(struct console *console, struct http_admin_request *
     if (access_policy_allows(&policy, question))
         return true;
     (void)text_copy(name, sizeof(name), instance);
-    access_policy_explain(&policy, question, request->user, name, text, sizeof(text));
+    access_policy_explain(&policy, question, login->name, name, text, sizeof(text));
     console_refuse(console, request, CONSOLE_FORBIDDEN, text);
     return false;
 }
 
 static void serve_session(
-    struct console *console, struct http_admin_request *request, struct instance_id user)
+    struct console *console, struct http_admin_request *request, const struct console_login *login)
 {
+    struct instance_id user = login->user.instance;
     const char *why = why_no_changes(console, request);
     struct meta_row row;
 
@@ -198,7 +150,7 @@ static void serve_session(
         return;
     }
     struct json_value *object = json_make_object();
-    json_put_text(object, "user", request->is_secure ? request->user : NULL);
+    json_put_text(object, "user", request->is_secure ? login->name : NULL);
     json_put_bool(object, "isOperator", user.value == 0);
     if (user.value != 0)
         json_put_bytes(object, "instance", row.instance.name);
@@ -210,9 +162,9 @@ static void serve_session(
 }
 
 static void serve(struct console *console, struct http_admin_request *request,
-    const struct console_route *route, const struct meta_user *login)
+    const struct console_route *route, const struct console_login *login)
 {
-    struct instance_id user = login->instance;
+    struct instance_id user = login->user.instance;
     struct json_value *value = NULL;
     struct meta_row row;
     enum status status = route->noun < CONSOLE_CAPACITY
@@ -245,7 +197,10 @@ static void serve(struct console *console, struct http_admin_request *request,
         console_health(console, request, user);
         return;
     case CONSOLE_SESSION:
-        serve_session(console, request, user);
+        serve_session(console, request, login);
+        return;
+    case CONSOLE_LOGIN:
+        console_login_issue(console, request, login);
         return;
     case CONSOLE_INSTANCES:
         status = console_rows_instances(console, user, &value);
@@ -269,24 +224,22 @@ static void serve(struct console *console, struct http_admin_request *request,
 }
 
 static void serve_child(
-    struct console *console, struct http_admin_request *request, struct instance_id user)
+    struct console *console, struct http_admin_request *request, const struct console_login *login)
 {
     const char *why = is_reading(request) ? NULL : why_no_changes(console, request);
 
     if (why != NULL)
         console_refuse(console, request, CONSOLE_FORBIDDEN, why);
-    else if (user.value != 0)
-        console_child_ask(console, request, user, request->user);
     else
-        console_child_ask(console, request, user, request->is_secure ? OPERATOR : LOCAL);
+        console_child_ask(console, request, login->user.instance, login->name);
 }
 
 /* `route` is NULL for one that a child answers. */
 static void serve_any(struct console *console, struct http_admin_request *request,
-    const struct console_route *route, const struct meta_user *login)
+    const struct console_route *route, const struct console_login *login)
 {
     if (route == NULL)
-        serve_child(console, request, login->instance);
+        serve_child(console, request, login);
     else
         serve(console, request, route, login);
 }
@@ -295,14 +248,14 @@ static void serve_any(struct console *console, struct http_admin_request *reques
 static void serve_login(
     struct console *console, struct http_admin_request *request, const struct console_route *route)
 {
-    struct meta_user user = { .enabled = false };
+    struct console_login login = { .name = "" };
     uint64_t begun_ns = env_now_ns(console->env);
     char peer[ENV_HOST_BYTES_MAX];
 
     (void)text_copy(peer, sizeof(peer), bytes_from_text(request->peer)); /* an answer ends it */
-    if (!log_in(console, request, &user))
+    if (!console_login_admit(console, request, &login))
         return;
-    serve_any(console, request, route, &user);
+    serve_any(console, request, route, &login);
     console_access_charge(&console->debts, peer, env_now_ms(console->env),
         (env_now_ns(console->env) - begun_ns) * LOOP_PARTS / 1000000u);
 }
@@ -310,8 +263,9 @@ static void serve_login(
 static void serve_api(
     struct console *console, struct http_admin_request *request, const struct console_route *route)
 {
+    bool is_login = route != NULL && route->noun == CONSOLE_LOGIN;
     /* Before the login: a foreign page must not run up the address's debt. */
-    const char *why = route == NULL ? why_forged(request) : NULL;
+    const char *why = route == NULL || is_login ? why_forged(request, is_login) : NULL;
 
     if (why != NULL)
         console_refuse(console, request, CONSOLE_FORBIDDEN, why);
@@ -320,22 +274,27 @@ static void serve_api(
     else if (request->is_secure)
         serve_login(console, request, route);
     else
-        serve_any(console, request, route, &(struct meta_user){ .enabled = false });
+        serve_any(console, request, route, &(struct console_login){ .name = LOCAL });
 }
 
 void console_on_request(struct console *console, struct http_admin_request *request)
 {
     static const char *const allow[] = { "Allow", "GET, HEAD", NULL };
+    static const char *const allow_login[] = { "Allow", "POST", NULL };
     struct console_route route;
     const char *type = NULL;
     struct bytes body = BYTES_NONE;
     bool is_file = console_files_find(request->path, &type, &body);
     bool is_own = console_route_parse(request->path, &route) == STATUS_OK;
+    bool is_login = is_own && route.noun == CONSOLE_LOGIN;
     bool is_for_child = !is_file && !is_own && strncmp(request->path, API, strlen(API)) == 0 &&
                         !console_route_is_of_figures(request->encoded_path);
 
     console->store = metadata_node_store(console->voter);
-    if (!is_reading(request) && !is_for_child)
+    if (is_login && strcmp(request->method, "POST") != 0)
+        console_send(request, CONSOLE_NOT_ALLOWED, "application/json",
+            BYTES_LITERAL("{\"error\":\"this path accepts only POST\"}"), allow_login);
+    else if (!is_reading(request) && !is_for_child && !is_login)
         console_send(request, CONSOLE_NOT_ALLOWED, "application/json",
             BYTES_LITERAL("{\"error\":\"this path accepts only GET and HEAD\"}"), allow);
     else if (!request->is_secure && !is_open(console, request))
@@ -385,6 +344,7 @@ struct console *console_create(struct metadata_node *voter,
     console->voter = voter;
     console->config = options->config;
     console->runner = runner;
+    seal_key_draw(console->env, &console->process_key);
     arena_init(&console->arena, console->env->mem, ARENA_BYTES);
     peers_init(&console->voters, options, TLS_ROLE_META);
     peers_init(&console->owners, options, TLS_ROLE_COMPUTE);
@@ -408,6 +368,7 @@ static void on_stores_closed(void *context)
     mem_free(console->env->mem, console->health);
     arena_deinit(&console->arena);
     explicit_bzero(console->password, sizeof(console->password));
+    explicit_bzero(&console->process_key, sizeof(console->process_key));
     mem_free(console->env->mem, console);
     closed(closed_context);
 }

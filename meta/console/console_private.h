@@ -4,8 +4,11 @@
 #include "meta/console/api_json.h"
 #include "meta/console/console.h"
 #include "meta/console/console_access.h"
+#include "meta/console/console_token.h"
 #include "meta/state/store/store.h"
 #include "net/rpc/rpc_peers.h"
+
+#define CONSOLE_OPERATOR "@operator" /* no access key has an @ */
 
 enum console_code {
     CONSOLE_OK = 200,
@@ -38,6 +41,7 @@ struct console {
     struct console_job *jobs; /* requests for a child, running or queued, oldest first */
     uint64_t failed_child_count;
     char password[CONSOLE_PASSWORD_BYTES_MAX + 1];
+    struct seal_key process_key; /* see CONSOLE_SIGNER_PROCESS */
     void (*closed)(void *context);
     void *closed_context;
 };
@@ -51,6 +55,19 @@ void console_answer(struct console *console, struct http_admin_request *request,
 void console_refuse(struct console *console, struct http_admin_request *request,
     enum console_code code, const char *why);
 void console_refuse_unreadable(struct console *console, struct http_admin_request *request);
+
+/* The sender of a request. */
+struct console_login {
+    char name[NAME_BYTES_MAX + 1]; /* as the audit log shows it */
+    struct meta_user user;         /* without its secret; all zeros for an operator */
+};
+
+/* console_login.c. Authenticates a request. Returns false if it has refused the request. */
+bool console_login_admit(
+    struct console *console, struct http_admin_request *request, struct console_login *out);
+/* Ends the request with a new token for `login`, which has been admitted. */
+void console_login_issue(
+    struct console *console, struct http_admin_request *request, const struct console_login *login);
 
 /* console_rows.c: answers from rows alone. `user` is the instance of who asks; 0: an operator.
  * *out is the caller's to release, also after a failure. */

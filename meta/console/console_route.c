@@ -12,6 +12,7 @@ static const char PATHS[][32] = {
     [CONSOLE_COMPUTE] = "/api/v1/compute/capacity",
     [CONSOLE_HEALTH] = "/api/v1/health",
     [CONSOLE_SESSION] = "/api/v1/session",
+    [CONSOLE_LOGIN] = "/api/v1/login",
     [CONSOLE_INSTANCES] = "/api/v1/instances",
     [CONSOLE_CAPACITY] = "/capacity",
     [CONSOLE_USAGE] = "/usage",

@@ -12,6 +12,7 @@ enum console_noun {
     CONSOLE_COMPUTE,
     CONSOLE_HEALTH,
     CONSOLE_SESSION,
+    CONSOLE_LOGIN, /* the only one that takes POST */
     CONSOLE_INSTANCES,
     CONSOLE_CAPACITY, /* this one and those below are of an instance */
     CONSOLE_USAGE,

@@ -20,6 +20,7 @@ struct http_admin_request {
     const char *host;
     const char *origin, *fetch_site, *mark; /* Origin, Sec-Fetch-Site and X-TideMQ-Request */
     const char *user, *password;            /* of Basic authentication; with TLS only */
+    const char *bearer;                     /* the token of Bearer authentication; with TLS only */
     char peer[ENV_HOST_BYTES_MAX];
     bool is_secure;
     bool is_forwarded; /* it has a header that proxies add */

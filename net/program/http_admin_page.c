@@ -2,6 +2,7 @@
  * and the pages of the role. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <strings.h>
 
 #include "base/assert.h"
 #include "base/list.h"
@@ -176,6 +177,17 @@ static void page_peer(struct admin_page *page)
         page->request.peer, sizeof(page->request.peer));
 }
 
+static const char *page_bearer(struct admin_page *page)
+{
+    static const char scheme[] = "Bearer ";
+    const char *value = page_header(page, MHD_HTTP_HEADER_AUTHORIZATION);
+
+    if (value == NULL || strncasecmp(value, scheme, strlen(scheme)) != 0)
+        return NULL;
+    value += strlen(scheme);
+    return value + strspn(value, " ");
+}
+
 static void page_ask(struct admin_page *page, const char *method, const char *path)
 {
     static const char *const of_proxies[] = { "Forwarded", "Via", "X-Forwarded-For", "X-Real-IP" };
@@ -195,6 +207,7 @@ static void page_ask(struct admin_page *page, const char *method, const char *pa
         .mark = page_header(page, "X-TideMQ-Request"),
         .user = user,
         .password = password,
+        .bearer = admin->is_secure ? page_bearer(page) : NULL,
         .is_secure = admin->is_secure };
     for (size_t i = 0; i < ARRAY_COUNT(of_proxies); i++)
         request->is_forwarded |= page_header(page, of_proxies[i]) != NULL;

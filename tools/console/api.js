@@ -3,7 +3,32 @@ import { sentence } from './format.js';
 import { t } from './texts.js';
 
 const REQUEST_MS = 60000;
-let login = null; // in memory only, so a reload asks again
+
+// The browser keeps a token that expires, and never the secret key. A cookie would also go to the other ports of this host, and with
+// the requests of other sites. The storage belongs to one port, and the path tells clusters behind one proxy apart.
+const TOKEN_ITEM = `tidemq.token ${new URL('.', location.href).pathname}`;
+let token = withStorage((storage) => storage.getItem(TOKEN_ITEM));
+
+// If the browser forbids the storage, a login lasts until the next reload.
+function withStorage(use) {
+  try {
+    return use(localStorage);
+  } catch {
+    return null;
+  }
+}
+
+function setToken(text) {
+  token = text;
+  withStorage((storage) => (text === null ? storage.removeItem(TOKEN_ITEM) : storage.setItem(TOKEN_ITEM, text)));
+}
+
+// Another tab has logged in or out.
+addEventListener('storage', ({ key, newValue }) => {
+  if (key !== TOKEN_ITEM && key !== null) return;
+  token = newValue;
+  dispatchEvent(new Event('login-changed'));
+});
 
 export class ApiError extends Error {
   // The status 0 means that no answer came.
@@ -14,10 +39,12 @@ export class ApiError extends Error {
 }
 
 export const explain = (error) => [error.message, error.hint].filter(Boolean).map((text) => sentence(String(text))).join(' ');
-export const isLoggedIn = () => login !== null;
+export const isLoggedIn = () => token !== null;
+export const logOut = () => setToken(null);
 
-export function setLogin(key, secret) {
-  login = key === undefined ? null : `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${key}:${secret}`)))}`;
+export async function logIn(key, secret) {
+  const authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${key}:${secret}`)))}`;
+  setToken((await request('POST', 'login', { authorization })).content.token);
 }
 
 // path`topics/${name}` encodes the names in a path.
@@ -25,9 +52,10 @@ export const path = (parts, ...names) => String.raw(parts, ...names.map(encodeUR
 export const queryOf = (values) => Object.entries(values).filter(([, value]) => value !== undefined && value !== null && value !== '')
   .map(([name, value]) => path`${name}=${value}`).join('&');
 
-async function request(method, where, { query = {}, body, signal, timeoutMs = REQUEST_MS, onCost, as = 'json' }) {
+async function request(method, where, { query = {}, body, signal, timeoutMs = REQUEST_MS, onCost, as = 'json', authorization }) {
   const search = queryOf(query), headers = {}, limit = AbortSignal.timeout(timeoutMs);
-  if (login) headers.Authorization = login;
+  const sentToken = authorization ? null : token;
+  if (authorization || sentToken) headers.Authorization = authorization ?? `Bearer ${sentToken}`;
   if (method !== 'GET') headers['X-TideMQ-Request'] = '1';
   if (body) headers['Content-Type'] = 'application/json';
   let response, content;
@@ -37,9 +65,16 @@ async function request(method, where, { query = {}, body, signal, timeoutMs = RE
     });
     content = await (response.ok ? response[as]() : response.json().catch(() => ({ error: `HTTP ${response.status}` })));
   } catch {
-    throw new ApiError(0, t('This metadata node does not answer.'), method !== 'GET' && t('The change may have been made. Check before you repeat it.'));
+    throw new ApiError(0, t('This metadata node does not answer.'), method !== 'GET' && !authorization && t('The change may have been made. Check before you repeat it.'));
   }
   onCost?.(Number(response.headers.get('X-TideMQ-Cost-Ms')) || 0);
+  if (response.status === 401 && sentToken) {
+    if (sentToken === token) { // otherwise the answer is older than the current login
+      setToken(null);
+      dispatchEvent(new Event('login-expired'));
+    }
+    throw new ApiError(401, t('The login had ended, so nothing was done. Try again.'));
+  }
   if (!response.ok) throw new ApiError(response.status, String(content.error), content.hint);
   return { content, response };
 }

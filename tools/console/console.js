@@ -7,9 +7,9 @@
 //   inputs             optional: the parameters of the address that load() depends on
 //   waitMs(costMs)     optional: the time until the next load, or Infinity
 //   blank              optional: the data to render until the first load ends
-import { get, isLoggedIn, setLogin, settled } from './api.js';
+import { explain, get, logIn, settled } from './api.js';
 import { dropUnusedCharts } from './charts.js';
-import { closeForms } from './dialog.js';
+import { closeForms, hideForms, showForms } from './dialog.js';
 import { patch } from './dom.js';
 import { frame, loginForm } from './frame.js';
 import * as audit from './pages/audit.js';
@@ -29,7 +29,7 @@ import * as topics from './pages/topics.js';
 import * as transactions from './pages/transactions.js';
 import * as users from './pages/users.js';
 import { address, readAddress, view } from './router.js';
-import { choices } from './texts.js';
+import { choices, t } from './texts.js';
 
 // For each word of the address: its page, and the page for one name below it.
 const PAGES = new Map(Object.entries({
@@ -41,6 +41,7 @@ const PAGES = new Map(Object.entries({
 const REFRESH_MS = 5000, COST_FACTOR = 500, CLUSTER_REQUEST_MS = 5000;
 
 let loginError = null; // a string while the login form is shown
+let lastUser; // the open forms belong to this login
 let clusterError = null;
 let shown = {}; // { identity, page, data, loadedMs, dueMs, isLoading, aborter }
 let clusterRound = 0, clusterTimer = 0, pageTimer = 0;
@@ -52,7 +53,7 @@ function draw() {
   root.lang = choices.language;
   root.dataset.theme = choices.theme;
   document.title = [...(loginError === null && page ? [view.name || page.title(), view.instance] : []), 'TideMQ'].filter(Boolean).join(' · ');
-  patch(document.getElementById('console'), loginError !== null ? loginForm(loginError, logIn)
+  patch(document.getElementById('console'), loginError !== null ? loginForm(loginError, submitLogin)
     : frame({ page, content: data !== undefined && page.render(data), instance: instanceShown(), clusterError, loadedMs, isLoading }));
   dropUnusedCharts();
 }
@@ -92,7 +93,7 @@ function route() {
   const page = PAGES.get(view.page)?.[view.name ? 1 : 0];
   const canLoad = Boolean(page && view.session && (instanceShown() || page === nodes));
   const place = JSON.stringify([view.instance, view.page, view.name]);
-  const identity = JSON.stringify([place, canLoad, instanceShown()?.created, page?.inputs?.map((name) => view.params[name])]);
+  const identity = JSON.stringify([place, canLoad, view.session?.user, instanceShown()?.created, page?.inputs?.map((name) => view.params[name])]);
   if (identity === shown.identity) return draw();
   const hasMoved = shown.page !== undefined && place !== shown.place;
   shown.aborter?.abort();
@@ -111,21 +112,19 @@ function route() {
 async function loadCluster() {
   const mine = ++clusterRound, ask = (where) => settled(get(where, {}, { timeoutMs: CLUSTER_REQUEST_MS }));
   clearTimeout(clusterTimer);
-  // This request goes alone, so that a wrong password counts as one failed login.
-  const session = await ask('session');
-  const [cluster, instances] = session.data ? await Promise.all([ask('cluster'), ask('instances')]) : [session, session];
+  const [session, cluster, instances] = await Promise.all(['session', 'cluster', 'instances'].map(ask));
   if (mine !== clusterRound) return;
-  clusterError = instances.error ?? cluster.error ?? null;
-  if (clusterError?.status === 401 || (clusterError && loginError !== null)) {
-    loginError = isLoggedIn() ? clusterError.message : '';
-    setLogin();
-    closeForms();
-    Object.assign(view, { session: null, cluster: null, health: null, instances: null });
-    return route();
-  }
+  clusterError = session.error ?? instances.error ?? cluster.error ?? null;
+  if (clusterError?.status === 401) return askForLogin(loginError ?? '');
   loginError = null;
-  if (clusterError) view.health = null; // old findings may be over, and there may be new ones
-  else Object.assign(view, { session: session.data, cluster: cluster.data, instances: instances.data });
+  if (clusterError) {
+    view.health = null; // old findings may be over, and there may be new ones
+  } else {
+    Object.assign(view, { session: session.data, cluster: cluster.data, instances: instances.data });
+    if (view.session.user === lastUser) showForms();
+    else closeForms();
+    lastUser = view.session.user;
+  }
   route();
   // The health check waits for nodes that hang, and the page must not wait with it.
   const health = clusterError ? null : await ask('health');
@@ -139,11 +138,24 @@ async function loadCluster() {
   draw();
 }
 
-function logIn(key, secret) {
-  setLogin(key, secret);
-  loadCluster();
+// A form that is half filled in comes back if the same user logs in again.
+function askForLogin(why) {
+  clusterRound++;
+  clearTimeout(clusterTimer);
+  loginError = why;
+  hideForms();
+  Object.assign(view, { session: null, cluster: null, health: null, instances: null });
+  route();
 }
 
+async function submitLogin(key, secret) {
+  const { error } = await settled(logIn(key, secret));
+  if (error) askForLogin(explain(error));
+  else loadCluster();
+}
+
+addEventListener('login-expired', () => askForLogin(t('Your login has expired, or its secret key has changed. Log in again.')));
+addEventListener('login-changed', loadCluster);
 addEventListener('hashchange', route);
 addEventListener('redraw', draw);
 addEventListener('reload', () => {

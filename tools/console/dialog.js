@@ -26,16 +26,36 @@ export function valuesOf(form) {
 export const changedOf = (values, fields) => Object.fromEntries(Object.entries(values)
   .filter(([name, value]) => String(value) !== String(fields.find((one) => one.name === name).value)));
 
+const hidden = new Set(); // forms that wait for a new login
+
 function open() {
   const dialog = document.body.appendChild(document.createElement('dialog'));
   dialog.setAttribute('aria-labelledby', 'dialog-title');
-  dialog.addEventListener('close', () => dialog.remove());
+  dialog.addEventListener('close', () => dialog.open || hidden.has(dialog) || dialog.remove());
   return dialog;
+}
+
+function close(dialog) {
+  hidden.delete(dialog);
+  dialog.close();
+  dialog.remove();
 }
 
 // A dialog that shows a secret stays. A user who rotates its own secret is logged out by that, and still needs the new one.
 export function closeForms() {
-  for (const dialog of document.querySelectorAll('dialog:has(form)')) dialog.close();
+  for (const dialog of document.querySelectorAll('dialog:has(form)')) close(dialog);
+}
+
+export function hideForms() {
+  for (const dialog of document.querySelectorAll('dialog:has(form)')) {
+    hidden.add(dialog);
+    dialog.close();
+  }
+}
+
+export function showForms() {
+  for (const dialog of hidden) dialog.showModal();
+  hidden.clear();
 }
 
 // Asks for `fields`, and calls run(values), which gives the sentence that reports its success. An error keeps the dialog open.
@@ -63,13 +83,13 @@ export function ask({ title, intro, fields = [], confirm, preview, action, run }
         previewed = { of: JSON.stringify(values), content: await preview(values) };
       } else {
         const done = await run(confirm === undefined ? values : { ...values, confirm: typed });
-        dialog.close();
+        close(dialog);
         if (done) toast(done);
         reload();
       }
     } catch (failure) {
       error = failure;
-      if (!dialog.open) toast(explain(error), true);
+      if (!dialog.isConnected) toast(explain(error), true);
     }
     isBusy = false;
     draw();

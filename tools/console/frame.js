@@ -1,5 +1,5 @@
 // What surrounds every page: the menu, the choice of the instance, the state of the cluster, and the login form.
-import { explain, isLoggedIn } from './api.js';
+import { explain, isLoggedIn, logOut } from './api.js';
 import { field } from './dialog.js';
 import { h } from './dom.js';
 import { clock, count, sentence } from './format.js';
@@ -79,7 +79,7 @@ function topBar(state, kind, loadedMs, isLoading) {
     h('span#live.pill', { class: kind }, state),
     h('button#refresh.small', { type: 'button', onclick: reload, 'aria-busy': String(Boolean(isLoading)), title: t('Refresh') },
       t('Refresh'), loadedMs && h('span.quiet.minor', null, clock(loadedMs / 1000))),
-    isLoggedIn() && h('button#logout.small', { type: 'button', onclick: () => location.reload(), title: view.session?.user }, t('Log out')));
+    isLoggedIn() && h('button#logout.small', { type: 'button', onclick: () => { logOut(); location.reload(); }, title: view.session?.user }, t('Log out')));
 }
 
 // Says why a page has no content.

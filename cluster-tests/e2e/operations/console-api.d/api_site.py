@@ -122,7 +122,7 @@ class Site:
             # Each login has an address of its own, as real users do, because the node limits the requests of an address.
             source = (f"127.0.0.{2 + list(self.secrets).index(user)}", 0)
             connection = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.tls, timeout=40, source_address=source)
-            headers["Authorization"] = "Basic " + base64.b64encode(f"{user}:{self.secrets[user]}".encode()).decode()
+            headers.setdefault("Authorization", "Basic " + base64.b64encode(f"{user}:{self.secrets[user]}".encode()).decode())
         headers = {"X-TideMQ-Request": "1"} | {name.replace("_", "-"): text for name, text in headers.items()}
         try:
             connection.request(method, f"/api/v1{path}", body, {name: text for name, text in headers.items() if text})

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import isolation
+import logins
 from api_site import OPERATOR, Site, soon
 from check import check, summarize
 
@@ -26,7 +27,7 @@ def newest_entry() -> Any:
 def do(login: str, name: str, /, **values: Any) -> Any:
     """Calls a route that has to work. Compares its answer with the schema, and looks for a change in the audit."""
     route = site.routes[name]
-    is_change = route.method != "GET" and not values.get("dryRun")
+    is_change = route.method != "GET" and name != "login" and not values.get("dryRun")
     before = newest_entry() if is_change else None
     answer = site.call(login, name, None, **values)
     if answer.status != HTTPStatus.OK:
@@ -229,7 +230,7 @@ def check_messages(opened: dict[str, list[str]]) -> None:
 def check_guards(own: dict[str, str]) -> None:
     """Sends every change in ways that must be refused."""
     before = newest_entry()
-    changes = {name: route for name, route in site.routes.items() if route.method != "GET"}
+    changes = {name: route for name, route in site.routes.items() if route.method != "GET" and name != "login"}
 
     def all_refused(what: str, status: int, login: str | None, headers: dict[str, str], confirm: bool = True) -> None:
         statuses = {}
@@ -253,6 +254,7 @@ def check_guards(own: dict[str, str]) -> None:
     check(site.send(OPERATOR, "GET", "/instances/default/nothing").status == 404, "another path is 404")
     site.restart("--console-read-only")
     all_refused("a read-only console refuses every change", 403, OPERATOR, {})
+    check(site.call(OPERATOR, "login").status == HTTPStatus.OK, "but it accepts a login")
 
 
 def check_former_tenant() -> None:
@@ -295,6 +297,8 @@ def main() -> None:
     check_messages(opened)
     check_reports()
     check_former_tenant()
+    logins.check_audit(site, BOSS)
+    logins.check_tokens(site)
     check(worked == set(site.routes), "every route of openapi.json has worked", set(site.routes) - worked)
     check(not misfits, "every answer fits its schema", misfits[:9])
     check(not unaudited, "every change is in the audit with its user", unaudited)

@@ -4,6 +4,7 @@ const { randomBytes } = require('node:crypto');
 const fs = require('node:fs');
 const { joinClassic, startConsumer } = require('./clients');
 const { bin, check, clear, client, dir, read, restartWithHttps, run, scratch, secure, soon, start, tidectl, told, visitorOf } = require('./harness');
+const { checkAuditPages, checkLastingLogin } = require('./login');
 
 const SOURCES = `${__dirname}/../../../../tools/console`;
 const MARKUP = '"><img id=in src=in onerror=window.ran=1>', HOSTILE = `${MARKUP}\u202egpj.exe`, HOSTILE_SHOWN = /"><img id=in src=in onerror=window\.ran=1>\\u202egpj\.exe/;
@@ -427,12 +428,14 @@ run(async (opened) => {
   await fullStep('A message: a delayed one is recalled, and transactions are resolved', checkRecallAndResolve);
   await step('hostile bodies, keys, tags and client names stay text', checkHostileText);
   await step('Users: a secret is shown once, rules are granted and revoked, and the audit has it', async () => { secret = await checkUsers(); });
+  await fullStep('the audit log shows its newest entries, and leads to older ones', () => checkAuditPages(browser, base));
   await fullStep('Capacity and bill: hours, totals and the CSV file', checkBills);
   await fullStep('the keyboard alone creates a group', checkKeyboard);
   await fullStep('every page fits a phone, in Chinese and in the dark', checkLooks);
   await fullStep('a mirror shows its source, runner and lag, and when it has stopped or is switched', checkMirror);
   await restartWithHttps('meta-1', (word) => !word.includes('open-changes'));
   await step('a tenant logs in over https, and sees and does only what its rules allow', () => checkTenant(secret));
+  await step('a login lasts without its secret, and a form outlives its end', () => checkLastingLogin(browser));
   await fullStep('an admin that rotates its own secret is logged out, and still gets to see the new one', checkOwnRotation);
   await step('without a login, changes are disabled with the reason', checkWithoutChanges);
   await fullStep('Nodes: every role is shown, and so is a lost node with its remedy', checkNodes);
