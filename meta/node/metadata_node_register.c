@@ -14,6 +14,7 @@
 #define CALL_MS  3000u
 #define AGAIN_MS 100u
 #define RENEW_MS 300u
+#define HELD_MS  20u
 
 /* These two refusals mean that the directory is an old copy, or is not this node's. */
 static const char *remedy_of(enum status status, struct bytes reason)
@@ -209,6 +210,11 @@ static void on_timer(struct env_timer *timer)
     struct meta_client_call *call = &node->registration.call;
     enum registration_step step = node->registration.step;
 
+    /* An old voter that the survivor has no row of must not get one before it is refused. */
+    if (node->sm.now == NODE_SERVING && !node->roll_call.has_ended) {
+        env_timer_after_ms(node->env, timer, HELD_MS, on_timer);
+        return;
+    }
     memset(call, 0, sizeof(*call));
     call->deadline_ns = env_now_ns(node->env) + (uint64_t)CALL_MS * 1000000u;
     call->done = on_done;

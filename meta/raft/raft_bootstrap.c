@@ -158,6 +158,12 @@ static void take_answer(struct asked *asked, const struct rpc_call *call)
             " everywhere");
         return;
     }
+    if (call->status == STATUS_UNAUTHENTICATED && call->answer.size_bytes > 0) {
+        raft_node_fail(node, STATUS_CONFLICT,
+            "the cluster has removed this voter and revoked its certificate. Let a new node join,"
+            " with --join, a token and an empty directory");
+        return;
+    }
     if (call->status != STATUS_OK || answer_decode(call->answer, &answer) != STATUS_OK ||
         answer.id != asked->id)
         return;

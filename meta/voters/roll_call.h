@@ -3,7 +3,8 @@
  * After `tidectl meta recover-quorum`, the old voters are still a majority of their own
  * configuration, and no node calls them any more. So a voter that does not hear from every member
  * asks the silent members and some storage nodes. Each of those refuses a voter that was removed,
- * and this node then stops. After a start, the voter does not campaign until it has asked once. */
+ * and this node then stops. After a start, the voter neither campaigns nor registers until it has
+ * asked once. */
 #pragma once
 
 #include "meta/voters/witnesses.h"

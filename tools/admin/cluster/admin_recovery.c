@@ -9,6 +9,7 @@
 #define NODE_MS    5000u
 #define RECOVER_MS 60000u
 #define BUSY_MS    100u
+#define PAUSED_NS  UINT64_C(40000000000) /* a storage node's pause ends after a minute */
 
 static const char *what(const struct admin_recovery *run)
 {
@@ -32,6 +33,15 @@ static void note_asked(struct admin_recovery *run, struct uuid node)
         run->asked[run->asked_count++] = node;
 }
 
+static bool was_silent(const struct admin_recovery *run, struct uuid node)
+{
+    for (uint32_t i = 0; i < run->silent_count; i++) {
+        if (uuid_equal(run->silent[i], node))
+            return true;
+    }
+    return false;
+}
+
 /* A node that does not answer is left out. The voter notices that, and names it. */
 static void holdings_add(struct admin_recovery *run, const struct meta_node *node, bool pauses)
 {
@@ -44,6 +54,8 @@ static void holdings_add(struct admin_recovery *run, const struct meta_node *nod
     if (pauses && run->is_alone)
         writer_uuid(&request, run->kept->node);
     note_asked(run, node->uuid);
+    if (pauses && run->is_forced && was_silent(run, node->uuid))
+        return; /* waiting for it again would use up the pause of the others */
     enum status status = admin_meta_call_node(
         run->meta, node, WITNESS_HOLDINGS, writer_slice(&request), NODE_MS, &answer);
     if (status == STATUS_CONFLICT) {
@@ -53,6 +65,8 @@ static void holdings_add(struct admin_recovery *run, const struct meta_node *nod
         note_asked(run, holdings.node);
     } else {
         admin_note(run->meta->admin, "%.*s does not respond", ADMIN_TEXT(node->rpc));
+        if (!uuid_is_zero(node->uuid) && run->silent_count < ADMIN_RECOVERY_SILENT_MAX)
+            run->silent[run->silent_count++] = node->uuid;
     }
 }
 
@@ -98,7 +112,7 @@ static int holdings_gather(struct admin_recovery *run, bool pauses)
     holdings_add_peers(run, pauses);
     run->order.holdings = writer_slice(&run->holdings);
     if (run->is_contested)
-        return admin_fail(run->meta->admin, ADMIN_REFUSED, what(run),
+        return admin_fail(run->meta->admin, ADMIN_CONFLICT, what(run),
             "wait for a minute, and then run `tidectl cluster health`",
             "a recovery at another metadata node is in progress. This command changed nothing");
     if (run->holdings.failed)
@@ -134,7 +148,7 @@ static int order_give(
     while (status == STATUS_OVERLOAD && admin_pause(run->meta->admin, BUSY_MS, deadline_ns));
     mem_free(run->meta->admin->mem, out.base);
     if (status == STATUS_UNSUPPORTED && run->is_alone)
-        return admin_fail(run->meta->admin, ADMIN_REFUSED, what(run),
+        return admin_fail(run->meta->admin, ADMIN_CONFLICT, what(run),
             "install this version of TideMQ on that node, and restart it",
             "%.*s runs an earlier version, which lacks this command", ADMIN_TEXT(member->name));
     if (status == STATUS_OK) /* the next call reuses the memory of the answer */
@@ -224,7 +238,7 @@ static int refuse_majority(const struct admin_recovery *run)
     }
     if (2 * answer_count <= voter_count)
         return ADMIN_DONE;
-    return admin_fail(run->meta->admin, ADMIN_REFUSED, what(run),
+    return admin_fail(run->meta->admin, ADMIN_CONFLICT, what(run),
         "this command is only for a lost majority; `tidectl cluster health` names what to do",
         "%u of %u voters answer, which is a majority. Nothing was changed", answer_count,
         voter_count);
@@ -249,12 +263,36 @@ static void say_candidates(const struct admin_recovery *run, const struct witnes
     }
 }
 
+/* A node has just listed the members, so it is only slow if none of them answers. */
+static void standings_await(struct admin_recovery *run)
+{
+    uint64_t deadline_ns = admin_deadline_ns(run->meta->admin);
+    bool has_answer = false;
+
+    do {
+        admin_voters_standings(run->meta, &run->list, run->standings);
+        for (uint32_t i = 0; i < run->list.count; i++)
+            has_answer |= run->standings[i].has_answered;
+    } while (!has_answer && admin_pause(run->meta->admin, BUSY_MS, deadline_ns));
+    /* After a power cut, a member's row may be only in the unapplied part of the log. The Raft port
+     * answers the same calls. */
+    for (uint32_t i = 0; i < run->list.count; i++) {
+        struct voters_member *member = &run->list.members[i];
+
+        if (member->rpc.size_bytes > 0)
+            continue;
+        member->name = member->rpc = member->raft;
+        if (run->standings[i].has_answered)
+            member->node = run->standings[i].told.node;
+    }
+}
+
 /* A non-voter has the log too, so it is a candidate. */
 static int survivor_choose(struct admin_recovery *run)
 {
     const struct witness_standing *best = NULL;
 
-    admin_voters_standings(run->meta, &run->list, run->standings);
+    standings_await(run);
     ADMIN_TRY(refuse_majority(run));
     for (uint32_t i = 0; i < run->list.count; i++) {
         const struct voters_member *member = &run->list.members[i];
@@ -311,13 +349,19 @@ int admin_recovery_apply(struct admin_recovery *run)
     /* Voters may have returned during the confirmation. Then no storage node must be paused. */
     if (run->is_alone)
         ADMIN_TRY(order_give(run, run->kept, true));
+    uint64_t paused_ns = env_now_ns(admin->env);
     ADMIN_TRY(holdings_gather(run, true));
+    if (env_now_ns(admin->env) - paused_ns > PAUSED_NS)
+        return admin_fail(admin, ADMIN_UNREACHABLE, what(run), "run the command again",
+            "the storage nodes took too long to answer. Nothing was changed");
     ADMIN_TRY(order_give(run, run->kept, false));
     admin_meta_call(run->meta, META_BARRIER, BYTES_NONE, admin_deadline_ns(admin), &barrier);
     if (barrier.status != STATUS_OK)
         admin_note(admin, "no leader has been elected yet: %s",
-            run->is_alone ? "see `tidectl cluster health`"
-                          : "a majority of the voters must be running");
+            run->is_alone
+                ? "see `tidectl cluster health`"
+                : "a majority of the voters must be running. If it is permanently lost, run "
+                  "`tidectl meta recover-quorum`");
     /* With the new rows, the context forgets the addresses of the old voters. */
     else if (run->is_alone && admin_meta_view(run->meta, admin_deadline_ns(admin)) != STATUS_OK)
         admin_note(

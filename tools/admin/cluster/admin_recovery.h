@@ -5,6 +5,7 @@
 #include "tools/admin/admin_voters.h"
 
 #define ADMIN_RECOVERY_ASKED_MAX 4096u
+#define ADMIN_RECOVERY_SILENT_MAX 256u
 
 struct admin_recovery { /* zeroed but for the inputs */
     /* in: all is borrowed */
@@ -26,11 +27,13 @@ struct admin_recovery { /* zeroed but for the inputs */
     struct writer holdings;
     struct uuid asked[ADMIN_RECOVERY_ASKED_MAX]; /* storage nodes */
     uint32_t asked_count;
+    struct uuid silent[ADMIN_RECOVERY_SILENT_MAX]; /* those that did not answer in the plan */
+    uint32_t silent_count;
     bool is_contested; /* a storage node is paused for the recovery at another node */
 };
 
 /* Chooses the node to keep, and reports what a recovery would do. Changes nothing. With `is_alone`,
- * it fails with ADMIN_REFUSED while a majority of the voters answers. */
+ * it fails with ADMIN_CONFLICT while a majority of the voters answers. */
 MUST_USE int admin_recovery_plan(struct admin_recovery *run);
 /* Recovers. Precondition: admin_recovery_plan() has succeeded and has set `kept`. */
 MUST_USE int admin_recovery_apply(struct admin_recovery *run);
