@@ -5,8 +5,10 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "meta/console/finding_json.h"
 #include "meta/lease.h"
 #include "meta/mirrors.h"
+#include "meta/state/store/store_instance.h"
 
 #define TEXT(slice)   (int)(slice).size_bytes, (const char *)(slice).base
 #define SEGMENTS_MAX  20000u /* that one request reads, on the loop that Raft needs */
@@ -29,8 +31,10 @@ struct judge {
 
 /* ---- findings -------------------------------------------------------------------------------- */
 
-static void PRINTF_LIKE(4, 5)
-    add(struct judge *judge, enum health_kind kind, struct bytes subject, const char *format, ...)
+#define ABOUT(KIND) (&(const struct health_about){ .kind = HEALTH_ABOUT_##KIND })
+
+static void PRINTF_LIKE(5, 6) add(struct judge *judge, enum health_kind kind,
+    const struct health_about *about, struct bytes subject, const char *format, ...)
 {
     enum health_severity severity = health_rules[kind].severity;
     uint32_t index = judge->counts[severity]++;
@@ -42,14 +46,7 @@ static void PRINTF_LIKE(4, 5)
     va_start(values, format);
     (void)vsnprintf(problem, sizeof(problem), format, values);
     va_end(values);
-    struct json_value *finding = judge->findings[severity][index] = json_make_object();
-    json_put_text(finding, "id", health_rules[kind].id);
-    json_put_text(finding, "severity", health_severities[severity]);
-    if (subject.size_bytes > 0)
-        json_put_bytes(finding, "subject", subject);
-    else
-        json_put_text(finding, "subject", NULL);
-    json_put_text(finding, "problem", problem);
+    judge->findings[severity][index] = finding_json(kind, subject, about, problem);
 }
 
 /* The most severe findings come first. */
@@ -129,7 +126,7 @@ static void judge_node(struct judge *judge, const struct health_node *node)
 
     for (size_t i = 0; i < ARRAY_COUNT(texts); i++) {
         if (texts[i].problem != NULL && health_node_has(&judge->known, node, texts[i].kind))
-            add(judge, texts[i].kind, node->row.name, "%s%.*s %s.", texts[i].prefix,
+            add(judge, texts[i].kind, ABOUT(NODE), node->row.name, "%s%.*s %s.", texts[i].prefix,
                 TEXT(node->row.name), texts[i].problem);
     }
 }
@@ -139,15 +136,18 @@ static void judge_node(struct judge *judge, const struct health_node *node)
 static void judge_voters(struct judge *judge)
 {
     uint32_t voter_count = 0, there_count = 0;
+    struct health_about about = { .kind = HEALTH_ABOUT_METADATA, .named_kind = HEALTH_ABOUT_NODE };
 
     for (uint32_t i = 0; i < judge->known.node_count; i++) {
         const struct health_node *node = &judge->nodes[i];
 
         voter_count = u32_max(voter_count, node->voter_count);
         there_count += node->row.role == META_ROLE_META && node->row.state != META_NODE_LOST;
+        if (node->row.role == META_ROLE_META && node->row.state == META_NODE_LOST)
+            health_list_add(about.named, sizeof(about.named), node->row.name);
     }
     if (health_lacks_tolerance(there_count, voter_count))
-        add(judge, HEALTH_NO_TOLERANCE, BYTES_NONE,
+        add(judge, HEALTH_NO_TOLERANCE, &about, BYTES_NONE,
             "%u of %u voters are left. One more loss stops the metadata service.", there_count,
             voter_count);
 }
@@ -167,24 +167,17 @@ static MUST_USE enum status judge_nodes(struct judge *judge)
 
 /* ---- instances, shards and segments ---------------------------------------------------------- */
 
-static bool is_shown(const struct judge *judge, struct instance_id instance)
-{
-    return judge->user.value == 0 || judge->user.value == instance.value;
-}
-
 static bool instance_visit(void *context, const struct meta_row *row)
 {
     struct judge *judge = (struct judge *)context;
     const struct meta_instance *instance = &row->instance;
 
-    if (!is_shown(judge, instance->id))
-        return true;
     if (health_lacks_quorum(&judge->census, instance))
-        add(judge, HEALTH_NO_QUORUM, instance->name,
+        add(judge, HEALTH_NO_QUORUM, ABOUT(INSTANCE), instance->name,
             "Sends fail for instance %.*s: too few storage nodes take its messages.",
             TEXT(instance->name));
     if (instance->is_full)
-        add(judge, HEALTH_INSTANCE_FULL, instance->name,
+        add(judge, HEALTH_INSTANCE_FULL, ABOUT(INSTANCE), instance->name,
             "Sends fail for instance %.*s: it stores more than its limit.%s", TEXT(instance->name),
             instance->is_reserve_used ? " Retries and dead letters fail too." : "");
     return true;
@@ -204,14 +197,19 @@ static bool is_closed(struct judge *judge, const struct meta_shard *shard)
                (last.segment.state != META_SEGMENT_OPEN || last.segment.id.epoch != shard->epoch));
 }
 
+static void name_shard(struct health_about *about, struct bytes instance, uint32_t number)
+{
+    about->named_kind = HEALTH_ABOUT_SHARD;
+    (void)text_format(about->named, sizeof(about->named), "%.*s-s%u", TEXT(instance), number);
+}
+
 static bool shard_visit(void *context, const struct meta_row *row)
 {
     struct judge *judge = (struct judge *)context;
     const struct meta_shard *shard = &row->shard;
     struct meta_row instance;
 
-    if (shard->is_asleep || !is_shown(judge, shard->instance) ||
-        shard->instance.value == judge->told_instance)
+    if (shard->is_asleep || shard->instance.value == judge->told_instance)
         return true;
     const struct health_node *node = health_node_of(&judge->known, shard->desired);
     bool has_owner = health_is_there(node);
@@ -228,11 +226,13 @@ static bool shard_visit(void *context, const struct meta_row *row)
     if (status != STATUS_OK) /* NOT_FOUND: it is being deleted */
         return status == STATUS_NOT_FOUND;
     struct bytes name = instance.instance.name;
+    struct health_about about = { .kind = HEALTH_ABOUT_INSTANCE };
+    name_shard(&about, name, shard->number);
     if (!has_owner || is_shut)
-        add(judge, has_owner ? HEALTH_SHARD_CLOSED : HEALTH_NO_OWNER, name,
+        add(judge, has_owner ? HEALTH_SHARD_CLOSED : HEALTH_NO_OWNER, &about, name,
             "Shard %.*s-s%u is not served, so its clients wait.", TEXT(name), shard->number);
     else
-        add(judge, HEALTH_SHARD_STALLED, name,
+        add(judge, HEALTH_SHARD_STALLED, ABOUT(INSTANCE), name,
             "A compute node of instance %.*s has a shard that takes no writes. Sends may fail.",
             TEXT(name));
     return judge->counts[HEALTH_CRITICAL] < CONSOLE_FINDINGS_MAX;
@@ -241,18 +241,26 @@ static bool shard_visit(void *context, const struct meta_row *row)
 static bool segment_visit(void *context, const struct meta_row *row)
 {
     struct judge *judge = (struct judge *)context;
+    const struct console_facts *facts = judge->facts;
+    struct meta_row shard, instance;
 
     if (!health_is_unreadable(&judge->known, &row->segment))
         return ++judge->segment_count < SEGMENTS_MAX;
-    add(judge, HEALTH_UNREADABLE, BYTES_NONE,
+    struct health_about about = { .kind = HEALTH_ABOUT_CLUSTER };
+    if (store_get(facts->store, facts->arena, META_TABLE_SHARD, row->segment.id.shard.value, 0,
+            &shard) == STATUS_OK &&
+        store_get(facts->store, facts->arena, META_TABLE_INSTANCE, shard.shard.instance.value, 0,
+            &instance) == STATUS_OK)
+        name_shard(&about, instance.instance.name, shard.shard.number);
+    add(judge, HEALTH_UNREADABLE, &about, BYTES_NONE,
         "Some messages cannot be read, because all their storage nodes are down or removed.");
     return false;
 }
 
 static void mirror_visit(const struct health_finding *finding, void *context)
 {
-    add((struct judge *)context, finding->kind, bytes_from_text(finding->subject), "%s %s",
-        finding->problem, finding->advice);
+    add((struct judge *)context, finding->kind, &finding->about, bytes_from_text(finding->subject),
+        "%s %s", finding->problem, finding->advice);
 }
 
 /* Only operators get these findings, because they name topics and users that a key may not see. */
@@ -287,18 +295,18 @@ static MUST_USE enum status judge_all(struct judge *judge)
 
     TRY(store_all(store, META_TABLE_NODE, node_visit, judge));
     if (!judge->facts->has_leader) {
-        add(judge, HEALTH_NO_LEADER, BYTES_NONE,
+        add(judge, HEALTH_NO_LEADER, ABOUT(METADATA), BYTES_NONE,
             "No metadata node leads. Running shards keep serving, but commands and failovers "
             "wait.");
         return judge->user.value == 0 ? judge_nodes(judge) : STATUS_OK;
     }
     judge->census = health_census_of(&judge->known);
-    TRY(store_all(store, META_TABLE_INSTANCE, instance_visit, judge));
+    TRY(store_instance_all(store, META_TABLE_INSTANCE, judge->user, instance_visit, judge));
     if (judge->census.compute_count == 0)
-        add(judge, HEALTH_NO_COMPUTE, BYTES_NONE,
+        add(judge, HEALTH_NO_COMPUTE, ABOUT(CLUSTER), BYTES_NONE,
             "No compute node serves, so clients cannot connect.");
     else
-        TRY(store_all(store, META_TABLE_SHARD, shard_visit, judge));
+        TRY(store_instance_all(store, META_TABLE_SHARD, judge->user, shard_visit, judge));
     if (judge->user.value != 0)
         return STATUS_OK;
     if (judge->census.there_count < judge->census.known_count && judge->may_lack_segments)

@@ -2,6 +2,7 @@
 import { explain, isLoggedIn, logOut } from './api.js';
 import { field } from './dialog.js';
 import { h } from './dom.js';
+import { findingList } from './findings.js';
 import { clock, count, sentence } from './format.js';
 import { button, empty, heading, link, severityWord } from './parts.js';
 import { address, go, redraw, reload, view } from './router.js';
@@ -64,7 +65,7 @@ function findings() {
   const health = view.health?.data, { isOperator } = view.session ?? {};
   if (!(health?.findings.length > 0) || (isOperator && view.page === 'overview' && !view.error)) return null;
   return h('section#health.notice', { class: health.status, role: 'alert' },
-    h('ul.findings', null, health.findings.map(({ severity, problem }) => h('li', { class: severity }, h('b', null, severityWord(severity)), problem))),
+    findingList(health.findings),
     h('p.quiet', null, health.omitted > 0 && `${t('{n} more are not shown.', { n: count(health.omitted) })} `,
       isOperator ? link('overview', '', t('The overview has the remedies.')) : t('Tell the operator of this cluster.')));
 }

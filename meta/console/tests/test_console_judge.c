@@ -119,6 +119,22 @@ static void expect(uint64_t user, const char *wanted)
     json_release(health);
 }
 
+/* `wanted` is "KIND:NAME " for each thing that the operator's finding with this index is about. */
+static void expect_about(size_t index, const char *wanted)
+{
+    struct json_value *health = console_findings(0);
+    const struct json_value *about =
+        json_get(json_at(json_get(health, "findings"), index), "about");
+    char found[256] = "";
+
+    for (size_t i = 0; i < json_count(about); i++)
+        (void)text_format(found + strlen(found), sizeof(found) - strlen(found), "%s:%s ",
+            json_get_text(json_at(about, i), "kind", ""),
+            json_get_text(json_at(about, i), "name", ""));
+    cr_expect_str_eq(found, wanted, "found \"%s\", not \"%s\"", found, wanted);
+    json_release(health);
+}
+
 static void lose(unsigned node)
 {
     nodes[node].node.state = META_NODE_LOST;
@@ -135,6 +151,9 @@ Test(console_judge, lost_storage_nodes)
     lose(STORAGE_3);
     expect(0, "critical storage.no_quorum:shop segments.unreadable: storage.lost:storage-1 "
               "storage.lost:storage-3");
+    expect_about(0, "instance:shop ");
+    expect_about(1, "shard:trial-s0 ");
+    expect_about(2, "node:storage-1 ");
     expect(SHOP, "critical storage.no_quorum:shop");
     expect(TRIAL, "ok");
 }
@@ -157,6 +176,7 @@ Test(console_judge, only_an_operator_hears_what_a_mirror_lacks)
         STATUS_OK);
     cr_assert_eq(store_commit(store, store_applied_index(store) + 1, 1), STATUS_OK);
     expect(0, "warning mirror.gap:trial");
+    expect_about(0, "instance:trial topic:payments ");
     expect(TRIAL, "ok");
 }
 
@@ -164,6 +184,7 @@ Test(console_judge, lost_voters)
 {
     lose(META_3);
     expect(0, "critical meta.no_tolerance: meta.voter_lost:meta-3");
+    expect_about(0, "metadata: node:meta-3 ");
     has_leader = false;
     reports[META_2].has_answered = false; /* without a leader its row still says that it serves */
     expect(0, "critical meta.no_leader: meta.voter_lost:meta-2 meta.voter_lost:meta-3");

@@ -212,6 +212,7 @@ static void judge_silent_owner(struct health_judge *judge, const struct health_n
         return;
     FIND(judge, HEALTH_SHARD_STALLED, node->row.name,
         "A shard on this compute node cannot write, so its sends wait or fail.");
+    judge->finding->about.kind = HEALTH_ABOUT_NODE;
     ADVISE(judge, "The node's log names the storage nodes that do not respond.");
     health_say_log(judge, &node->row);
 }

@@ -15,6 +15,7 @@
 #define HEALTH_FINDINGS_MAX 200u
 #define HEALTH_CUTS_MAX     32u /* of one node */
 #define HEALTH_TEXT_BYTES   640u
+#define HEALTH_NAMES_BYTES  (HEALTH_TEXT_BYTES / 2)
 
 #define HEALTH_MIRROR_LAG_MS 60000u /* tools/lint/monitoring compares it with the alert */
 
@@ -32,10 +33,25 @@ enum health_kind {
     HEALTH_KIND_COUNT
 };
 
+/* The first two have no name. */
+enum health_subject {
+    HEALTH_ABOUT_CLUSTER,
+    HEALTH_ABOUT_METADATA,
+    HEALTH_ABOUT_ZONE,
+    HEALTH_ABOUT_NODE,
+    HEALTH_ABOUT_INSTANCE,
+    HEALTH_ABOUT_SHARD,
+    HEALTH_ABOUT_TOPIC,
+    HEALTH_ABOUT_GROUP,
+    HEALTH_ABOUT_COUNT
+};
+
 struct health_rule {
     const char *id;
     enum health_severity severity;
     bool passes;
+    enum health_subject about;
+    const char *title;
     const char *runbook; /* page#heading, from the root of the repository */
 };
 extern const struct health_rule health_rules[HEALTH_KIND_COUNT];
@@ -182,8 +198,27 @@ static inline bool health_is_expired(const struct health_node *node, unsigned ce
 
 /* ---- findings -------------------------------------------------------------------------------- */
 
+/* The kind of a finding's subject, and further things that the finding is about. */
+struct health_about {
+    enum health_subject kind;
+    enum health_subject named_kind; /* topics and groups are in the subject, an instance */
+    char named[HEALTH_NAMES_BYTES]; /* a list from health_list_add() */
+};
+
+struct health_named {
+    const char *kind;            /* such as "node" */
+    struct bytes name, instance; /* empty where there is none */
+};
+
+/* Visits the subject and then the further things. It always visits at least one. */
+void health_about_each(const struct health_about *about, struct bytes subject,
+    void (*visit)(const struct health_named *named, void *context), void *context);
+/* Appends to a list with commas; what does not fit becomes "...". */
+void health_list_add(char *list, size_t list_bytes, struct bytes name);
+
 struct health_finding {
     enum health_kind kind;
+    struct health_about about;
     char subject[NAME_BYTES_MAX + 16]; /* a node, shard, instance or zone; may be empty */
     char problem[HEALTH_TEXT_BYTES];
     char advice[HEALTH_TEXT_BYTES];

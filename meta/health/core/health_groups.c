@@ -18,6 +18,7 @@ static void judge_instance(struct health_judge *judge, const struct meta_instanc
         return;
     FIND(judge, HEALTH_PAUSED, instance->name,
         "These groups are paused, so their consumers get no messages: %s.", names);
+    health_say_named(judge, HEALTH_ABOUT_GROUP, names);
     ADVISE(judge, "Resume each group before retention deletes its unread messages.");
     /* The quotes are for the shell, because a group's name may contain a |. */
     COMMAND(judge, "tidectl group resume '%.*s' --instance %.*s", TEXT(first->name),

@@ -38,6 +38,7 @@ static void say_cut(struct health_judge *judge, const struct health_node *node, 
     FIND(judge, HEALTH_LINK_CUT, node->row.name,
         "%.*s is running, but requests between it and %s get no response.", TEXT(node->row.name),
         peers);
+    health_say_named(judge, HEALTH_ABOUT_NODE, peers);
     ADVISE(judge, "Check the firewall, the routes and the MTU between these hosts, in both "
                   "directions. A restart does not help.");
     /* Of the size of a full Ethernet packet, so that it also shows a wrong MTU. */

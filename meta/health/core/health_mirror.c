@@ -15,11 +15,26 @@ struct telling {
 
 static struct health_finding finding_of(struct bytes instance, enum health_kind kind)
 {
-    struct health_finding finding = { .kind = kind };
+    struct health_finding finding = { .kind = kind, .about.kind = HEALTH_ABOUT_INSTANCE };
 
     SAY(finding.subject, "%.*s", TEXT(instance));
     SAY(finding.command, "tidectl mirror status --instance %.*s", TEXT(instance));
     return finding;
+}
+
+/* Names the topic or the group of a state's entry. Any other subject clears the name. */
+static void name_entry(struct health_finding *finding, struct bytes subject)
+{
+    const struct bytes group = BYTES_LITERAL("group ");
+    struct bytes name = mirror_state_topic_name(&(struct mirror_state_entry){ .subject = subject });
+
+    finding->about.named_kind = HEALTH_ABOUT_TOPIC;
+    if (subject.size_bytes > group.size_bytes &&
+        memcmp(subject.base, group.base, group.size_bytes) == 0) {
+        finding->about.named_kind = HEALTH_ABOUT_GROUP;
+        name = bytes_after(subject, group.size_bytes);
+    }
+    (void)text_copy(finding->about.named, sizeof(finding->about.named), name);
 }
 
 static void gaps_tell(const struct telling *telling, const struct mirror_state *state)
@@ -44,6 +59,7 @@ static void gaps_tell(const struct telling *telling, const struct mirror_state *
             SAY(finding.advice, "Remedy: %.*s.", TEXT(entry->hint));
         else
             SAY(finding.advice, "Read the log of `tidectl mirror run`.");
+        name_entry(&finding, entry->subject);
         telling->visit(&finding, telling->context);
         named_count++;
     }
@@ -52,6 +68,7 @@ static void gaps_tell(const struct telling *telling, const struct mirror_state *
     SAY(finding.problem, "Further subjects that the mirror of %.*s does not copy: %u.",
         TEXT(state->source), state->head.gap_count - named_count);
     SAY(finding.advice, "The mirror's status and its log name them.");
+    name_entry(&finding, BYTES_NONE);
     telling->visit(&finding, telling->context);
 }
 
@@ -98,6 +115,7 @@ static void lag_tell(
             SAY(finding.problem, "The copy of %.*s is %llu s behind its source.",
                 TEXT(state->source), behind_s);
         SAY(finding.advice, SLOW_ADVICE);
+        name_entry(&finding, first != NULL ? first->subject : BYTES_NONE);
     }
     telling->visit(&finding, telling->context);
 }
@@ -140,6 +158,8 @@ static void lanes_judge(struct health_judge *judge, const struct health_mirror *
         (unsigned long long)(mirror->lag_ms / 1000),
         mirror->is_stopped ? ", and no mirror reports on it" : "", HEALTH_MIRROR_LAG_MS / 1000,
         mirror->topic_count);
+    judge->finding->about.named_kind = HEALTH_ABOUT_TOPIC;
+    SAY(judge->finding->about.named, "%.*s", TEXT(mirror->topic));
     ADVISE(judge, "%s",
         mirror->is_stopped
             ? "Read the log of `tidectl mirror run`, and start it again if it has ended."

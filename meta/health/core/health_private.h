@@ -5,7 +5,7 @@
 #include "meta/health/core/health.h"
 
 #define TEXT(slice)    (int)(slice).size_bytes, (const char *)(slice).base
-#define NAMES_BYTES    (HEALTH_TEXT_BYTES / 2)
+#define NAMES_BYTES    HEALTH_NAMES_BYTES
 #define SAY(text, ...) (void)text_format(text, sizeof(text), __VA_ARGS__)
 
 struct health_judge {
@@ -30,8 +30,8 @@ void health_say_log(struct health_judge *judge, const struct meta_node *node);
 void health_say_add(struct health_judge *judge, uint8_t role);
 /* Names the node's host as the place to run the command. */
 void health_say_host(struct health_judge *judge, const struct meta_node *node);
-/* Appends to a list with commas; what does not fit becomes "...". */
-void health_list_add(char *list, size_t list_bytes, struct bytes name);
+/* Names further things that the finding is about. `names` is a list from health_list_add(). */
+void health_say_named(struct health_judge *judge, enum health_subject kind, const char *names);
 
 struct bytes health_host(struct bytes address);
 

@@ -1,6 +1,7 @@
 /* The judge's report: findings in order and within their limit, and the commands that they name. */
 #include "meta/health/core/health_private.h"
 
+#include "base/assert.h"
 #include "net/proto/enrol.h"
 
 void health_add(struct health_judge *judge, enum health_kind kind, struct bytes subject)
@@ -20,7 +21,7 @@ void health_add(struct health_judge *judge, enum health_kind kind, struct bytes 
         finding = &report->findings[at];
         memmove(finding + 1, finding, (report->count - 1 - at) * sizeof(*finding));
     }
-    *finding = (struct health_finding){ .kind = kind };
+    *finding = (struct health_finding){ .kind = kind, .about.kind = health_rules[kind].about };
     (void)text_copy(finding->subject, sizeof(finding->subject), subject);
     judge->finding = finding;
 }
@@ -65,6 +66,55 @@ void health_confirm(const struct health_report *first, struct health_report *sec
 enum health_severity health_worst(const struct health_report *report)
 {
     return report->count == 0 ? HEALTH_INFO : health_rules[report->findings[0].kind].severity;
+}
+
+/* ---- subjects -------------------------------------------------------------------------------- */
+
+void health_say_named(struct health_judge *judge, enum health_subject kind, const char *names)
+{
+    ASSERT(kind >= HEALTH_ABOUT_ZONE);
+    judge->finding->about.named_kind = kind;
+    SAY(judge->finding->about.named, "%s", names);
+}
+
+/* A shard is called INSTANCE-sNUMBER. */
+static struct bytes instance_of_shard(struct bytes name)
+{
+    while (name.size_bytes > 0 && name.base[--name.size_bytes] != '-') {
+    }
+    return name;
+}
+
+static struct health_named named_of(
+    enum health_subject kind, struct bytes name, struct bytes subject)
+{
+    static const char *const kinds[HEALTH_ABOUT_COUNT] = { "cluster", "metadata", "zone", "node",
+        "instance", "shard", "topic", "group" };
+    struct health_named named = { .kind = kinds[kind], .name = name };
+
+    if (kind == HEALTH_ABOUT_INSTANCE)
+        named.instance = name;
+    else if (kind == HEALTH_ABOUT_SHARD)
+        named.instance = instance_of_shard(name);
+    else if (kind == HEALTH_ABOUT_TOPIC || kind == HEALTH_ABOUT_GROUP)
+        named.instance = subject;
+    return named;
+}
+
+void health_about_each(const struct health_about *about, struct bytes subject,
+    void (*visit)(const struct health_named *named, void *context), void *context)
+{
+    bool has_names = about->named[0] != 0 && strcmp(about->named, "...") != 0;
+    struct health_named named = named_of(about->kind, subject, subject);
+
+    if (about->kind != HEALTH_ABOUT_CLUSTER || !has_names)
+        visit(&named, context);
+    for (const char *rest = about->named; *rest != 0 && strcmp(rest, "...") != 0;) {
+        named = named_of(about->named_kind, bytes_make(rest, strcspn(rest, ",")), subject);
+        visit(&named, context);
+        rest += named.name.size_bytes;
+        rest += strspn(rest, ", ");
+    }
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */

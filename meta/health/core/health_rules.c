@@ -13,7 +13,8 @@
 #define STAYS  false
 
 const struct health_rule health_rules[HEALTH_KIND_COUNT] = {
-#define FINDING(NAME, id, severity, lasts, runbook) { id, HEALTH_##severity, lasts, runbook },
+#define FINDING(NAME, id, severity, lasts, about, title, runbook)                                  \
+    { id, HEALTH_##severity, lasts, HEALTH_ABOUT_##about, title, runbook },
 #include "meta/health/core/health.def"
 #undef FINDING
 };

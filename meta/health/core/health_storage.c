@@ -129,6 +129,7 @@ static void judge_number(struct health_judge *judge)
             "Too few storage nodes (%u) accept writes to form an ack quorum. Sends fail for these "
             "instances: %s.",
             census->taking_count, refused);
+        health_say_named(judge, HEALTH_ABOUT_INSTANCE, refused);
         ADVISE(judge, "%s",
             hung != NULL && lost == NULL
                 ? "Repair the disks that hang, or resume the nodes that are paused."
@@ -149,11 +150,21 @@ static void judge_number(struct health_judge *judge)
     FIND(judge, HEALTH_STORAGE_FEW, BYTES_NONE,
         "The cluster has fewer storage nodes (%u) than these instances have replicas: %s.",
         census->member_count, short_of);
+    health_say_named(judge, HEALTH_ABOUT_INSTANCE, short_of);
     ADVISE(judge, "Add storage nodes until there are %u.", replicas);
     health_say_add(judge, META_ROLE_STORAGE);
 }
 
 /* ---- copies ---------------------------------------------------------------------------------- */
+
+#define SHARDS_NAMED_MAX 8u
+
+/* The first shards that have such segments. */
+struct shard_names {
+    struct shard_id ids[SHARDS_NAMED_MAX];
+    uint32_t count;
+    char list[NAMES_BYTES];
+};
 
 struct shortage {
     uint64_t short_count;      /* with a replica that is not there, and one that is */
@@ -162,7 +173,30 @@ struct shortage {
     uint64_t unreadable_count; /* no replica is there */
     const struct health_node *needed; /* has one of those; NULL: all were removed */
     const struct meta_segment *unreadable;
+    struct shard_names short_shards, blocked_shards, unreadable_shards;
 };
+
+static void name_shard(
+    const struct health_facts *facts, struct shard_id id, struct shard_names *names)
+{
+    char name[NAME_BYTES_MAX + 16];
+
+    for (uint32_t i = 0; i < names->count; i++) {
+        if (names->ids[i].value == id.value)
+            return;
+    }
+    if (names->count == SHARDS_NAMED_MAX)
+        return;
+    names->ids[names->count++] = id;
+    for (uint32_t i = 0; i < facts->shard_count; i++) {
+        const struct health_shard *shard = &facts->shards[i];
+
+        if (shard->row.id.value != id.value)
+            continue;
+        SAY(name, "%.*s-s%u", TEXT(shard->instance->name), shard->row.number);
+        health_list_add(names->list, sizeof(names->list), bytes_from_text(name));
+    }
+}
 
 static bool has_taker(const struct health_facts *facts, const struct meta_segment *segment)
 {
@@ -194,14 +228,20 @@ static void shortage_add(
     if (health_is_unreadable(facts, segment)) {
         out->unreadable_count++;
         out->unreadable = segment;
+        name_shard(facts, segment->id.shard, &out->unreadable_shards);
         out->needed = lost != NULL ? lost : out->needed;
         return;
     }
     bool is_copied = !uuid_is_zero(segment->incoming);
     out->short_count += there_count < segment->replica_count;
     out->copying_count += there_count < segment->replica_count && is_copied;
-    out->blocked_count += must_move && !is_copied &&
-                          (facts->cluster.format < META_ZONE_FORMAT || !has_taker(facts, segment));
+    bool is_blocked = must_move && !is_copied &&
+                      (facts->cluster.format < META_ZONE_FORMAT || !has_taker(facts, segment));
+    out->blocked_count += is_blocked;
+    if (there_count < segment->replica_count)
+        name_shard(facts, segment->id.shard, &out->short_shards);
+    if (is_blocked)
+        name_shard(facts, segment->id.shard, &out->blocked_shards);
 }
 
 static void judge_unreadable(struct health_judge *judge, const struct shortage *shortage)
@@ -209,6 +249,7 @@ static void judge_unreadable(struct health_judge *judge, const struct shortage *
     FIND(judge, HEALTH_UNREADABLE, BYTES_NONE,
         "Some segments (%llu) have no available replica, so they cannot be read.",
         (unsigned long long)shortage->unreadable_count);
+    health_say_named(judge, HEALTH_ABOUT_SHARD, shortage->unreadable_shards.list);
     if (shortage->needed != NULL) {
         ADVISE(judge, "Start %.*s, which has some of these segments. Do not remove that node.",
             TEXT(shortage->needed->row.name));
@@ -238,6 +279,7 @@ static void judge_copies(struct health_judge *judge)
             (unsigned long long)shortage.blocked_count,
             is_early ? "Repair needs cluster format 9."
                      : "No other storage node can take the replicas.");
+        health_say_named(judge, HEALTH_ABOUT_SHARD, shortage.blocked_shards.list);
         ADVISE(judge, "%s. Repair then continues automatically.",
             is_early ? "Finish the upgrade" : "Add a storage node, or free space on one");
         if (is_early)
@@ -248,6 +290,7 @@ static void judge_copies(struct health_judge *judge)
         FIND(judge, HEALTH_SHORT, BYTES_NONE,
             "Segments with too few replicas: %llu. Being copied now: %llu.",
             (unsigned long long)shortage.short_count, (unsigned long long)shortage.copying_count);
+        health_say_named(judge, HEALTH_ABOUT_SHARD, shortage.short_shards.list);
         ADVISE(judge,
             "Repair starts automatically if another storage node can take the replicas: "
             "immediately for a removed node, and after `repair-after` for a node that is down.");

@@ -50,6 +50,7 @@ static void judge_no_leader(struct health_judge *judge, const struct tally *tall
         tally->alive_count, tally->voter_count, majority,
         tally->lost != NULL ? " Not responding: " : "", tally->lost_names,
         tally->lost != NULL ? "." : "");
+    health_say_named(judge, HEALTH_ABOUT_NODE, tally->lost_names);
     if (facts->refusal[0] != 0) {
         ADVISE(judge, "The voters may be healthy, but requests from this host fail: %s",
             facts->refusal);
@@ -148,6 +149,7 @@ static void judge_number(struct health_judge *judge, const struct tally *tally)
             "Only %u of %u voters are available. If one more fails, the metadata service has no "
             "leader.",
             tally->alive_count, tally->voter_count);
+        health_say_named(judge, HEALTH_ABOUT_NODE, tally->lost_names);
         if (is_running(judge->facts, tally->lost)) {
             ADVISE(judge,
                 "Do not restart any voter. The leader gets no response from %s, and another "

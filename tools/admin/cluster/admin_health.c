@@ -1,5 +1,6 @@
 /* The operation `cluster health`: gathers facts (health_gather.h), has them judged
  * (meta/health/core/health.h), and gives the findings. */
+#include "meta/console/finding_json.h"
 #include "tools/admin/admin_limit.h"
 #include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/cluster/cluster_json.h"
@@ -21,12 +22,9 @@ static struct json_value *report_json(const struct health_report *report)
     for (uint32_t i = 0; i < report->count; i++) {
         const struct health_finding *finding = &report->findings[i];
         const struct health_rule *rule = &health_rules[finding->kind];
-        struct json_value *one = json_make_object();
+        struct json_value *one = finding_json(
+            finding->kind, bytes_from_text(finding->subject), &finding->about, finding->problem);
 
-        json_put_text(one, "id", rule->id);
-        json_put_text(one, "severity", health_severities[rule->severity]);
-        cluster_json_name(one, "subject", bytes_from_text(finding->subject));
-        json_put_text(one, "problem", finding->problem);
         json_put_text(one, "advice", finding->advice);
         json_put_text(one, "command", finding->command);
         cluster_json_name(one, "host", bytes_from_text(finding->host));

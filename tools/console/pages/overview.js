@@ -3,9 +3,10 @@ import { settled } from '../api.js';
 import { trafficChart } from '../charts.js';
 import { column, minor } from '../columns.js';
 import { h } from '../dom.js';
+import { byKind, remedyList } from '../findings.js';
 import { count, rate, secondOf, size, time } from '../format.js';
 import { loadMirror, mirrorsCard } from '../mirror.js';
-import { badge, card, command, empty, failure, heading, link, note, severityWord, tile, tiles } from '../parts.js';
+import { card, empty, failure, heading, link, note, tile, tiles } from '../parts.js';
 import { inInstance, view } from '../router.js';
 import { table } from '../table.js';
 import { t } from '../texts.js';
@@ -24,17 +25,12 @@ export async function load(get) {
   return { figures, usage, health, events, mirror: figures.data?.mirroredTopics > 0 && await loadMirror(get) };
 }
 
-function finding({ severity, problem, advice, command: remedy, host, see }) {
-  return h('li', null, badge(severityWord(severity), severity), h('div', null, h('b', null, problem), advice && h('p', null, advice),
-    remedy && h('p', null, command(remedy), host && h('span.quiet', null, ` ${t('on the host {host}', { host })}`)), see && h('p.quiet', null, see)));
-}
-
 function healthCard({ data, error }) {
   if (error) return card('findings', t('Health'), null, failure(error));
   const problems = data.findings.filter(({ severity }) => severity !== 'info'), hints = data.findings.filter(({ severity }) => severity === 'info');
   return card('findings', t('Health'), { actions: problems.length === 0 && h('span.pill.good', null, t('The checks found no problem.')) },
-    problems.length > 0 && h('ul.remedies', null, problems.map(finding)),
-    hints.length > 0 && h('details', null, h('summary', null, t('Suggestions: {n}', { n: hints.length })), h('ul.remedies', null, hints.map(finding))),
+    problems.length > 0 && remedyList(problems),
+    hints.length > 0 && h('details', null, h('summary', null, t('Suggestions: {n}', { n: byKind(hints).length })), remedyList(hints)),
     data.omitted > 0 && note(t('{n} more are not shown.', { n: count(data.omitted) })));
 }
 

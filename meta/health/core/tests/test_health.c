@@ -263,6 +263,44 @@ static struct meta_group paused;
 
 static bool is_seen[HEALTH_KIND_COUNT];
 
+static void add_named(const struct health_named *named, void *text)
+{
+    size_t used = strlen((char *)text);
+    bool is_nameless = strcmp(named->kind, "cluster") == 0 || strcmp(named->kind, "metadata") == 0;
+
+    cr_expect_eq(named->name.size_bytes == 0, is_nameless, "%s", named->kind);
+    (void)text_format((char *)text + used, 512 - used, "%s(%.*s,%.*s)", named->kind,
+        (int)named->name.size_bytes, is_nameless ? "" : (const char *)named->name.base,
+        (int)named->instance.size_bytes,
+        named->instance.size_bytes == 0 ? "" : (const char *)named->instance.base);
+}
+
+/* Returns "KIND(NAME,INSTANCE)" for each thing that the finding is about. */
+static const char *about(const struct health_finding *finding)
+{
+    static char text[512];
+
+    text[0] = 0;
+    health_about_each(&finding->about, bytes_from_text(finding->subject), add_named, text);
+    return text;
+}
+
+/* The kind of a subject must be true, because the console chooses a link by it. */
+static void expect_subject(const struct health_finding *finding)
+{
+    bool is_node = false;
+
+    for (uint32_t i = 0; i < facts.node_count; i++)
+        is_node |= bytes_equal_text(facts.nodes[i].row.name, finding->subject);
+    for (uint32_t i = 0; i < facts.member_count; i++)
+        is_node |= bytes_equal_text(facts.members[i].name, finding->subject);
+    cr_expect_str_not_empty(about(finding));
+    cr_expect_eq(finding->about.kind == HEALTH_ABOUT_NODE, is_node, "%s", about(finding));
+    cr_expect_eq(finding->about.kind < HEALTH_ABOUT_ZONE, finding->subject[0] == 0);
+    cr_expect_eq(
+        finding->about.kind == HEALTH_ABOUT_SHARD, strstr(finding->subject, "p-s") != NULL);
+}
+
 static void expect(const char *name, const char *wanted, const char *command)
 {
     char found[512] = "", first[2048] = "";
@@ -273,6 +311,7 @@ static void expect(const char *name, const char *wanted, const char *command)
         size_t used = strlen(found);
 
         is_seen[one->kind] = true;
+        expect_subject(one);
         cr_expect(one->problem[0] != 0 && one->advice[0] != 0 && one->command[0] != 0, "%s", name);
         if (one->kind == HEALTH_ZONE)
             continue;
@@ -295,6 +334,19 @@ Test(health, each_fault_and_its_command)
 #undef CASE
     for (unsigned kind = 0; kind < HEALTH_KIND_COUNT; kind++)
         cr_expect(is_seen[kind], "no case finds %s", health_rules[kind].id);
+}
+
+Test(health, a_finding_names_further_things_with_their_instance)
+{
+    struct health_finding finding = { .subject = "eu-shop",
+        .about = { HEALTH_ABOUT_INSTANCE, HEALTH_ABOUT_GROUP, "a, b, ..." } };
+
+    cr_expect_str_eq(about(&finding), "instance(eu-shop,eu-shop)group(a,eu-shop)group(b,eu-shop)");
+    finding = (struct health_finding){ .about = { HEALTH_ABOUT_CLUSTER, HEALTH_ABOUT_SHARD,
+                                           "eu-shop-s12" } };
+    cr_expect_str_eq(about(&finding), "shard(eu-shop-s12,eu-shop)");
+    finding.about.named[0] = 0;
+    cr_expect_str_eq(about(&finding), "cluster(,)");
 }
 
 static const char *zones(void)
