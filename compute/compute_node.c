@@ -27,6 +27,7 @@
 #include "compute/shard/log/log_sets.h"
 #include "compute/broker/consume/renewal.h"
 #include "compute/broker/clients/classic_groups.h"
+#include "compute/gateway/client_lists.h"
 #include "compute/gateway/remoting/remoting_forward.h"
 #include "compute/router/forward_service.h"
 #include "compute/router/router.h"
@@ -644,6 +645,7 @@ static void compute_serve(struct compute_node *node, struct rpc_server *server)
     committed_serve(&node->committed, server);
     reach_serve(node->reach, server);
     remoting_forward_serve(&node->broker, server);
+    client_lists_serve(&node->broker, server);
     compute_screen(node);
 }
 

@@ -2,6 +2,7 @@
 #include "compute/broker/broker.h"
 
 #include "base/assert.h"
+#include "compute/broker/clients/recent_sends.h"
 #include "compute/broker/clients/session.h"
 #include "compute/broker/transaction/transaction.h"
 #include "compute/ownership.h"
@@ -18,6 +19,7 @@ void broker_init(struct broker *broker, struct env *env, struct compute_self *se
     for (uint32_t i = 0; i < BROKER_POLL_TURNS; i++)
         broker->poll_turns[i] = (uint32_t)env_random(env);
     broker->request_limit = BROKER_REQUESTS_MAX;
+    broker->sends = (struct recent_sends *)mem_alloc(env->mem, sizeof(*broker->sends));
     transaction_checks_create(broker);
 }
 
@@ -75,5 +77,6 @@ void broker_deinit(struct broker *broker)
     ASSERT(broker->creators == NULL);
     ASSERT(broker->parked == NULL);
     transaction_checks_destroy(broker);
+    mem_free(broker->env->mem, broker->sends);
     receipt_signer_deinit(&broker->signer);
 }

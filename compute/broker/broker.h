@@ -55,6 +55,7 @@ struct broker {
 
     struct backoff_table backoffs;
     struct receipt_signer signer;
+    struct recent_sends *sends;
     uint32_t request_limit; /* BROKER_REQUESTS_MAX; tests lower it */
 
     /* private to request_group.c */

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "compute/router/forward_codec.h"
 #include "net/proto/group.h"
+#include "net/proto/topic_clients.h"
 
 #define MEMORY_BYTES (16u << 20)
 
@@ -138,6 +139,22 @@ static void asked(struct bytes in, struct arena *arena)
         ASSERT(answer.shard < SHARDS_PER_INSTANCE_MAX);
 }
 
+static void clients(struct bytes in)
+{
+    struct topic_clients_request request;
+    struct topic_client client;
+    struct reader list;
+    bool is_cut;
+
+    if (topic_clients_request_decode(in, &request) == STATUS_OK)
+        ASSERT(request.id != 0);
+    if (topic_clients_open(in, &is_cut, &list) != STATUS_OK)
+        return;
+    while (topic_clients_next(&list, &client) == STATUS_OK)
+        ASSERT(client.client_id.size_bytes <= NAME_BYTES_MAX);
+    ASSERT(reader_left(&list) == 0);
+}
+
 static void recall(struct bytes in)
 {
     union forward_any_op op = { .send.queue = 0 };
@@ -210,6 +227,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     }
     asked(in, &arena);
     reads(in, &arena);
+    clients(in);
     arena_deinit(&arena);
     mem_deinit(&mem);
     return 0;

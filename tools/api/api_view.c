@@ -76,13 +76,15 @@ static const struct view views[] = {
 
     { "Topic", .fields = CHANGE "topic id type queues writeQueues permission created maxSendTps number "
         "liteTtlMs orderedQueues mirror mirrorSource sendRate receiveRate storedBytes messages "
-        "groupCount owners:TopicQueue groups:TopicGroup may " },
+        "groupCount owners:TopicQueue groups:TopicGroup producers:Producer producersComplete may " },
     { "TopicQueue", .fields = "queue broker brokerQueue minOffset maxOffset lastMessage " },
+    { "Producer", .fields = "clientId protocol address language version idleMs " },
     { "TopicGroup", .fields = "group lag lagMs ", has_visible_group },
 
     { "Group", .fields = CHANGE COUNTS "group id order maxAttempts retry orderedRetryMs maxRenewMs created "
         "maxReceiveTps lite paused deadLetters unhandledDeadLetters receiveRate complete topics:GroupTopic "
-        "members:Member subscriptionsDiffer differingFilters:Filters locks:Lock may " },
+        "members:Member subscriptionsDiffer differingFilters:Filters locks:Lock "
+        "assignments:Assignment assignmentsComplete may " },
     { "GroupTopic", .fields = COUNTS "topic queues:GroupQueue " },
     { "GroupQueue", .fields = COUNTS "queue shard minOffset maxOffset consumed delivered " },
     { "Member", .fields = "clientId protocol type language version address hostname connected silentMs "
@@ -91,6 +93,8 @@ static const struct view views[] = {
     { "Filters", .fields = "topic filters:Filter " },
     { "Filter", .fields = "filterType filter liveMs " },
     { "Lock", .fields = "topic queue clientId expiresMs " },
+    { "Assignment", .fields = "topic queue state shared consumers:QueueConsumer ", has_visible_topic },
+    { "QueueConsumer", .fields = "clientId address idleMs locked " },
     { "Reset", .fields = "group to dryRun complete topics:ResetTopic " },
     { "ResetTopic", .fields = "topic queueCount lagBefore lag queues:ResetQueue " },
     { "ResetQueue", .fields = "queue from to maxOffset lagBefore lag " },

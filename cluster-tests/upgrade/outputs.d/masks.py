@@ -5,7 +5,7 @@ The first item of each entry is a pattern for the cases to which the entry appli
 import re
 
 NUMBER = r"-?\d+(?:\.\d+)?(?:e-?\d+)?"
-DURATIONS = "LAG AGE|IN FLIGHT AGE|READY AGE|SILENT|EXPIRES IN"  # These columns show a duration of 0 as `-`.
+DURATIONS = "LAG AGE|IN FLIGHT AGE|READY AGE|SILENT|IDLE|EXPIRES IN"  # These columns show a duration of 0 as `-`.
 SAMPLED = "storage|topics-and-groups|clients"
 
 # The numbers in these columns of a table become `#`, with their units. The other columns keep their alignment.
@@ -21,7 +21,7 @@ COLUMNS = [
 # The numbers in these JSON members become `#`. A null stays, and so does the type.
 MEMBERS = [
     ("", "seconds|perSecond|p50Ms|p99Ms|sendRate|receiveRate"),
-    ("", "elapsedMs|tookMs|lagMs|inflightMs|readyMs|silentMs|expiresMs|liveMs|clocksAheadMs"),
+    ("", "elapsedMs|tookMs|lagMs|inflightMs|readyMs|silentMs|idleMs|expiresMs|liveMs|clocksAheadMs"),
     ("", "pid|supervisor|index|commit|commitIndex|appliedIndex|position|usedBytes|freeBytes|peakTps"),
     ("bill", "topicsAndGroups|clients|storedBytes"),
     ("cluster (backup|restore)", "blocks|bytes|copiedBytes"),

@@ -2,6 +2,7 @@
 #include "compute/broker/produce/produce.h"
 
 #include "base/checksum.h"
+#include "compute/broker/clients/recent_sends.h"
 #include "compute/broker/consume/subscription.h"
 #include "compute/broker/produce/throttled.h"
 #include "compute/broker/consume/renewal.h"
@@ -64,6 +65,8 @@ void produce_start(struct request *request, struct produce_op *send, const struc
     }
     if (!is_plain(send, topic) && !produce_check_type(request, send, topic))
         return;
+    recent_sends_note(request->broker->sends, recent_sends_key(send->messages[0].client, topic->id),
+        request->begun_ns);
     send->instance = request->grant.instance;
     send->topic = topic->id;
     send->deadline_ns = request->until_ns;

@@ -142,13 +142,15 @@ static bool decode_message(
            check_digest(system->body_digest, to->body, out);
 }
 
-bool grpc_send_decode(const PB(SendMessageRequest) * request, struct arena *arena,
-    struct record_message *messages, struct refusal *out)
+/* It also gives the topic's name, so that a send measures that text only once. */
+static bool decode_send(const PB(SendMessageRequest) * request, struct arena *arena,
+    struct record_message *messages, struct bytes *name, struct refusal *out)
 {
     if (!validate_batch(request->n_messages, out))
         return false;
     const PB(Resource) *topic = request->messages[0]->topic;
-    if (!validate_send_topic(GRPC_NAME(topic), out))
+    *name = GRPC_NAME(topic);
+    if (!validate_send_topic(*name, out))
         return false;
     for (size_t i = 0; i < request->n_messages; i++) {
         const PB(Resource) *own = request->messages[i]->topic;
@@ -161,6 +163,14 @@ bool grpc_send_decode(const PB(SendMessageRequest) * request, struct arena *aren
             return false;
     }
     return true;
+}
+
+bool grpc_send_decode(const PB(SendMessageRequest) * request, struct arena *arena,
+    struct record_message *messages, struct refusal *out)
+{
+    struct bytes name;
+
+    return decode_send(request, arena, messages, &name, out);
 }
 
 /* ---- the answer ------------------------------------------------------------------------------ */
@@ -243,14 +253,14 @@ static void run(struct grpc_op *op)
     struct send_state *state = (struct send_state *)request_alloc(
         &op->base, sizeof(*state) + count * sizeof(state->messages[0]));
     struct refusal refusal;
+    struct bytes topic;
 
     if (state == NULL)
         return;
-    if (!grpc_send_decode(request, &op->base.arena, state->messages, &refusal)) {
+    if (!decode_send(request, &op->base.arena, state->messages, &topic, &refusal)) {
         grpc_op_refuse(op, &refusal);
         return;
     }
-    struct bytes topic = GRPC_NAME(request->messages[0]->topic);
     if (!request_may(&op->base, ACCESS_PUB, ACCESS_TOPIC, topic))
         return;
     for (uint32_t i = 0; i < count; i++) {

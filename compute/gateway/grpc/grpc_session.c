@@ -15,6 +15,7 @@
 #include "base/list.h"
 #include "base/text.h"
 #include "compute/gateway/grpc/grpc_check.h"
+#include "compute/broker/clients/recent_sends.h"
 #include "compute/broker/consume/receive.h"
 #include "compute/broker/tenant.h"
 #include "compute/broker/validate.h"
@@ -247,6 +248,17 @@ static void telemetry_answer(struct telemetry *telemetry)
     telemetry->was_answered = true;
 }
 
+/* A topic lists a producer that has named it in its settings, also before the first send. */
+static void announce_topic(struct request *request, struct bytes name)
+{
+    struct instance_id instance = request->grant.instance;
+    const struct view_topic *topic = cluster_view_topic(request->broker->view, instance, name);
+    uint64_t client = renewal_client(instance, bytes_from_text(request->client_id));
+
+    if (topic != NULL && request_is_allowed(request, ACCESS_PUB, ACCESS_TOPIC, name))
+        recent_sends_put(request->broker->sends, recent_sends_key(client, topic->id), 0);
+}
+
 static void telemetry_introduce(
     struct telemetry *telemetry, struct session *session, const struct view_group *group)
 {
@@ -267,9 +279,12 @@ static void telemetry_introduce(
     if (telemetry->producer == NULL)
         telemetry->producer = transaction_producer_begin(
             &telemetry->op->base, session, &grpc_transaction_channel, telemetry->op);
-    for (size_t i = 0; i < settings->publishing->n_topics; i++)
-        transaction_producer_add(
-            telemetry->producer, bytes_from_text(settings->publishing->topics[i]->name));
+    for (size_t i = 0; i < settings->publishing->n_topics; i++) {
+        struct bytes name = bytes_from_text(settings->publishing->topics[i]->name);
+
+        transaction_producer_add(telemetry->producer, name);
+        announce_topic(&telemetry->op->base, name);
+    }
 }
 
 /* Refused settings end the start of most clients with the reason. The others are allowed to start.

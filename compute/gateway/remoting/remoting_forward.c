@@ -614,6 +614,11 @@ static void on_request(struct rpc_request *request, void *context)
     }
 }
 
+const struct remoting_peer *remoting_forward_peers(const struct broker *broker)
+{
+    return broker->forward == NULL ? NULL : broker->forward->remoting->peers;
+}
+
 void remoting_forward_serve(struct broker *broker, struct rpc_server *server)
 {
     rpc_server_handle(server, REMOTING_FORWARD, 1u << TLS_ROLE_COMPUTE, on_request, broker);

@@ -43,5 +43,7 @@ struct remoting_forward *remoting_forward_create(struct remoting *remoting);
 void remoting_forward_stop(struct remoting_forward *forward);
 /* Precondition: it is stopped, and no task of the gateway is left. */
 void remoting_forward_destroy(struct remoting_forward *forward);
+/* Returns the first of this node's classic connections, or NULL. */
+const struct remoting_peer *remoting_forward_peers(const struct broker *broker);
 /* Adds the method to the node's internal port, which outlives the gateway. */
 void remoting_forward_serve(struct broker *broker, struct rpc_server *server);

@@ -29,6 +29,7 @@ struct remoting_trail {
         uint64_t first_generation; /* by group_key() with WHOLE_TOPIC */
         uint64_t told[TOLD_COUNT]; /* by query_key(): 1 + the offset; 0: not asked for */
     };
+    struct remoting_queue_use use; /* of a trail with `progress`; zero in the others */
     UT_hash_handle hh;
 };
 
@@ -63,13 +64,18 @@ static struct remoting_trail *trail_find(const struct remoting_peer *peer, uint6
     return trail;
 }
 
+static bool is_full(const struct remoting_peer *peer)
+{
+    return HASH_COUNT(peer->trails) >= PEER_TRAILS_MAX ||
+           peer->remoting->trail_count >= NODE_TRAILS_MAX;
+}
+
 /* Finds or adds a trail. Returns NULL if the connection has closed, or at a limit. */
 static struct remoting_trail *trail_make(struct remoting_peer *peer, uint64_t key)
 {
     struct remoting_trail *trail = trail_find(peer, key);
 
-    if (trail != NULL || peer == NULL || HASH_COUNT(peer->trails) >= PEER_TRAILS_MAX ||
-        peer->remoting->trail_count >= NODE_TRAILS_MAX)
+    if (trail != NULL || peer == NULL || is_full(peer))
         return trail;
     trail = (struct remoting_trail *)mem_alloc(peer->remoting->env->mem, sizeof(*trail));
     trail->key = key;
@@ -91,6 +97,18 @@ void remoting_trail_on_close(struct remoting_peer *peer)
     }
 }
 
+bool remoting_trail_each_use(const struct remoting_peer *peer, struct group_id group,
+    void (*visit)(const struct remoting_queue_use *use, void *context), void *context)
+{
+    ASSERT(group.value != 0);
+    for (const struct remoting_trail *trail = peer->trails; trail != NULL;
+        trail = (const struct remoting_trail *)trail->hh.next) {
+        if (trail->use.group.value == group.value)
+            visit(&trail->use, context);
+    }
+    return !is_full(peer);
+}
+
 /* ---- what the connection has seen ------------------------------------------------------------ */
 
 static struct queue_op *queue_of(const struct remoting_op *op)
@@ -104,6 +122,18 @@ static struct progress *progress_of(struct remoting_op *op, const struct view_to
         trail_make(op->peer, group_key(op, topic, (uint32_t)queue_of(op)->name.id));
 
     return trail == NULL ? NULL : &trail->progress;
+}
+
+/* A trail is found by names, so it can outlive the ids of its group and its topic. */
+static struct remoting_queue_use *use_of(
+    const struct remoting_op *op, const struct view_topic *topic, struct progress *progress)
+{
+    struct remoting_queue_use *use = &CONTAINER_OF(progress, struct remoting_trail, progress)->use;
+
+    use->group = queue_of(op)->group;
+    use->topic = topic->id;
+    use->queue = (uint32_t)queue_of(op)->name.id;
+    return use;
 }
 
 /* Returns the first generation of the topic that the group has pulled on this connection. */
@@ -182,6 +212,7 @@ void remoting_trail_before_pull(
 
     if (progress == NULL)
         return;
+    use_of(op, topic, progress)->pulled_ns = op->base.begun_ns;
     if (progress->pull_generation == generation) {
         /* A consumer that restarts from its file may keep the connection. */
         if (offset <= progress->next_offset || was_asked_for(op, topic, may_seek, true))
@@ -272,6 +303,7 @@ bool remoting_trail_before_commit(struct request *request, const struct view_top
 
     if (progress == NULL)
         return true;
+    use_of(op, topic, progress)->committed_ns = op->base.begun_ns;
     if (is_checked)
         queue->reader.origin = (uint8_t)origin_of_commit(op, topic, progress);
     progress->commit_offset = (uint64_t)queue->offset;

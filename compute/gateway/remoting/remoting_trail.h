@@ -5,7 +5,9 @@
  *   - An offset is stale if the connection has read an earlier topic with that name for the group.
  *   - It is current if the connection has got it from this topic, by a pull or by a query. Java's
  *     seek() asks for both bounds of the queue, so any offset is current after these two queries.
- *   - Otherwise its origin is unknown, and the shard decides by its log. */
+ *   - Otherwise its origin is unknown, and the shard decides by its log.
+ *
+ * The same table shows operators which queues the connection's consumers read. */
 #pragma once
 
 #include "compute/broker/consume/queue.h"
@@ -29,3 +31,15 @@ void remoting_trail_after_pull(
 /* The client is told the offset that this query has found. */
 void remoting_trail_after_query(struct remoting_op *op, const struct shard_query *query);
 void remoting_trail_on_close(struct remoting_peer *peer);
+
+/* A group's use of one queue through one connection. A time of 0 means never. */
+struct remoting_queue_use {
+    struct group_id group;
+    struct topic_id topic;
+    uint32_t queue;
+    uint64_t pulled_ns, committed_ns; /* when the last such request began */
+};
+
+/* Visits each queue that the group has used. Returns false if a limit may have hidden some. */
+bool remoting_trail_each_use(const struct remoting_peer *peer, struct group_id group,
+    void (*visit)(const struct remoting_queue_use *use, void *context), void *context);

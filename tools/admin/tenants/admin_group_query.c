@@ -55,13 +55,10 @@ bool admin_group_query_topic(
     return false;
 }
 
-int admin_group_query_narrow(struct admin_group_query *query, const struct admin_args *args)
+bool admin_group_query_named(
+    const struct admin_group_query *query, const char *name, struct admin_group_topic *out)
 {
     const struct admin_meta *meta = query->meta;
-    const char *name = admin_args_text(args, "topic", NULL);
-
-    if (name == NULL)
-        return ADMIN_DONE;
     bool is_dead = strncmp(name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
     bool is_retry = strncmp(name, RETRY_PREFIX, strlen(RETRY_PREFIX)) == 0;
     size_t prefix_bytes = is_dead ? strlen(DEAD_PREFIX) : is_retry ? strlen(RETRY_PREFIX) : 0;
@@ -69,8 +66,17 @@ int admin_group_query_narrow(struct admin_group_query *query, const struct admin
         admin_view_find(&meta->view, prefix_bytes > 0 ? META_TABLE_GROUP : META_TABLE_TOPIC,
             meta->instance.id, name + prefix_bytes);
     if (row == NULL)
-        return admin_meta_unknown(meta->admin, "topic", name);
-    topic_of_row(meta, row, is_retry, &query->only);
+        return false;
+    topic_of_row(meta, row, is_retry, out);
+    return true;
+}
+
+int admin_group_query_narrow(struct admin_group_query *query, const struct admin_args *args)
+{
+    const char *name = admin_args_text(args, "topic", NULL);
+
+    if (name != NULL && !admin_group_query_named(query, name, &query->only))
+        return admin_meta_unknown(query->meta->admin, "topic", name);
     return ADMIN_DONE;
 }
 

@@ -4,6 +4,7 @@
 #include "net/proto/group.h"
 #include "tools/admin/admin_ask.h"
 #include "tools/admin/admin_command.h"
+#include "tools/admin/tenants/client_survey.h"
 
 /* A topic of the view, or a group's dead letters or retries, which have no row. */
 struct admin_group_topic {
@@ -28,6 +29,9 @@ int admin_group_query_narrow(struct admin_group_query *query, const struct admin
 /* Returns false if the topic is gone, or if the query is limited to another one. */
 bool admin_group_query_topic(
     const struct admin_group_query *query, struct topic_id id, struct admin_group_topic *out);
+/* Finds a topic by its name, also outside that limit. Returns false if there is none. */
+bool admin_group_query_named(
+    const struct admin_group_query *query, const char *name, struct admin_group_topic *out);
 /* Returns a question about the group for every shard. It borrows from `query`. */
 struct ask_request admin_group_query_request(
     const struct admin_group_query *query, enum ask_verb verb);
@@ -43,6 +47,15 @@ int admin_group_members_grpc(struct admin_group_query *query, struct json_value 
 int admin_group_members_classic(struct admin_group_query *query, struct json_value *object);
 /* Puts the classic members' queue locks into "locks". */
 int admin_group_members_locks(struct admin_group_query *query, struct json_value *object);
+
+/* admin_group_queues.c */
+/* Puts which consumers hold which queue into "assignments". `object` has the topics, the members
+ * and the locks already. `is_hurried`: a node has been silent, so little time is left. */
+int admin_group_queues_put(
+    struct admin_group_query *query, bool is_hurried, struct json_value *object);
+/* The half of that function that needs no cluster. It sorts the clients. */
+struct json_value *admin_group_queues_json(const struct admin_group_query *query,
+    const struct json_value *object, struct client_survey *survey);
 
 /* admin_group_show.c: adds the lag and the members to the group's settings in `object`. */
 int admin_group_show_state(

@@ -1,5 +1,5 @@
-/* What `group show` adds to a group's settings: its lag, members and filters. What does not answer
- * is left out, and then "complete" is false. */
+/* What `group show` adds to a group's settings: its lag, members, filters and assignments. What
+ * does not answer is left out, and then "complete" is false. */
 #include "net/proto/filter_live.h"
 #include "tools/admin/tenants/admin_group_query.h"
 
@@ -170,6 +170,7 @@ static int gather(struct admin_group_query *query, struct json_value *object)
     put_filters(query, object);
     ADMIN_TRY(admin_group_members_classic(query, object));
     ADMIN_TRY(admin_group_members_locks(query, object));
+    ADMIN_TRY(admin_group_queues_put(query, grpc_code != ADMIN_DONE, object));
     json_put_bool(object, "complete", grpc_code == ADMIN_DONE);
     return grpc_code;
 }

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_usable.h"
+#include "tools/admin/tenants/client_survey.h"
 #include "tools/admin/tenants/list_figures.h"
 #include "tools/admin/tenants/row_settings.h"
 
@@ -214,6 +215,7 @@ static int show(struct admin *admin, const struct admin_args *args, struct json_
     if (has_figures) {
         list_figures_put_topic(&figures, row.topic.id, *out);
         put_readers(meta, &figures, *out);
+        client_survey_put_producers(meta, row.topic.id, !figures.knows_traffic, *out);
         list_figures_free(&figures);
     }
     return ADMIN_DONE;
@@ -228,7 +230,7 @@ const struct admin_command admin_topic_list = ADMIN_COMMAND("topic", "list", "[P
     "tidectl topic list 'orders*' -o json", admin_kind_figures_flags, 0, 1, .kind = &topics,
     .run = list_figures_list, .is_view = true);
 const struct admin_command admin_topic_show = ADMIN_COMMAND("topic", "show", "NAME",
-    "Show a topic's queues, their offsets, and the groups that read it",
+    "Show a topic's queues, their offsets, its producers, and the groups that read it",
     "tidectl topic show orders", admin_kind_figures_flags, 1, 1, .kind = &topics, .run = show,
     .is_view = true);
 const struct admin_command admin_topic_update = ADMIN_COMMAND("topic", "update",

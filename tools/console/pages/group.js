@@ -1,4 +1,4 @@
-// One consumer group: its lag over time, its members and its position in each topic, and what can be done with it.
+// One consumer group: its lag over time, its members, their queues and its position in each topic, and what can be done with it.
 import { change } from '../api.js';
 import { draw } from '../charts.js';
 import { column, minor } from '../columns.js';
@@ -99,7 +99,18 @@ function history(id, label, name, colour, format) {
 
 const filtersOf = ({ subscriptions }) => subscriptions.map(({ topic, filterType, filter }) => `${topic}: ${filter || '*'}${/sql/i.test(filterType) ? ' (SQL92)' : ''}`);
 
-function membersCard({ members = [], differingFilters = [], subscriptionsDiffer }) {
+export const protocolColumn = () => ({ name: 'protocol', title: t('Protocol'), format: (protocol) => badge(wordOf({ grpc: 'gRPC', classic: t('classic') }, protocol)) });
+
+// Gives the number of queues that each classic consumer reads, by its id.
+function queueCounts(assignments) {
+  const counts = new Map();
+  for (const { clientId } of assignments.flatMap(({ consumers }) => consumers)) counts.set(clientId, (counts.get(clientId) ?? 0) + 1);
+  return counts;
+}
+
+function membersCard({ members = [], differingFilters = [], subscriptionsDiffer, assignments }) {
+  const counts = queueCounts(assignments ?? []);
+  const isSharing = ({ protocol, type, clientId }) => protocol === 'grpc' || type === 'pop' || (!counts.has(clientId) && members.some((other) => other.protocol === 'grpc' && other.clientId === clientId));
   const lines = (texts) => (texts.length === 0 ? DASH : texts.map((text) => h('div', null, h('code', null, text))));
   return card('members-card', t('Members'), null,
     (differingFilters.length > 0 || subscriptionsDiffer) && h('p.notice.warning', null, t('The members have different subscriptions, so the group may skip messages. Give all of them the same topics and filters.')),
@@ -107,30 +118,58 @@ function membersCard({ members = [], differingFilters = [], subscriptionsDiffer 
       id: 'members', prefix: 'members', rows: members, key: ({ clientId, address: from }) => `${clientId} ${from}`, sort: 'clientId',
       columns: [{ name: 'clientId', title: t('Client'), kind: 'name', cell: (member) => [member.clientId, ' ', member.broadcasting && badge(t('broadcasting')),
         member.duplicate && badge(t('duplicate id'), 'warning')] },
-      { name: 'protocol', title: t('Protocol'), format: (protocol) => badge(wordOf({ grpc: 'gRPC', classic: t('classic') }, protocol)) },
+      protocolColumn(),
       { name: 'language', title: 'SDK', value: ({ language, version, type }) => [language, version, type].filter(Boolean).join(' '), isMinor: true },
       { name: 'address', title: t('Address'), isMinor: true, kind: 'time' },
       { name: 'filters', title: t('Filters'), kind: 'name', value: (member) => filtersOf(member).join(' '), cell: (member) => lines(filtersOf(member)) },
+      { name: 'queues', title: t('Queues'), isNumber: true, value: (member) => (assignments && !isSharing(member) ? counts.get(member.clientId) ?? 0 : null),
+        cell: (member) => (isSharing(member) ? t('all, shared') : count(assignments && (counts.get(member.clientId) ?? 0))) },
       { name: 'silentMs', title: t('Silent for'), isNumber: true, format: duration, isMinor: true }],
       none: empty(t('No consumer is connected'), t('Messages wait until a consumer of this group starts.')),
     }));
 }
 
-function positionCards({ topics = [], complete }) {
+const CONSUMERS_SHOWN = 3;
+
+// A connection has no client id before its first heartbeat.
+const consumerName = ({ clientId, address: from }) => clientId ?? from;
+const stateWord = (state) => wordOf({ held: '', broadcast: t('broadcasting'), shared: t('shared'), unassigned: t('no consumer'), unknown: t('not known') }, state);
+
+function consumerCell({ state, consumers = [], shared }) {
+  if (!state) return DASH;
+  return [consumers.slice(0, CONSUMERS_SHOWN).map((one) => h('div', { title: one.address }, consumerName(one), one.locked && [' ', badge(t('locked'))])),
+    consumers.length > CONSUMERS_SHOWN && h('div.quiet', null, t('{n} more', { n: count(consumers.length - CONSUMERS_SHOWN) })),
+    state !== 'held' && badge(stateWord(state), state === 'unassigned' ? 'warning' : ''), shared && state !== 'shared' && badge(t('shared'))];
+}
+
+// A queue can have a consumer before the group has a position in it. A broadcasting group never has one.
+function queuesOf({ topics = [], assignments = [] }) {
+  const queues = new Map(assignments.map((one) => [`${one.topic} ${one.queue}`, one]));
+  for (const { topic, queues: its } of topics) {
+    for (const one of its) queues.set(`${topic} ${one.queue}`, { ...queues.get(`${topic} ${one.queue}`), ...one, topic });
+  }
+  return [...queues.values()];
+}
+
+function positionCards(group) {
+  const { topics = [], complete } = group, queues = queuesOf(group);
   const counts = [column.lag(), column.age(), { name: 'ready', title: t('Ready'), isNumber: true, isMinor: true }, { name: 'inflight', title: t('In flight'), isNumber: true, isMinor: true }];
-  const queues = topics.flatMap(({ topic, queues: its }) => its.map((queue) => ({ ...queue, topic })));
   return [card('topics-card', t('Topics'), null, table({
     id: 'topics', prefix: 'topics', rows: topics, key: ({ topic }) => topic, sort: '-lag', columns: [column.topic(), ...counts],
     none: empty(complete ? t('The group has not read a topic yet') : t('The lag is not known now')),
-  })), queues.length > 0 && card('queues-card', t('Queues'), null, table({
-    id: 'queues', prefix: 'queues', rows: queues, key: ({ topic, queue }) => `${topic} ${queue}`, sort: '-lag',
-    columns: [column.topic(), { name: 'queue', title: t('Queue'), isNumber: true }, minor({ name: 'consumed', title: t('Finished up to'), isNumber: true }),
-      minor({ name: 'maxOffset', title: t('Next offset'), isNumber: true }), ...counts],
-  }))];
+  })), queues.length > 0 && card('queues-card', t('Queues'), null,
+    group.assignmentsComplete === false && h('p.notice.warning', null, t('A compute node did not give all of its clients, so this list is incomplete.')),
+    queues.some(({ shared }) => shared) && note(t('gRPC and POP consumers hold no queues. They share all queues of their topics.')),
+    table({
+      id: 'queues', prefix: 'queues', rows: queues, key: ({ topic, queue }) => `${topic} ${queue}`, sort: '-lag',
+      columns: [column.topic(), { name: 'queue', title: t('Queue'), isNumber: true },
+        { name: 'consumer', title: t('Consumer'), kind: 'name', cell: consumerCell, value: ({ state, consumers = [] }) => [...consumers.map(consumerName), stateWord(state)].join(' ') },
+        minor({ name: 'consumed', title: t('Finished up to'), isNumber: true }), minor({ name: 'maxOffset', title: t('Next offset'), isNumber: true }), ...counts],
+    }))];
 }
 
 export const render = (group) => [
-  heading(group.group, { parent: ['groups', t('Groups')], badges: badge(group.order), actions: [
+  heading(group.group, { parent: ['groups', t('Groups')], badges: [badge(group.order), group.paused && badge(t('paused'), 'warning')], actions: [
     button(t('Reset offsets'), () => reset(group), { refusal: refusalOf('update', group) }),
     button(group.paused ? t('Resume') : t('Pause'), () => pause(group), { refusal: refusalOf('update', group) }),
     button(t('Change'), () => edit(group), { refusal: refusalOf('update', group) }),

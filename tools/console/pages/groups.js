@@ -2,7 +2,7 @@
 import { change } from '../api.js';
 import { column, minor } from '../columns.js';
 import { ask } from '../dialog.js';
-import { badge, button, card, empty, heading, refusalOf } from '../parts.js';
+import { badge, button, card, empty, heading, link, refusalOf } from '../parts.js';
 import { address, go, inInstance } from '../router.js';
 import { table } from '../table.js';
 import { t } from '../texts.js';
@@ -20,11 +20,13 @@ const create = () => ask({
   },
 });
 
+const nameOf = ({ group, paused }) => [link('groups', group), paused && [' ', badge(t('paused'), 'warning')]];
+
 export const render = (groups) => [
   heading(title(), { actions: button(t('Create group'), create, { kind: 'primary', refusal: refusalOf() }) }),
   card('all', null, null, table({
     id: 'groups', rows: groups, key: ({ group }) => group, sort: '-lag',
-    columns: [column.group(), { name: 'order', title: t('Order'), format: badge, isMinor: true }, column.lag(), column.age(), minor(column.receiveRate()),
+    columns: [{ ...column.group(), cell: nameOf }, { name: 'order', title: t('Order'), format: badge, isMinor: true }, column.lag(), column.age(), minor(column.receiveRate()),
       minor(column.deadLetters()), { name: 'maxAttempts', title: t('Attempts'), isNumber: true, isMinor: true }],
     none: empty(t('There are no groups yet'), t('A consumer group remembers which messages its consumers have finished. Create one for each application.')),
   })),

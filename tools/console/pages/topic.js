@@ -1,4 +1,4 @@
-// One topic: its figures, settings, groups and queues, and what can be done with it.
+// One topic: its figures, settings, groups, producers and queues, and what can be done with it.
 import { change } from '../api.js';
 import { column, minor } from '../columns.js';
 import { ask, changedOf } from '../dialog.js';
@@ -9,6 +9,7 @@ import { badge, button, card, empty, facts, heading, refusalOf, tile, tiles } fr
 import { address, go, inInstance, view } from '../router.js';
 import { table } from '../table.js';
 import { t, wordOf } from '../texts.js';
+import { protocolColumn } from './group.js';
 
 const permissions = () => ({ 'read-write': t('Send and receive'), read: t('Receive only'), write: t('Send only') });
 
@@ -71,6 +72,17 @@ function send({ topic, type }) {
   });
 }
 
+const producersCard = ({ producers, producersComplete }) => card('producers-card', t('Producers'), null,
+  producersComplete === false && h('p.notice.warning', null, t('A compute node did not give all of its clients, so this list is incomplete.')),
+  table({
+    id: 'producers', prefix: 'producers', rows: producers ?? [], key: ({ protocol, clientId, address: from }) => `${protocol} ${clientId ?? from}`, sort: 'clientId',
+    columns: [{ name: 'clientId', title: t('Client'), kind: 'name', format: (id) => id ?? h('span.quiet', null, t('not known until its first heartbeat')) },
+      protocolColumn(), { name: 'language', title: 'SDK', value: ({ language, version }) => [language, version].filter(Boolean).join(' '), isMinor: true },
+      { name: 'address', title: t('Address'), kind: 'time' }, { name: 'idleMs', title: t('Since its last send'), isNumber: true, format: duration, isMinor: true }],
+    none: producersComplete ? empty(t('No producer is connected'), t('A producer appears here after its first send, for as long as it is connected.'))
+      : empty(t('The producers are not known now')),
+  }));
+
 export const render = (topic) => [
   heading(topic.topic, { parent: ['topics', t('Topics')], badges: badge(topic.type), actions: [
     button(t('Send a test message'), () => send(topic), { kind: 'primary', refusal: refusalOf('pub', topic) }),
@@ -90,6 +102,7 @@ export const render = (topic) => [
       [t('Clients may'), wordOf(permissions(), topic.permission)],
       [t('Limit on sends'), topic.maxSendTps > 0 ? `${count(topic.maxSendTps)} TPS` : t('none')],
       topic.liteTtlMs > 0 && [t('Lite topics expire after'), duration(topic.liteTtlMs)], [t('Created'), time(topic.created)]))),
+  producersCard(topic),
   card('placement', t('Queues'), null, table({
     id: 'queues', prefix: 'queues', rows: topic.owners ?? [], key: ({ queue }) => queue, sort: 'queue',
     columns: [{ name: 'queue', title: t('Queue'), isNumber: true, kind: 'first' }, { name: 'broker', title: t('Broker'), isMinor: true },

@@ -8,6 +8,7 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
+import clients
 import isolation
 import logins
 from api_site import OPERATOR, Site, soon
@@ -299,6 +300,7 @@ def main() -> None:
     check_former_tenant()
     logins.check_audit(site, BOSS)
     logins.check_tokens(site)
+    clients.check_clients(site, do, BOSS)
     check(worked == set(site.routes), "every route of openapi.json has worked", set(site.routes) - worked)
     check(not misfits, "every answer fits its schema", misfits[:9])
     check(not unaudited, "every change is in the audit with its user", unaudited)

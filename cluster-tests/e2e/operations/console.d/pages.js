@@ -3,6 +3,7 @@ const assert = require('node:assert/strict');
 const { randomBytes } = require('node:crypto');
 const fs = require('node:fs');
 const { joinClassic, startConsumer } = require('./clients');
+const { checkPauseAndFindings, checkQueuesAndProducers } = require('./groups');
 const { bin, check, clear, client, dir, read, restartWithHttps, run, scratch, secure, soon, start, tidectl, told, visitorOf } = require('./harness');
 const { checkAuditPages, checkLastingLogin } = require('./login');
 
@@ -429,6 +430,8 @@ run(async (opened) => {
   await step('hostile bodies, keys, tags and client names stay text', checkHostileText);
   await step('Users: a secret is shown once, rules are granted and revoked, and the audit has it', async () => { secret = await checkUsers(); });
   await fullStep('the audit log shows its newest entries, and leads to older ones', () => checkAuditPages(browser, base));
+  await step('a group shows the consumer of each queue, and a topic its producers', () => checkQueuesAndProducers(browser));
+  await step('a group is paused, and its finding is grouped with an equal one and links to it', () => checkPauseAndFindings(browser));
   await fullStep('Capacity and bill: hours, totals and the CSV file', checkBills);
   await fullStep('the keyboard alone creates a group', checkKeyboard);
   await fullStep('every page fits a phone, in Chinese and in the dark', checkLooks);

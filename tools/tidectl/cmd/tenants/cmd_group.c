@@ -68,7 +68,7 @@ static void cell_clean(struct tool_table *table, char *text)
     tool_table_cell(table, "%s", text);
 }
 
-static void cell_told(struct tool_table *table, const struct json_value *row, const char *key)
+void cmd_group_cell_told(struct tool_table *table, const struct json_value *row, const char *key)
 {
     char text[NAME_BYTES_MAX + 1];
 
@@ -142,6 +142,49 @@ static void print_filters(const struct json_value *object)
     }
 }
 
+static const char *consumer_name(const struct json_value *consumer)
+{
+    return json_get_text(consumer, "clientId", json_get_text(consumer, "address", "?"));
+}
+
+static void cell_consumers(struct tool_table *table, const struct json_value *row, const char *key)
+{
+    const struct json_value *consumers = json_get(row, key);
+    char text[NAME_BYTES_MAX + 32] = "";
+
+    if (json_count(consumers) == 1)
+        (void)text_format(text, sizeof(text), "%s", consumer_name(json_at(consumers, 0)));
+    else if (json_count(consumers) > 1)
+        (void)text_format(text, sizeof(text), "%s and %zu more",
+            consumer_name(json_at(consumers, 0)), json_count(consumers) - 1);
+    cell_clean(table, text);
+}
+
+/* The table is left out if it would say the same about every queue. */
+static void print_assignments(struct admin *admin, const struct json_value *object)
+{
+    static const struct tool_column assignment_columns[] = { { "ASSIGNED TOPIC", "topic", NULL },
+        { "QUEUE", "queue", NULL }, { "STATE", "state", NULL },
+        { "CONSUMER", "consumers", cell_consumers }, { 0 } };
+    const struct json_value *assignments = json_get(object, "assignments");
+    size_t shared_count = 0, alone_count = 0;
+
+    for (size_t i = 0; i < json_count(assignments); i++) {
+        const struct json_value *row = json_at(assignments, i);
+        bool is_shared = json_get_bool(row, "shared", false);
+
+        shared_count += is_shared;
+        alone_count += json_count(json_get(row, "consumers")) > 0 ||
+                       (!is_shared && json_count(json_get(object, "members")) > 0);
+    }
+    if (alone_count > 0) {
+        printf("\n");
+        tool_print_table(admin, assignment_columns, assignments);
+    }
+    if (shared_count > 0)
+        printf("\ngRPC and POP consumers hold no queues. They share all queues of their topics.\n");
+}
+
 #define COUNT_COLUMNS                                                                              \
     { "LAG", "lag", NULL }, { "IN FLIGHT", "inflight", NULL }, { "READY", "ready", NULL },         \
         { "LAG AGE", "lagMs", cmd_group_cell_age },                                                \
@@ -158,13 +201,15 @@ static void print_group(
     static const struct tool_column queue_columns[] = { { "QUEUE", "queue", NULL },
         { "SHARD", "shard", NULL }, { "MIN", "minOffset", NULL }, { "CONSUMED", "consumed", NULL },
         { "MAX", "maxOffset", NULL }, COUNT_COLUMNS, { 0 } };
-    static const struct tool_column member_columns[] = { { "MEMBER", "clientId", cell_told },
-        { "TYPE", "type", NULL }, { "ADDRESS", "address", cell_told },
-        { "LANGUAGE", "language", cell_told }, { "VERSION", "version", cell_told },
-        { "CONNECTED", "connected", NULL }, { "SILENT", "silentMs", cmd_group_cell_age },
+    static const struct tool_column member_columns[] = { { "MEMBER", "clientId",
+                                                             cmd_group_cell_told },
+        { "TYPE", "type", NULL }, { "ADDRESS", "address", cmd_group_cell_told },
+        { "LANGUAGE", "language", cmd_group_cell_told },
+        { "VERSION", "version", cmd_group_cell_told }, { "CONNECTED", "connected", NULL },
+        { "SILENT", "silentMs", cmd_group_cell_age },
         { "SUBSCRIPTIONS", "subscriptions", cell_subscriptions }, { 0 } };
     static const struct tool_column lock_columns[] = { { "LOCKED TOPIC", "topic", NULL },
-        { "QUEUE", "queue", NULL }, { "MEMBER", "clientId", cell_told },
+        { "QUEUE", "queue", NULL }, { "MEMBER", "clientId", cmd_group_cell_told },
         { "EXPIRES IN", "expiresMs", cmd_group_cell_age }, { 0 } };
     const struct json_value *topics = json_get(object, "topics"),
                             *members = json_get(object, "members");
@@ -192,6 +237,7 @@ static void print_group(
         printf("\n");
         tool_print_table(admin, lock_columns, json_get(object, "locks"));
     }
+    print_assignments(admin, object);
     print_classic_faults(object);
     print_filters(object);
     if (!is_complete)

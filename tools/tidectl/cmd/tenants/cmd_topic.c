@@ -50,6 +50,15 @@ static const struct tool_column reader_columns[] = {
     { "LAG AGE", "lagMs", cmd_group_cell_age },
     { 0 },
 };
+static const struct tool_column producer_columns[] = {
+    { "PRODUCER", "clientId", cmd_group_cell_told },
+    { "PROTOCOL", "protocol", NULL },
+    { "ADDRESS", "address", cmd_group_cell_told },
+    { "LANGUAGE", "language", cmd_group_cell_told },
+    { "VERSION", "version", cmd_group_cell_told },
+    { "IDLE", "idleMs", cmd_group_cell_age },
+    { 0 },
+};
 
 static void print_list(
     struct admin *admin, const struct admin_args *args, const struct json_value *topics)
@@ -96,6 +105,13 @@ static void print_topic(
         printf("\n");
         tool_print_table(admin, reader_columns, json_get(topic, "groups"));
     }
+    if (json_count(json_get(topic, "producers")) > 0) {
+        printf("\n");
+        tool_print_table(admin, producer_columns, json_get(topic, "producers"));
+    }
+    if (!json_get_bool(topic, "producersComplete", true))
+        printf(
+            "\nThe list of producers is incomplete: a compute node did not give all of its own.\n");
 }
 
 static int remove_one(struct admin *admin, const struct admin_args *args)
