@@ -5,7 +5,13 @@
 
 static_assert(QUEUE_RESENT_FIRST >= QUEUES_MAX, "no route names a queue of resent messages");
 
-enum item_kind { ITEM_HIT = 1, ITEM_STANDING = 2, ITEM_END = 3 };
+enum item_kind {
+    ITEM_HIT = 1,
+    ITEM_STANDING = 2,
+    ITEM_END = 3,
+    ITEM_ENDED_HIT = 4,
+    ITEM_REACH = 5
+};
 
 uint32_t search_named(const struct record *record, struct search_place out[SEARCH_NAMED_MAX])
 {
@@ -43,6 +49,32 @@ uint32_t search_named(const struct record *record, struct search_place out[SEARC
     default:
         return 0;
     }
+}
+
+static struct bytes without_spaces(struct bytes text)
+{
+    while (text.size_bytes > 0 && text.base[0] == ' ')
+        text = bytes_make(text.base + 1, text.size_bytes - 1);
+    while (text.size_bytes > 0 && text.base[text.size_bytes - 1] == ' ')
+        text.size_bytes--;
+    return text;
+}
+
+bool search_has_tag(struct bytes tags, const struct record_message *message)
+{
+    size_t begin = 0;
+
+    if (tags.size_bytes == 0 || bytes_equal_text(without_spaces(tags), "*"))
+        return true;
+    for (size_t i = 0; message->has_tag && i <= tags.size_bytes; i++) {
+        if (i < tags.size_bytes &&
+            (i + 1 == tags.size_bytes || tags.base[i] != '|' || tags.base[i + 1] != '|'))
+            continue;
+        if (bytes_equal(without_spaces(bytes_make(tags.base + begin, i - begin)), message->tag))
+            return true;
+        begin = ++i + 1;
+    }
+    return false;
 }
 
 /* ---- parts ----------------------------------------------------------------------------------- */
@@ -93,11 +125,24 @@ static enum status places_decode(struct reader *in, struct search_place *places,
     return STATUS_OK;
 }
 
+static void bound_encode(struct writer *out, struct search_bound bound)
+{
+    writer_varint(out, bound.end);
+    writer_varint(out, bound.number);
+}
+
+static enum status bound_decode(struct reader *in, struct search_bound *out)
+{
+    TRY(reader_varint(in, &out->end));
+    return number_decode(in, UINT32_MAX, &out->number);
+}
+
 /* ---- the request ----------------------------------------------------------------------------- */
 
 size_t search_query_bytes(const struct search_query *query)
 {
-    return 91 + SEARCH_PLACES_MAX * 25 + query->text.size_bytes + query->cursor.size_bytes;
+    return 116 + SEARCH_PLACES_MAX * 25 + query->text.size_bytes + query->tags.size_bytes +
+           query->cursor.size_bytes;
 }
 
 void search_query_encode(struct writer *out, const struct search_query *query)
@@ -113,12 +158,18 @@ void search_query_encode(struct writer *out, const struct search_query *query)
     writer_varint(out, query->body_bytes_max);
     places_encode(out, query->places, query->place_count);
     writer_blob(out, query->cursor);
-    if (query->only_waiting)
-        writer_varint(out, 1);
+    if (query->only_waiting || query->is_backward)
+        writer_varint(out, query->only_waiting);
+    if (query->is_backward) {
+        writer_blob(out, query->tags);
+        bound_encode(out, query->before);
+    }
 }
 
 static bool is_complete(const struct search_query *query)
 {
+    if (query->is_backward && query->by != SEARCH_BY_KEY && query->by != SEARCH_BY_TIME)
+        return false;
     switch (query->by) {
     case SEARCH_BY_ID:
     case SEARCH_BY_KEY:
@@ -152,6 +203,11 @@ enum status search_query_decode(struct bytes bytes, struct search_query *out)
     if (reader_left(&in) > 0)
         TRY(number_decode(&in, 1, &only_waiting));
     query.only_waiting = only_waiting != 0;
+    query.is_backward = reader_left(&in) > 0;
+    if (query.is_backward) {
+        TRY(reader_blob(&in, SEARCH_TAGS_BYTES_MAX, &query.tags));
+        TRY(bound_decode(&in, &query.before));
+    }
     TRY(at_end(&in));
     if (query.hit_max == 0 || !is_complete(&query))
         return STATUS_INVALID;
@@ -189,7 +245,7 @@ enum status search_cursor_decode(struct bytes bytes, struct search_cursor *out)
 
 void search_hit_encode(struct writer *out, const struct search_hit *hit)
 {
-    writer_u8(out, ITEM_HIT);
+    writer_u8(out, hit->has_ended ? ITEM_ENDED_HIT : ITEM_HIT);
     writer_varint(out, hit->position);
     writer_varint(out, hit->number);
     writer_varint(out, hit->body_bytes);
@@ -197,8 +253,9 @@ void search_hit_encode(struct writer *out, const struct search_hit *hit)
     writer_blob(out, hit->record);
 }
 
-static enum status hit_decode(struct reader *in, struct search_hit *out)
+static enum status hit_decode(struct reader *in, bool has_ended, struct search_hit *out)
 {
+    out->has_ended = has_ended;
     TRY(reader_varint(in, &out->position));
     TRY(number_decode(in, UINT32_MAX, &out->number));
     TRY(reader_varint(in, &out->body_bytes));
@@ -226,6 +283,21 @@ static enum status standing_decode(struct reader *in, struct search_standing *ou
     out->state = (enum search_state)state;
     TRY(number_decode(in, UINT32_MAX, &out->attempt));
     return reader_varint(in, &out->visible_at_ms);
+}
+
+void search_reach_encode(struct writer *out, const struct search_reach *reach)
+{
+    writer_u8(out, ITEM_REACH);
+    writer_varint(out, reach->log_end);
+    bound_encode(out, reach->left);
+    writer_varint(out, reach->time_ms);
+}
+
+static enum status reach_decode(struct reader *in, struct search_reach *out)
+{
+    TRY(reader_varint(in, &out->log_end));
+    TRY(bound_decode(in, &out->left));
+    return reader_varint(in, &out->time_ms);
 }
 
 void search_end_encode(
@@ -267,14 +339,18 @@ static enum status items_decode(struct reader in, struct search_page *page)
         TRY(reader_u8(&in, &kind));
         if (kind == ITEM_END)
             return end_decode(&in, page);
-        if (kind == ITEM_HIT)
-            TRY(hit_decode(&in, page->hits == NULL ? &hit : &page->hits[page->hit_count]));
+        bool is_hit = kind == ITEM_HIT || kind == ITEM_ENDED_HIT;
+        if (is_hit)
+            TRY(hit_decode(&in, kind == ITEM_ENDED_HIT,
+                page->hits == NULL ? &hit : &page->hits[page->hit_count]));
+        else if (kind == ITEM_REACH)
+            TRY(reach_decode(&in, &page->reach));
         else if (kind == ITEM_STANDING)
             TRY(standing_decode(
                 &in, page->standings == NULL ? &standing : &page->standings[page->standing_count]));
         else
             return STATUS_INVALID;
-        page->hit_count += kind == ITEM_HIT;
+        page->hit_count += is_hit;
         page->standing_count += kind == ITEM_STANDING;
     }
 }

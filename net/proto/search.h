@@ -6,13 +6,15 @@
  * nothing. Numbers are varints, texts are blobs.
  *
  *   request  by topic text from_ms to_ms floor lane hit_max body_bytes_max places cursor
- *            [only_waiting]
+ *            [only_waiting [tags before_end before_number]]; the last three make it backward
  *   places   count (topic queue offset)...
  *   cursor   position end number previous owner places
  *   answer   items, each behind its kind:u8, the last of kind 3:
  *              1  a hit       position number body_bytes owner record
  *              2  a standing  topic queue offset group state attempt visible_at
  *              3  the end     oldest_ms filter_count block_count unread_count cursor
+ *              4  a hit that no longer waits, as 1; only in a backward search
+ *              5  the reach   log_end end number time_ms; only in a backward search
  *   resend   group queue count offset...; answer: for each offset an enum search_resent as u8 */
 #pragma once
 
@@ -22,6 +24,7 @@
 #define SEARCH_HITS_MAX         1024u /* in a page, about */
 #define SEARCH_STANDINGS_MAX    4096u
 #define SEARCH_RESEND_MAX       256u
+#define SEARCH_TAGS_BYTES_MAX   1024u
 #define SEARCH_CURSOR_BYTES_MAX (48 + RECORD_OWNER_BYTES_MAX + SEARCH_PLACES_MAX * 25)
 /* As an offset: any of the queue. A RESET names its queue so, and a RESEND its dead letter. */
 #define SEARCH_WHOLE_QUEUE UINT64_MAX
@@ -40,6 +43,13 @@ struct search_place {
     uint64_t offset;
 };
 
+/* The records that a backward search has not passed: those in the blocks below `end`. If `number`
+ * is not 0, the last of these blocks counts only with its first `number` records. */
+struct search_bound {
+    uint64_t end;
+    uint32_t number;
+};
+
 struct search_query {
     enum search_by by;
     struct topic_id topic;   /* 0: any, unless BY_TIME; not of BY_PLACE */
@@ -54,12 +64,17 @@ struct search_query {
     struct bytes cursor; /* of the page before; empty: the first */
     /* Timers and half messages are hits only while they wait. This needs format 13. */
     bool only_waiting;
+    /* By key or by time: the hits come newest first. This and the next two need format 17. One
+     * place may then select a queue (SEARCH_WHOLE_QUEUE) or a single message. */
+    bool is_backward;
+    struct bytes tags;          /* "a || b"; empty: any message */
+    struct search_bound before; /* its end is 0 for the whole log */
 };
 
 struct search_cursor {
-    uint64_t position, end;    /* these blocks are left of the run that is being read */
-    uint32_t number;           /* of the next record in the first of them */
-    uint64_t previous;         /* 1 + position of the INDEX that is next; 0: none */
+    uint64_t position, end; /* these blocks are left of the run that is being read */
+    uint32_t number;   /* of the next record in the first of them; backward: as in search_bound */
+    uint64_t previous; /* 1 + position of the INDEX that is next; 0: none */
     struct record_owner owner; /* who wrote the run */
     uint32_t mark_count;       /* BY_TIME: the next message of each queue; 0: too many queues */
     struct search_place marks[SEARCH_PLACES_MAX];
@@ -71,6 +86,7 @@ struct search_hit {
     uint64_t body_bytes;       /* of its message, before it was cut */
     struct record_owner owner; /* who wrote it; epoch 0: not known */
     struct bytes record;       /* with its header */
+    bool has_ended;            /* backward: a timer or a half message that no longer waits */
 };
 
 enum search_state {
@@ -97,6 +113,13 @@ struct search_effort {
     uint64_t unread_count; /* blocks of which every copy is bad: they were passed over */
 };
 
+/* How far a step of a backward search has come. */
+struct search_reach {
+    uint64_t log_end;
+    struct search_bound left;
+    uint64_t time_ms; /* no message that is left is newer; 0: this step has seen no time */
+};
+
 /* Slices are borrowed from the answer, arrays are in the arena. */
 struct search_page {
     struct search_hit *hits;
@@ -104,6 +127,7 @@ struct search_page {
     struct search_standing *standings;
     uint32_t standing_count;
     struct search_effort effort;
+    struct search_reach reach;
     struct bytes cursor; /* empty: all was searched */
 };
 
@@ -164,6 +188,9 @@ static inline struct reader search_keys(const struct record_message *message)
     return reader_varint(&in, &count) == STATUS_OK ? in : (struct reader){ BYTES_NONE };
 }
 
+/* Returns true if `tags`, such as "a || b", has the message's tag, or is empty or "*". */
+bool search_has_tag(struct bytes tags, const struct record_message *message);
+
 #define SEARCH_NAMED_MAX RECORD_ENTRIES_MAX
 /* The places that a record says something about, but that of a message in it. Returns how many. The
  * index has them, so what a type of record names is part of the format. */
@@ -178,6 +205,7 @@ MUST_USE enum status search_cursor_decode(struct bytes in, struct search_cursor 
 #define SEARCH_ITEM_BYTES_MAX (64 + SEARCH_CURSOR_BYTES_MAX) /* without a hit's record */
 void search_hit_encode(struct writer *out, const struct search_hit *hit);
 void search_standing_encode(struct writer *out, const struct search_standing *standing);
+void search_reach_encode(struct writer *out, const struct search_reach *reach);
 /* `cursor` NULL: all was searched. */
 void search_end_encode(
     struct writer *out, const struct search_effort *effort, const struct search_cursor *cursor);

@@ -4,12 +4,11 @@
 #include "net/proto/transaction.h"
 #include "tools/admin/messages/admin_message.h"
 #include "tools/api/api_handlers.h"
+#include "tools/api/api_view.h"
 
-#define LISTED_BODY      "1KiB"
-#define SHOWN_BODY       "64KiB"
-#define SHOWN_DEFAULT    100u /* transactions */
-#define TAIL_WAIT        "10s"
-#define ALL_TRANSACTIONS "4194304"
+#define LISTED_BODY "1KiB"
+#define SHOWN_BODY  "64KiB"
+#define TAIL_WAIT   "10s"
 
 static uint64_t number_of(const struct api_call *call, const char *name, uint64_t fallback)
 {
@@ -21,19 +20,15 @@ static uint64_t number_of(const struct api_call *call, const char *name, uint64_
                : fallback;
 }
 
-/* Cuts the answer's array to the first `limit` rows that `keeps` (NULL: all). Returns how many such
- * rows it had. */
-static size_t rows_cut(struct api_call *call, const char *key, uint64_t limit,
-    bool (*keeps)(const struct api_call *call, const struct json_value *row))
+/* Cuts the answer's array to its first `limit` rows. Returns how many rows it had. */
+static size_t rows_cut(struct api_call *call, const char *key, uint64_t limit)
 {
     const struct json_value *rows = json_get(call->answer, key);
     struct json_value *kept = json_make_array();
-    size_t count = 0;
+    size_t count = json_count(rows);
 
-    for (size_t i = 0; i < json_count(rows); i++) {
-        if ((keeps == NULL || keeps(call, json_at(rows, i))) && ++count <= limit)
-            json_append(kept, json_share(json_at(rows, i)));
-    }
+    for (size_t i = 0; i < count && i < limit; i++)
+        json_append(kept, json_share(json_at(rows, i)));
     json_put(call->answer, key, kept);
     return count;
 }
@@ -49,6 +44,34 @@ static void timed_input(struct api_call *call, const char *usual_since, struct a
     if (since != NULL)
         api_call_set(out, "time",
             until == NULL ? since : api_request_format(&call->request, "%s..%s", since, until));
+}
+
+/* The input of an operation that hides rows from a user with access rules. */
+struct sifted_input {
+    struct api_input input;
+    struct api_call *call;        /* borrowed */
+    struct admin_command command; /* the route's, with another `run` */
+};
+
+/* Precondition: `args` is in a struct sifted_input. */
+static struct message_sieve sieve_of(
+    const struct admin_args *args, bool (*keeps)(const void *context, const struct json_value *row))
+{
+    const struct sifted_input *sifted =
+        CONTAINER_OF((uintptr_t)args, struct sifted_input, input.args);
+
+    return (struct message_sieve){ sifted->call->caller.sees_all ? NULL : keeps, sifted->call };
+}
+
+static int sifted_run(struct api_call *call, struct sifted_input *sifted,
+    int (*run)(struct admin *admin, const struct admin_args *args, struct json_value **out))
+{
+    sifted->command = *call->route->command;
+    sifted->command.run = run;
+    sifted->input.command = &sifted->command;
+    int code = api_call_run(call, &sifted->input);
+    call->admin->command = call->route->command; /* the copy ends with the caller */
+    return code;
 }
 
 /* ---- sending --------------------------------------------------------------------------------- */
@@ -105,24 +128,44 @@ static bool is_topic_known(const struct api_call *call)
                meta->instance.id, (const char *)named.name.base) != NULL;
 }
 
+static bool keeps_readable(const void *context, const struct json_value *row)
+{
+    struct json_value *rows = json_make_array();
+
+    json_append(rows, json_share((struct json_value *)(uintptr_t)row));
+    struct json_value *shown = api_view_of((const struct api_call *)context, "Message", rows);
+    bool is_shown = json_count(shown) > 0;
+    json_release(shown);
+    json_release(rows);
+    return is_shown;
+}
+
+static int query_sifted(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    return admin_message_query_sifted(admin, args, sieve_of(args, keeps_readable), out);
+}
+
 /* For a user with rules, the limit applies after the filter. Otherwise hidden messages could push
  * out visible ones, and "more" would give them away. If the search itself was cut, visible messages
- * may be missing, so "more" stays true. */
+ * may be missing, so "more" stays true. A list of the newest applies the filter itself. */
 int api_messages_search(struct api_call *call)
 {
     uint64_t limit = number_of(call, "limit", MESSAGE_LIMIT_DEFAULT);
     bool has_key = api_request_text(&call->request, "key", NULL) != NULL;
-    bool is_sifted = call->subject == NULL && !call->caller.sees_all;
-    struct api_input input;
+    bool has_offset = api_request_text(&call->request, "offset", NULL) != NULL;
+    struct sifted_input sifted = { .call = call };
+    struct api_input *input = &sifted.input;
 
     if (limit < 1 || limit > MESSAGE_LIMIT_MAX)
         return api_call_fail(call, ADMIN_USAGE, "limit must be from 1 to %u", MESSAGE_LIMIT_MAX);
-    timed_input(call, has_key ? NULL : "earliest", &input);
-    api_call_set(&input, "body-limit", LISTED_BODY);
-    api_call_set(&input, "limit",
+    timed_input(call, has_key || has_offset ? NULL : "earliest", input);
+    bool is_sifted = call->subject == NULL && !call->caller.sees_all &&
+                     !admin_message_query_is_newest(&input->args);
+    api_call_set(input, "body-limit", LISTED_BODY);
+    api_call_set(input, "limit",
         api_request_format(&call->request, "%u", is_sifted ? MESSAGE_LIMIT_MAX : (unsigned)limit));
-    int code = api_call_run(call, &input);
-    if (code == ADMIN_NOT_FOUND && (call->subject == NULL || is_topic_known(call))) {
+    int code = sifted_run(call, &sifted, query_sifted);
+    if (code == ADMIN_NOT_FOUND && !has_offset && (call->subject == NULL || is_topic_known(call))) {
         call->answer = json_make_object();
         json_put(call->answer, "messages", json_make_array());
         json_put_bool(call->answer, "more", false);
@@ -132,8 +175,7 @@ int api_messages_search(struct api_call *call)
         bool is_cut = json_get_bool(call->answer, "more", false);
 
         api_view_apply(call, "Messages");
-        json_put_bool(
-            call->answer, "more", rows_cut(call, "messages", limit, NULL) > limit || is_cut);
+        json_put_bool(call->answer, "more", rows_cut(call, "messages", limit) > limit || is_cut);
     }
     return code;
 }
@@ -270,20 +312,24 @@ static bool is_visible(const struct api_call *call, const struct json_value *row
     return api_access_allows(call, ACCESS_TOPIC, topic_of(call, row), API_SEE_TOPIC);
 }
 
+static bool keeps_visible(const void *context, const struct json_value *row)
+{
+    return is_visible((const struct api_call *)context, row);
+}
+
+static int transactions_sifted(
+    struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    return admin_message_transactions_sifted(admin, args, sieve_of(args, keeps_visible), out);
+}
+
 int api_messages_transactions(struct api_call *call)
 {
-    struct api_input input;
+    struct sifted_input sifted = { .call = call };
 
-    api_call_input(call, call->route->command, &input);
-    api_call_set(&input, "count",
-        call->caller.sees_all ? api_request_text(&call->request, "count", "100")
-                              : ALL_TRANSACTIONS);
-    int code = api_call_run(call, &input);
-    if (call->answer == NULL || call->caller.sees_all)
-        return code;
-    json_put_u64(call->answer, "open",
-        rows_cut(call, "transactions", number_of(call, "count", SHOWN_DEFAULT), is_visible));
-    return code;
+    api_call_input(call, call->route->command, &sifted.input);
+    api_call_set(&sifted.input, "count", api_request_text(&call->request, "count", "100"));
+    return sifted_run(call, &sifted, transactions_sifted);
 }
 
 /* Ends those of the found transactions that the user may see, each by its own id. */

@@ -102,7 +102,7 @@ static const struct view views[] = {
     { "Sent", .fields = CHANGE "sent failed uncertain inDoubt seconds perSecond p50Ms p99Ms "
         "receipts:Receipt " },
     { "Receipt", .fields = "messageId queue offset " },
-    { "Messages", .fields = "messages:Message more cursor " },
+    { "Messages", .fields = "messages:Message more cursor older searchedTo " },
     { "Message", .fields = "messageId topic queue offset shard position type state stored born bornHost tag "
         "keys properties:* messageGroup originTopic deliveryTime priority liteTopic bodyBytes "
         "plainBytes bodyEncoding body bodyBase64Url bodyBegin bodyBeginBase64Url attempts resent "
@@ -115,7 +115,7 @@ static const struct view views[] = {
         "duplicates handledBefore " },
     { "Handled", .fields = CHANGE "group handled handledBefore " },
     { "Recalled", .fields = "messageId recalled dryRun " },
-    { "Transactions", .fields = "open transactions:Transaction " },
+    { "Transactions", .fields = "open transactions:Transaction more older " },
     { "Transaction", .fields = "messageId transactionId topic queue stored checks nextCheck outcome dryRun " },
 
     { "User", .fields = CHANGE "accessKey enabled admin restricted from created " },

@@ -2,15 +2,21 @@
 #include "tools/admin/messages/admin_message.h"
 
 #include "base/assert.h"
+#include "base/text.h"
 #include "tools/admin/cluster/admin_cluster.h"
 
-int admin_message_check_format(const struct admin_meta *meta, const char *what)
+int admin_message_require_format(const struct admin_meta *meta, uint32_t format, const char *what)
 {
-    if (admin_view_format(&meta->view) >= FORMAT_CONSOLE)
+    if (admin_view_format(&meta->view) >= format)
         return ADMIN_DONE;
     return admin_fail(meta->admin, ADMIN_CONFLICT, what,
         "upgrade all nodes to this version, then run `tidectl cluster upgrade finalize`",
-        "this needs format %u, which the cluster does not have yet", FORMAT_CONSOLE);
+        "this needs format %u, which the cluster does not have yet", format);
+}
+
+int admin_message_check_format(const struct admin_meta *meta, const char *what)
+{
+    return admin_message_require_format(meta, FORMAT_CONSOLE, what);
 }
 
 int admin_message_ask(struct admin_meta *meta, struct ask_request request, enum status fine,
@@ -44,4 +50,17 @@ const struct meta_row *admin_message_row(
     while (row != NULL &&
            (table == META_TABLE_TOPIC ? row->topic.id.value : row->group.id.value) != id);
     return row;
+}
+
+bool admin_message_numbers(const char *text, uint64_t *out, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t size_bytes = strcspn(text, ".");
+
+        if (text_parse_u64(bytes_make(text, size_bytes), &out[i]) != STATUS_OK ||
+            text[size_bytes] != (i + 1 < count ? '.' : 0))
+            return false;
+        text += size_bytes + 1;
+    }
+    return true;
 }

@@ -7,6 +7,9 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/text.h"
+#include "meta/console/api_json.h"
+#include "tools/admin/messages/admin_newest.h"
+#include "tools/admin/messages/admin_offset.h"
 #include "tools/admin/messages/core/sort_keys.h"
 #include "tools/admin/messages/message_json.h"
 
@@ -51,6 +54,8 @@ static void list_trim(struct message_list *list)
 {
     uint32_t kept = 0;
 
+    if (list->is_newest)
+        return;
     if (list->count > 0)
         qsort(list->rows, list->count, sizeof(*list->rows), row_compare);
     for (list->size_bytes = 0; kept < list->count; kept++) {
@@ -76,7 +81,8 @@ struct json_value *admin_message_list_add(struct message_list *list,
     const struct record_message *message = &record->message;
     struct message_row row = { admin_search_message(search, shard, hit, message),
         message->store_time_ms, hit->position, checksum_xxh3(message->message_id), shard,
-        hit->number, search_is_readable(message->topic), search_named_place(record), false, 0 };
+        hit->number, search_is_readable(message->topic), search_named_place(record), false, 0,
+        hit->has_ended };
 
     if (list->size_bytes > MESSAGE_LIST_BYTES + MESSAGE_LIST_BYTES / 4) /* so that sorts are rare */
         list_trim(list);
@@ -123,6 +129,10 @@ int admin_message_list_end(struct message_list *list, int code, struct json_valu
         *out = json_make_object();
         json_put(*out, "messages", messages);
         json_put_bool(*out, "more", list->count > list->limit || list->is_cut);
+        if (list->older[0] != 0)
+            json_put_text(*out, "older", list->older);
+        if (list->searched_ms != 0)
+            api_json_put_time(*out, "searchedTo", list->searched_ms);
     }
     for (uint32_t i = 0; i < list->count; i++)
         json_release(list->rows[i].json);
@@ -154,6 +164,7 @@ static int ends_find(struct admin_search *search, struct message_list *list)
     struct search_query *query = &search->query;
 
     search->on_hit = on_end;
+    search->context = list;
     for (uint32_t first = 0; first < list->count; first++) {
         if (list->rows[first].is_readable || list->rows[first].is_followed)
             continue;
@@ -175,6 +186,47 @@ static int ends_find(struct admin_search *search, struct message_list *list)
     return ADMIN_DONE;
 }
 
+static bool is_replaced(const struct message_row *row)
+{
+    const char *state = json_get_text(row->json, "state", NULL);
+
+    return row->has_ended && (state == NULL || strcmp(state, "waiting") == 0);
+}
+
+int admin_message_list_settle(struct message_list *list, struct admin_search *search)
+{
+    struct admin_search ends = *search;
+    uint32_t kept = 0;
+
+    if (search->query.by == SEARCH_BY_TIME) /* it finds no message that has ended */
+        return ADMIN_DONE;
+    ADMIN_TRY(ends_find(&ends, list));
+    search->effort = ends.effort;
+    search->silent_count = ends.silent_count;
+    search->silent_shard = ends.silent_shard;
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (is_replaced(&list->rows[i]))
+            json_release(list->rows[i].json);
+        else
+            list->rows[kept++] = list->rows[i];
+    }
+    list->count = kept;
+    return ADMIN_DONE;
+}
+
+static bool is_kept(const struct admin_search *search, uint32_t shard, const struct search_hit *hit,
+    const struct record *record)
+{
+    const struct message_list *list = (const struct message_list *)search->context;
+
+    if (!list->is_newest || list->sieve.keeps == NULL)
+        return true;
+    struct json_value *row = admin_search_message(search, shard, hit, &record->message);
+    bool keeps = list->sieve.keeps(list->sieve.context, row);
+    json_release(row);
+    return keeps;
+}
+
 /* Each shard gives one more than the limit: then it is known whether there are more. */
 static bool on_listed(struct admin_search *search, uint32_t shard, const struct search_hit *hit,
     const struct record *record)
@@ -183,18 +235,19 @@ static bool on_listed(struct admin_search *search, uint32_t shard, const struct 
 
     if (search->query.by == SEARCH_BY_ID)
         admin_message_narrow(search, record);
-    if (record->type != RECORD_RESEND)
+    if (record->type != RECORD_RESEND && is_kept(search, shard, hit, record))
         (void)admin_message_list_add(list, search, shard, hit, record);
     return list->shard_counts[shard] <= list->limit;
 }
 
-static int list_fill(struct message_list *list, struct admin_search *search)
+static int list_fill(
+    struct message_list *list, struct admin_search *search, const struct admin_args *args)
 {
     search->on_hit = on_listed;
     search->context = list;
-    ADMIN_TRY(admin_search_run(search));
-    /* A search by time finds no message that has ended. */
-    return search->query.by == SEARCH_BY_TIME ? ADMIN_DONE : ends_find(search, list);
+    ADMIN_TRY(search->query.by == SEARCH_BY_ID ? admin_search_run(search)
+                                               : admin_message_list_run(list, search, args));
+    return admin_message_list_settle(list, search);
 }
 
 int admin_message_list_limit(
@@ -261,19 +314,6 @@ static void places_put(struct message_list *list)
     }
 }
 
-static bool place_parse(const char *text, uint64_t out[3])
-{
-    for (unsigned i = 0; i < 3; i++) {
-        size_t size_bytes = strcspn(text, ".");
-
-        if (text_parse_u64(bytes_make(text, size_bytes), &out[i]) != STATUS_OK ||
-            text[size_bytes] != (i < 2 ? '.' : 0))
-            return false;
-        text += size_bytes + 1;
-    }
-    return out[0] < SHARDS_PER_INSTANCE_MAX;
-}
-
 struct raw_body {
     bool has_place;
     uint64_t position, number; /* of that place */
@@ -318,7 +358,8 @@ int admin_message_body(struct admin *admin, const struct admin_args *args, struc
             "it cannot be combined with --body-limit");
     if (place == NULL) {
         search.query.hit_max = 1;
-    } else if (place_parse(place, numbers)) {
+    } else if (admin_message_numbers(place, numbers, ARRAY_COUNT(numbers)) &&
+               numbers[0] < SHARDS_PER_INSTANCE_MAX) {
         search.shard = (uint32_t)numbers[0];
         search.query.floor = raw.position = numbers[1];
         raw.number = numbers[2];
@@ -349,7 +390,7 @@ static int show(struct admin *admin, const struct admin_args *args, struct json_
         return admin_fail(admin, ADMIN_USAGE, "--place", "add --raw", "it applies only to --raw");
     search.query.body_bytes_max = UINT32_MAX;
     admin_search_limit_bodies(&search, args);
-    int code = list_fill(&list, &search);
+    int code = list_fill(&list, &search, args);
     if (code == ADMIN_DONE && list.count == 0)
         code = admin_message_no_id(&search);
     places_put(&list);
@@ -367,44 +408,87 @@ static int query_none(const struct admin_search *search)
     bool is_timed = search->query.from_ms != 0 || search->query.to_ms != 0;
     char none[96];
 
-    (void)text_format(none, sizeof(none), "no message%s%s%s",
-        search->query.topic.value != 0 ? " of this topic" : "",
+    (void)text_format(none, sizeof(none), "no message%s%s%s%s",
+        search->query.place_count > 0    ? " of this queue"
+        : search->query.topic.value != 0 ? " of this topic"
+                                         : "",
         search->query.by == SEARCH_BY_KEY ? " with this key" : "",
+        search->query.tags.size_bytes == 0  ? ""
+        : search->query.by == SEARCH_BY_KEY ? " and tag"
+                                            : " with this tag",
         is_timed ? " was found in this time range" : " was found");
     return admin_search_none(search, none, "older messages may have expired");
 }
 
-static int query(struct admin *admin, const struct admin_args *args, struct json_value **out)
+bool admin_message_query_is_newest(const struct admin_args *args)
+{
+    return admin_args_has(args, "newest") || admin_args_has(args, "before") ||
+           admin_args_has(args, "tag") || admin_args_has(args, "queue");
+}
+
+static int query_check(struct admin *admin, const struct admin_args *args, bool is_newest)
+{
+    static const char *const filters[] = { "key", "tag", "time", "before" };
+    const char *tags = admin_args_text(args, "tag", "*");
+    bool has_topic = args->words[0] != NULL;
+
+    if (!has_topic && admin_args_has(args, "queue"))
+        return admin_fail(admin, ADMIN_USAGE, "--queue",
+            "for example, tidectl message query orders --queue 0", "give a topic too");
+    if (!admin_args_has(args, "key") &&
+        (!has_topic || (!is_newest && !admin_args_has(args, "time"))))
+        return admin_fail(admin, ADMIN_USAGE, "message query",
+            "for example, tidectl message query orders --time -15m",
+            "give --key, or a topic and --time");
+    if (tags[strspn(tags, " |")] == 0 || strlen(tags) > SEARCH_TAGS_BYTES_MAX)
+        return admin_fail(admin, ADMIN_USAGE, "--tag", "write several tags as 'a || b'",
+            "the value must name a tag, and have at most %u bytes", SEARCH_TAGS_BYTES_MAX);
+    for (size_t i = 0; admin_args_has(args, "offset") && i < ARRAY_COUNT(filters); i++) {
+        if (admin_args_has(args, filters[i]))
+            return admin_fail(admin, ADMIN_USAGE, "--offset", "remove one of them",
+                "it cannot be combined with --%s", filters[i]);
+    }
+    return ADMIN_DONE;
+}
+
+int admin_message_query_sifted(struct admin *admin, const struct admin_args *args,
+    struct message_sieve sieve, struct json_value **out)
 {
     const char *topic = args->words[0];
     const char *key = admin_args_text(args, "key", NULL);
-    struct message_list list = { .mem = admin->mem };
+    struct message_list list = {
+        .mem = admin->mem, .sieve = sieve, .is_newest = admin_message_query_is_newest(args)
+    };
     char what[128];
     struct admin_search search = { .meta = admin->service,
         .what = what,
         .shard = ASK_EVERY_SHARD,
         .query = { .by = key != NULL ? SEARCH_BY_KEY : SEARCH_BY_TIME,
             .text = bytes_from_text(key),
+            .tags = bytes_from_text(admin_args_text(args, "tag", NULL)),
             .body_bytes_max = MESSAGE_LISTED_BYTES },
         .may_lack_shards = true };
 
-    if (key == NULL && (topic == NULL || !admin_args_has(args, "time")))
-        return admin_fail(admin, ADMIN_USAGE, "message query",
-            "for example, tidectl message query orders --time -15m",
-            "give --key, or a topic and --time");
+    ADMIN_TRY(query_check(admin, args, list.is_newest));
     (void)text_format(what, sizeof(what), "%s %.*s", key != NULL ? "key" : "topic", ID_SHOWN_BYTES,
         key != NULL ? key : topic);
     ADMIN_TRY(admin_message_list_limit(&list, &search, args));
     ADMIN_TRY(admin_search_time(admin, args, &search.query));
     ADMIN_TRY(admin_search_topic(admin->service, topic, &search.query.topic));
-    int code = list_fill(&list, &search);
-    if (code == ADMIN_DONE && list.count == 0)
-        code = query_none(&search);
+    ADMIN_TRY(admin_offset_select(&search, args));
+    int code = list_fill(&list, &search, args);
+    if (code == ADMIN_DONE && list.count == 0 && !list.is_cut && !admin_args_has(args, "before"))
+        code = admin_args_has(args, "offset") ? admin_offset_expired(&search) : query_none(&search);
     ADMIN_TRY(admin_message_list_end(&list, code, out));
-    if (json_get_bool(*out, "more", false))
+    if (json_get_bool(*out, "more", false) && !admin_message_list_advise(admin, *out))
         admin_advise(
             admin, "note: there are more messages; raise --limit or use a shorter --time range");
     return admin_search_check(&search, ADMIN_DONE);
+}
+
+static int query(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    return admin_message_query_sifted(admin, args, (struct message_sieve){ 0 }, out);
 }
 
 static const struct admin_flag show_flags[] = {
@@ -422,6 +506,13 @@ static const struct admin_flag query_flags[] = {
     ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
         "search only this time range; a time is earliest, -15m or an RFC 3339 time"),
     ADMIN_FLAG(NUMBER, "limit", "N", "show at most N messages (default: 32)"),
+    MESSAGE_FLAG_NEWEST,
+    MESSAGE_FLAG_BEFORE,
+    ADMIN_FLAG(TEXT, "tag", "EXPR", "list the newest with this tag; write several tags as 'a || b'",
+        .is_http = true),
+    ADMIN_FLAG(NUMBER, "queue", "N", "list the newest of this queue", .is_http = true),
+    ADMIN_FLAG(NUMBER, "offset", "N", "show only the message at this offset of --queue",
+        .is_http = true, .needs = "queue"),
     ADMIN_FLAG_BODY_LIMIT,
     ADMIN_FLAG_INSTANCE,
     { 0 },
@@ -432,7 +523,8 @@ const struct admin_command admin_message_show =
         "tidectl message show 0156F7E71C361B21BC024CCDBE00000000", show_flags, 1, 1,
         .kind = &admin_search_kind, .run = show);
 
-const struct admin_command admin_message_query = ADMIN_COMMAND("message", "query",
-    "[TOPIC] [--key K] [--time FROM[..TO]]", "Find messages by key, or by topic and time",
-    "tidectl message query orders --key order-7 --time -2h", query_flags, 0, 1,
-    .kind = &admin_search_kind, .run = query);
+const struct admin_command admin_message_query =
+    ADMIN_COMMAND("message", "query", "[TOPIC] [--key K] [--time FROM[..TO]] [--newest]",
+        "Find messages by key, time, tag or offset, or list the newest",
+        "tidectl message query orders --key order-7 --time -2h", query_flags, 0, 1,
+        .kind = &admin_search_kind, .run = query);

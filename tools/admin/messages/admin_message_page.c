@@ -137,7 +137,7 @@ static int cursor_take(struct paging *paging, const char *text)
         memset(cursor->positions, 0xff, sizeof(cursor->positions));
         return ADMIN_DONE;
     }
-    if (tail_cursor_parse(bytes_from_text(text), cursor) != STATUS_OK)
+    if (tail_cursor_parse(bytes_from_text(text), cursor) != STATUS_OK || cursor->is_backward)
         return admin_fail(paging->admin, ADMIN_USAGE, "--cursor",
             "use latest, earliest, or the cursor that the last call printed",
             "the cursor is not valid");

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "net/proto/transaction.h"
 #include "tools/admin/messages/admin_message.h"
-#include "tools/admin/messages/admin_search.h"
+#include "tools/admin/messages/admin_newest.h"
 #include "tools/admin/messages/core/sort_keys.h"
 
 #define SHOWN_DEFAULT 100u
@@ -119,12 +119,89 @@ static struct json_value *line_json(const struct admin *admin, const struct line
     return object;
 }
 
-static int transactions(struct admin *admin, const struct admin_args *args, struct json_value **out)
+/* A cursor has the sort keys of the last line of a page: "STORED.TOPIC.QUEUE.NUMBER". */
+static void cursor_put(struct json_value *object, const struct transaction_open *last)
+{
+    char text[96];
+
+    (void)text_format(text, sizeof(text), "%" PRIu64 ".%" PRIu64 ".%u.%" PRIu64, last->stored_ms,
+        last->id.topic.value, last->id.queue, last->id.number);
+    json_put_text(object, "older", text);
+}
+
+static int cursor_take(struct admin *admin, const char *text, struct line *out)
+{
+    uint64_t keys[4] = { UINT64_MAX };
+
+    if (text != NULL &&
+        (!admin_message_numbers(text, keys, ARRAY_COUNT(keys)) || keys[2] > UINT32_MAX))
+        return admin_fail(admin, ADMIN_USAGE, "--before",
+            "use the cursor of the previous page, or start again with the newest",
+            "the cursor is not valid");
+    *out = (struct line){
+        .open = { .stored_ms = keys[0],
+            .id = { .topic = { keys[1] }, .queue = (uint32_t)keys[2], .number = keys[3] } }
+    };
+    return ADMIN_DONE;
+}
+
+static void lines_sift(const struct admin *admin, struct lines *lines, struct message_sieve sieve)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < lines->count; i++) {
+        struct json_value *row = line_json(admin, &lines->at[i]);
+
+        if (sieve.keeps(sieve.context, row))
+            lines->at[kept++] = lines->at[i];
+        json_release(row);
+    }
+    lines->count = kept;
+}
+
+static void newest_put(struct admin *admin, const struct lines *lines, const struct line *before,
+    uint64_t shown_max, struct json_value *object)
+{
+    struct json_value *array = json_make_array();
+    size_t left = lines->count;
+
+    while (left > 0 && oldest_first(&lines->at[left - 1], before) >= 0)
+        left--;
+    for (; left > 0 && json_count(array) < shown_max; left--) {
+        before = &lines->at[left - 1];
+        json_append(array, line_json(admin, before));
+    }
+    json_put(object, "transactions", array);
+    json_put_bool(object, "more", left > 0);
+    if (left > 0)
+        cursor_put(object, &before->open);
+    (void)admin_message_list_advise(admin, object);
+}
+
+static void oldest_put(
+    struct admin *admin, const struct lines *lines, uint64_t shown_max, struct json_value *object)
+{
+    struct json_value *array = json_make_array();
+
+    for (size_t i = 0; i < lines->count && i < shown_max; i++)
+        json_append(array, line_json(admin, &lines->at[i]));
+    json_put(object, "transactions", array);
+    if (lines->count > shown_max)
+        admin_advise(admin,
+            "note: showing the oldest %" PRIu64
+            " of %zu open transactions; raise --count to see more",
+            shown_max, lines->count);
+}
+
+int admin_message_transactions_sifted(struct admin *admin, const struct admin_args *args,
+    struct message_sieve sieve, struct json_value **out)
 {
     uint64_t shown_max = admin_args_number(args, "count", SHOWN_DEFAULT);
     struct transaction_list list = { 0 };
     struct lines lines = { 0 };
+    struct line before;
 
+    ADMIN_TRY(cursor_take(admin, admin_args_text(args, "before", NULL), &before));
     if (args->word_count > 0) {
         struct meta_row row;
 
@@ -133,21 +210,22 @@ static int transactions(struct admin *admin, const struct admin_args *args, stru
     }
     int code = lines_get(admin, list, "transactions", &lines);
     if (code == ADMIN_DONE) {
-        struct json_value *object = json_make_object(), *array = json_make_array();
-
-        for (size_t i = 0; i < lines.count && i < shown_max; i++)
-            json_append(array, line_json(admin, &lines.at[i]));
-        json_put_u64(object, "open", lines.count);
-        json_put(object, "transactions", array);
-        *out = object;
-        if (lines.count > shown_max)
-            admin_advise(admin,
-                "note: showing the oldest %" PRIu64
-                " of %zu open transactions; raise --count to see more",
-                shown_max, lines.count);
+        if (sieve.keeps != NULL)
+            lines_sift(admin, &lines, sieve);
+        *out = json_make_object();
+        json_put_u64(*out, "open", lines.count);
+        if (admin_args_has(args, "newest") || admin_args_has(args, "before"))
+            newest_put(admin, &lines, &before, shown_max, *out);
+        else
+            oldest_put(admin, &lines, shown_max, *out);
     }
     mem_free(admin->mem, lines.at);
     return code;
+}
+
+static int transactions(struct admin *admin, const struct admin_args *args, struct json_value **out)
+{
+    return admin_message_transactions_sifted(admin, args, (struct message_sieve){ 0 }, out);
 }
 
 /* ---- ending one by hand ---------------------------------------------------------------------- */
@@ -242,7 +320,9 @@ static int resolve(struct admin *admin, const struct admin_args *args, struct js
 }
 
 static const struct admin_flag transactions_flags[] = {
-    ADMIN_FLAG(NUMBER, "count", "N", "show the oldest N transactions (default: 100)"),
+    ADMIN_FLAG(NUMBER, "count", "N", "show the first N transactions (default: 100)"),
+    MESSAGE_FLAG_NEWEST,
+    MESSAGE_FLAG_BEFORE,
     ADMIN_FLAG_INSTANCE,
     { 0 },
 };

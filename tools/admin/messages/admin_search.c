@@ -24,8 +24,15 @@ struct kept_cursor {
     uint8_t bytes[SEARCH_CURSOR_BYTES_MAX];
 };
 
-static void effort_add(struct search_effort *sum, const struct search_effort *step)
+struct run {
+    struct arena arena; /* of one page */
+    struct kept_cursor cursors[SHARDS_PER_INSTANCE_MAX];
+};
+
+void admin_search_count(struct admin_search *search, const struct search_effort *step)
 {
+    struct search_effort *sum = &search->effort;
+
     if (step->oldest_ms != 0 && (sum->oldest_ms == 0 || step->oldest_ms < sum->oldest_ms))
         sum->oldest_ms = step->oldest_ms;
     sum->filter_count += step->filter_count;
@@ -33,16 +40,17 @@ static void effort_add(struct search_effort *sum, const struct search_effort *st
     sum->unread_count += step->unread_count;
 }
 
-static enum status page_take(struct admin_search *search, const struct ask_answer *answer,
-    struct arena *arena, struct kept_cursor *cursors)
+static enum status page_take(
+    struct admin_search *search, const struct ask_answer *answer, void *context)
 {
+    struct run *run = (struct run *)context;
+    struct arena *arena = &run->arena;
     struct search_page page;
     bool goes_on = true;
 
-    if (answer->shard >= SHARDS_PER_INSTANCE_MAX)
-        return STATUS_INVALID;
+    arena_reset(arena);
     TRY(search_page_decode(answer->bytes, arena, &page));
-    effort_add(&search->effort, &page.effort);
+    admin_search_count(search, &page.effort);
     for (uint32_t i = 0; i < page.standing_count && search->on_standing != NULL; i++)
         search->on_standing(search, answer->shard, &page.standings[i]);
     for (uint32_t i = 0; i < page.hit_count && goes_on; i++) {
@@ -53,13 +61,19 @@ static enum status page_take(struct admin_search *search, const struct ask_answe
             return STATUS_INVALID;
         goes_on = search->on_hit(search, answer->shard, &page.hits[i], &record);
     }
-    struct kept_cursor *kept = &cursors[answer->shard];
+    struct kept_cursor *kept = &run->cursors[answer->shard];
     kept->size_bytes = goes_on ? page.cursor.size_bytes : 0;
     return reader_copy(&(struct reader){ page.cursor }, kept->bytes, kept->size_bytes);
 }
 
+int admin_search_unreadable(const struct admin_search *search, uint32_t shard)
+{
+    return admin_fail(search->meta->admin, ADMIN_FAILED, search->what,
+        "use the tidectl of the cluster's version", "the answer of shard %u cannot be read", shard);
+}
+
 static int answer_take(struct admin_search *search, const struct ask_request *request,
-    struct ask_answer *answer, struct arena *arena, struct kept_cursor *cursors)
+    struct ask_answer *answer, admin_search_take take, void *context)
 {
     bool is_silent = answer->status == STATUS_UNAVAILABLE ||
                      status_class(answer->status) == STATUS_CLASS_UNCERTAIN;
@@ -67,27 +81,27 @@ static int answer_take(struct admin_search *search, const struct ask_request *re
     if (is_silent && search->may_lack_shards && answer->shard < SHARDS_PER_INSTANCE_MAX) {
         search->silent_count += search->silent_count == 0 || search->silent_shard != answer->shard;
         search->silent_shard = answer->shard;
-        cursors[answer->shard].size_bytes = 0;
         return ADMIN_DONE;
     }
     if (answer->status != STATUS_OK)
         return admin_ask_report(search->meta->admin, request, &(struct admin_asked){ answer, 1 },
             STATUS_OK, search->what);
-    if (page_take(search, answer, arena, cursors) != STATUS_OK)
-        return admin_fail(search->meta->admin, ADMIN_FAILED, search->what,
-            "use the tidectl of the cluster's version", "the answer of shard %u cannot be read",
-            answer->shard);
+    if (answer->shard >= SHARDS_PER_INSTANCE_MAX || take(search, answer, context) != STATUS_OK)
+        return admin_search_unreadable(search, answer->shard);
     return ADMIN_DONE;
 }
 
-static int step(
-    struct admin_search *search, uint32_t shard, struct bytes cursor, struct kept_cursor *cursors)
+int admin_search_step(struct admin_search *search, uint32_t shard, struct bytes cursor,
+    admin_search_take take, void *context)
 {
     struct mem *mem = search->meta->admin->mem;
     struct search_query query = search->query;
     struct admin_asked asked;
-    struct arena arena;
 
+    if (query.by <= SEARCH_BY_KEY &&
+        (query.text.size_bytes == 0 || query.text.size_bytes > RECORD_TEXT_BYTES_MAX))
+        return admin_fail(search->meta->admin, ADMIN_USAGE, "message", NULL,
+            "an id or a key must have 1 to %u bytes", RECORD_TEXT_BYTES_MAX);
     query.cursor = cursor;
     size_t size_bytes = search_query_bytes(&query);
     struct writer out = writer_make(mem_alloc(mem, size_bytes), size_bytes);
@@ -99,12 +113,8 @@ static int step(
         .bytes = writer_slice(&out) };
     int code = admin_ask(search->meta, &request, search->what, &asked);
     search->shard_count = u32_max(search->shard_count, asked.count);
-    arena_init(&arena, mem, ARENA_BYTES_MAX);
-    for (uint32_t i = 0; code == ADMIN_DONE && i < asked.count; i++) {
-        code = answer_take(search, &request, &asked.answers[i], &arena, cursors);
-        arena_reset(&arena);
-    }
-    arena_deinit(&arena);
+    for (uint32_t i = 0; code == ADMIN_DONE && i < asked.count; i++)
+        code = answer_take(search, &request, &asked.answers[i], take, context);
     admin_ask_free(search->meta, &asked);
     mem_free(mem, out.base);
     return code;
@@ -114,20 +124,18 @@ int admin_search_run(struct admin_search *search)
 {
     struct admin *admin = search->meta->admin;
     uint64_t told_ns = env_now_ns(admin->env);
+    struct run *run = (struct run *)mem_alloc(admin->mem, sizeof(*run));
 
-    if (search->query.by <= SEARCH_BY_KEY &&
-        (search->query.text.size_bytes == 0 ||
-            search->query.text.size_bytes > RECORD_TEXT_BYTES_MAX))
-        return admin_fail(search->meta->admin, ADMIN_USAGE, "message", NULL,
-            "an id or a key must have 1 to %u bytes", RECORD_TEXT_BYTES_MAX);
-    struct kept_cursor *cursors =
-        (struct kept_cursor *)mem_alloc(admin->mem, SHARDS_PER_INSTANCE_MAX * sizeof(*cursors));
-    int code = step(search, search->shard, BYTES_NONE, cursors);
+    arena_init(&run->arena, admin->mem, ARENA_BYTES_MAX);
+    int code = admin_search_step(search, search->shard, BYTES_NONE, page_take, run);
     for (uint32_t k = 0, done_count = 0; code == ADMIN_DONE && done_count < SHARDS_PER_INSTANCE_MAX;
         k = (k + 1) % SHARDS_PER_INSTANCE_MAX) {
-        done_count = cursors[k].size_bytes == 0 ? done_count + 1 : 0;
+        struct bytes cursor = bytes_make(run->cursors[k].bytes, run->cursors[k].size_bytes);
+
+        run->cursors[k].size_bytes = 0; /* a shard that does not answer is not asked again */
+        done_count = cursor.size_bytes == 0 ? done_count + 1 : 0;
         if (done_count == 0)
-            code = step(search, k, bytes_make(cursors[k].bytes, cursors[k].size_bytes), cursors);
+            code = admin_search_step(search, k, cursor, page_take, run);
         if (search->is_quiet || env_now_ns(admin->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
             continue;
         told_ns = env_now_ns(admin->env);
@@ -135,7 +143,8 @@ int admin_search_run(struct admin_search *search)
             "searching: %" PRIu64 " filters and %" PRIu64 " blocks so far",
             search->effort.filter_count, search->effort.block_count);
     }
-    mem_free(admin->mem, cursors);
+    arena_deinit(&run->arena);
+    mem_free(admin->mem, run);
     return code;
 }
 

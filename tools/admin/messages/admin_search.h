@@ -3,6 +3,7 @@
 #pragma once
 
 #include "net/proto/search.h"
+#include "tools/admin/admin_ask.h"
 #include "tools/admin/admin_kind.h"
 
 #define ADMIN_SEARCH_NAME_BYTES (NAME_BYTES_MAX + 32)
@@ -35,6 +36,17 @@ struct admin_search {
 
 /* Shards take turns, a step each; --timeout holds for one step. */
 int admin_search_run(struct admin_search *search);
+/* Takes the answer of a shard, whose number is valid. A failure means that it cannot be read. */
+typedef enum status (*admin_search_take)(
+    struct admin_search *search, const struct ask_answer *answer, void *context);
+/* Asks a shard, or ASK_EVERY_SHARD, for one step. `take` is not called for a shard that is left
+ * out. */
+int admin_search_step(struct admin_search *search, uint32_t shard, struct bytes cursor,
+    admin_search_take take, void *context);
+/* Adds the effort of a step to that of the search. */
+void admin_search_count(struct admin_search *search, const struct search_effort *step);
+/* Fails because the answer of a shard cannot be read. */
+int admin_search_unreadable(const struct admin_search *search, uint32_t shard);
 /* After a run that found nothing: says what was searched, and gives the exit code. `none`: "no
  * message has this id". */
 int admin_search_none(const struct admin_search *search, const char *none, const char *hint);

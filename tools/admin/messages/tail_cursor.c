@@ -6,14 +6,15 @@
 #include "base/text.h"
 #include "base/writer.h"
 
-#define VERSION 'T' /* it also keeps the text from beginning with a dash, like a flag */
+#define VERSION          'T' /* it also keeps the text from beginning with a dash, like a flag */
+#define VERSION_BACKWARD 'B'
 
 void tail_cursor_format(const struct tail_cursor *cursor, char *out)
 {
     uint8_t raw[TAIL_CURSOR_RAW_BYTES];
     struct writer to = writer_make(raw, sizeof(raw));
 
-    writer_u8(&to, VERSION);
+    writer_u8(&to, cursor->is_backward ? VERSION_BACKWARD : VERSION);
     writer_varint(&to, cursor->topic.value);
     writer_varint(&to, cursor->shard_count);
     for (uint32_t i = 0; i < cursor->shard_count; i++) {
@@ -36,7 +37,8 @@ enum status tail_cursor_parse(struct bytes text, struct tail_cursor *out)
     TRY(reader_u8(&in, &version));
     TRY(reader_varint(&in, &cursor.topic.value));
     TRY(reader_varint(&in, &count));
-    if (version != VERSION || count > SHARDS_PER_INSTANCE_MAX)
+    cursor.is_backward = version == VERSION_BACKWARD;
+    if ((version != VERSION && !cursor.is_backward) || count > SHARDS_PER_INSTANCE_MAX)
         return STATUS_INVALID;
     cursor.shard_count = (uint32_t)count;
     for (uint32_t i = 0; i < cursor.shard_count; i++) {

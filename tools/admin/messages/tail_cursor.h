@@ -1,6 +1,8 @@
 /* The cursor of `message tail --cursor`: the next record to read in the log of each shard. Its text
  * is base64url of a version byte and varints: topic, count, and for each shard its position and
- * number. */
+ * number.
+ *
+ * The cursor of --before has the same form, with a struct search_bound for each shard. */
 #pragma once
 
 #include "base/bytes.h"
@@ -12,6 +14,7 @@
 #define TAIL_CURSOR_TEXT_BYTES (TAIL_CURSOR_RAW_BYTES / 3 * 4 + 8)
 
 struct tail_cursor {
+    bool is_backward; /* it is a cursor of --before */
     struct topic_id topic;
     uint32_t shard_count; /* a shard that was added later is read from its beginning */
     uint64_t positions[SHARDS_PER_INSTANCE_MAX];

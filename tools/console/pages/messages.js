@@ -1,10 +1,11 @@
-// The search for messages by key, id or time.
+// A topic's newest messages, and the search for messages by key, tag, time, offset or id.
 import { get as getOnce, settled } from '../api.js';
 import { column, messageKey, minor } from '../columns.js';
 import { field, valuesOf } from '../dialog.js';
 import { h } from '../dom.js';
-import { count, time } from '../format.js';
-import { card, empty, heading, note, tabs } from '../parts.js';
+import { DASH, time } from '../format.js';
+import { getNewest, olderNote } from '../newest.js';
+import { card, empty, heading, tabs } from '../parts.js';
 import { address, go, inInstance, redraw, setParams, view } from '../router.js';
 import { table } from '../table.js';
 import { t } from '../texts.js';
@@ -12,17 +13,16 @@ import { t } from '../texts.js';
 const LIMIT = 200;
 
 export const title = () => t('Messages');
-export const inputs = ['topic', 'key', 'since', 'until'];
+export const inputs = ['topic', 'key', 'tag', 'since', 'until', 'queue', 'offset', 'before'];
 export const blank = { isWaiting: true };
 export const waitMs = () => Infinity; // a search reads the log, so only the visitor repeats it
 
-// A key is looked up in an index, so it needs no time range. A topic alone is read from a time on.
-const sinceOf = ({ since, key, topic }) => since ?? (topic && !key ? '-15m' : 'earliest');
-
 export function load(get) {
-  const { topic, key, until } = view.params;
+  const { topic, key, tag, since, until, queue, offset } = view.params;
   if (!topic && !key) return Promise.resolve({});
-  return get(topic ? inInstance`topics/${topic}/messages` : inInstance`messages`, { key, since: sinceOf(view.params), until, limit: LIMIT });
+  const where = topic ? inInstance`topics/${topic}/messages` : inInstance`messages`;
+  if (topic && offset) return get(where, { queue, offset });
+  return getNewest(get, where, { key, tag, since, until, queue: topic && queue, limit: LIMIT });
 }
 
 export const messageTabs = () => [heading(title()), tabs(['messages', t('Search')], ['tail', t('Live tail')], ['transactions', t('Open transactions')])];
@@ -43,18 +43,28 @@ export const messageColumns = () => [minor(column.time('stored')), column.messag
 
 // The address has absolute times in UTC, so that it means the same to a colleague in another time zone.
 function searchForm() {
-  const { params } = view, ranges = [['', t('Automatic')], ['-15m', t('Last 15 minutes')], ['-1h', t('Last hour')], ['-24h', t('Last 24 hours')], ['earliest', t('All stored messages')]];
+  const { params } = view, ranges = [['', t('All stored messages')], ['-15m', t('Last 15 minutes')], ['-1h', t('Last hour')], ['-24h', t('Last 24 hours')]];
   const isAbsolute = (text) => /^\d{4}-/.test(text ?? '') && !Number.isNaN(Date.parse(text));
-  const range = view.memory.range ?? (isAbsolute(params.since) || params.until ? 'between' : params.since ?? '');
+  const range = view.memory.range ?? (isAbsolute(params.since) || params.until ? 'between' : params.since?.replace('earliest', '') ?? '');
   const timeField = (name, label) => field({ name, label, type: 'datetime-local', step: 1, required: name === 'since', value: isAbsolute(params[name]) ? time(params[name]).replace(' ', 'T') : '' });
   function onsubmit(event) {
-    const { topic, key, range: chosen, since, until } = valuesOf(event.target), utc = (local) => local && new Date(local).toISOString();
+    const { topic, key, tag, queue, offset, range: chosen, since, until } = valuesOf(event.target), utc = (local) => local && new Date(local).toISOString();
     event.preventDefault();
-    go(address('messages', '', { topic, key, since: chosen === 'between' ? utc(since) : chosen, until: utc(until) }));
+    // An offset names one message, so the other filters do not apply to it.
+    go(address('messages', '', offset ? { topic, queue, offset } : { topic, key, tag, queue, since: chosen === 'between' ? utc(since) : chosen, until: utc(until) }));
   }
+  // The browser checks these rules before it submits, and points at the field that is missing.
+  function onclick({ target: { form } }) {
+    const { key, tag, queue, offset } = valuesOf(form);
+    form.elements.queue.required = Boolean(offset);
+    form.elements.topic.required = Boolean(queue || offset || (tag && !key));
+  }
+  const numberField = (name, label) => field({ name, label, value: params[name], inputmode: 'numeric', pattern: '\\s*\\d+\\s*' });
   return h('form#search.search', { onsubmit }, topicField({ placeholder: t('All topics') }), field({ name: 'key', label: t('Key'), value: params.key, placeholder: 'order-4711' }),
+    field({ name: 'tag', label: t('Tag'), value: params.tag, placeholder: 'paid || shipped' }),
     field({ name: 'range', label: t('Time'), value: range, options: [...ranges, ['between', t('Between two times')]], onchange: ({ target }) => { view.memory.range = target.value; redraw(); } }),
-    range === 'between' && [timeField('since', t('From')), timeField('until', t('To'))], h('button.primary', null, t('Search')));
+    range === 'between' && [timeField('since', t('From')), timeField('until', t('To'))],
+    numberField('queue', t('Queue')), numberField('offset', t('Offset')), h('button.primary', { onclick }, t('Search')));
 }
 
 function idForm() {
@@ -65,15 +75,21 @@ function idForm() {
   return h('form#by-id.search', { onsubmit }, field({ name: 'messageId', label: t('Message id'), required: true }), h('button', null, t('Open')));
 }
 
-function results({ isWaiting, messages, more }) {
-  if (isWaiting) return !view.error && h('p#loading.empty', { role: 'status' }, t('Searching…'));
-  if (!messages) return empty(t('Find a message'), t('Give its key, or a topic and a time, or its id.'));
-  return [more && note(t('These are the first {n} matches. Narrow the time to see the others.', { n: count(messages.length) })), table({
-    id: 'messages', rows: messages, key: messageKey, sort: '-stored', columns: messageColumns(),
-    none: empty(t('No message matches'), t('A key must match exactly. Messages older than the retention time are gone.'), ' ',
-      sinceOf(view.params) !== 'earliest' && h('button.small', { type: 'button', onclick: () => setParams({ since: 'earliest', until: '' }) }, t('Search all stored messages'))),
-    tools: sinceOf(view.params) === '-15m' && h('span.quiet', null, t('Last 15 minutes')),
-  })];
+function noMatch({ more }) {
+  const { key, tag, since, until, before } = view.params;
+  if (more) return empty(t('No message matches so far'));
+  if (before) return empty(t('No older message matches'));
+  return empty(t('No message matches'), (key || tag) && [t('A key or a tag must match exactly.'), ' '], t('Messages older than the retention time are gone.'), ' ',
+    ((since && since !== 'earliest') || until) && h('button.small', { type: 'button', onclick: () => setParams({ since: '', until: '' }) }, t('Search all stored messages')));
+}
+
+// The rows keep the order of the answer, which is also right for equal times.
+function results(found) {
+  if (found.isWaiting) return !view.error && h('p#loading.empty', { role: 'status' }, t('Searching…'));
+  if (!found.messages) return empty(t('Find a message'), t('Give a topic to see its newest messages, or a key, or an id.'));
+  const columns = messageColumns(), place = (name, title) => ({ name, title, isNumber: true, isMinor: true, format: (number) => number ?? DASH });
+  if (view.params.topic) columns.splice(2, 1, { ...place('queue', t('Queue')), value: ({ liteTopic, queue }) => liteTopic ?? queue }, place('offset', t('Offset')));
+  return [olderNote(found), table({ id: 'messages', rows: found.messages, key: messageKey, columns, none: noMatch(found) })];
 }
 
 export const render = (found) => [messageTabs(), h('section#forms.card.forms', null, searchForm(), idForm()), card('results', null, null, results(found))];

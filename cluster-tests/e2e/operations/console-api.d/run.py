@@ -11,6 +11,7 @@ from typing import Any
 import clients
 import isolation
 import logins
+import newest
 from api_site import OPERATOR, Site, soon
 from check import check, summarize
 
@@ -296,6 +297,7 @@ def main() -> None:
         isolation.check_names(site, user, own, hidden, "hidden")
         isolation.check_answers(site, user, own, "rival|hid")
     check_messages(opened)
+    newest.check_all(site, NARROW)
     check_reports()
     check_former_tenant()
     logins.check_audit(site, BOSS)

@@ -193,6 +193,29 @@ async function checkMessages() {
   assert.ok((await downloaded('Download')).equals(bytes));
 }
 
+async function checkNewest() {
+  tidectl('topic', 'create', 'paged', '--queues', '8');
+  const [{ queue, offset }] = told('message', 'send', 'paged', 'oldest-one', '--tag', 'rare', '--instance', 'default').receipts;
+  tidectl('message', 'send', 'paged', 'filler', '--count', '205');
+  send('paged', 'newest-one');
+  await visit('#/default/messages?topic=paged', '#extent', /newest 200/);
+  await shows('#messages', /newest-one/);
+  await browser.picture('newest');
+  await click('#older');
+  await shows('#extent', /no older ones/);
+  await shows('#messages', /oldest-one/);
+  assert.equal((await column('#messages')).length, 7);
+  await fill('#search', { tag: 'rare' });
+  await click('#search button');
+  await soon(async () => assert.equal((await column('#messages')).length, 1));
+  assert.equal(await browser.value('location.hash'), '#/default/messages?topic=paged&tag=rare');
+  await fill('#search', { queue: String(queue), offset: '999' });
+  await click('#search button');
+  await shows('#notice', /999 .* does not exist yet/);
+  await visit(`#/default/messages?topic=paged&queue=${queue}&offset=${offset}`, '#messages', /oldest-one/);
+  tidectl('topic', 'delete', 'paged', '--yes');
+}
+
 async function checkTail() {
   await visit('#/default/topics/files', 'h1', /files/);
   await click('a', 'Live tail');
@@ -425,6 +448,7 @@ run(async (opened) => {
   await step('a failed order is followed from its key to its dead letter, resent and consumed', checkFailedOrder);
   await fullStep('Dead letters: all of a group are resent', checkDeadLetters);
   await fullStep('Messages: a binary body of 4 MiB is found by time and id, shown and downloaded', checkMessages);
+  await step('Messages: the newest come first, and older ones are found by page, tag and offset', checkNewest);
   await fullStep('Messages: the live tail loses nothing in a pause', checkTail);
   await fullStep('A message: a delayed one is recalled, and transactions are resolved', checkRecallAndResolve);
   await step('hostile bodies, keys, tags and client names stay text', checkHostileText);

@@ -6,12 +6,16 @@
  * and leaps as the queues' own indexes allow. Timers are in no index, so it does not leap in a
  * topic that has some.
  *
+ * A backward search reads each run from its last record to its first. By time, its one run is the
+ * whole log, and it leaps over the blocks of other topics (core_search_back.h).
+ *
  * Blocks are loaded as for a late consumer, so the tail stays in the cache. A turn looks at few
  * records, and a step at few blocks. The cursor may come from a client: whatever it says, only this
- * log is read, and each step goes forward in a run or back in the chain. */
+ * log is read, and each step shortens a run or goes back in the chain. */
 #include "compute/shard/core/admin/core_search.h"
 
 #include "base/assert.h"
+#include "compute/shard/core/admin/core_search_back.h"
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/state/timer_page.h"
@@ -23,6 +27,9 @@
 #define BLOCK_RECORDS_LIKE 8u           /* a block costs a turn as much as so many records */
 #define QUEUE_RECORDS_LIKE 4u           /* the same for a look at a queue */
 #define RECORD_BYTES_LIKE  64u          /* so many bytes beside a body cost as much as a record */
+#define LEAP_GAIN_MIN      8u           /* blocks; after a shorter leap, the next try comes later */
+#define LEAP_PAUSE_MAX     64u          /* blocks */
+#define BEHIND_BYTES       (512u << 10) /* that a backward search loads before the block that it needs */
 
 static_assert(STEP_ANSWER_BYTES + BLOCK_RAW_BYTES_MAX + KIB(256) <= ASK_ANSWER_BYTES_MAX,
     "the largest message fits behind it");
@@ -44,6 +51,14 @@ struct search {
     uint64_t raw_bytes;
     uint64_t counted_block; /* 1 + the position of the last block in `raw_bytes` */
     uint64_t turn_records;
+
+    /* Of a backward search. */
+    struct core_search_back back;
+    uint64_t reach_ms;
+    uint32_t miss_count;   /* blocks in a row without a message of the topic */
+    uint32_t pause_count;  /* so many of them are read before the next leap */
+    uint64_t streak_count; /* blocks that were read since the last long leap */
+    uint64_t behind_count; /* the next load begins so many blocks early */
 };
 
 static uint64_t floor_of(const struct search *search)
@@ -85,12 +100,10 @@ static void hit_write_record(
     mem_free(search->core->mem, out.base);
 }
 
-/* The record under the cursor; a long body is cut. */
-static enum status hit_add(struct search *search, struct bytes raw, const struct record *record)
+/* Adds the record of `hit`; a long body is cut. */
+static enum status hit_add(
+    struct search *search, struct search_hit hit, const struct record *record)
 {
-    struct search_hit hit = {
-        .position = search->cursor.position, .number = search->cursor.number, .record = raw
-    };
     struct record cut;
 
     if (record_has_message(record->type))
@@ -183,6 +196,11 @@ static bool matches(const struct search *search, const struct record *record)
 }
 
 /* ---- by time --------------------------------------------------------------------------------- */
+
+static bool is_forward_by_time(const struct search *search)
+{
+    return search->query.by == SEARCH_BY_TIME && !search->query.is_backward;
+}
 
 /* Whether the queue's index leads to messages that are wanted. */
 static bool has_time(const struct search *search, const struct shard_queue *queue)
@@ -385,7 +403,11 @@ static enum status block_scan(struct search *search, const struct raw_block *blo
         if (search->query.by == SEARCH_BY_TIME && record_has_message(record.type))
             time_pass(search, &record.message);
         if (matches(search, &record))
-            TRY(hit_add(search, bytes_make(begin, frame.size_bytes), &record));
+            TRY(hit_add(search,
+                (struct search_hit){ .position = cursor->position,
+                    .number = number,
+                    .record = bytes_make(begin, frame.size_bytes) },
+                &record));
     }
     search->effort.block_count++;
     cursor->position++;
@@ -403,6 +425,155 @@ static enum status run_step(struct search *search)
     search->cursor.position++;
     search->cursor.number = 0;
     return STATUS_OK;
+}
+
+/* ---- backward -------------------------------------------------------------------------------- */
+
+static bool is_at_place(const struct search_query *query, const struct record_message *message)
+{
+    struct search_place place = search_place_of(message);
+
+    if (query->place_count > 0 && query->places[0].offset == SEARCH_WHOLE_QUEUE)
+        place.offset = SEARCH_WHOLE_QUEUE;
+    return query->place_count == 0 || search_place_equal(place, query->places[0]);
+}
+
+static enum status back_take(struct search *search, struct reader in, uint32_t number)
+{
+    struct search_hit hit = { .position = search->cursor.end - 1, .number = number };
+    struct record_frame frame;
+    struct record record;
+
+    hit.record = in.rest;
+    TRY(record_next(&in, &frame));
+    hit.record.size_bytes = frame.size_bytes;
+    TRY(record_decode(&frame, &record));
+    search->turn_records += 1 + cost_bytes(&frame, &record) / RECORD_BYTES_LIKE;
+    if (!record_has_message(record.type))
+        return STATUS_OK;
+    search->reach_ms = record.message.store_time_ms;
+    if (!matches(search, &record) || !is_at_place(&search->query, &record.message))
+        return STATUS_OK;
+    search->miss_count = 0;
+    if (!search_has_tag(search->query.tags, &record.message))
+        return STATUS_OK;
+    hit.has_ended =
+        !search_is_readable(record.message.topic) && !is_waiting(&search->core->state, &record);
+    return hit_add(search, hit, &record);
+}
+
+/* Reads the last block of the run backward, until its first record, a full page or the turn's end.
+ * `starts` has room for each record of the block. */
+static enum status back_scan(struct search *search, const struct raw_block *block, uint32_t *starts)
+{
+    struct search_cursor *cursor = &search->cursor;
+    struct reader in = { bytes_make(block->raw, block->raw_bytes) };
+    struct record_frame frame;
+    uint32_t count = 0;
+
+    while (reader_left(&in) > 0 && (cursor->number == 0 || count < cursor->number)) {
+        if (count == block->record_count)
+            return STATUS_CORRUPT;
+        starts[count++] = (uint32_t)(in.rest.base - block->raw);
+        TRY(record_next(&in, &frame));
+    }
+    search->miss_count += cursor->number == 0;
+    while (count > 0) {
+        count--;
+        in.rest = bytes_make(block->raw + starts[count], block->raw_bytes - starts[count]);
+        TRY(back_take(search, in, count));
+        if (is_page_full(search) || search->turn_records >= SHARD_SCAN_MAX)
+            break;
+    }
+    cursor->number = count;
+    return STATUS_OK;
+}
+
+/* A load brings the blocks that follow its position. So the longer the search has read without a
+ * leap, the earlier it begins a load. Returns AGAIN if it has begun such a load. */
+static enum status back_load_early(struct search *search, uint64_t position)
+{
+    struct shard_core *core = search->core;
+
+    while (shard_core_block(core, position) == NULL && search->behind_count > 0) {
+        uint64_t first = position - u64_min(search->behind_count, position - floor_of(search));
+
+        search->behind_count /= 2;
+        if (shard_core_block(core, first) == NULL &&
+            core_ask_load(core, search->work, first) == STATUS_AGAIN) {
+            search->load_count++;
+            return STATUS_AGAIN;
+        }
+    }
+    return STATUS_OK;
+}
+
+static enum status back_read(struct search *search)
+{
+    struct shard_core *core = search->core;
+    struct search_cursor *cursor = &search->cursor;
+    const struct raw_block *block;
+
+    ASSERT(cursor->end > floor_of(search));
+    TRY(back_load_early(search, cursor->end - 1));
+    enum status status = block_get(search, cursor->end - 1, &block);
+    search->work->op->head.wait.is_one_block = status == STATUS_AGAIN;
+    TRY(status);
+    if (block != NULL) {
+        uint32_t *starts = (uint32_t *)mem_realloc(
+            core->mem, NULL, (1 + (size_t)block->record_count) * sizeof(*starts));
+
+        status = back_scan(search, block, starts);
+        mem_free(core->mem, starts);
+        if (status != STATUS_OK)
+            return STATUS_CORRUPT;
+        if (cursor->number > 0)
+            return STATUS_OK;
+        search->effort.block_count++;
+    }
+    cursor->end--;
+    cursor->number = 0;
+    search->streak_count++;
+    uint64_t usual_bytes = 1 + core->state.raw_bytes / end_of_log(core);
+    search->behind_count = u64_min(search->streak_count - 1, BEHIND_BYTES / usual_bytes);
+    return STATUS_OK;
+}
+
+static enum status back_step(struct search *search)
+{
+    struct search_cursor *cursor = &search->cursor;
+    uint64_t end;
+
+    if (search->query.by != SEARCH_BY_TIME || search->miss_count < search->pause_count ||
+        cursor->number > 0)
+        return back_read(search);
+    TRY(core_search_back_leap(&search->back, cursor->end, &search->turn_records, &end));
+    search->miss_count = 0;
+    if (cursor->end - end >= LEAP_GAIN_MIN) {
+        search->pause_count = 1;
+        search->streak_count = search->behind_count = 0;
+    } else {
+        search->pause_count =
+            (uint32_t)u64_min(2 * (uint64_t)search->pause_count + 1, LEAP_PAUSE_MAX);
+    }
+    cursor->end = end;
+    return STATUS_OK;
+}
+
+/* Takes out of the run what is trimmed, too old, or not before the query's bound. */
+static void back_settle(struct search *search)
+{
+    const struct search_bound *before = &search->query.before;
+    struct search_cursor *cursor = &search->cursor;
+
+    cursor->position = u64_max(cursor->position, floor_of(search));
+    if (search->reach_ms != 0 && search->reach_ms < search->query.from_ms)
+        *cursor = (struct search_cursor){ 0 };
+    if (before->end == 0 || cursor->end < before->end)
+        return;
+    if (cursor->end > before->end || cursor->number == 0)
+        cursor->number = before->number;
+    cursor->end = before->end;
 }
 
 /* ---- the chain ------------------------------------------------------------------------------- */
@@ -525,11 +696,11 @@ static enum status survey(struct search *search)
         search->turn_records += QUEUE_RECORDS_LIKE;
         if (first != NULL && (*oldest_ms == 0 || first->time_ms < *oldest_ms))
             *oldest_ms = first->time_ms;
-        if (search->query.by == SEARCH_BY_TIME)
+        if (is_forward_by_time(search))
             time_survey(search, queue);
     }
     search->is_surveying = false;
-    if (search->query.by == SEARCH_BY_TIME)
+    if (is_forward_by_time(search))
         time_begin(search);
     return STATUS_OK;
 }
@@ -542,6 +713,9 @@ static enum status search_begin(struct search *search)
 
     TRY(search_query_decode(search->work->request, query));
     search->is_begun = true;
+    search->back.core = search->core;
+    search->back.work = search->work;
+    search->back.query = query;
     if (query->by != SEARCH_BY_PLACE)
         search->terms[search->term_count++] = log_index_text_term(query->text);
     for (uint32_t i = 0; query->by == SEARCH_BY_PLACE && i < query->place_count; i++)
@@ -554,7 +728,8 @@ static enum status search_begin(struct search *search)
     }
     search->is_surveying = query->by != SEARCH_BY_PLACE;
     if (query->by == SEARCH_BY_TIME) {
-        search->cursor.position = end_of_log(core);
+        search->cursor.position = query->is_backward ? 0 : end_of_log(core);
+        search->cursor.end = query->is_backward ? end_of_log(core) : 0;
         return STATUS_OK;
     }
     if (query->by == SEARCH_BY_PLACE)
@@ -572,13 +747,15 @@ static bool cursor_settle(struct search *search)
     struct search_cursor *cursor = &search->cursor;
     uint64_t floor = floor_of(search);
 
-    if (cursor->position < floor) {
+    if (search->query.is_backward) {
+        back_settle(search);
+    } else if (cursor->position < floor) {
         cursor->position = floor;
         cursor->number = 0;
         if (BUG(search->core, trimmed_run_skipped) && search->core->state.trim > 0)
             cursor->position = cursor->end;
     }
-    if (search->query.by == SEARCH_BY_TIME)
+    if (is_forward_by_time(search))
         time_leap(search);
     return cursor->position >= cursor->end && cursor->previous <= floor + 1;
 }
@@ -606,8 +783,15 @@ enum status core_ask_search(struct shard_core *core, struct ask_work *work)
     while (!(is_done = cursor_settle(search)) && !is_step_over(search)) {
         if (search->turn_records >= SHARD_SCAN_MAX)
             return STATUS_AGAIN;
-        TRY(search->cursor.position < search->cursor.end ? run_step(search) : chain_step(search));
+        if (search->cursor.position >= search->cursor.end)
+            TRY(chain_step(search));
+        else
+            TRY(search->query.is_backward ? back_step(search) : run_step(search));
     }
+    if (search->query.is_backward)
+        search_reach_encode(core_ask_answer(work, SEARCH_ITEM_BYTES_MAX),
+            &(struct search_reach){ end_of_log(core), { search->cursor.end, search->cursor.number },
+                search->reach_ms });
     search_end_encode(core_ask_answer(work, SEARCH_ITEM_BYTES_MAX), &search->effort,
         is_done ? NULL : &search->cursor);
     return STATUS_OK;

@@ -13,6 +13,7 @@ struct found_hit {
     struct search_place place; /* of its message */
     uint64_t position, body_bytes, kept_bytes;
     struct record_owner owner;
+    uint32_t number;
 };
 
 struct found {
@@ -81,7 +82,7 @@ static inline void found_add(struct found *found, const struct search_page *page
         cr_assert_lt(found->count, FOUND_MAX);
         found->hits[found->count++] =
             (struct found_hit){ record.type, search_place_of(&record.message), hit->position,
-                hit->body_bytes, record.message.body.size_bytes, hit->owner };
+                hit->body_bytes, record.message.body.size_bytes, hit->owner, hit->number };
     }
     for (uint32_t i = 0; i < page->standing_count; i++)
         found->standings[found->standing_count++] = page->standings[i];
