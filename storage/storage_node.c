@@ -813,3 +813,10 @@ struct segment_store *storage_node_store(struct storage_node *node)
 {
     return node->store;
 }
+
+uint64_t storage_node_watch_index(const struct storage_node *node)
+{
+    if (node->meta == NULL || node->is_stopping)
+        return 0;
+    return meta_client_watch_index(storage_meta_client_witness(node->meta)->link.meta);
+}

@@ -43,3 +43,5 @@ const char *storage_node_not_ready(const struct storage_node *node);
 const char *storage_node_waits_for(const struct storage_node *node);
 void storage_node_on_scrape(struct storage_node *node);
 struct segment_store *storage_node_store(struct storage_node *node);
+/* Returns the index of the metadata that this node has seen, or 0. */
+uint64_t storage_node_watch_index(const struct storage_node *node);

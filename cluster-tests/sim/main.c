@@ -251,6 +251,7 @@ static void print_result(const struct sim_result *result)
     sim_quota_print(&result->quota, stdout);
     sim_years_print(&result->years, stdout);
     sim_regions_print(&result->regions, stdout);
+    sim_survivor_print(&result->survivor, stdout);
 }
 
 static void sum_up(struct program *program, const struct sim_result *result)
@@ -259,6 +260,7 @@ static void sum_up(struct program *program, const struct sim_result *result)
     sim_quota_add(&program->sum.quota, &result->quota);
     sim_years_add(&program->sum.years, &result->years);
     sim_regions_add(&program->sum.regions, &result->regions);
+    sim_survivor_add(&program->sum.survivor, &result->survivor);
     program->sum.bill.hours += result->bill.hours;
     program->sum.bill.failovers += result->bill.failovers;
     program->sum.bill.handovers += result->bill.handovers;

@@ -515,3 +515,23 @@ void sim_client_destroy(struct sim_clients *clients)
     mem_free(mem, clients->values);
     mem_free(mem, clients);
 }
+
+void sim_client_receive_init(
+    struct sim_receive *receive, char *topic, char *group, uint32_t batch, int32_t poll_ms)
+{
+    ASSERT(poll_ms < 1000);
+    *receive = (struct sim_receive){ V2_INIT(RECEIVE_MESSAGE_REQUEST), V2_INIT(RESOURCE),
+        V2_INIT(RESOURCE), V2_INIT(MESSAGE_QUEUE), GOOGLE__PROTOBUF__DURATION__INIT,
+        GOOGLE__PROTOBUF__DURATION__INIT };
+    receive->topic.name = topic;
+    receive->group.name = group;
+    receive->queue.topic = &receive->topic;
+    receive->queue.id = -1;
+    receive->invisible.seconds = 10;
+    receive->polling.nanos = poll_ms * 1000000;
+    receive->request.group = &receive->group;
+    receive->request.message_queue = &receive->queue;
+    receive->request.batch_size = (int32_t)batch;
+    receive->request.invisible_duration = &receive->invisible;
+    receive->request.long_polling_timeout = &receive->polling;
+}

@@ -171,6 +171,18 @@ bool sim_client_is_drained(const struct sim_clients *clients, bool with_auditor)
 /* Sends that have waited for their answer for longer. */
 uint64_t sim_client_sends_late(const struct sim_clients *clients, uint64_t ms);
 
+struct sim_receive { /* a request with the parts that it points to */
+    V2(ReceiveMessageRequest) request;
+    V2(Resource) topic, group;
+    V2(MessageQueue) queue;
+    Google__Protobuf__Duration invisible, polling;
+};
+
+/* Fills in a receive from any queue, with an invisible time of 10 s. The names are borrowed.
+ * Precondition: `poll_ms` is below 1,000. */
+void sim_client_receive_init(
+    struct sim_receive *receive, char *topic, char *group, uint32_t batch, int32_t poll_ms);
+
 /* Shared by producers and consumers. */
 struct sim_link *sim_client_link(struct sim_process *process);
 /* To that node, whatever the route says; NULL: it is not open, the timer goes on. */

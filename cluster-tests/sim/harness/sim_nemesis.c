@@ -433,7 +433,8 @@ uint64_t sim_nemesis_step(struct sim_nemesis *nemesis, uint64_t now_us)
         else if (!op->is_over)
             next_us = u64_min(next_us, op->until_us);
     }
-    return next_us;
+    /* This step comes last, because it renews the cuts that the end of a fault has healed. */
+    return u64_min(next_us, sim_survivor_step(nemesis->survivor, now_us));
 }
 
 void sim_nemesis_run(struct sim_nemesis *nemesis, uint64_t ms)
@@ -459,7 +460,7 @@ bool sim_nemesis_is_calm(const struct sim_nemesis *nemesis)
             op->fault != SIM_FAULT_POWER)
             return false;
     }
-    return sim_grey_is_calm(&nemesis->grey);
+    return sim_grey_is_calm(&nemesis->grey) && sim_survivor_is_calm(nemesis->survivor);
 }
 
 void sim_nemesis_heal(struct sim_nemesis *nemesis)

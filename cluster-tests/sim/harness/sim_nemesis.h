@@ -6,6 +6,7 @@
 #include "cluster-tests/sim/scenarios/cluster/sim_grey.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_scrub.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_stale.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_survivor.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_turnover.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_voters.h"
 #include "cluster-tests/sim/harness/sim_world.h"
@@ -37,6 +38,7 @@ struct sim_nemesis {
     struct sim_scrub scrub;
     struct sim_grey grey;
     struct sim_stale stale;
+    struct sim_survivor *survivor; /* or NULL */
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);

@@ -10,6 +10,7 @@
 #include "cluster-tests/sim/scenarios/regions/sim_regions.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_space.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_stale.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_survivor.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_years.h"
 
 #define OPERATIONS_MAX 50
@@ -179,6 +180,7 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
             if (table[i].at == offsetof(struct sim_options, filters) && number == 4)
                 options->consumers = u64_max(options->consumers, 2);
             sim_stale_configure(options);
+            sim_survivor_configure(options);
             return STATUS_OK;
         }
     }

@@ -5,9 +5,11 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "cluster-tests/sim/harness/sim_tls.h"
 
 #define STACK_BYTES (2u << 20)
 #define GUARD_BYTES (64u << 10) /* a multiple of every page size */
+#define ARENA_BYTES (64u << 20)
 #define NS_PER_MS   UINT64_C(1000000)
 
 #if defined(__has_feature)
@@ -160,6 +162,21 @@ void sim_program_kill(struct sim_program *program)
         return;
     env_sim_node_kill(program->machine);
     program->admin = NULL;
+}
+
+struct admin_meta *sim_program_connect(struct sim_program *program, struct sim_world *world)
+{
+    struct admin *admin = program->admin;
+    struct admin_meta *meta = (struct admin_meta *)mem_alloc(admin->mem, sizeof(*meta));
+    struct meta_client_options options = { .env = admin->env, .cluster = world->cluster };
+
+    meta->admin = admin;
+    arena_init(&meta->arena, admin->mem, ARENA_BYTES);
+    sim_world_meta_addresses(world, meta->context.meta, sizeof(meta->context.meta));
+    ASSERT(meta_client_parse(meta->context.meta, &options) == STATUS_OK);
+    options.tls = meta->tls = sim_tls_operator(world, admin->env);
+    meta->client = meta_client_create(&options);
+    return meta;
 }
 
 void sim_program_sleep(struct sim_program *program, uint64_t pause_ms)

@@ -8,7 +8,7 @@
 #include <ucontext.h>
 
 #include "cluster-tests/sim/harness/sim_world.h"
-#include "tools/admin/admin.h"
+#include "tools/admin/admin_meta.h"
 
 struct sim_program {
     struct sim_world *world; /* borrowed */
@@ -40,5 +40,6 @@ static inline bool sim_program_runs(const struct sim_program *program)
     return program->admin != NULL;
 }
 
-/* Only the program itself calls this. */
+/* Only the program itself calls these two. The first opens an operator's session with a cluster. */
+struct admin_meta *sim_program_connect(struct sim_program *program, struct sim_world *world);
 void sim_program_sleep(struct sim_program *program, uint64_t pause_ms);

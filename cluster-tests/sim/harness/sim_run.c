@@ -545,6 +545,21 @@ static void endure_faults(struct run *run)
     memcpy(run->result->years.amid, run->world.deeds, sizeof(run->world.deeds));
 }
 
+/* Returns false if the run ends here, because all later steps would only wait for their limits. */
+static bool recover_metadata(struct run *run)
+{
+    const char *stuck = sim_stale_end(&run->nemesis);
+
+    if (stuck != NULL)
+        fail(run, SIM_NO_LIVENESS, "%s", stuck);
+    const char *wrong = sim_survivor_end(run->nemesis.survivor, &run->result->survivor);
+    check_text(run, wrong);
+    if (stuck == NULL && wrong == NULL)
+        return true;
+    sim_client_stop(run->clients);
+    return false;
+}
+
 static void story(struct run *run)
 {
     check_text(run, sim_upgrade_refused(&run->op));
@@ -564,18 +579,15 @@ static void story(struct run *run)
     struct sim_search *search = sim_search_start(&run->op, run->clients);
     run->restore = sim_restore_start(&run->op, run->clients);
     check_text(run, sim_secrets_begin(&run->secrets, &run->op));
+    run->nemesis.survivor = sim_survivor_start(&run->op, &run->nemesis);
     endure_faults(run);
     check_text(run, sim_neighbour_judge(&run->neighbour));
     sim_audit_stop(&run->audit);
     sim_fifo_stop(run->reorder);
     check_text(run, sim_sleep_end(&run->sleep));
     sim_nemesis_heal(&run->nemesis);
-    const char *stuck = sim_stale_end(&run->nemesis);
-    if (stuck != NULL) { /* all later steps would only wait for their limits */
-        fail(run, SIM_NO_LIVENESS, "%s", stuck);
-        sim_client_stop(run->clients);
+    if (!recover_metadata(run))
         return;
-    }
     check_text(run, sim_voters_end(&run->nemesis.voters));
     sim_turnover_heal(&run->nemesis.turnover);
     sim_operator_replace(&run->op);
@@ -752,6 +764,8 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     account(run);
     sim_quota_close(&run->quota);
     sim_restore_destroy(run->restore);
+    sim_survivor_destroy(run->nemesis.survivor);
+    run->nemesis.survivor = NULL;
     sim_operator_close(&run->op);
     mem_free(run->world.operator_env->mem, run->reorder);
     sim_client_destroy(run->clients);

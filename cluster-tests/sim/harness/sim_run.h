@@ -44,6 +44,7 @@ struct sim_result {
     struct sim_bill_figures bill;
     struct sim_years_figures years;
     struct sim_regions_figures regions;
+    struct sim_survivor_figures survivor;
 };
 
 void sim_run(const struct sim_run_options *run, struct sim_result *out);

@@ -94,7 +94,8 @@ static bool is_explained(
         return watch->world->options.all_clocks != 0 || watch->world->options.clocks > 1;
     if (watch->op == NULL)
         return false;
-    if (sim_stale_explains(&nemesis->stale, line))
+    if (sim_stale_explains(&nemesis->stale, line) ||
+        sim_survivor_explains(nemesis->survivor, machine, line))
         return true;
     if (says(line, " ERROR disk.failed "))
         return nemesis->begun[SIM_FAULT_DISK] > 0;

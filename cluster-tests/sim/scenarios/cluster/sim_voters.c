@@ -1,6 +1,7 @@
 /* See sim_voters.h. */
 #include "cluster-tests/sim/scenarios/cluster/sim_voters.h"
 
+#include "base/assert.h"
 #include "base/text.h"
 #include "meta/node/metadata_node_private.h"
 
@@ -12,7 +13,7 @@
 
 uint32_t sim_voters_spares(const struct sim_options *options)
 {
-    return options->voters == 0 ? 0 : SIM_VOTERS_HOSTS - (uint32_t)options->meta;
+    return options->voters == 0 && options->survivor == 0 ? 0 : SIM_VOTERS_HOSTS - (uint32_t)options->meta;
 }
 
 void sim_voters_begin(struct sim_voters *voters, struct sim_operator *op)
@@ -422,4 +423,23 @@ const char *sim_voters_end(struct sim_voters *voters)
         }
     }
     return voters->wrong[0] != 0 ? voters->wrong : NULL;
+}
+
+const char *sim_voters_regrow(struct sim_voters *voters, bool reuses_hosts)
+{
+    voters->born_count = (uint32_t)voters->op->world->options.meta;
+    for (uint32_t number = 1; number <= SIM_VOTERS_HOSTS; number++) {
+        bool is_spare_host = number > voters->born_count;
+
+        voters->born[number] = !is_spare_host ? number : reuses_hosts ? UINT32_MAX : 0;
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        struct sim_node *node = add(voters);
+
+        ASSERT(node != NULL);
+        if (!bring_about(voters, node, 0, is_ready, "does not join") ||
+            !bring_about(voters, node, VOTERS_PROMOTE, is_voter, "is not promoted"))
+            return voters->wrong;
+    }
+    return NULL;
 }

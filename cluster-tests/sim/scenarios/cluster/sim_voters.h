@@ -35,3 +35,6 @@ uint64_t sim_voters_step(struct sim_voters *voters, uint64_t now_us);
 /* After the heal: all who are there catch up, and then every one of them is replaced. NULL, or what
  * is wrong. */
 const char *sim_voters_end(struct sim_voters *voters);
+/* Adds two voters to a survivor whose fellow voters are marked as removed. With `reuses_hosts`, the
+ * new ones get the old ones' addresses. Returns what is wrong, or NULL. */
+const char *sim_voters_regrow(struct sim_voters *voters, bool reuses_hosts);

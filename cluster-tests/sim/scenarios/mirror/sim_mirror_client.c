@@ -8,7 +8,6 @@
 
 #define CALL_MS        4000u
 #define POLL_MS        300
-#define INVISIBLE_S    10
 #define CODE_FORBIDDEN 40300
 #define ID_QUEUE_AT    14u /* in SIM_ID_FORMAT */
 
@@ -122,25 +121,13 @@ static void on_received(UNUSED struct grpc_client_call *call, struct bytes bytes
 
 static bool receive_start(struct sim_process *process)
 {
-    V2(ReceiveMessageRequest) request = V2_INIT(RECEIVE_MESSAGE_REQUEST);
-    V2(Resource) topic = V2_INIT(RESOURCE), group = V2_INIT(RESOURCE);
-    V2(MessageQueue) queue = V2_INIT(MESSAGE_QUEUE);
-    Google__Protobuf__Duration invisible = GOOGLE__PROTOBUF__DURATION__INIT;
-    Google__Protobuf__Duration polling = GOOGLE__PROTOBUF__DURATION__INIT;
+    struct sim_receive receive;
 
-    topic.name = topic_name;
-    group.name = group_names[process->group];
-    queue.topic = &topic;
-    queue.id = -1;
-    invisible.seconds = INVISIBLE_S;
-    polling.nanos = POLL_MS * 1000000;
-    request.group = &group;
-    request.message_queue = &queue;
-    request.batch_size = SIM_BATCH_MAX;
-    request.invisible_duration = &invisible;
-    request.long_polling_timeout = &polling;
+    sim_client_receive_init(
+        &receive, topic_name, group_names[process->group], SIM_BATCH_MAX, POLL_MS);
     process->invoked_us = sim_client_now_us(process->clients);
-    return sim_client_call(process, "ReceiveMessage", &request.base, CALL_MS, on_received, on_end);
+    return sim_client_call(
+        process, "ReceiveMessage", &receive.request.base, CALL_MS, on_received, on_end);
 }
 
 /* ---- acknowledgements ------------------------------------------------------------------------ */

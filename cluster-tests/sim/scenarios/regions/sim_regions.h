@@ -21,7 +21,7 @@ struct sim_regions;
 struct sim_result;
 struct sim_run_options;
 
-/* What can happen in a run. A seed draws most of them, and --mirror_with takes their bits. */
+/* The kinds of events in a run. A seed draws most of them, and --mirror_with takes their bits. */
 enum sim_regions_kind {
     SIM_REGIONS_KILL,       /* 1: the mirror is killed or paused */
     SIM_REGIONS_CUT,        /* 2: it is cut from nodes of one side */

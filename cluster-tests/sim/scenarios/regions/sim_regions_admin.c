@@ -17,7 +17,7 @@ static uint32_t draw(struct sim_actor *admin, uint32_t limit)
 }
 
 /* From a partial switch on, the standby's operator owns the topic t0, the group g0 and the user u0.
- * What wins if both sides change one of them is not specified. */
+ * The result is not specified if both sides change one of them. */
 static uint32_t draw_row(struct sim_actor *admin, uint32_t count)
 {
     uint32_t first = admin->regions->local.is_switching ? 1 : 0;
@@ -168,7 +168,7 @@ static bool setting_change(struct sim_actor *admin)
     }
 }
 
-/* What the group had consumed before the reset began is owed to it again. */
+/* After a reset, the group is owed the messages again that it had consumed before. */
 static void rewind_note(struct sim_regions *regions, uint32_t group, uint32_t topic, uint64_t at_ms)
 {
     for (uint32_t value = 0; value < regions->sent_count; value++) {

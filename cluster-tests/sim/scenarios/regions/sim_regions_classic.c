@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_link.h"
+#include "cluster-tests/sim/harness/sim_caller.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions_model.h"
 #include "net/conn.h"
 
@@ -147,7 +148,7 @@ static bool join(struct consumer *consumer)
         connection = (struct connection *)mem_alloc(admin->mem, sizeof(*connection));
         consumer->connection = connection;
         connection->admin = admin;
-        connection->address = sim_regions_gateway(consumer->actor);
+        connection->address = sim_caller_gateway(consumer->actor->regions->worlds[consumer->actor->regions->side], &consumer->actor->prng);
         env_connect(admin->env, &connection->connect, &connection->address, &connection->stream,
             on_connect);
         while (connection->conn == NULL && !connection->is_over && admin_wait(admin, until_ns))

@@ -1,4 +1,4 @@
-/* What the files of sim_regions.h share: the two clusters, and a ledger of what the source's
+/* The shared state of a run with two regions: the two clusters, and a ledger of what the source's
  * clients and its administrator have done. All times are those of sim_world_now_ms().
  *
  *   sim_regions.c           the course of a run, and the mirror's faults
@@ -27,7 +27,7 @@
 
 enum sim_side { SIM_SOURCE, SIM_STANDBY, SIM_SIDE_COUNT };
 enum sim_ending { SIM_ENDING_LOST = 1, SIM_ENDING_CALM, SIM_ENDING_PARTIAL };
-/* What a consumer does with a message. */
+/* A consumer's decision about a message. */
 enum sim_verdict { SIM_VERDICT_DONE, SIM_VERDICT_RETRY, SIM_VERDICT_DEAD };
 
 /* A name of a topic or a group. Each creation begins a new *life* of the name. */
@@ -51,7 +51,7 @@ struct sim_regions_group {
     uint64_t skipped_ms[SIM_REGIONS_TOPICS]; /* a reset may have skipped what was there by then */
 };
 
-/* What has become of a message in one group. */
+/* The state of one message in one group. */
 struct sim_fate {
     uint64_t consumed_ms; /* when the group last tried to acknowledge it at the source; 0: never */
     uint64_t rewound_ms;  /* when a reset last made it unconsumed again */
@@ -73,7 +73,7 @@ struct sim_sent {
     struct sim_fate fates[SIM_REGIONS_GROUPS];
 };
 
-/* What the standby's operator has changed after a partial switch. */
+/* The changes that the standby's operator has made after a partial switch. */
 struct sim_local {
     bool is_switching, is_done, has_group;
     uint32_t way; /* of changing the user */
@@ -156,7 +156,7 @@ void sim_regions_start(struct sim_actor *actor, void (*body)(struct sim_program 
 struct sim_regions_name sim_regions_name(char letter, uint32_t number);
 /* Returns the id of a message, which is also its body. */
 struct sim_regions_name sim_regions_id(uint32_t value);
-/* Returns the value of an id. If nobody has sent it, the run fails and this returns false. */
+/* Returns the value of an id. If it was never sent, the run fails and this returns false. */
 bool sim_regions_value(struct sim_regions *regions, struct bytes id, uint32_t *out);
 /* Notes that a consumer has got the message with this body. Returns what it does with it. */
 enum sim_verdict sim_regions_deliver(struct sim_actor *consumer, struct bytes body);
@@ -199,8 +199,6 @@ void sim_regions_fail_over(struct sim_program *program);
 
 /* Consumes with the classic protocol until the group leaves it, or the consumer is to exit. */
 void sim_regions_consume_classic(struct sim_actor *consumer);
-/* Returns the address of a random compute node of the cluster that the clients use. */
-struct env_address sim_regions_gateway(struct sim_actor *client);
 /* Fails the run if a copy has shrunk. Returns false if the standby did not answer. */
 bool sim_regions_count_copies(struct sim_actor *actor);
 /* Fails the run if a change that the operator has made after a partial switch is undone. */

@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/text.h"
-#include "cluster-tests/sim/harness/sim_tls.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions_model.h"
 #include "net/proto/mirror_read.h"
 #include "tools/admin/admin_ask.h"
@@ -19,29 +18,15 @@
 #include "tools/mirror/verbs/mirror_verbs.h"
 
 #define LINE_BYTES  512
-#define ARENA_BYTES (64u << 20)
 #define AGAIN_MS    200u
 
 /* ---- connections ----------------------------------------------------------------------------- */
 
 static struct admin_meta *meta_of(struct sim_actor *actor, enum sim_side side)
 {
-    struct sim_world *world = actor->regions->worlds[side];
-    struct admin *admin = actor->program.admin;
-
-    if (actor->metas[side] != NULL)
-        return actor->metas[side];
-    struct admin_meta *meta = (struct admin_meta *)mem_alloc(admin->mem, sizeof(*meta));
-    struct meta_client_options options = { .env = admin->env, .cluster = world->cluster };
-
-    meta->admin = admin;
-    arena_init(&meta->arena, admin->mem, ARENA_BYTES);
-    sim_world_meta_addresses(world, meta->context.meta, sizeof(meta->context.meta));
-    ASSERT(meta_client_parse(meta->context.meta, &options) == STATUS_OK);
-    options.tls = meta->tls = sim_tls_operator(world, admin->env);
-    meta->client = meta_client_create(&options);
-    actor->metas[side] = meta;
-    return meta;
+    if (actor->metas[side] == NULL)
+        actor->metas[side] = sim_program_connect(&actor->program, actor->regions->worlds[side]);
+    return actor->metas[side];
 }
 
 struct admin_meta *sim_regions_look(struct sim_actor *actor, enum sim_side side)
