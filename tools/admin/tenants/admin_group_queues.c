@@ -29,14 +29,23 @@ static bool has_text(const struct json_value *object, const char *key, const cha
     return strcmp(json_get_text(object, key, ""), text) == 0;
 }
 
+/* A client with a language but no type has sent neither settings nor a heartbeat. It is a tool such
+ * as `tidectl message receive`, which is not expected to come back. */
+static bool is_present(const struct json_value *member)
+{
+    bool is_tool =
+        json_is_nothing(json_get(member, "type")) && !json_is_nothing(json_get(member, "language"));
+
+    return json_get_bool(member, "connected", false) ||
+           (!is_tool && json_get_u64(member, "silentMs", 0) < PRESENT_MS);
+}
+
 /* A POP consumer may call itself a push consumer. Its polls then appear as a gRPC member. */
 static void read_member(struct assigning *assigning, struct json_value *member)
 {
     const struct json_value *subscriptions = json_get(member, "subscriptions");
     bool is_classic = has_text(member, "protocol", "classic");
-    bool is_sharing = (!is_classic || has_text(member, "type", "pop")) &&
-                      (json_get_bool(member, "connected", false) ||
-                          json_get_u64(member, "silentMs", 0) < PRESENT_MS);
+    bool is_sharing = (!is_classic || has_text(member, "type", "pop")) && is_present(member);
 
     if (is_classic)
         json_put(assigning->classic, json_get_text(member, "clientId", ""), json_share(member));

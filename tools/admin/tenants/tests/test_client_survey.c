@@ -112,6 +112,8 @@ Test(client_survey, grpc_consumers_share_all_queues_until_they_are_gone)
 {
     add("a", 1, 5, false);
     expect("{\"members\":[" GRPC("\"connected\":true") "]}", "shared, held a, shared");
+    expect("{\"members\":[" GRPC("\"silentMs\":5") "]}", "shared, held a, shared");
+    expect("{\"members\":[" GRPC("\"language\":\"C\"") "]}", "unassigned, held a, unassigned");
     expect("{\"members\":[" GRPC("\"silentMs\":60000") "]}", "unassigned, held a, unassigned");
 }
 
