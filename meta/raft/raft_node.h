@@ -181,7 +181,7 @@ enum raft_node_match raft_node_match(const struct raft_node *node, struct witnes
 
 /* ---- a new era (raft_era.c): call these three in this order, in one turn --------------------- */
 
-/* Applies the log up to `last`, committed or not. AGAIN: the node is busy, and nothing was applied. */
+/* Applies the log up to `last`, committed or not. AGAIN: the node is busy and applied nothing. */
 MUST_USE enum status raft_node_apply_up_to(struct raft_node *node, uint64_t last);
 /* The index and term at which the caller has to commit its state. Both are above `known`. */
 struct witness_mark raft_node_next_era(struct raft_node *node, struct witness_mark known);

@@ -11,7 +11,7 @@
 #define FRESH_MS     1500u /* members ask each other every second */
 #define ANSWER_MS    2000u
 #define PAUSE_MS     3000u /* from the start of one round to the next */
-#define OPEN_MAX 256u /* a connect to a dead host ends only after minutes */
+#define OPEN_MAX     256u  /* a connect to a dead host ends only after minutes */
 #define MISSED_TICKS 3u    /* voters that start together have connected by then */
 
 const struct witness_standing *roll_call_answer(const struct roll_call *roll_call, uint64_t id)
@@ -87,7 +87,8 @@ static void ask(struct roll_call *roll_call, const struct meta_node *node)
     uint8_t bytes[WITNESS_REPORT_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
-    if (roll_call->asking_count == ARRAY_COUNT(roll_call->questions) || roll_call->open_count == OPEN_MAX ||
+    if (roll_call->asking_count == ARRAY_COUNT(roll_call->questions) ||
+        roll_call->open_count == OPEN_MAX ||
         text_parse_address(node->rpc, options.address.host, sizeof(options.address.host),
             &options.address.port) != STATUS_OK)
         return;

@@ -125,7 +125,9 @@ struct health_facts {
     const char *refusal;                 /* why TLS to the voters fails; empty: it does not */
     const struct voters_member *members; /* without a leader, is_alive: it answers the tool */
     uint32_t member_count;
-    const struct witness_answer *standings; /* one for each member; NULL: they were not asked */
+    const struct witness_answer *standings;     /* one for each member; NULL: they were not asked */
+    struct bytes old_voters[VOTERS_LISTED_MAX]; /* that were shut out and have returned */
+    uint32_t old_voter_count;
     struct meta_cluster cluster;
     const struct health_node *nodes;
     uint32_t node_count;

@@ -57,7 +57,12 @@ static void judge_no_leader(struct health_judge *judge, const struct tally *tall
         COMMAND(judge, "tidectl cluster status -v");
     } else if (tally->alive_count < majority) {
         ADVISE(judge,
-            "Start voters until a majority is running. Never empty the data directory of a voter.");
+            "Start voters until a majority is running. Never empty the data directory of a "
+            "voter.%s",
+            tally->alive_count == 0
+                ? ""
+                : " If the directories of a majority are permanently lost, run `tidectl meta "
+                  "recover-quorum`, which continues with one surviving voter.");
         health_say_start(judge, "start", &node);
     } else {
         ADVISE(judge, "Enough voters run, but they elect no leader. Repair the network links and "
@@ -181,10 +186,27 @@ static void judge_number(struct health_judge *judge, const struct tally *tally)
         health_say_add(judge, META_ROLE_META);
 }
 
+/* The names are not the subject, because they belong to no node, or to a new one. */
+static void judge_old_voters(struct health_judge *judge)
+{
+    const struct health_facts *facts = judge->facts;
+    char names[NAMES_BYTES] = "";
+
+    for (uint32_t i = 0; i < facts->old_voter_count; i++)
+        health_list_add(names, sizeof(names), facts->old_voters[i]);
+    FIND(judge, HEALTH_OLD_VOTER, BYTES_NONE,
+        "The cluster has refused old voters that `tidectl meta recover-quorum` had shut out: %s.",
+        names);
+    ADVISE(judge, "Disable each such node, or empty its data directory and join it as a new node.");
+    health_say_add(judge, META_ROLE_META);
+}
+
 void health_judge_voters(struct health_judge *judge)
 {
     const struct tally tally = tally_of(judge->facts);
 
+    if (judge->facts->old_voter_count > 0)
+        judge_old_voters(judge);
     if (health_judge_stale(judge)) /* advice to replace a voter would be wrong now */
         return;
     if (judge->facts->has_leader)

@@ -1,10 +1,10 @@
-/* `meta recover` and `meta recover-quorum`. The tool only chooses a voter and carries to it what the
+/* `meta recover` and `meta recover-quorum`. The tool chooses a voter and carries to it what the
  * storage nodes hold. That voter does the work, and has the guards (meta/voters/recover.h). */
 #pragma once
 
 #include "tools/admin/admin_voters.h"
 
-#define ADMIN_RECOVERY_ASKED_MAX 4096u
+#define ADMIN_RECOVERY_ASKED_MAX  4096u
 #define ADMIN_RECOVERY_SILENT_MAX 256u
 
 struct admin_recovery { /* zeroed but for the inputs */

@@ -154,6 +154,36 @@ static void read_peers(
     }
 }
 
+static void old_voter_add(struct health_facts *facts, struct bytes name)
+{
+    for (uint32_t i = 0; i < facts->old_voter_count; i++) {
+        if (bytes_equal(facts->old_voters[i], name))
+            return;
+    }
+    if (facts->old_voter_count < ARRAY_COUNT(facts->old_voters))
+        facts->old_voters[facts->old_voter_count++] = name;
+}
+
+/* An old voter that joined in the lost commands has no row, and so no name. */
+static void read_old_voters(
+    const struct admin_meta *meta, const struct probe *probe, struct health_facts *facts)
+{
+    uint64_t unnamed_count = probe_gauge(probe, PROBE_OLD_VOTER, "", 0);
+    char label[PROBE_LABEL_BYTES];
+
+    ADMIN_VIEW_EACH (row, &meta->view, META_TABLE_NODE) {
+        if (unnamed_count == 0)
+            return;
+        probe_label(row->node.uuid, label);
+        if (probe_gauge(probe, PROBE_OLD_VOTER, label, 0) == 0)
+            continue;
+        old_voter_add(facts, row->node.name);
+        unnamed_count--;
+    }
+    if (unnamed_count > 0)
+        old_voter_add(facts, BYTES_LITERAL("a voter whose name is not known"));
+}
+
 /* False: a compute node may have shards that do not serve. One of an earlier version has no gauges
  * to give, and would log the question as an offence. */
 static bool ask_node(struct admin_meta *meta, struct health_node *node, struct health_node *nodes,
@@ -179,6 +209,7 @@ static bool ask_node(struct admin_meta *meta, struct health_node *node, struct h
     node->clock_ahead_ms = (int64_t)(probe.wall_ms - begun_ms - node->clock_error_ms);
     health_node_read(&probe, node);
     read_peers(&probe, node, nodes, facts->node_count);
+    read_old_voters(meta, &probe, facts);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
     facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
     return !node->detects[HEALTH_SHARD_CLOSED] && !node->detects[HEALTH_SHARD_STALLED];

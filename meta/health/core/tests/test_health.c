@@ -104,6 +104,8 @@ static struct meta_group paused;
         "c$ systemctl start tidemq-meta")                                                          \
     X(stale_leader, (LACK(0), standings[0].told.is_leader = true), "meta.stale",                   \
         "$ tidectl meta recover --dry-run")                                                        \
+    X(old_voter, facts.old_voters[facts.old_voter_count++] = BYTES_LITERAL("m4"),                  \
+        "meta.old_voter", "$ tidectl token create --role meta")                                    \
     X(followers_lag, (LACK(1), LACK(2)), "", "")                                                   \
     X(unverified, (facts.member_count = 1, standings[0].told.is_waiting = true),                   \
         "meta.unverified", "$ systemctl start tidemq-storage")                                     \
