@@ -9,6 +9,7 @@
 #define HITS_EXTRA       8u /* beyond a shard's share of the list, in its first page */
 #define FULL_PAGE_BYTES  (256u << 10)
 #define LONG_STEPS_MAX   8u /* steps that end at the shard's limit of work, after the first ones */
+#define LONG_STEPS_NS    UINT64_C(2000000000) /* after it, one such step is enough */
 #define HITS_DROPPED_MAX 20000u
 #define REFILLS_MAX      3u
 
@@ -30,6 +31,7 @@ struct merge {
     struct tail_cursor start;
     struct stream streams[SHARDS_PER_INSTANCE_MAX];
     struct arena arena; /* of one record */
+    uint64_t until_ns;
     uint32_t long_step_count, taken_count;
 };
 
@@ -139,12 +141,13 @@ static uint32_t newest_shard(const struct merge *merge)
 static bool is_spent(const struct merge *merge, const struct stream *next)
 {
     const struct search_query *query = &merge->search->query;
+    bool is_late = env_now_ns(merge->search->meta->admin->env) >= merge->until_ns;
     bool is_scan = query->by == SEARCH_BY_TIME
                        ? query->place_count == 0 || query->places[0].offset == SEARCH_WHOLE_QUEUE
                        : query->tags.size_bytes > 0;
 
     return merge->taken_count - merge->list->count >= HITS_DROPPED_MAX ||
-           (is_scan && !has_hit(next) && merge->long_step_count >= LONG_STEPS_MAX);
+           (is_scan && !has_hit(next) && merge->long_step_count >= (is_late ? 1 : LONG_STEPS_MAX));
 }
 
 static int merge_fill(struct merge *merge)
@@ -162,7 +165,7 @@ static int merge_fill(struct merge *merge)
             ADMIN_TRY(stream_take(merge, shard));
         } else {
             ADMIN_TRY(stream_ask(merge, shard));
-            merge->long_step_count += !stream->is_full;
+            merge->long_step_count += !stream->is_full && stream->page.cursor.size_bytes > 0;
         }
     }
     return ADMIN_DONE;
@@ -317,6 +320,7 @@ int admin_message_list_run(
     struct merge *merge = (struct merge *)mem_alloc(admin->mem, sizeof(*merge));
     merge->search = search;
     merge->list = list;
+    merge->until_ns = env_now_ns(admin->env) + LONG_STEPS_NS;
     arena_init(&merge->arena, admin->mem, ARENA_BYTES_MAX);
     for (uint32_t i = 0; i < SHARDS_PER_INSTANCE_MAX; i++)
         arena_init(&merge->streams[i].arena, admin->mem, ARENA_BYTES_MAX);

@@ -52,7 +52,7 @@ def check_topic(site: Site) -> None:
         check(status == HTTPStatus.BAD_REQUEST, "a wrong cursor is refused", status)
 
     one = stored[150]
-    found = site.call(OPERATOR, "searchTopic", topic="paged", queue=one["queue"], offset=one["offset"]).json
+    found = site.tidectl("message", "query", "paged", "--queue", str(one["queue"]), "--offset", str(one["offset"]))
     check(ids(found["messages"]) == [one["messageId"]] and not found["more"], "a message is opened by its offset", found)
     offsets = [row["offset"] for row in messages(site, topic="paged", limit=10, queue=one["queue"])]
     check(offsets[::-1] == list(range(max(offsets) + 1)), "a queue is listed from its newest offset", offsets)

@@ -29,7 +29,7 @@
 #define RECORD_BYTES_LIKE  64u          /* so many bytes beside a body cost as much as a record */
 #define LEAP_GAIN_MIN      8u           /* blocks; after a shorter leap, the next try comes later */
 #define LEAP_PAUSE_MAX     64u          /* blocks */
-#define BEHIND_BYTES       (512u << 10) /* that a backward search loads before the block that it needs */
+#define BEHIND_BYTES       (512u << 10) /* a backward search loads up to so much early */
 
 static_assert(STEP_ANSWER_BYTES + BLOCK_RAW_BYTES_MAX + KIB(256) <= ASK_ANSWER_BYTES_MAX,
     "the largest message fits behind it");
@@ -463,7 +463,7 @@ static enum status back_take(struct search *search, struct reader in, uint32_t n
 }
 
 /* Reads the last block of the run backward, until its first record, a full page or the turn's end.
- * `starts` has room for each record of the block. */
+ * `starts` has space for each record of the block. */
 static enum status back_scan(struct search *search, const struct raw_block *block, uint32_t *starts)
 {
     struct search_cursor *cursor = &search->cursor;
