@@ -302,11 +302,11 @@ def main() -> None:
     check_former_tenant()
     logins.check_audit(site, BOSS)
     logins.check_tokens(site)
-    clients.check_clients(site, do, BOSS)
     check(worked == set(site.routes), "every route of openapi.json has worked", set(site.routes) - worked)
-    check(not misfits, "every answer fits its schema", misfits[:9])
     check(not unaudited, "every change is in the audit with its user", unaudited)
     check_guards(own)
+    clients.check_clients(site, do, BOSS)  # It comes last, because it adds and kills a node.
+    check(not misfits, "every answer fits its schema", misfits[:9])
 
 
 try:
