@@ -16,7 +16,7 @@
 #include "net/proto/limits.h"
 
 #define CONSOLE_TOKEN_LIFE_MS    (UINT64_C(12) * 3600 * 1000)
-#define CONSOLE_TOKEN_SKEW_MS    (UINT64_C(3600) * 1000) /* the issuer's clock may be so far ahead */
+#define CONSOLE_TOKEN_SKEW_MS    (UINT64_C(3600) * 1000) /* how far an issuer may be ahead */
 #define CONSOLE_TOKEN_HEAD_BYTES 41u
 #define CONSOLE_TOKEN_TEXT_BYTES (2 * (CONSOLE_TOKEN_HEAD_BYTES + NAME_BYTES_MAX) + 1)
 
