@@ -201,6 +201,19 @@ Test(mirror_record, a_failover_says_that_the_mirror_had_a_selection)
     cr_assert_not_null(strstr(json_get_text(remark, "why", ""), "--topic"));
 }
 
+Test(mirror_record, without_a_state_a_failover_promises_nothing_for_a_copy_that_has_only_begun)
+{
+    (void)fake_topic_add("orders", MIRROR_TOPIC, 2, 10);
+    fake_record.is_down = true;
+    cr_assert_eq(fake_run(ONCE), ADMIN_DONE);
+    fake_record.is_down = false;
+    cr_assert(!json_is_nothing(json_get(fail_over(), "lagMs")));
+    struct mirror_cursor *cursor = &orders->queues[1].cursor;
+
+    cursor->next = cursor->copied_count = cursor->last_time_ms = 0;
+    cr_assert(json_is_nothing(json_get(fail_over(), "lagMs")));
+}
+
 Test(mirror_record, an_unfinished_first_copy_has_no_lag)
 {
     (void)fake_topic_add("orders", MIRROR_TOPIC, 2, 10000000);

@@ -24,7 +24,7 @@ const char *mirror_result_size(uint64_t size_bytes, char *out)
 void mirror_result_put_count(
     struct json_value *object, const char *key, uint64_t count, bool is_known)
 {
-    if (is_known)
+    if (is_known && count <= INT64_MAX) /* a larger count can only be a peer's error */
         json_put_u64(object, key, count);
     else
         json_put_text(object, key, NULL);

@@ -71,6 +71,21 @@ static bool is_missing(const struct mirror_gaps *gaps, struct bytes topic)
            mirror_gaps_find(gaps, "topic", topic, MIRROR_STATE_UNFINISHED) != NULL;
 }
 
+/* During a topic's first copy, its lanes only report for how long that copy has run. A mirror that
+ * stores states has not finished the first copy of a topic that they do not list. */
+static bool may_be_first_copy(
+    const struct mirror_picture_topic *topic, const struct mirror_gaps *gaps)
+{
+    for (uint32_t i = 0; i < topic->lane_count; i++) {
+        const struct mirror_picture_lane *lane = &topic->lanes[i];
+
+        if (lane->cursor != NULL && lane->cursor->last_time_ms == 0 &&
+            mirror_picture_left(lane) > 0)
+            return true;
+    }
+    return gaps->states.count > 0;
+}
+
 /* Puts the topic's lag. Returns what it adds to the lag of the whole report. */
 static uint64_t topic_lag_put(
     struct json_value *object, const struct mirror_picture_topic *topic, struct mirror_gaps *gaps)
@@ -92,7 +107,8 @@ static uint64_t topic_lag_put(
         lag_put(object, gaps, lag_ms);
         return lag_ms;
     }
-    uint64_t reported_ms = mirror_gaps_reported_lag_ms(topic);
+    uint64_t reported_ms =
+        may_be_first_copy(topic, gaps) ? MIRROR_STATE_UNKNOWN : mirror_gaps_reported_lag_ms(topic);
 
     lag_put(object, gaps, reported_ms + u64_min(REPORT_DELAY_MS, UINT64_MAX - reported_ms));
     mirror_gaps_remark(gaps, "this report",
