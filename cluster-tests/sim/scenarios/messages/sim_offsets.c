@@ -20,7 +20,7 @@
 
 /* The first group's dead letters in one shard. */
 struct letters_model {
-    uint64_t end; /* the letters below it exist; 0 until the shard has listed some */
+    uint64_t end; /* the letters below it are known to exist */
     uint64_t must[MODEL_WORDS], may[MODEL_WORDS]; /* be handled */
 };
 
@@ -177,7 +177,9 @@ static void note_resend(struct sim_offsets *offsets, const struct ask_answer *an
             continue;
         struct history_event *event =
             event_add(offsets, HISTORY_RESEND, topic_dead(order->group), order->queue);
-        letters_note(&offsets->letters[order->queue],
+        struct letters_model *model = &offsets->letters[order->queue];
+        model->end = u64_max(model->end, is_ok ? order->offsets[i] + 1 : 0);
+        letters_note(model,
             (struct handled_word){ order->offsets[i] / HANDLED_WORD_BITS,
                 UINT64_C(1) << order->offsets[i] % HANDLED_WORD_BITS },
             is_ok);
