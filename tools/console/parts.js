@@ -31,7 +31,19 @@ export function topicLink(topic) {
 }
 
 export const age = ({ lag, lagMs }) => (lag > 0 ? duration(lagMs) : DASH);
-export const deadLetterLink = ({ group, deadLetters }) => (deadLetters > 0 ? h('a.bad', { href: address('dead-letters', group) }, count(deadLetters)) : count(deadLetters));
+
+// A cluster before format 17 does not count the unhandled dead letters, so all of them need attention.
+export const unhandledOf = ({ deadLetters, unhandledDeadLetters }) => unhandledDeadLetters ?? deadLetters;
+
+export function deadLetterLink(figures) {
+  const { group, deadLetters } = figures, unhandled = unhandledOf(figures);
+  if (!(deadLetters > 0)) return count(deadLetters);
+  return h('a', { class: unhandled > 0 && 'bad', href: address('dead-letters', group) },
+    unhandled < deadLetters ? t('{n} ({unhandled} unhandled)', { n: count(deadLetters), unhandled: count(unhandled) }) : count(deadLetters));
+}
+
+export const deadLetterTile = (figures, more) => tile('dead', t('Dead letters'), count(figures.deadLetters),
+  [figures.deadLetters > 0 && `${t('Unhandled: {n}', { n: count(unhandledOf(figures)) })} · `, more], unhandledOf(figures) > 0);
 
 export function tile(id, title, value, remark, isBad = false) {
   return h(`div#tile-${id}.card`, null, h('h2', null, title), h('b', { class: isBad && 'bad' }, value ?? DASH), h('p', null, remark));

@@ -13,12 +13,13 @@
 #include "net/proto/mirror_retries.h"
 #include "tools/admin/cluster/admin_cluster.h"
 #include "tools/admin/messages/admin_message_find.h"
+#include "tools/admin/messages/admin_newest.h"
 #include "tools/admin/messages/core/sort_keys.h"
 #include "tools/admin/messages/handled_letters.h"
 
 #define LETTERS_MAX (1u << 24) /* of each kind that one command keeps in mind */
 
-static const char *const list_flags[] = { "body-limit", "unhandled" };
+static const char *const list_flags[] = { "body-limit", "unhandled", "newest", "before" };
 
 /* The queue of a shard's dead letters has the shard's number. */
 struct letter {
@@ -312,7 +313,7 @@ static int format_check(const struct dead_letters *dead)
 {
     if (handled_letters_are_kept(dead->admin->service))
         return ADMIN_DONE;
-    return admin_fail(dead->admin, ADMIN_FAILED, dead->what,
+    return admin_fail(dead->admin, ADMIN_CONFLICT, dead->what,
         "upgrade all nodes, then run `tidectl cluster upgrade finalize`",
         "to keep track of handled dead letters, the cluster needs format %u; nothing was changed",
         HANDLED_FORMAT);
@@ -333,7 +334,7 @@ static int list_fill(struct dead_letters *dead, const struct admin_args *args)
     if (dead->skips_handled)
         ADMIN_TRY(format_check(dead));
     ADMIN_TRY(handled_letters_read(&dead->handled, true));
-    ADMIN_TRY(admin_search_run(&dead->search));
+    ADMIN_TRY(admin_message_list_run(&dead->list, &dead->search, args));
     ADMIN_TRY(resent_find(dead));
     letters_sort(&dead->named, letter_compare);
     for (uint32_t i = 0; i < dead->list.count; i++) {
@@ -353,7 +354,7 @@ static int list_fill(struct dead_letters *dead, const struct admin_args *args)
 static int list(struct dead_letters *dead, const struct admin_args *args, struct json_value **out)
 {
     ADMIN_TRY(admin_message_list_end(&dead->list, list_fill(dead, args), out));
-    if (json_get_bool(*out, "more", false))
+    if (!admin_message_list_advise(dead->admin, *out) && json_get_bool(*out, "more", false))
         admin_advise(dead->admin,
             "note: there are more dead letters; raise --limit or use a shorter --time range");
     return admin_search_check(&dead->search, ADMIN_DONE);
@@ -586,6 +587,8 @@ static const struct admin_flag dlq_flags[] = {
     ADMIN_FLAG(TEXT, "time", "FROM[..TO]",
         "only messages that became dead letters in this time range, such as -2h"),
     ADMIN_FLAG(NUMBER, "limit", "N", "list at most N dead letters, oldest first (default: 32)"),
+    MESSAGE_FLAG_NEWEST,
+    MESSAGE_FLAG_BEFORE,
     ADMIN_FLAG_BODY_LIMIT,
     ADMIN_FLAG_INSTANCE,
     { 0 },

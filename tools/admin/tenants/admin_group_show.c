@@ -1,6 +1,7 @@
 /* What `group show` adds to a group's settings: its lag, members, filters and assignments. What
  * does not answer is left out, and then "complete" is false. */
 #include "net/proto/filter_live.h"
+#include "tools/admin/messages/handled_letters.h"
 #include "tools/admin/tenants/admin_group_query.h"
 
 #define LINES_MAX 4096u /* different filters of all topics together; further ones are left out */
@@ -58,6 +59,23 @@ static struct json_value *topic_json(const struct admin_meta *meta,
     return object;
 }
 
+/* Replaces the null that put_lag() has put. The shards are asked later than for `deadLetters`, so
+ * the count leaves out newer letters. */
+static int put_unhandled(struct admin_group_query *query, struct json_value *object)
+{
+    struct handled_letters letters = {
+        .meta = query->meta, .group = query->group, .what = query->what
+    };
+    int code = handled_letters_read(&letters, false);
+
+    if (code == ADMIN_DONE && handled_letters_are_kept(query->meta))
+        json_put_u64(object, "unhandledDeadLetters",
+            u64_min(
+                handled_letters_unhandled_count(&letters), json_get_u64(object, "deadLetters", 0)));
+    handled_letters_deinit(&letters);
+    return code;
+}
+
 static int put_lag(struct admin_group_query *query, struct json_value *object)
 {
     bool is_answered[SHARDS_PER_INSTANCE_MAX] = { false };
@@ -78,6 +96,7 @@ static int put_lag(struct admin_group_query *query, struct json_value *object)
     }
     put_counts(object, &total);
     json_put_u64(object, "deadLetters", lag.dead_count);
+    json_put_text(object, "unhandledDeadLetters", NULL);
     json_put(object, "topics", topics);
     return code;
 }
@@ -167,6 +186,7 @@ static int gather(struct admin_group_query *query, struct json_value *object)
     int grpc_code = admin_group_members_grpc(query, object);
 
     ADMIN_TRY(code); /* a silent shard has used up the time already */
+    ADMIN_TRY(put_unhandled(query, object));
     put_filters(query, object);
     ADMIN_TRY(admin_group_members_classic(query, object));
     ADMIN_TRY(admin_group_members_locks(query, object));

@@ -4,25 +4,30 @@ import { column, messageKey, minor } from '../columns.js';
 import { ask } from '../dialog.js';
 import { h } from '../dom.js';
 import { count, time } from '../format.js';
-import { badge, button, card, empty, heading, note, refusalOf } from '../parts.js';
-import { address, inInstance, view } from '../router.js';
+import { getNewest, olderNote } from '../newest.js';
+import { badge, button, card, choice, empty, heading, note, refusalOf } from '../parts.js';
+import { address, inInstance, redraw, view } from '../router.js';
 import { table } from '../table.js';
 import { t } from '../texts.js';
 
 const LIMIT = 500;
+const IDS_MAX = 64; // of one request
 
 export const title = () => t('Dead letters');
-export const inputs = ['since'];
+export const inputs = ['since', 'before', 'show'];
 export const waitMs = () => Infinity; // the list is read from the log, so only the visitor repeats it
 
+// A link to one dead letter has `since`. That list is read forward, so that it begins with this letter.
 export async function load(get) {
-  const [letters, rights] = await Promise.all([get(inInstance`groups/${view.name}/dead-letters`, { limit: LIMIT, since: view.params.since }),
+  const { since, show } = view.params, where = inInstance`groups/${view.name}/dead-letters`;
+  const query = { limit: LIMIT, since, unhandled: show === 'unhandled' || undefined };
+  const [letters, rights] = await Promise.all([since ? get(where, query) : getNewest(get, where, query),
     view.session.isOperator ? {} : settled(get(inInstance`groups/${view.name}`, { settings: true }))]);
   return { ...letters, rights: rights.data };
 }
 
 function outcomeOf(answer) {
-  const reasons = { resentBefore: t('already resent'), duplicates: t('replaced by a newer dead letter'), pending: t('available again after a reset'),
+  const reasons = { resentBefore: t('already resent'), handledBefore: t('marked as handled'), duplicates: t('replaced by a newer dead letter'), pending: t('available again after a reset'),
     topicDeleted: t('of a deleted topic'), expired: t('expired'), ofLiteTopics: t('of a lite topic') };
   return [t('Dead letters resent: {n}.', { n: count(answer.resent) }), ...Object.entries(reasons).filter(([name]) => answer[name] > 0)
     .map(([name, reason]) => t('Skipped, {reason}: {n}.', { reason, n: count(answer[name]) }))].join(' ');
@@ -36,25 +41,71 @@ const resend = (group, id) => ask({
 });
 
 const resendAll = (group) => ask({
-  title: t('Resend all dead letters of {name}', { name: group }), action: t('Resend all'), confirm: group, run: (values) => post(group, { ...values, all: true }),
-  intro: t('The group receives every dead letter that was not resent before, also those that this list does not show. Fix the cause of the failures first.'),
+  title: t('Resend all dead letters of {name}', { name: group }), action: t('Resend all'), confirm: group,
+  run: ({ confirm, includeHandled }) => post(group, { confirm, all: true, includeHandled: includeHandled || undefined }),
+  intro: t('The group receives every unhandled dead letter, also those that this list does not show. Fix the cause of the failures first.'),
+  fields: [{ name: 'includeHandled', label: t('Also resend those that were marked as handled'), type: 'checkbox' }],
 });
 
-export function render({ messages, more, rights }) {
-  const group = view.name, refusal = refusalOf('sub', rights), { since, q } = view.params;
+const selected = () => (view.memory.selected ??= new Set());
+
+async function mark(group, requests) {
+  let n = 0;
+  for (const values of requests) n += (await change('POST', inInstance`groups/${group}/dead-letters/handle`, values)).handled;
+  selected().clear();
+  return t('Dead letters marked as handled: {n}.', { n: count(n) });
+}
+
+const markSome = (group, ids) => ask({
+  title: t('Mark as handled'), action: t('Mark as handled'),
+  intro: t('Selected dead letters: {n}. They stay stored, and you can still resend them. You cannot remove the mark.', { n: count(ids.length) }),
+  run: () => mark(group, Array.from({ length: Math.ceil(ids.length / IDS_MAX) }, (_, i) => ({ id: ids.slice(i * IDS_MAX, (i + 1) * IDS_MAX) }))),
+});
+
+const markAll = (group) => ask({
+  title: t('Mark all dead letters of {name} as handled', { name: group }), action: t('Mark all as handled'), confirm: group,
+  intro: t('This marks every dead letter up to now, also those that this list does not show. They stay stored, and you can still resend them. You cannot remove the mark.'),
+  run: (values) => mark(group, [{ ...values, all: true }]),
+});
+
+function checkbox({ messageId, handled }) {
+  const onchange = ({ target }) => {
+    selected()[target.checked ? 'add' : 'delete'](messageId);
+    redraw();
+  };
+  return !handled && h('input.pick', { type: 'checkbox', checked: selected().has(messageId), 'aria-label': t('Select {id}', { id: messageId }), onchange });
+}
+
+const stateOf = ({ resent, handled }) => (resent ? t('Resent') : handled ? t('Handled') : t('Unhandled'));
+
+const actionsOf = (group, { resent, handled, messageId }, refusal) => h('div.row-actions', null,
+  !resent && button(t('Resend'), () => resend(group, messageId), { kind: 'small', refusal }),
+  !handled && button(t('Mark as handled'), () => markSome(group, [messageId]), { kind: 'small', refusal }));
+
+function sinceNote({ messages, more }) {
+  const { since, q, show } = view.params;
+  return note(t('This list begins at {time}.', { time: time(since) }), ' ', h('a', { href: address('dead-letters', view.name) }, t('Show all dead letters.')), ' ',
+    more && messages.length > 0 && h('a', { href: address('dead-letters', view.name, { since: messages.at(-1).stored, q, show }) }, t('Show the next ones.')));
+}
+
+export function render(letters) {
+  const { messages, rights } = letters, group = view.name, refusal = refusalOf('sub', rights), { since, show, before } = view.params;
+  const ids = [...new Set(messages.filter(({ messageId, handled }) => !handled && selected().has(messageId)).map(({ messageId }) => messageId))];
+  const isNone = messages.length === 0 && !letters.more && !since && !show && !before, ofAll = refusal ?? (isNone ? t('There are no dead letters') : undefined);
   return [
     heading(group, { parent: ['dead-letters', title()], actions: [h('a.button', { href: address('groups', group) }, t('Show the group')),
-      button(t('Resend all'), () => resendAll(group), { kind: 'primary', refusal: refusal ?? (messages.length === 0 ? t('There are no dead letters') : undefined) })] }),
-    card('all', null, null,
-      (more || since) && note(since && [t('This list begins at {time}.', { time: time(since) }), ' ', h('a', { href: address('dead-letters', group) }, t('Show the oldest.')), ' '],
-        more && [t('These are the oldest {n}.', { n: count(messages.length) }), ' ',
-          h('a', { href: address('dead-letters', group, { since: messages.at(-1).stored, q }) }, t('Show the next ones.'))]),
+      button(t('Mark all as handled'), () => markAll(group), { refusal: ofAll }), button(t('Resend all'), () => resendAll(group), { kind: 'primary', refusal: ofAll })] }),
+    card('all', null, null, since ? sinceNote(letters) : olderNote(letters),
       table({
-        id: 'letters', rows: messages, key: messageKey, sort: '-stored',
-        columns: [minor(column.time('stored', t('Dead since'))), column.messageId(() => undefined), minor(column.topic('originTopic')), column.keys(), minor(column.body()),
-          { name: 'attempts', title: t('Attempts'), isNumber: true, isMinor: true },
-          { name: 'resent', isNumber: true, cell: ({ resent, messageId }) => (resent ? badge(t('Resent'), 'good') : button(t('Resend'), () => resend(group, messageId), { kind: 'small', refusal })) }],
-        none: empty(t('There are no dead letters'), t('A message becomes a dead letter when a group fails to process it in all of its attempts.')),
+        id: 'letters', rows: since ? [...messages].reverse() : messages, key: messageKey,
+        tools: [choice('show', t('State'), show ?? '', [['', t('All')], ['unhandled', t('Unhandled')]]),
+          ids.length > 0 && button(t('Mark {n} as handled', { n: count(ids.length) }), () => markSome(group, ids), { refusal })],
+        columns: [{ name: 'selected', cell: checkbox }, minor(column.time('stored', t('Dead since'))), column.messageId(() => undefined), minor(column.topic('originTopic')),
+          column.keys(), minor(column.body()), { name: 'attempts', title: t('Attempts'), isNumber: true, isMinor: true },
+          { name: 'state', title: t('State'), value: stateOf, cell: (letter) => badge(stateOf(letter), letter.handled ? 'good' : 'warning') },
+          { name: 'actions', isNumber: true, cell: (letter) => actionsOf(group, letter, refusal) }],
+        none: empty(show ? t('There are no unhandled dead letters') : t('There are no dead letters'),
+          t('A message becomes a dead letter when a group fails to process it in all of its attempts.')),
       })),
   ];
 }

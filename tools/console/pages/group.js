@@ -5,7 +5,7 @@ import { column, minor } from '../columns.js';
 import { ask, changedOf } from '../dialog.js';
 import { h } from '../dom.js';
 import { DASH, count, duration, durationFlag, sum, time } from '../format.js';
-import { age, badge, button, card, empty, facts, heading, link, note, refusalOf, tile, tiles } from '../parts.js';
+import { age, badge, button, card, deadLetterTile, empty, facts, heading, link, note, refusalOf, tile, tiles } from '../parts.js';
 import { address, go, inInstance, view } from '../router.js';
 import { table } from '../table.js';
 import { t, wordOf } from '../texts.js';
@@ -21,7 +21,7 @@ export async function load(get) {
   if (x - samples.at(-1)?.x > GAP_SECONDS) samples.push({ x: x - 1 });
   samples.push(group.complete ? { x, lag: group.lag, lagMs: group.lagMs } : { x });
   // A sum over only some shards would look like the whole.
-  return group.complete === false ? { ...group, lag: null, lagMs: null, ready: null, inflight: null, deadLetters: null } : group;
+  return group.complete === false ? { ...group, lag: null, lagMs: null, ready: null, inflight: null, deadLetters: null, unhandledDeadLetters: null } : group;
 }
 
 // The settings of a new group, or of one that exists.
@@ -180,7 +180,7 @@ export const render = (group) => [
   tiles(tile('lag', t('Lag'), count(group.lag), t('{ready} ready, {inflight} in flight', { ready: count(group.ready), inflight: count(group.inflight) })),
     tile('age', t('Age of lag'), age(group), t('of the oldest unfinished message')),
     tile('members', t('Members'), count(group.members?.length), t('of both protocols')),
-    tile('dead', t('Dead letters'), count(group.deadLetters), link('dead-letters', group.group, t('Show them')), group.deadLetters > 0)),
+    deadLetterTile(group, link('dead-letters', group.group, t('Show them')))),
   h('div.halves.even', null, history('lag', t('Lag'), 'lag', 'sent'), history('age', t('Age of lag'), 'lagMs', 'nodes', duration)),
   membersCard(group), positionCards(group),
   card('settings', t('Settings'), null, facts([t('Attempts'), count(group.maxAttempts)], [t('Retry schedule'), group.retry],

@@ -6,7 +6,7 @@ import { h } from '../dom.js';
 import { byKind, remedyList } from '../findings.js';
 import { count, rate, secondOf, size, time } from '../format.js';
 import { loadMirror, mirrorsCard } from '../mirror.js';
-import { card, empty, failure, heading, link, note, tile, tiles } from '../parts.js';
+import { card, deadLetterTile, empty, failure, heading, link, note, tile, tiles } from '../parts.js';
 import { inInstance, view } from '../router.js';
 import { table } from '../table.js';
 import { t } from '../texts.js';
@@ -53,7 +53,7 @@ const figureTiles = (all) => tiles(
   tile('sent', t('Sent'), rate(all.sendRate), t('messages a second')),
   tile('received', t('Received'), rate(all.receiveRate), t('messages a second')),
   tile('lag', t('Lag'), count(all.lag), link('groups', '', t('Groups: {n}', { n: count(all.groups) }), { sort: '-lag' })),
-  tile('dead', t('Dead letters'), count(all.deadLetters), link('dead-letters', '', t('By group')), all.deadLetters > 0),
+  deadLetterTile(all, link('dead-letters', '', t('By group'))),
   tile('stored', t('Stored'), size(all.storedBytes), link('topics', '', t('Topics: {n}', { n: count(all.topics) }), { sort: '-storedBytes' })));
 
 const rankings = ({ behind, busiest, lag, sendRate }) => h('div#rankings.halves.even', null,

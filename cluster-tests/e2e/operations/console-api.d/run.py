@@ -207,11 +207,14 @@ def check_messages(opened: dict[str, list[str]]) -> None:
     refused(404, "revoking an allow rule leaves that deny rule", OPERATOR, "revokeRule", user=NARROW, topic="opentopic", allow=True)
     do(OPERATOR, "revokeRule", user=NARROW, topic="opentopic", deny=True, **{"from": "none"})
     check(do(NARROW, "handleDeadLetters", group="opengroup", id=[plain, plain])["handled"] == 1, "it marks the dead letter as handled")
-    marked = do(NARROW, "handleDeadLetters", group="opengroup", all=True, confirm="opengroup")
+    marked = do(NARROW, "handleDeadLetters", group="opengroup", all=True, dryRun=True)
     check((marked["handled"], marked["handledBefore"]) == (0, 1), "marking all leaves out hidden topics", marked)
     unhandled = do(OPERATOR, "listDeadLetters", group="opengroup", unhandled=True)["messages"]
     check([(m["originTopic"], m["handled"]) for m in unhandled] == [("hidtopic", False)], "so that letter is unhandled", unhandled)
-    check(soon(lambda: do(BOSS, "overview")["unhandledDeadLetters"] == 1), "and so does the overview")
+    shown = do(BOSS, "showGroup", group="opengroup")
+    check((shown["deadLetters"], shown["unhandledDeadLetters"]) == (2, 1), "the group counts it", shown)
+    check(soon(lambda: (sums := do(BOSS, "overview"))["deadLetters"] and sums["unhandledDeadLetters"] == sums["deadLetters"] - 1),
+          "the overview leaves out the handled one")
     check(do(NARROW, "resendDeadLetters", group="opengroup", id=plain)["resent"] == 1, "it resends the dead letter")
     events = [event["event"] for event in do(NARROW, "messageStory", id=plain)["events"]]
     check(events == ["sent", "reset", "delivered", "dead-lettered", "resent"], "the story tells all of it", events)

@@ -164,7 +164,18 @@ async function checkDeadLetters() {
   await refreshed('#groups', /mailer\s+2/);
   assert.ok(!(await column('#groups')).includes('shipping'));
   await click('#groups a', 'mailer');
+  await click('#letters input.pick');
+  await click('#letters button', 'Mark 1 as handled');
+  await submit();
+  await shows('#letters tbody', /Handled.*Unhandled/s);
+  assert.deepEqual(told('message', 'dlq', 'list', 'mailer', '--newest').messages.map(({ handled }) => handled), [true, false], 'the newest is the first row');
+  await click('button', 'Mark all as handled');
+  await submit({ typed: 'mailer' });
+  await shows('#toast', /marked as handled: 1\./);
+  await click('#show button', 'Unhandled');
+  await shows('#letters', /There are no unhandled dead letters/);
   await click('button', 'Resend all');
+  await click('dialog [name=includeHandled]');
   await submit({ typed: 'mailer' });
   await shows('#toast', /resent: 2\./);
   assert.deepEqual([await first, await consumer.next()].map(({ messageId }) => messageId).sort(), ids);
@@ -446,7 +457,7 @@ run(async (opened) => {
   await fullStep('Overview: it shows remedies, traffic, who is behind and events', checkOverview);
   await fullStep('Groups: a reset shows its effect first', checkReset);
   await step('a failed order is followed from its key to its dead letter, resent and consumed', checkFailedOrder);
-  await fullStep('Dead letters: all of a group are resent', checkDeadLetters);
+  await fullStep('Dead letters: they are marked as handled, and resent', checkDeadLetters);
   await fullStep('Messages: a binary body of 4 MiB is found by time and id, shown and downloaded', checkMessages);
   await step('Messages: the newest come first, and older ones are found by page, tag and offset', checkNewest);
   await fullStep('Messages: the live tail loses nothing in a pause', checkTail);

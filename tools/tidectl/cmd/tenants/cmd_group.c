@@ -228,7 +228,12 @@ static void print_group(
         printf("\n");
         tool_print_table(admin, queue_columns, json_get(json_at(topics, i), "queues"));
     }
-    printf("\nDead letters: %" PRIu64 "\n\n", json_get_u64(object, "deadLetters", 0));
+    uint64_t dead_count = json_get_u64(object, "deadLetters", 0);
+    uint64_t unhandled_count = json_get_u64(object, "unhandledDeadLetters", dead_count);
+    printf("\nDead letters: %" PRIu64 "\n", dead_count);
+    if (unhandled_count < dead_count)
+        printf("Unhandled dead letters: %" PRIu64 "\n", unhandled_count);
+    printf("\n");
     if (json_count(members) > 0)
         tool_print_table(admin, member_columns, members);
     else
