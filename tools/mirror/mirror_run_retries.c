@@ -1,6 +1,6 @@
 /* The part of a round that concerns the groups of a TideMQ source as a whole: it copies their
- * resent and handled dead letters, says what an earlier format cannot copy, and begins a group anew. See
- * mirror_run_private.h and net/proto/mirror_retries.h. */
+ * resent and handled dead letters, says what an earlier format cannot copy, and begins a group
+ * anew. See mirror_run_private.h and net/proto/mirror_retries.h. */
 #include "base/assert.h"
 #include "net/proto/mirror_retries.h"
 #include "tools/mirror/mirror_run_private.h"

@@ -24,7 +24,7 @@ static void add_answer(uint32_t shard, const struct figures_row *rows, size_t co
 {
     struct {
         struct figures_head head;
-        struct figures_row rows[4];
+        struct figures_row rows[5];
     } answer;
 
     memset(&answer, 0, sizeof(answer));
@@ -44,6 +44,7 @@ static void add_first_answer(void)
         { .key = { { 8 }, FIGURES_GROUP, 3 }, .group = { 99, 99000, 99, 1, 0 } },
         { .key = { topic_dead((struct group_id){ 3 }), FIGURES_TOPIC, 0 },
             .topic = { 2, 99000, 2, 0, 0, 0 } },
+        { .key = { topic_dead((struct group_id){ 3 }), FIGURES_HANDLED, 0 }, .handled_count = 1 },
     };
 
     add_answer(0, rows, ARRAY_COUNT(rows));
@@ -52,12 +53,13 @@ static void add_first_answer(void)
 static void expect_group(bool has_every_node, const char *expected)
 {
     struct meta_row rows[] = {
+        { .table = META_TABLE_CLUSTER, .cluster = { .format = FORMAT_SETTINGS } },
         { .table = META_TABLE_TOPIC, .topic = { .id = { 7 }, .instance = { 1 } } },
         { .table = META_TABLE_GROUP, .group = { .id = { 3 }, .instance = { 1 } } },
     };
     struct json_value *object = json_make_object();
 
-    list_figures_finish(&figures, &(struct admin_view){ .rows = rows, .count = 2 },
+    list_figures_finish(&figures, &(struct admin_view){ .rows = rows, .count = ARRAY_COUNT(rows) },
         &(struct meta_instance){ .id = { 1 }, .shard_count = 2 }, has_every_node);
     list_figures_put_group(&figures, (struct group_id){ 3 }, object);
     char *text = json_print(&mem, object, JSON_STYLE_WIRE);
@@ -73,12 +75,14 @@ Test(list_figures, queues_without_a_position_count_and_deleted_topics_do_not)
 
     add_first_answer();
     add_answer(1, &unread, 1);
-    expect_group(true, "{\"lag\":9,\"lagMs\":700,\"deadLetters\":2,\"receiveRate\":2.5}");
+    expect_group(true, "{\"lag\":9,\"lagMs\":700,\"deadLetters\":2,\"unhandledDeadLetters\":1,"
+                       "\"receiveRate\":2.5}");
 }
 
 Test(list_figures, a_part_is_never_shown_as_the_whole)
 {
     add_first_answer();
     cr_expect_eq(list_figures_add(&figures, BYTES_LITERAL("short")), STATUS_CORRUPT);
-    expect_group(false, "{\"lag\":null,\"lagMs\":null,\"deadLetters\":null,\"receiveRate\":null}");
+    expect_group(false, "{\"lag\":null,\"lagMs\":null,\"deadLetters\":null,"
+                        "\"unhandledDeadLetters\":null,\"receiveRate\":null}");
 }
