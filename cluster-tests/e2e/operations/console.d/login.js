@@ -7,23 +7,23 @@ const inOther = (...words) => told(...words, '--instance', 'other');
 async function checkLastingLogin(browser) {
   const { click, fill, logIn, shows, submit } = visitorOf(browser);
   const stored = () => browser.value('JSON.stringify([localStorage, sessionStorage, document.cookie, location.href, history.state])');
-  const secret = inOther('user', 'create', 'keeper', '--admin').secretKey;
+  const secret = inOther('user', 'create', 'warden', '--admin').secretKey;
   await browser.load(`${secure}/#/other/topics`);
-  await logIn('keeper', secret);
+  await logIn('warden', secret);
   await shows('#logout', /Log out/);
   await browser.load(`${secure}/#/other/topics`);
   await click('button', 'Create topic');
   const kept = await stored();
   assert.match(kept, /tidemq\.token/);
-  for (const form of [secret, btoa(`keeper:${secret}`), Buffer.from(secret).toString('hex')]) assert.ok(!kept.includes(form), 'the browser stores the secret');
+  for (const form of [secret, btoa(`warden:${secret}`), Buffer.from(secret).toString('hex')]) assert.ok(!kept.includes(form), 'the browser stores the secret');
 
   // The rotation ends the login while the form is open. The page notices that at its next request.
   await fill('dialog', { topic: 'half-typed' });
-  const { secretKey } = inOther('user', 'rotate', 'keeper', '--yes');
+  const { secretKey } = inOther('user', 'rotate', 'warden', '--yes');
   await shows('#login-error', /has expired/);
   assert.equal(await browser.text('dialog'), '');
   assert.doesNotMatch(await stored(), /tidemq\.token/);
-  await logIn('keeper', secretKey);
+  await logIn('warden', secretKey);
   await shows('dialog', /Create/);
   await submit();
   await soon(() => assert.ok(inOther('topic', 'list').some(({ topic }) => topic === 'half-typed')));
