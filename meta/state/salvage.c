@@ -536,6 +536,35 @@ static MUST_USE enum status table_recover(struct salvage *salvage, uint32_t tabl
     return counter_raise(salvage, kind, highest);
 }
 
+/* ---- nodes ----------------------------------------------------------------------------------- */
+
+static bool joining_visit(void *context, const struct meta_row *row)
+{
+    if (row->node.role == META_ROLE_META || row->node.state != META_NODE_JOINING)
+        return true;
+    *(struct uuid *)context = row->node.uuid;
+    return false;
+}
+
+/* A node whose activation was forgotten does not repeat it, because its heartbeats are accepted.
+ * A node that is marked as lost registers and activates again. */
+static MUST_USE enum status joining_nodes_lose(struct salvage *salvage)
+{
+    struct meta_row row;
+
+    while (salvage->index != 0) {
+        struct uuid node = { { 0 } };
+
+        TRY(store_all(salvage->store, META_TABLE_NODE, joining_visit, &node));
+        if (uuid_is_zero(node))
+            break;
+        TRY(store_node(salvage->store, store_scratch(salvage->store), node, &row));
+        row.node.state = META_NODE_LOST;
+        TRY(store_put(salvage->store, &row));
+    }
+    return STATUS_OK;
+}
+
 /* ---- all of it ------------------------------------------------------------------------------- */
 
 static void say_commands(struct salvage *salvage)
@@ -569,6 +598,7 @@ enum status salvage_run(struct salvage *salvage, uint64_t index)
         TRY(table_recover(salvage, table));
     TRY(orphans_give_up(salvage));
     TRY(shards_recover(salvage));
+    TRY(joining_nodes_lose(salvage));
     return counter_raise(salvage, "node", 0);
 }
 

@@ -115,8 +115,8 @@ void sim_caller_call(struct sim_caller *caller, const char *method, const Protob
     ASSERT(grpc_packed_bytes(request) <= sizeof(packed));
     grpc_pack(request, packed);
     (void)text_format(path, sizeof(path), "/apache.rocketmq.v2.MessagingService/%s", method);
-    admin_client_sign(
-        admin->mem, caller->access_key, SIM_SECRET_KEY, SIM_DATE, authorization, sizeof(authorization));
+    admin_client_sign(admin->mem, caller->access_key, SIM_SECRET_KEY, SIM_DATE, authorization,
+        sizeof(authorization));
     const struct h2_header metadata[] = {
         { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(caller->program->name) },
         { BYTES_LITERAL("x-mq-date-time"), BYTES_LITERAL(SIM_DATE) },

@@ -294,7 +294,7 @@ Test(salvage, a_topic_comes_back_that_only_a_node_with_an_earlier_mark_has_seen)
     cr_expect_null(strstr(said, "gone topic"), "%s", said);
 }
 
-/* The state is a deposed leader's. The majority gave the id 1 to `first`, and then made `orders`. */
+/* The state is a deposed leader's. The majority gave id 1 to `first`, and then made `orders`. */
 Test(salvage, an_id_returns_to_the_topic_that_the_storage_nodes_have_seen)
 {
     struct meta_row first = orders(3).row, second = orders(2).row;
@@ -323,4 +323,15 @@ Test(salvage, an_open_segment_gets_the_replicas_that_its_copies_name)
     const struct meta_segment open = get(META_TABLE_SEGMENT, 1, 2).segment;
     cr_expect_eq(meta_segment_place(&open, meta_fixture_uuid(0x23)), 0);
     cr_expect_lt(meta_segment_place(&open, meta_fixture_uuid(0x20)), 0);
+}
+
+Test(salvage, a_node_whose_activation_may_be_forgotten_has_to_register_again)
+{
+    struct meta_row row;
+
+    cr_assert_eq(run(ERA), STATUS_OK);
+    cr_assert_eq(
+        store_node(fixture.store, store_scratch(fixture.store), meta_fixture_uuid(0x30), &row),
+        STATUS_OK);
+    cr_expect_eq(row.node.state, META_NODE_LOST);
 }

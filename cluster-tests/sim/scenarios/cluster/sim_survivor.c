@@ -8,12 +8,15 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_nemesis.h"
+#include "compute/ownership.h"
 #include "meta/node/metadata_node_private.h"
 #include "tools/admin/cluster/admin_recovery.h"
 
 #define MS            UINT64_C(1000000)
 #define LOOK_MS       20u
 #define RECOVER_MS    90000u /* after the heal; a contested pause of the storage nodes lasts 60 s */
+#define FAIL_OVER_MS  1800u  /* a killed compute node is back by then */
+#define BLIND_MS      1400u  /* a silent storage node is not yet taken for lost */
 #define REFUSE_MS     10000u
 #define SETTLE_MS     10000u
 #define INTERRUPT_MAX 3u
@@ -198,6 +201,8 @@ static void report_keep(struct sim_survivor *survivor, const struct witness_outc
 
         ASSERT(witness_item_decode(&in, &item) == STATUS_OK);
         const char *kind = admin_recovery_kind((enum witness_item_kind)item.kind);
+        survivor->figures.shard_count +=
+            memmem(item.text.base, item.text.size_bytes, "Segments", 8) != NULL;
         ASSERT(text_format(survivor->report + used, REPORT_BYTES - used, "%s %.*s\n", kind,
             ADMIN_TEXT(item.subject)));
         sim_world_say(survivor->world, "%s %.*s: %.*s", kind, ADMIN_TEXT(item.subject),
@@ -366,11 +371,21 @@ static bool bring_back(struct sim_survivor *survivor)
     return survivor->away == 0;
 }
 
+/* Kills a compute node that serves shards, so that other nodes open new segments. */
 static void fail_over(struct sim_survivor *survivor)
 {
-    uint64_t number = prng_between(&survivor->prng, 1, survivor->world->options.compute);
+    uint32_t count = (uint32_t)survivor->world->options.compute;
+    uint32_t first = (uint32_t)prng_below(&survivor->prng, count);
 
-    sim_world_stop(sim_world_node(survivor->world, SIM_COMPUTE, (uint32_t)number), false);
+    for (uint32_t i = 0; i < count; i++) {
+        struct sim_node *node =
+            sim_world_node(survivor->world, SIM_COMPUTE, (first + i) % count + 1);
+
+        if (is_up(node) && ownership_serving_count(node->compute->ownership) > 0) {
+            sim_world_stop(node, false);
+            return;
+        }
+    }
 }
 
 /* Returns true if the stage is done, and sets the time of the next step. */
@@ -384,13 +399,17 @@ static bool stage_run(struct sim_survivor *survivor, uint64_t now_ms)
         choose(survivor);
         if (survivor->role == SIM_SURVIVOR_DOWN)
             hold(survivor->chosen, true, prng_chance(&survivor->prng, 500));
-        survivor->due_ms = now_ms + prng_below(&survivor->prng, left_ms + 1);
+        survivor->due_ms = now_ms + prng_below(&survivor->prng, left_ms / 2 + 1);
         return true;
     case FAIL_OVER:
         fail_over(survivor);
-        survivor->due_ms = survivor->loss_ms - prng_below(&survivor->prng, 1000);
+        if (left_ms > FAIL_OVER_MS + BLIND_MS) {
+            survivor->due_ms = now_ms + FAIL_OVER_MS;
+            return false;
+        }
+        survivor->due_ms = survivor->loss_ms - prng_below(&survivor->prng, BLIND_MS);
         return true;
-    case BLIND: /* only the last commands are about a failover that no witness may have seen */
+    case BLIND: /* no witness may see this last failover */
         if (prng_chance(&survivor->prng, 500))
             fail_over(survivor);
         survivor->due_ms = survivor->loss_ms;
@@ -630,7 +649,7 @@ struct sim_survivor *sim_survivor_start(struct sim_operator *op, struct sim_neme
     if (prng_chance(prng, 300))
         command_on_healthy(survivor);
     survivor->due_ms = sim_world_now_ms(world) + 1000 + prng_below(prng, options->seconds * 100);
-    survivor->loss_ms = survivor->due_ms + prng_below(prng, options->seconds * 300);
+    survivor->loss_ms = survivor->due_ms + prng_between(prng, 500, 500 + options->seconds * 400);
     return survivor;
 }
 
@@ -652,6 +671,7 @@ void sim_survivor_add(struct sim_survivor_figures *sum, const struct sim_survivo
     for (unsigned i = 0; i < SIM_SURVIVOR_FATE_COUNT; i++)
         sum->fates[i] += part->fates[i];
     sum->behind_count += part->behind_count;
+    sum->shard_count += part->shard_count;
     sum->command_count += part->command_count;
     sum->killed_count += part->killed_count;
     sum->crashed_count += part->crashed_count;
@@ -680,12 +700,12 @@ void sim_survivor_print(const struct sim_survivor_figures *figures, FILE *out)
         (void)fprintf(out, " %s %" PRIu64, fates[i], figures->fates[i]);
     (void)fprintf(out,
         "\n%" PRIu64 " commands: %" PRIu64 " needless, %" PRIu64 " with a kill and %" PRIu64
-        " with a power cut armed; %" PRIu64 " recoveries were forced\n%" PRIu64
+        " with a power cut armed; %" PRIu64 " recoveries were forced\n%" PRIu64 " logs and %" PRIu64
         " topics and groups were restored, and new topics delivered %" PRIu64
         " messages. Excused: %" PRIu64 " of a forgotten instance, %" PRIu64
         " of a topic that no storage node had seen\n",
         figures->command_count, figures->needless_count, figures->killed_count,
-        figures->crashed_count, figures->forced_count, figures->tenant.restored_count,
-        figures->tenant.owed_count, figures->tenant.without_instance_count,
-        figures->tenant.without_topic_count);
+        figures->crashed_count, figures->forced_count, figures->shard_count,
+        figures->tenant.restored_count, figures->tenant.owed_count,
+        figures->tenant.without_instance_count, figures->tenant.without_topic_count);
 }

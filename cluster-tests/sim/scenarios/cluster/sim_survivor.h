@@ -38,6 +38,7 @@ enum sim_survivor_fate { /* of the other voters; --survivor_fate=N+1 */
 struct sim_survivor_figures {
     uint64_t roles[SIM_SURVIVOR_ROLE_COUNT], fates[SIM_SURVIVOR_FATE_COUNT];
     uint64_t behind_count; /* runs whose survivor lacked committed entries */
+    uint64_t shard_count;  /* whose forgotten segments were reported as recovered */
     uint64_t command_count, killed_count, crashed_count, forced_count, needless_count;
     struct sim_tenant_figures tenant;
 };

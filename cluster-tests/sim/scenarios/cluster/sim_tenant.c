@@ -190,7 +190,7 @@ static void act(struct sim_tenant *tenant)
         create(tenant, META_TABLE_TOPIC, instance, NULL);
     } else if (lot < 50) {
         create(tenant, META_TABLE_GROUP, instance, NULL);
-    } else if (lot < 56 && tenant->instance_count++ < INSTANCES_MAX) {
+    } else if (lot < 59 && tenant->instance_count++ < INSTANCES_MAX) {
         create(tenant, META_TABLE_INSTANCE, NULL, NULL);
     } else if (lot < 70) {
         (void)grow(tenant, topic, topic->queue_count + 1);

@@ -13,7 +13,9 @@
 
 uint32_t sim_voters_spares(const struct sim_options *options)
 {
-    return options->voters == 0 && options->survivor == 0 ? 0 : SIM_VOTERS_HOSTS - (uint32_t)options->meta;
+    return options->voters == 0 && options->survivor == 0
+               ? 0
+               : SIM_VOTERS_HOSTS - (uint32_t)options->meta;
 }
 
 void sim_voters_begin(struct sim_voters *voters, struct sim_operator *op)

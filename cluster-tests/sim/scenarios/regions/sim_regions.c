@@ -63,7 +63,8 @@ bool sim_regions_value(struct sim_regions *regions, struct bytes id, uint32_t *o
 
     if (value >= regions->sent_count ||
         !bytes_equal_text(id, sim_regions_id((uint32_t)value).text)) {
-        sim_regions_fail(regions, "the message \"%.*s\" was delivered, but never sent", ADMIN_TEXT(id));
+        sim_regions_fail(
+            regions, "the message \"%.*s\" was delivered, but never sent", ADMIN_TEXT(id));
         return false;
     }
     *out = (uint32_t)value;

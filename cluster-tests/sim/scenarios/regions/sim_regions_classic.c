@@ -148,7 +148,9 @@ static bool join(struct consumer *consumer)
         connection = (struct connection *)mem_alloc(admin->mem, sizeof(*connection));
         consumer->connection = connection;
         connection->admin = admin;
-        connection->address = sim_caller_gateway(consumer->actor->regions->worlds[consumer->actor->regions->side], &consumer->actor->prng);
+        connection->address =
+            sim_caller_gateway(consumer->actor->regions->worlds[consumer->actor->regions->side],
+                &consumer->actor->prng);
         env_connect(admin->env, &connection->connect, &connection->address, &connection->stream,
             on_connect);
         while (connection->conn == NULL && !connection->is_over && admin_wait(admin, until_ns))

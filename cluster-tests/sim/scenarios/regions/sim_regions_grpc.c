@@ -38,7 +38,8 @@ static uint64_t known_id(struct sim_regions *regions, char letter, uint32_t numb
     return id;
 }
 
-static bool send(struct sim_actor *actor, struct sim_caller *caller, uint32_t value, uint64_t delay_ms)
+static bool send(
+    struct sim_actor *actor, struct sim_caller *caller, uint32_t value, uint64_t delay_ms)
 {
     struct sim_regions_name id = sim_regions_id(value);
     const struct sim_regions *regions = actor->regions;
@@ -95,7 +96,8 @@ void sim_regions_produce(struct sim_program *program)
 
 /* ---- consumers ------------------------------------------------------------------------------- */
 
-static void settle(struct sim_actor *actor, struct sim_caller *caller, V2(Resource) * group, const V2(Message) * message)
+static void settle(struct sim_actor *actor, struct sim_caller *caller, V2(Resource) * group,
+    const V2(Message) * message)
 {
     enum sim_verdict verdict =
         sim_regions_deliver(actor, bytes_make(message->body.data, message->body.len));

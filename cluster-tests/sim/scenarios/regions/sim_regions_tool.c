@@ -17,8 +17,8 @@
 #include "tools/mirror/mirror_run.h"
 #include "tools/mirror/verbs/mirror_verbs.h"
 
-#define LINE_BYTES  512
-#define AGAIN_MS    200u
+#define LINE_BYTES 512
+#define AGAIN_MS   200u
 
 /* ---- connections ----------------------------------------------------------------------------- */
 
