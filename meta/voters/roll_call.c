@@ -11,7 +11,6 @@
 #define FRESH_MS     1500u /* members ask each other every second */
 #define ANSWER_MS    2000u
 #define PAUSE_MS     3000u /* from the start of one round to the next */
-#define OPEN_MAX     256u  /* a connect to a dead host ends only after minutes */
 #define MISSED_TICKS 3u    /* voters that start together have connected by then */
 
 const struct witness_standing *roll_call_answer(const struct roll_call *roll_call, uint64_t id)
@@ -45,9 +44,11 @@ static void release(struct roll_call *roll_call)
 
 static void on_closed(void *context)
 {
-    struct roll_call *roll_call = (struct roll_call *)context;
+    struct roll_call_question *question = (struct roll_call_question *)context;
+    struct roll_call *roll_call = question->roll_call;
 
     ASSERT(roll_call->open_count > 0);
+    question->roll_call = NULL;
     roll_call->open_count--;
     if (lifecycle_is(roll_call->life, NODE_CLOSING))
         lifecycle_on_idle(roll_call->life);
@@ -62,7 +63,7 @@ static void question_end(struct roll_call_question *question)
     ASSERT(question->roll_call->asking_count > 0);
     question->roll_call->asking_count--;
     question->client = NULL;
-    rpc_client_close(client, on_closed, question->roll_call);
+    rpc_client_close(client, on_closed, question);
 }
 
 static void on_answer(struct rpc_call *call)
@@ -79,6 +80,24 @@ static void on_answer(struct rpc_call *call)
     question_end(question);
 }
 
+/* Returns NULL if no slot is free, or if the last question to that node has not closed yet. A
+ * lookup of a name cannot be cancelled. With a slow name server, further lookups would pile up and
+ * delay the connections to the other voters. */
+static struct roll_call_question *slot_for(struct roll_call *roll_call, struct uuid node)
+{
+    struct roll_call_question *slot = NULL;
+
+    for (uint32_t i = 0; i < ARRAY_COUNT(roll_call->questions); i++) {
+        struct roll_call_question *question = &roll_call->questions[i];
+
+        if (question->roll_call == NULL)
+            slot = question;
+        else if (uuid_equal(question->node, node))
+            return NULL;
+    }
+    return slot;
+}
+
 /* Any call shows a revoked certificate. A voter also judges the mark in a report. */
 static void ask(struct roll_call *roll_call, const struct meta_node *node)
 {
@@ -86,11 +105,10 @@ static void ask(struct roll_call *roll_call, const struct meta_node *node)
     struct rpc_client_options options = { .env = roll_call->env, .tls = roll_call->tls };
     uint8_t bytes[WITNESS_REPORT_BYTES];
     struct writer out = writer_make(bytes, sizeof(bytes));
+    struct roll_call_question *question = slot_for(roll_call, node->uuid);
 
-    if (roll_call->asking_count == ARRAY_COUNT(roll_call->questions) ||
-        roll_call->open_count == OPEN_MAX ||
-        text_parse_address(node->rpc, options.address.host, sizeof(options.address.host),
-            &options.address.port) != STATUS_OK)
+    if (question == NULL || text_parse_address(node->rpc, options.address.host,
+                                sizeof(options.address.host), &options.address.port) != STATUS_OK)
         return;
     if (roll_call->tls != NULL)
         options.expected_role = is_voter ? TLS_ROLE_META : TLS_ROLE_STORAGE;
@@ -99,11 +117,12 @@ static void ask(struct roll_call *roll_call, const struct meta_node *node)
         witness_report_encode(&out, &(struct witness_report){ .node = roll_call->identity->node,
                                         .role = META_ROLE_META,
                                         .mark = roll_call->witnesses->standing.applied });
-    struct roll_call_question *question = &roll_call->questions[roll_call->asking_count++];
+    roll_call->asking_count++;
     roll_call->open_count++;
     ASSERT(question->client == NULL);
     *question = (struct roll_call_question){ .roll_call = roll_call,
         .client = rpc_client_create(&options),
+        .node = node->uuid,
         .call = { .method = is_voter ? (uint16_t)WITNESS_REPORT : (uint16_t)PROBE_GAUGES,
             .payload = writer_slice(&out),
             .deadline_ns = env_now_ns(roll_call->env) + ANSWER_MS * NS_PER_MS,

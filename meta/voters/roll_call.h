@@ -12,8 +12,9 @@
 #define ROLL_CALL_STORAGE_MAX 3u /* in one round; the next round asks the next ones */
 
 struct roll_call_question {
-    struct roll_call *roll_call;
-    struct rpc_client *client; /* NULL: the question is not in flight */
+    struct roll_call *roll_call; /* NULL: the slot is free, because its client has closed */
+    struct rpc_client *client;   /* NULL: the question is not in flight */
+    struct uuid node;
     struct rpc_call call;
 };
 
@@ -32,7 +33,8 @@ struct roll_call {
     bool has_ended; /* out: since the start, a round has ended or was not needed */
 
     /* private */
-    struct roll_call_question questions[RAFT_VOTERS_MAX + ROLL_CALL_STORAGE_MAX];
+    /* A connect to a dead host lasts for up to three rounds. */
+    struct roll_call_question questions[RAFT_VOTERS_MAX + 3 * ROLL_CALL_STORAGE_MAX];
     uint32_t asking_count; /* questions in flight */
     uint32_t open_count;   /* clients that are not closed yet, also those of earlier rounds */
     uint32_t missed_count; /* ticks in a row in which an answer was missing */

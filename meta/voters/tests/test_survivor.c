@@ -206,6 +206,19 @@ Test(survivor, a_partitioned_majority_with_a_higher_term_stops_and_deposes_no_le
     voters_fixture_destroy(fixture);
 }
 
+/* A connect through a cut hangs in the simulation, as a lookup does at a slow name server. */
+Test(survivor, questions_to_a_silent_voter_do_not_pile_up)
+{
+    begin(7);
+    cut_off(0, true);
+    pass(30);
+    cr_assert_gt(voter(0)->roll_call.round_count, VOTERS);
+    cr_assert_eq(voter(0)->roll_call.open_count, VOTERS - 1);
+    cut_off(0, false);
+    UNTIL(voter(0)->roll_call.open_count == 0);
+    voters_fixture_destroy(fixture);
+}
+
 Test(survivor, the_tail_of_its_log_is_kept_unless_a_later_leader_was_seen)
 {
     for (uint64_t later = 0; later < 2; later++) {
