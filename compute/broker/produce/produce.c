@@ -65,8 +65,9 @@ void produce_start(struct request *request, struct produce_op *send, const struc
     }
     if (!is_plain(send, topic) && !produce_check_type(request, send, topic))
         return;
-    recent_sends_note(request->broker->sends, recent_sends_key(send->messages[0].client, topic->id),
-        request->begun_ns);
+    uint64_t client = send->messages[0].client - send->repeat_number;
+    recent_sends_note(
+        request->broker->sends, recent_sends_key(client, topic->id), request->begun_ns);
     send->instance = request->grant.instance;
     send->topic = topic->id;
     send->deadline_ns = request->until_ns;

@@ -30,6 +30,7 @@ struct produce_op {
     bool is_classic;
     /* The caller has chosen `queue`. For FIFO messages that is the fixed queue of each of them. */
     bool has_queue;
+    uint32_t repeat_number; /* that the gateway has added to the first message's `client` */
     const struct record_receipt *source;   /* as in shard_send */
     void (*done)(struct produce_op *send); /* runs once, never inside a call of this header */
     void *context;

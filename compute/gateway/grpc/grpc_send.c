@@ -270,8 +270,12 @@ static void run(struct grpc_op *op)
             message->born_host =
                 arena_copy(&op->base.arena, bytes_from_text(grpc_call_peer(op->call)));
         produce_stamp(&op->base, message);
-        if (sdk_has(&op->base.sdk, SDK_REUSES_MESSAGE_IDS) && message->client != 0)
-            message->client += grpc_repeat_begin(op, message->message_id);
+        if (!sdk_has(&op->base.sdk, SDK_REUSES_MESSAGE_IDS) || message->client == 0)
+            continue;
+        uint32_t number = grpc_repeat_begin(op, message->message_id);
+        message->client += number;
+        if (i == 0)
+            state->send.repeat_number = number;
     }
     state->send.messages = state->messages;
     state->send.message_count = count;

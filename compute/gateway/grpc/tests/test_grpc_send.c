@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 
 #include "base/env_sim/env_sim.h"
+#include "compute/broker/clients/recent_sends.h"
 #include "compute/tests/compute_fixture.h"
 
 static struct compute_fixture r;
@@ -241,6 +242,10 @@ Test(grpc_send, on_purpose_again, .init = open_fixture)
     uint64_t first = client_of(message, "CPP", 3000), second = client_of(message, "CPP", 3000);
 
     cr_assert_neq(first, second);
+    unsigned producer_count = 0;
+    for (uint32_t i = 0; i < RECENT_SENDS_SLOTS; i++)
+        producer_count += r.node->broker.sends->slots[i].key != 0;
+    cr_assert_eq(producer_count, 1, "the topic's list of producers has both sends as one client");
     cr_assert_eq(client_of(other, "CPP", 3000), first);
     cr_assert_eq(client_of(other, "JAVA", 3000), first);
     cr_assert_eq(client_of(other, "JAVA", 3000), first, "others make an id for each send");
