@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
-#include "base/checksum.h"
 #include "tools/mirror/core/mirror_compare.h"
 #include "tools/mirror/verbs/mirror_result.h"
 #include "tools/mirror/verbs/missing/mirror_missing_private.h"
