@@ -49,7 +49,8 @@ Test(search, a_page_travels_with_the_longest_cursor)
     for (uint32_t i = 0; i < SEARCH_PLACES_MAX; i++)
         cursor.marks[i] = (struct search_place){ { UINT64_MAX }, UINT32_MAX, UINT64_MAX };
     search_standing_encode(&out, &(struct search_standing){ .group = { 7 }, .state = SEARCH_DUE });
-    search_hit_encode(&out, &(struct search_hit){ 1, 2, 3, cursor.owner, BYTES_LITERAL("r") });
+    search_hit_encode(
+        &out, &(struct search_hit){ 1, 2, 3, cursor.owner, BYTES_LITERAL("r"), false });
     search_end_encode(&out, &(struct search_effort){ 4, 5, 6, 7 }, &cursor);
     mem_init(&mem, 0);
     arena_init(&arena, &mem, 1u << 20);
