@@ -75,10 +75,16 @@ void witness_node_close(struct witness_node *witness, void (*closed)(void *conte
 
 /* ---- the pause of a recovery ----------------------------------------------------------------- */
 
+/* Only a leader's rows end a pause. A voter may have committed its recovery and then stay down for
+ * long, and the recovered state would not know a segment that begins meanwhile. */
 static bool is_paused(const struct witness_node *witness)
 {
-    return witness->paused_until_ns != 0 &&
-           env_now_ns(witness->link.env) < witness->paused_until_ns;
+    return witness->paused_until_ns != 0;
+}
+
+static bool is_pause_overdue(const struct witness_node *witness)
+{
+    return env_now_ns(witness->link.env) >= witness->paused_until_ns;
 }
 
 /* Returns false if another survivor's recovery is under way. `survivor` is zero for the recovery of
@@ -87,7 +93,7 @@ static bool pause_begin(struct witness_node *witness, struct uuid survivor)
 {
     uint64_t era = witness_era(witness->link.report.mark.index);
 
-    if (!is_paused(witness) || era > witness->paused_era)
+    if (is_pause_overdue(witness) || era > witness->paused_era)
         witness->paused_for = (struct uuid){ { 0 } };
     if (uuid_is_zero(witness->paused_for))
         witness->paused_for = survivor;
@@ -114,7 +120,7 @@ void witness_node_on_row(struct witness_node *witness, const struct meta_row *ro
 void witness_node_on_index(struct witness_node *witness, uint64_t index)
 {
     witness->rows_era = witness_era(index);
-    if (witness->rows_era > witness->paused_era)
+    if (witness->rows_era > witness->paused_era || is_pause_overdue(witness))
         witness->paused_until_ns = 0;
 }
 

@@ -15,7 +15,7 @@
 #include "storage/segments/segment_store.h"
 #include "storage/witness_file.h"
 
-#define WITNESS_NODE_PAUSE_MS 60000u /* at most, in case the recovery never comes */
+#define WITNESS_NODE_PAUSE_MS 60000u /* then unrecovered rows end the pause too */
 
 struct witness_node {
     struct segment_store *store; /* in, borrowed */

@@ -205,6 +205,26 @@ Test(witness_node, a_fence_that_overlooks_a_later_segment_is_refused_and_reporte
     segment_store_fixture_free(&fixture);
 }
 
+Test(witness_node, a_pause_outlasts_a_recovered_voter_that_stays_down)
+{
+    const struct storage_append_part part = { .segment = fixture_segment(1, 1, 1) };
+
+    segment_store_fixture_open(&fixture, 1);
+    cr_assert(segment_store_fixture_boot(&fixture));
+    struct witness_node witness = {
+        .store = fixture.store, .link.env = fixture.env, .paused_until_ns = UINT64_MAX
+    };
+    witness_node_on_index(&witness, 7);
+    cr_assert_not(witness_node_admits_append(&witness, &part), "the recovery may still come");
+    witness.paused_until_ns = env_now_ns(fixture.env);
+    cr_assert_neq(witness.paused_until_ns, 0);
+    cr_assert_not(witness_node_admits_append(&witness, &part), "no leader has sent rows");
+    witness_node_on_index(&witness, 8);
+    cr_assert(witness_node_admits_append(&witness, &part));
+    segment_store_fixture_close(&fixture);
+    segment_store_fixture_free(&fixture);
+}
+
 static void voter_on_report(struct rpc_request *request, void *context)
 {
     uint8_t bytes[WITNESS_STANDING_BYTES];
