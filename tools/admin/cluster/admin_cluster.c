@@ -33,11 +33,12 @@ int admin_cluster_region_command(struct admin *admin, const char *name, struct m
 static struct json_value *voter_json(struct admin_meta *meta, struct meta_node node)
 {
     struct json_value *object = json_make_object();
-    struct admin_answer answer;
+    struct admin_answer answer = { .status = STATUS_UNAVAILABLE };
     uint64_t deadline_ns = u64_min(
         admin_deadline_ns(meta->admin), env_now_ns(meta->admin->env) + VOTER_MS * 1000000ull);
 
-    admin_meta_status_of(meta, node.rpc, deadline_ns, &answer);
+    if (node.state != META_NODE_REMOVED) /* a new node may have taken its address */
+        admin_meta_status_of(meta, node.rpc, deadline_ns, &answer);
     json_put_bool(object, "reachable", answer.status == STATUS_OK);
     if (answer.status != STATUS_OK)
         return object;

@@ -54,7 +54,7 @@ function repairTile({ repairing, storageBytesMoved }) {
 }
 
 export function render(status) {
-  const nodes = status.nodes.filter((node) => !isReplaced(node, status.nodes)).map((node) => described(node, status.leader));
+  const nodes = status.nodes.filter((node) => node.state !== 'removed' && !isReplaced(node, status.nodes)).map((node) => described(node, status.leader));
   const roles = { meta: t('Metadata'), storage: t('Storage'), compute: t('Compute') };
   const roleTile = (role) => {
     const all = nodes.filter((node) => node.role === role && node.state !== 'stopped' && node.kind !== 'gone');

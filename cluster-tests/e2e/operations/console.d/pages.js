@@ -370,9 +370,13 @@ async function checkLooks() {
 }
 
 async function checkNodes() {
+  tidectl('dev', 'add', 'meta');
+  tidectl('meta', 'join', 'meta-2', '--timeout', '60s');
+  tidectl('meta', 'remove', 'meta-2', '--yes', '--timeout', '60s');
   await browser.load(`${base}/#/default/nodes`);
   const { version, nodes: [{ zone }] } = told('cluster', 'status');
   await shows('#node-list', new RegExp(`meta-1 leader.*Metadata\\s+serving\\s+${zone}\\s+${version}.*storage-1.*used, .* free.*compute-1.*${version}\\s+\\d`, 's'));
+  assert.doesNotMatch(await browser.text('#node-list'), /meta-2/, 'a removed node is not listed');
   await shows('#tile-repair b', /^0$/);
   tidectl('dev', 'kill', 'storage-1');
   await refreshed('#node-list', /storage-1\s+\S+\s+Storage\s+lost/);
