@@ -42,6 +42,21 @@ static bool was_silent(const struct admin_recovery *run, struct uuid node)
     return false;
 }
 
+/* A mistyped address must not pass for a node that is down. */
+static int addresses_check(const struct admin_recovery *run)
+{
+    struct env_address address;
+
+    for (unsigned i = 0; i < run->storage_count; i++) {
+        if (text_parse_address(bytes_from_text(run->storages[i]), address.host,
+                sizeof(address.host), &address.port) != STATUS_OK)
+            return admin_fail(run->meta->admin, ADMIN_USAGE, "--storage",
+                "give the address at which the storage node listens", "%s is not HOST:PORT",
+                run->storages[i]);
+    }
+    return ADMIN_DONE;
+}
+
 /* A node that does not answer is left out. The voter notices that, and names it. */
 static void holdings_add(struct admin_recovery *run, const struct meta_node *node, bool pauses)
 {
@@ -325,6 +340,7 @@ int admin_recovery_plan(struct admin_recovery *run)
 
     ASSERT(run->kept == NULL);
     ASSERT(run->holdings.base == NULL);
+    ADMIN_TRY(addresses_check(run));
     run->order.is_forced = run->is_forced;
     ADMIN_TRY(admin_meta_report(
         admin, admin_voters_get(run->meta, admin_deadline_ns(admin), &run->list), what(run), ""));
