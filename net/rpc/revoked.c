@@ -121,8 +121,9 @@ void revoked_screen(struct revoked *revoked, struct rpc_server *server)
 
     meta_answer_encode_begin(&out, 0,
         BYTES_LITERAL(
-            "its certificate is revoked, because it was removed from the cluster or another node "
-            "has taken its name. Join or log in again, with an empty directory and a token"),
+            "its certificate is revoked, because it was removed from the cluster, another node "
+            "has taken its name, or a recovery has forgotten it. Join or log in again, with an "
+            "empty directory and a token"),
         0);
     ASSERT(!out.failed);
     if (server != NULL)

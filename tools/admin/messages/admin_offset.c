@@ -81,7 +81,8 @@ int admin_offset_select(struct admin_search *search, const struct admin_args *ar
     return admin_args_has(args, "offset") ? offset_check(search, range) : ADMIN_DONE;
 }
 
-/* A queue knows its oldest offset only roughly, so retention may have removed some more. */
+/* A queue knows its oldest offset only roughly, so retention may have removed some more. A dead
+ * letter is also left out if the user may not read its topic. */
 int admin_offset_expired(const struct admin_search *search)
 {
     const struct search_place *place = &search->query.places[0];
@@ -89,5 +90,6 @@ int admin_offset_expired(const struct admin_search *search)
     ASSERT(search->query.place_count == 1);
     return admin_search_check(
         search, admin_fail(search->meta->admin, ADMIN_NOT_FOUND, search->what, NULL,
-                    "offset %" PRIu64 " of queue %u has expired", place->offset, place->queue));
+                    "offset %" PRIu64 " of queue %u has expired, or access rules hide its message",
+                    place->offset, place->queue));
 }
