@@ -14,7 +14,7 @@
 #define REFUSAL_VOTER                                                                              \
     " If a majority of voters is running, remove this one with `tidectl meta remove`, and let a "  \
     "new node join with an empty directory. Otherwise put the newest copy of the whole directory " \
-    "back and run `tidectl cluster health`; without a copy, run `tidectl meta recover-quorum` if "  \
+    "back and run `tidectl cluster health`; without a copy, run `tidectl meta recover-quorum` if " \
     "another voter survives, or else make a new cluster and use `tidectl cluster restore`"
 
 /* Why an operation on a file failed, and the remedy. It follows the path and a colon. */

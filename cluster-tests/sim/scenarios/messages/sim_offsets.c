@@ -20,7 +20,7 @@
 
 /* The first group's dead letters in one shard. */
 struct letters_model {
-    uint64_t end; /* the letters below it are known to exist */
+    uint64_t end;                                 /* the letters below it are known to exist */
     uint64_t must[MODEL_WORDS], may[MODEL_WORDS]; /* be handled */
 };
 
