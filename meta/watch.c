@@ -5,7 +5,6 @@
 #include "meta/watch.h"
 
 #include "base/assert.h"
-#include "base/bug.h"
 #include "base/list.h"
 #include "meta/state/store/store_instance.h"
 #include "net/proto/meta_scope.h"
@@ -502,8 +501,7 @@ void watch_begin(struct watch *watch, struct rpc_request *request)
     bool is_behind =
         wanted.from_index > watch->index && !watch->options.leads(watch->options.context);
     /* A voter that a recovery has left behind may still lead its old majority. */
-    is_behind |= witness_era(wanted.from_index) > witness_era(watch->index) &&
-                 !BUG(watch->env, earlier_era_watched);
+    is_behind |= witness_era(wanted.from_index) > witness_era(watch->index);
     /* A recovery needs storage nodes and operators, so they may begin with a stale state. A compute
      * node, which alone asks for secrets, would serve clients with credentials that may have been
      * revoked. */

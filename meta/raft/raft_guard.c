@@ -1,7 +1,6 @@
 /* Raft assumes that a voter never forgets. This file keeps a voter that may have forgotten from
  * leading, and from electing a leader that has forgotten (docs/internals/recovery.md, "Stale
  * metadata"). The guard only drops messages and timeouts, which Raft tolerates at any time. */
-#include "base/bug.h"
 #include "meta/raft/raft_node_private.h"
 
 static uint64_t term_at(const struct raft_node *node, uint64_t index)
@@ -130,8 +129,7 @@ static uint64_t sender_index(const struct raft_message *message)
 static bool is_left_behind(struct raft_node *node, const struct raft_received *received)
 {
     return raft_voters_find(&node->voters, received->envelope.from_id) == NULL &&
-           witness_era(sender_index(&received->message)) < witness_era(raft_log_last(&node->log)) &&
-           !BUG(node->env, earlier_era_heard);
+           witness_era(sender_index(&received->message)) < witness_era(raft_log_last(&node->log));
 }
 
 bool raft_guard_admits(struct raft_node *node, const struct raft_received *received)

@@ -60,8 +60,7 @@ static MUST_USE enum status begin_era(
 static uint64_t kept_index(struct recover *recover, const struct salvage *salvage, bool is_alone)
 {
     const struct raft_node_status raft = raft_node_status(recover->raft);
-    bool is_uncertain = is_alone && salvage->latest.term > salvage->last.term &&
-                        !BUG(recover->env, deposed_tail_kept);
+    bool is_uncertain = is_alone && salvage->latest.term > salvage->last.term;
 
     return is_uncertain ? raft.applied_index : raft.last_index;
 }

@@ -81,8 +81,7 @@ enum status survivor_check(struct survivor *survivor, bool is_forced, char why[M
     if (!lifecycle_is(survivor->life, NODE_SERVING))
         return refuse(STATUS_OVERLOAD, why, "the node is starting or stopping");
     const struct attendance attendance = attendance_take(survivor);
-    if (2 * attendance.present_count > attendance.voter_count &&
-        !BUG(survivor->env, survivor_ignores_majority)) {
+    if (2 * attendance.present_count > attendance.voter_count) {
         (void)text_format(why, META_TEXT_BYTES_MAX,
             "%u of %u voters answer, which is a majority. Nothing was changed",
             attendance.present_count, attendance.voter_count);
