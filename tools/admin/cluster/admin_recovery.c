@@ -93,6 +93,7 @@ static void holdings_add_peers(struct admin_recovery *run, bool pauses)
     struct bytes one;
 
     for (size_t at = 0; at < run->holdings.used_bytes;) {
+        ASSERT(run->holdings.base != NULL);
         struct reader in = { bytes_after(writer_slice(&run->holdings), at) };
 
         if (reader_blob(&in, reader_left(&in), &one) != STATUS_OK ||

@@ -43,20 +43,23 @@ def check_queues(site: Site, do: Callable[..., Any], user: str) -> None:
               what, places(site.tidectl("group", "show", group)))
 
     with Client(site, "compute-1", "a", user) as a:
-        expect("a queue that no member pulls has no consumer", lambda: a.join(GROUP) and a.pull(GROUP, 0, 1), ["held a", "held a", "unassigned"])
+        expect("a queue that no member pulls has no consumer", lambda: a.join(GROUP) and a.pull(GROUP, 0, 1),
+               ["held a", "held a", "unassigned"])
         with Client(site, "compute-2", "b", user) as b:
             expect("a queue follows a rebalance to a consumer at another node",
                    lambda: b.join(GROUP) and a.pull(GROUP, 0) and b.pull(GROUP, 1, 2), ["held a", "held b", "held b"])
             expect("a lock names the holder", lambda: b.lock(0) and b.pull(GROUP, 1, 2), ["held b*", "held b", "held b"])
         expect("a consumer that has gone holds no queue", lambda: a.join(GROUP) and a.pull(GROUP, 0, 1), ["held a", "held a", "unassigned"])
         with Client(site, "compute-2", "c", user) as c:
-            expect("each broadcasting consumer reads for itself", lambda: all(one.join("all", "BROADCASTING") and one.pull("all", 0, 1, 2) for one in (a, c)),
+            expect("each broadcasting consumer reads for itself",
+                   lambda: all(one.join("all", "BROADCASTING") and one.pull("all", 0, 1, 2) for one in (a, c)),
                    ["broadcast a c"] * 3, "all")
 
 
 def check_producers(site: Site, do: Callable[..., Any], user: str) -> None:
     def listed() -> list[list[str]]:
-        return [[one[key] for key in ("clientId", "protocol", "address", "language")] for one in do(user, "showTopic", topic=TOPIC)["producers"]]
+        return [[one[key] for key in ("clientId", "protocol", "address", "language")]
+                for one in do(user, "showTopic", topic=TOPIC)["producers"]]
 
     with Client(site, "compute-2", "p", user) as producer:
         producer.call(wire.HEARTBEAT, json.dumps({"clientID": "p", "producerDataSet": [{"groupName": "shop"}]}).encode())
