@@ -110,10 +110,14 @@ void health_about_each(const struct health_about *about, struct bytes subject,
     if (about->kind != HEALTH_ABOUT_CLUSTER || !has_names)
         visit(&named, context);
     for (const char *rest = about->named; *rest != 0 && strcmp(rest, "...") != 0;) {
-        named = named_of(about->named_kind, bytes_make(rest, strcspn(rest, ",")), subject);
+        const char *first = rest;
+
+        while (*rest != 0 && *rest != ',')
+            rest++;
+        named = named_of(about->named_kind, bytes_make(first, (size_t)(rest - first)), subject);
         visit(&named, context);
-        rest += named.name.size_bytes;
-        rest += strspn(rest, ", ");
+        while (*rest == ',' || *rest == ' ')
+            rest++;
     }
 }
 

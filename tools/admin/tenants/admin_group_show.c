@@ -1,5 +1,5 @@
-/* What `group show` adds to a group's settings: its lag, members, filters and assignments. What
- * does not answer is left out, and then "complete" is false. */
+/* `group show` adds a group's lag, members, filters and assignments to its settings. The part of a
+ * node that does not answer is left out, and then "complete" is false. */
 #include "net/proto/filter_live.h"
 #include "tools/admin/messages/handled_letters.h"
 #include "tools/admin/tenants/admin_group_query.h"
