@@ -83,7 +83,7 @@ def check_findings(site: Site, do: Callable[..., Any]) -> None:
           "a finding names its group", paused())
     command = [str(site.programs / "tidectl"), "--dir", str(site.directory), "cluster", "health", "--timeout", "60s"]
     text = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-    check(text.count("group.paused") == 1 and "group.paused  default, rival  (2 findings)" in text, "tidectl groups equal findings", text)
+    check(all(f"group.paused  {instance}\n" in text for instance in ("default", "rival")), "tidectl has a line for each finding", text)
 
 
 def check_clients(site: Site, do: Callable[..., Any], user: str) -> None:
