@@ -199,7 +199,7 @@ int admin_message_transactions_sifted(struct admin *admin, const struct admin_ar
     uint64_t shown_max = admin_args_number(args, "count", SHOWN_DEFAULT);
     struct transaction_list list = { 0 };
     struct lines lines = { 0 };
-    struct line before;
+    struct line before = { .open.stored_ms = UINT64_MAX };
 
     ADMIN_TRY(cursor_take(admin, admin_args_text(args, "before", NULL), &before));
     if (args->word_count > 0) {
