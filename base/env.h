@@ -78,6 +78,11 @@ enum env_file_flag {
     ENV_FILE_PROMPT = 1 << 7,    /* small writes may hold up the loop, while they take a moment */
 };
 
+struct env_range {
+    uint64_t position;
+    size_t size_bytes;
+};
+
 struct env_dir_list {
     char **names; /* sorted by bytes; without "." and ".."; memory by mem, freed by the caller */
     uint32_t count;
@@ -130,6 +135,8 @@ struct env_ops {
     void (*file_close)(struct env *env, struct env_req *req, struct env_file *file);
     void (*file_read)(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
         size_t size_bytes, uint64_t position);
+    void (*file_read_ranges)(struct env *env, struct env_req *req, struct env_file *file,
+        void *buffer, const struct env_range *ranges, uint32_t range_count);
     void (*file_write)(struct env *env, struct env_req *req, struct env_file *file,
         const void *buffer, size_t size_bytes, uint64_t position);
     void (*file_sync)(struct env *env, struct env_req *req, struct env_file *file);
@@ -276,6 +283,16 @@ static inline void env_file_read(struct env *env, struct env_req *req, struct en
 {
     env_req_begin_(req, cb);
     env->ops->file_read(env, req, file, buffer, size_bytes, position);
+}
+
+/* Reads several ranges into `buffer`, one after the other, in one job of a thread. `ranges` is
+ * borrowed until cb. req->result counts the bytes of all ranges. The first range that passes the
+ * end of the file is the last one that is read. An error in any range fails the request. */
+static inline void env_file_read_ranges(struct env *env, struct env_req *req, struct env_file *file,
+    void *buffer, const struct env_range *ranges, uint32_t range_count, env_cb cb)
+{
+    env_req_begin_(req, cb);
+    env->ops->file_read_ranges(env, req, file, buffer, ranges, range_count);
 }
 
 /* OK: all of it was written (and is durable with DSYNC). FULL or IO: unknown how much. */

@@ -737,6 +737,7 @@ static void compute_make_clients(struct compute_node *node, const struct meta_cl
         .segments = log_sets_handlers(node->link->sets),
         .context = node };
     node->view = cluster_view_create(node->env, node->meta, &node->handlers);
+    node->link->format = cluster_view_format(node->view);
 }
 
 /* Creates the parts that bring an operation to its shard. */

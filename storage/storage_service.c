@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "net/proto/backup.h"
+#include "storage/segments/segment_store_list.h"
 
 #define READER_MS     60000u
 #define ROLES_OWNERS  (1u << TLS_ROLE_COMPUTE)
@@ -22,6 +23,7 @@ struct service_request {
     bool is_append;
     struct epochs_waiter waiter;
     void *parts, *results; /* of APPEND, or else of FENCE */
+    struct segment_store_list *list; /* of READ_MANY; too large for the union */
 };
 
 static struct service_request *service_take(
@@ -42,6 +44,7 @@ static void service_free(struct service_request *own)
 
     mem_free(mem, own->parts);
     mem_free(mem, own->results);
+    mem_free(mem, own->list);
     mem_free(mem, own);
 }
 
@@ -233,26 +236,31 @@ static void service_parts(struct rpc_request *request, void *context)
         service_on_admitted(&own->waiter, true);
 }
 
-/* ---- READ ------------------------------------------------------------------------------------ */
+/* ---- READ and READ_MANY ---------------------------------------------------------------------- */
 
-static void service_on_read(struct segment_store_read *op)
+static void service_answer_read(
+    struct service_request *own, enum status status, const struct storage_read_result *result)
 {
-    struct service_request *own = CONTAINER_OF(op, struct service_request, read);
     struct mem *mem = own->service->env->mem;
     struct bytes answer = BYTES_NONE;
     uint8_t *buffer = NULL;
 
-    if (op->status == STATUS_OK) {
-        size_t size_bytes = op->result.blocks.size_bytes + STORAGE_RESULT_BYTES;
+    if (status == STATUS_OK) {
+        size_t size_bytes = result->blocks.size_bytes + STORAGE_RESULT_BYTES;
         buffer = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
         struct writer out = writer_make(buffer, size_bytes);
-        storage_read_result_encode(&out, &op->result);
+        storage_read_result_encode(&out, result);
         ASSERT(!out.failed);
         answer = writer_slice(&out);
     }
-    rpc_request_answer(own->request, op->status, answer);
+    rpc_request_answer(own->request, status, answer);
     mem_free(mem, buffer);
     service_free(own);
+}
+
+static void service_on_read(struct segment_store_read *op)
+{
+    service_answer_read(CONTAINER_OF(op, struct service_request, read), op->status, &op->result);
 }
 
 static void service_read(struct rpc_request *request, void *context)
@@ -270,10 +278,32 @@ static void service_read(struct rpc_request *request, void *context)
     segment_store_read(service->store, &own->read);
 }
 
+static void service_on_list(struct segment_store_list *op)
+{
+    service_answer_read((struct service_request *)op->context, op->status, &op->result);
+}
+
+static void service_read_many(struct rpc_request *request, void *context)
+{
+    struct storage_service *service = (struct storage_service *)context;
+    struct service_request *own = service_take(service, request);
+    struct reader in = { request->payload };
+
+    own->list = (struct segment_store_list *)mem_alloc(service->env->mem, sizeof(*own->list));
+    if (storage_read_many_decode(&in, &own->list->request) != STATUS_OK || reader_left(&in) != 0) {
+        service_refuse(own, STATUS_INVALID);
+        return;
+    }
+    own->list->done = service_on_list;
+    own->list->context = own;
+    segment_store_list(service->store, own->list);
+}
+
 void storage_service_attach(struct storage_service *service, struct rpc_server *server)
 {
     rpc_server_handle(server, STORAGE_APPEND, ROLES_OWNERS, service_parts, service);
     rpc_server_handle(server, STORAGE_FENCE, ROLES_OWNERS, service_parts, service);
     rpc_server_handle(server, BACKUP_APPEND, 1u << TLS_ROLE_OPERATOR, service_parts, service);
     rpc_server_handle(server, STORAGE_READ, ROLES_READERS, service_read, service);
+    rpc_server_handle(server, STORAGE_READ_MANY, ROLES_OWNERS, service_read_many, service);
 }

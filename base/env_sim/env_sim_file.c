@@ -105,6 +105,18 @@ static void op_file_read(struct env *env, struct env_req *req, struct env_file *
     submit_transfer(env, req, SIM_FILE_READ, file, buffer, size_bytes, position);
 }
 
+static void op_file_read_ranges(struct env *env, struct env_req *req, struct env_file *file,
+    void *buffer, const struct env_range *ranges, uint32_t range_count)
+{
+    for (uint32_t i = 0; i < range_count && (file->flags & ENV_FILE_DIRECT) != 0; i++) {
+        ASSERT(ranges[i].size_bytes % ENV_DIRECT_ALIGN_BYTES == 0);
+        ASSERT(ranges[i].position % ENV_DIRECT_ALIGN_BYTES == 0);
+    }
+    submit_transfer(env, req, SIM_FILE_READ, file, buffer, 0, 0);
+    sim_req(req)->io.ranges = ranges;
+    sim_req(req)->io.range_count = range_count;
+}
+
 static void op_file_write(struct env *env, struct env_req *req, struct env_file *file,
     const void *buffer, size_t size_bytes, uint64_t position)
 {
@@ -231,6 +243,30 @@ static enum status path_execute(struct env_sim_node *node, struct env_req *req, 
     }
 }
 
+static enum status read_execute(const struct sim_req *sim, uint64_t *out_bytes)
+{
+    const struct env_range one = { sim->io.position, sim->io.size_bytes };
+    const struct env_range *ranges = sim->io.ranges != NULL ? sim->io.ranges : &one;
+    uint32_t range_count = sim->io.ranges != NULL ? sim->io.range_count : 1;
+    struct sim_inode *inode = sim->io.file->inode;
+    uint64_t done_bytes = 0;
+
+    for (uint32_t i = 0; i < range_count; i++) {
+        const struct env_range *range = &ranges[i];
+
+        if (range->position < inode->bad_end &&
+            range->position + range->size_bytes > inode->bad_position)
+            return STATUS_IO;
+        uint64_t got_bytes = env_sim_disk_content_read(
+            inode, range->position, (uint8_t *)sim->io.buffer + done_bytes, range->size_bytes);
+        done_bytes += got_bytes;
+        if (got_bytes < range->size_bytes)
+            break;
+    }
+    *out_bytes = done_bytes;
+    return STATUS_OK;
+}
+
 static enum status io_execute(struct env_sim_node *node, struct env_req *req, enum sim_kind kind)
 {
     struct sim_req *sim = sim_req(req);
@@ -240,12 +276,7 @@ static enum status io_execute(struct env_sim_node *node, struct env_req *req, en
 
     switch ((uint32_t)kind) {
     case SIM_FILE_READ:
-        if (sim->io.position < file->inode->bad_end &&
-            sim->io.position + sim->io.size_bytes > file->inode->bad_position)
-            return STATUS_IO;
-        req->result = env_sim_disk_content_read(
-            file->inode, sim->io.position, sim->io.buffer, sim->io.size_bytes);
-        return STATUS_OK;
+        return read_execute(sim, &req->result);
     case SIM_FILE_WRITE:
         status = env_sim_disk_content_write(disk, file->inode, sim->io.position, sim->io.buffer,
             sim->io.size_bytes, (file->flags & ENV_FILE_DSYNC) != 0);
@@ -400,6 +431,7 @@ void env_sim_file_ops(struct env_ops *ops)
     ops->file_open = op_file_open;
     ops->file_close = op_file_close;
     ops->file_read = op_file_read;
+    ops->file_read_ranges = op_file_read_ranges;
     ops->file_write = op_file_write;
     ops->file_sync = op_file_sync;
     ops->file_size = op_file_size;

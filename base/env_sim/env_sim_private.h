@@ -75,6 +75,8 @@ struct sim_req {
             void *buffer;
             size_t size_bytes;
             uint64_t position;
+            const struct env_range *ranges; /* read: NULL, or in place of the two above */
+            uint32_t range_count;
             uint64_t sequence; /* sync: changes up to this one are covered */
         } io;
         struct {

@@ -19,6 +19,7 @@
 #define NS_PER_S             1000000000u
 #define NS_PER_MS            1000000u
 #define THREAD_COUNT         "4"
+#define THREADS_MAX          1024u /* libuv starts no more */
 #define CRASH_REPORT_SECONDS 3
 
 static_assert(sizeof(struct timers_node) <= ENV_TIMER_IMPL_BYTES, "a timer holds its node");
@@ -408,6 +409,15 @@ static void process_limits_set(void)
     }
 }
 
+/* Returns the number of threads that file reads may take: all but one of libuv's pool. */
+static uint32_t reading_threads(void)
+{
+    const char *text = getenv("UV_THREADPOOL_SIZE");
+    long count = strtol(text != NULL ? text : THREAD_COUNT, NULL, 10);
+
+    return count > 1 ? (uint32_t)u64_min((uint64_t)count, THREADS_MAX) - 1 : 1;
+}
+
 static void loop_handles_init(struct env_uv *uv)
 {
     uv_prepare_init(&uv->loop, &uv->prepare);
@@ -459,6 +469,7 @@ enum status env_uv_create(const struct env_uv_options *options, struct env **out
     timers_init(&uv->timers, &uv->mem);
     uv->read_buffer = (uint8_t *)mem_alloc(&uv->mem, ENV_UV_READ_BUFFER_BYTES);
     uv->reserve_descriptor = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    uv->reading_max = reading_threads();
     loop_handles_init(uv);
     *out = &uv->env;
     return STATUS_OK;

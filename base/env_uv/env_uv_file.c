@@ -8,6 +8,8 @@
  * those that follow to the pool for a while, so that a slow disk stops the loop seldom, and a hung
  * one once.
  *
+ * Reads never take all threads of the pool, so that a commit does not wait behind them.
+ *
  * A transfer of a DIRECT file that the kernel cut short goes on at the last aligned byte: writing
  * the same bytes again changes nothing. */
 #include "base/env_uv/env_uv_private.h"
@@ -48,6 +50,8 @@ struct file_op {
     uint8_t *buffer;     /* borrowed from the caller */
     size_t size_bytes;
     uint64_t position;
+    const struct env_range *ranges; /* borrowed from the caller */
+    uint32_t range_count;
     uint64_t result;
     struct env_file **out_file;
     struct env_space *out_space;
@@ -343,6 +347,25 @@ static int read_run(struct file_op *op)
     return 0;
 }
 
+static int read_ranges_run(struct file_op *op)
+{
+    uint64_t done_bytes = 0;
+
+    for (uint32_t i = 0; i < op->range_count; i++) {
+        op->position = op->ranges[i].position;
+        op->size_bytes = op->ranges[i].size_bytes;
+        int error = read_run(op);
+        if (error != 0)
+            return error;
+        done_bytes += op->result;
+        if (op->result < op->size_bytes)
+            break;
+        op->buffer += op->size_bytes;
+    }
+    op->result = done_bytes;
+    return 0;
+}
+
 static void file_leave(struct file_op *op)
 {
     ASSERT(op->file->inflight_count > 0);
@@ -373,14 +396,53 @@ static void transfer_set(struct file_op *op, void *buffer, size_t size_bytes, ui
     ASSERT(position <= INT64_MAX - size_bytes);
 }
 
+static void reads_submit(struct env_uv *uv)
+{
+    while (uv->reads != NULL && uv->reading_count < uv->reading_max) {
+        struct env_req *req = uv->reads;
+
+        DL_DELETE(uv->reads, req);
+        uv->reading_count++;
+        op_submit((struct file_op *)(void *)req->impl);
+    }
+}
+
+static void read_finish(struct file_op *op)
+{
+    file_leave(op);
+    op->uv->reading_count--;
+    reads_submit(op->uv);
+}
+
+static void read_enqueue(struct file_op *op)
+{
+    struct env_req *req = env_uv_req_of(op);
+
+    ASSERT(op->file->flags & ENV_FILE_READ);
+    op->finish = read_finish;
+    DL_APPEND(op->uv->reads, req);
+    reads_submit(op->uv);
+}
+
 static void op_file_read(struct env *env, struct env_req *req, struct env_file *file, void *buffer,
     size_t size_bytes, uint64_t position)
 {
-    ASSERT(file->flags & ENV_FILE_READ);
     struct file_op *op = file_begin(env, req, file, read_run);
 
     transfer_set(op, buffer, size_bytes, position);
-    op_submit(op);
+    read_enqueue(op);
+}
+
+static void op_file_read_ranges(struct env *env, struct env_req *req, struct env_file *file,
+    void *buffer, const struct env_range *ranges, uint32_t range_count)
+{
+    struct file_op *op = file_begin(env, req, file, read_ranges_run);
+
+    for (uint32_t i = 0; i < range_count; i++) /* This checks each range's alignment. */
+        transfer_set(op, buffer, ranges[i].size_bytes, ranges[i].position);
+    op->ranges = ranges;
+    op->range_count = range_count;
+    read_enqueue(op);
 }
 
 static void op_file_write(struct env *env, struct env_req *req, struct env_file *file,
@@ -575,6 +637,7 @@ void env_uv_file_ops(struct env_ops *ops)
     ops->file_open = op_file_open;
     ops->file_close = op_file_close;
     ops->file_read = op_file_read;
+    ops->file_read_ranges = op_file_read_ranges;
     ops->file_write = op_file_write;
     ops->file_sync = op_file_sync;
     ops->file_size = op_file_size;

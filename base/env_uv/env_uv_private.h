@@ -51,6 +51,9 @@ struct env_uv {
     struct timers timers;
     struct env_req *deferred;
     struct env_req *prompt; /* writes that the loop does at the end of its turn */
+    struct env_req *reads;  /* file reads that wait for their share of the thread pool */
+    uint32_t reading_count; /* file reads in the thread pool */
+    uint32_t reading_max;
     uint64_t inflight_count;
 
     struct env_file *files;

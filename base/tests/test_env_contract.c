@@ -247,6 +247,29 @@ SCENARIO(prompt_transfers)
         fixture, RW | ENV_FILE_CREATE | ENV_FILE_DIRECT | ENV_FILE_DSYNC | ENV_FILE_PROMPT);
 }
 
+/* More reads are submitted than the pool lets run at once. The last range passes the file's end. */
+SCENARIO(ranges_are_read_one_after_the_other)
+{
+    const struct env_range ranges[] = { { 6, 2 }, { 1, 3 }, { 8, 5 }, { 0, 1 } };
+    struct env_file *file;
+    struct op *ops[8];
+    char in[ARRAY_COUNT(ops)][12] = { { 0 } };
+
+    cr_assert_eq(fixture_open_file(fixture, "a", RW | ENV_FILE_CREATE, &file), STATUS_OK);
+    cr_assert_eq(fixture_write(fixture, file, "0123456789", 10, 0), STATUS_OK);
+    for (unsigned i = 0; i < ARRAY_COUNT(ops); i++) {
+        ops[i] = fixture_op(fixture);
+        SUBMIT(ops[i], env_file_read_ranges(fixture->env, &ops[i]->req, file, in[i], ranges,
+                           ARRAY_COUNT(ranges), fixture_on_op));
+    }
+    for (unsigned i = 0; i < ARRAY_COUNT(ops); i++) {
+        cr_assert_eq(fixture_wait(ops[i]), STATUS_OK);
+        cr_assert_eq(ops[i]->req.result, 7);
+        cr_assert_str_eq(in[i], "6712389");
+    }
+    fixture_close_file(fixture, file);
+}
+
 SCENARIO(names_move_and_go)
 {
     struct env_file *file;

@@ -207,6 +207,34 @@ enum status storage_read_decode(struct reader *in, struct storage_read_request *
     return STATUS_OK;
 }
 
+void storage_read_many_encode(struct writer *out, const struct storage_read_many_request *request)
+{
+    ASSERT(request->count <= STORAGE_READ_MANY_MAX);
+    writer_segment(out, request->segment);
+    writer_u32_le(out, request->bytes_max);
+    writer_u8(out, request->count);
+    for (uint32_t i = 0; i < request->count; i++)
+        writer_u64_le(out, request->indexes[i]);
+}
+
+enum status storage_read_many_decode(struct reader *in, struct storage_read_many_request *out)
+{
+    struct storage_read_many_request request = { .count = 0 };
+
+    TRY(reader_segment(in, &request.segment));
+    TRY(reader_u32_le(in, &request.bytes_max));
+    TRY(reader_u8(in, &request.count));
+    if (request.count == 0 || request.count > STORAGE_READ_MANY_MAX)
+        return STATUS_INVALID;
+    for (uint32_t i = 0; i < request.count; i++) {
+        TRY(reader_u64_le(in, &request.indexes[i]));
+        if (i > 0 && request.indexes[i] <= request.indexes[i - 1])
+            return STATUS_INVALID;
+    }
+    *out = request;
+    return STATUS_OK;
+}
+
 void storage_read_result_encode(struct writer *out, const struct storage_read_result *result)
 {
     writer_u32_le(out, result->count);

@@ -7,9 +7,10 @@
 #include "net/proto/ids_codec.h"
 
 enum storage_method {
-    STORAGE_APPEND = 0x0201, /* from compute */
-    STORAGE_FENCE = 0x0202,  /* from compute */
-    STORAGE_READ = 0x0203,   /* from compute, storage, operator */
+    STORAGE_APPEND = 0x0201,    /* from compute */
+    STORAGE_FENCE = 0x0202,     /* from compute */
+    STORAGE_READ = 0x0203,      /* from compute, storage, operator */
+    STORAGE_READ_MANY = 0x0204, /* from compute, once the cluster has FORMAT_READS */
 };
 
 /* What a replica's length is worth. Only clean replicas count for a quorum. */
@@ -89,6 +90,25 @@ struct storage_read_result {
     uint64_t durable_length;
     struct bytes blocks;
 };
+
+/* ---- READ_MANY -------------------------------------------------------------------------------
+ * Reads a list of blocks of one segment. The response is that of READ. It holds a prefix of the
+ * list, and the call's status is about the first block only.
+ *
+ *   segment, bytes_max u32, count u8, so many indexes u64 */
+#define STORAGE_READ_MANY_MAX   64u
+#define STORAGE_READ_MANY_BYTES (32u + STORAGE_READ_MANY_MAX * 8u) /* of a request, at most */
+
+struct storage_read_many_request {
+    struct segment_id segment;
+    uint32_t bytes_max; /* of all blocks together; the first block may be larger */
+    uint8_t count;      /* at least 1 */
+    uint64_t indexes[STORAGE_READ_MANY_MAX]; /* strictly ascending */
+};
+
+void storage_read_many_encode(struct writer *out, const struct storage_read_many_request *request);
+MUST_USE enum status storage_read_many_decode(
+    struct reader *in, struct storage_read_many_request *out);
 
 /* A request or an answer of APPEND and FENCE is a count u16, then so many parts or results. */
 void storage_parts_encode_begin(struct writer *out, uint16_t part_count);

@@ -228,19 +228,24 @@ uint32_t volume_rows_add(struct volume *volume, const struct volume_row *rows, u
     return at;
 }
 
-struct volume_row volume_rows_get(const struct volume *volume, uint32_t rows_at)
+struct volume_row volume_row_decode(const struct volume *volume, const uint8_t *bytes)
 {
+    struct reader in = { bytes_make(bytes, VOLUME_ROW_BYTES) };
     struct volume_row item;
 
-    ASSERT(volume->rows != NULL);
-    if (rows_at > volume->rows_used || volume->rows_used - rows_at < VOLUME_ROW_BYTES)
-        return (struct volume_row){ 0 };
-    struct reader in = { bytes_make(volume->rows + rows_at, VOLUME_ROW_BYTES) };
     if (journal_rows_block_decode(&in, &item) != STATUS_OK || item.position < JOURNAL_PAGE_BYTES ||
         item.position >= volume->bytes || item.bytes > volume->bytes - item.position ||
         item.bytes < BLOCK_HEADER_BYTES || item.bytes > BLOCK_BYTES_MAX)
         return (struct volume_row){ 0 }; /* no block lies so */
     return item;
+}
+
+struct volume_row volume_rows_get(const struct volume *volume, uint32_t rows_at)
+{
+    ASSERT(volume->rows != NULL);
+    if (rows_at > volume->rows_used || volume->rows_used - rows_at < VOLUME_ROW_BYTES)
+        return (struct volume_row){ 0 };
+    return volume_row_decode(volume, volume->rows + rows_at);
 }
 
 void volume_rows_set(struct volume *volume, uint32_t rows_at, const struct volume_row *row)

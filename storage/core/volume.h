@@ -61,6 +61,7 @@ struct volume {
     struct volume *group_prev, *group_next;
     uint8_t *rows;
     uint32_t rows_used, rows_capacity;
+    uint32_t page_read_count; /* reads of single footer pages (segment_store_list.c) */
     bool is_rows_kept;
     bool has_lost_rows; /* some blocks were not found when its rows were made again */
     uint8_t *missed; /* pages that the disk did not give then (segment_store_rows.c); NULL: none */
@@ -118,6 +119,8 @@ void volume_rows_let_go(struct volume *volume);
 void volume_rows_drop(struct volume *volume);
 /* Further rows behind those that are kept; the place of the first. */
 uint32_t volume_rows_add(struct volume *volume, const struct volume_row *rows, uint32_t count);
+/* Decodes the VOLUME_ROW_BYTES at `bytes`. Returns position 0 if no block can lie there. */
+struct volume_row volume_row_decode(const struct volume *volume, const uint8_t *bytes);
 /* Position 0 if there is no such row. */
 struct volume_row volume_rows_get(const struct volume *volume, uint32_t rows_at);
 void volume_rows_set(struct volume *volume, uint32_t rows_at, const struct volume_row *row);

@@ -595,7 +595,7 @@ Test(storage_node, many_segments_are_told)
 Test(storage_service, garbage_is_refused)
 {
     static struct node_fixture fixture;
-    const uint16_t methods[] = { STORAGE_APPEND, STORAGE_FENCE, STORAGE_READ, STORAGE_READ + 1,
+    const uint16_t methods[] = { STORAGE_APPEND, STORAGE_FENCE, STORAGE_READ, STORAGE_READ_MANY,
         0x7777 };
     struct prng prng;
     uint8_t bytes[1024];

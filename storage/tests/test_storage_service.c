@@ -142,6 +142,51 @@ Test(storage_service, who_may_fence)
     EXPECT_EVENT("storage_service.owner_refused");
 }
 
+Test(storage_service, read_many_checks_its_list)
+{
+    static struct service_fixture fixture;
+    struct storage_read_many_request list = { fixture_segment(5, 1, 1), 1, 2, { 3, 4 } };
+    uint8_t bytes[STORAGE_READ_MANY_BYTES + 8] = { 0 };
+    struct writer out = writer_make(bytes, sizeof(bytes));
+    const uint16_t method = STORAGE_READ_MANY;
+
+    segment_store_fixture_open(&fixture.store, 1);
+    cr_assert(segment_store_fixture_boot(&fixture.store));
+    fixture.client_env = env_sim_node_start(env_sim_node_add(fixture.store.world, "n2"));
+    net_pki_open(&fixture.pki, fixture.store.env);
+    struct tls_context *tls = server_open(&fixture);
+    storage_read_many_encode(&out, &list);
+    const struct bytes request = writer_slice(&out);
+
+    cr_expect_eq(call(&fixture, TLS_ROLE_COMPUTE, method, request), STATUS_NOT_FOUND);
+    cr_expect_eq(call(&fixture, TLS_ROLE_OPERATOR, method, request), STATUS_DENIED);
+    for (size_t size_bytes = request.size_bytes - 1; size_bytes <= request.size_bytes + 1;
+        size_bytes += 2)
+        cr_expect_eq(call(&fixture, TLS_ROLE_COMPUTE, method, bytes_make(bytes, size_bytes)),
+            STATUS_INVALID);
+    bytes[request.size_bytes - 8] = 3; /* The same index twice. */
+    cr_expect_eq(call(&fixture, TLS_ROLE_COMPUTE, method, request), STATUS_INVALID);
+    const uint8_t bad_counts[] = { 0, STORAGE_READ_MANY_MAX + 1 };
+    for (uint32_t i = 0; i < ARRAY_COUNT(bad_counts); i++) {
+        size_t head_bytes = request.size_bytes - 16;
+
+        out = writer_make(bytes + head_bytes - 1, sizeof(bytes) - head_bytes + 1);
+        writer_u8(&out, bad_counts[i]);
+        for (uint32_t index = 0; index < bad_counts[i]; index++)
+            writer_u64_le(&out, index);
+        cr_expect_eq(call(&fixture, TLS_ROLE_COMPUTE, method,
+                         bytes_make(bytes, head_bytes - 1 + out.used_bytes)),
+            STATUS_INVALID);
+    }
+
+    rpc_server_close(fixture.server, set_flag, &fixture.is_closed);
+    cr_assert(segment_store_fixture_wait(&fixture.store, &fixture.is_closed));
+    tls_context_destroy(tls);
+    net_pki_close(&fixture.pki);
+    segment_store_fixture_close(&fixture.store);
+    segment_store_fixture_free(&fixture.store);
+}
+
 static enum status restore(struct service_fixture *fixture, enum tls_role role, uint64_t shard,
     uint64_t epoch, struct owner_id owner)
 {

@@ -56,7 +56,7 @@ void block_pack_run(void *argument)
 /* Whether it hangs on the block before it, as far as that is known. */
 static bool is_chained(const struct block_unpack *unpack, const struct block_header *header)
 {
-    if (unpack->count > 0)
+    if (unpack->count > 0 && unpack->out[unpack->count - 1].header.index + 1 == header->index)
         return header->chain == block_chain(unpack->out[unpack->count - 1].header.chain, header);
     return header->index > 0 || header->chain == block_chain(0, header);
 }
@@ -66,10 +66,12 @@ static enum status unpack_one(struct block_unpack *unpack, struct bytes *rest)
     struct block_unpacked *out = &unpack->out[unpack->count];
     struct block_header header;
     size_t block_bytes;
+    uint64_t index = unpack->positions == NULL ? unpack->index + unpack->count
+                                               : unpack->positions[unpack->count] - unpack->base;
 
     TRY(block_verify(*rest, &header, &block_bytes));
     if (!segment_equal(header.segment, unpack->segment) || header.base != unpack->base ||
-        header.index != unpack->index + unpack->count || !is_chained(unpack, &header))
+        header.index != index || !is_chained(unpack, &header))
         return STATUS_CORRUPT;
     const uint8_t *payload = rest->base + BLOCK_HEADER_BYTES;
     uint8_t *raw = (uint8_t *)mem_realloc(unpack->mem, NULL, u64_max(header.raw_bytes, 1));

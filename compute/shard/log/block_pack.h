@@ -46,6 +46,8 @@ struct block_unpack {
     struct segment_id segment; /* in: they must be of it, from `index` on, with this base */
     uint64_t index;
     uint64_t base;
+    const uint64_t
+        *positions;  /* in: NULL, or the log position of each block, in place of `index` */
     bool is_indexed; /* in: each becomes a raw_block, while it is in the worker's cache */
     uint32_t count;  /* out */
     struct block_unpacked *out; /* out: BLOCK_UNPACK_MAX of them, made by the caller */

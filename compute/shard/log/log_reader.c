@@ -3,8 +3,10 @@
 
 #include "base/assert.h"
 #include "compute/shard/log/log_sets.h"
+#include "net/proto/format.h"
 
 #define DEADLINE_MS   5000u
+#define SHORT_DEADLINE_MS 1000u /* for a hint, and for the later blocks of a list */
 #define RETRY_MS      50u
 #define ABSENT_ROUNDS 10u
 #define CONFIRM_LOOKS 32u /* over a second; then a reader with `attempt_max` gives up */
@@ -15,11 +17,12 @@ static const struct sm_state reader_states[] = {
     [IDLE] = { "idle", SM_TO(CALLING) | SM_TO(WAITING) | SM_TO(SETTLING) },
     [CALLING] = { "calling", SM_TO(WAITING) | SM_TO(UNPACKING) | SM_TO(SETTLING) },
     [WAITING] = { "waiting", SM_TO(CALLING) | SM_TO(SETTLING) },
-    [UNPACKING] = { "unpacking", SM_TO(IDLE) | SM_TO(WAITING) },
+    [UNPACKING] = { "unpacking", SM_TO(IDLE) | SM_TO(WAITING) | SM_TO(CALLING) },
     [SETTLING] = { "settling", SM_TO(IDLE) },
 };
 
 static void read_call(struct log_reader *reader);
+static bool choose_segment(struct log_reader *reader);
 
 void log_reader_init(struct log_reader *reader)
 {
@@ -54,6 +57,19 @@ void log_reader_deinit(struct log_reader *reader)
 bool log_reader_is_idle(const struct log_reader *reader)
 {
     return reader->sm.now == IDLE;
+}
+
+uint64_t log_reader_position(const struct log_reader *reader, uint32_t index)
+{
+    if (reader->list_count == 0)
+        return reader->position + index;
+    ASSERT(index < reader->list_count);
+    return reader->list[index];
+}
+
+static uint64_t next_position(const struct log_reader *reader)
+{
+    return log_reader_position(reader, reader->count);
 }
 
 static void finish(struct log_reader *reader, enum status status)
@@ -173,23 +189,29 @@ static void failed(struct log_reader *reader, enum status status)
 
     if (status == STATUS_TIMEOUT)
         storage_link_note_silent(reader->link, reader->segment.replicas[reader->replica]);
+    if (reader->count > 0) { /* A later block of a list only ends the prefix. */
+        sm_move(&reader->sm, WAITING);
+        settle(reader, STATUS_OK);
+        return;
+    }
     reader->is_patient |= round >= ABSENT_ROUNDS;
     if (status == STATUS_CORRUPT || is_absent(reader, status))
         reader->corrupt |= 1u << reader->replica;
-    if (is_round_over && (round & (round - 1)) == 0 && !reader->is_quiet) /* 1, 2, 4, 8... */
+    if (is_round_over && (round & (round - 1)) == 0 && /* 1, 2, 4, 8... */
+        !reader->is_quiet && !reader->is_hint)
         LOG_EVENT(reader->env, LOG_WARN, "log_read.failed",
             "shard=%llu position=%llu replica=%u status=%s attempt=%u",
             (unsigned long long)reader->segment.id.shard.value,
             (unsigned long long)reader->position, reader->replica, status_name(status),
             reader->attempt_count);
     sm_move(&reader->sm, WAITING);
-    bool is_over = reader->is_cancelled ||
+    bool is_over = reader->is_cancelled || (reader->is_hint && is_round_over) ||
                    (reader->attempt_max > 0 && reader->attempt_count >= reader->attempt_max);
     if (status == STATUS_VERSION) { /* its checksum is right: no other copy says anything else */
         settle(reader, status);
         return;
     }
-    if (is_corrupt(reader) && !reader->is_cancelled) {
+    if (is_corrupt(reader) && !reader->is_cancelled && !reader->is_hint) {
         confirm(reader);
         return;
     }
@@ -201,14 +223,29 @@ static void failed(struct log_reader *reader, enum status status)
     env_timer_after_ms(reader->env, &reader->timer, is_round_over ? RETRY_MS : 0, on_timer);
 }
 
+/* Returns true if the last call gave all that it was asked for, and the list has further blocks. */
+static bool wants_more(const struct log_reader *reader)
+{
+    return reader->count < reader->list_count && reader->unpack.count == reader->asked_count &&
+           reader->stored_bytes < reader->bytes_max &&
+           reader->raw_bytes < LOG_READER_RAW_BYTES_MAX && !reader->is_cancelled;
+}
+
 static void unpacked(struct log_reader *reader)
 {
     block_pack_return(&reader->link->pool, reader->unpack.compress);
     mem_free(reader->env->mem, reader->bytes);
     reader->bytes = NULL;
-    reader->count = reader->unpack.count;
-    if (reader->count == 0)
+    for (uint32_t i = 0; i < reader->unpack.count; i++) {
+        const struct block_header *header = &reader->blocks[reader->count++].header;
+
+        reader->stored_bytes += BLOCK_HEADER_BYTES + (uint64_t)header->payload_bytes;
+        reader->raw_bytes += header->raw_bytes;
+    }
+    if (reader->unpack.count == 0)
         failed(reader, reader->unpack.status == STATUS_OK ? STATUS_CORRUPT : reader->unpack.status);
+    else if (wants_more(reader) && choose_segment(reader))
+        read_call(reader);
     else
         finish(reader, STATUS_OK);
 }
@@ -231,14 +268,17 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
         .mem = reader->env->mem,
         .blocks = result.blocks,
         .count_max = result.count,
-        .raw_bytes_max = LOG_READER_RAW_BYTES_MAX,
+        .raw_bytes_max = LOG_READER_RAW_BYTES_MAX - reader->raw_bytes,
         .segment = reader->segment.id,
-        .index = reader->position - reader->segment.base,
+        .index = next_position(reader) - reader->segment.base,
         .base = reader->segment.base,
+        .positions = reader->list_count > 0 ? reader->list + reader->count : NULL,
         .is_indexed = reader->is_indexed,
-        .out = reader->blocks,
+        .out = reader->blocks + reader->count,
     };
-    if (reader->segment.state == META_SEGMENT_SEALED) /* truncation is logical */
+    if (reader->list_count > 0)
+        reader->unpack.count_max = (uint32_t)u64_min(result.count, reader->asked_count);
+    else if (reader->segment.state == META_SEGMENT_SEALED) /* truncation is logical */
         reader->unpack.count_max =
             (uint32_t)u64_min(result.count, reader->segment.length - reader->unpack.index);
     reader->unpack.compress = block_pack_take(&reader->link->pool);
@@ -282,40 +322,68 @@ static void choose_replica(struct log_reader *reader)
     }
 }
 
+static bool has_read_many(const struct storage_link *link)
+{
+    return link->format != NULL && *link->format >= FORMAT_READS;
+}
+
+/* Encodes a request for the list's next blocks, as far as they are in the current segment. */
+static void encode_read_many(struct log_reader *reader, struct writer *out)
+{
+    const struct meta_segment *segment = &reader->segment;
+    struct storage_read_many_request request = { .segment = segment->id,
+        .bytes_max = (uint32_t)(reader->bytes_max - reader->stored_bytes) };
+
+    for (uint32_t i = reader->count; i < reader->list_count; i++) {
+        uint64_t index = reader->list[i] - segment->base;
+
+        if (request.count > 0 && segment->state == META_SEGMENT_SEALED && index >= segment->length)
+            break;
+        request.indexes[request.count++] = index;
+    }
+    reader->asked_count = request.count;
+    storage_read_many_encode(out, &request);
+}
+
+static void encode_read(struct log_reader *reader, struct writer *out)
+{
+    const struct storage_read_request request = { .segment = reader->segment.id,
+        .index = next_position(reader) - reader->segment.base,
+        .bytes_max = reader->list_count > 0 ? 1 : reader->bytes_max };
+
+    reader->asked_count = 1;
+    storage_read_encode(out, &request);
+}
+
 static void read_call(struct log_reader *reader)
 {
-    struct storage_read_request request = { .segment = reader->segment.id,
-        .index = reader->position - reader->segment.base,
-        .bytes_max = reader->is_one_block ? 1 : reader->bytes_max };
-    uint8_t payload[64];
+    uint8_t payload[STORAGE_READ_MANY_BYTES];
     struct writer out = writer_make(payload, sizeof(payload));
+    bool is_many = reader->list_count > 0 && has_read_many(reader->link);
+    uint64_t deadline_ms = reader->is_hint || reader->count > 0 ? SHORT_DEADLINE_MS : DEADLINE_MS;
 
     sm_move(&reader->sm, CALLING);
     (void)follow(reader);
     choose_replica(reader);
-    storage_read_encode(&out, &request);
+    if (is_many)
+        encode_read_many(reader, &out);
+    else
+        encode_read(reader, &out);
     ASSERT(!out.failed);
-    reader->call = (struct rpc_call){ .method = STORAGE_READ,
+    reader->call = (struct rpc_call){ .method = is_many ? STORAGE_READ_MANY : STORAGE_READ,
         .payload = writer_slice(&out),
-        .deadline_ns = env_now_ns(reader->env) + DEADLINE_MS * 1000000ull,
+        .deadline_ns = env_now_ns(reader->env) + deadline_ms * 1000000u,
         .done = on_call };
     rpc_peers_call(reader->link->peers, reader->segment.replicas[reader->replica], &reader->call);
 }
 
-void log_reader_read(struct log_reader *reader)
+/* Chooses the segment and the replica for the next block. Returns false if no segment has it. */
+static bool choose_segment(struct log_reader *reader)
 {
-    const struct log_segment *segment = segment_map_find(reader->segments, reader->position);
+    const struct log_segment *segment = segment_map_find(reader->segments, next_position(reader));
 
-    ASSERT(reader->sm.now == IDLE);
-    blocks_drop(reader);
-    reader->is_cancelled = false;
-    reader->attempt_count = 0;
-    reader->corrupt = 0;
-    reader->is_lost = false;
-    if (segment == NULL) {
-        settle(reader, STATUS_NOT_FOUND);
-        return;
-    }
+    if (segment == NULL)
+        return false;
     /* Who answered last is asked first: another one may never have had this part. */
     if (!segment_equal(reader->segment.id, segment->row.id) ||
         reader->replica >= segment->row.replica_count)
@@ -324,10 +392,47 @@ void log_reader_read(struct log_reader *reader)
     reader->segment = segment->row;
     (void)follow(reader);
     reader->replica = storage_link_first_replica(reader->link, &reader->segment, reader->replica);
-    if (is_corrupt(reader)) /* all of its replicas were removed */
-        confirm(reader);
-    else
+    return true;
+}
+
+static void read_begin(struct log_reader *reader)
+{
+    blocks_drop(reader);
+    reader->is_cancelled = false;
+    reader->attempt_count = 0;
+    reader->corrupt = 0;
+    reader->is_lost = false;
+    reader->stored_bytes = reader->raw_bytes = 0;
+    if (!choose_segment(reader))
+        settle(reader, STATUS_NOT_FOUND);
+    else if (!is_corrupt(reader))
         read_call(reader);
+    else if (reader->is_hint) /* all of the segment's replicas were removed */
+        settle(reader, STATUS_UNAVAILABLE);
+    else
+        confirm(reader);
+}
+
+void log_reader_read(struct log_reader *reader)
+{
+    ASSERT(reader->sm.now == IDLE);
+    reader->list[0] = reader->position;
+    reader->list_count = reader->is_one_block ? 1 : 0;
+    read_begin(reader);
+}
+
+void log_reader_read_list(struct log_reader *reader, const uint64_t *positions, uint32_t count)
+{
+    ASSERT(reader->sm.now == IDLE);
+    ASSERT(count > 0);
+    ASSERT(count <= LOG_READER_LIST_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        ASSERT(i == 0 || positions[i] > positions[i - 1]);
+        reader->list[i] = positions[i];
+    }
+    reader->list_count = count;
+    reader->position = positions[0];
+    read_begin(reader);
 }
 
 void log_reader_cancel(struct log_reader *reader)

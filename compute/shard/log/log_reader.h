@@ -8,6 +8,8 @@
  *                  WAITING <---------------'
  *
  * It also WAITS for metadata to confirm the segment's replicas, before it calls a block lost.
+ * A list of positions takes one call for each segment, or one for each block before FORMAT_READS.
+ * The reader then goes from UNPACKING to CALLING again. Only the list's first block is retried.
  * An end without blocks (given up, cancelled, no segment) passes SETTLING: done is deferred.
  */
 #pragma once
@@ -18,6 +20,7 @@
 #include "compute/shard/log/storage_link.h"
 
 #define LOG_READER_RAW_BYTES_MAX (4u << 20) /* one block more may pass it */
+#define LOG_READER_LIST_MAX      STORAGE_READ_MANY_MAX
 
 struct log_reader {
     struct env *env;                    /* in, once: borrowed */
@@ -30,6 +33,9 @@ struct log_reader {
     bool is_one_block;                  /* in: whatever bytes_max says */
     uint32_t attempt_max;               /* in: 0: for ever */
     bool is_quiet;                      /* in: its failures were told before */
+    /* in: The caller can do without the blocks. The reader then asks each replica once, with a short
+     * timeout. It logs nothing, and ends with UNAVAILABLE in place of CORRUPT or `is_lost`. */
+    bool is_hint;
     void (*done)(struct log_reader *reader); /* in: never inside log_reader_read() */
     void *context;                           /* in */
     /* out: OK with >= 1 block from `position` on, `raw` is the caller's to take; NOT_FOUND: no
@@ -49,6 +55,10 @@ struct log_reader {
     uint8_t replica;
     uint64_t ticket; /* of log_sets_confirm() */
     uint32_t look_count;
+    uint32_t list_count;  /* 0: the reader reads consecutive blocks */
+    uint32_t asked_count; /* blocks of the list in the current call */
+    uint64_t list[LOG_READER_LIST_MAX];
+    uint64_t stored_bytes, raw_bytes; /* of the blocks so far */
     struct meta_segment segment;
     struct rpc_call call;
     struct env_timer timer;
@@ -61,6 +71,13 @@ struct log_reader {
 void log_reader_init(struct log_reader *reader);
 void log_reader_deinit(struct log_reader *reader); /* idle */
 void log_reader_read(struct log_reader *reader);
+/* Reads the blocks at `positions`, which are copied, and sets `position` to the first of them.
+ * With OK, `blocks` holds a prefix of the list. The prefix ends before a block that cannot be read,
+ * or at about `bytes_max`. Any other status, and `is_lost`, is about the first position only.
+ * Precondition: there are 1 to LOG_READER_LIST_MAX positions, in strictly ascending order. */
+void log_reader_read_list(struct log_reader *reader, const uint64_t *positions, uint32_t count);
+/* Returns the log position of `blocks[index]`, after either kind of read. */
+uint64_t log_reader_position(const struct log_reader *reader, uint32_t index);
 bool log_reader_is_idle(const struct log_reader *reader);
 /* done still comes, with CANCELLED, from the loop. */
 void log_reader_cancel(struct log_reader *reader);

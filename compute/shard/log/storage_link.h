@@ -27,6 +27,7 @@ struct storage_link {
     struct env *env;         /* borrowed */
     struct rpc_peers *peers; /* the storage nodes; borrowed */
     struct log_sets *sets;   /* borrowed; NULL: the replicas of a segment never change */
+    const uint32_t *format;  /* the cluster's, as it rises; borrowed; NULL: the first */
     struct block_pack_pool pool;
 
     /* private */

@@ -505,10 +505,45 @@ static enum status do_read(struct storage_pending *pending)
     return STATUS_OK;
 }
 
+static enum status do_read_many(struct storage_pending *pending)
+{
+    struct fake *fake = pending->client->fake;
+    struct reader in = { bytes_make(pending->request, pending->request_bytes) };
+    struct storage_read_many_request request;
+    static uint8_t blocks[8 << 20];
+    struct writer out = writer_make(blocks, sizeof(blocks));
+    bool is_lying = fake->lies[pending->replica] == FAKE_WRONG_BLOCKS;
+
+    fake->read_count++;
+    cr_assert_eq(storage_read_many_decode(&in, &request), STATUS_OK);
+    struct fake_replica *replica = replica_get(fake, request.segment, pending->replica, false);
+    if (replica == NULL)
+        return STATUS_NOT_FOUND;
+    if (request.indexes[0] >= replica->stored)
+        return STATUS_AGAIN;
+    fake->lie_count += is_lying;
+    struct storage_read_result result = { .durable_length = replica->stored };
+    for (uint32_t i = 0; i < request.count && request.indexes[i] < replica->stored; i++) {
+        bool is_wrong = is_lying && i + 1 == request.count;
+        const struct fake_block *block =
+            &replica->blocks[(request.indexes[i] + is_wrong) % replica->stored];
+
+        if (i > 0 && out.used_bytes + block->size_bytes > request.bytes_max)
+            break;
+        writer_bytes(&out, bytes_make(block->frame, block->size_bytes));
+        result.count++;
+    }
+    fake->read_bytes += out.used_bytes;
+    result.blocks = writer_slice(&out);
+    storage_read_result_encode(&pending->out, &result);
+    return STATUS_OK;
+}
+
 static void storage_apply(struct storage_pending *pending)
 {
     static uint8_t draft[2 << 20];
-    size_t fixture = pending->call->method == STORAGE_READ ? sizeof(draft) : 64u << 10;
+    bool is_many = pending->call->method == STORAGE_READ_MANY;
+    size_t fixture = pending->call->method == STORAGE_READ || is_many ? sizeof(draft) : 64u << 10;
 
     pending->is_applied = true;
     pending->out = writer_make(draft, fixture);
@@ -518,7 +553,7 @@ static void storage_apply(struct storage_pending *pending)
     else if (pending->call->method == STORAGE_FENCE)
         do_fence(pending);
     else
-        pending->status = do_read(pending);
+        pending->status = is_many ? do_read_many(pending) : do_read(pending);
     cr_assert(!pending->out.failed);
     /* No larger than what it holds: a sanitizer sees a read beyond it, and has less to fill. */
     struct bytes written = writer_slice(&pending->out);

@@ -135,6 +135,7 @@ static inline void start_shard(struct scene *scene)
     scene->is_over = false;
     scene->is_closed = false;
     scene->started_ns = env_sim_now_ns(scene->world);
+    scene->link->format = options.format;
     scene->shard = shard_create(&options);
 }
 

@@ -73,6 +73,22 @@ static void read_disk(struct bytes in)
     check(&out, in, &(struct reader){ bytes_after(in, out.used_bytes) });
 }
 
+static void read_many(struct bytes bytes)
+{
+    struct reader in = { bytes };
+    struct writer out = writer_make(again, sizeof(again));
+    struct storage_read_many_request request;
+
+    if (storage_read_many_decode(&in, &request) != STATUS_OK)
+        return;
+    ASSERT(request.count > 0);
+    for (uint32_t i = 1; i < request.count; i++)
+        ASSERT(request.indexes[i] > request.indexes[i - 1]);
+    storage_read_many_encode(&out, &request);
+    ASSERT(out.used_bytes <= STORAGE_READ_MANY_BYTES);
+    check(&out, bytes, &in);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     if (size_bytes < 1 || size_bytes > 65536)
@@ -84,6 +100,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
     struct storage_read_result result;
 
     read_disk(in.rest);
+    read_many(in.rest);
     switch (data[0] % 6) {
     case 4:
         if (storage_read_decode(&in, &request) == STATUS_OK) {
