@@ -402,6 +402,8 @@ static void ownership_open(struct owned_shard *owned)
             .checkpoint_bytes = options->config->checkpoint_bytes /
                                 (cluster_view_is_elastic(options->view) ? ELASTIC_CHECKPOINTS : 1),
             .index_entries = options->config->index_entries,
+            .run_terms = (uint32_t)options->config->search_run_terms,
+            .summary_runs = (uint32_t)options->config->search_summary_runs,
             .timer_near_ms = options->config->timer_near_ms,
             .restored_ms = instance->restored_ms,
             .age_segments_max =

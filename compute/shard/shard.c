@@ -670,6 +670,8 @@ static void flush(struct shard *shard)
         }
         shard_core_close(&shard->core);
         shard_pace_closed(shard);
+        if (shard_is_serving(shard))
+            shard_summary_turn(shard);
     }
     while ((block = shard_core_take(&shard->core)) != NULL)
         shard_log_push(&shard->log, block);

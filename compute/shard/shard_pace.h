@@ -33,6 +33,8 @@ struct shard_pace {
     uint64_t rate;        /* in: messages a second */
     uint64_t paced_count; /* out */
 
+    uint32_t summary_count; /* summaries that shard_summary.c is building */
+
     /* private */
     struct shard_waiter *waiters; /* durable, oldest first */
     struct env_timer timer;       /* runs while there are some */

@@ -18,6 +18,7 @@
 #include "compute/shard/log/log_replay.h"
 #include "compute/shard/log/shard_log.h"
 #include "compute/shard/shard.h"
+#include "compute/shard/shard_summary.h"
 #include "compute/shard/shard_timer.h"
 
 enum shard_state_name {
@@ -79,6 +80,7 @@ struct shard {
     uint64_t given_back_ns;  /* when it was */
 
     struct shard_timers timers;
+    struct shard_summary summary;
     struct shard_load half_load; /* of half messages that are carried forward */
 
     /* shard_retention.c */

@@ -15,6 +15,8 @@ Test(compute_settings, reach_the_shards)
     fixture.config.segment_bytes = MIB(5);
     fixture.config.transaction_limit = 17;
     fixture.config.index_entries = 19;
+    fixture.config.search_run_terms = 31;
+    fixture.config.search_summary_runs = 37;
     fixture.config.timer_near_ms = 23000;
     fixture.config.trouble_ms = 29000;
     compute_fixture_open(&fixture, 5);
@@ -25,6 +27,8 @@ Test(compute_settings, reach_the_shards)
     cr_expect_eq(limits->segment_bytes_max, MIB(5));
     cr_expect_eq(limits->transaction_open_max, 17);
     cr_expect_eq(limits->index_entries, 19);
+    cr_expect_eq(limits->run_terms, 31);
+    cr_expect_eq(limits->summary_runs, 37);
     cr_expect_eq(limits->timer_near_ms, 23000);
     cr_expect_eq(limits->trouble_ms_max, 29000);
     compute_fixture_close(&fixture);

@@ -1003,6 +1003,15 @@ static const struct codec pages_codec = {
     .fields = { FIELD(time_ms) }, .write = pages_write, .read = pages_read
 };
 
+static enum status hint_read(struct reader *in, UNUSED uint8_t version, struct record *out)
+{
+    return reader_blob(in, RECORD_HINT_BYTES_MAX, &out->pages);
+}
+
+static const struct codec hint_codec = {
+    .fields = { FIELD(time_ms) }, .write = pages_write, .read = hint_read
+};
+
 /* ---- any record ------------------------------------------------------------------------------ */
 
 static const struct {
@@ -1064,7 +1073,8 @@ size_t record_bytes(const struct record *record)
         return RECORD_SMALL_BYTES_MAX + record->filter.encoded.size_bytes;
     if (record->type == RECORD_MEMBER)
         return RECORD_SMALL_BYTES_MAX + record->claim.description.size_bytes;
-    if (record->type == RECORD_PAGES || record->type == RECORD_FOOTPRINT)
+    if (record->type == RECORD_PAGES || record->type == RECORD_FOOTPRINT ||
+        (record->type >= RECORD_RUNS && record->type <= RECORD_TAGS))
         return RECORD_SMALL_BYTES_MAX + record->pages.size_bytes;
     if (record->type == RECORD_CHECKPOINT)
         return RECORD_SMALL_BYTES_MAX + checkpoint->content.size_bytes +

@@ -163,6 +163,13 @@
  *               All that the queue knows about one reader from now on (core_reader.h).
  *   HANDLED     time topic queue word bits
  *               These dead letters are handled (handled.h). Bit n stands for offset 64 * word + n.
+ *   RUNS        time content
+ *               The directory of the log's runs (run_directory.h).
+ *   SUMMARY     time content
+ *               Lists some runs, and the SUMMARY_PAGE records that have their filters (summary.h).
+ *   SUMMARY_PAGE  time content
+ *   TAGS        time content
+ *               The tags of the messages of a run. The next block has the INDEX that ends the run.
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once
@@ -196,6 +203,7 @@
 #define RECORD_FILTER_BYTES_MAX      (512u << 10)
 #define RECORD_LIVE_FILTER_BYTES_MAX (96u << 10)
 #define RECORD_PAGES_BYTES_MAX       (64u << 10)
+#define RECORD_HINT_BYTES_MAX        (512u << 10) /* of RUNS, SUMMARY and SUMMARY_PAGE */
 
 enum record_type {
 #define RECORD(number, NAME, ...) RECORD_##NAME = (number),
@@ -571,7 +579,7 @@ struct record {
         struct record_step step;
         struct record_dormant dormant;
         struct record_lite lite;
-        struct bytes pages; /* the content of PAGES and FOOTPRINT */
+        struct bytes pages; /* of each type whose body is "time content" */
         uint64_t trim_position;
         uint64_t back_ms; /* TIME */
         uint64_t kept_ms; /* AGE; not later than time_ms */

@@ -162,6 +162,10 @@ static void configure_compute(struct sim_node *node)
     config->checkpoint_bytes = node->world->options.checkpoint_kib * 1024;
     if (node->world->options.index_entries != 0)
         config->index_entries = node->world->options.index_entries;
+    if (node->world->options.run_terms != 0)
+        config->search_run_terms = node->world->options.run_terms;
+    if (node->world->options.summary_runs != 0)
+        config->search_summary_runs = node->world->options.summary_runs;
     config->cache_bytes = node->world->options.cache_kib * 1024;
     config->trouble_ms = node->world->options.trouble_ms;
 }

@@ -31,6 +31,8 @@ struct shard_limits {
     uint64_t checkpoint_bytes;  /* begin one at max(this, 4 x its size) of log; 8 MiB */
     uint32_t checkpoint_part_bytes; /* 256 KiB */
     uint64_t index_entries;         /* of all queues; above it: core_page.h; 131,072 */
+    uint32_t run_terms;             /* a run ends with so many: log_index.h; 16,384 */
+    uint32_t summary_runs;          /* in one summary: summary.h; 256 */
     uint32_t compress_inline_bytes; /* below: on the loop instead of in a worker; 16 KiB */
     uint64_t timer_near_ms;    /* timers that are due within it are known block by block; 70 min */
     uint64_t restored_ms;      /* the instance's: new timers are numbered from it; 0: never */

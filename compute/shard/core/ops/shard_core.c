@@ -12,6 +12,7 @@
 #include "compute/shard/core/ops/core_page.h"
 #include "compute/shard/core/ops/core_renew.h"
 #include "compute/shard/core/ops/core_timer.h"
+#include "compute/shard/core/runs/core_run.h"
 
 #define AHEAD_SHARE   20      /* a log that is ahead runs slower by this part */
 #define AGE_LITTLE_MS 60000u  /* retention may leap so far when the owner changes */
@@ -49,6 +50,10 @@ struct shard_limits shard_core_limits(const struct shard_limits *limits)
         out.checkpoint_part_bytes = CHECKPOINT_PART_BYTES;
     if (out.index_entries == 0)
         out.index_entries = SHARD_INDEX_ENTRIES_DEFAULT;
+    if (out.run_terms == 0 || out.run_terms > LOG_INDEX_RUN_TERMS)
+        out.run_terms = LOG_INDEX_RUN_TERMS;
+    if (out.summary_runs == 0 || out.summary_runs > SUMMARY_RUNS_MAX)
+        out.summary_runs = SUMMARY_RUNS_MAX;
     if (out.compress_inline_bytes == 0)
         out.compress_inline_bytes = SHARD_COMPRESS_INLINE_DEFAULT;
     if (out.timer_near_ms == 0)
@@ -199,6 +204,7 @@ static void write_index(struct shard_core *core)
     }
     (void)append(core, &index, record_bytes(&index));
     mem_free(core->mem, filter);
+    core_run_restate(core);
 }
 
 static bool is_indexing(const struct shard_core *core)
@@ -216,7 +222,8 @@ static void tell_owner(struct shard_core *core)
 void shard_core_index(struct shard_core *core)
 {
     if (core->open != NULL && is_indexing(core) &&
-        log_index_is_due(&core->state.index, core->next_position, core->state.raw_bytes))
+        log_index_is_due(
+            &core->state.index, core->limits.run_terms, core->next_position, core->state.raw_bytes))
         write_index(core);
 }
 

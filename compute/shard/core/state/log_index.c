@@ -1,4 +1,5 @@
-/* See log_index.h. Terms and filters are on disk: how they are computed never changes. */
+/* See log_index.h. Terms and filters are on disk: how they are computed never changes. Only the
+ * size of a filter may, because a reader takes the size from the record. */
 #include "compute/shard/core/state/log_index.h"
 
 #include "base/assert.h"
@@ -6,13 +7,10 @@
 
 #define CAPACITY_FIRST 64u
 #define LINE_WORDS     8u
-#define LINE_TERMS     16u /* two bytes for each: about one wrong "may" in 700 */
+#define LINE_TERMS     10u /* 3.2 bytes for each: about one false match in 8,000 */
 #define SPAN_BITS      3u  /* so many neighbours in a queue have one term */
 
 static_assert(RECORD_FILTER_LINE_BYTES == LINE_WORDS * sizeof(uint32_t), "a line is its words");
-static_assert(
-    LOG_INDEX_TERMS_MAX / LINE_TERMS * RECORD_FILTER_LINE_BYTES <= RECORD_FILTER_BYTES_MAX,
-    "the largest filter fits its record");
 
 void log_index_deinit(struct log_index *index, struct mem *mem)
 {
@@ -54,9 +52,16 @@ static void term_add(struct log_index *index, struct mem *mem, uint32_t term)
     index->terms[index->count++] = term;
 }
 
+static void time_add(struct log_index *index, const struct record_message *message)
+{
+    index->from_ms = u64_min(index->from_ms, message->store_time_ms);
+    index->to_ms = u64_max(index->to_ms, message->store_time_ms);
+}
+
 void log_index_add_sent(
     struct log_index *index, struct mem *mem, const struct record_message *message)
 {
+    time_add(index, message);
     term_add(index, mem, log_index_text_term(message->message_id));
     for (uint32_t i = 0; i < message->key_count; i++)
         term_add(index, mem, log_index_text_term(message->keys[i]));
@@ -68,6 +73,7 @@ static enum status message_add(
     struct reader keys = search_keys(message);
     struct bytes key;
 
+    time_add(index, message);
     term_add(index, mem, log_index_text_term(message->message_id));
     for (uint32_t i = 0; i < message->key_count; i++) {
         TRY(reader_blob(&keys, RECORD_TEXT_BYTES_MAX, &key));
@@ -111,21 +117,23 @@ enum status log_index_fold(struct log_index *index, struct mem *mem, const struc
     if (owner.epoch == 0)
         owner = record->index.owner;
     log_index_deinit(index, mem);
-    *index =
-        (struct log_index){ .last = 1 + position, .last_raw_bytes = raw_bytes, .owner = owner };
+    *index = (struct log_index){
+        .last = 1 + position, .last_raw_bytes = raw_bytes, .owner = owner, .from_ms = UINT64_MAX
+    };
     return STATUS_OK;
 }
 
-bool log_index_is_due(const struct log_index *index, uint64_t position, uint64_t raw_bytes)
+bool log_index_is_due(
+    const struct log_index *index, uint32_t run_terms, uint64_t position, uint64_t raw_bytes)
 {
-    return index->last != 0 && (index->count >= LOG_INDEX_RUN_TERMS ||
-                                   raw_bytes - index->last_raw_bytes >= LOG_INDEX_RUN_BYTES ||
-                                   position >= index->last + LOG_INDEX_RUN_BLOCKS);
+    return index->last != 0 &&
+           (index->count >= run_terms || raw_bytes - index->last_raw_bytes >= LOG_INDEX_RUN_BYTES ||
+               position >= index->last + LOG_INDEX_RUN_BLOCKS);
 }
 
 static size_t line_at(size_t filter_bytes, uint32_t term)
 {
-    return (size_t)((uint64_t)term * (filter_bytes / RECORD_FILTER_LINE_BYTES) >> 32) *
+    return (size_t)log_index_line_of(filter_bytes / RECORD_FILTER_LINE_BYTES, term) *
            RECORD_FILTER_LINE_BYTES;
 }
 
@@ -141,7 +149,8 @@ void *log_index_record(const struct log_index *index, struct mem *mem, struct re
     out->index = (struct record_index){ .previous = index->last, .owner = index->owner };
     if (index->last == 0 || index->count == LOG_INDEX_TERMS_MAX)
         return NULL;
-    size_t size_bytes = ((size_t)index->count / LINE_TERMS + 1) * RECORD_FILTER_LINE_BYTES;
+    size_t size_bytes = u64_min(((size_t)index->count / LINE_TERMS + 1) * RECORD_FILTER_LINE_BYTES,
+        RECORD_FILTER_BYTES_MAX);
     uint32_t *words = (uint32_t *)mem_alloc(mem, size_bytes); /* little endian, as all we run on */
 
     for (uint32_t i = 0; i < index->count; i++) {

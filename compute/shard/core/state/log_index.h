@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "net/proto/search.h"
 
-/* A run ends when it has so many terms, raw bytes or blocks. */
+/* A run ends when it has so many terms, raw bytes or blocks. A setting can lower the first. */
 #define LOG_INDEX_RUN_TERMS  16384u
 #define LOG_INDEX_RUN_BYTES  (4u << 20)
 #define LOG_INDEX_RUN_BLOCKS 1024u
@@ -28,6 +28,7 @@ struct log_index {
     uint64_t last_raw_bytes;   /* of the log before it */
     struct record_owner owner; /* of the open run; epoch 0: not known */
     uint32_t count;            /* of its terms */
+    uint64_t from_ms, to_ms;   /* its lowest and highest store time; to_ms 0: it has no message */
 
     /* private */
     uint32_t *terms;
@@ -50,9 +51,28 @@ MUST_USE enum status log_index_fold(struct log_index *index, struct mem *mem,
     const struct record *record, uint64_t position, uint64_t raw_bytes);
 
 /* The open run is long enough, when the log has come so far. */
-bool log_index_is_due(const struct log_index *index, uint64_t position, uint64_t raw_bytes);
+bool log_index_is_due(
+    const struct log_index *index, uint32_t run_terms, uint64_t position, uint64_t raw_bytes);
 /* The INDEX that ends the open run. Returns the memory of its filter, to mem_free(). */
 MUST_USE void *log_index_record(const struct log_index *index, struct mem *mem, struct record *out);
 bool log_index_may_have(struct bytes filter, uint32_t term);
+
+/* Returns the index of the line that a term chooses. Higher terms never choose lower lines. */
+static inline uint32_t log_index_line_of(size_t line_count, uint32_t term)
+{
+    return (uint32_t)((uint64_t)term * line_count >> 32);
+}
+
+/* Returns the position of the first block of the run that an INDEX ends. */
+static inline uint64_t log_index_first(const struct record_index *index)
+{
+    return index->previous == 0 ? 0 : index->previous - 1;
+}
+
+/* Returns true if that block has the OWNER record of the run's owner. */
+static inline bool log_index_begins_epoch(const struct record_index *index)
+{
+    return index->owner.epoch != 0 && index->owner.position == log_index_first(index);
+}
 
 uint64_t log_index_hash(const struct log_index *index, uint64_t seed);

@@ -82,6 +82,7 @@ void shard_state_deinit(struct shard_state *state)
     meter_deinit(&state->meter, state->mem);
     footprint_deinit(&state->footprints, state->mem);
     log_index_deinit(&state->index, state->mem);
+    run_directory_deinit(&state->runs, state->mem);
     heap_deinit(&state->due);
     heap_deinit(&state->timers.due);
     *state = (struct shard_state){ .mem = state->mem };
@@ -290,6 +291,7 @@ uint64_t shard_state_hash(const struct shard_state *state)
     ASSERT(!ids.failed);
     hash = checksum_xxh3_seeded(writer_slice(&ids), hash);
     hash = log_index_hash(&state->index, hash);
+    hash = run_directory_hash(&state->runs, hash);
 
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
@@ -325,6 +327,7 @@ uint64_t shard_state_memory(struct shard_state *state)
     state->memory_bytes += lite_state_memory(state) + state->filters.memory_bytes;
     state->memory_bytes += state->members.memory_bytes;
     state->memory_bytes += state->index.count * sizeof(uint32_t);
+    state->memory_bytes += state->runs.count * sizeof(struct run);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         const struct shard_queue *queue = state->queues[i];
 

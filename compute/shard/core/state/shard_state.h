@@ -10,6 +10,7 @@
  * effect. */
 #pragma once
 
+#include "compute/shard/core/runs/run_directory.h"
 #include "compute/shard/core/state/consumption.h"
 #include "compute/shard/core/state/filter_set.h"
 #include "compute/shard/core/state/footprint.h"
@@ -95,6 +96,7 @@ struct shard_state {
     struct shard_state_timers timers;
     struct lite_state lite;
     struct log_index index;
+    struct run_directory runs;
     struct filter_sets filters;
     struct member_set members;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */

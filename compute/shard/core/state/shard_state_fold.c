@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/ops/core_footprint.h"
+#include "compute/shard/core/runs/summary.h"
 #include "compute/shard/core/state/index_page.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/classic/reader_set.h"
@@ -658,7 +659,30 @@ static enum status fold_handled(
 static enum status fold_index(
     struct shard_state *state, const struct record *record, uint64_t position)
 {
+    if (record->type == RECORD_INDEX)
+        run_directory_end_run(&state->runs, state->mem, &state->index, &record->index, position);
     return log_index_fold(&state->index, state->mem, record, position, state->raw_bytes);
+}
+
+static enum status fold_runs(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    run_directory_fold(&state->runs, state->mem, record->pages);
+    return STATUS_OK;
+}
+
+static enum status fold_summary(
+    struct shard_state *state, const struct record *record, uint64_t position)
+{
+    summary_fold(&state->runs, state->mem, record->pages, position, state->trim);
+    return STATUS_OK;
+}
+
+static enum status fold_tags(
+    struct shard_state *state, UNUSED const struct record *record, uint64_t position)
+{
+    state->runs.tags_end = position + 1;
+    return STATUS_OK;
 }
 
 static enum status fold_pages(
@@ -797,6 +821,7 @@ static enum status fold_trim(
     for (uint32_t i = 0; i < state->queue_count; i++)
         trim_queue(state, state->queues[i], record->trim_position);
     timer_fold_trim(state);
+    run_directory_trim(&state->runs, state->trim);
     footprint_trim(&state->footprints, state->mem, record->trim_position);
     return STATUS_OK;
 }

@@ -38,7 +38,7 @@ Test(log_index, a_filter_errs_seldom_and_one_way)
     add_ids(LOG_INDEX_RUN_TERMS);
     void *filter = log_index_record(&under_test, &mem, &record);
     cr_expect_eq(record.index.previous, 6);
-    cr_expect_leq(record.index.filter.size_bytes, 2 * LOG_INDEX_RUN_TERMS + 32);
+    cr_expect_leq(record.index.filter.size_bytes, 32 * (LOG_INDEX_RUN_TERMS / 10 + 1));
     for (uint32_t i = 0; i < LOG_INDEX_RUN_TERMS + 100000; i++) {
         bool may_have =
             log_index_may_have(record.index.filter, log_index_text_term(bytes_make(&i, sizeof(i))));
@@ -47,7 +47,7 @@ Test(log_index, a_filter_errs_seldom_and_one_way)
             cr_assert_fail("%u is missing", i);
         wrong_count += may_have && i >= LOG_INDEX_RUN_TERMS;
     }
-    cr_expect_lt(wrong_count, 200);
+    cr_expect_lt(wrong_count, 25);
     mem_free(&mem, filter);
 }
 
@@ -57,20 +57,30 @@ Test(log_index, terms_and_filters_never_change)
 
     cr_expect_eq(log_index_text_term(BYTES_LITERAL("key")), 0xa05165e3);
     cr_expect_eq(log_index_place_term((struct search_place){ { 300 }, 2, 128 }), 0x53e9412d);
-    add_ids(40);
-    void *filter = log_index_record(&under_test, &mem, &record);
-    cr_expect_eq(log_index_text_term(record.index.filter), 0xfe52f18d);
-    mem_free(&mem, filter);
+    /* The recorded filter has 40 ids in three lines, which the writer now chooses for 20 terms. */
+    uint8_t recorded[3 * RECORD_FILTER_LINE_BYTES] = { 0 };
+    for (uint32_t first = 0; first < 40; first += 20) {
+        under_test.count = 0;
+        for (uint32_t i = first; i < first + 20; i++)
+            log_index_add_sent(&under_test, &mem,
+                &(struct record_message){ .message_id = bytes_make(&i, sizeof(i)) });
+        void *filter = log_index_record(&under_test, &mem, &record);
+        cr_assert_eq(record.index.filter.size_bytes, sizeof(recorded));
+        for (size_t i = 0; i < sizeof(recorded); i++)
+            recorded[i] |= record.index.filter.base[i];
+        mem_free(&mem, filter);
+    }
+    cr_expect_eq(log_index_text_term(bytes_make(recorded, sizeof(recorded))), 0xfe52f18d);
 }
 
 Test(log_index, a_run_ends_by_terms_bytes_or_blocks)
 {
-    cr_expect_not(
-        log_index_is_due(&under_test, 5 + LOG_INDEX_RUN_BLOCKS, 99 + LOG_INDEX_RUN_BYTES));
-    cr_expect(log_index_is_due(&under_test, 6 + LOG_INDEX_RUN_BLOCKS, 100));
-    cr_expect(log_index_is_due(&under_test, 5, 100 + LOG_INDEX_RUN_BYTES));
+    cr_expect_not(log_index_is_due(
+        &under_test, LOG_INDEX_RUN_TERMS, 5 + LOG_INDEX_RUN_BLOCKS, 99 + LOG_INDEX_RUN_BYTES));
+    cr_expect(log_index_is_due(&under_test, LOG_INDEX_RUN_TERMS, 6 + LOG_INDEX_RUN_BLOCKS, 100));
+    cr_expect(log_index_is_due(&under_test, LOG_INDEX_RUN_TERMS, 5, 100 + LOG_INDEX_RUN_BYTES));
     add_ids(LOG_INDEX_RUN_TERMS);
-    cr_expect(log_index_is_due(&under_test, 5, 100));
+    cr_expect(log_index_is_due(&under_test, LOG_INDEX_RUN_TERMS, 5, 100));
 }
 
 Test(log_index, too_many_terms_give_a_filter_that_may_have_all)

@@ -1,0 +1,140 @@
+/* See shard_summary.h. A summary that has to wait needs no timer: each look of retention brings a
+ * turn. */
+#include "compute/shard/shard_summary.h"
+
+#include "compute/shard/core/runs/core_summary.h"
+#include "compute/shard/shard_pace.h"
+#include "compute/shard/shard_private.h"
+
+#define NODE_SUMMARIES_MAX 2u         /* at once, because each holds its filters in memory */
+#define PENDING_BYTES_MAX  (8u << 20) /* no page is written while so much is not durable */
+#define TURN_BLOCKS_MAX    4u         /* that are taken from the cache */
+#define RETRY_MS           5000u
+
+static void work_begin(struct shard *shard)
+{
+    struct shard_summary *summary = &shard->summary;
+    struct shard_pace *pace = shard->options.pace;
+
+    if (summary->looked == shard->core.state.index.last ||
+        env_turn_ns(shard->env) < summary->retry_ns ||
+        (pace != NULL && pace->summary_count >= NODE_SUMMARIES_MAX))
+        return;
+    summary->work = core_summary_create(&shard->core);
+    if (summary->work == NULL)
+        summary->looked = shard->core.state.index.last;
+    else if (pace != NULL)
+        pace->summary_count++;
+}
+
+static void work_end(struct shard *shard)
+{
+    if (shard->summary.work == NULL)
+        return;
+    core_summary_destroy(shard->summary.work);
+    shard->summary.work = NULL;
+    if (shard->options.pace != NULL)
+        shard->options.pace->summary_count--;
+}
+
+static void on_read(struct log_reader *reader)
+{
+    struct shard *shard = CONTAINER_OF(reader, struct shard, summary.reader);
+    struct core_summary *work = shard->summary.work;
+
+    shard_turn_later(shard);
+    if (work == NULL || core_summary_wanted(work, &shard->core) != reader->position)
+        return; /* the shard closes, or a trim has taken the block */
+    if (reader->status == STATUS_OK || reader->status == STATUS_CORRUPT) {
+        core_summary_take(
+            work, &shard->core, reader->status == STATUS_OK ? reader->blocks[0].block : NULL);
+        return;
+    }
+    /* The block may come back, and a summary without its filter would stay slow for ever. */
+    work_end(shard);
+    shard->summary.retry_ns = env_now_ns(shard->env) + RETRY_MS * UINT64_C(1000000);
+}
+
+static void read_begin(struct shard *shard, uint64_t position)
+{
+    struct log_reader *reader = &shard->summary.reader;
+
+    if (!shard->summary.has_reader) {
+        shard->summary.has_reader = true;
+        *reader = (struct log_reader){ .env = shard->env,
+            .link = shard->options.link,
+            .segments = &shard->segments,
+            .inline_bytes = shard->core.limits.compress_inline_bytes,
+            .is_indexed = true,
+            .bytes_max = 1,
+            .is_one_block = true,
+            .is_quiet = true,
+            .attempt_max = 20u * shard->options.replica_count,
+            .done = on_read };
+        log_reader_init(reader);
+    }
+    reader->position = position;
+    log_reader_read(reader);
+}
+
+static bool is_reading(const struct shard_summary *summary)
+{
+    return summary->has_reader && !log_reader_is_idle(&summary->reader);
+}
+
+/* Returns true if the work has all its filters. */
+static bool read_step(struct shard *shard)
+{
+    struct shard_core *core = &shard->core;
+
+    for (uint32_t i = 0; i < TURN_BLOCKS_MAX; i++) {
+        uint64_t position = core_summary_wanted(shard->summary.work, core);
+
+        if (position == SHARD_NO_POSITION)
+            return true;
+        const struct raw_block *block = shard_core_block(core, position);
+
+        if (block == NULL) {
+            read_begin(shard, position);
+            return false;
+        }
+        core_summary_take(shard->summary.work, core, block);
+    }
+    shard_turn_later(shard);
+    return false;
+}
+
+void shard_summary_turn(struct shard *shard)
+{
+    struct shard_summary *summary = &shard->summary;
+
+    if (shard->core.is_full) {
+        work_end(shard);
+        return;
+    }
+    if (is_reading(summary))
+        return;
+    if (summary->work == NULL)
+        work_begin(shard);
+    if (summary->work == NULL || !read_step(shard) || shard->log.durable < summary->written_end ||
+        shard->core.pending_bytes > PENDING_BYTES_MAX)
+        return;
+    shard_look_at_time(shard);
+    if (core_summary_write(summary->work, &shard->core))
+        work_end(shard);
+    summary->written_end = shard->core.next_position;
+}
+
+bool shard_summary_stop(struct shard *shard)
+{
+    work_end(shard);
+    if (shard->summary.has_reader)
+        log_reader_cancel(&shard->summary.reader);
+    return !is_reading(&shard->summary);
+}
+
+void shard_summary_deinit(struct shard *shard)
+{
+    if (shard->summary.has_reader)
+        log_reader_deinit(&shard->summary.reader);
+}
