@@ -12,7 +12,7 @@ wants() { [[ ,$wanted, == *,$1,* ]]; }
 resident_kib() { awk '/VmRSS/ { print $2 }' "/proc/$1/status"; }
 
 park_pulls() { # connections, pulls on each: they wait until end_pulls
-    "$bin/tidebench" --mode classic-pull --push --endpoint "$(client endpoint)" --topic quiet --queues 1000 --connections "$1" --inflight "$2" \
+    "$root/build/bin/tidebench" --mode classic-pull --push --endpoint "$(client endpoint)" --topic quiet --queues 1000 --connections "$1" --inflight "$2" \
         --access-key "$single_access" --secret-key "$single_secret" --seconds 10m >"$work/parked.log" 2>&1 &
     parked_pid=$!
     within 30 has_parked $(($1 * $2)) || { say "the pulls do not wait: $(cat "$work/parked.log")"; exit 1; }

@@ -1,8 +1,7 @@
 # Apache RocketMQ 5.5.1 as the peer: one JVM with broker and proxy (local mode, SYNC_FLUSH, 2 GB heap) and a
-# name server, fetched from Maven Central once per machine. Sourced by run; needs $here.
+# name server, fetched from Maven Central once per machine. Needs $here and cluster-tests/lib/lib.sh.
 peer_cache=${TIDE_PEER_CACHE:-/var/tmp/tidemq-peer}
 peer_classpath=$peer_cache/classpath-5.5.1.txt
-peer_grpc=127.0.0.1:28081 peer_classic=127.0.0.1:20911 peer_name_server=127.0.0.1:29876
 peer_java=(java --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-exports=java.base/sun.nio.ch=ALL-UNNAMED
     --add-opens=java.base/java.nio=ALL-UNNAMED -XX:+UseG1GC)
 
@@ -13,38 +12,48 @@ peer_fetch() {
 }
 
 peer_up() { # directory on the file system that is measured
-    local dir=$1 home=$1/peer
+    local home=$1/peer
+    peer_start "$1" && peer_topic bench && peer_topic latency
+}
+peer_start() { # directory, more lines of broker.conf; sets the addresses peer_grpc, peer_classic and peer_name_server
+    local home=$1/peer ports
+    take_ports || return 1
+    # The broker also listens two ports below its own, and one above.
+    peer_name_server=127.0.0.1:$ports peer_classic=127.0.0.1:$((ports + 3)) peer_grpc=127.0.0.1:$((ports + 5))
     mkdir -p "$home/conf" "$home/logs"
     peer_java+=("-Drocketmq.home.dir=$home" "-Duser.home=$home" -cp "$(cat "$peer_classpath")")
-    echo "listenPort=29876" >"$home/conf/namesrv.conf"
+    echo "listenPort=$ports" >"$home/conf/namesrv.conf"
     cat >"$home/conf/broker.conf" <<C
 brokerClusterName=DefaultCluster
 brokerName=broker-a
 brokerId=0
 brokerIP1=127.0.0.1
-listenPort=20911
-namesrvAddr=127.0.0.1:29876
+listenPort=${peer_classic#*:}
+namesrvAddr=$peer_name_server
 brokerRole=ASYNC_MASTER
 flushDiskType=SYNC_FLUSH
 storePathRootDir=$home/store
 autoCreateTopicEnable=false
+${2:-}
 C
     cat >"$home/conf/proxy.json" <<C
-{ "rocketMQClusterName": "DefaultCluster", "proxyMode": "LOCAL", "namesrvAddr": "127.0.0.1:29876",
-  "localServeAddr": "127.0.0.1", "grpcServerPort": 28081, "remotingListenPort": 28080 }
+{ "rocketMQClusterName": "DefaultCluster", "proxyMode": "LOCAL", "namesrvAddr": "$peer_name_server",
+  "localServeAddr": "127.0.0.1", "grpcServerPort": ${peer_grpc#*:}, "remotingListenPort": $((ports + 6)) }
 C
     setsid "${peer_java[@]}" -Xms256m -Xmx256m org.apache.rocketmq.namesrv.NamesrvStartup -c "$home/conf/namesrv.conf" >"$home/logs/namesrv.out" 2>&1 &
     peer_namesrv=$!
     sleep 4
     setsid "${peer_java[@]}" -Xms2g -Xmx2g -XX:MaxDirectMemorySize=2g org.apache.rocketmq.proxy.ProxyStartup -pm local -pc "$home/conf/proxy.json" \
-        -bc "$home/conf/broker.conf" -n 127.0.0.1:29876 >"$home/logs/proxy.out" 2>&1 &
+        -bc "$home/conf/broker.conf" -n "$peer_name_server" >"$home/logs/proxy.out" 2>&1 &
     peer_broker=$!
-    for _ in $(seq 120); do (: </dev/tcp/127.0.0.1/28081) 2>/dev/null && break; sleep 0.5; done
-    peer_topic bench && peer_topic latency
+    within 180 peer_listens || { tail -n 20 "$home"/logs/*.out; return 1; }
+}
+peer_listens() {
+    (: <"/dev/tcp/${peer_grpc/://}") 2>/dev/null
 }
 peer_topic() { # name; `home` is that of peer_up
     for _ in 1 2 3 4 5; do
-        "${peer_java[@]}" -Xmx256m org.apache.rocketmq.tools.command.MQAdminStartup updateTopic -n 127.0.0.1:29876 -c DefaultCluster \
+        "${peer_java[@]}" -Xmx256m org.apache.rocketmq.tools.command.MQAdminStartup updateTopic -n "$peer_name_server" -c DefaultCluster \
             -t "$1" -r 8 -w 8 -a +message.type=NORMAL >"$home/logs/topic.out" 2>&1
         grep -q success "$home/logs/topic.out" && return 0
         sleep 2

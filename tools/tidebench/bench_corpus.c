@@ -20,7 +20,7 @@
 #define DUE_NANOS   999999999
 #define DUE_BYTES   "\x08\x80\xd0\xac\xf3\x0e\x10\xff\x93\xeb\xdc\x03"
 
-static void corpus_body(struct prng *prng, char *body, size_t size_bytes)
+void bench_corpus_body(struct prng *prng, char *body, size_t size_bytes)
 {
     static const char *const cities[] = { "Berlin", "Lagos", "Lima", "Osaka", "Oslo", "Pune" };
     static const char *const states[] = { "created", "paid", "packed", "shipped", "returned" };
@@ -136,7 +136,7 @@ void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char 
     for (size_t i = 0; i < BENCH_BODIES * body_bytes && is_noise; i++)
         all[i] = (char)prng_next(&prng);
     for (uint32_t i = 0; i < BENCH_BODIES && !is_noise; i++)
-        corpus_body(&prng, all + i * body_bytes, body_bytes);
+        bench_corpus_body(&prng, all + i * body_bytes, body_bytes);
     for (uint32_t i = 0; i < BENCH_BODIES; i++)
         corpus_encode(corpus, i, topic, (uint8_t *)all, body_bytes, batch);
     mem_free(mem, all);

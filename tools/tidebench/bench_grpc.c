@@ -11,21 +11,48 @@
 #define CALL_LIMIT_MS 20000
 
 /* The date has whole seconds, so that a second's calls carry one signature. */
-static void sign(struct bench_load *load)
+static void sign(struct bench_signer *signer)
 {
-    uint64_t now_ms = env_wall_ms(load->options.env);
+    uint64_t now_ms = env_wall_ms(signer->env);
     uint8_t mac[HMAC_SHA1];
     char hex[2 * HMAC_SHA1 + 1];
 
-    if (load->signed_s == now_ms / 1000)
+    if (signer->signed_s == now_ms / 1000)
         return;
-    load->signed_s = now_ms / 1000;
-    text_time(load->signed_s * 1000, load->date);
-    hmac_sign(load->key, bytes_from_text(load->date), mac);
+    signer->signed_s = now_ms / 1000;
+    text_time(signer->signed_s * 1000, signer->date);
+    hmac_sign(signer->key, bytes_from_text(signer->date), mac);
     text_hex(mac, sizeof(mac), true, hex);
-    (void)text_format(load->authorization, sizeof(load->authorization),
+    (void)text_format(signer->authorization, sizeof(signer->authorization),
         "MQv2-HMAC-SHA1 Credential=%s, SignedHeaders=x-mq-date-time, Signature=%s",
-        load->config->access_key, hex);
+        signer->access_key, hex);
+}
+
+struct grpc_client_call *bench_grpc_start(struct bench_signer *signer, struct grpc_client *grpc,
+    const char *client_id, struct grpc_client_request request)
+{
+    uint8_t random[16];
+    char request_id[2 * sizeof(random) + 1];
+
+    sign(signer);
+    for (size_t i = 0; i < sizeof(random); i += 8) {
+        uint64_t drawn = env_random(signer->env);
+
+        memcpy(random + i, &drawn, sizeof(drawn));
+    }
+    text_hex(random, sizeof(random), false, request_id);
+    const struct h2_header metadata[] = {
+        { BYTES_LITERAL("x-mq-language"), BYTES_LITERAL("C") },
+        { BYTES_LITERAL("x-mq-protocol"), BYTES_LITERAL("v2") },
+        { BYTES_LITERAL("x-mq-client-version"), BYTES_LITERAL("5.0.0") },
+        { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(client_id) },
+        { BYTES_LITERAL("x-mq-request-id"), bytes_from_text(request_id) },
+        { BYTES_LITERAL("x-mq-date-time"), bytes_from_text(signer->date) },
+        { BYTES_LITERAL("authorization"), bytes_from_text(signer->authorization) },
+    };
+    request.metadata = metadata;
+    request.metadata_count = ARRAY_COUNT(metadata);
+    return grpc_client_start(grpc, &request);
 }
 
 static void on_message(struct grpc_client_call *grpc, struct bytes message, void *context)
@@ -52,32 +79,13 @@ static bool call_start(struct grpc_client *grpc, struct bench_call *call,
     const struct bench_method *method, struct bytes message)
 {
     struct bench_load *load = call->connection->load;
-    uint8_t random[16];
-    char request_id[2 * sizeof(random) + 1], client_id[32] = "bench@1@0@load";
+    char client_id[32] = "bench@1@0@load";
 
     /* Each has a group of its own then. As one client they would share its limit of polls. */
     if (load->config->topics != 0 && load->options.kind == BENCH_RECEIVE)
         (void)text_format(
             client_id, sizeof(client_id), "bench@1@%u@load", (unsigned)call->connection->number);
-    sign(load);
-    for (size_t i = 0; i < sizeof(random); i += 8) {
-        uint64_t drawn = env_random(load->options.env);
-
-        memcpy(random + i, &drawn, sizeof(drawn));
-    }
-    text_hex(random, sizeof(random), false, request_id);
-    const struct h2_header metadata[] = {
-        { BYTES_LITERAL("x-mq-language"), BYTES_LITERAL("C") },
-        { BYTES_LITERAL("x-mq-protocol"), BYTES_LITERAL("v2") },
-        { BYTES_LITERAL("x-mq-client-version"), BYTES_LITERAL("5.0.0") },
-        { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(client_id) },
-        { BYTES_LITERAL("x-mq-request-id"), bytes_from_text(request_id) },
-        { BYTES_LITERAL("x-mq-date-time"), bytes_from_text(load->date) },
-        { BYTES_LITERAL("authorization"), bytes_from_text(load->authorization) },
-    };
     const struct grpc_client_request request = { .path = method->path,
-        .metadata = metadata,
-        .metadata_count = ARRAY_COUNT(metadata),
         .message = message,
         .timeout_ms = method->timeout_ms,
         .on_message = on_message,
@@ -85,7 +93,7 @@ static bool call_start(struct grpc_client *grpc, struct bench_call *call,
         .context = call };
 
     call->method = method;
-    return grpc_client_start(grpc, &request) != NULL;
+    return bench_grpc_start(&load->signer, grpc, client_id, request) != NULL;
 }
 
 bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call,

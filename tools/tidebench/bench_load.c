@@ -202,7 +202,8 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
     load->protocol = protocols[options->kind];
     if (config->rate > 0)
         load->gap_ns = UINT64_C(1000000000) * config->batch / config->rate;
-    load->key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(config->secret_key));
+    load->signer = (struct bench_signer){ .env = options->env, .access_key = config->access_key };
+    load->signer.key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(config->secret_key));
     arena_init(&load->arena, mem, 1u << 20);
     load->corpus.group_count = config->message_groups;
     load->corpus.topic_count = config->topics;
@@ -234,6 +235,6 @@ void bench_load_destroy(struct bench_load *load)
     mem_free(mem, load->connections);
     bench_corpus_deinit(&load->corpus);
     arena_deinit(&load->arena);
-    hmac_key_destroy(load->key);
+    hmac_key_destroy(load->signer.key);
     mem_free(mem, load);
 }

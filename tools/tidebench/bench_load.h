@@ -6,6 +6,7 @@
 
 #include "base/arena.h"
 #include "base/env.h"
+#include "base/prng.h"
 #include "base/text.h"
 #include "tools/tidebench/bench_histogram.h"
 
@@ -79,6 +80,8 @@ struct bench_corpus {
     const uint8_t *bodies[BENCH_BODIES]; /* in the request: the bare body, of its first message */
 };
 
+/* Fills `body` with order events in JSON. The last event is cut off. */
+void bench_corpus_body(struct prng *prng, char *body, size_t size_bytes);
 /* `body_bytes`: of each body; `run`: a random number; `is_noise`: random bytes, not JSON. */
 void bench_corpus_init(struct bench_corpus *corpus, struct mem *mem, const char *topic,
     size_t body_bytes, uint32_t batch, uint64_t run, bool is_noise);
@@ -121,15 +124,22 @@ struct bench_connection {
     uint32_t running;
 };
 
+/* A user's credentials, and the signature of gRPC calls in the current second. */
+struct bench_signer {
+    struct env *env;        /* borrowed */
+    const char *access_key; /* borrowed */
+    struct hmac_key *key;
+    uint64_t signed_s; /* the second that `authorization` signs, as the SDKs do */
+    char date[TEXT_TIME_BYTES], authorization[256];
+};
+
 struct bench_load {
     struct bench_load_options options;
     const struct bench_config *config; /* that of the options */
     const struct bench_protocol *protocol;
     struct bench_corpus corpus;
     struct bench_connection *connections;
-    struct hmac_key *key;
-    uint64_t signed_s; /* the second that `authorization` signs, as the SDKs do */
-    char date[TEXT_TIME_BYTES], authorization[256];
+    struct bench_signer signer;
     struct arena arena;
     struct env_timer timer, tick;
     struct bench_result result;
@@ -142,6 +152,7 @@ extern const struct bench_protocol bench_grpc, bench_nats, bench_receive, bench_
 extern const struct bench_protocol bench_classic_send, bench_classic_pull;
 
 struct grpc_client;
+struct grpc_client_request;
 struct ProtobufCMessage;
 struct ProtobufCMessageDescriptor;
 
@@ -156,6 +167,9 @@ struct bench_method {
     void (*on_end)(struct bench_call *call, int grpc_code, struct bytes text);
 };
 
+/* Starts a call with the metadata that an SDK sends. Returns NULL if no stream is free. */
+struct grpc_client_call *bench_grpc_start(struct bench_signer *signer, struct grpc_client *grpc,
+    const char *client_id, struct grpc_client_request request);
 /* One signed call on `grpc`; false: no stream now. */
 bool bench_grpc_call(struct grpc_client *grpc, struct bench_call *call,
     const struct bench_method *method, const struct ProtobufCMessage *request);

@@ -1,6 +1,6 @@
 /* tidebench: load for the public gRPC port, ours or a peer's, or for NATS, and what it cost. Prints
  * one JSON object: messages, rate, quantiles of the latency, server CPU per message of each
- * process. Exit 1 if any call failed. */
+ * process. Exit 1 if any call failed. workload/workload.h describes the output of a workload. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "net/tls_context.h"
 #include "tools/tidebench/bench_load.h"
+#include "tools/tidebench/workload/workload.h"
 
 #define CONFIG_IMPLEMENT
 #define CONFIG_NAME bench_config
@@ -158,12 +159,16 @@ static enum bench_kind kind_of(const struct bench_config *config)
         return BENCH_CLASSIC_PULL;
     if (strcmp(config->mode, "nats") != 0 && strcmp(config->mode, "classic-send") != 0 &&
         strcmp(config->mode, "classic-pull") != 0)
-        die("--mode",
-            "the mode must be send, receive, classic-send, classic-pull, nats or producer; producer "
-            "requires --connections 1");
+        die("--mode", "the mode must be send, receive, classic-send, classic-pull, nats, workload, "
+                      "classic-workload or producer; producer requires --connections 1");
     if (config->batch != 1 || config->tls)
         die("--mode", "this mode cannot be combined with --batch or --tls");
     return strcmp(config->mode, "nats") == 0 ? BENCH_NATS : BENCH_CLASSIC_SEND;
+}
+
+static bool is_workload(const struct bench_config *config)
+{
+    return strcmp(config->mode, "workload") == 0 || strcmp(config->mode, "classic-workload") == 0;
 }
 
 static void refuse_ignored(const struct bench_config *config)
@@ -172,6 +177,13 @@ static void refuse_ignored(const struct bench_config *config)
         strcmp(config->mode, "receive") == 0 || strcmp(config->mode, "classic-pull") == 0;
     bool is_delayed = config->delay_ms != 0 || config->due_at_ms != 0;
 
+    if (is_workload(config) != (config->plan[0] != 0))
+        die("--plan", "the modes workload and classic-workload require this flag, and no other "
+                      "mode accepts it");
+    if (config->replay && (!is_workload(config) || config->messages == 0))
+        die("--replay", "this flag requires --plan and --messages");
+    if (is_workload(config) && (config->tls || config->batch != 1 || config->pids[0] != 0))
+        die("--plan", "a workload cannot be combined with --tls, --batch or --pids");
     if (config->push && !receives)
         die("--push", "this flag requires --mode receive");
     if (config->spread_ms != 0 && !is_delayed)
@@ -237,6 +249,12 @@ int main(int argc, char **argv)
     if (text_parse_address(bytes_from_text(program.config.endpoint), options.address.host,
             sizeof(options.address.host), &options.address.port) != STATUS_OK)
         die("--endpoint", "the value must have the form HOST:PORT");
+    if (is_workload(&program.config)) {
+        int status = workload_run(program.env, &program.config, &options.address);
+
+        env_uv_destroy(program.env);
+        return status;
+    }
     if (program.config.tls &&
         tls_context_create(program.env, &any, &options.tls, text) != STATUS_OK)
         die("--tls", text);
