@@ -1,7 +1,7 @@
 # Bytes to messages and back. Floors: base <- net. tide_net links without libuv and microhttpd, so
 # that simulation and tests of the peers need neither.
 tide_library(tide_net
-    SOURCES address.c conn.c crc32.c rpc/frame.c hmac.c listener.c md5_many.c proxy_header.c rpc/rpc_client.c rpc/rpc_server.c sniff.c tls*.c
+    SOURCES address.c conn.c crc32.c rpc/frame.c hmac.c listener.c md5_many.c proxy_header.c rpc/rpc_client.c rpc/rpc_server.c sha_many.c sniff.c tls*.c
     USES tide_base PkgConfig::openssl PkgConfig::zlib)
 
 # Compressed bodies of messages: only the compute node and tidectl read them.

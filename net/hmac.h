@@ -15,6 +15,23 @@ void hmac_key_destroy(struct hmac_key *key); /* zeroises */
 void hmac_sign(struct hmac_key *key, struct bytes text, uint8_t *out);
 /* Signs `first` followed by `second`. */
 void hmac_sign_pair(struct hmac_key *key, struct bytes first, struct bytes second, uint8_t *out);
+
+/* ---- several texts with one key -------------------------------------------------------------- */
+
+#define HMAC_MANY_MAX 8u
+
+struct hmac_job {
+    struct bytes first, second; /* in: the text is `first` followed by `second` */
+    uint8_t mac[HMAC_SHA256];   /* out: as many bytes as the key's digest has */
+};
+
+/* Signs up to HMAC_MANY_MAX texts, in the way that is fastest on this processor. */
+void hmac_sign_many(struct hmac_key *key, struct hmac_job *jobs, size_t count);
+/* The same, but always on vectors, so that a test reaches that code on every processor. */
+void hmac_sign_in_lanes(const struct hmac_key *key, struct hmac_job *jobs, size_t count);
+
+/* ---- others ---------------------------------------------------------------------------------- */
+
 /* One signature with a key that is not kept: receipts. */
 void hmac_sha256(struct bytes secret, struct bytes text, uint8_t out[32]);
 /* Constant time. */

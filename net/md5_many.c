@@ -7,13 +7,16 @@
 #include "base/reader.h"
 #include "base/writer.h"
 #include "net/hmac.h"
+#include "net/lanes.h"
 
-#define LANES       16u
+#define HALVES      2u /* MD5 is one chain of steps, so two vectors keep the processor busier */
+#define LANES       (HALVES * LANES_COUNT)
 #define LANES_MIN   4u /* fewer are faster one by one */
-#define BLOCK_BYTES 64u
-#define BLOCK_WORDS 16u
+#define BLOCK_BYTES LANES_BLOCK_BYTES
 
-typedef uint32_t lanes_word __attribute__((vector_size(LANES * sizeof(uint32_t))));
+struct states {
+    lanes_word words[HALVES][4];
+};
 
 /* A text as MD5 reads it: its whole blocks, then the rest with padding and length. */
 struct lane {
@@ -62,10 +65,12 @@ static const uint8_t *lane_block(const struct lane *lane, size_t index)
 }
 
 /* Its blocks from `index` on, after what `state` has at its place. */
-static void lane_finish(const struct lane *lane, size_t index, const lanes_word state[4],
+static void lane_finish(const struct lane *lane, size_t index, const struct states *states,
     size_t place, struct md5_many_digest *out)
 {
-    uint32_t alone[4] = { state[0][place], state[1][place], state[2][place], state[3][place] };
+    const lanes_word *state = states->words[place / LANES_COUNT];
+    size_t at = place % LANES_COUNT;
+    uint32_t alone[4] = { state[0][at], state[1][at], state[2][at], state[3][at] };
     struct writer digest = writer_make(out->bytes, sizeof(out->bytes));
 
     for (; index < lane->block_count; index++)
@@ -74,82 +79,92 @@ static void lane_finish(const struct lane *lane, size_t index, const lanes_word 
         writer_u32_le(&digest, alone[i]);
 }
 
-static inline __attribute__((always_inline)) void steps(
-    lanes_word state[4], const lanes_word words[BLOCK_WORDS])
+/* The variables a to d stay in their places in `v`, and their names move by one each step. */
+LANES_INLINE void step(lanes_word v[4], const lanes_word *words, unsigned i)
 {
-    lanes_word a = state[0], b = state[1], c = state[2], d = state[3];
+    lanes_word a = v[(64 - i) % 4], b = v[(65 - i) % 4], c = v[(66 - i) % 4], d = v[(67 - i) % 4];
+    unsigned bits = rotations[i / 16][i % 4];
 
+    if (i < 16)
+        a += words[i] + sines[i] + (d ^ (b & (c ^ d)));
+    else if (i < 32)
+        a += words[(5 * i + 1) % 16] + sines[i] + (c ^ (d & (b ^ c)));
+    else if (i < 48)
+        a += words[(3 * i + 5) % 16] + sines[i] + (b ^ c ^ d);
+    else
+        a += words[7 * i % 16] + sines[i] + (c ^ (b | ~d));
+    v[(64 - i) % 4] = b + (a << bits | a >> (32 - bits));
+}
+
+LANES_INLINE void steps(struct states *states, const uint8_t *const blocks[LANES])
+{
+    lanes_word words[HALVES][LANES_BLOCK_WORDS];
+    struct states next = *states;
+
+    lanes_load(blocks, words[0]);
+    lanes_load(blocks + LANES_COUNT, words[1]);
 #pragma GCC unroll 64
     for (unsigned i = 0; i < 64; i++) {
-        unsigned bits = rotations[i / 16][i % 4];
-
-        if (i < 16)
-            a += words[i] + sines[i] + (d ^ (b & (c ^ d)));
-        else if (i < 32)
-            a += words[(5 * i + 1) % 16] + sines[i] + (c ^ (d & (b ^ c)));
-        else if (i < 48)
-            a += words[(3 * i + 5) % 16] + sines[i] + (b ^ c ^ d);
-        else
-            a += words[7 * i % 16] + sines[i] + (c ^ (b | ~d));
-        lanes_word next = b + (a << bits | a >> (32 - bits));
-        a = d;
-        d = c;
-        c = b;
-        b = next;
+        step(next.words[0], words[0], i);
+        step(next.words[1], words[1], i);
     }
-    state[0] += a;
-    state[1] += b;
-    state[2] += c;
-    state[3] += d;
+#pragma GCC unroll 8
+    for (unsigned i = 0; i < HALVES * 4; i++)
+        states->words[i / 4][i % 4] += next.words[i / 4][i % 4];
 }
 
 #if defined(__x86_64__)
-__attribute__((target("avx2"))) static void steps_wide(
-    lanes_word state[4], const lanes_word words[BLOCK_WORDS])
+__attribute__((target("avx512vl"))) static void steps_avx512(
+    struct states *states, const uint8_t *const blocks[LANES])
 {
-    steps(state, words);
+    steps(states, blocks);
+}
+
+__attribute__((target("avx2"))) static void steps_avx2(
+    struct states *states, const uint8_t *const blocks[LANES])
+{
+    steps(states, blocks);
 }
 #endif
 
-static void transform(lanes_word state[4], const lanes_word words[BLOCK_WORDS])
+static void transform(struct states *states, const uint8_t *const blocks[LANES])
 {
 #if defined(__x86_64__)
+    if (__builtin_cpu_supports("avx512vl")) {
+        steps_avx512(states, blocks);
+        return;
+    }
     if (__builtin_cpu_supports("avx2")) {
-        steps_wide(state, words);
+        steps_avx2(states, blocks);
         return;
     }
 #endif
-    steps(state, words);
+    steps(states, blocks);
 }
 
-static void words_set(lanes_word words[BLOCK_WORDS], size_t lane, const uint8_t *block)
-{
-#pragma GCC unroll 16
-    for (size_t i = 0; i < BLOCK_WORDS; i++, block += sizeof(uint32_t))
-        words[i][lane] = (uint32_t)block[0] | (uint32_t)block[1] << 8 | (uint32_t)block[2] << 16 |
-                         (uint32_t)block[3] << 24;
-}
-
-/* A lane whose text has ended goes on with stale words; nobody looks at it again. */
+/* A lane without a text, or behind its text, hashes a stale block. Its result is never read. */
 static void digest_together(const struct lane *lanes, size_t count, struct md5_many_digest *out)
 {
-    lanes_word state[4], words[BLOCK_WORDS] = { 0 };
+    const uint8_t *blocks[LANES];
+    struct states states;
     size_t left_count = count;
 
-    for (size_t i = 0; i < 4; i++)
-        state[i] = (lanes_word){ 0 } + first_state[i];
+    for (size_t i = 0; i < HALVES * 4; i++)
+        states.words[i / 4][i % 4] = (lanes_word){ 0 } + first_state[i % 4];
+    for (size_t i = 0; i < LANES; i++)
+        blocks[i] = lanes[0].tail;
     for (size_t index = 0;; index++) {
         for (size_t i = 0; i < count; i++)
             left_count -= lanes[i].block_count == index;
         for (size_t i = 0; i < count; i++) {
             if (index < lanes[i].block_count && left_count >= LANES_MIN)
-                words_set(words, i, lane_block(&lanes[i], index));
+                blocks[i] = lane_block(&lanes[i], index);
             else if (index <= lanes[i].block_count)
-                lane_finish(&lanes[i], index, state, i, &out[i]);
+                lane_finish(&lanes[i], index, &states, i, &out[i]);
         }
         if (left_count < LANES_MIN)
             return;
-        transform(state, words);
+        transform(&states, blocks);
     }
 }
 

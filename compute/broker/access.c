@@ -11,7 +11,6 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/text.h"
-#include "net/hmac.h"
 
 #define PROOF_COUNT     64u
 #define PROOF_BYTES_MAX 320u
@@ -381,11 +380,11 @@ static void note_exposed(struct access *access, struct bytes access_key, struct 
         (unsigned long long)user->instance.value);
 }
 
-static MUST_USE enum status verify(struct access *access, struct bytes access_key,
-    struct bytes content, struct bytes body, const uint8_t *theirs, struct access_grant *out,
-    bool *unknown_user, char *text)
+/* Reads only the key and the signed parts of `request`. */
+static MUST_USE enum status verify(struct access *access, const struct access_classic *request,
+    const uint8_t *theirs, struct access_grant *out, bool *unknown_user, char *text)
 {
-    const struct view_user *user = cluster_view_user(access->view, access_key);
+    const struct view_user *user = cluster_view_user(access->view, request->access_key);
     uint8_t ours[HMAC_SHA1];
 
     if (user == NULL && access->insecure) /* made up: many programs have some */
@@ -394,7 +393,10 @@ static MUST_USE enum status verify(struct access *access, struct bytes access_ke
         *unknown_user = true;
         return refuse(text, "the access key or the signature is wrong");
     }
-    hmac_sign_pair(key_of(access, user), content, body, ours);
+    if (request->expected.version == access->version)
+        memcpy(ours, request->expected.mac, sizeof(ours));
+    else
+        hmac_sign_pair(key_of(access, user), request->fields, request->body, ours);
     if (!hmac_equal(ours, theirs, sizeof(ours)) || !user->enabled)
         return refuse(text, "the access key or the signature is wrong");
     *out = grant_of(access, user);
@@ -425,8 +427,9 @@ static enum status authenticate_header(struct access *access, const struct acces
         return refuse(text,
             "the authorization header is not of the form MQv2-HMAC-SHA1 Credential=..."
             ", SignedHeaders=..., Signature=...");
-    return verify(
-        access, access_key, request->date_time, BYTES_NONE, theirs, out, unknown_user, text);
+    const struct access_classic signed_date = { .access_key = access_key,
+        .fields = request->date_time };
+    return verify(access, &signed_date, theirs, out, unknown_user, text);
 }
 
 enum status access_authenticate(struct access *access, const struct access_request *request,
@@ -479,8 +482,32 @@ static enum status authenticate_fields(struct access *access, const struct acces
     }
     if (!is_formed)
         return refuse(text, "the field Signature is not an HMAC-SHA1 in Base64");
-    return verify(access, request->access_key, request->fields, request->body, theirs, out,
-        unknown_user, text);
+    return verify(access, request, theirs, out, unknown_user, text);
+}
+
+void access_sign_ahead(struct access *access, struct access_classic *const *requests, size_t count)
+{
+    struct access_classic *chosen[HMAC_MANY_MAX];
+    struct hmac_job jobs[HMAC_MANY_MAX];
+    size_t job_count = 0;
+
+    ASSERT(count <= HMAC_MANY_MAX);
+    const struct view_user *user =
+        count == 0 ? NULL : cluster_view_user(access->view, requests[0]->access_key);
+    if (user == NULL)
+        return;
+    for (size_t i = 0; i < count; i++) {
+        if (!bytes_equal(requests[i]->access_key, requests[0]->access_key))
+            continue;
+        chosen[job_count] = requests[i];
+        jobs[job_count].first = requests[i]->fields;
+        jobs[job_count++].second = requests[i]->body;
+    }
+    hmac_sign_many(key_of(access, user), jobs, job_count);
+    for (size_t i = 0; i < job_count; i++) {
+        chosen[i]->expected.version = access->version;
+        memcpy(chosen[i]->expected.mac, jobs[i].mac, HMAC_SHA1);
+    }
 }
 
 enum status access_authenticate_classic(struct access *access, const struct access_classic *request,

@@ -6,6 +6,7 @@
 #include "base/status.h"
 #include "compute/view/cluster_view.h"
 #include "net/proto/access_rule.h"
+#include "net/hmac.h"
 
 enum access_use { ACCESS_PUBLISH, ACCESS_SUBSCRIBE, ACCESS_SESSION, ACCESS_ROUTE };
 
@@ -18,11 +19,18 @@ struct access_request {
     struct access_source source;
 };
 
+/* The signature that a request should have, as access_sign_ahead() has computed it. */
+struct access_expected {
+    uint64_t version; /* private: it holds while no user changes; 0: it was not computed */
+    uint8_t mac[HMAC_SHA1];
+};
+
 /* A request of the classic protocol; empty when absent. */
 struct access_classic {
     struct bytes access_key; /* empty: the request is unsigned */
     struct bytes signature;  /* HMAC-SHA1 of `fields` followed by `body`, in Base64 */
     struct bytes fields, body;
+    struct access_expected expected; /* for exactly this key, these fields and this body; or zero */
     bool is_secure, is_loopback;
     struct access_source source;
 };
@@ -58,6 +66,9 @@ MUST_USE enum status access_authenticate(struct access *access,
     const struct access_request *request, struct access_grant *out, bool *unknown_user, char *text);
 MUST_USE enum status access_authenticate_classic(struct access *access,
     const struct access_classic *request, struct access_grant *out, bool *unknown_user, char *text);
+/* Sets `expected` in those of up to HMAC_MANY_MAX requests that have the first one's access key.
+ * Signatures are faster to compute together. It grants nothing, and skips an unknown key. */
+void access_sign_ahead(struct access *access, struct access_classic *const *requests, size_t count);
 /* Returns the user that the grant acts as, or NULL. On a node that asks for no credentials, a
  * request of no other user acts as the user `anonymous` of instance `default`, if that exists. */
 const struct view_user *access_user(const struct access *access, const struct access_grant *grant);

@@ -3,6 +3,7 @@
  * must not consume the prepared state. */
 #include <criterion/criterion.h>
 
+#include "base/prng.h"
 #include "base/text.h"
 #include "net/hmac.h"
 
@@ -89,4 +90,43 @@ Test(hmac, plain_digests)
     hmac_sha1(BYTES_LITERAL("abc"), out);
     text_hex(out, 20, false, hex);
     cr_assert_str_eq(hex, "a9993e364706816aba3e25717850c26c9cd0d89d");
+}
+
+/* Goal: the vector code agrees with OpenSSL. Method: every count of texts, with lengths and seams
+ * on both sides of each block boundary, and with equal and mixed lengths. */
+Test(hmac, many_texts_match_single_ones)
+{
+    static uint8_t pool[2048];
+    struct hmac_job jobs[HMAC_MANY_MAX];
+    uint8_t expected[HMAC_SHA256];
+    struct prng prng;
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    prng_init(&prng, 1);
+    prng_fill(&prng, pool, sizeof(pool));
+    for (size_t round = 0; round < 4000; round++) {
+        enum hmac_digest digest = prng_below(&prng, 2) == 0 ? HMAC_SHA1 : HMAC_SHA256;
+        struct hmac_key *key = hmac_key_create(&mem, digest, bytes_make(pool, round % 100));
+        size_t count = prng_below(&prng, HMAC_MANY_MAX + 1);
+
+        for (size_t i = 0; i < count; i++) {
+            size_t size_bytes = round < 2000 ? round % 200 : prng_below(&prng, 1000);
+            size_t seam = prng_below(&prng, size_bytes + 1);
+
+            jobs[i] = (struct hmac_job){ .first = bytes_make(seam == 0 ? NULL : pool + i, seam),
+                .second = bytes_make(pool + 1000 + i, size_bytes - seam) };
+        }
+        if (round % 3 == 0)
+            hmac_sign_many(key, jobs, count);
+        else
+            hmac_sign_in_lanes(key, jobs, count);
+        for (size_t i = 0; i < count; i++) {
+            hmac_sign_pair(key, jobs[i].first, jobs[i].second, expected);
+            if (memcmp(jobs[i].mac, expected, (size_t)digest) != 0)
+                cr_assert_fail("round %zu, text %zu", round, i);
+        }
+        hmac_key_destroy(key);
+    }
+    mem_deinit(&mem);
 }

@@ -206,6 +206,21 @@ static bool is_of_deleted_topic(struct ack_batch *batch, const struct view_insta
     return false;
 }
 
+/* Decodes the handles of as many entries from `first` on as can be checked together. */
+static void decode_from(struct ack_batch *batch, const struct view_instance *instance,
+    uint32_t first, struct receipt_check checks[RECEIPT_MANY_MAX])
+{
+    size_t count = (size_t)u64_min(batch->entry_count - first, RECEIPT_MANY_MAX);
+
+    for (size_t i = 0; i < count; i++) {
+        struct ack_entry *entry = &batch->entries[first + i];
+
+        checks[i] = (struct receipt_check){ .text = entry->handle, .receipt = &entry->receipt };
+    }
+    receipt_decode_many(
+        &batch->request->broker->signer, checks, count, instance->id, instance->receipt_keys);
+}
+
 /* Starts the entries whose handles belong to the topic and group that the request names. */
 static void on_topic(struct request *request, const struct view_topic *topic)
 {
@@ -214,7 +229,8 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     const struct view_instance *instance = request_instance(request);
     const struct view_group *group =
         cluster_view_group(broker->view, request->grant.instance, batch->group_name);
-    bool is_known = topic != NULL && group != NULL;
+    bool is_known = instance != NULL && topic != NULL && group != NULL;
+    struct receipt_check checks[RECEIPT_MANY_MAX];
     struct router_target target = { .place = ROUTER_NOWHERE };
 
     if (batch->kind == SHARD_OP_INVISIBLE && !batch->is_denied)
@@ -230,7 +246,9 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         struct ack_entry *entry = &batch->entries[i];
         const struct receipt *receipt = &entry->receipt;
 
-        if (!is_known || !decode(batch, instance, entry) ||
+        if (is_known && i % RECEIPT_MANY_MAX == 0)
+            decode_from(batch, instance, i, checks);
+        if (!is_known || checks[i % RECEIPT_MANY_MAX].status != STATUS_OK ||
             receipt->topic.value != topic->id.value || receipt->group.value != group->id.value) {
             entry->status = STATUS_EXPIRED;
             continue;

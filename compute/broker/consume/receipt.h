@@ -5,9 +5,11 @@
 
 #include "base/bytes.h"
 #include "base/status.h"
+#include "net/hmac.h"
 #include "net/proto/meta_rpc.h"
 
 #define RECEIPT_TEXT_BYTES 200
+#define RECEIPT_MANY_MAX   HMAC_MANY_MAX
 
 struct receipt {
     struct instance_id instance;
@@ -38,3 +40,15 @@ void receipt_encode(struct receipt_signer *signer, const struct receipt *receipt
 /* INVALID: not one of ours; DENIED: a wrong MAC or another instance's. */
 MUST_USE enum status receipt_decode(struct receipt_signer *signer, struct bytes text,
     struct instance_id instance, const struct meta_receipt_key keys[2], struct receipt *out);
+
+/* These two handle up to RECEIPT_MANY_MAX receipts, whose MACs are faster to compute together. */
+void receipt_encode_many(struct receipt_signer *signer, const struct receipt *receipts,
+    size_t count, const struct meta_receipt_key keys[2], char *const *out);
+
+struct receipt_check {
+    struct bytes text;       /* in */
+    struct receipt *receipt; /* in: it is written only if the status is OK */
+    enum status status;      /* out: as of receipt_decode() */
+};
+void receipt_decode_many(struct receipt_signer *signer, struct receipt_check *checks, size_t count,
+    struct instance_id instance, const struct meta_receipt_key keys[2]);

@@ -12,10 +12,9 @@
 
 /* A message as it is delivered: all of it but texts and lists. */
 struct frame {
-    struct arena *arena;           /* borrowed */
-    struct receipt_signer *signer; /* borrowed */
-    bool is_short;                 /* of memory */
-    bool is_classic;               /* its texts may not be UTF-8 */
+    struct arena *arena; /* borrowed */
+    bool is_short;       /* of memory */
+    bool is_classic;     /* its texts may not be UTF-8 */
     PB(Message) message;
     PB(SystemProperties) system;
     PB(Digest) digest;
@@ -57,7 +56,7 @@ static char *frame_text(struct frame *frame, struct bytes text)
         text.size_bytes == 0 ? (const void *)"" : arena_copy(frame->arena, text).base;
 
     frame->is_short |= copy == NULL;
-    if (frame->is_classic && copy != NULL)
+    if (frame->is_classic && copy != NULL && !text_is_utf8(text))
         repair_text((char *)(uintptr_t)copy, text.size_bytes);
     return (char *)(uintptr_t)copy;
 }
@@ -162,17 +161,38 @@ static void frame_fill_system(struct frame *frame, const struct record_message *
     frame_fill_optional(frame, from);
 }
 
-static void frame_fill_delivery(struct frame *frame, const struct record_message *from,
-    struct receipt receipt, const struct view_instance *instance, uint64_t now_ms)
+/* Signs the receipts of all messages, which share the other fields of `shared`. */
+static void frames_sign(struct grpc_op *op, PB(Message) *const *made,
+    const struct record_message *messages, uint32_t count, const struct receipt *shared,
+    const struct view_instance *instance)
+{
+    for (uint32_t first = 0; first < count; first += RECEIPT_MANY_MAX) {
+        uint32_t receipt_count = (uint32_t)u64_min(count - first, RECEIPT_MANY_MAX);
+        struct receipt receipts[RECEIPT_MANY_MAX];
+        char *texts[RECEIPT_MANY_MAX];
+
+        for (uint32_t i = 0; i < receipt_count; i++) {
+            const struct record_message *from = &messages[first + i];
+
+            receipts[i] = *shared;
+            receipts[i].queue = from->queue;
+            receipts[i].offset = from->offset;
+            receipts[i].attempt = from->attempt;
+            receipts[i].invisible_until_ms = from->invisible_until_ms;
+            texts[i] = CONTAINER_OF(made[first + i], struct frame, message)->receipt;
+        }
+        receipt_encode_many(
+            &op->base.broker->signer, receipts, receipt_count, instance->receipt_keys, texts);
+    }
+}
+
+/* The receipt stays empty until frames_sign(). */
+static void frame_fill_delivery(
+    struct frame *frame, const struct record_message *from, uint64_t now_ms)
 {
     PB(SystemProperties) *system = &frame->system;
     uint64_t invisible_ms = u64_max(from->invisible_until_ms, now_ms) - now_ms;
 
-    receipt.queue = from->queue;
-    receipt.offset = from->offset;
-    receipt.attempt = from->attempt;
-    receipt.invisible_until_ms = from->invisible_until_ms;
-    receipt_encode(frame->signer, &receipt, instance->receipt_keys, frame->receipt);
     system->has_receipt_handle_case = PB_ENUM(SYSTEM_PROPERTIES__HAS_RECEIPT_HANDLE_RECEIPT_HANDLE);
     system->receipt_handle = frame->receipt;
     frame->invisible = (Google__Protobuf__Duration)GOOGLE__PROTOBUF__DURATION__INIT;
@@ -187,8 +207,7 @@ static void frame_fill_delivery(struct frame *frame, const struct record_message
 /* NULL: there is no memory. */
 static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
                          const struct record_message *from, const struct md5_many_digest *md5,
-                         const struct receipt *receipt, const struct view_instance *instance,
-                         uint64_t now_ms)
+                         bool has_receipt, uint64_t now_ms)
 {
     struct frame *frame = (struct frame *)arena_alloc(arena, sizeof(*frame));
 
@@ -196,7 +215,6 @@ static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
         return NULL;
     frame->arena = arena;
     frame->is_classic = from->classic.serial != 0;
-    frame->signer = &op->base.broker->signer;
     frame->message = (PB(Message))PB_INIT(MESSAGE);
     frame->system = (PB(SystemProperties))PB_INIT(SYSTEM_PROPERTIES);
     frame->system.store_host = op->base.broker->self->advertise;
@@ -205,8 +223,8 @@ static PB(Message) * frame_make(struct grpc_op *op, struct arena *arena,
     frame->message.body.len = from->body.size_bytes;
     frame_fill_digest(frame, md5);
     frame_fill_system(frame, from);
-    if (receipt != NULL && instance != NULL) /* deleted meanwhile: the call has its refusal */
-        frame_fill_delivery(frame, from, *receipt, instance, now_ms);
+    if (has_receipt)
+        frame_fill_delivery(frame, from, now_ms);
     frame_fill_lists(frame, from);
     return frame->is_short ? NULL : &frame->message;
 }
@@ -217,18 +235,22 @@ PB(Message) * grpc_messages_make(
     struct md5_many_digest md5;
 
     md5_many(&message->body, 1, &md5);
-    return frame_make(op, arena, message, &md5, NULL, NULL, 0);
+    return frame_make(op, arena, message, &md5, false, 0);
 }
 
 size_t grpc_messages_bytes(struct grpc_op *op, struct arena *arena, PB(Resource) * topic,
     const struct record_message *message, const struct receipt *receipt)
 {
     const struct md5_many_digest any = { { 0 } };
-    PB(Message) *made = frame_make(op, arena, message, &any, receipt, request_instance(&op->base),
-        cluster_view_time_ms(op->base.broker->view));
+    const struct view_instance *instance = request_instance(&op->base);
+    bool has_receipt = receipt != NULL && instance != NULL;
+    PB(Message) *made = frame_make(
+        op, arena, message, &any, has_receipt, cluster_view_time_ms(op->base.broker->view));
 
     if (made == NULL)
         return 0;
+    if (has_receipt)
+        frames_sign(op, &made, message, 1, receipt, instance);
     made->topic = topic;
     return grpc_packed_bytes(&made->base);
 }
@@ -242,6 +264,9 @@ enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resour
     const struct ProtobufCMessage *list[ARRAY_COUNT(frames)] = { &frames[0].base };
     struct bytes bodies[RECEIVE_MESSAGES_MAX];
     struct md5_many_digest md5s[RECEIVE_MESSAGES_MAX];
+    PB(Message) * made[RECEIVE_MESSAGES_MAX];
+    /* If the instance was deleted meanwhile, the call has its refusal already. */
+    bool has_receipt = receipt != NULL && instance != NULL;
 
     ASSERT(count <= RECEIVE_MESSAGES_MAX);
     for (uint32_t i = 0; i < count; i++)
@@ -254,13 +279,15 @@ enum status grpc_messages_send(struct grpc_op *op, PB(Status) * first, PB(Resour
     for (uint32_t i = 1; i <= count; i++) {
         frames[i] = (PB(ReceiveMessageResponse))PB_INIT(RECEIVE_MESSAGE_RESPONSE);
         frames[i].content_case = PB_ENUM(RECEIVE_MESSAGE_RESPONSE__CONTENT_MESSAGE);
-        frames[i].message = frame_make(
-            op, &op->base.arena, &messages[i - 1], &md5s[i - 1], receipt, instance, now_ms);
+        frames[i].message = made[i - 1] =
+            frame_make(op, &op->base.arena, &messages[i - 1], &md5s[i - 1], has_receipt, now_ms);
         if (frames[i].message == NULL)
             return STATUS_TOO_LARGE;
         frames[i].message->topic = topic;
         list[i] = &frames[i].base;
     }
+    if (has_receipt)
+        frames_sign(op, made, messages, count, receipt, instance);
     if (!grpc_op_send_all(op, list, 1 + count))
         return STATUS_OVERLOAD;
     op->base.broker->metrics->receive_message_count += count;

@@ -16,7 +16,7 @@
 
 #define NS_PER_MS         UINT64_C(1000000)
 #define OP_BYTES          4096u       /* an estimate of what any op holds beside its frame */
-#define OP_FIRST_BYTES    2816u       /* of the arena: enough for a usual send or pull */
+#define OP_FIRST_BYTES    2944u       /* of the arena: enough for a usual send or pull */
 #define OP_ARENA_BYTES    (32u << 20) /* the messages of the largest batch fit */
 #define ANSWER_MARGIN_MS  100u        /* for an operation's own error, which says more than ours */
 #define BUSY_TIMEOUT_MS   5000u       /* a call with a longer timeout is expected to wait */
@@ -405,22 +405,35 @@ static void op_run(struct remoting_op *op)
         op->call->run(op);
 }
 
-/* Tries each way in which clients sign. */
-static enum status check_signature(struct remoting_op *op, bool *is_unknown, char *text)
+static struct access_classic credentials_of(
+    const struct remoting_op *op, const struct remoting_peer *peer)
 {
-    const struct remoting_peer *peer = op->origin;
-    struct access_classic request = { .access_key = remoting_op_field(op, "AccessKey"),
+    return (struct access_classic){ .access_key = remoting_op_field(op, "AccessKey"),
         .signature = remoting_op_field(op, "Signature"),
         .body = op->frame.body,
         .is_secure = peer->is_secure,
         .is_loopback = peer->is_loopback,
         .source = peer->source };
+}
+
+/* Tries each way in which clients sign. */
+static enum status check_signature(struct remoting_op *op, bool *is_unknown, char *text)
+{
     struct access *access = op->base.broker->access;
     enum status status = STATUS_OVERLOAD;
+    int signing = REMOTING_SIGNS_ALL;
 
+    if (op->credentials != NULL) {
+        status =
+            access_authenticate_classic(access, op->credentials, &op->base.grant, is_unknown, text);
+        if (status == STATUS_OK)
+            return status;
+        signing++;
+    }
+    struct access_classic request = credentials_of(op, op->origin);
     if (request.access_key.size_bytes == 0)
         return access_authenticate_classic(access, &request, &op->base.grant, is_unknown, text);
-    for (int signing = 0; signing < REMOTING_SIGNING_COUNT && status != STATUS_OK; signing++) {
+    for (; signing < REMOTING_SIGNING_COUNT && status != STATUS_OK; signing++) {
         if (remoting_frame_signed(&op->frame, (enum remoting_signing)signing, &op->base.arena,
                 &request.fields) == STATUS_OK)
             status =
@@ -470,7 +483,7 @@ static void refuse_cut(struct remoting_op *op, enum remoting_cut cut)
             BODY_BYTES_MAX);
 }
 
-static void op_start(struct remoting_op *op, struct remoting_peer *peer, size_t frame_bytes)
+static void op_start(struct remoting_op *op, struct remoting_peer *peer)
 {
     struct remoting *remoting = peer->remoting;
     struct request *base = &op->base;
@@ -478,8 +491,7 @@ static void op_start(struct remoting_op *op, struct remoting_peer *peer, size_t 
     op->call = call_of(op->frame.code);
     op->remoting = remoting;
     op->peer = op->origin = peer;
-    op->frame_bytes = frame_bytes;
-    op->busy_bytes = op->call->timeout_ms <= BUSY_TIMEOUT_MS ? OP_BYTES + frame_bytes : 0;
+    op->busy_bytes = op->call->timeout_ms <= BUSY_TIMEOUT_MS ? OP_BYTES + op->frame_bytes : 0;
     base->broker = remoting->broker;
     base->protocol = &protocol;
     base->connection = peer->id;
@@ -507,9 +519,15 @@ struct op_memory {
     uint8_t frame[];
 };
 
-bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remoting_cut cut)
+static void op_discard(struct mem *mem, struct remoting_op *op)
 {
-    struct mem *mem = peer->remoting->env->mem;
+    arena_deinit(&op->base.arena);
+    mem_free(mem, op);
+}
+
+/* Returns an op that has not started, or NULL if the frame is malformed. */
+static struct remoting_op *op_decode(struct mem *mem, struct bytes frame)
+{
     struct op_memory *memory =
         (struct op_memory *)mem_realloc(mem, NULL, sizeof(*memory) + frame.size_bytes);
     struct remoting_op *op = &memory->op;
@@ -519,16 +537,79 @@ bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remo
     memset(op, 0, sizeof(*op));
     arena_init(&op->base.arena, mem, OP_ARENA_BYTES);
     arena_lend(&op->base.arena, memory->first, sizeof(memory->first));
-    bool is_valid = remoting_frame_decode(
-                        memory->frame, frame.size_bytes, &op->base.arena, &op->frame) == STATUS_OK;
-    if (!is_valid || (op->frame.flags & REMOTING_FLAG_RESPONSE) != 0) {
-        if (is_valid && cut == REMOTING_WHOLE)
-            remoting_peer_on_response(peer, &op->frame);
-        arena_deinit(&op->base.arena);
-        mem_free(mem, op);
-        return is_valid;
+    op->frame_bytes = frame.size_bytes;
+    if (remoting_frame_decode(memory->frame, frame.size_bytes, &op->base.arena, &op->frame) ==
+        STATUS_OK)
+        return op;
+    op_discard(mem, op);
+    return NULL;
+}
+
+/* Prepares the usual way of signing. Returns false if the op is not signed. */
+static bool op_keep_credentials(struct remoting_op *op, const struct remoting_peer *peer)
+{
+    struct access_classic *kept =
+        (struct access_classic *)arena_space(&op->base.arena, sizeof(*kept));
+
+    if (kept == NULL)
+        return false;
+    *kept = credentials_of(op, peer);
+    if (kept->access_key.size_bytes == 0 || remoting_frame_signed(&op->frame, REMOTING_SIGNS_ALL,
+                                                &op->base.arena, &kept->fields) != STATUS_OK)
+        return false;
+    op->credentials = kept;
+    return true;
+}
+
+void remoting_op_read_ahead(struct remoting_peer *peer, struct bytes input, size_t frame_bytes_max,
+    struct remoting_op_ahead *ahead)
+{
+    struct access_classic *credentials[HMAC_MANY_MAX];
+    struct remoting_prefix prefix;
+    size_t signed_count = 0;
+
+    if (ahead->next < ahead->count)
+        return;
+    ahead->next = ahead->count = 0;
+    while (ahead->count < HMAC_MANY_MAX && remoting_frame_prefix(input, &prefix) == STATUS_OK &&
+           prefix.frame_bytes <= u64_min(input.size_bytes, frame_bytes_max)) {
+        struct remoting_op *op =
+            op_decode(peer->remoting->env->mem, bytes_make(input.base, prefix.frame_bytes));
+
+        if (op == NULL)
+            break;
+        ahead->ops[ahead->count++] = op;
+        if (op_keep_credentials(op, peer))
+            credentials[signed_count++] = op->credentials;
+        input = bytes_after(input, prefix.frame_bytes);
     }
-    op_start(op, peer, frame.size_bytes);
+    if (signed_count > 1)
+        access_sign_ahead(peer->remoting->broker->access, credentials, signed_count);
+}
+
+void remoting_op_drop_ahead(struct remoting_peer *peer, struct remoting_op_ahead *ahead)
+{
+    while (ahead->next < ahead->count)
+        op_discard(peer->remoting->env->mem, ahead->ops[ahead->next++]);
+}
+
+bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame, enum remoting_cut cut,
+    struct remoting_op_ahead *ahead)
+{
+    struct mem *mem = peer->remoting->env->mem;
+    struct remoting_op *op =
+        ahead->next < ahead->count ? ahead->ops[ahead->next++] : op_decode(mem, frame);
+
+    if (op == NULL)
+        return false;
+    ASSERT(op->frame_bytes == frame.size_bytes);
+    if ((op->frame.flags & REMOTING_FLAG_RESPONSE) != 0) {
+        if (cut == REMOTING_WHOLE)
+            remoting_peer_on_response(peer, &op->frame);
+        op_discard(mem, op);
+        return true;
+    }
+    op_start(op, peer);
     if (cut == REMOTING_WHOLE)
         op_authenticate(op);
     else

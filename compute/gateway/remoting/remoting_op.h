@@ -55,6 +55,7 @@ struct remoting_op {
     const struct remoting_call *call;
     struct remoting_peer *origin; /* stays when the connection is gone */
     remoting_op_next on_confirmed;
+    struct access_classic *credentials; /* in the arena; NULL unless they were signed ahead */
     size_t frame_bytes;
     size_t busy_bytes, counted_bytes; /* its shares of the peer's and the gateway's memory */
     struct env_timer timer;
@@ -127,8 +128,22 @@ MUST_USE bool remoting_op_filter(
 /* The reason why the body of a frame was not read. */
 enum remoting_cut { REMOTING_WHOLE, REMOTING_CUT_TOO_LARGE, REMOTING_CUT_NO_MEMORY };
 
-/* Handles one frame, which is copied. Returns false if it is malformed. */
-MUST_USE bool remoting_op_begin(
-    struct remoting_peer *peer, struct bytes frame, enum remoting_cut cut);
+/* Requests that were decoded before their turn, so that their signatures could be computed
+ * together. They have had no effect yet. It starts zeroed. */
+struct remoting_op_ahead {
+    struct remoting_op *ops[HMAC_MANY_MAX];
+    uint32_t next, count;
+};
+
+/* Decodes the first frames of `input`, as far as they are whole, valid and at most
+ * `frame_bytes_max` long. It does nothing while `ahead` has frames left. */
+void remoting_op_read_ahead(struct remoting_peer *peer, struct bytes input, size_t frame_bytes_max,
+    struct remoting_op_ahead *ahead);
+/* Frees the requests that have not begun. Their frames can be read again later. */
+void remoting_op_drop_ahead(struct remoting_peer *peer, struct remoting_op_ahead *ahead);
+/* Handles one frame, which is copied. Returns false if it is malformed.
+ * Precondition: if `ahead` has frames left, this is the first of them. */
+MUST_USE bool remoting_op_begin(struct remoting_peer *peer, struct bytes frame,
+    enum remoting_cut cut, struct remoting_op_ahead *ahead);
 /* Calls the `hurry` of each op of the connection. */
 void remoting_op_hurry_all(struct remoting_peer *peer);

@@ -284,7 +284,8 @@ static bool is_memory_short(const struct remoting_peer *peer)
 
 /* Handles the first frame of `rest`, if enough of it is there. Returns the bytes that it has
  * used. */
-static size_t read_frame(struct remoting_peer *peer, struct bytes rest)
+static size_t read_frame(
+    struct remoting_peer *peer, struct bytes rest, struct remoting_op_ahead *ahead)
 {
     struct remoting_prefix prefix;
     enum status status = remoting_frame_prefix(rest, &prefix);
@@ -310,7 +311,9 @@ static size_t read_frame(struct remoting_peer *peer, struct bytes rest)
     peer->active_ns = env_turn_ns(peer->remoting->env);
     peer->frame_ns = 0;
     peer->skip_bytes = prefix.frame_bytes - used_bytes;
-    if (!remoting_op_begin(peer, bytes_make(rest.base, used_bytes), cut))
+    if (peer->grant.user.value != 0) /* A stranger cannot cause work for several frames. */
+        remoting_op_read_ahead(peer, rest, SMALL_FRAME_BYTES, ahead);
+    if (!remoting_op_begin(peer, bytes_make(rest.base, used_bytes), cut, ahead))
         peer->is_ending = true;
     return used_bytes;
 }
@@ -318,17 +321,20 @@ static size_t read_frame(struct remoting_peer *peer, struct bytes rest)
 /* Returns what is left. */
 static struct bytes read_frames(struct remoting_peer *peer, struct bytes rest)
 {
+    struct remoting_op_ahead ahead = { .count = 0 };
+
     peer->is_reading = true;
     while (rest.size_bytes > 0 && may_read(peer)) {
         size_t used_bytes = (size_t)u64_min(peer->skip_bytes, rest.size_bytes);
 
         peer->skip_bytes -= used_bytes;
         if (used_bytes == 0)
-            used_bytes = read_frame(peer, rest);
+            used_bytes = read_frame(peer, rest, &ahead);
         if (used_bytes == 0)
             break;
         rest = bytes_after(rest, used_bytes);
     }
+    remoting_op_drop_ahead(peer, &ahead);
     peer->is_reading = false;
     return rest;
 }
@@ -375,12 +381,30 @@ static void peer_step(struct remoting_peer *peer)
     peer_settle(peer);
 }
 
+/* Returns how many bytes the incomplete frame in the buffer lacks. Returns 0 if the buffer holds
+ * more than that frame, or too little to tell. */
+static size_t missing_bytes(const struct remoting_peer *peer)
+{
+    struct remoting_prefix prefix;
+
+    if (peer->skip_bytes > 0 ||
+        remoting_frame_prefix(bytes_make(peer->input, peer->input_bytes), &prefix) != STATUS_OK)
+        return 0;
+    return prefix.frame_bytes - (size_t)u64_min(prefix.frame_bytes, peer->input_bytes);
+}
+
 static void on_data(UNUSED struct conn *conn, struct bytes data, void *context)
 {
     struct remoting_peer *peer = (struct remoting_peer *)context;
 
     if (peer->is_ending || peer->is_closing)
         return;
+    size_t first_bytes = missing_bytes(peer);
+    if (first_bytes > 0 && first_bytes < data.size_bytes) { /* Only that frame needs the buffer. */
+        input_add(peer, bytes_make(data.base, first_bytes));
+        data = bytes_after(data, first_bytes);
+        read_input(peer);
+    }
     if (peer->input_bytes == 0) { /* the usual case: whole frames need no copy here */
         input_add(peer, read_frames(peer, data));
         peer_settle(peer);

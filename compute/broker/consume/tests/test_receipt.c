@@ -126,3 +126,45 @@ Test(receipt, no_key_is_our_mistake, .signal = SIGABRT)
 
     receipt_encode(NULL, &receipt, none, text);
 }
+
+/* Goal: receipts that are handled together get the results that each would get alone. Method: a
+ * batch mixes both keys, both versions, another instance, and one damaged receipt at each place. */
+Test(receipt, many_match_single_ones)
+{
+    const struct meta_receipt_key older[2] = { keys[1] };
+    struct receipt receipts[RECEIPT_MANY_MAX], got[RECEIPT_MANY_MAX], alone;
+    char texts[RECEIPT_MANY_MAX][RECEIPT_TEXT_BYTES], *out[RECEIPT_MANY_MAX];
+    char single[RECEIPT_TEXT_BYTES];
+    struct receipt_check checks[RECEIPT_MANY_MAX];
+    struct prng prng;
+    struct mem mem;
+
+    mem_init(&mem, 0);
+    prng_init(&prng, 1);
+    struct receipt_signer signer = { .mem = &mem };
+    for (size_t damaged = 0; damaged < RECEIPT_MANY_MAX; damaged++) {
+        for (size_t i = 0; i < RECEIPT_MANY_MAX; i++) {
+            receipts[i] = make(&prng);
+            receipts[i].given = i % 2;
+            receipts[i].instance.value += i == 3;
+            out[i] = texts[i];
+        }
+        receipt_encode_many(&signer, receipts, RECEIPT_MANY_MAX, keys, out);
+        for (size_t i = 0; i < RECEIPT_MANY_MAX; i++) {
+            receipt_encode(NULL, &receipts[i], keys, single);
+            cr_assert_str_eq(texts[i], single);
+        }
+        receipt_encode(NULL, &receipts[5], older, texts[5]);
+        texts[damaged][12 * damaged] = texts[damaged][12 * damaged] == 'B' ? 'C' : 'B';
+        for (size_t i = 0; i < RECEIPT_MANY_MAX; i++)
+            checks[i] = (struct receipt_check){ bytes_from_text(texts[i]), &got[i], STATUS_IO };
+        receipt_decode_many(&signer, checks, RECEIPT_MANY_MAX, (struct instance_id){ 5 }, keys);
+        for (size_t i = 0; i < RECEIPT_MANY_MAX; i++) {
+            cr_assert_eq(checks[i].status, decode(texts[i], 5, keys, &alone));
+            cr_assert_eq(checks[i].status == STATUS_OK, i != damaged && i != 3);
+            cr_assert(checks[i].status != STATUS_OK || equal(&got[i], &receipts[i]));
+        }
+    }
+    receipt_signer_deinit(&signer);
+    mem_deinit(&mem);
+}

@@ -250,3 +250,57 @@ Test(remoting, connections_count_for_their_instance, .fini = classic_end)
     for (unsigned i = 0; i < 2; i++)
         classic_disconnect(&others[i]);
 }
+
+/* Requests that arrive together have their signatures computed together. Each one must still be
+ * judged by its own key and signature, wherever the bytes are cut into reads. */
+Test(remoting, signatures_of_one_read_are_judged_separately, .init = classic_begin,
+    .fini = classic_end)
+{
+    static uint8_t bytes[2 * CLASSIC_REQUEST_BYTES];
+    enum { COUNT = 11 };
+
+    cr_assert_eq(classic_call(classic_about(105, "AK", "one")), 0);
+    for (int wrong = 0; wrong < COUNT; wrong++) {
+        size_t size_bytes = 0;
+        int codes[COUNT] = { 0 };
+
+        for (int i = 0; i < COUNT; i++) {
+            struct classic_request request = classic_about(105, i % 5 == 4 ? "BOSS" : "AK", "one");
+
+            request.opaque = i;
+            request.secret_key = i == wrong ? "other" : "SK";
+            request.body = &"a body of another length in each request, which is signed too"[5 * i];
+            size_bytes +=
+                classic_encode(classic.r.fixture.client->mem, &request, bytes + size_bytes)
+                    .size_bytes;
+        }
+        size_t first_bytes = 1 + (size_t)wrong * 101;
+        net_end_write(&classic.first.end, bytes, first_bytes);
+        compute_fixture_run_ms(&classic.r, 5);
+        net_end_write(&classic.first.end, bytes + first_bytes, size_bytes - first_bytes);
+        for (int i = 0; i < COUNT; i++) {
+            int code = classic_hear(&classic.first);
+
+            cr_assert(code >= 0 && classic.heard.opaque >= 0 && classic.heard.opaque < COUNT);
+            codes[classic.heard.opaque] += 1 + code;
+        }
+        for (int i = 0; i < COUNT; i++)
+            cr_expect_eq(codes[i], i == wrong ? 1 + 16 : 1, "request %d, wrong one %d", i, wrong);
+    }
+}
+
+/* A malformed frame ends the connection, but only after the requests before it were answered. */
+Test(remoting, a_malformed_frame_behind_valid_ones, .init = classic_begin, .fini = classic_end)
+{
+    static const uint8_t malformed[] = { 0, 0, 0, 6, 0, 0, 0, 2, '[', ']' };
+
+    cr_assert_eq(classic_call(classic_about(105, "AK", "one")), 0);
+    for (int i = 0; i < 6; i++) {
+        if (i == 3)
+            net_end_write(&classic.first.end, malformed, sizeof(malformed));
+        classic_write(&classic.first, classic_about(105, "AK", "one"));
+    }
+    for (int i = 0; i < 3; i++)
+        cr_assert_eq(classic_hear(&classic.first), 0);
+    cr_expect_eq(classic_hear(&classic.first), -1);
+}
