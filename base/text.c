@@ -146,18 +146,33 @@ bool text_is_printable_ascii(struct bytes text)
     return bits == 0;
 }
 
+/* Returns how many bytes at the start of the text are ASCII. */
+static size_t ascii_prefix_bytes(struct bytes text)
+{
+    uint64_t word;
+    size_t at = 0;
+
+    for (; at + sizeof(word) <= text.size_bytes; at += sizeof(word)) {
+        memcpy(&word, text.base + at, sizeof(word));
+        if ((word & UINT64_C(0x8080808080808080)) != 0)
+            break;
+    }
+    while (at < text.size_bytes && text.base[at] < 0x80)
+        at++;
+    return at;
+}
+
 bool text_is_utf8(struct bytes text)
 {
-    if (text_is_printable_ascii(text))
-        return true;
-    while (text.size_bytes > 0) {
+    for (;;) {
+        text = bytes_after(text, ascii_prefix_bytes(text));
+        if (text.size_bytes == 0)
+            return true;
         size_t size_bytes = text_utf8_size(text);
-
         if (size_bytes == 0)
             return false;
-        text = bytes_make(text.base + size_bytes, text.size_bytes - size_bytes);
+        text = bytes_after(text, size_bytes);
     }
-    return true;
 }
 
 /* ---- files of people ------------------------------------------------------------------------- */

@@ -353,3 +353,20 @@ Test(text, printable_ascii_looks_at_every_byte)
         }
     }
 }
+
+/* ASCII is checked eight bytes at a time, so a character is tried at each position of a word. */
+Test(text, utf8_at_every_position)
+{
+    uint8_t text[40];
+
+    for (size_t size_bytes = 1; size_bytes < sizeof(text); size_bytes++) {
+        for (size_t at = 0; at < size_bytes; at++) {
+            memset(text, 2, sizeof(text));
+            cr_assert(text_is_utf8(bytes_make(text, size_bytes)));
+            text[at] = 0xC3;
+            cr_assert_not(text_is_utf8(bytes_make(text, size_bytes)));
+            text[at + 1] = 0xA9;
+            cr_assert_eq(text_is_utf8(bytes_make(text, size_bytes)), at + 1 < size_bytes);
+        }
+    }
+}

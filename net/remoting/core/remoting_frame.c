@@ -13,6 +13,9 @@
 #define ESCAPE_BYTES     6u   /* \u0001 */
 #define LANGUAGE_OTHER   7u
 #define JSON_DEPTH_MAX   16u
+#define QUOTED(text)     #text
+#define TEXT_OF(macro)   QUOTED(macro)
+#define EACH_BYTE(value) (UINT64_C(0x0101010101010101) * (value))
 
 static const char *const languages[] = { "JAVA", "CPP", "DOTNET", "PYTHON", "DELPHI", "ERLANG",
     "RUBY", "OTHER", "HTTP", "GO", "PHP", "OMS", "RUST", "NODE_JS" };
@@ -37,7 +40,8 @@ static bool key_is_after(struct bytes a, struct bytes b)
 
 /* A Java client that signs a binary header writes most fields twice. A key with two different
  * values is invalid: the signature would not say which value counts. */
-static MUST_USE enum status field_add(struct field_list *list, struct bytes key, struct bytes value)
+static MUST_USE enum status field_insert(
+    struct field_list *list, struct bytes key, struct bytes value)
 {
     uint32_t at = list->count;
 
@@ -51,6 +55,19 @@ static MUST_USE enum status field_add(struct field_list *list, struct bytes key,
         list->at[i] = list->at[i - 1];
     list->at[at] = (struct remoting_field){ key, value };
     list->count++;
+    return STATUS_OK;
+}
+
+/* Most keys of a send are single letters, and come in order. */
+static inline MUST_USE enum status field_add(
+    struct field_list *list, struct bytes key, struct bytes value)
+{
+    uint32_t count = list->count;
+
+    if (count == 0 || count == REMOTING_FIELDS_MAX || key.size_bytes == 0 ||
+        list->at[count - 1].key.size_bytes == 0 || list->at[count - 1].key.base[0] >= key.base[0])
+        return field_insert(list, key, value);
+    list->at[list->count++] = (struct remoting_field){ key, value };
     return STATUS_OK;
 }
 
@@ -185,13 +202,6 @@ static MUST_USE enum status json_escape(struct json_cursor *in, uint32_t *out)
     if (in->at == in->end)
         return STATUS_INVALID;
     uint8_t kind = *in->at++;
-    /* Each property of a message has two of these. */
-    if (kind == 'u' && in->end - in->at >= 4 && memcmp(in->at, "000", 3) == 0 &&
-        (in->at[3] == '1' || in->at[3] == '2')) {
-        *out = in->at[3] == '1' ? 1 : 2;
-        in->at += 4;
-        return STATUS_OK;
-    }
     if (kind == 'u')
         return json_code_point(in, out);
     const char *found = (const char *)memchr(escaped, kind, sizeof(escaped) - 1);
@@ -201,18 +211,24 @@ static MUST_USE enum status json_escape(struct json_cursor *in, uint32_t *out)
     return STATUS_OK;
 }
 
+/* Returns a word in which the lowest set bit is in the first quote or backslash of `word`, or 0. */
+static inline uint64_t json_special_bits(uint64_t word)
+{
+    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte is the lowest");
+    uint64_t quotes = word ^ EACH_BYTE('"'), slashes = word ^ EACH_BYTE('\\');
+
+    return ((quotes - EACH_BYTE(1)) | (slashes - EACH_BYTE(1))) & ~word & EACH_BYTE(0x80);
+}
+
 /* Returns the first quote or backslash, or `end`. It tests eight bytes at once, because a loop over
  * single bytes mispredicts the end of nearly every text. */
 static inline uint8_t *json_plain_end(uint8_t *at, const uint8_t *end)
 {
-    const uint64_t ones = UINT64_C(0x0101010101010101);
     uint64_t word;
 
-    _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the first byte is the lowest");
     for (; end - at >= (ptrdiff_t)sizeof(word); at += sizeof(word)) {
         memcpy(&word, at, sizeof(word));
-        uint64_t quotes = word ^ ones * '"', slashes = word ^ ones * '\\';
-        uint64_t found = (((quotes - ones) & ~quotes) | ((slashes - ones) & ~slashes)) & ones << 7;
+        uint64_t found = json_special_bits(word);
         if (found != 0)
             return at + __builtin_ctzll(found) / 8;
     }
@@ -221,21 +237,53 @@ static inline uint8_t *json_plain_end(uint8_t *at, const uint8_t *end)
     return at;
 }
 
+/* Moves the bytes before the next quote or backslash down to *to, and returns where they ended. */
+static inline uint8_t *json_move_plain(uint8_t *at, const uint8_t *end, uint8_t **to)
+{
+    uint64_t word;
+
+    /* At this distance, a whole word can be written without overwriting an unread byte. */
+    while (at - *to >= (ptrdiff_t)sizeof(word) && end - at >= (ptrdiff_t)sizeof(word)) {
+        memcpy(&word, at, sizeof(word));
+        memcpy(*to, &word, sizeof(word));
+        uint64_t found = json_special_bits(word);
+        if (found != 0) {
+            *to += __builtin_ctzll(found) / 8;
+            return at + __builtin_ctzll(found) / 8;
+        }
+        *to += sizeof(word);
+        at += sizeof(word);
+    }
+    size_t plain_bytes = (size_t)(json_plain_end(at, end) - at);
+    memmove(*to, at, plain_bytes);
+    *to += plain_bytes;
+    return at + plain_bytes;
+}
+
 /* Goes on with a text at its first backslash. An escape is never shorter than its character, so the
  * text fits where it stands. */
-static MUST_USE enum status json_unescape(struct json_cursor *in, uint8_t **to)
+static MUST_USE enum status json_unescape(struct json_cursor *in, uint8_t **last)
 {
-    while (in->at < in->end && *in->at == '\\') {
-        uint32_t code_point;
+    uint8_t *at = in->at, *end = in->end, *to = *last;
 
-        in->at++;
-        TRY(json_escape(in, &code_point));
-        *to = utf8_put(*to, code_point);
-        size_t plain_bytes = (size_t)(json_plain_end(in->at, in->end) - in->at);
-        memmove(*to, in->at, plain_bytes);
-        *to += plain_bytes;
-        in->at += plain_bytes;
+    while (at < end && *at == '\\') {
+        /* Each property of a message has two of these. */
+        if (end - at >= ESCAPE_BYTES && memcmp(at + 1, "u000", 4) == 0 &&
+            (at[5] == '1' || at[5] == '2')) {
+            *to++ = (uint8_t)(at[5] - '0');
+            at += ESCAPE_BYTES;
+        } else {
+            uint32_t code_point;
+
+            in->at = at + 1;
+            TRY(json_escape(in, &code_point));
+            to = utf8_put(to, code_point);
+            at = in->at;
+        }
+        at = json_move_plain(at, end, &to);
     }
+    in->at = at;
+    *last = to;
     return STATUS_OK;
 }
 
@@ -308,6 +356,26 @@ static MUST_USE enum status json_member(struct json_cursor *in, bool is_first, s
     return json_take(in, ':') ? STATUS_OK : STATUS_INVALID;
 }
 
+/* Reads a further member that has the usual form ,"key":"value" without white space or escapes.
+ * Returns false, and reads nothing, for any other form. */
+static inline bool json_plain_member(struct json_cursor *in, struct bytes *key, struct bytes *value)
+{
+    uint8_t *at = in->at, *end = in->end;
+
+    if (end - at < 2 || memcmp(at, ",\"", 2) != 0)
+        return false;
+    uint8_t *key_end = json_plain_end(at + 2, end);
+    if (end - key_end < 3 || memcmp(key_end, "\":\"", 3) != 0)
+        return false;
+    uint8_t *value_end = json_plain_end(key_end + 3, end);
+    if (value_end == end || *value_end != '"')
+        return false;
+    *key = bytes_make(at + 2, (size_t)(key_end - at - 2));
+    *value = bytes_make(key_end + 3, (size_t)(value_end - key_end - 3));
+    in->at = value_end + 1;
+    return true;
+}
+
 static MUST_USE enum status json_fields(struct json_cursor *in, struct field_list *fields)
 {
     struct bytes key, value;
@@ -317,6 +385,8 @@ static MUST_USE enum status json_fields(struct json_cursor *in, struct field_lis
         is_first = false) {
         TRY(json_value(in, &value));
         if (value.base != NULL)
+            TRY(field_add(fields, key, value));
+        while (json_plain_member(in, &key, &value))
             TRY(field_add(fields, key, value));
     }
     return status == STATUS_END ? STATUS_OK : status;
@@ -462,7 +532,7 @@ enum status remoting_frame_decode(
 /* ---- signatures ------------------------------------------------------------------------------ */
 
 /* Java adds the fields of a zone after it has signed. */
-static bool is_signed(struct bytes key)
+static inline bool is_signed(struct bytes key)
 {
     return !bytes_equal(key, BYTES_LITERAL("Signature")) &&
            !bytes_equal(key, BYTES_LITERAL("__ZONE_NAME")) &&
@@ -538,7 +608,7 @@ size_t remoting_frame_head_bytes(const struct remoting_out *frame)
     return size_bytes;
 }
 
-static void json_put_number(struct writer *out, struct bytes before, int64_t value)
+static inline void json_put_number(struct writer *out, struct bytes before, int64_t value)
 {
     char space[REMOTING_NUMBER_BYTES];
 
@@ -551,6 +621,22 @@ static bool is_plain(uint8_t c)
     return c >= ' ' && c < 0x80 && c != '"' && c != '\\';
 }
 
+/* Returns how many bytes at the start of the text need no escape and are ASCII. */
+static inline size_t plain_prefix_bytes(struct bytes text)
+{
+    uint64_t word;
+    size_t at = 0;
+
+    for (; at + sizeof(word) <= text.size_bytes; at += sizeof(word)) {
+        memcpy(&word, text.base + at, sizeof(word));
+        if ((json_special_bits(word) | (((word - EACH_BYTE(' ')) | word) & EACH_BYTE(0x80))) != 0)
+            break;
+    }
+    while (at < text.size_bytes && is_plain(text.base[at]))
+        at++;
+    return at;
+}
+
 static void json_put_text(struct writer *out, struct bytes text)
 {
     static const char digits[] = "0123456789abcdef";
@@ -560,8 +646,7 @@ static void json_put_text(struct writer *out, struct bytes text)
         uint8_t first = text.base[0];
         size_t taken_bytes = first >= 0x80 ? text_utf8_size(text) : 0;
 
-        while (taken_bytes < text.size_bytes && is_plain(text.base[taken_bytes]))
-            taken_bytes++;
+        taken_bytes += plain_prefix_bytes(bytes_after(text, taken_bytes));
         if (taken_bytes > 0) {
             writer_copy(out, text.base, taken_bytes);
         } else if (first >= 0x80) {
@@ -579,23 +664,48 @@ static void json_put_text(struct writer *out, struct bytes text)
     writer_u8(out, '"');
 }
 
+/* Writes "key":"value" and a comma. Nearly every value needs no escape, and is copied whole. */
+static void json_put_field(struct writer *out, struct remoting_field field)
+{
+    size_t key_bytes = field.key.size_bytes, value_bytes = field.value.size_bytes;
+
+    if (value_bytes == 0 || plain_prefix_bytes(field.value) < value_bytes) {
+        writer_u8(out, '"');
+        writer_bytes(out, field.key);
+        writer_bytes(out, BYTES_LITERAL("\":"));
+        json_put_text(out, field.value);
+        writer_u8(out, ',');
+        return;
+    }
+    uint8_t *at = (uint8_t *)writer_reserve(out, key_bytes + value_bytes + 6);
+    if (at == NULL)
+        return;
+    at[0] = '"';
+    memcpy(at + 1, field.key.base, key_bytes);
+    at += 1 + key_bytes;
+    at[0] = at[2] = at[3 + value_bytes] = '"';
+    at[1] = ':';
+    at[4 + value_bytes] = ',';
+    memcpy(at + 3, field.value.base, value_bytes);
+}
+
 /* C++ and Go clients need every member, and need each field as a text. */
 static void json_encode(
     struct writer *out, const struct remoting_out *frame, int32_t opaque, uint32_t flags)
 {
     json_put_number(out, BYTES_LITERAL("{\"code\":"), frame->code);
-    json_put_number(out, BYTES_LITERAL(",\"language\":\"JAVA\",\"version\":"), REMOTING_VERSION);
-    json_put_number(out, BYTES_LITERAL(",\"opaque\":"), opaque);
+    json_put_number(out,
+        BYTES_LITERAL(
+            ",\"language\":\"JAVA\",\"version\":" TEXT_OF(REMOTING_VERSION) ",\"opaque\":"),
+        opaque);
     json_put_number(out, BYTES_LITERAL(",\"flag\":"), flags);
     writer_bytes(out, BYTES_LITERAL(",\"remark\":"));
     json_put_text(out, frame->remark);
     writer_bytes(out, BYTES_LITERAL(",\"extFields\":{"));
-    for (uint32_t i = 0; i < frame->field_count; i++) {
-        writer_bytes(out, i == 0 ? BYTES_LITERAL("\"") : BYTES_LITERAL(",\""));
-        writer_bytes(out, frame->fields[i].key);
-        writer_bytes(out, BYTES_LITERAL("\":"));
-        json_put_text(out, frame->fields[i].value);
-    }
+    for (uint32_t i = 0; i < frame->field_count; i++)
+        json_put_field(out, frame->fields[i]);
+    if (frame->field_count > 0 && !out->failed)
+        out->used_bytes--; /* the last comma */
     writer_bytes(out, BYTES_LITERAL("}}"));
 }
 

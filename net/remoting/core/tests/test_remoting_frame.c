@@ -2,6 +2,7 @@
  * bytes by hand. */
 #include <criterion/criterion.h>
 
+#include "base/prng.h"
 #include "base/text.h"
 #include "base/writer.h"
 #include "net/remoting/core/remoting_frame.h"
@@ -88,6 +89,84 @@ Test(remoting_frame, malformed_json)
 
     for (unsigned i = 0; i < ARRAY_COUNT(headers); i++)
         cr_expect_eq(decode(headers[i], ""), STATUS_INVALID, "%s", headers[i]);
+}
+
+/* Returns a text of plain characters, separators and characters that need escapes. */
+static struct bytes random_text(struct prng *prng, char out[128])
+{
+    static const char *const pieces[] = { "a", "bc", "0123456789", "!", "#", "]", "\x7f", "\1",
+        "\2", "\n", "\"", "\\", "é", ",", ":", " " };
+    struct writer text = writer_make(out, 128);
+    size_t kinds = prng_below(prng, 2) == 0 ? 7 : ARRAY_COUNT(pieces);
+
+    for (uint64_t left = prng_below(prng, 12); left > 0; left--)
+        writer_bytes(&text, bytes_from_text(pieces[prng_below(prng, kinds)]));
+    return writer_slice(&text);
+}
+
+/* Goal: the paths that handle eight bytes at once lose nothing. Method: random values, with special
+ * characters at every position of a word, are encoded and decoded again. */
+Test(remoting_frame, json_round_trip)
+{
+    static const char *const keys[] = { "b", "a", "ab", "c", "", "properties" };
+    char spaces[ARRAY_COUNT(keys)][128];
+    struct remoting_out sent;
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    for (unsigned round = 0; round < 3000; round++) {
+        struct writer out = writer_make(frame, sizeof(frame));
+
+        remoting_out_init(&sent, 310);
+        for (unsigned i = 0; i < round % (ARRAY_COUNT(keys) + 1); i++)
+            remoting_out_put(&sent, keys[i], random_text(&prng, spaces[i]));
+        remoting_frame_encode_head(&out, &sent, 1, 0, false);
+        bool is_same = out.used_bytes <= remoting_frame_head_bytes(&sent);
+        for (size_t at = REMOTING_PREFIX_BYTES; at < out.used_bytes; at++)
+            is_same &= frame[at] >= ' ';
+        is_same &= remoting_frame_decode(frame, out.used_bytes, &arena, &request) == STATUS_OK &&
+                   request.field_count == sent.field_count;
+        for (unsigned i = 0; is_same && i < sent.field_count; i++)
+            is_same = keys[i][0] == 0 ? bytes_equal(request.fields[0].value, sent.fields[i].value)
+                                      : bytes_equal(remoting_frame_field(&request, keys[i]),
+                                            sent.fields[i].value);
+        if (!is_same)
+            cr_assert_fail("round %u", round);
+    }
+}
+
+/* Goal: the fast path for plain members judges every input as the general path does. Method: a
+ * space before each comma forces the general path. Both forms get the same damage. */
+Test(remoting_frame, plain_members_match_the_general_path)
+{
+    static const char *const members[] = { "\"b\":\"1\"", "\"c\":\"\"", "\"\":\"x\"", "\"b\":\"2\"",
+        "\"a\":\"long enough for a word\"", "\"d\":\"\\u0001\"", "\"\\u0065\":\"3\"", "\"f\":4",
+        "\"g\":null", "\"h\" :\"5\"", "\"i\"\"6\"", "\"j\":", "\"k\":\"\\q\"", "" };
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    for (unsigned round = 0; round < 3000; round++) {
+        const char *chosen[3];
+        char header[256], seen[2][256];
+
+        for (unsigned i = 0; i < ARRAY_COUNT(chosen); i++)
+            chosen[i] = members[prng_below(&prng, ARRAY_COUNT(members))];
+        size_t cut_bytes = round % 2 == 0 ? 0 : prng_below(&prng, strlen(chosen[2]) + 3);
+        for (unsigned form = 0; form < 2; form++) {
+            const char *comma = form == 0 ? "," : " ,";
+            struct bytes values = BYTES_LITERAL("refused");
+
+            (void)text_format(header, sizeof(header), "{\"extFields\":{%s%s%s%s%s}}", chosen[0],
+                comma, chosen[1], comma, chosen[2]);
+            header[strlen(header) - cut_bytes] = 0;
+            if (decode(header, "\"}}") == STATUS_OK)
+                cr_assert_eq(remoting_frame_signed(&request, REMOTING_SIGNS_ALL, &arena, &values),
+                    STATUS_OK);
+            (void)text_copy(seen[form], sizeof(seen[form]), values);
+        }
+        if (strcmp(seen[0], seen[1]) != 0)
+            cr_assert_fail("%s: \"%s\" instead of \"%s\"", header, seen[0], seen[1]);
+    }
 }
 
 Test(remoting_frame, an_answer_in_json)
