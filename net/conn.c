@@ -290,6 +290,16 @@ static void conn_refuse(struct conn *conn)
         conn_drain(conn, STATUS_INVALID, CONN_REFUSE_LINGER_MS);
 }
 
+/* If memory is short, the session keeps the rest, and conn_take_cipher() reports the failure. */
+static size_t conn_on_cipher(void *context, struct bytes cipher)
+{
+    struct conn *conn = (struct conn *)context;
+    size_t before_bytes = conn->wire.bytes;
+    bool is_whole = queue_append(&conn->wire, conn->env->mem, cipher);
+
+    return is_whole ? cipher.size_bytes : conn->wire.bytes - before_bytes;
+}
+
 /* Plain to wire, as much as may lie encrypted. False: the connection ended. */
 static bool conn_encrypt(struct conn *conn)
 {
@@ -297,7 +307,8 @@ static bool conn_encrypt(struct conn *conn)
         struct chunk *head = conn->plain.head;
         size_t size = (size_t)u64_min(head->end - head->start, CONN_RECORD_BYTES);
 
-        if (tls_write_plain(conn->tls, bytes_make(head->data + head->start, size)) != STATUS_OK) {
+        if (tls_write_plain_to(conn->tls, bytes_make(head->data + head->start, size),
+                conn_on_cipher, conn) != STATUS_OK) {
             conn_refuse(conn);
             return false;
         }
@@ -509,8 +520,9 @@ static void conn_on_read(
         conn->handlers->on_data(conn, data, conn->context);
         return;
     }
-    tls_feed_cipher(conn->tls, data);
+    tls_lend_cipher(conn->tls, data);
     conn_pump(conn);
+    tls_keep_cipher(conn->tls);
 }
 
 void conn_read_pause(struct conn *conn)

@@ -27,6 +27,9 @@ struct tls {
     struct tls_context *context; /* borrowed */
     SSL *ssl;
     struct tls_buffer in, out; /* cipher bytes */
+    struct bytes lent;         /* cipher bytes that follow those of `in` */
+    tls_sink sink;             /* NULL outside of tls_write_plain_to() */
+    void *sink_context;
     uint64_t record_count;     /* written under the present key */
     struct tls_peer peer;
     struct tls_certificate refused; /* the peer's, if we said no to it */
@@ -83,6 +86,11 @@ static int tls_bio_read(BIO *bio, char *out, int size)
     if (size <= 0)
         return 0;
     size_t taken = buffer_take(&tls->in, tls->mem, out, (size_t)size);
+    if (taken == 0 && tls->lent.size_bytes > 0) {
+        taken = (size_t)u64_min(tls->lent.size_bytes, (size_t)size);
+        memcpy(out, tls->lent.base, taken);
+        tls->lent = bytes_after(tls->lent, taken);
+    }
     if (taken == 0) {
         BIO_set_retry_read(bio);
         return -1;
@@ -97,7 +105,10 @@ static int tls_bio_write(BIO *bio, const char *base, int size)
     BIO_clear_retry_flags(bio);
     if (size <= 0)
         return 0;
-    buffer_append(&tls->out, tls->mem, base, (size_t)size);
+    struct bytes cipher = bytes_make(base, (size_t)size);
+    if (tls->sink != NULL && tls->out.base == NULL)
+        cipher = bytes_after(cipher, tls->sink(tls->sink_context, cipher));
+    buffer_append(&tls->out, tls->mem, cipher.base, cipher.size_bytes);
     return size;
 }
 
@@ -221,6 +232,18 @@ void tls_feed_cipher(struct tls *tls, struct bytes cipher)
     buffer_append(&tls->in, tls->mem, cipher.base, cipher.size_bytes);
 }
 
+void tls_lend_cipher(struct tls *tls, struct bytes cipher)
+{
+    ASSERT(tls->lent.size_bytes == 0);
+    tls->lent = cipher;
+}
+
+void tls_keep_cipher(struct tls *tls)
+{
+    tls_feed_cipher(tls, tls->lent);
+    tls->lent = BYTES_NONE;
+}
+
 static void tls_keep_result(struct tls *tls)
 {
     const unsigned char *alpn = NULL;
@@ -258,7 +281,7 @@ static void tls_clear_errors(void)
 enum status tls_read_plain(struct tls *tls, void *buffer, size_t size_bytes, size_t *out_bytes)
 {
     *out_bytes = 0;
-    if (tls->in.base == NULL && SSL_has_pending(tls->ssl) == 0)
+    if (tls->in.base == NULL && tls->lent.size_bytes == 0 && SSL_has_pending(tls->ssl) == 0)
         return STATUS_OK; /* the library takes as long to find nothing as to read a small record */
     tls_clear_errors();
     int result = SSL_read_ex(tls->ssl, buffer, size_bytes, out_bytes);
@@ -299,6 +322,15 @@ enum status tls_write_plain(struct tls *tls, struct bytes plain)
         return tls_failed(tls);
     ASSERT(done == plain.size_bytes); /* the BIO takes everything */
     return STATUS_OK;
+}
+
+enum status tls_write_plain_to(struct tls *tls, struct bytes plain, tls_sink sink, void *context)
+{
+    tls->sink = sink;
+    tls->sink_context = context;
+    enum status status = tls_write_plain(tls, plain);
+    tls->sink = NULL;
+    return status;
 }
 
 size_t tls_take_cipher(struct tls *tls, void *buffer, size_t size_bytes)

@@ -1,11 +1,14 @@
 /* See remoting_deliver.h. This file also serves 33, which looks up a message by its id. */
 #include "compute/gateway/remoting/remoting_deliver.h"
 
+#include "base/prefetch.h"
 #include "compute/broker/consume/queue.h"
 #include "compute/gateway/remoting/safety/remoting_errors.h"
 #include "compute/gateway/remoting/remoting_route.h"
 #include "compute/broker/origin.h"
 #include "compute/quota/metering.h"
+
+#define PREFETCH_BYTES_MAX 1024u /* The processor reads ahead in a longer body by itself. */
 
 /* ---- answering with messages ----------------------------------------------------------------- */
 
@@ -57,8 +60,13 @@ void remoting_deliver_add(struct remoting *remoting, struct remoting_body *body,
     body->base =
         (uint8_t *)mem_realloc(remoting->env->mem, body->base, body->size_bytes + more_bytes);
     struct writer out = writer_make(body->base + body->size_bytes, more_bytes);
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
+        /* The checksum would wait for each line of a body that is not in the processor's cache. */
+        if (i + 1 < count)
+            prefetch(messages[i + 1].body.base,
+                (size_t)u64_min(messages[i + 1].body.size_bytes, PREFETCH_BYTES_MAX));
         body->has_gzip |= encode(remoting, &out, delivery, &messages[i]);
+    }
     ASSERT(!out.failed);
     body->size_bytes += out.used_bytes;
 }
