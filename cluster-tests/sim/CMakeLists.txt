@@ -9,6 +9,7 @@ tide_library(tide_sim
     EXCEPT harness/sim_cluster.c
     USES tide_checkers tide_compute tide_shard tide_meta tide_storage tide_clients tide_grpc
         tide_http_admin tide_env_sim tide_mirror)
+target_link_options(tide_sim INTERFACE -Wl,--wrap=block_pack_unpack_run) # see harness/sim_hints.h
 tide_program(cluster_sim SOURCES main.c USES tide_sim)
 tide_test(campaign_tests SOURCES test_campaign.c USES tide_sim LABEL sim TIMEOUT 900)
 tide_test(share_model_tests SOURCES share_model.c test_share_model.c USES tide_compute tide_meta LABEL sim TIMEOUT 300)

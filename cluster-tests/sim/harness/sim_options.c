@@ -7,6 +7,7 @@
 #include "base/prng.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_grey.h"
+#include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_space.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_stale.h"
@@ -76,6 +77,8 @@ static void draw_late(struct sim_options *options)
     prng_init(&prng, options->seed ^ 0xc1a551cu);
     options->classic_full = prng_chance(&prng, 250);
     options->classic_quota = prng_chance(&prng, 250);
+    prng_init(&prng, options->seed ^ 0x41275u);
+    options->hints = prng_chance(&prng, 400) ? 200 : 0;
 }
 
 /* A wide range by its powers of two, a narrow one evenly. */
@@ -171,6 +174,8 @@ enum status sim_options_set(struct sim_options *options, const char *argument)
                 sim_grey_draw(options);
             if (table[i].at == offsetof(struct sim_options, deletions) && number != 0)
                 sim_space_draw(options);
+            if (table[i].at == offsetof(struct sim_options, sparse) && number != 0)
+                sim_sparse_draw(options);
             if (table[i].at == offsetof(struct sim_options, mirror) && number == 2)
                 sim_regions_draw(options);
             if (table[i].at == offsetof(struct sim_options, offsets) && number != 0)

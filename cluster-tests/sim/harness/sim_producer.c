@@ -8,6 +8,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_isolation.h"
 #include "cluster-tests/sim/scenarios/messages/sim_search.h"
+#include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "net/grpc/grpc.h"
 
 #define SEND_MS   4000u
@@ -74,7 +75,7 @@ static void send_on_end(struct grpc_client_call *call, int code, struct bytes te
         clients->calls_failed += outcome != HISTORY_OK;
     if (outcome != HISTORY_OK && prng_chance(&process->prng, 300))
         process->route_count = 0;
-    sim_client_next(process, 1 + prng_below(&process->prng, 2 * clients->think_ms));
+    sim_client_next(process, 1 + prng_below(&process->prng, 2 * sim_sparse_think_ms(process)));
 }
 
 static void *take(struct sim_process *process, size_t size_bytes)
@@ -167,10 +168,11 @@ static void draw_values(struct sim_process *process)
     sim_fifo_draw(process);
     process->serial += process->batch;
     process->batch = 1;
-    if (prng_chance(&process->prng, 200) && clients->world->options.filters <= SIM_FILTERS_SQL)
+    if ((prng_chance(&process->prng, 200) && clients->world->options.filters <= SIM_FILTERS_SQL) ||
+        (clients->world->options.sparse != 0 && process->topic == 0))
         process->batch = 1 + (uint32_t)prng_below(&process->prng, clients->world->options.batch);
     for (uint32_t i = 0; i < process->batch; i++)
-        process->values[i] = clients->next_value++;
+        process->values[i] = sim_filter_next_value(process);
     sim_delay_draw(process);
 }
 

@@ -11,6 +11,7 @@
 #include "cluster-tests/sim/scenarios/classic/sim_recreate.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_settings.h"
 #include "cluster-tests/sim/harness/sim_client.h"
+#include "cluster-tests/sim/harness/sim_hints.h"
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_elastic.h"
 #include "cluster-tests/sim/scenarios/messages/sim_fifo.h"
@@ -26,6 +27,7 @@
 #include "cluster-tests/sim/scenarios/messages/sim_retention.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_scrub.h"
 #include "cluster-tests/sim/scenarios/messages/sim_search.h"
+#include "cluster-tests/sim/scenarios/messages/sim_sparse.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_secrets.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_sleep.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_space.h"
@@ -63,6 +65,7 @@ struct run {
     struct sim_neighbour neighbour;
     struct sim_sleep sleep;
     struct sim_restore *restore;
+    struct sim_sparse *sparse;
     struct sim_fifo_reorder *reorder;
     struct sim_secrets secrets;
     struct sim_settings settings;
@@ -570,6 +573,7 @@ static void story(struct run *run)
     struct sim_offsets *offsets = sim_offsets_start(&run->op, run->clients);
     run->admin = sim_admin_start(&run->op);
     run->access = sim_access_start(&run->op);
+    run->sparse = sim_sparse_start(&run->op, run->clients);
     sim_client_start(run->clients);
     sim_filter_begin(run->clients);
     run->reorder = sim_fifo_start(&run->op);
@@ -609,6 +613,7 @@ static void story(struct run *run)
     check_text(run, sim_audit_judge(&run->audit));
     check_text(run, sim_join_end(join));
     check_text(run, sim_offsets_settle(offsets));
+    check_text(run, sim_sparse_end(run->sparse));
     check_text(run, sim_search_end(search));
     check_text(run, sim_neighbour_end(&run->neighbour));
     check_text(run, sim_upgrade_taken(&run->op));
@@ -642,6 +647,7 @@ static void story(struct run *run)
         forget_expired(run);
     else
         sim_operator_dump(&run->op, &run->clients->history, bill);
+    check_text(run, sim_sparse_judge(run->sparse));
     check_text(run, sim_settings_judge(&run->settings, run->clients));
     const char *misbilled = run->result->exit != SIM_PASSED ? NULL
                             : run->restore != NULL          ? sim_restore_bill(run->restore)
@@ -733,6 +739,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     memset(out, 0, sizeof(*out));
     run->options = options;
     run->result = out;
+    sim_hints_begin(&options->options);
     sim_world_create(&run->world, &options->options, options->is_verbose);
     sim_watch_open(&run->watch, &run->world);
     sim_quota_open(&run->quota, &run->world);
@@ -763,6 +770,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     }
     account(run);
     sim_quota_close(&run->quota);
+    sim_sparse_destroy(run->sparse);
     sim_restore_destroy(run->restore);
     sim_survivor_destroy(run->nemesis.survivor);
     run->nemesis.survivor = NULL;

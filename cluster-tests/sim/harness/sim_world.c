@@ -359,6 +359,14 @@ static void on_meta(void *context, const char *addresses)
         SET(node->compute_config.meta, "%s", addresses);
 }
 
+/* 0: the highest. */
+static uint32_t first_format(const struct sim_options *options)
+{
+    if (options->secrets == 2)
+        return 8;
+    return options->sparse != 0 ? FORMAT_READS - 1 : 0;
+}
+
 static void start_meta(struct sim_node *node)
 {
     const struct metadata_node_options options = { .env = node->env,
@@ -366,7 +374,7 @@ static void start_meta(struct sim_node *node)
         .tls = node->tls,
         .cluster = node->world->cluster,
         .node = node->uuid,
-        .first_format = node->world->options.secrets == 2 ? 8 : 0,
+        .first_format = first_format(&node->world->options),
         .on_open = meta_on_open,
         .on_failed = meta_on_failed,
         .context = node };

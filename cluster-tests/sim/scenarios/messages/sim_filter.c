@@ -34,6 +34,14 @@ static const struct {
     [MEMBER_NEW] = { "label < 6", 0xC0 },
 };
 
+/* Of SIM_FILTERS_RARE: each group's filter, and the chance in 1000 that a label's value is used. */
+static const struct {
+    const char *text;
+    uint32_t skips;
+} rare_filters[SIM_GROUPS_MAX] = { { "7", 0x7F }, { "5 || 7", 0x5F }, { "6", 0xBF },
+    { "1 || 7", 0x7D } };
+static const uint32_t rare_chances[HISTORY_LABELS] = { 1000, 1000, 1000, 1000, 1000, 300, 0, 120 };
+
 static const char *const labels[HISTORY_LABELS] = { "0", "1", "2", "3", "4", "5", "6", "7" };
 
 static uint64_t mode_of(const struct sim_process *process)
@@ -62,6 +70,8 @@ uint32_t sim_filter_skips(const struct sim_options *options, uint32_t group)
 
     if (options->filters == SIM_FILTERS_ROLLOUT && group < SIM_GROUPS_MAX)
         return members[MEMBER_NEW].skips;
+    if (options->filters == SIM_FILTERS_RARE && group < SIM_GROUPS_MAX)
+        return rare_filters[group].skips;
     return has_sql && group < SIM_GROUPS_MAX ? expressions[group].skips : 0;
 }
 
@@ -154,6 +164,16 @@ static void add_property(
     message->user_properties = list;
 }
 
+uint64_t sim_filter_next_value(struct sim_process *process)
+{
+    struct sim_clients *clients = process->clients;
+
+    while (mode_of(process) == SIM_FILTERS_RARE &&
+           !prng_chance(&process->prng, rare_chances[clients->next_value % HISTORY_LABELS]))
+        clients->next_value++;
+    return clients->next_value++;
+}
+
 void sim_filter_fill(struct sim_process *process, uint64_t value, V2(Message) * message)
 {
     V2(SystemProperties) *system = message->system_properties;
@@ -166,7 +186,8 @@ void sim_filter_fill(struct sim_process *process, uint64_t value, V2(Message) * 
     if (mode_of(process) == SIM_FILTERS_PRIORITY) {
         system->has_priority_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_PRIORITY_PRIORITY);
         system->priority = (int32_t)u64_min(label, process->clients->world->options.queues - 1);
-    } else if (mode_of(process) == SIM_FILTERS_ROLLOUT) {
+    } else if (mode_of(process) == SIM_FILTERS_ROLLOUT ||
+               (mode_of(process) == SIM_FILTERS_RARE && label != 0)) {
         system->has_tag_case = V2_ENUM(SYSTEM_PROPERTIES__HAS_TAG_TAG);
         system->tag = (char *)(uintptr_t)labels[label];
     } else if (mode_of(process) == SIM_FILTERS_LITE) {
@@ -197,6 +218,10 @@ V2(FilterExpression) * sim_filter_expression(struct sim_process *process)
     *filter = (V2(FilterExpression))V2_INIT(FILTER_EXPRESSION);
     filter->type = V2_ENUM(FILTER_TYPE__SQL);
     filter->expression = (char *)(uintptr_t)expressions[process->group].text;
+    if (mode_of(process) == SIM_FILTERS_RARE) {
+        filter->type = V2_ENUM(FILTER_TYPE__TAG);
+        filter->expression = (char *)(uintptr_t)rare_filters[process->group].text;
+    }
     if (!is_rolling_out(process))
         return filter;
     roll_out(process);

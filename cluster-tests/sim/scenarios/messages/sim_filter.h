@@ -7,6 +7,8 @@
  *   4  it is a property and the tag. The members of a group begin with different filters. One after
  *      the other they change to a new one, which is wider than two of the old ones and lacks a
  *      label of the third
+ *   5  it is the tag, but label 0 has none. Few values have label 5, fewer have 7, and none has 6.
+ *      The groups have tag filters for these three
  *
  * cluster-tests/checkers/check_filter.c judges what they get. */
 #pragma once
@@ -17,7 +19,8 @@ enum sim_filters {
     SIM_FILTERS_SQL = 1,
     SIM_FILTERS_PRIORITY,
     SIM_FILTERS_LITE,
-    SIM_FILTERS_ROLLOUT
+    SIM_FILTERS_ROLLOUT,
+    SIM_FILTERS_RARE
 };
 
 /* `type`: what a topic is without them. */
@@ -30,6 +33,8 @@ bool sim_filter_may_skip(const struct sim_clients *clients, uint32_t group, uint
 void sim_filter_begin(struct sim_clients *clients);
 /* A receive was answered. `topic` and `group` are names of the history. */
 void sim_filter_polled(struct sim_process *process, uint32_t topic, uint32_t group);
+/* Returns the value of a new message. */
+uint64_t sim_filter_next_value(struct sim_process *process);
 void sim_filter_fill(struct sim_process *process, uint64_t value, V2(Message) * message);
 /* True: a consumer says its subscriptions first, and goes on by its timer. */
 bool sim_filter_sync(struct sim_process *process);

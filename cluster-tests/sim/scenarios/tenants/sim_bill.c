@@ -29,6 +29,7 @@ struct sim_bill {
     uint16_t *units;    /* by value; 0: it was not found */
     uint64_t unit_bytes;
     uint64_t logged; /* units in all blocks */
+    uint64_t pulled; /* of these: handed out by pulls, which write no delivery */
     bool is_new;     /* the block that is dumped */
 
     struct bill_buffer answer;
@@ -110,6 +111,20 @@ static struct seen *seen_add(
     return entry;
 }
 
+static uint64_t pulled_units(struct bytes raw)
+{
+    struct reader in = { raw };
+    struct record_frame frame;
+    struct record record;
+    uint64_t units = 0;
+
+    while (record_next(&in, &frame) == STATUS_OK) {
+        if (frame.type == RECORD_METER && record_decode(&frame, &record) == STATUS_OK)
+            units += record.meter.pulled.plain;
+    }
+    return units;
+}
+
 void sim_bill_block(struct sim_bill *bill, const struct block_header *header, struct bytes raw)
 {
     uint64_t shard = header->segment.shard.value, position = header->base + header->index;
@@ -122,6 +137,7 @@ void sim_bill_block(struct sim_bill *bill, const struct block_header *header, st
         (void)wrong(
             bill, "C17: block %" PRIu64 " of shard %" PRIu64 " cannot be counted", position, shard);
     bill->logged += entry->block.sent + entry->block.delivered;
+    bill->pulled += pulled_units(raw);
 }
 
 void sim_bill_message(struct sim_bill *bill, uint64_t value, const struct record_message *message)
@@ -297,7 +313,7 @@ static struct bounds bounds_of(struct sim_bill *bill, const struct history *hist
 /* By the sizes of the messages that deliveries name, not by what they say of them. */
 static uint64_t given_units(const struct sim_bill *bill)
 {
-    uint64_t sum = 0;
+    uint64_t sum = bill->pulled;
 
     for (const struct seen *given = bill->given; given != NULL;
          given = (const struct seen *)given->hh.next) {

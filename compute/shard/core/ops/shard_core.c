@@ -13,6 +13,7 @@
 #include "compute/shard/core/ops/core_renew.h"
 #include "compute/shard/core/ops/core_timer.h"
 #include "compute/shard/core/runs/core_run.h"
+#include "compute/shard/core/runs/core_tags.h"
 
 #define AHEAD_SHARE   20      /* a log that is ahead runs slower by this part */
 #define AGE_LITTLE_MS 60000u  /* retention may leap so far when the owner changes */
@@ -193,6 +194,7 @@ static void write_index(struct shard_core *core)
     struct record index, owner = { .type = RECORD_OWNER };
     void *filter = log_index_record(&core->state.index, core->mem, &index);
 
+    core_tags_end_run(core);
     shard_core_close(core);
     open_for(core, RECORD_SMALL_BYTES_MAX + record_bytes(&index));
     if (core->is_owner_due) {
@@ -204,6 +206,7 @@ static void write_index(struct shard_core *core)
     }
     (void)append(core, &index, record_bytes(&index));
     mem_free(core->mem, filter);
+    core_tags_begin_run(core);
     core_run_restate(core);
 }
 

@@ -183,6 +183,7 @@ struct shard_core {
     uint64_t message_count, delivery_count, ack_count; /* since it serves */
     uint64_t duplicate_count, dead_count, renew_count;
     uint64_t summary_count, summary_use_count; /* written, and used by searches */
+    uint64_t tag_skip_count;                   /* messages that readers passed over by tag lists */
     struct shard_transactions transactions;
     struct shard_state_lost lost_halves;
     struct core_tally *tallies; /* core_tally.c's, by topic */

@@ -7,6 +7,7 @@
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/classic/reader_set.h"
+#include "compute/shard/core/runs/tag_list.h"
 #include "compute/shard/core/state/timer_fold.h"
 
 #define CAPACITY_FIRST       4
@@ -60,6 +61,7 @@ static void queue_destroy(struct shard_state *state, struct shard_queue *queue)
     mem_free(state->mem, queue->readers);
     shard_state_handled_trim(state, queue, UINT64_MAX);
     timer_fold_drop(state, queue);
+    tag_list_drop(state, queue);
     half_set_destroy(queue->halves, state->mem);
     lite_state_drop_queue(state, queue);
     queue_index_deinit(&queue->index, state->mem);

@@ -34,6 +34,7 @@ struct state_key {
 
 struct lane_set;
 struct reader_set;
+struct tag_queue;
 struct timer_page;
 
 struct shard_queue {
@@ -53,6 +54,7 @@ struct shard_queue {
     struct lane_set *lanes;     /* owned; NULL: no mirror has written to it */
     struct reader_set *readers; /* owned; NULL: none */
     struct offset_set *handled; /* owned: the dead letters that are handled; NULL: none */
+    struct tag_queue *tags;     /* owned: see tag_list.h; NULL: none. Not of the log */
 
     /* private */
     uint32_t group_capacity;
@@ -79,6 +81,13 @@ struct shard_state_timers {
     uint64_t look_ms; /* no page is to be carried before it; 0: not known. Not of the log */
 };
 
+/* See tag_list.h. Not of the log. */
+struct shard_state_tags {
+    bool is_on;              /* tags are collected */
+    uint32_t queue_count;    /* of the queues that have `tags` */
+    uint64_t first_position; /* of the open run */
+};
+
 struct shard_state {
     uint64_t time_ms;             /* highest time in any record */
     uint64_t kept_ms, kept_at_ms; /* the last AGE record's; 0: none */
@@ -97,6 +106,7 @@ struct shard_state {
     struct lite_state lite;
     struct log_index index;
     struct run_directory runs;
+    struct shard_state_tags tags;
     struct filter_sets filters;
     struct member_set members;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */

@@ -7,6 +7,7 @@
 #include "compute/shard/core/state/index_page.h"
 #include "compute/shard/core/state/lane_set.h"
 #include "compute/shard/core/classic/reader_set.h"
+#include "compute/shard/core/runs/tag_list.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/state/shard_state.h"
 #include "compute/shard/core/state/timer_fold.h"
@@ -87,6 +88,8 @@ static enum status add_message(
             queue_index_shorten(&queue->index);
         queue_index_add(&queue->index, state->mem, &entry, state->raw_bytes);
     }
+    if (message->has_tag && state->tags.is_on)
+        tag_list_add(state, queue, message, position);
     if (queue->created_ms == 0)
         queue->created_ms = u64_max(message->store_time_ms, 1);
     queue->last_time_ms = message->store_time_ms;
@@ -679,9 +682,11 @@ static enum status fold_summary(
 }
 
 static enum status fold_tags(
-    struct shard_state *state, UNUSED const struct record *record, uint64_t position)
+    struct shard_state *state, const struct record *record, uint64_t position)
 {
     state->runs.tags_end = position + 1;
+    if (state->has_gap)
+        tag_list_mend(state, record->pages);
     return STATUS_OK;
 }
 
