@@ -616,7 +616,7 @@ static void step_waiting(struct shard *shard)
         fail_all(shard, WAITER_LOADING, STATUS_NOT_OWNER);
         fail_all(shard, WAITER_PARKED, STATUS_NOT_OWNER);
     }
-    shard_fetch_step(shard, SHARD_NO_POSITION, 1, SHARD_NO_POSITION);
+    shard_fetch_turn(shard);
     while (shard->core.due_pulls != NULL)
         shard_op_step(shard_op_leave(&shard->core.due_pulls->op->head.wait));
 }

@@ -370,16 +370,7 @@ struct shard *shard_create(const struct shard_options *options)
     shard->command.env = shard->env;
     shard->command.meta = options->meta;
     log_command_init(&shard->command);
-    shard->reader = (struct log_reader){ .env = shard->env,
-        .link = options->link,
-        .segments = &shard->segments,
-        .inline_bytes = limits.compress_inline_bytes,
-        .attempt_max = 20u * options->replica_count, /* 1 s */
-        .is_indexed = true,
-        .done = shard_fetch_done,
-        .context = shard };
     shard->load_bytes_max = (uint32_t)u64_min(LOAD_BYTES_MAX, limits.cache_bytes_max / LOAD_SHARE);
-    log_reader_init(&shard->reader);
     shard->started_ns = env_now_ns(shard->env);
     shard_command(
         shard, &shard->command, &(struct meta_command){ .type = META_SHARD_ACQUIRE }, on_acquired);
@@ -401,7 +392,7 @@ static void shard_destroy(struct shard *shard)
     shard_timer_deinit(shard);
     shard_load_deinit(&shard->half_load);
     shard_summary_deinit(shard);
-    log_reader_deinit(&shard->reader);
+    shard_fetch_deinit(shard);
     if (shard->is_retention_on)
         log_reader_deinit(&shard->retention_reader);
     if (shard->is_log_on)
@@ -493,7 +484,7 @@ static bool stop_all(struct shard *shard)
     bool is_idle = stop_upkeep(shard);
 
     log_command_cancel(&shard->command);
-    log_reader_cancel(&shard->reader);
+    is_idle &= shard_fetch_stop(shard);
     if (shard->is_fencing)
         log_fence_cancel(&shard->fence);
     shard->is_fencing = false;
@@ -501,8 +492,8 @@ static bool stop_all(struct shard *shard)
         log_replay_cancel(&shard->replay);
     if (shard->is_log_on && !shard->log.is_closing)
         shard_log_close(&shard->log);
-    return is_idle && log_command_is_idle(&shard->command) && log_reader_is_idle(&shard->reader) &&
-           !shard->is_replaying && (!shard->is_log_on || shard->is_log_idle);
+    return is_idle && log_command_is_idle(&shard->command) && !shard->is_replaying &&
+           (!shard->is_log_on || shard->is_log_idle);
 }
 
 /* Acquired, or about to be, and not serving yet: the epoch is given back as it is, a segment that

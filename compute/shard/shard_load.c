@@ -17,7 +17,7 @@ static void on_loaded(struct log_reader *reader)
             shard_loss_unreadable(shard, reader->position, reader->status);
         return;
     }
-    shard_fetch_cache(shard, reader);
+    (void)shard_fetch_cache(shard, reader);
     struct raw_block *block = shard_core_block(&shard->core, reader->position);
     if (block == NULL)
         load->failure = STATUS_CORRUPT;
@@ -25,33 +25,43 @@ static void on_loaded(struct log_reader *reader)
         load->block = raw_block_ref(block);
 }
 
-enum status shard_load_want(
-    struct shard *shard, struct shard_load *load, uint64_t position, bool is_ahead)
+bool shard_load_is_idle(const struct shard_load *load)
+{
+    return load->shard == NULL || log_reader_is_idle(&load->reader);
+}
+
+enum status shard_load_want_plan(
+    struct shard *shard, struct shard_load *load, const struct load_plan *plan)
 {
     enum status failure = load->failure;
 
-    if (load->shard == NULL) {
-        load->shard = shard;
-        load->reader = (struct log_reader){ .env = shard->env,
-            .is_indexed = true,
-            .link = shard->options.link,
-            .segments = &shard->segments,
-            .inline_bytes = shard->reader.inline_bytes,
-            .attempt_max = shard->reader.attempt_max,
-            .done = on_loaded };
-        log_reader_init(&load->reader);
-    }
-    if (!log_reader_is_idle(&load->reader))
+    if (!shard_load_is_idle(load))
         return STATUS_AGAIN;
+    if (load->shard == NULL)
+        shard_fetch_reader_init(shard, &load->reader, on_loaded);
+    load->shard = shard;
     load->failure = STATUS_OK;
-    if (failure != STATUS_OK && position == load->reader.position)
+    if (failure != STATUS_OK && plan->first == load->reader.position)
         return failure;
     shard_load_release(load);
-    load->reader.position = position;
-    load->reader.bytes_max = is_ahead ? shard->load_bytes_max : 1;
+    load->reader.position = plan->first;
+    load->reader.bytes_max = shard->load_bytes_max;
     load->reader.is_quiet = !shard_is_told(shard->unreadable_count);
-    log_reader_read(&load->reader);
+    if (plan->is_dense)
+        log_reader_read(&load->reader);
+    else
+        log_reader_read_list(&load->reader, plan->blocks.positions, plan->blocks.count);
     return STATUS_AGAIN;
+}
+
+enum status shard_load_want(
+    struct shard *shard, struct shard_load *load, uint64_t position, bool is_ahead)
+{
+    struct load_plan plan;
+
+    load_plan_begin(&plan, position);
+    plan.is_dense = is_ahead;
+    return shard_load_want_plan(shard, load, &plan);
 }
 
 void shard_load_release(struct shard_load *load)

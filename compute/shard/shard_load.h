@@ -2,7 +2,7 @@
  * with a turn of the shard, in which the work asks shard_core_block() again. */
 #pragma once
 
-#include "compute/shard/core/raw_block.h"
+#include "compute/shard/core/load_plan.h"
 #include "compute/shard/log/log_reader.h"
 
 struct shard;
@@ -21,6 +21,11 @@ struct shard_load {
  * blocks behind it will be wanted too. */
 MUST_USE enum status shard_load_want(
     struct shard *shard, struct shard_load *load, uint64_t position, bool is_ahead);
+/* The same for plan->first, with the plan's other blocks. Its hints are not loaded. */
+MUST_USE enum status shard_load_want_plan(
+    struct shard *shard, struct shard_load *load, const struct load_plan *plan);
+/* Returns false while a load is in flight. */
+bool shard_load_is_idle(const struct shard_load *load);
 /* The block that came last is needed no more. */
 void shard_load_release(struct shard_load *load);
 /* False: something is still in flight, and a turn follows it. */

@@ -21,6 +21,11 @@ static bool is_sending(const struct shard_pace *pace, struct env *env)
     return env_turn_ns(env) < pace->sending_ns;
 }
 
+bool shard_pace_is_sending(const struct shard *shard)
+{
+    return shard->options.pace != NULL && is_sending(shard->options.pace, shard->env);
+}
+
 void shard_pace_sent(struct shard *shard, uint32_t message_count)
 {
     struct shard_pace *pace = shard->options.pace;
@@ -91,11 +96,10 @@ static uint64_t reader_count(const struct shard *shard)
 
 uint32_t shard_pace_load_bytes(struct shard *shard)
 {
-    const struct shard_pace *pace = shard->options.pace;
     uint64_t grown_bytes = shard->log.payload_bytes - shard->load_log_bytes;
 
     shard->load_log_bytes = shard->log.payload_bytes;
-    if (pace == NULL || !is_sending(pace, shard->env))
+    if (!shard_pace_is_sending(shard))
         return shard->load_bytes_max;
     return (uint32_t)u64_min(
         shard->load_bytes_max, PACE_LOAD_BYTES + 2 * grown_bytes * reader_count(shard));

@@ -18,6 +18,7 @@
 #include "compute/shard/log/log_replay.h"
 #include "compute/shard/log/shard_log.h"
 #include "compute/shard/shard.h"
+#include "compute/shard/shard_fetch.h"
 #include "compute/shard/shard_summary.h"
 #include "compute/shard/shard_timer.h"
 
@@ -60,14 +61,10 @@ struct shard {
     /* operations */
     struct shard_waiter *waiters[WAITER_PACED]; /* by state, oldest first */
     uint32_t pull_count;                        /* that are parked */
-    struct log_reader reader;                   /* for who is LOADING, else for `wanted` */
-    uint32_t load_bytes_max;                    /* packed */
-    uint64_t load_log_bytes;                    /* the log's `payload_bytes` at the last load */
-    uint32_t load_count;        /* index pages and their block count as one; it wraps */
-    uint32_t unreadable_count;  /* loads in a row that failed */
-    bool has_wanted;            /* a block that a receive passed over */
-    struct shard_waiter wanted; /* in no list */
-    uint64_t load_for;          /* the block that is loaded, or for which an index page is */
+    struct shard_fetch fetch;
+    uint32_t load_bytes_max;   /* packed */
+    uint64_t load_log_bytes;   /* the log's `payload_bytes` at the last load */
+    uint32_t unreadable_count; /* loads in a row that failed */
     struct env_req turn;
     bool is_turning;
     uint32_t hint_rounds; /* the open block is kept open for who was told of it */
@@ -191,15 +188,6 @@ void shard_fail_waiting(struct shard *shard);
 void shard_on_durable(struct shard_log *log, uint64_t durable, uint64_t raw_bytes);
 void shard_op_step(struct shard_op *op); /* the core decides, and it waits for what follows */
 
-/* shard_fetch.c */
-void shard_fetch_next(struct shard *shard);
-/* The block that a receive passed over is loaded when nobody waits for another. */
-void shard_fetch_ahead(struct shard *shard, const struct shard_waiter *receive);
-void shard_fetch_step(struct shard *shard, uint64_t position, uint64_t count, uint64_t other);
-void shard_fetch_done(struct log_reader *reader);
-/* What a reader has read goes into the cache. */
-void shard_fetch_cache(struct shard *shard, struct log_reader *reader);
-
 /* shard_filter.c */
 /* An operation is LOADING with wait.is_resting. */
 void shard_filter_rest(struct shard *shard);
@@ -235,6 +223,7 @@ bool shard_pace_is_patient(const struct shard *shard); /* that block may wait fo
 void shard_pace_closed(struct shard *shard);           /* it has closed */
 /* A receive or a pull that is durable. True: it is told later. */
 bool shard_pace_holds(struct shard_op *op);
+bool shard_pace_is_sending(const struct shard *shard); /* sends keep coming to its node */
 /* How much the load that begins now may bring, packed. */
 uint32_t shard_pace_load_bytes(struct shard *shard);
 /* True: no load begins for it now. NULL: for a block that a receive passed over. */

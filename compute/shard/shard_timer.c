@@ -17,12 +17,27 @@ struct lane_work {
     enum status (*step)(struct shard_core *core, struct timer_want *want);
     void (*later)(struct shard_core *core, const struct timer_want *want, enum status status);
     uint64_t window_bytes;
+    /* Adds the blocks that the next steps will want. NULL: want->is_ahead alone decides. */
+    void (*plan)(struct shard_core *core, const struct timer_want *want, struct load_plan *plan);
 };
 
-static const struct lane_work fire_work = { core_due_step, core_due_later, FIRE_BYTES };
-static const struct lane_work carry_work = { core_timer_carry, core_timer_carry_later,
-    WINDOW_BYTES };
-static const struct lane_work scan_work = { hold_scan, hold_scan_later, WINDOW_BYTES };
+static const struct lane_work fire_work = { core_due_step, core_due_later, FIRE_BYTES,
+    core_due_plan };
+static const struct lane_work carry_work = { core_timer_carry, core_timer_carry_later, WINDOW_BYTES,
+    NULL };
+static const struct lane_work scan_work = { hold_scan, hold_scan_later, WINDOW_BYTES, NULL };
+
+static enum status lane_load(struct shard *shard, struct shard_timer_lane *lane,
+    const struct lane_work *work, const struct timer_want *want)
+{
+    struct load_plan plan;
+
+    if (work->plan == NULL || !shard_load_is_idle(&lane->load))
+        return shard_load_want(shard, &lane->load, want->position, want->is_ahead);
+    load_plan_begin(&plan, want->position);
+    work->plan(&shard->core, want, &plan);
+    return shard_load_want_plan(shard, &lane->load, &plan);
+}
 
 /* True: it has done all that there is now. Else a turn follows whatever it waits for. */
 static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct lane_work work)
@@ -47,7 +62,7 @@ static bool lane_run(struct shard *shard, struct shard_timer_lane *lane, struct 
             return true;
         }
         if (status == STATUS_AGAIN)
-            status = shard_load_want(shard, &lane->load, want.position, want.is_ahead);
+            status = lane_load(shard, lane, &work, &want);
         if (status == STATUS_AGAIN)
             return false;
         if (status != STATUS_OK)

@@ -19,7 +19,7 @@ static void begin(void)
     static uint8_t body[BODY_BYTES];
 
     scene_open(&scene, 1, 1);
-    scene.format = FORMAT_INDEX_PAGES;
+    scene.format = FORMAT_READS;
     scene.limits = (struct shard_limits){ .segment_bytes_max = MIB(2) };
     start_node(&scene);
     until_serving(&scene);
@@ -126,12 +126,13 @@ static void on_one_of_many(struct shard_op *op)
     is_told = ++pulled_count == PULLS;
 }
 
-/* Far apart, so that each needs a load of its own. */
+/* Far apart, so that each needs a load of its own. The cache has space for one load at a time. */
 Test(shard_fetch, a_receive_gets_most_loads_and_many_pulls_the_rest)
 {
     static struct shard_pull pulls[PULLS];
 
     begin();
+    shard_cache(scene.shard, MIB(8));
     poll(&polls[0], 3, true);
     run_ms(&scene, 5);
     scene.fake->read_count = 0;

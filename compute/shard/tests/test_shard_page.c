@@ -69,6 +69,7 @@ Test(shard_page, a_page_that_cannot_be_read_holds_no_message_back)
     cr_assert_eq(scene.fake->segment_count, 1);
     scene.fake->segments[0].replicas[0]->blocks[queue_index_page(&first)].frame[100] ^= 1;
     pull();
-    cr_expect_eq(scene.shard->core.unreadable_position, queue_index_page(&first));
+    cr_expect_null(shard_core_block(&scene.shard->core, queue_index_page(&first)));
+    cr_expect_eq(scene.shard->core.unreadable_until_ms, 0, "a hint is no loss");
     scene_close(&scene);
 }

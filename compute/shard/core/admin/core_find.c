@@ -1,13 +1,31 @@
 /* Finds a queue's messages in the log: by its index, by index pages as far as they are in memory,
  * and then by walking. No walk waits for a page. It only says which one would have helped. */
-#include "compute/shard/core/state/index_page.h"
-#include "compute/shard/core/ops/shard_core.h"
+#include "compute/shard/core/admin/core_find.h"
 
 #define AHEAD_MESSAGES 4u /* who finds a message is likely to want those behind it */
-#define PAGE_LOADS_MAX 8u /* in a row: a small cache may keep no page */
 #define NEAR_BLOCKS    8u /* a walk over so few costs no more than a page */
 
 /* ---- index pages ----------------------------------------------------------------------------- */
+
+/* Decodes the page that `entry` links to. Returns false if there is none to read, and sets *missing
+ * if its block has to be loaded. Its level must be below `above`, or links could form a loop. */
+static bool page_of(struct shard_core *core, const struct shard_queue *queue,
+    const struct queue_index_entry *entry, uint32_t above, struct index_page *page,
+    uint64_t *missing)
+{
+    uint32_t level = queue_index_level(entry);
+    uint64_t position = queue_index_page(entry);
+
+    if (level == 0 || level >= above || position < core->state.trim)
+        return false;
+    const struct raw_block *block = shard_core_block(core, position);
+    if (block == NULL)
+        *missing = position;
+    if (block == NULL || !index_page_find(block, queue->topic, queue->queue, entry->offset, page))
+        return false;
+    core->page_use_count++;
+    return true;
+}
 
 /* To the last entry below `entry` that is at or before `offset`, and before `time_ms`. A page may
  * have times that were set back since: they are later than those of the entry behind it, then. */
@@ -21,15 +39,8 @@ static struct message_spot descend(struct shard_core *core, const struct shard_q
     spot.end = top == queue_index_last(&queue->index) ? queue->last_position : top[1].position;
     for (uint32_t above = UINT32_MAX; entry.offset < offset;) {
         uint32_t level = queue_index_level(&entry), i = 0;
-        uint64_t position = queue_index_page(&entry);
 
-        if (level == 0 || level >= above || position < core->state.trim)
-            break;
-        const struct raw_block *block = shard_core_block(core, position);
-        if (block == NULL)
-            spot.page = position;
-        if (block == NULL ||
-            !index_page_find(block, queue->topic, queue->queue, entry.offset, &page))
+        if (level == 0 || !page_of(core, queue, &entry, above, &page, &spot.page))
             break;
         while (i + 1 < page.count && page.entries[i + 1].offset <= offset &&
                page.entries[i + 1].time_ms < time_ms)
@@ -72,6 +83,46 @@ struct message_spot core_find_spot_before(
     return entry == NULL ? first_spot(queue) : descend(core, queue, entry, UINT64_MAX, time_ms);
 }
 
+void core_find_run(struct shard_core *core, const struct shard_queue *queue, uint64_t offset,
+    struct message_run *out)
+{
+    const struct queue_index_entry *at = queue_index_find(&queue->index, offset);
+    const struct queue_index_entry *last = queue_index_last(&queue->index);
+    struct message_mark end = { queue->next_offset, queue->last_position };
+    struct index_page page;
+
+    out->count = 0;
+    out->page = SHARD_NO_POSITION;
+    if (last == NULL)
+        return;
+    if (at == NULL)
+        at = queue_index_first(&queue->index);
+    uint64_t low = at->position;
+    for (uint32_t above = UINT32_MAX; queue_index_level(at) != 0;) {
+        const struct queue_index_entry entry = *at; /* it may lie in `page` */
+
+        if (at != last)
+            end = (struct message_mark){ at[1].offset, u64_min(at[1].position, end.position) };
+        if (!page_of(core, queue, &entry, above, &page, &out->page)) {
+            page.entries[0] = entry;
+            at = last = page.entries;
+            break;
+        }
+        above = queue_index_level(&entry);
+        last = page.entries + page.count - 1;
+        for (at = page.entries; at != last && at[1].offset <= offset;)
+            at++;
+    }
+    /* A trim or a gap in the log may have moved entries that a page still has. */
+    do {
+        low = u64_min(u64_max(low, at->position), end.position);
+        out->marks[out->count++] = (struct message_mark){ at->offset, low };
+    } while (at++ != last && out->count < INDEX_PAGE_ENTRIES_MAX && queue_index_level(at) == 0);
+    if (at <= last)
+        end = (struct message_mark){ at->offset, u64_min(at->position, end.position) };
+    out->marks[out->count] = (struct message_mark){ end.offset, u64_max(end.position, low) };
+}
+
 void core_find_want_page(
     struct shard_core *core, uint64_t position, const struct message_spot *spot)
 {
@@ -89,9 +140,10 @@ void core_find_wait(struct shard_core *core, struct shard_waiter *waiter, uint64
 uint64_t core_find_next_load(struct shard_core *core, struct shard_waiter *waiter)
 {
     uint64_t page = waiter->load_page - 1;
-    bool is_page =
-        waiter->load_page > core->state.trim && waiter->page_load_count < PAGE_LOADS_MAX &&
-        shard_core_block(core, page) == NULL && shard_core_unreadable(core, page) == STATUS_AGAIN;
+    bool is_page = waiter->load_page > core->state.trim &&
+                   waiter->page_load_count < CORE_FIND_HINT_LOADS_MAX &&
+                   shard_core_block(core, page) == NULL &&
+                   shard_core_unreadable(core, page) == STATUS_AGAIN;
 
     waiter->load_page = 0;
     waiter->page_load_count = is_page ? (uint8_t)(waiter->page_load_count + 1) : 0;
@@ -99,6 +151,28 @@ uint64_t core_find_next_load(struct shard_core *core, struct shard_waiter *waite
 }
 
 /* ---- walks ----------------------------------------------------------------------------------- */
+
+/* The block under the cursor is corrupt. If exactly the wanted message lies behind it, that block
+ * held nothing that the walk needs. */
+static bool find_beyond(struct shard_core *core, const struct shard_queue *queue, uint64_t offset,
+    struct message_cursor *cursor)
+{
+    uint64_t last = u64_min(cursor->position + CORE_FIND_BEYOND_BLOCKS, queue->last_position);
+
+    for (uint64_t position = cursor->position + 1; position <= last; position++) {
+        struct raw_block *block = shard_core_block(core, position);
+        int64_t found =
+            block == NULL ? -1 : raw_block_find(block, 0, queue->topic, queue->queue, offset);
+
+        if (found < 0)
+            continue;
+        if (block->messages[found].offset != offset)
+            return false;
+        *cursor = (struct message_cursor){ block, (uint32_t)found, position };
+        return true;
+    }
+    return false;
+}
 
 enum status core_find(struct shard_core *core, const struct shard_queue *queue, uint64_t offset,
     struct message_cursor *cursor)
@@ -119,6 +193,9 @@ enum status core_find(struct shard_core *core, const struct shard_queue *queue, 
         }
         cursor->block = shard_core_block(core, cursor->position);
         if (cursor->block == NULL) {
+            if (shard_core_unreadable(core, cursor->position) == STATUS_CORRUPT &&
+                find_beyond(core, queue, offset, cursor))
+                return STATUS_OK;
             core_find_want_page(core, cursor->position, &spot);
             return STATUS_AGAIN;
         }

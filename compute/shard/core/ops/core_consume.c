@@ -6,6 +6,7 @@
 #include "compute/shard/core/admin/core_group.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/load_reads.h"
 #include "compute/shard/core/ops/core_backlog.h"
 #include "compute/shard/core/ops/core_filter.h"
 #include "compute/shard/core/ops/core_interest.h"
@@ -614,6 +615,9 @@ static enum status take_from_topic(struct shard_core *core, struct receive_work 
         core_priority_take(core, work);
         return STATUS_OK;
     }
+    if (count > 0 && queue_at(core, work->op->topic, 0)->index.is_read_sparsely &&
+        load_reads_fill_receive(core, work))
+        return STATUS_AGAIN;
     if (!work->is_started)
         choose_cold(core, work, count);
     work->is_started = true;

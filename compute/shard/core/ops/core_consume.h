@@ -63,6 +63,7 @@ struct receive_work {
     bool has_walk;
     uint32_t walk_queue;
     struct message_walk walk;
+    struct batch_fill fill;
     uint64_t visible_at_ms; /* of what it takes, the earliest */
     uint64_t renew_until_ms;
     bool has_more;        /* due deliveries that were not looked at */

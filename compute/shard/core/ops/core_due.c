@@ -12,7 +12,6 @@
 #define KEEP_MS       1000u   /* a batch stays in memory if it is needed again within this */
 #define WALK_MS       100u    /* a topic that waits for a walk is looked at so often */
 #define SWEEP_MS      1000u   /* small spots that are overdue within this are read in log order */
-#define AHEAD_BLOCKS  4u      /* a spot so close behind is worth reading ahead */
 #define PREPARE_MS    30000u  /* a burst is sorted so long before its time */
 #define BURST_SPOTS   16u     /* a burst has at least so many spots that are due within SWEEP_MS */
 
@@ -256,21 +255,18 @@ static bool has_other_topic(struct shard_core *core)
 
 /* One read for each small block would be slow. So when the first spot is small, the small spots
  * that are due with it are read in the order of the log, many at a time. */
-static uint64_t choose(struct shard_core *core, const struct bound *bound, bool *is_ahead)
+static uint64_t choose(struct shard_core *core, const struct bound *bound)
 {
     struct timer_page *page = bound->page;
     const struct timer_spot *first = timer_page_first(page);
     uint64_t until_ms = u64_min(core->cluster_ms, bound->key.due_ms + SWEEP_MS);
 
-    *is_ahead = false;
     if (timer_spot_is_dense(first) || shard_core_block(core, first->position) != NULL)
         return first->position;
     const struct timer_spot *spot = timer_page_sweep(page, page->swept, until_ms);
     if (spot == NULL)
         spot = timer_page_sweep(page, 0, until_ms);
     ASSERT(spot != NULL);
-    const struct timer_spot *next = timer_page_sweep(page, spot->position + 1, until_ms);
-    *is_ahead = next != NULL && next->position - spot->position <= AHEAD_BLOCKS;
     page->swept = spot->position;
     return spot->position;
 }
@@ -352,7 +348,7 @@ static bool prepare_next(struct shard_core *core, struct timer_want *want)
         const struct timer_spot *spot =
             timer_page_find_due(page, burst->position, burst->first_ms + SWEEP_MS);
         if (spot != NULL && spot->position < burst->end) {
-            *want = (struct timer_want){ page, spot->position, true };
+            *want = (struct timer_want){ .page = page, .position = spot->position };
             return true;
         }
     }
@@ -406,8 +402,7 @@ static enum status fire_step(struct shard_core *core, struct timer_want *want)
         sort_begin(due);
     } else {
         ASSERT(bound.page != NULL); /* without a page, the bound is never due */
-        want->page = bound.page;
-        want->position = choose(core, &bound, &want->is_ahead);
+        *want = (struct timer_want){ .page = bound.page, .position = choose(core, &bound) };
         return load(core, want);
     }
     return STATUS_OK;
@@ -441,6 +436,26 @@ enum status core_due_step(struct shard_core *core, struct timer_want *want)
     due->written_bytes += core->state.raw_bytes - before_bytes;
     share_memory(core);
     return status;
+}
+
+/* Small spots are loaded up to SWEEP_MS before their time, so that a steady flow of timers needs
+ * about one load a second. Dense spots are read in the order of their times, and so one by one. */
+void core_due_plan(struct shard_core *core, const struct timer_want *want, struct load_plan *plan)
+{
+    const struct timer_spot *spot = timer_page_find(want->page, want->position);
+    bool is_burst = core->due.phase == DUE_PREPARING;
+
+    if (spot == NULL || (!is_burst && timer_spot_is_dense(spot)))
+        return;
+    uint64_t until_ms = (is_burst ? core->due.burst.first_ms : spot->due_ms) + SWEEP_MS;
+    for (uint32_t i = 1; i < LOAD_PLAN_BLOCKS_MAX; i++) {
+        spot = is_burst ? timer_page_find_due(want->page, spot->position + 1, until_ms)
+                        : timer_page_sweep(want->page, spot->position + 1, until_ms);
+        if (spot == NULL)
+            break;
+        (void)load_plan_add_block(core, plan, spot->position);
+    }
+    plan->is_dense = load_plan_is_dense(plan);
 }
 
 uint64_t core_due_at_ms(const struct shard_core *core)

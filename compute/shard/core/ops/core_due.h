@@ -19,10 +19,13 @@
  * The next owner reads the same spots again, and skips the messages that have ended. */
 #pragma once
 
+#include "compute/shard/core/load_plan.h"
 #include "compute/shard/core/ops/core_timer.h"
 
 /* A little work, with the results of core_timer_carry(). */
 MUST_USE enum status core_due_step(struct shard_core *core, struct timer_want *want);
+/* Adds the blocks that the following steps will want to a plan that begins with want->position. */
+void core_due_plan(struct shard_core *core, const struct timer_want *want, struct load_plan *plan);
 /* The block that it has just wanted cannot be read. The topic waits, or goes on without that block
  * for a while (core_timer_is_unreadable()). */
 void core_due_later(struct shard_core *core, const struct timer_want *want, enum status status);

@@ -6,6 +6,7 @@
 #define RETENTION_PARTS 32u
 #define FINE_ENTRIES    128u /* for each so many of a queue's share, runs are that much shorter */
 #define COUNT_BITS      16u
+#define RECORD_BYTES    KIB(8) /* a reader loads a whole record for one page */
 
 static_assert(QUEUE_INDEX_ENTRIES_MAX < 1u << COUNT_BITS, "each count has its class");
 
@@ -26,6 +27,7 @@ static uint32_t share_of(const struct shard_core *core)
 {
     uint64_t sums[COUNT_BITS + 1] = { 0 }, counts[COUNT_BITS + 1] = { 0 }; /* by bits of a count */
     uint64_t below = 0, above_count = 0;
+    uint32_t most = 0;
 
     for (uint32_t i = 0; i < core->state.queue_count; i++) {
         uint32_t count = count_of(core->state.queues[i]);
@@ -34,9 +36,10 @@ static uint32_t share_of(const struct shard_core *core)
         sums[bits] += count;
         counts[bits]++;
         below += count;
+        most = u32_max(most, count);
     }
     if (below <= core->limits.index_entries)
-        return 0;
+        return most > CORE_PAGE_QUEUE_ENTRIES ? CORE_PAGE_QUEUE_ENTRIES : 0;
     for (unsigned bits = COUNT_BITS;; bits--) {
         uint32_t share = 1u << (bits - 1);
 
@@ -44,7 +47,7 @@ static uint32_t share_of(const struct shard_core *core)
         above_count += counts[bits];
         if (share <= page_entries(core) ||
             below + above_count * share <= core->limits.index_entries)
-            return share;
+            return (uint32_t)u64_min(share, CORE_PAGE_QUEUE_ENTRIES);
     }
 }
 
@@ -96,7 +99,7 @@ static bool add_queue(const struct shard_core *core, struct index_page_writer *w
     return true;
 }
 
-bool core_page_step(struct shard_core *core)
+static bool write_pages(struct shard_core *core)
 {
     const struct shard_state *state = &core->state;
     struct page_pass *pass = &core->paging;
@@ -111,7 +114,7 @@ bool core_page_step(struct shard_core *core)
     uint8_t *buffer = (uint8_t *)mem_realloc(core->mem, NULL, RECORD_PAGES_BYTES_MAX);
     uint32_t i = shard_state_queue_index(state, pass->topic, pass->queue);
 
-    index_page_begin(&writer, buffer, core->limits.checkpoint_part_bytes);
+    index_page_begin(&writer, buffer, u64_min(core->limits.checkpoint_part_bytes, RECORD_BYTES));
     for (; i < state->queue_count; i++) {
         shard_state_prefetch_behind(state, i);
         if (!add_queue(core, &writer, state->queues[i]))
@@ -127,9 +130,35 @@ bool core_page_step(struct shard_core *core)
         shard_core_close(core); /* readers load the block for it alone */
         (void)shard_core_write(
             core, &(struct record){ .type = RECORD_PAGES, .pages = index_page_end(&writer) });
+        shard_core_close(core);
     } else {
         pass->share = 0;
     }
     mem_free(core->mem, buffer);
     return writer.count > 0;
+}
+
+/* Queues that are new, or whose index has decayed, get a fine index from here on. */
+static void refine(struct shard_core *core)
+{
+    static const uint8_t no_pages[2] = { 0 };
+
+    for (uint32_t i = 0; i < core->state.queue_count; i++) {
+        const struct shard_queue *queue = core->state.queues[i];
+
+        if (index_page_refines(queue->queue, &queue->index)) {
+            (void)shard_core_write(core, &(struct record){ .type = RECORD_PAGES,
+                                             .pages = bytes_make(no_pages, sizeof(no_pages)) });
+            return;
+        }
+    }
+}
+
+bool core_page_step(struct shard_core *core)
+{
+    if (write_pages(core))
+        return true;
+    if (shard_core_format(core) >= FORMAT_READS && !core->is_full)
+        refine(core);
+    return false;
 }

@@ -5,6 +5,7 @@
 #include "compute/shard/core/classic/core_reader.h"
 #include "compute/shard/core/classic/core_retries.h"
 #include "compute/shard/core/classic/core_use.h"
+#include "compute/shard/core/load_reads.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_judge.h"
 
@@ -243,6 +244,8 @@ static enum status take_from(
     bool is_free = work->op->mode == SHARD_PULL_LOOKUP;
     uint64_t seen_bytes = 0, taken_bytes = 0;
 
+    if (queue->index.is_read_sparsely && load_reads_fill_pull(core, work, queue))
+        return STATUS_AGAIN;
     cursor.position = u64_max(cursor.position, work->walk_position);
     for (uint32_t left = SHARD_SCAN_MAX; left > 0 && work->at < queue->next_offset; left--) {
         struct record_message message;

@@ -23,7 +23,8 @@ struct pull_work {
     struct record_units units;       /* of what was taken */
     uint32_t taken_count;
     uint32_t load_count; /* waited for since it passed over its first message */
-    uint64_t memo_end;   /* 1 + the offset of the message that the memo is of; 0: none */
+    struct batch_fill fill;
+    uint64_t memo_end; /* 1 + the offset of the message that the memo is of; 0: none */
     /* Many pulls may be parked, so what is large is in the arena, from its first use on. */
     struct filter_memo *memo;
     struct arena arena;

@@ -110,6 +110,12 @@ struct wanted_page {
     uint64_t page; /* 1 + its position; 0: none */
 };
 
+/* How far a pull or a receive has come with filling its batch: load_reads.h. */
+struct batch_fill {
+    uint32_t load_count;
+    uint64_t end; /* 1 + the position of the block that it waited for last */
+};
+
 struct shard_core {
     struct mem *mem;
     const char *bug;            /* base/bug.h */
@@ -151,6 +157,7 @@ struct shard_core {
     bool is_owner_due;         /* no record has named it yet */
 
     struct wanted_page wanted_page; /* of the last walk that had one */
+    uint64_t page_use_count;        /* index pages that walks have read */
     struct page_pass paging;
     struct checkpoint_writer checkpoint;
     uint8_t *part; /* buffer for parts */

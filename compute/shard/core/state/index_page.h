@@ -7,11 +7,15 @@
  * A block has one PAGES record at most. Its content, in varints unless said otherwise:
  *   pages      topic queue count entries..., as queue_index.h encodes those with links
  *   directory  at:u16 for each page, by (topic, queue, first offset)
- *   count:u16 */
+ *   count:u16
+ *
+ * A record without pages is no hint. It makes the index of each queue fine (queue_index.h), and is
+ * written from FORMAT_READS on. */
 #pragma once
 
 #include "compute/shard/core/state/queue_index.h"
 #include "compute/shard/core/raw_block.h"
+#include "net/proto/lite.h"
 
 #define INDEX_PAGE_ENTRIES_MAX 16u
 #define INDEX_PAGES_MAX        1024u /* in a record */
@@ -22,6 +26,12 @@ struct index_page {
     uint32_t count; /* 2 at least */
     struct queue_index_entry entries[INDEX_PAGE_ENTRIES_MAX];
 };
+
+/* Whether a record without pages changes this queue's index. Those of lite topics stay short. */
+static inline bool index_page_refines(uint32_t queue, const struct queue_index *index)
+{
+    return queue < LITE_QUEUE_FIRST && index->count > 0 && !index->is_fine;
+}
 
 /* Makes the content of one record. */
 struct index_page_writer {

@@ -7,6 +7,7 @@
 #define SHRINK_FACTOR   8
 #define LINK_STEP       (QUEUE_INDEX_LEVEL_MAX + 1)
 #define SHIFT_HAS_LINKS 128u
+#define SHIFT_IS_FINE   64u
 
 void queue_index_deinit(struct queue_index *index, struct mem *mem)
 {
@@ -40,6 +41,7 @@ static void thin(struct queue_index *index)
             entries[kept++] = entries[i];
     }
     index->count = kept;
+    index->is_fine = false;
     if (index->shift < QUEUE_INDEX_SHIFT_MAX)
         index->shift++;
 }
@@ -209,7 +211,8 @@ void queue_index_entries_encode(
 
 void queue_index_encode(struct writer *out, const struct queue_index *index)
 {
-    writer_u8(out, (uint8_t)(index->shift | (index->has_links ? SHIFT_HAS_LINKS : 0)));
+    writer_u8(out, (uint8_t)(index->shift | (index->has_links ? SHIFT_HAS_LINKS : 0) |
+                             (index->is_fine ? SHIFT_IS_FINE : 0)));
     writer_varint(out, index->last_raw_bytes);
     writer_varint(out, index->count);
     if (index->count > 0)
@@ -260,7 +263,8 @@ enum status queue_index_decode(struct reader *in, struct mem *mem, struct queue_
     TRY(reader_varint(in, &index.last_raw_bytes));
     TRY(reader_varint(in, &count));
     index.has_links = index.shift >= SHIFT_HAS_LINKS;
-    index.shift %= SHIFT_HAS_LINKS;
+    index.is_fine = (index.shift & SHIFT_IS_FINE) != 0;
+    index.shift %= SHIFT_IS_FINE;
     if (index.shift > QUEUE_INDEX_SHIFT_MAX)
         return STATUS_INVALID;
     if (count > QUEUE_INDEX_ENTRIES_MAX || count > reader_left(in) / 3)

@@ -8,6 +8,10 @@
  * the entry that it cuts up to its position. All of it is a function of the records and their
  * positions: replay gives the same index.
  *
+ * A fine index also gives a message an entry if there are at least two blocks for each offset since
+ * the last entry. Therefore nearly every message of a quiet queue has its own. Index pages keep an
+ * index far below QUEUE_INDEX_ENTRIES_MAX, and queue_index_refine() resets the shift.
+ *
  * An entry may link to an index page, which has the entries that once followed it (index_page.h).
  *
  * A shard has many lite topics, and nearly each of their messages wants an entry. So their index is
@@ -25,6 +29,7 @@
 #define QUEUE_INDEX_LEVEL_MAX        15u
 #define QUEUE_INDEX_OFFSETS          16ull /* between entries */
 #define QUEUE_INDEX_RAW_BYTES        KIB(64)
+#define QUEUE_INDEX_FINE_BLOCKS      2u
 #define QUEUE_INDEX_LINKED_BYTES_MAX 40u /* of an encoded entry with a link */
 
 struct queue_index_entry {
@@ -49,7 +54,12 @@ static inline uint64_t queue_index_page(const struct queue_index_entry *entry)
 struct queue_index {
     uint32_t count;
     uint8_t shift;
+    bool is_fine;
     uint64_t last_raw_bytes; /* of the log when the last entry was made */
+
+    /* What recent loads have shown (load_plan.h). It is not part of the log. */
+    uint16_t extra_reach; /* blocks that are guessed for each offset, beyond a fine index's */
+    bool is_read_sparsely;
 
     /* private */
     bool has_links;                      /* or once had */
@@ -66,9 +76,19 @@ static inline bool queue_index_wants(
 {
     if (index->count == 0)
         return true;
-    return entry->position != index->last_position &&
-           (entry->offset - index->last_offset >= QUEUE_INDEX_OFFSETS << index->shift ||
-               raw_bytes - index->last_raw_bytes >= QUEUE_INDEX_RAW_BYTES << index->shift);
+    if (entry->position == index->last_position)
+        return false;
+    uint64_t offset_count = entry->offset - index->last_offset;
+    return offset_count >= QUEUE_INDEX_OFFSETS << index->shift ||
+           raw_bytes - index->last_raw_bytes >= QUEUE_INDEX_RAW_BYTES << index->shift ||
+           (index->is_fine &&
+               (entry->position - index->last_position) / QUEUE_INDEX_FINE_BLOCKS >= offset_count);
+}
+/* Makes the index fine from now on. Entries that were left out or dropped do not come back. */
+static inline void queue_index_refine(struct queue_index *index)
+{
+    index->shift = 0;
+    index->is_fine = true;
 }
 /* An entry may be added soon: see base/prefetch.h. */
 static inline void queue_index_prefetch(const struct queue_index *index)
@@ -107,7 +127,8 @@ void queue_index_entries_encode(
     struct writer *out, const struct queue_index_entry *entries, uint32_t count, bool has_links);
 MUST_USE enum status queue_index_entries_decode(
     struct reader *in, struct queue_index_entry *out, uint32_t count, bool has_links);
-/* shift:u8 last_raw_bytes count entries...; 128 is added to shift if they have links. */
+/* shift:u8 last_raw_bytes count entries...; 128 is added to shift if they have links, and 64 if
+ * the index is fine. */
 void queue_index_encode(struct writer *out, const struct queue_index *index);
 MUST_USE enum status queue_index_decode(
     struct reader *in, struct mem *mem, struct queue_index *out);

@@ -697,6 +697,10 @@ static enum status fold_pages(
     uint32_t count;
 
     TRY(index_page_count(record->pages, &count));
+    for (uint32_t i = 0; count == 0 && i < state->queue_count; i++) {
+        if (index_page_refines(state->queues[i]->queue, &state->queues[i]->index))
+            queue_index_refine(&state->queues[i]->index);
+    }
     for (uint32_t i = 0; i < count; i++) {
         TRY(index_page_decode(record->pages, i, &page));
         struct shard_queue *queue = shard_state_queue(state, page.topic, page.queue);

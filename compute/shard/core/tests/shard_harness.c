@@ -14,8 +14,6 @@ void harness_init(struct harness *harness, const struct shard_limits *limits)
     shard_core_init(&harness->core, &harness->mem, &resolved);
     shard_core_start(&harness->core, 0);
     shard_core_time(&harness->core, harness->now_ms);
-    harness->blocks = (struct harness_block *)mem_alloc(
-        &harness->mem, HARNESS_BLOCKS_MAX * sizeof(*harness->blocks));
 }
 
 void harness_deinit(struct harness *harness)
@@ -35,7 +33,9 @@ void harness_flush(struct harness *harness)
     shard_core_close(&harness->core);
     while ((block = shard_core_take(&harness->core)) != NULL) {
         cr_assert_eq(block->position, harness->block_count);
-        cr_assert_lt(harness->block_count, HARNESS_BLOCKS_MAX);
+        if ((harness->block_count & (harness->block_count - 1)) == 0) /* 0, or a power of two */
+            harness->blocks = (struct harness_block *)mem_realloc(&harness->mem, harness->blocks,
+                (2 * harness->block_count + 1) * sizeof(*harness->blocks));
         struct harness_block *kept = &harness->blocks[harness->block_count++];
         kept->raw = (uint8_t *)mem_alloc(&harness->mem, block->raw_bytes);
         memcpy(kept->raw, block->raw, block->raw_bytes);

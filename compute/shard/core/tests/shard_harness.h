@@ -7,8 +7,7 @@
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_send.h"
 
-#define HARNESS_BLOCKS_MAX 65536u
-#define HARNESS_START_MS   1000000u
+#define HARNESS_START_MS 1000000u
 
 struct harness_block {
     uint8_t *raw;

@@ -194,7 +194,10 @@ Test(core_due, small_blocks_are_read_in_the_order_of_the_log)
     set_time(START_MS + 2000);
     cr_assert_eq(core_due_step(&harness.core, &want), STATUS_AGAIN);
     cr_expect_eq(want.position, 0);
-    cr_expect(want.is_ahead);
+    struct load_plan plan;
+    load_plan_begin(&plan, want.position);
+    core_due_plan(&harness.core, &want, &plan);
+    cr_expect(plan.is_dense);
     work_at(START_MS + 2000);
     (void)expect_in_order(200);
 }

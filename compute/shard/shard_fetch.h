@@ -1,0 +1,59 @@
+/* Loads blocks from storage for the operations that wait for them (WAITER_LOADING), and steps those
+ * operations again. Timers and transactions have loads of their own: shard_load.h.
+ *
+ * Several loads run at once, while their blocks fit into half of the cache for loaded blocks. Each
+ * reader has one at most, so a reader with many operations cannot occupy all of them.
+ *
+ * Every load makes progress, however small the cache is. The block that an operation waits for
+ * enters the cache last, and the operation is stepped before any other block enters. */
+#pragma once
+
+#include "compute/shard/core/load_plan.h"
+#include "compute/shard/log/log_reader.h"
+
+#define SHARD_FETCH_LOADS_MAX 4u
+
+struct shard;
+
+/* A group's receives or pulls in one topic, or the pulls of one queue that have no group. Other
+ * operations have zeroes, and each of them is a reader of its own. */
+struct shard_fetch_reader {
+    uint64_t topic, group;
+    uint32_t queue;
+};
+
+struct shard_fetch_load {
+    struct shard *shard; /* NULL: it has never loaded */
+    struct log_reader reader;
+    struct shard_fetch_reader owner;
+    struct load_plan plan;
+    uint32_t beyond_count; /* plan.first is corrupt, and so many loads behind it have begun */
+};
+
+/* Zeroed. */
+struct shard_fetch {
+    /* private */
+    struct shard_fetch_load loads[SHARD_FETCH_LOADS_MAX];
+    uint32_t load_count;   /* hints and their blocks count as one; it wraps */
+    uint64_t recent_bytes; /* the memory that the larger recent loads took */
+    /* The load that the next receive or pull of a group will need. */
+    bool has_ahead;
+    struct shard_fetch_reader ahead_owner;
+    struct load_plan ahead;
+};
+
+/* Initializes a reader of blocks for the cache. */
+void shard_fetch_reader_init(
+    struct shard *shard, struct log_reader *reader, void (*done)(struct log_reader *reader));
+/* Begins the loads that are wanted and have space. */
+void shard_fetch_next(struct shard *shard);
+/* An operation has its answer, but passed over a block. That is loaded after all other wishes. */
+void shard_fetch_ahead(struct shard *shard, struct shard_waiter *waiter);
+/* Steps the operations that wait for no block, but only for a turn. */
+void shard_fetch_turn(struct shard *shard);
+/* Moves the blocks that a reader has read into the cache. Returns how much memory they take. */
+uint64_t shard_fetch_cache(struct shard *shard, struct log_reader *reader);
+/* Returns false if a load is still in flight. A turn follows it. */
+bool shard_fetch_stop(struct shard *shard);
+/* Precondition: it has stopped. */
+void shard_fetch_deinit(struct shard *shard);
