@@ -3,7 +3,7 @@
 peer_cache=${TIDE_PEER_CACHE:-/var/tmp/tidemq-peer}
 peer_classpath=$peer_cache/classpath-5.5.1.txt
 peer_java=(java --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED --add-exports=java.base/sun.nio.ch=ALL-UNNAMED
-    --add-opens=java.base/java.nio=ALL-UNNAMED -XX:+UseG1GC)
+    --add-opens=java.base/java.nio=ALL-UNNAMED -XX:+UseG1GC -XX:-UseDynamicNumberOfCompilerThreads)
 
 peer_fetch() {
     mkdir -p "$peer_cache"

@@ -56,7 +56,7 @@ def table(title, keys):
         own = runs[0].get("roles")
         print(f"| {key[0]} | {key[1]} x {key[2]} | {spread([r['perSecond'] for r in runs])} | "
               f"{spread([r.get('p50Us', 0) / 1000 for r in runs], 2)} | {spread([r.get('p99Us', 0) / 1000 for r in runs], 1)} | "
-              f"{spread([r['cpuUsPerMessage'] for r in runs], 1)} | {f'{median(commits):,.0f}' if own and commits else ''} | "
+              f"{spread([r['cpuUsPerMessage'] for r in runs], 1)} | {spread(commits) if own and commits else ''} | "
               f"{sum(r['failed'] for r in runs)} | {spread([r.get('stolenPercent', 0) for r in runs])} |")
 
 
@@ -135,7 +135,7 @@ for key, runs in loads.items():
     for run in runs:
         for role in parts:
             parts[role].append(sum(p["cpuUsPerMessage"] for p, r in zip(run["processes"], roles.split(",")) if r == role))
-    print(f"| {key[0]} {key[1]} x {key[2]} | " + " | ".join(f"{median(v):.1f}" for v in parts.values()) + " |")
+    print(f"| {key[0]} {key[1]} x {key[2]} | " + " | ".join(spread(v, 1) for v in parts.values()) + " |")
 
 for key, runs in loads.items():
     if key[0] == "batch=32":

@@ -114,7 +114,7 @@ class Server(ABC):
 
     def follow(self, plan: Plan, protocol: str, *flags: object) -> Iterator[Line]:
         """Runs tidebench, and yields each line when it is printed. Each line gains the pid and the CPU time of tidebench."""
-        path = self.dir / "plan"
+        path = self.dir / f"{protocol}.plan"
         path.write_text(plan.text(self.retry_queues), encoding="utf-8")
         command = [BIN / "tidebench", "--mode", "classic-workload" if protocol == "classic" else "workload", "--plan", path,
                    "--endpoint", self.endpoints[protocol], *self.credentials, *flags]
@@ -221,6 +221,16 @@ class Apache(Server):
                       'echo "$peer_classic $peer_grpc $peer_broker $peer_namesrv"', self.dir, self.SETTINGS).split()
         self.endpoints = {"classic": words[0], "grpc": words[1]}
         self.pids = {"broker": int(words[2]), "name server": int(words[3])}
+        self.compilers: list[Path] = []
+        for thread in (thread for pid in self.pids.values() for thread in Path(f"/proc/{pid}/task").iterdir()):
+            with contextlib.suppress(OSError):  # Other threads come and go.
+                if "CompilerThre" in (thread / "comm").read_text(encoding="utf-8"):
+                    self.compilers.append(thread)
+
+    def cpu_seconds(self) -> float:
+        """Leaves out the JIT compiler. It is still at work after minutes, but costs nothing in a broker that has run for days."""
+        compiling_ns = sum(int((thread / "schedstat").read_text(encoding="utf-8").split()[0]) for thread in self.compilers)
+        return super().cpu_seconds() - compiling_ns / 1e9
 
     def stop(self) -> None:
         for pid in self.pids.values():

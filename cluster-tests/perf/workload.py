@@ -45,13 +45,19 @@ class Plan:
 
 # ---- the production workload
 
-PRODUCTION_FLAGS = ("--mixed-sizes", "--retry-percent", "1", "--connections", "8", "--inflight", "512")
 DELAYED_SHARE = 0.05
 # These filters match 40, 25, 10 and 1 % of a topic.
 FILTERS = ("paid||shipped", "paid", "returned||disputed", "disputed")
 
 
-def production_plan(topic_count: int) -> Plan:
+def production_flags(rate: int, wait_seconds: int, pause_seconds: float) -> list[object]:
+    """A retry waits for `wait_seconds`, and a delayed message for half of that time or up to all of it."""
+    return ["--rate", rate, "--connections", 8, "--inflight", 512, "--mixed-sizes", "--retry-percent", 1,
+            "--retry-after", f"{wait_seconds}s", "--delay", f"{wait_seconds * 500}ms", "--spread", f"{wait_seconds * 500}ms",
+            "--pause", f"{pause_seconds * 1000:.0f}ms"]
+
+
+def production_plan(topic_count: int, prefix: str = "") -> Plan:
     """Returns the same plan on every call.
 
     The topic of rank k gets 1/k of the traffic of the busiest one. Every twentieth topic has delayed messages, and these topics
@@ -63,11 +69,11 @@ def production_plan(topic_count: int) -> Plan:
     delayed = set(ranks[9::20])
     sums = {True: sum(1 / rank for rank in delayed), False: sum(1 / rank for rank in ranks if rank not in delayed)}
     shares = {True: DELAYED_SHARE, False: 1 - DELAYED_SHARE}
-    plan = Plan([], [Group(f"service-{number}") for number in range(max(4, topic_count // 3))])
-    late = Group("late", is_late=True)
+    plan = Plan([], [Group(f"{prefix}service-{number}") for number in range(max(4, topic_count // 3))])
+    late = Group(f"{prefix}late", is_late=True)
     for rank in ranks:
         is_delayed = rank in delayed
-        topic = Topic(f"topic-{rank}", 8, round(1e9 * shares[is_delayed] / rank / sums[is_delayed]), is_delayed)
+        topic = Topic(f"{prefix}topic-{rank}", 8, round(1e9 * shares[is_delayed] / rank / sums[is_delayed]), is_delayed)
         plan.topics.append(topic)
         for index, group in enumerate(draw.sample(plan.groups, 1 + rank % 4)):
             group.subscriptions.append(Subscription(topic.name, draw.choice(FILTERS) if index > 0 and draw.random() < 0.5 else "*"))

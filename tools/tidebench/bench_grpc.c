@@ -42,7 +42,7 @@ struct grpc_client_call *bench_grpc_start(struct bench_signer *signer, struct gr
     }
     text_hex(random, sizeof(random), false, request_id);
     const struct h2_header metadata[] = {
-        { BYTES_LITERAL("x-mq-language"), BYTES_LITERAL("C") },
+        { BYTES_LITERAL("x-mq-language"), bytes_from_text(signer->language) },
         { BYTES_LITERAL("x-mq-protocol"), BYTES_LITERAL("v2") },
         { BYTES_LITERAL("x-mq-client-version"), BYTES_LITERAL("5.0.0") },
         { BYTES_LITERAL("x-mq-client-id"), bytes_from_text(client_id) },

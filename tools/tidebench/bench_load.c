@@ -202,7 +202,9 @@ struct bench_load *bench_load_start(const struct bench_load_options *options)
     load->protocol = protocols[options->kind];
     if (config->rate > 0)
         load->gap_ns = UINT64_C(1000000000) * config->batch / config->rate;
-    load->signer = (struct bench_signer){ .env = options->env, .access_key = config->access_key };
+    load->signer = (struct bench_signer){
+        .env = options->env, .access_key = config->access_key, .language = "C"
+    };
     load->signer.key = hmac_key_create(mem, HMAC_SHA1, bytes_from_text(config->secret_key));
     arena_init(&load->arena, mem, 1u << 20);
     load->corpus.group_count = config->message_groups;

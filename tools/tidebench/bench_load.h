@@ -128,6 +128,7 @@ struct bench_connection {
 struct bench_signer {
     struct env *env;        /* borrowed */
     const char *access_key; /* borrowed */
+    const char *language;   /* of the SDK that the calls claim to come from */
     struct hmac_key *key;
     uint64_t signed_s; /* the second that `authorization` signs, as the SDKs do */
     char date[TEXT_TIME_BYTES], authorization[256];

@@ -349,6 +349,7 @@ static void run(struct workload *workload)
         (void)workload_ledger_next(&workload->ledger);
     workload->signer = (struct bench_signer){ .env = env,
         .access_key = config->access_key,
+        .language = "JAVA",
         .key = hmac_key_create(env->mem, HMAC_SHA1, bytes_from_text(config->secret_key)) };
     workload->first_measured_number = UINT64_MAX;
     workload->started_ns = workload->progress_ns = env_now_ns(env);

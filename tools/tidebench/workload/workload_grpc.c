@@ -368,8 +368,8 @@ static const PB(Status) * on_heartbeat(struct call *call, const void *message)
     return ((const PB(HeartbeatResponse) *)message)->status;
 }
 
-static const struct method beating = { BENCH_SERVICE "Heartbeat", PB_DESCRIPTOR(heartbeat_response),
-    on_heartbeat, NULL, false, false };
+static const struct method heartbeat = { BENCH_SERVICE "Heartbeat",
+    PB_DESCRIPTOR(heartbeat_response), on_heartbeat, NULL, false, false };
 
 static void send_heartbeat(struct link *link)
 {
@@ -378,7 +378,7 @@ static void send_heartbeat(struct link *link)
 
     request.group = &group;
     request.client_type = PB_ENUM(CLIENT_TYPE__PUSH_CONSUMER);
-    submit(link, &beating, 0, &request.base);
+    submit(link, &heartbeat, 0, &request.base);
 }
 
 static const PB(Status) * on_command(struct call *call, const void *message)
