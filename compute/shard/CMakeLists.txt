@@ -18,4 +18,5 @@ tide_fuzz(fuzz_fold SOURCES fuzz/fuzz_fold.c CORPUS fuzz/corpus_fold USES tide_s
 tide_fuzz(fuzz_inspect SOURCES fuzz/fuzz_inspect.c CORPUS fuzz/corpus_inspect USES tide_shard)
 tide_fuzz(fuzz_member SOURCES fuzz/fuzz_member.c CORPUS fuzz/corpus_member USES tide_shard)
 tide_fuzz(fuzz_mirror SOURCES fuzz/fuzz_mirror.c CORPUS fuzz/corpus_mirror USES tide_shard)
+tide_fuzz(fuzz_tags SOURCES fuzz/fuzz_tags.c CORPUS fuzz/corpus_tags USES tide_shard)
 tide_fuzz(fuzz_standby SOURCES fuzz/fuzz_standby.c CORPUS fuzz/corpus_standby USES tide_shard)

@@ -122,7 +122,8 @@ void sim_hints_unpack(void *argument)
     uint32_t count = 0;
 
     hints.counts[SIM_HINTS_LIST_READS] += span >= unpack->count;
-    while (count < unpack->count && visit(reader, &unpack->out[count], unpack->count == 1))
+    while (count < unpack->count &&
+           visit(reader, &unpack->out[count], reader->is_hint || unpack->count == 1))
         count++;
     while (unpack->count > count) {
         struct raw_block *block = unpack->out[--unpack->count].block;

@@ -31,6 +31,7 @@ void load_plan_begin(struct load_plan *plan, uint64_t first)
     plan->first = first;
     plan->blocks.count = plan->hints.count = plan->ready_count = 0;
     plan->ready_bytes = 0;
+    plan->may_hint = true;
     plan->has_miss = plan->is_dense = plan->is_too_short = false;
     if (first != SHARD_NO_POSITION)
         (void)list_add(&plan->blocks, first);

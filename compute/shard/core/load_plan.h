@@ -25,6 +25,7 @@ struct load_plan {
     /* Messages that can be read before each queue's first miss, and the memory of their blocks. */
     uint32_t ready_count;
     uint64_t ready_bytes;
+    bool may_hint;     /* false: the reader has loaded so many hints that `hints` is ignored */
     bool has_miss;     /* in the queue that is being added */
     bool is_dense;     /* the range from `first` on is loaded, and not the list */
     bool is_too_short; /* `first` lies behind the blocks that were guessed for its index entry */

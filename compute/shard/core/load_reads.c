@@ -4,6 +4,7 @@
 #include "compute/shard/core/admin/core_find.h"
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_plan.h"
+#include "compute/shard/core/runs/core_tags.h"
 
 #define BATCH_MESSAGES   32u /* a stream gets so many, even if it asks for fewer at a time */
 #define RETRIES_MAX      64u /* of one queue in a plan */
@@ -46,10 +47,11 @@ static bool is_busy(const struct shard_core *core, struct topic_id topic)
 
 /* Adds messages that a pull or a receive reads in the order of their offsets. All such reads pass
  * here, whether they plan a load or fill a batch. */
-static void add_in_order(struct shard_core *core, struct load_plan *plan,
-    UNUSED const struct shard_op *op, const struct load_wish *wish)
+static void add_in_order(struct shard_core *core, struct load_plan *plan, const struct shard_op *op,
+    const struct load_wish *wish)
 {
-    load_plan_add(core, plan, wish);
+    if (!core_tags_plan(core, plan, op, wish))
+        load_plan_add(core, plan, wish);
 }
 
 /* ---- pulls ----------------------------------------------------------------------------------- */
@@ -194,6 +196,7 @@ void load_reads_plan(struct shard_core *core, struct shard_waiter *waiter, struc
         load_plan_add_hint(core, out, page);
         return;
     }
+    out->may_hint = hint_load_count < CORE_FIND_HINT_LOADS_MAX / 2;
     if (waiter->kind == SHARD_OP_PULL)
         plan_pull(core, out, ((struct shard_pull *)op_of(waiter))->work);
     else if (waiter->kind == SHARD_OP_RECEIVE)
@@ -202,7 +205,7 @@ void load_reads_plan(struct shard_core *core, struct shard_waiter *waiter, struc
         plan_dead(core, out, (struct shard_dead *)op_of(waiter));
     else
         out->is_dense = !waiter->is_one_block;
-    if (out->is_dense || hint_load_count >= CORE_FIND_HINT_LOADS_MAX / 2)
+    if (out->is_dense || !out->may_hint)
         out->hints.count = 0;
     if (out->hints.count > 0)
         waiter->page_load_count = (uint8_t)(hint_load_count + 1);

@@ -268,8 +268,8 @@ static const char *missing(const struct sim_sparse *sparse)
             return "classic pulls that reach the ends of their queues";
     }
     for (uint32_t i = 0; i < SIM_HINTS_COUNT; i++) {
-        if (sim_hints_count((enum sim_hints_count)i) == 0 && i != SIM_HINTS_TAG_LISTS &&
-            i != SIM_HINTS_LIST_READS && i != SIM_HINTS_SUMMARIES && i != SIM_HINTS_SUMMARY_PAGES &&
+        if (sim_hints_count((enum sim_hints_count)i) == 0 && i != SIM_HINTS_SUMMARIES &&
+            i != SIM_HINTS_SUMMARY_PAGES &&
             (i != SIM_HINTS_HURT || sparse->op->world->options.hints != 0))
             return count_names[i];
     }

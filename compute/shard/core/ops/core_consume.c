@@ -17,6 +17,7 @@
 #include "compute/shard/core/ops/core_priority.h"
 #include "compute/shard/core/ops/core_waiting.h"
 #include "compute/shard/core/ops/retry.h"
+#include "compute/shard/core/runs/core_tags.h"
 #include "net/proto/access_origin.h"
 
 #define BURY_MAX              32u /* dead letters in one call */
@@ -401,6 +402,11 @@ static enum status take_fresh(
         enum look look = LOOK_STOP;
         enum status status = core_find(core, queue, plan.delivery.consume.next, &cursor);
 
+        if (status == STATUS_AGAIN &&
+            core_tags_skip(core, &work->op->head, queue, &plan.delivery.consume.next, &cursor)) {
+            work->scan_left--;
+            continue;
+        }
         if (status == STATUS_AGAIN) {
             bool is_first = work->op->head.wait.load_position == SHARD_NO_POSITION;
 

@@ -8,6 +8,7 @@
 #include "compute/shard/core/load_reads.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_judge.h"
+#include "compute/shard/core/runs/core_tags.h"
 
 /* ---- offsets ------------------------------------------------------------------------- */
 
@@ -250,8 +251,12 @@ static enum status take_from(
     for (uint32_t left = SHARD_SCAN_MAX; left > 0 && work->at < queue->next_offset; left--) {
         struct record_message message;
         enum status status = core_find(core, queue, work->at, &cursor);
+        bool has_skipped = status == STATUS_AGAIN &&
+                           core_tags_skip(core, &work->op->head, queue, &work->at, &cursor);
 
         work->walk_position = cursor.position;
+        if (has_skipped)
+            continue;
         if (status == STATUS_AGAIN) {
             status = shard_core_unreadable(core, cursor.position);
             if (status == STATUS_AGAIN)
