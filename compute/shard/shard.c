@@ -662,8 +662,8 @@ static void flush(struct shard *shard)
 
     shard->log.member.is_patient = shard_pace_is_patient(shard);
     if (append_rounds_has_place(&shard->log.member) &&
-        (open == NULL ||
-            storage_link_may_close(shard->options.link, &shard->log.member, open->record_count))) {
+        (open == NULL || storage_link_may_close(shard->options.link, &shard->log.member,
+                             core_cut_record_count(&shard->core)))) {
         if (shard_is_serving(shard)) {
             shard_checkpoint_write(shard);
             shard_core_index(&shard->core);

@@ -150,6 +150,7 @@ static void dump_records(struct dump *dump, const struct block_header *header, s
     struct reader in = { raw };
     struct record_frame frame;
     struct record_message message;
+    uint32_t follow_count = 0; /* of the last message's batch; its producer put it in the flag */
 
     if (dump->bill != NULL)
         sim_bill_block(dump->bill, header, raw);
@@ -173,7 +174,11 @@ static void dump_records(struct dump *dump, const struct block_header *header, s
             continue;
         queue_make_unique(header, &message.queue);
         store_message(dump, header, &message);
+        if (frame.type == RECORD_MESSAGE && message.classic.serial != 0 &&
+            message.classic.reconsume_count == 0 && !message.has_origin_topic)
+            follow_count = message.classic.flag;
     }
+    dump->op->batches_split += follow_count > 0;
 }
 
 /* One whole block; its bytes in the answer. */

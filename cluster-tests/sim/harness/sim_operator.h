@@ -62,6 +62,7 @@ struct sim_operator {
     bool wants_all;                       /* of a segment's copies whole, not a quorum */
     uint64_t blocks_read, segments_short; /* closed ones with too few whole copies */
     char shortage[200];
+    uint64_t batches_split; /* blocks that end inside a classic batch */
 };
 
 void sim_operator_open(struct sim_operator *op, struct sim_world *world);

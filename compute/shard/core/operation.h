@@ -34,6 +34,7 @@ struct shard_limits {
     uint32_t run_terms;             /* a run ends with so many: log_index.h; 16,384 */
     uint32_t summary_runs;          /* in one summary: summary.h; 256 */
     uint32_t compress_inline_bytes; /* below: on the loop instead of in a worker; 16 KiB */
+    uint32_t block_cut_bytes;       /* a send that would pass it begins a new block; 64 KiB */
     uint64_t timer_near_ms;    /* timers that are due within it are known block by block; 70 min */
     uint64_t restored_ms;      /* the instance's: new timers are numbered from it; 0: never */
     uint32_t age_segments_max; /* a quiet shard with more says its age more rarely; any number */

@@ -23,6 +23,7 @@ struct raw_block {
     struct raw_message *messages; /* in log order */
     uint32_t message_count;
     uint32_t paced_count; /* of shard_pace.c: messages of it in answers that wait */
+    bool is_cut;          /* the next block belongs to the same group (core_cut.h) */
 
     /* private */
     struct mem *mem;

@@ -25,9 +25,8 @@ void block_pack_return(struct block_pack_pool *pool, struct compress *compress)
         compress_destroy(compress);
 }
 
-void block_pack_run(void *argument)
+static void pack_one(struct block_pack *pack, struct compress *compress)
 {
-    struct block_pack *pack = (struct block_pack *)argument;
     size_t used_bytes = pack->raw.size_bytes; /* longer than raw is no gain */
     enum status status = STATUS_TOO_LARGE;
 
@@ -37,7 +36,7 @@ void block_pack_run(void *argument)
         (uint8_t *)mem_realloc(pack->mem, NULL, BLOCK_HEADER_BYTES + pack->raw.size_bytes);
     uint8_t *payload = pack->frame + BLOCK_HEADER_BYTES;
     if (pack->raw.size_bytes >= COMPRESS_BYTES_MIN)
-        status = compress_encode(pack->compress, pack->raw, payload, &used_bytes);
+        status = compress_encode(compress, pack->raw, payload, &used_bytes);
     if (status == STATUS_OK && used_bytes < pack->raw.size_bytes) {
         pack->codec = BLOCK_CODEC_ZSTD;
     } else {
@@ -51,6 +50,14 @@ void block_pack_run(void *argument)
     pack->payload_bytes = (uint32_t)used_bytes;
     pack->payload_crc = crc32c(0, pack->frame + BLOCK_HEADER_BYTES, used_bytes);
     pack->raw_crc = crc32c(0, pack->raw.base, pack->raw.size_bytes);
+}
+
+void block_pack_run(void *argument)
+{
+    struct block_pack *first = (struct block_pack *)argument;
+
+    for (struct block_pack *pack = first; pack != NULL; pack = pack->next)
+        pack_one(pack, first->compress);
 }
 
 /* Whether it hangs on the block before it, as far as that is known. */

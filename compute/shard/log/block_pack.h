@@ -21,6 +21,7 @@ struct block_pack {
     struct compress *compress; /* in */
     struct mem *mem;           /* in */
     struct bytes raw;          /* in */
+    struct block_pack *next;   /* in: NULL, or packed in the same job with this one's `compress` */
     uint8_t *frame;            /* out: mem_free() it */
     uint8_t codec;             /* out */
     uint32_t payload_bytes;    /* out */

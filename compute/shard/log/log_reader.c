@@ -237,8 +237,12 @@ static void unpacked(struct log_reader *reader)
     mem_free(reader->env->mem, reader->bytes);
     reader->bytes = NULL;
     for (uint32_t i = 0; i < reader->unpack.count; i++) {
-        const struct block_header *header = &reader->blocks[reader->count++].header;
+        struct block_unpacked *out = &reader->blocks[reader->count];
+        const struct block_header *header = &out->header;
 
+        if (BUG(reader->env, list_taken_for_range) && out->block != NULL)
+            out->block->position = reader->position + reader->count;
+        reader->count++;
         reader->stored_bytes += BLOCK_HEADER_BYTES + (uint64_t)header->payload_bytes;
         reader->raw_bytes += header->raw_bytes;
     }

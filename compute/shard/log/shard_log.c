@@ -455,13 +455,12 @@ static void announce(struct shard_log *log)
 
 /* ---- in ------------------------------------------------------------------------------ */
 
-static void pack_done(struct log_block *block)
+static void pack_done(struct log_block *first)
 {
-    struct shard_log *log = block->log;
-
-    block_pack_return(&log->options.link->pool, block->pack.compress);
-    block->pack.compress = NULL;
-    block->is_packed = true;
+    block_pack_return(&first->log->options.link->pool, first->pack.compress);
+    first->pack.compress = NULL;
+    for (struct block_pack *pack = &first->pack; pack != NULL; pack = pack->next)
+        CONTAINER_OF(pack, struct log_block, pack)->is_packed = true;
 }
 
 static void on_packed(struct env_req *req)
@@ -478,34 +477,53 @@ static void on_packed(struct env_req *req)
         pump(log);
 }
 
-void shard_log_push(struct shard_log *log, struct raw_block *raw)
+/* Packs a group. It counts as one block for the append rounds, and is durable with `last`. */
+static void group_pack(struct shard_log *log, struct log_block *first, struct log_block *last)
 {
-    struct log_block *block =
-        (struct log_block *)mem_alloc(log->options.env->mem, sizeof(struct log_block));
+    uint64_t raw_bytes = 0;
+    uint32_t record_count = 0;
 
-    ASSERT(raw->position == log->next_position);
-    log->next_position++;
-    block->raw = raw;
-    block->log = log;
-    block->pack = (struct block_pack){ .compress = block_pack_take(&log->options.link->pool),
-        .mem = log->options.env->mem,
-        .raw = bytes_make(raw->raw, raw->raw_bytes) };
-    DL_APPEND(log->blocks, block);
-    if (log->unsent == NULL)
-        log->unsent = block;
-    if (raw->raw_bytes < BLOCK_SMALL_BYTES)
-        block->ticket = storage_link_closed(log->options.link, &log->member, raw->record_count);
-    log->block_count++;
-    log->raw_bytes += raw->raw_bytes;
-    if (raw->raw_bytes < log->options.compress_inline_bytes) {
-        block_pack_run(&block->pack);
-        pack_done(block);
+    for (struct log_block *block = first;; block = block->next) {
+        raw_bytes += block->raw->raw_bytes;
+        record_count += block->raw->record_count;
+        if (block == last)
+            break;
+        block->pack.next = &block->next->pack;
+    }
+    if (raw_bytes < BLOCK_SMALL_BYTES)
+        last->ticket = storage_link_closed(log->options.link, &log->member, record_count);
+    first->pack.compress = block_pack_take(&log->options.link->pool);
+    if (raw_bytes < log->options.compress_inline_bytes) {
+        block_pack_run(&first->pack);
+        pack_done(first);
         pump(log);
         return;
     }
     log->inflight_count++;
     storage_link_packs(log->options.link);
-    env_work(log->options.env, &block->req, block_pack_run, &block->pack, on_packed);
+    env_work(log->options.env, &first->req, block_pack_run, &first->pack, on_packed);
+}
+
+void shard_log_push(struct shard_log *log, struct raw_block *raw)
+{
+    struct log_block *block =
+        (struct log_block *)mem_alloc(log->options.env->mem, sizeof(struct log_block));
+    struct log_block *first = log->group != NULL ? log->group : block;
+
+    ASSERT(raw->position == log->next_position);
+    log->next_position++;
+    block->raw = raw;
+    block->log = log;
+    block->pack = (struct block_pack){ .mem = log->options.env->mem,
+        .raw = bytes_make(raw->raw, raw->raw_bytes) };
+    DL_APPEND(log->blocks, block);
+    if (log->unsent == NULL)
+        log->unsent = block;
+    log->block_count++;
+    log->raw_bytes += raw->raw_bytes;
+    log->group = raw->is_cut ? first : NULL;
+    if (!raw->is_cut)
+        group_pack(log, first, block);
 }
 
 /* Of the segment that ends: what is durable is for slow replicas alone and leaves the ring; after a

@@ -82,6 +82,7 @@ struct shard_log {
     uint64_t ring_bytes;
     struct log_block *blocks; /* oldest first; those without a header are last */
     struct log_block *unsent; /* the first without a header */
+    struct log_block *group;  /* the first of a group whose last block has not been pushed yet */
     struct log_rests rests;   /* of segments before this one */
     struct env_timer timer;
     uint64_t timer_at_ns;    /* 0: off */
@@ -93,7 +94,8 @@ void shard_log_init(struct shard_log *log, const struct shard_log_options *optio
 void shard_log_deinit(struct shard_log *log);
 /* The segment is open and empty; what was pushed and not sent yet goes there. */
 void shard_log_open(struct shard_log *log, const struct meta_segment *segment);
-/* A sealed raw block, the log's reference from now on; positions are consecutive. */
+/* A sealed raw block, the log's reference from now on; positions are consecutive. A block that
+ * was cut waits for the rest of its group, so that a group is one job and one append. */
 void shard_log_push(struct shard_log *log, struct raw_block *raw);
 /* All that got a header is durable, or shard_log_cut() said that the rest does not count: with
  * `is_held` the segment can be sealed at tail.lac_count. */

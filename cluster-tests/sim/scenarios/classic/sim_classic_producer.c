@@ -242,13 +242,15 @@ static uint64_t make_message(
     return value;
 }
 
-static void encode_element(struct writer *out, const struct message *message)
+/* The flag tells the check of the logs how many messages of the batch follow (sim_dump.c). */
+static void encode_element(struct writer *out, const struct message *message, uint32_t follow_count)
 {
     struct bytes properties = bytes_from_text(message->properties);
 
     writer_u32_be(out, (uint32_t)(22 + message->body.size_bytes + properties.size_bytes));
-    for (unsigned i = 0; i < 3; i++)
-        writer_u32_be(out, 0); /* magic number, checksum and flag */
+    for (unsigned i = 0; i < 2; i++)
+        writer_u32_be(out, 0); /* magic number and checksum */
+    writer_u32_be(out, follow_count);
     writer_u32_be(out, (uint32_t)message->body.size_bytes);
     writer_bytes(out, message->body);
     writer_u16_be(out, (uint16_t)properties.size_bytes);
@@ -266,10 +268,10 @@ static void attempt(struct sim_classic_producer *producer, sim_classic_done done
     struct message message;
 
     producer->first_value = make_message(producer, 0, &message);
-    encode_element(&batch, &message);
+    encode_element(&batch, &message, producer->message_count - 1);
     for (uint32_t i = 1; i < producer->message_count; i++) {
         (void)make_message(producer, i, &message);
-        encode_element(&batch, &message);
+        encode_element(&batch, &message, producer->message_count - 1 - i);
     }
     ASSERT(!batch.failed);
     struct bytes body = is_batch ? writer_slice(&batch) : message.body;

@@ -132,6 +132,8 @@ static void batch_write(struct shard_core *core, struct shard_send *op)
 
     for (uint32_t i = 0; i < op->message_count; i++) {
         record.message = batch_message(op, i);
+        if (BUG(core, batch_cut_in_two) && i == 1)
+            shard_core_close(core);
         shard_core_write_sent(
             core, &record, record_message_bytes(&record.message), sent_ids_key(&record.message));
         if (core->interest_count > 0)
@@ -157,6 +159,7 @@ static enum status send_batch(struct shard_core *core, struct shard_send *op)
         core->duplicate_count += op->message_count;
         op->head.wait.position = shard_core_barrier(core);
     } else {
+        core_cut_before_send(core, op->topic, op->message_count, size_bytes);
         shard_core_batch(core, size_bytes);
         batch_write(core, op);
     }
@@ -192,6 +195,7 @@ static enum status send_each(struct shard_core *core, struct shard_send *op)
     if (shard_core_is_overloaded(core, size_bytes, true))
         return STATUS_OVERLOAD;
 
+    core_cut_before_send(core, op->topic, op->message_count, size_bytes);
     shard_core_batch(core, size_bytes);
     op->store_time_ms = u64_max(core->now_ms, core->state.time_ms);
     uint32_t appended_count = 0;

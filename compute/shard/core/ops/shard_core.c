@@ -57,6 +57,8 @@ struct shard_limits shard_core_limits(const struct shard_limits *limits)
         out.summary_runs = SUMMARY_RUNS_MAX;
     if (out.compress_inline_bytes == 0)
         out.compress_inline_bytes = SHARD_COMPRESS_INLINE_DEFAULT;
+    if (out.block_cut_bytes == 0)
+        out.block_cut_bytes = CORE_CUT_BYTES_DEFAULT;
     if (out.timer_near_ms == 0)
         out.timer_near_ms = TIMER_NEAR_MS_DEFAULT;
     if (out.age_segments_max == 0)

@@ -11,6 +11,7 @@
 #include "compute/shard/core/raw_block.h"
 #include "compute/shard/core/state/checkpoint.h"
 #include "compute/shard/core/operation.h"
+#include "compute/shard/core/ops/core_cut.h"
 #include "compute/shard/core/ops/timer_merge.h"
 
 #define SHARD_PENDING_BYTES_DEFAULT      (32u << 20)
@@ -152,6 +153,7 @@ struct shard_core {
     uint32_t usual_bytes;                   /* of the larger recent blocks, and a little */
     uint64_t open_bytes_max; /* where the open block ends, if it is above the target */
     uint64_t pending_bytes;  /* raw, not durable yet */
+    struct core_cut cut;
 
     struct record_owner owner; /* this one; epoch 0: not told */
     bool is_owner_due;         /* no record has named it yet */

@@ -277,6 +277,7 @@ Test(core_search, a_full_block_and_many_queues_take_several_turns)
 {
     struct search_query query = { .by = SEARCH_BY_ID, .text = BYTES_LITERAL("none"), .hit_max = 1 };
 
+    h.core.limits.block_cut_bytes = BLOCK_RAW_BYTES_TARGET;
     for (uint32_t i = 0; i < 4 * SHARD_SCAN_MAX; i++)
         search_send(&h, 1, i / 2, i, 1);
     cr_assert_not_null(shard_core_block(&h.core, 0));

@@ -397,7 +397,8 @@ Test(core_order, a_backlog_of_interleaved_message_groups_is_loaded_once, .fini =
     const uint32_t lanes = 500, count = lanes * 24;
     uint32_t answers = 0;
 
-    begin((struct shard_limits){ .cache_bytes_max = KIB(4096) });
+    /* This test loads one block at a time, so each flush has to stay one block. */
+    begin((struct shard_limits){ .cache_bytes_max = KIB(4096), .block_cut_bytes = KIB(128) });
     for (uint32_t i = 0; i < count; i++)
         (void)send_to(i % 2, i % lanes, 1000, NULL);
     harness_flush(&h);

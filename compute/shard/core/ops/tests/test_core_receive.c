@@ -373,7 +373,7 @@ Test(core_receive, what_cannot_be_read_does_not_stop_the_rest)
 
 Test(core_receive, the_walk_to_a_groups_start_yields)
 {
-    struct shard_limits limits = { 0 };
+    struct shard_limits limits = { .block_cut_bytes = BLOCK_RAW_BYTES_TARGET }; /* a long walk */
     struct harness harness;
     struct shard_receive op = ask(1, 1);
     struct receive_work work;
