@@ -1,7 +1,7 @@
-/* Finds messages of an instance by id, by key or by time, for a gateway: one page a call. It asks
- * the shards one after the other, each in bounded steps (net/proto/search.h), and keeps nothing
- * between pages: `scroll` says where the next one begins. What a step found is charged to the
- * instance's receive quota at this node, and waits for it as a pull does. */
+/* Finds messages of an instance by id, by key or by time, for a gateway: one page a call. Each
+ * shard is asked in bounded steps (net/proto/search.h), and by id or key all shards search at once.
+ * Nothing is kept between pages: `scroll` says where the next one begins. What a step found is
+ * charged to the instance's receive quota at this node, and waits for it as a pull does. */
 #pragma once
 
 #include "compute/router/ask_all.h"
@@ -35,6 +35,8 @@ struct message_search {
     uint32_t message_max;        /* in: at least 1; a page has MESSAGE_SEARCH_PAGE_MAX at most */
     struct bytes scroll;         /* in: `next` of the page before, as a client gave it; or empty */
     uint64_t until_ns;           /* in: env_now_ns; no step begins in the last half of the time */
+    /* in: the client cannot ask for another page. Steps go on until shortly before `until_ns`. */
+    bool is_one_answer;
     void (*done)(struct message_search *op); /* in: once, never inside submit; the last touch */
     void *context;                           /* in */
 
@@ -47,6 +49,11 @@ struct message_search {
     const struct record_message *messages;  /* out: valid until done returns */
     uint32_t message_count;                 /* out: a page may be short, and yet have a next */
     char next[MESSAGE_SEARCH_SCROLL_BYTES]; /* out: text; empty: all was searched */
+    /* out, with is_one_answer: the time ran out, perhaps in the wait for a shard. The page has what
+     * was found in any shard, so `next` is of no use. No message that was not searched is newer
+     * than `reach_ms`, unless that is 0. */
+    bool is_late;
+    uint64_t reach_ms;
 
     /* private */
     struct message_search_run *run;

@@ -19,4 +19,5 @@ tide_fuzz(fuzz_inspect SOURCES fuzz/fuzz_inspect.c CORPUS fuzz/corpus_inspect US
 tide_fuzz(fuzz_member SOURCES fuzz/fuzz_member.c CORPUS fuzz/corpus_member USES tide_shard)
 tide_fuzz(fuzz_mirror SOURCES fuzz/fuzz_mirror.c CORPUS fuzz/corpus_mirror USES tide_shard)
 tide_fuzz(fuzz_tags SOURCES fuzz/fuzz_tags.c CORPUS fuzz/corpus_tags USES tide_shard)
+tide_fuzz(fuzz_summary SOURCES fuzz/fuzz_summary.c CORPUS fuzz/corpus_summary USES tide_shard)
 tide_fuzz(fuzz_standby SOURCES fuzz/fuzz_standby.c CORPUS fuzz/corpus_standby USES tide_shard)

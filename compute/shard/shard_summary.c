@@ -1,5 +1,4 @@
-/* See shard_summary.h. A summary that has to wait needs no timer: each look of retention brings a
- * turn. */
+/* See shard_summary.h. */
 #include "compute/shard/shard_summary.h"
 
 #include "compute/shard/core/runs/core_summary.h"
@@ -9,22 +8,42 @@
 #define NODE_SUMMARIES_MAX 2u         /* at once, because each holds its filters in memory */
 #define PENDING_BYTES_MAX  (8u << 20) /* no page is written while so much is not durable */
 #define TURN_BLOCKS_MAX    4u         /* that are taken from the cache */
-#define RETRY_MS           5000u
+#define CROWDED_MS         1000u      /* until a shard tries again to be one of them */
+#define RETRY_MS           5000u      /* after a read has failed */
+
+static void on_rested(struct env_timer *timer)
+{
+    struct shard *shard = CONTAINER_OF(timer, struct shard, summary.rest);
+
+    shard->summary.is_resting = false;
+    shard_turn_later(shard);
+}
+
+static void rest(struct shard *shard, uint64_t ms)
+{
+    shard->summary.is_resting = true;
+    env_timer_after_ms(shard->env, &shard->summary.rest, ms, on_rested);
+}
 
 static void work_begin(struct shard *shard)
 {
     struct shard_summary *summary = &shard->summary;
     struct shard_pace *pace = shard->options.pace;
 
-    if (summary->looked == shard->core.state.index.last ||
-        env_turn_ns(shard->env) < summary->retry_ns ||
-        (pace != NULL && pace->summary_count >= NODE_SUMMARIES_MAX))
+    if (summary->looked == shard->core.state.index.last || summary->is_resting)
         return;
-    summary->work = core_summary_create(&shard->core);
-    if (summary->work == NULL)
+    struct core_summary *work = core_summary_create(&shard->core);
+
+    if (work == NULL) {
         summary->looked = shard->core.state.index.last;
-    else if (pace != NULL)
-        pace->summary_count++;
+    } else if (pace != NULL && pace->summary_count >= NODE_SUMMARIES_MAX) {
+        core_summary_destroy(work);
+        rest(shard, CROWDED_MS);
+    } else {
+        summary->work = work;
+        if (pace != NULL)
+            pace->summary_count++;
+    }
 }
 
 static void work_end(struct shard *shard)
@@ -52,7 +71,7 @@ static void on_read(struct log_reader *reader)
     }
     /* The block may come back, and a summary without its filter would stay slow for ever. */
     work_end(shard);
-    shard->summary.retry_ns = env_now_ns(shard->env) + RETRY_MS * UINT64_C(1000000);
+    rest(shard, RETRY_MS);
 }
 
 static void read_begin(struct shard *shard, uint64_t position)
@@ -120,14 +139,21 @@ void shard_summary_turn(struct shard *shard)
         shard->core.pending_bytes > PENDING_BYTES_MAX)
         return;
     shard_look_at_time(shard);
+    uint64_t count = shard->core.summary_count;
+
     if (core_summary_write(summary->work, &shard->core))
         work_end(shard);
     summary->written_end = shard->core.next_position;
+    if (shard->core.summary_count > count)
+        LOG_EVENT(shard->env, LOG_INFO, "summary.written", "shard=%llu position=%llu entries=%u",
+            (unsigned long long)shard->options.id.value,
+            (unsigned long long)(summary->written_end - 1), shard->core.state.runs.count);
 }
 
 bool shard_summary_stop(struct shard *shard)
 {
     work_end(shard);
+    env_timer_stop(shard->env, &shard->summary.rest);
     if (shard->summary.has_reader)
         log_reader_cancel(&shard->summary.reader);
     return !is_reading(&shard->summary);

@@ -14,8 +14,9 @@ struct shard_summary {
     /* private */
     struct core_summary *work; /* NULL: no summary is being built */
     uint64_t looked;           /* no summary was due when the state's `index.last` had this value */
-    uint64_t retry_ns;         /* a read has failed: no summary begins before then */
-    uint64_t written_end;      /* the next page waits until the blocks below it are durable */
+    bool is_resting;           /* no summary begins until `rest` fires */
+    struct env_timer rest;
+    uint64_t written_end; /* the next page waits until the blocks below it are durable */
     bool has_reader;
     struct log_reader reader;
 };

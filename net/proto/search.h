@@ -14,7 +14,8 @@
  *              2  a standing  topic queue offset group state attempt visible_at
  *              3  the end     oldest_ms filter_count block_count unread_count cursor
  *              4  a hit that no longer waits, as 1; only in a backward search
- *              5  the reach   log_end end number time_ms; only in a backward search
+ *              5  the reach   log_end end number time_ms; in a backward search, and from format
+ *                             18 on in every answer that has a cursor
  *   resend   group queue count offset...; answer: for each offset an enum search_resent as u8 */
 #pragma once
 
@@ -113,11 +114,12 @@ struct search_effort {
     uint64_t unread_count; /* blocks of which every copy is bad: they were passed over */
 };
 
-/* How far a step of a backward search has come. */
+/* How far a step has come. A forward search uses only the time. */
 struct search_reach {
     uint64_t log_end;
     struct search_bound left;
-    uint64_t time_ms; /* no message that is left is newer; 0: this step has seen no time */
+    /* No message that is left is newer; forward by time: none is older. 0: not known. */
+    uint64_t time_ms;
 };
 
 /* Slices are borrowed from the answer, arrays are in the arena. */

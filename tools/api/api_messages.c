@@ -9,6 +9,7 @@
 #define LISTED_BODY "1KiB"
 #define SHOWN_BODY  "64KiB"
 #define TAIL_WAIT   "10s"
+#define SEARCH_MS   50000u /* less than the console and most proxies wait for an answer */
 
 static uint64_t number_of(const struct api_call *call, const char *name, uint64_t fallback)
 {
@@ -33,17 +34,35 @@ static size_t rows_cut(struct api_call *call, const char *key, uint64_t limit)
     return count;
 }
 
-/* Makes the route's input, with `since` and `until` as --time. */
-static void timed_input(struct api_call *call, const char *usual_since, struct api_input *out)
+/* Gives `since` and `until` to the command as --time. */
+static void time_set(struct api_call *call, const char *usual_since, struct api_input *out)
 {
     const char *until = api_request_text(&call->request, "until", NULL);
     const char *since =
         api_request_text(&call->request, "since", until != NULL ? "earliest" : usual_since);
 
-    api_call_input(call, call->route->command, out);
     if (since != NULL)
         api_call_set(out, "time",
             until == NULL ? since : api_request_format(&call->request, "%s..%s", since, until));
+}
+
+static void timed_input(struct api_call *call, const char *usual_since, struct api_input *out)
+{
+    api_call_input(call, call->route->command, out);
+    time_set(call, usual_since, out);
+}
+
+/* Runs a search with a time limit, so that the caller learns how to continue a long one. */
+static int search_run(struct api_call *call, const struct api_input *input)
+{
+    struct admin *admin = call->admin;
+    uint64_t end_ns = admin->end_ns;
+
+    if (end_ns == 0)
+        admin->end_ns = env_now_ns(admin->env) + SEARCH_MS * UINT64_C(1000000);
+    int code = api_call_run(call, input);
+    admin->end_ns = end_ns;
+    return code;
 }
 
 /* The input of an operation that hides rows from a user with access rules. */
@@ -69,7 +88,7 @@ static int sifted_run(struct api_call *call, struct sifted_input *sifted,
     sifted->command = *call->route->command;
     sifted->command.run = run;
     sifted->input.command = &sifted->command;
-    int code = api_call_run(call, &sifted->input);
+    int code = search_run(call, &sifted->input);
     call->admin->command = call->route->command; /* the copy ends with the caller */
     return code;
 }
@@ -238,7 +257,7 @@ int api_messages_handle(struct api_call *call)
 static int find(
     struct api_call *call, const struct api_input *input, const char *schema, const char *key)
 {
-    int code = api_call_run(call, input);
+    int code = search_run(call, input);
 
     if (call->caller.is_operator)
         return code;
@@ -257,6 +276,7 @@ int api_messages_show(struct api_call *call)
     struct api_input input;
 
     api_call_input(call, &admin_message_show, &input);
+    time_set(call, NULL, &input);
     api_call_set(&input, "body-limit", SHOWN_BODY);
     return find(call, &input, "Messages", "messages");
 }

@@ -74,6 +74,9 @@ static void draw_late(struct sim_options *options)
     options->secrets = prng_chance(&prng, 150);
     prng_init(&prng, options->seed ^ 0x9a9e5u);
     options->index_entries = prng_chance(&prng, 400) ? prng_between(&prng, 2, 8) : 0;
+    prng_init(&prng, options->seed ^ 0x5a33a27u);
+    options->summary_runs = prng_chance(&prng, 400) ? prng_between(&prng, 4, 8) : 0;
+    options->run_terms = options->summary_runs != 0 ? prng_between(&prng, 16, 64) : 0;
     prng_init(&prng, options->seed ^ 0xc1a551cu);
     options->classic_full = prng_chance(&prng, 250);
     options->classic_quota = prng_chance(&prng, 250);

@@ -77,9 +77,48 @@ Test(message_search, pages_cover_all_shards, .init = open_fixture)
         cr_assert_eq(page("k", op.next, false), STATUS_OK);
     while (op.next[0] != 0);
     cr_assert_eq(found_count, 2 * CR_SHARDS);
-    cr_expect_eq(fake_reads.ask_count, 2 * CR_SHARDS);
     for (uint32_t i = 1; i < found_count; i++)
         cr_expect_eq(offsets[i], offsets[0] + i);
+    compute_fixture_close(&r);
+}
+
+/* Each shard needs ten steps, and its fifth finds a message. */
+static uint32_t steps[CR_SHARDS], lead_max;
+
+static enum status on_ask_slowly(UNUSED struct shard_id shard, struct shard_ask *ask)
+{
+    static uint8_t answers[CR_SHARDS][512];
+    uint8_t bytes[256];
+    struct writer record = writer_make(bytes, sizeof(bytes));
+    struct writer out = writer_make(answers[ask->shard_number], sizeof(answers[0]));
+    struct search_cursor cursor = { 0 };
+    struct search_query query;
+
+    TRY(search_query_decode(ask->request, &query));
+    if (query.cursor.size_bytes > 0)
+        TRY(search_cursor_decode(query.cursor, &cursor));
+    steps[ask->shard_number]++;
+    lead_max = u32_max(lead_max, steps[0] - (uint32_t)u64_min(steps[0], steps[CR_SHARDS - 1]));
+    record_message_encode(
+        &record, &(struct record_message){ .topic = { 5 }, .offset = ask->shard_number });
+    if (++cursor.end == 5)
+        search_hit_encode(&out, &(struct search_hit){ .record = writer_slice(&record) });
+    search_end_encode(&out, &(struct search_effort){ 0 }, cursor.end < 10 ? &cursor : NULL);
+    ask->answer = writer_slice(&out);
+    return STATUS_OK;
+}
+
+Test(message_search, shards_search_at_once_and_pages_keep_their_order, .init = open_fixture)
+{
+    fake_reads.on_ask = on_ask_slowly;
+    cr_assert_eq(page("k", "", false), STATUS_OK);
+    cr_expect_leq(lead_max, 2, "the last shard does not wait for the first");
+    cr_expect(steps[0] == 10 && steps[1] == 10, "no step is repeated while its hits fit");
+    while (op.next[0] != 0)
+        cr_assert_eq(page("k", op.next, false), STATUS_OK);
+    cr_assert_eq(found_count, CR_SHARDS);
+    for (uint32_t i = 0; i < found_count; i++)
+        cr_expect_eq(offsets[i], i);
     compute_fixture_close(&r);
 }
 
@@ -120,8 +159,10 @@ Test(message_search, a_delayed_message_that_waits_is_found_once, .init = open_fi
         found_count == 0 && flagged_count == 0, "an older owner cannot tell whether it waits");
     compute_fixture_format(FORMAT_MESSAGING);
     compute_fixture_run_ms(&r, 300);
+    fake_reads.ask_count = 0;
     cr_assert_eq(page("k", "", false), STATUS_OK);
-    cr_expect(found_count == 1 && offsets[0] == 0 && flagged_count == CR_SHARDS);
+    cr_expect(found_count == 1 && offsets[0] == 0);
+    cr_expect(flagged_count >= CR_SHARDS && flagged_count == fake_reads.ask_count);
     compute_fixture_close(&r);
 }
 

@@ -204,6 +204,7 @@ int admin_message_list_settle(struct message_list *list, struct admin_search *se
     search->effort = ends.effort;
     search->silent_count = ends.silent_count;
     search->silent_shard = ends.silent_shard;
+    search->is_late = ends.is_late;
     for (uint32_t i = 0; i < list->count; i++) {
         if (is_replaced(&list->rows[i]))
             json_release(list->rows[i].json);
@@ -371,7 +372,7 @@ int admin_message_body(struct admin *admin, const struct admin_args *args, struc
     search.on_hit = raw_on_hit;
     search.context = &raw;
     ADMIN_TRY(admin_search_run(&search));
-    if (out->base == NULL && raw.has_place && search.silent_count == 0)
+    if (out->base == NULL && raw.has_place && search.silent_count == 0 && !search.is_late)
         return admin_search_check(
             &search, admin_fail(admin, ADMIN_NOT_FOUND, what, "the message may have expired",
                          "no message at this place has this id"));

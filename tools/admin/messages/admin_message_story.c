@@ -324,6 +324,7 @@ static int story_find(struct telling *telling, struct admin_search *search)
     search->query.topic = (struct topic_id){ 0 };
     ADMIN_TRY(admin_search_run(search));
     search->query.to_ms = telling->to_ms;
+    search->reach_ms = 0; /* a story ignores the end of --time, so that cannot continue it */
     if (!telling->is_in_time)
         return admin_message_no_id(search);
     while (story_next(&telling->story, &search->shard, &search->query))

@@ -137,7 +137,8 @@ static uint32_t newest_shard(const struct merge *merge)
     return best == NULL ? ASK_EVERY_SHARD : (uint32_t)(best - merge->streams);
 }
 
-/* A key alone and an offset are found through an index, so those searches run to their end. */
+/* A key alone and an offset are found through an index, so those searches run to their end. Only
+ * the command's time limit ends a search by key earlier. */
 static bool is_spent(const struct merge *merge, const struct stream *next)
 {
     const struct search_query *query = &merge->search->query;
@@ -146,6 +147,9 @@ static bool is_spent(const struct merge *merge, const struct stream *next)
                        ? query->place_count == 0 || query->places[0].offset == SEARCH_WHOLE_QUEUE
                        : query->tags.size_bytes > 0;
 
+    if (!has_hit(next) && (is_scan || query->by == SEARCH_BY_KEY) &&
+        admin_search_is_out_of_time(merge->search))
+        return true;
     return merge->taken_count - merge->list->count >= HITS_DROPPED_MAX ||
            (is_scan && !has_hit(next) && merge->long_step_count >= (is_late ? 1 : LONG_STEPS_MAX));
 }

@@ -5,12 +5,14 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "tools/admin/admin_limit.h"
 #include "tools/admin/messages/admin_message.h"
 #include "tools/admin/messages/message_from.h"
 #include "tools/admin/messages/message_json.h"
 
 #define ARENA_BYTES_MAX (256u << 20)
 #define PROGRESS_MS     5000u
+#define LAST_STEP_MS    100u /* a search begins no further step so shortly before the time limit */
 #define DEAD_PREFIX     "%DLQ%"
 #define RETRY_PREFIX    "%RETRY%"
 #define PACKED_BYTES    (256u << 10) /* a list decompresses bodies of up to this stored size */
@@ -21,6 +23,7 @@ const struct admin_kind admin_search_kind = { "topic", META_TABLE_TOPIC, true, N
 
 struct kept_cursor {
     size_t size_bytes; /* 0: the shard is done */
+    uint64_t reach_ms; /* as in struct search_reach */
     uint8_t bytes[SEARCH_CURSOR_BYTES_MAX];
 };
 
@@ -63,6 +66,8 @@ static enum status page_take(
     }
     struct kept_cursor *kept = &run->cursors[answer->shard];
     kept->size_bytes = goes_on ? page.cursor.size_bytes : 0;
+    if (page.reach.time_ms != 0)
+        kept->reach_ms = page.reach.time_ms;
     return reader_copy(&(struct reader){ page.cursor }, kept->bytes, kept->size_bytes);
 }
 
@@ -120,8 +125,38 @@ int admin_search_step(struct admin_search *search, uint32_t shard, struct bytes 
     return code;
 }
 
+bool admin_search_is_out_of_time(const struct admin_search *search)
+{
+    const struct admin *admin = search->meta->admin;
+
+    return env_now_ns(admin->env) + LAST_STEP_MS * UINT64_C(1000000) >= admin_limit_end_ns(admin);
+}
+
+/* Notes the time that all unfinished shards have reached. */
+static int run_give_up(struct admin_search *search, const struct run *run)
+{
+    bool is_rising = search->query.by == SEARCH_BY_TIME;
+    bool is_known = search->query.by != SEARCH_BY_PLACE;
+    uint64_t reach_ms = is_rising ? UINT64_MAX : 0;
+
+    for (uint32_t i = 0; i < SHARDS_PER_INSTANCE_MAX; i++) {
+        const struct kept_cursor *kept = &run->cursors[i];
+
+        if (kept->size_bytes == 0)
+            continue;
+        is_known &= kept->reach_ms != 0;
+        reach_ms =
+            is_rising ? u64_min(reach_ms, kept->reach_ms) : u64_max(reach_ms, kept->reach_ms);
+    }
+    search->is_late = true;
+    search->reach_ms = is_known ? reach_ms : 0;
+    return search->may_lack_shards ? ADMIN_DONE : admin_search_check(search, ADMIN_DONE);
+}
+
 int admin_search_run(struct admin_search *search)
 {
+    if (search->is_late)
+        return ADMIN_DONE;
     struct admin *admin = search->meta->admin;
     uint64_t told_ns = env_now_ns(admin->env);
     struct run *run = (struct run *)mem_alloc(admin->mem, sizeof(*run));
@@ -132,6 +167,10 @@ int admin_search_run(struct admin_search *search)
         k = (k + 1) % SHARDS_PER_INSTANCE_MAX) {
         struct bytes cursor = bytes_make(run->cursors[k].bytes, run->cursors[k].size_bytes);
 
+        if (cursor.size_bytes > 0 && admin_search_is_out_of_time(search)) {
+            code = run_give_up(search, run);
+            break;
+        }
         run->cursors[k].size_bytes = 0; /* a shard that does not answer is not asked again */
         done_count = cursor.size_bytes == 0 ? done_count + 1 : 0;
         if (done_count == 0)
@@ -148,11 +187,35 @@ int admin_search_run(struct admin_search *search)
     return code;
 }
 
+static int fail_late(const struct admin_search *search)
+{
+    const struct search_query *query = &search->query;
+    bool is_rising = query->by == SEARCH_BY_TIME;
+    uint64_t from_ms = is_rising ? u64_max(query->from_ms, search->reach_ms) : query->from_ms;
+    uint64_t to_ms = query->to_ms;
+    char from[TEXT_TIME_BYTES] = "earliest", to[TEXT_TIME_BYTES] = "";
+    char hint[128] = "raise --timeout, or use a shorter --time range";
+
+    if (!is_rising && (to_ms == 0 || search->reach_ms < to_ms))
+        to_ms = u64_max(search->reach_ms, from_ms);
+    if (from_ms != 0)
+        text_time(from_ms, from);
+    if (to_ms != 0)
+        text_time(to_ms, to);
+    if (search->reach_ms != 0)
+        (void)text_format(hint, sizeof(hint), "to continue, use --time %s%s%s; or raise --timeout",
+            from, to_ms != 0 ? ".." : "", to);
+    return admin_fail(search->meta->admin, ADMIN_UNREACHABLE, search->what, hint,
+        "the search ran out of time, so something may be missing");
+}
+
 int admin_search_check(const struct admin_search *search, int code)
 {
     const struct bytes name = search->meta->instance.name;
     char count[32] = "shard";
 
+    if (search->is_late)
+        code = fail_late(search);
     if (search->silent_count > 1)
         (void)text_format(count, sizeof(count), "%u shards such as", search->silent_count);
     if (search->silent_count > 0)
@@ -173,7 +236,7 @@ int admin_search_none(const struct admin_search *search, const char *none, const
     const struct bytes name = search->meta->instance.name;
     char time[TEXT_TIME_BYTES], kept[80] = "which hold no message";
 
-    if (search->silent_count > 0)
+    if (search->silent_count > 0 || search->is_late)
         return admin_search_check(search, ADMIN_UNREACHABLE);
     text_time(search->effort.oldest_ms, time);
     if (search->effort.oldest_ms != 0)

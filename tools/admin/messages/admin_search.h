@@ -22,7 +22,8 @@ struct admin_search {
     void (*on_standing)(
         struct admin_search *search, uint32_t shard, const struct search_standing *standing);
     void *context; /* in */
-    /* in: it goes on without a shard that does not answer; admin_search_check() tells of that */
+    /* in: a shard that does not answer, or the command's time limit, is no failure of the run;
+     * admin_search_check() tells of both */
     bool may_lack_shards;
     bool is_quiet;       /* in: the caller shows the progress */
     bool has_body_limit; /* in: see admin_search_limit_bodies() */
@@ -32,10 +33,13 @@ struct admin_search {
     struct search_effort effort; /* out: of all steps */
     uint32_t silent_count;       /* out: shards that were left out, */
     uint32_t silent_shard;       /* and the last of them */
+    bool is_late;                /* out: the time limit has ended it, and later runs do nothing */
+    uint64_t reach_ms;           /* out, if late: as in struct search_reach, for all shards */
 };
 
-/* Shards take turns, a step each; --timeout holds for one step. */
+/* Shards take turns, a step each, until all are done or the command's time limit is near. */
 int admin_search_run(struct admin_search *search);
+bool admin_search_is_out_of_time(const struct admin_search *search);
 /* Takes the answer of a shard, whose number is valid. A failure means that it cannot be read. */
 typedef enum status (*admin_search_take)(
     struct admin_search *search, const struct ask_answer *answer, void *context);
@@ -50,7 +54,8 @@ int admin_search_unreadable(const struct admin_search *search, uint32_t shard);
 /* After a run that found nothing: says what was searched, and gives the exit code. `none`: "no
  * message has this id". */
 int admin_search_none(const struct admin_search *search, const char *none, const char *hint);
-/* After a run: `code`, or a failure if blocks could not be read or shards were left out. */
+/* After a run: `code`, or a failure if blocks could not be read, shards were left out or the
+ * time ran out. */
 int admin_search_check(const struct admin_search *search, int code);
 
 /* These two give an enum admin_code. A topic by its name, "%DLQ%" and a group's too; NULL: 0. */

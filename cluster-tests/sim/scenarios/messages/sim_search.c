@@ -29,6 +29,8 @@ struct sim_search {
     struct history_event event;
     enum search_by by;
     char text[SIM_SEARCH_TEXT_BYTES];
+    uint64_t time_ms;   /* the search is only for this store time; 0: for any */
+    uint64_t stored_ms; /* of the send that it has found; 0: none yet */
     uint32_t shard;
     size_t cursor_bytes;
     uint8_t cursor[SEARCH_CURSOR_BYTES_MAX];
@@ -39,6 +41,18 @@ static void on_timer(struct env_timer *timer);
 void sim_search_key(uint64_t value, char out[SIM_SEARCH_TEXT_BYTES])
 {
     (void)text_format(out, SIM_SEARCH_TEXT_BYTES, "order-%llu", (unsigned long long)value);
+}
+
+/* Repeats the last search for the store time that it has found, so that the times of runs count. */
+static void choose_again(struct sim_search *search)
+{
+    search->event.kind = HISTORY_SEARCH;
+    search->event.outcome = HISTORY_OK;
+    search->event.told = 0;
+    search->event.hash = 0;
+    search->event.invoked_us = sim_client_now_us(search->clients);
+    search->time_ms = search->stored_ms;
+    search->shard = 0;
 }
 
 /* Any send, whatever it was answered. Retention may run twice as fast as time. */
@@ -62,6 +76,7 @@ static void choose(struct sim_search *search)
         .hidden_ms = search->op->world->options.retention_s * 1000 / 2 };
     search->shard = 0;
     search->cursor_bytes = 0;
+    search->time_ms = search->stored_ms = 0;
     search->by = prng_chance(&search->prng, 500) ? SEARCH_BY_ID : SEARCH_BY_KEY;
     if (search->by == SEARCH_BY_KEY)
         sim_search_key(send->value, search->text);
@@ -86,6 +101,8 @@ static enum status page_take(struct sim_search *search, struct bytes bytes, stru
             return STATUS_INVALID;
         search->event.hash = hash;
         search->event.told += record.type == RECORD_MESSAGE; /* a dead letter is not enough */
+        if (record.type == RECORD_MESSAGE)
+            search->stored_ms = record.message.store_time_ms;
     }
     if (page.effort.unread_count > 0)
         search->event.outcome = HISTORY_INFO;
@@ -128,6 +145,9 @@ static void on_timer(struct env_timer *timer)
     struct writer query = writer_make(query_bytes, sizeof(query_bytes));
     struct writer request = writer_make(request_bytes, sizeof(request_bytes));
 
+    if (search->event.kind == 0 && search->time_ms == 0 && search->stored_ms != 0 &&
+        prng_chance(&search->prng, 300))
+        choose_again(search);
     if (search->event.kind == 0)
         choose(search);
     if (search->event.kind == 0) {
@@ -136,6 +156,8 @@ static void on_timer(struct env_timer *timer)
     }
     search_query_encode(&query, &(struct search_query){ .by = search->by,
                                     .text = bytes_from_text(search->text),
+                                    .from_ms = search->time_ms,
+                                    .to_ms = search->time_ms,
                                     .hit_max = 1,
                                     .body_bytes_max = UINT32_MAX,
                                     .cursor = bytes_make(search->cursor, search->cursor_bytes) });

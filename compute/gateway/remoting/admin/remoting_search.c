@@ -1,5 +1,11 @@
 /* Finds messages by key or by id: call 12, QUERY_MESSAGE. Tools also read traces this way. The
- * protocol has one answer, so this call reads pages until it has enough. */
+ * protocol has one answer, so this call reads pages until it has enough.
+ *
+ * The Java client takes every answer but SUCCESS for "no message", and only logs its code and
+ * remark. So a search that runs out of time answers SUCCESS if it has found anything. */
+#include <inttypes.h>
+
+#include "base/text.h"
 #include "compute/admin/message_search.h"
 #include "compute/broker/origin.h"
 #include "compute/gateway/remoting/admin/remoting_admin.h"
@@ -7,6 +13,7 @@
 #include "compute/gateway/remoting/admin/remoting_spare.h"
 #include "compute/gateway/remoting/remoting_route.h"
 
+#define REMARK_BYTES 192
 #define MESSAGES_MAX 64         /* as at Apache's broker */
 #define BODY_BYTES   (8u << 20) /* no message is added above it, so the answer fits a frame */
 
@@ -30,15 +37,36 @@ static void refuse_search(struct remoting_op *op, enum status status)
         (void)!remoting_admin_check(op, status);
 }
 
-static void answer(struct remoting_op *op, struct remoting_body *body)
+static void late_remark(const struct message_search *search, char out[REMARK_BYTES])
 {
+    char how[64] = "use a shorter time range";
+
+    if (search->reach_ms != 0 && (search->to_ms == 0 || search->reach_ms < search->to_ms))
+        (void)text_format(how, sizeof(how), "to continue, repeat it with the end time %" PRIu64,
+            search->reach_ms);
+    (void)text_format(out, REMARK_BYTES,
+        "the search ran out of time, so messages may be missing: %s, or use tidectl message query",
+        how);
+}
+
+static void answer(
+    struct remoting_op *op, const struct message_search *search, struct remoting_body *body)
+{
+    char remark[REMARK_BYTES] = "";
     struct remoting_out out;
 
+    if (search->is_late)
+        late_remark(search, remark);
+    if (body->size_bytes == 0 && search->is_late) {
+        remoting_op_refuse(op, REMOTING_SYSTEM_BUSY, "%s", remark);
+        return;
+    }
     if (body->size_bytes == 0) {
         remoting_op_refuse(op, REMOTING_QUERY_NOT_FOUND, "no message has this key in that time");
         return;
     }
     remoting_out_init(&out, REMOTING_SUCCESS);
+    out.remark = arena_copy(&op->base.arena, bytes_from_text(remark)); /* it may be sent later */
     remoting_out_put_number(
         &out, "indexLastUpdateTimestamp", (int64_t)cluster_view_time_ms(op->base.broker->view));
     remoting_out_put_number(&out, "indexLastUpdatePhyoffset", 0);
@@ -85,8 +113,9 @@ static void on_page(struct message_search *search)
 
     if (!take_page(query, &body)) {
         mem_free(mem, body.base);
-    } else if (search->next[0] == 0 || search->message_max == 0 || body.size_bytes >= BODY_BYTES) {
-        answer(query->op, &body);
+    } else if (search->next[0] == 0 || search->is_late || search->message_max == 0 ||
+               body.size_bytes >= BODY_BYTES) {
+        answer(query->op, search, &body);
     } else {
         query->body = body;
         memcpy(query->scroll, search->next, sizeof(query->scroll));
@@ -139,6 +168,7 @@ void remoting_search(struct remoting_op *op)
     query->search.instance = op->base.grant.instance;
     query->search.topic = topic->id;
     query->search.until_ns = op->base.until_ns;
+    query->search.is_one_answer = true;
     query->search.done = on_page;
     submit(query);
 }

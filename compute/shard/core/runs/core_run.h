@@ -11,7 +11,7 @@ struct shard_core;
  *
  * If an INDEX record is lost, the result may span several runs. */
 MUST_USE enum status core_run_find(struct shard_core *core, uint64_t position, struct run *out);
-/* Decodes the summary of a directory's entry from its block. INVALID: the block does not have it. */
+/* Decodes the summary of a directory's entry from its block. INVALID: the block lacks it. */
 MUST_USE enum status core_run_summary(
     const struct run *entry, const struct raw_block *block, struct summary *out);
 /* Decodes the INDEX record that begins a block. INVALID: the block has none. */

@@ -36,7 +36,7 @@ void summary_fold(struct run_directory *directory, struct mem *mem, struct bytes
 
 /* Returns the index of the page that has the lines for this term. */
 uint32_t summary_page_of(const struct summary *summary, uint32_t term);
-/* Returns the content of a page. The caller frees its `base`. `filters` has one filter for each run. */
+/* Returns the content of a page. The caller frees its `base`. `filters` has one for each run. */
 struct writer summary_page_encode(const struct summary *summary, const struct bytes *filters,
     uint32_t page_index, struct mem *mem);
 /* Sets may_have[i] if run i may have the term, and never clears it. INVALID: the content is damaged

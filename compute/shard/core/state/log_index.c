@@ -180,6 +180,17 @@ bool log_index_may_have(struct bytes filter, uint32_t term)
     return true;
 }
 
+bool log_index_open_may_have(const struct log_index *index, uint32_t term)
+{
+    if (index->last == 0 || index->count == LOG_INDEX_TERMS_MAX)
+        return true;
+    for (uint32_t i = 0; i < index->count; i++) {
+        if (index->terms[i] == term)
+            return true;
+    }
+    return false;
+}
+
 uint64_t log_index_hash(const struct log_index *index, uint64_t seed)
 {
     const uint64_t head[] = { index->last, index->last_raw_bytes, index->owner.epoch,

@@ -56,6 +56,8 @@ bool log_index_is_due(
 /* The INDEX that ends the open run. Returns the memory of its filter, to mem_free(). */
 MUST_USE void *log_index_record(const struct log_index *index, struct mem *mem, struct record *out);
 bool log_index_may_have(struct bytes filter, uint32_t term);
+/* The same for the open run, whose terms are in memory. */
+bool log_index_open_may_have(const struct log_index *index, uint32_t term);
 
 /* Returns the index of the line that a term chooses. Higher terms never choose lower lines. */
 static inline uint32_t log_index_line_of(size_t line_count, uint32_t term)

@@ -275,7 +275,7 @@ static uint32_t turns_of(const struct search_query *query)
 
 Test(core_search, a_full_block_and_many_queues_take_several_turns)
 {
-    struct search_query query = { .by = SEARCH_BY_ID, .text = BYTES_LITERAL("none"), .hit_max = 1 };
+    struct search_query query = { .by = SEARCH_BY_ID, .text = BYTES_LITERAL("id-0"), .hit_max = 2 };
 
     h.core.limits.block_cut_bytes = BLOCK_RAW_BYTES_TARGET;
     for (uint32_t i = 0; i < 4 * SHARD_SCAN_MAX; i++)
@@ -283,6 +283,8 @@ Test(core_search, a_full_block_and_many_queues_take_several_turns)
     cr_assert_not_null(shard_core_block(&h.core, 0));
     cr_assert_leq(h.core.next_position, 1);
     cr_expect_geq(turns_of(&query), 8 + 4);
+    query.text = BYTES_LITERAL("none");
+    cr_expect_leq(turns_of(&query), 8 + 1, "the open run lacks the term, and is not read");
 }
 
 Test(core_search, by_place_tells_deliveries_owners_and_where_groups_stand)

@@ -30,6 +30,7 @@ static struct stored {
 } stored[STORED_MAX];
 static uint32_t stored_count;
 static enum status statuses[SHARDS];
+static uint64_t endless_ms; /* shard 0 has a further step, and has come to this time; 0: it ends */
 
 /* A search finds them in the order of these calls. */
 static void store(uint32_t shard, uint64_t hour, enum record_type type, const char *id)
@@ -65,7 +66,13 @@ static void page_write(struct writer *page, uint32_t shard, const struct search_
             &(struct search_hit){
                 .position = stored[i].position, .body_bytes = 1, .record = writer_slice(&record) });
     }
-    search_end_encode(page, &(struct search_effort){ 0 }, NULL);
+    if (shard != 0 || endless_ms == 0) {
+        search_end_encode(page, &(struct search_effort){ 0 }, NULL);
+        return;
+    }
+    admin.end_ns = env_now_ns(admin.env); /* the step has used up the command's time */
+    search_reach_encode(page, &(struct search_reach){ 9, { 5, 0 }, endless_ms });
+    search_end_encode(page, &(struct search_effort){ 0 }, &(struct search_cursor){ .end = 5 });
 }
 
 static void on_ask(struct rpc_request *request, UNUSED void *context)
@@ -187,6 +194,36 @@ Test(message_find, a_shard_that_does_not_answer_hides_only_its_own)
     LACKS("no message has this id");
     statuses[0] = STATUS_CORRUPT;
     cr_expect_eq(run("show", "ID1"), (int)admin_code_of(STATUS_CORRUPT));
+}
+
+static int run_out_of_time(const char *verb, const char *line)
+{
+    admin.end_ns = 0;
+    endless_ms = 3 * HOUR_MS;
+    return run(verb, line);
+}
+
+Test(message_find, a_search_that_runs_out_of_time_says_how_to_continue)
+{
+    cr_expect_eq(run_out_of_time("show", "ID1"), ADMIN_UNREACHABLE);
+    SAYS("the search ran out of time");
+    SAYS("--time earliest..1970-01-01T03:00:00.000Z");
+    LACKS("no message");
+    cr_expect_eq(run_out_of_time("story", "ID1"), ADMIN_UNREACHABLE);
+    SAYS("raise --timeout");
+    LACKS("no message");
+    cr_expect_eq(run_out_of_time("query", "orders --time earliest"), ADMIN_UNREACHABLE);
+    SAYS("--time 1970-01-01T03:00:00.000Z;");
+
+    store(1, 4, RECORD_MESSAGE, "ID1");
+    cr_expect_eq(run_out_of_time("query", "--key k"), ADMIN_UNREACHABLE);
+    SAYS("ID1");
+    SAYS("the search ran out of time");
+    rows[0].cluster.format = FORMAT_READS;
+    meta.instance.shard_count = SHARDS;
+    cr_expect_eq(run_out_of_time("query", "--key k --newest"), ADMIN_DONE);
+    SAYS("ID1");
+    SAYS("has looked back to 1970-01-01T03:00:00.000Z; to continue, add --before");
 }
 
 /* A resend that did not know what was resent before would do it twice. */
