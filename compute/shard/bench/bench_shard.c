@@ -14,7 +14,7 @@
 #include "compute/shard/core/ops/core_send.h"
 
 #define BODY_BYTES 1024
-#define BODIES     64
+#define BODIES     256 /* no body is twice in a block, where it would compress to nothing */
 #define KEPT_BYTES (8u << 20) /* what a replay folds: they count against the cache */
 
 static const uint32_t format = FORMAT_TYPES;

@@ -33,8 +33,8 @@ struct log_reader {
     bool is_one_block;                  /* in: whatever bytes_max says */
     uint32_t attempt_max;               /* in: 0: for ever */
     bool is_quiet;                      /* in: its failures were told before */
-    /* in: The caller can do without the blocks. The reader then asks each replica once, with a short
-     * timeout. It logs nothing, and ends with UNAVAILABLE in place of CORRUPT or `is_lost`. */
+    /* in: The caller can do without the blocks. The reader then asks each replica once, with a
+     * short timeout. It logs nothing, and reports UNAVAILABLE in place of CORRUPT or `is_lost`. */
     bool is_hint;
     void (*done)(struct log_reader *reader); /* in: never inside log_reader_read() */
     void *context;                           /* in */

@@ -2,8 +2,8 @@
  * whole block of each message that it wants (ADR 0012).
  *
  * - A block is cut before a send that would take it above the limit `block_cut_bytes`.
- * - From FORMAT_READS on, a send to a quiet topic gets a block without other sends. That takes two cuts. A shard earns one
- *   such pair with every 100 messages. When these run short, only the quieter topics get them.
+ * - From FORMAT_READS on, a send to a quiet topic gets a block without other sends. A shard earns
+ *   one such block with every 100 messages. When these run short, only quieter topics get them.
  *
  * A cut is made only before a send, so it never separates the records of one operation. The blocks
  * between two calls of shard_core_close() are a *group*. The log compresses and sends a group as if

@@ -1,5 +1,5 @@
-/* Goal: a reader returns a prefix of a list of positions, with READ_MANY and with READ, and gives up
- * on a hint at once. Method: storage in memory, with damaged blocks, lost calls and a liar. */
+/* Goal: a reader returns a prefix of a list of positions, with READ_MANY and with READ, and gives
+ * up on a hint at once. Method: storage in memory, with damaged blocks, lost calls and a liar. */
 #include <criterion/criterion.h>
 
 #include "compute/shard/log/log_reader.h"
