@@ -9,6 +9,7 @@
  * It asks only when the heap is larger than ever. A heap that shrinks into what was named and grows
  * again is one mapping more, and a process may have only so many. So what grows back after a burst
  * lies on small pages. */
+#include <malloc.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -23,6 +24,9 @@ static uintptr_t heap_end(void)
 
 void env_uv_heap_init(struct env_uv *uv)
 {
+    /* By default, each worker thread gets its own heap, without huge pages. The blocks that workers
+     * load could then not reuse the memory of evicted blocks that the loop has allocated. */
+    (void)mallopt(M_ARENA_MAX, 1);
     uv->heap_begin = (uintptr_t)u64_align_up(heap_end(), ENV_UV_HUGE_PAGE_BYTES);
     uv->heap_mark = uv->heap_begin;
 }
