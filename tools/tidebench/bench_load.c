@@ -37,7 +37,7 @@ static void call_start(struct bench_call *call)
     struct bench_load *load = call->connection->load;
 
     if (load->config->messages != 0 && load->config->warmup_ms == 0 &&
-        load->options.kind != BENCH_RECEIVE &&
+        load->options.kind != BENCH_RECEIVE && load->options.kind != BENCH_CLASSIC_PULL &&
         load->sequence * load->config->batch >= load->config->messages)
         return; /* so many, and no more */
     uint64_t sequence = load->sequence++;
