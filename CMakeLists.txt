@@ -51,6 +51,7 @@ if(TIDE_QUICK)
     endforeach()
 endif()
 
+include(profile)
 include(install)
 
 # Which fuzz targets there are, with their corpora, for tools/test.
