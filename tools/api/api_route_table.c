@@ -132,7 +132,7 @@ const struct api_route api_route_table[] = {
         .right = API_RIGHT_MEMBER, .handle = api_messages_search },
     { "GET", INSTANCE "messages/{id}", "showMessage",
         "Show a message and its dead letters",
-        .command = &admin_message_show, .schema = "Messages", WITH(PERIOD),
+        .command = &admin_message_show, .schema = "Messages", WITH({ "topic", 0 }, PERIOD),
         .right = API_RIGHT_MEMBER, .handle = api_messages_show },
     { "GET", INSTANCE "messages/{id}/story", "messageStory",
         "Show a message's history and its state in each group",

@@ -102,6 +102,8 @@ def check_topics_and_groups() -> None:
     large = do(BOSS, "sendMessage", topic=name, bodyBase64=base64.b64encode(body).decode())["receipts"][0]["messageId"]
     shown = do(BOSS, "showMessage", id=large)["messages"][0]
     check(shown["bodyBytes"] == len(body) and len(shown["bodyBeginBase64Url"]) < 90000, "a body of 4 MiB is shown cut")
+    check(do(BOSS, "showMessage", id=large, topic=name, since="-1h")["messages"], "a search by id takes a topic and a time range")
+    refused(404, "and finds nothing outside that range", BOSS, "showMessage", id=large, until="-1h")
     download = do(BOSS, "messageBody", id=large)
     check(download.body == body and "attachment" in download.headers["content-disposition"], "and is downloaded whole")
 
