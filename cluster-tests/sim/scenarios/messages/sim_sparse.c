@@ -18,6 +18,7 @@
 #define SHIFTS           4u
 #define LOOK_MS          100u
 #define FINALIZE_MS      1000u
+#define PASS_STEPS       6u /* a pass through a queue ends after so many, or at the end */
 #define HEALED_PASSES    3u
 #define HEALED_MS_MAX    120000u
 
@@ -33,7 +34,8 @@ struct puller {
     uint32_t topic, queue;
     uint8_t labels; /* that its filter wants, as bits */
     uint64_t offset;
-    uint32_t pass_count; /* how often it has reached the end of a queue */
+    uint32_t step_count; /* answers of this pass that made progress */
+    uint32_t pass_count; /* passes that have ended */
     bool is_reading, is_busy;
 };
 
@@ -140,6 +142,7 @@ static void on_pulled(struct sim_classic_link *link, UNUSED const struct sim_cla
     struct puller *puller = CONTAINER_OF(link, struct puller, link);
     struct reader in = { answer->body };
     struct sim_classic_message message;
+    uint64_t from = puller->offset;
 
     puller->is_busy = false;
     if (answer->code != 0 && answer->code != 19 && answer->code != 20)
@@ -150,12 +153,11 @@ static void on_pulled(struct sim_classic_link *link, UNUSED const struct sim_cla
         else
             sim_classic_ledger_fail(link->ledger, "an answer has a malformed message");
     }
-    uint64_t from = puller->offset, *end = &puller->sparse->ends[puller->topic][puller->queue];
+    uint64_t *end = &puller->sparse->ends[puller->topic][puller->queue];
     pass_to(puller, sim_classic_link_field(link, answer, "nextBeginOffset"));
-    *end = u64_max(*end, puller->offset);
-    /* An answer without progress may also mean that the shard had no owner. */
-    if (puller->offset < sim_classic_link_field(link, answer, "maxOffset") ||
-        (answer->code != 0 && puller->offset == from && from < *end))
+    *end = u64_max(*end, sim_classic_link_field(link, answer, "maxOffset"));
+    puller->step_count += puller->offset > from;
+    if (puller->offset < *end && puller->step_count < PASS_STEPS)
         return;
     puller->is_reading = false;
     puller->pass_count++;
@@ -170,6 +172,7 @@ static void begin_pass(struct puller *puller)
     puller->queue = (uint32_t)prng_below(prng, options->queues);
     puller->offset = prng_below(prng, puller->sparse->ends[puller->topic][puller->queue] + 1);
     puller->labels = filters[prng_below(prng, ARRAY_COUNT(filters))].labels;
+    puller->step_count = 0;
     puller->is_reading = true;
 }
 
@@ -265,11 +268,10 @@ static const char *missing(const struct sim_sparse *sparse)
         return "finalized upgrade";
     for (uint32_t i = 0; i < PULLERS; i++) {
         if (sparse->pullers[i].pass_count < HEALED_PASSES)
-            return "classic pulls that reach the ends of their queues";
+            return "classic pulls that make progress";
     }
     for (uint32_t i = 0; i < SIM_HINTS_COUNT; i++) {
-        if (sim_hints_count((enum sim_hints_count)i) == 0 && i != SIM_HINTS_SUMMARIES &&
-            i != SIM_HINTS_SUMMARY_PAGES &&
+        if (sim_hints_count((enum sim_hints_count)i) == 0 &&
             (i != SIM_HINTS_HURT || sparse->op->world->options.hints != 0))
             return count_names[i];
     }

@@ -114,7 +114,7 @@ static void tally_count(struct tally *tally, const struct tag_queue *tags, uint6
             tally->block_counts[slot]++;
         }
     }
-    /* Blocks without any tag were not seen. They are estimated from the share of tagged messages. */
+    /* Blocks without any tag were not seen, so estimate them by the share of tagged messages. */
     block_count = block_count * message_count / u32_max(tags->count, 1);
     tally->common_min = (uint32_t)u64_min(block_count / 2 + 1, UINT32_MAX);
 }

@@ -2,7 +2,8 @@
  * a tag filter need not load the other blocks. core_tags.h writes and uses them.
  *
  * Only the owner collects tags, from the first INDEX that it writes. The collection is therefore no
- * part of a checkpoint, and a replay does not pay for it. A TAGS record is a hint (hint.h) with this payload:
+ * part of a checkpoint, and a replay does not pay for it. A TAGS record is a hint (hint.h)
+ * with this payload:
  *
  *   payload  first_position section...
  *   section  topic queue end_offset size:u32 common_count hash:u16... block...
@@ -56,12 +57,13 @@ void tag_list_drop(struct shard_state *state, struct shard_queue *queue);
 bool tag_list_encode(const struct shard_state *state, struct writer *out);
 /* Begins to collect for the run that starts with the block at `position`. */
 void tag_list_restart(struct shard_state *state, uint64_t position);
-/* Folds a record's content behind a gap in the log: no offset that it covers is given out again. Otherwise
- * the list would describe other messages than those that have these offsets now. */
+/* Folds a TAGS record behind a gap in the log: no offset that it covers is given out again.
+ * Otherwise the list would describe other messages than those that have these offsets now. */
 void tag_list_mend(struct shard_state *state, struct bytes content);
 
 /* Finds a queue's section, and puts its cursor before the blocks from `from.offset` on. NOT_FOUND:
- * no section covers `from.position`, or a wanted tag is common. INVALID: the payload is malformed. */
+ * no section covers `from.position`, or a wanted tag is common.
+ * INVALID: the payload is malformed. */
 MUST_USE enum status tag_list_find(struct reader payload, const struct shard_queue *queue,
     struct tag_block from, const struct tag_wanted *wanted, struct tag_section *out);
 /* Moves to the next block from `position` on that has a wanted tag. END: there is none. INVALID. */
