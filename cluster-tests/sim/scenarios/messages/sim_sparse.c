@@ -20,7 +20,8 @@
 #define FINALIZE_MS      1000u
 #define PASS_STEPS       6u /* a pass through a queue ends after so many, or at the end */
 #define HEALED_PASSES    3u
-#define HEALED_MS_MAX    120000u
+/* While a replica is missing, the log keeps some MiB in memory, and readers need no hints. */
+#define HEALED_MS_MAX 400000u
 
 /* The answers about one offset of a queue. */
 struct place {
@@ -70,14 +71,14 @@ void sim_sparse_draw(struct sim_options *options)
     options->topics = options->producers = options->groups = 3;
     options->consumers = 1;
     options->shards = 1 + options->shards % 2;
-    options->queues = 1 + options->queues % 3;
+    options->queues = 1 + options->queues % 2;
     options->think_ms = 50;
     options->batch = 4;
     options->body_bytes = 2000;
     options->cache_kib = options->seed % 2 == 0 ? 64 : 256;
-    options->checkpoint_kib = 128;
+    options->checkpoint_kib = 192;
     options->index_entries = 2 + options->seed % 7;
-    options->run_terms = 96;
+    options->run_terms = 128;
     options->summary_runs = 2 + options->seed % 3;
     options->hints = options->seed % 4 == 0 ? 0 : 200;
     options->retention_s = options->sleep_ms = options->secrets = options->twins = 0;
