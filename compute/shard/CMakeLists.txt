@@ -13,6 +13,7 @@ tide_test(shard_sim_tests
     USES tide_shard tide_env_sim LABEL sim)
 
 tide_bench(bench_shard SOURCES bench/bench_shard.c USES tide_shard tide_env_uv)
+tide_bench(bench_sparse SOURCES bench/bench_sparse.c USES tide_shard)
 tide_fuzz(fuzz_log SOURCES fuzz/fuzz_log.c CORPUS fuzz/corpus_log USES tide_shard)
 tide_fuzz(fuzz_fold SOURCES fuzz/fuzz_fold.c CORPUS fuzz/corpus_fold USES tide_shard)
 tide_fuzz(fuzz_inspect SOURCES fuzz/fuzz_inspect.c CORPUS fuzz/corpus_inspect USES tide_shard)
