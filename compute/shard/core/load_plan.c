@@ -3,11 +3,14 @@
 
 #include "compute/shard/core/admin/core_find.h"
 
-#define DENSE_SPAN   24u /* a plan is dense if it wants DENSE_BLOCKS of the first so many blocks */
-#define DENSE_BLOCKS 21u
-#define REACH_MAX    512u
-#define REACH_DECAY  8u   /* a guess that was long enough shrinks by this part */
-#define RUNS_MAX     128u /* for one wish; pages that disagree with the index could cause more */
+/* A plan is dense if it wants DENSE_BLOCKS of its first DENSE_SPAN blocks. With DENSE_MESSAGES in
+ * them, half of the blocks are enough: the others are mostly small, so a list would save little. */
+#define DENSE_SPAN     24u
+#define DENSE_BLOCKS   21u
+#define DENSE_MESSAGES 36u
+#define REACH_MAX      512u
+#define REACH_DECAY    8u   /* a guess that was long enough shrinks by this part */
+#define RUNS_MAX       128u /* for one wish; pages that disagree with the index could cause more */
 
 static bool list_add(struct load_list *list, uint64_t position)
 {
@@ -29,7 +32,7 @@ static bool list_add(struct load_list *list, uint64_t position)
 void load_plan_begin(struct load_plan *plan, uint64_t first)
 {
     plan->first = first;
-    plan->blocks.count = plan->hints.count = plan->ready_count = 0;
+    plan->blocks.count = plan->hints.count = plan->ready_count = plan->near_count = 0;
     plan->ready_bytes = 0;
     plan->may_hint = true;
     plan->has_miss = plan->is_dense = plan->is_too_short = false;
@@ -118,8 +121,10 @@ static bool is_probed(
 
 bool load_plan_is_dense(const struct load_plan *plan)
 {
-    return plan->blocks.count >= DENSE_BLOCKS &&
-           plan->blocks.positions[DENSE_BLOCKS - 1] - plan->first < DENSE_SPAN;
+    uint32_t count = plan->near_count >= DENSE_MESSAGES ? DENSE_SPAN / 2 : DENSE_BLOCKS;
+
+    return plan->blocks.count >= count &&
+           plan->blocks.positions[count - 1] - plan->first < DENSE_SPAN;
 }
 
 /* Adds a run's entries, and moves *offset behind them. Returns false if no more are needed. */
@@ -140,6 +145,8 @@ static bool add_run(struct shard_core *core, struct load_plan *plan, const struc
         bool has_space = add_entry(core, plan, wish, mark, end);
         if (!plan->has_miss)
             plan->ready_count += (uint32_t)u64_min(end - *offset, wish->count);
+        if (is_probe && mark->position >= plan->first)
+            plan->near_count += (uint32_t)u64_min(end - *offset, DENSE_MESSAGES);
         *offset = end;
         plan->is_dense |= wish->is_stream && load_plan_is_dense(plan);
         if (!has_space || plan->is_dense)

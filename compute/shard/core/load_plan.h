@@ -25,10 +25,11 @@ struct load_plan {
     /* Messages that can be read before each queue's first miss, and the memory of their blocks. */
     uint32_t ready_count;
     uint64_t ready_bytes;
-    bool may_hint;     /* false: the reader has loaded so many hints that `hints` is ignored */
-    bool has_miss;     /* in the queue that is being added */
-    bool is_dense;     /* the range from `first` on is loaded, and not the list */
-    bool is_too_short; /* `first` lies behind the blocks that were guessed for its index entry */
+    bool may_hint;       /* false: the reader has loaded so many hints that `hints` is ignored */
+    uint32_t near_count; /* messages of streams in the first few blocks from `first` on */
+    bool has_miss;       /* in the queue that is being added */
+    bool is_dense;       /* the range from `first` on is loaded, and not the list */
+    bool is_too_short;   /* `first` lies behind the blocks that were guessed for its index entry */
 };
 
 /* The next messages that a reader wants from one queue. */

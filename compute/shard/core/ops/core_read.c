@@ -386,6 +386,12 @@ enum status core_read_pull_answer(struct pull_work *work)
 
     if (messages == NULL)
         return STATUS_OVERLOAD;
+    /* The records have left the CPU's cache while the pull waited for its commit. */
+    for (uint32_t i = 0; i < work->taken_count; i++) {
+        const struct pull_taken *taken = core_read_pull_taken(work, i);
+
+        raw_block_prefetch(taken->block, taken->index);
+    }
     for (uint32_t i = 0; i < work->taken_count; i++) {
         const struct pull_taken *taken = core_read_pull_taken(work, i);
 

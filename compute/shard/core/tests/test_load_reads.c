@@ -264,6 +264,17 @@ Test(load_reads, a_dense_reader_loads_large_ranges_and_each_block_once)
     }
 }
 
+/* A fifth of the blocks have none of its messages. */
+Test(load_reads, so_does_a_reader_whose_messages_come_in_short_bursts)
+{
+    begin(&format, 0);
+    send_share(4096, 2, 1, 4);
+    pull_all(1);
+    expect_read("pulls", 4096, 28, 24);
+    cr_expect_leq(counts.loads - counts.ranges, 2);
+    harness_deinit(&h);
+}
+
 Test(load_reads, retries_that_have_left_the_cache_come_in_batches)
 {
     begin(&format, 0);
