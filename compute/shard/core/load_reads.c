@@ -239,7 +239,10 @@ bool load_reads_fill_pull(
     load_plan_begin(&plan, SHARD_NO_POSITION);
     add_in_order(core, &plan, &op->head,
         &(struct load_wish){ queue, work->at, work->walk_position, op->message_max, false });
-    return wait_to_fill(core, &plan, op->message_max, &work->fill, &op->head.wait);
+    bool is_waiting = wait_to_fill(core, &plan, op->message_max, &work->fill, &op->head.wait);
+    if (is_waiting && BUG(core, fill_moves_the_walk))
+        work->walk_position = op->head.wait.load_position;
+    return is_waiting;
 }
 
 bool load_reads_fill_receive(struct shard_core *core, struct receive_work *work)
