@@ -1,6 +1,6 @@
 /* What a message of a quiet topic's backlog costs in the shard's core: planning the loads,
  * decompressing and indexing their blocks, and answering. One message in 136 belongs to the topic,
- * and a block has eight messages of 1 KiB. The backlog is read once by pulls and once by receives.
+ * and a round has eight messages of 1 KiB. The backlog is read once by pulls and once by receives.
  * With --smoke it is short: cluster-tests/perf/instructions counts sparse_read() then. */
 #include <stdio.h>
 #include <string.h>
