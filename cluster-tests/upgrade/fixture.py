@@ -11,6 +11,7 @@ import tarfile
 import classic_data
 import clients_data
 import cluster
+import hints_data
 import mirror_data
 import settings_data
 import standby_data
@@ -205,6 +206,7 @@ def check_all(checks):
     clients_data.check(checks, difference)
     settings_data.check(checks, difference)
     standby_data.check(checks, difference)
+    hints_data.check(checks, difference)
     checks.sends("new")
 
 

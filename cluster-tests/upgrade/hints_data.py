@@ -1,0 +1,75 @@
+"""What a fixture holds from format 18 on: a log with tag lists, search summaries and a fine index.
+
+`compare_with_scan` applies to fixtures of every format. Filtered reads and searches by key must return exactly the messages
+that a scan of the topic contains."""
+import hashlib
+from typing import Any
+
+import classic_data
+import cluster
+from classic import wire
+
+FORMAT = 18
+INSTANCE, TOPIC = "hinted", "sifted"
+MESSAGES, RARE_ONE_IN, KEYS_SEARCHED = 400, 25, 12
+PULL_NOT_FOUND = 19
+# With these settings, a few hundred messages produce runs and summaries.
+SHORT_RUNS = {"search-run-terms": 32, "search-summary-runs": 4}
+
+Message = dict[str, Any]
+
+
+def store(opened: cluster.Cluster, *instance_flags: str) -> dict[str, Any]:
+    here = ("--instance", INSTANCE)
+    opened.do("instance", "create", INSTANCE, "--shards", "1", *instance_flags)
+    keys = [INSTANCE, opened.ask("user", "create", INSTANCE, *here)["secretKey"]]
+    opened.do("topic", "create", TOPIC, "--queues", "1", *here)
+    with classic_data.connect(opened.client(INSTANCE, *keys)) as connection:
+        for number in range(MESSAGES):
+            tag = "rare" if number % RARE_ONE_IN == 7 else "usual"
+            properties = f"UNIQ_KEY\1AC1100020000{number:020X}\2TAGS\1{tag}\2KEYS\1grain-{number} sack-{number // 40}\2"
+            body = hashlib.sha256(b"%d" % number).hexdigest().encode() * 16
+            classic_data.call(connection, wire.SEND, body, **classic_data.send_fields(TOPIC, properties=properties))
+    return {"keys": keys}
+
+
+def pull_tag(connection: wire.Connection, topic: str, queue: int, tag: str) -> list[tuple[int, int]]:
+    """Returns the queue and offset of each message that pulls with this tag return."""
+    found: list[tuple[int, int]] = []
+    offset = 0
+    while True:
+        response = connection.call(wire.PULL, consumerGroup="TOOLS_CONSUMER", topic=topic, queueId=queue, queueOffset=offset, maxMsgNums=32,
+                                   sysFlag=4, subscription=tag, expressionType="TAG")
+        if response is None or "nextBeginOffset" not in response["extFields"]:
+            raise cluster.Refused(f"a pull of {topic} with the tag {tag}: {response}")
+        found += [(queue, message["offset"]) for message in classic_data.decode(response["body"])]
+        if response["code"] == PULL_NOT_FOUND:
+            return found
+        offset = int(response["extFields"]["nextBeginOffset"])
+
+
+def compare_with_scan(checks: Any, difference: Any, instance: str, client: str, topic: str, least: int) -> None:
+    """The scan comes last, because it would load every block into the cache. Precondition: the cluster has format 14."""
+    opened = checks.cluster
+    here = ("--instance", instance)
+    queues = range(len(opened.ask("topic", "show", topic, *here)["owners"]))
+    with classic_data.connect(client) as connection:
+        pulled = {tag: [place for queue in queues for place in pull_tag(connection, topic, queue, tag)]
+                  for tag in ("rare", "red", "blau-grün", "absent")}
+    scan = opened.tail(client, topic, least)
+
+    def places(messages: list[Message]) -> list[tuple[int, int]]:
+        return sorted((message["queue"], message["offset"]) for message in messages)
+    wanted = {tag: places([message for message in scan if message["tag"] == tag]) for tag in pulled}
+    checks.report(f"pulls of {topic} by tag equal a scan", difference(wanted, pulled) if any(wanted.values()) else "no tag matches")
+    keys = sorted({key for message in scan for key in message["keys"]})
+    wanted = {key: places([message for message in scan if key in message["keys"]]) for key in [*keys[::-(len(keys) // KEYS_SEARCHED)], "absent"]}
+    found = {key: places(opened.ask("message", "query", topic, "--key", key, "--limit", "100", *here)["messages"]) for key in wanted}
+    checks.report(f"searches of {topic} by key equal a scan", difference(wanted, found))
+
+
+def check(checks: Any, difference: Any) -> None:
+    """Runs the checks of a fixture.Checks. A list of an earlier format has none."""
+    if "hinted" in checks.wanted:
+        client = checks.cluster.client(INSTANCE, *checks.wanted["hinted"]["keys"])
+        compare_with_scan(checks, difference, INSTANCE, client, TOPIC, MESSAGES)
