@@ -1,8 +1,9 @@
-"""What a fixture holds from format 18 on: a log with tag lists, search summaries and a fine index.
+"""From format 18 on, a fixture holds a log with tag lists, search summaries and a fine index.
 
 `compare_with_scan` applies to fixtures of every format. Filtered reads and searches by key must return exactly the messages
 that a scan of the topic contains."""
 import hashlib
+import json
 from typing import Any
 
 import classic_data
@@ -12,7 +13,7 @@ from classic import wire
 FORMAT = 18
 INSTANCE, TOPIC = "hinted", "sifted"
 MESSAGES, RARE_ONE_IN, KEYS_SEARCHED = 400, 25, 12
-PULL_NOT_FOUND = 19
+PULL_NOT_FOUND, EXIT_NOT_FOUND = 19, 4
 # With these settings, a few hundred messages produce runs and summaries.
 SHORT_RUNS = {"search-run-terms": 32, "search-summary-runs": 4}
 
@@ -48,11 +49,18 @@ def pull_tag(connection: wire.Connection, topic: str, queue: int, tag: str) -> l
         offset = int(response["extFields"]["nextBeginOffset"])
 
 
+def search_key(opened: cluster.Cluster, instance: str, topic: str, key: str) -> list[Message]:
+    words = ("message", "query", topic, "--key", key, "--limit", "100", "--instance", instance, "-o", "json")
+    result = opened.run(*words)
+    if result.returncode not in (0, EXIT_NOT_FOUND):
+        raise cluster.refusal(words, result)
+    return list(json.loads(result.stdout)["messages"]) if result.returncode == 0 else []
+
+
 def compare_with_scan(checks: Any, difference: Any, instance: str, client: str, topic: str, least: int) -> None:
     """The scan comes last, because it would load every block into the cache. Precondition: the cluster has format 14."""
     opened = checks.cluster
-    here = ("--instance", instance)
-    queues = range(len(opened.ask("topic", "show", topic, *here)["owners"]))
+    queues = range(len(opened.ask("topic", "show", topic, "--instance", instance)["owners"]))
     with classic_data.connect(client) as connection:
         pulled = {tag: [place for queue in queues for place in pull_tag(connection, topic, queue, tag)]
                   for tag in ("rare", "red", "blau-grün", "absent")}
@@ -64,7 +72,7 @@ def compare_with_scan(checks: Any, difference: Any, instance: str, client: str, 
     checks.report(f"pulls of {topic} by tag equal a scan", difference(wanted, pulled) if any(wanted.values()) else "no tag matches")
     keys = sorted({key for message in scan for key in message["keys"]})
     wanted = {key: places([message for message in scan if key in message["keys"]]) for key in [*keys[::-(len(keys) // KEYS_SEARCHED)], "absent"]}
-    found = {key: places(opened.ask("message", "query", topic, "--key", key, "--limit", "100", *here)["messages"]) for key in wanted}
+    found = {key: places(search_key(opened, instance, topic, key)) for key in wanted}
     checks.report(f"searches of {topic} by key equal a scan", difference(wanted, found))
 
 
