@@ -196,8 +196,9 @@ static void message_write(struct writer *to, const struct record_message *messag
     *to = copy;
 }
 
-/* `count` slices; into an array of the arena, or only checked when there is none. */
-static enum status read_slices(
+/* `count` slices; into an array of the arena, or only checked when there is none.
+ * This function is inlined so that the caller's reader can stay in registers. */
+static inline __attribute__((always_inline)) enum status read_slices(
     struct reader *in, uint32_t count, struct arena *arena, const struct bytes **out)
 {
     struct bytes *slices = NULL;
@@ -229,6 +230,20 @@ static enum status read_count(struct reader *in, uint32_t limit, uint32_t *out)
     return STATUS_OK;
 }
 
+/* Reads a varint. A time between 1971 and 2109 takes six bytes, which are decoded in one step. */
+static inline enum status read_time(struct reader *in, uint64_t *out)
+{
+    struct reader probe = *in;
+    uint64_t word;
+
+    if (reader_u64_le(&probe, &word) != STATUS_OK || (word & 0x808080808080u) != 0x8080808080u)
+        return reader_varint(in, out);
+    word = (word & 0x7F007F007Fu) | (word & 0x7F007F007F00u) >> 1;
+    *out = (word & 0x3FFFu) | (word >> 16 & 0x3FFFu) << 14 | (word >> 32) << 28;
+    in->rest = (struct bytes){ in->rest.base + 6, in->rest.size_bytes - 6 };
+    return STATUS_OK;
+}
+
 static enum status read_head(struct reader *in, struct record_message *out, uint8_t *flags_out)
 {
     uint8_t flags;
@@ -236,8 +251,8 @@ static enum status read_head(struct reader *in, struct record_message *out, uint
     TRY(reader_varint(in, &out->topic.value));
     TRY(read_u32(in, &out->queue));
     TRY(reader_varint(in, &out->offset));
-    TRY(reader_varint(in, &out->store_time_ms));
-    TRY(reader_varint(in, &out->born_time_ms));
+    TRY(read_time(in, &out->store_time_ms));
+    TRY(read_time(in, &out->born_time_ms));
     TRY(reader_u8(in, &flags));
     TRY(reader_u8(in, &out->message_type));
     TRY(reader_u8(in, &out->body_encoding));

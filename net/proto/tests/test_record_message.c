@@ -139,3 +139,23 @@ Test(record_message, truncated_bent_or_longer_is_refused)
     buffer[RECORD_HEADER_BYTES + 16] = 0x7F; /* more keys than bytes */
     cr_expect_eq(record_message_peek(body, &out), STATUS_INVALID);
 }
+
+/* Times of six bytes have a decoder of their own. */
+Test(record_message, times_of_every_length)
+{
+    static const uint64_t patterns[] = { UINT64_MAX, 1ull << 63, 0x9E3779B97F4A7C15u };
+    uint8_t buffer[256];
+
+    for (unsigned i = 0; i < 64 * ARRAY_COUNT(patterns); i++) {
+        struct record_message in = full(), out;
+        struct record_frame frame;
+
+        in.store_time_ms = patterns[i / 64] >> i % 64;
+        in.born_time_ms = patterns[i / 64] >> (63 - i % 64);
+        struct reader reader = { encode(buffer, sizeof(buffer), &in) };
+        cr_assert_eq(record_next(&reader, &frame), STATUS_OK);
+        cr_assert_eq(record_message_peek(frame.body, &out), STATUS_OK);
+        cr_expect_eq(out.store_time_ms, in.store_time_ms);
+        cr_expect_eq(out.born_time_ms, in.born_time_ms);
+    }
+}
