@@ -10,6 +10,8 @@
 #define SENDING_LOADS    2u /* while sends keep coming: they need workers for compression */
 #define USUAL_RATIO      4u /* of raw to packed bytes */
 #define BEYOND_LOADS_MAX 8u
+#define SERIAL_BLOCKS    4u
+#define LOAD_CACHE_SHARE 2u /* one load fills at most this part of the cache for loaded blocks */
 
 static_assert(LOAD_PLAN_BLOCKS_MAX <= LOG_READER_LIST_MAX, "a plan is one read");
 
@@ -131,11 +133,20 @@ static struct shard_fetch_load *free_load(struct shard *shard)
     return found;
 }
 
+/* Before FORMAT_READS, each block of a list takes a call of its own. One range is then faster for a
+ * plan that wants a quarter of the blocks. */
+static bool is_range_faster(const struct shard *shard, const struct load_plan *plan)
+{
+    return shard_core_format(&shard->core) < FORMAT_READS && plan->blocks.count >= SERIAL_BLOCKS &&
+           plan->blocks.positions[SERIAL_BLOCKS - 1] - plan->first < 4 * SERIAL_BLOCKS;
+}
+
 static void load_begin(struct shard *shard, struct shard_fetch_load *load)
 {
-    const struct load_plan *plan = &load->plan;
+    struct load_plan *plan = &load->plan;
     struct log_reader *reader = &load->reader;
 
+    plan->is_dense |= plan->hints.count == 0 && is_range_faster(shard, plan);
     if (load->shard == NULL)
         shard_fetch_reader_init(shard, reader, on_loaded);
     load->shard = shard;
@@ -143,6 +154,8 @@ static void load_begin(struct shard *shard, struct shard_fetch_load *load)
     reader->is_quiet = !shard_is_told(shard->unreadable_count);
     reader->is_hint = plan->hints.count > 0;
     reader->bytes_max = reader->is_hint ? shard->load_bytes_max : shard_pace_load_bytes(shard);
+    /* Blocks that compress well would otherwise evict each other before they are read. */
+    reader->raw_bytes_max = raw_cache_cold_bytes_max(&shard->core.cache) / LOAD_CACHE_SHARE;
     reader->position = plan->first;
     if (reader->is_hint)
         log_reader_read_list(reader, plan->hints.positions, plan->hints.count);

@@ -223,12 +223,18 @@ static void failed(struct log_reader *reader, enum status status)
     env_timer_after_ms(reader->env, &reader->timer, is_round_over ? RETRY_MS : 0, on_timer);
 }
 
+static uint64_t raw_bytes_max(const struct log_reader *reader)
+{
+    return reader->raw_bytes_max == 0 ? LOG_READER_RAW_BYTES_MAX
+                                      : u64_min(reader->raw_bytes_max, LOG_READER_RAW_BYTES_MAX);
+}
+
 /* Returns true if the last call gave all that it was asked for, and the list has further blocks. */
 static bool wants_more(const struct log_reader *reader)
 {
     return reader->count < reader->list_count && reader->unpack.count == reader->asked_count &&
-           reader->stored_bytes < reader->bytes_max &&
-           reader->raw_bytes < LOG_READER_RAW_BYTES_MAX && !reader->is_cancelled;
+           reader->stored_bytes < reader->bytes_max && reader->raw_bytes < raw_bytes_max(reader) &&
+           !reader->is_cancelled;
 }
 
 static void unpacked(struct log_reader *reader)
@@ -272,7 +278,7 @@ static enum status unpack_begin(struct log_reader *reader, struct bytes answer)
         .mem = reader->env->mem,
         .blocks = result.blocks,
         .count_max = result.count,
-        .raw_bytes_max = LOG_READER_RAW_BYTES_MAX - reader->raw_bytes,
+        .raw_bytes_max = raw_bytes_max(reader) - reader->raw_bytes,
         .segment = reader->segment.id,
         .index = next_position(reader) - reader->segment.base,
         .base = reader->segment.base,

@@ -30,6 +30,7 @@ struct log_reader {
     bool is_indexed;                    /* in, once: as in struct block_unpack */
     uint64_t position;                  /* in */
     uint32_t bytes_max;                 /* in: of blocks in one answer */
+    uint64_t raw_bytes_max;             /* in: after decompression; 0: LOG_READER_RAW_BYTES_MAX */
     bool is_one_block;                  /* in: whatever bytes_max says */
     uint32_t attempt_max;               /* in: 0: for ever */
     bool is_quiet;                      /* in: its failures were told before */

@@ -289,3 +289,23 @@ Test(shard_sparse, timers_between_other_messages_are_loaded_as_lists)
     cr_expect_lt(scene.fake->read_bytes, ROUNDS * BODY_BYTES / 4);
     scene_close(&scene);
 }
+
+Test(shard_sparse, a_load_of_blocks_that_compress_well_fits_the_cache)
+{
+    static uint8_t zeroes[KIB(30)];
+
+    open_shard(FORMAT_READS, (struct shard_limits){ .cache_bytes_max = MIB(1) });
+    for (uint32_t i = 0; i < ROUNDS; i++) {
+        for (uint32_t k = 0; k < BUSY_SENDS; k++)
+            send_random(BUSY_TOPIC);
+        send_body(&scene, BUSY_TOPIC + 1, 0, bytes_make(zeroes, sizeof(zeroes)));
+    }
+    run_ms(&scene, 2000);
+    empty_cache();
+    start(0, BUSY_TOPIC + 1, 3);
+    until_done(0);
+    cr_expect_eq(readers[0].message_count, ROUNDS);
+    cr_expect_gt(scene.shard->fetch.recent_bytes, sizeof(zeroes));
+    cr_expect_leq(scene.shard->fetch.recent_bytes, scene.shard->core.cache.cold_bytes_max);
+    scene_close(&scene);
+}
