@@ -10,7 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes);
 
 static void check_directory(const struct run_directory *directory, struct mem *mem)
 {
-    struct writer content = run_directory_encode(directory, mem, directory->since);
+    struct writer content = run_directory_encode(directory, mem);
     struct run_directory again = { 0 };
 
     run_directory_fold(&again, mem, writer_slice(&content));

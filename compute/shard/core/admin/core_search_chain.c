@@ -25,13 +25,6 @@ static bool is_in_range(const struct search *search, const struct run *run)
            (query->to_ms == 0 || run->from_ms <= query->to_ms);
 }
 
-bool core_search_chain_has_times(const struct search *search, uint64_t position)
-{
-    const struct run_directory *directory = &search->core->state.runs;
-
-    return directory->is_on && position > directory->since;
-}
-
 uint64_t core_search_chain_left_ms(const struct search *search)
 {
     const struct shard_state *state = &search->core->state;
@@ -95,10 +88,9 @@ static enum status index_step(struct search *search, uint64_t position)
         run_enter(search, &(struct record_index){ .previous = first + 1 }, position, true);
         return STATUS_OK;
     }
-    /* The runs from before format 18 have no time range. Their INDEX's time has to do, although
-     * older runs may have higher times if the log's time was set back. */
-    if (record.time_ms < search->query.from_ms && !core_search_chain_has_times(search, position) &&
-        run_directory_find(&search->core->state.runs, position - 1) == NULL) {
+    /* Older runs may have higher times if the log's time was set back. But before format 18 there
+     * are no summaries, so only this cutoff keeps a search in a long log short. */
+    if (record.time_ms < search->query.from_ms && !search->core->state.runs.is_on) {
         search->cursor.previous = 0;
         return STATUS_OK;
     }

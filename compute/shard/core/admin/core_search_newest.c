@@ -145,7 +145,7 @@ void core_search_newest_settle(struct search *search)
 
     cursor->position = u64_max(cursor->position, search_floor(search));
     if (search->reach_ms != 0 && search->reach_ms < search->query.from_ms &&
-        (search->query.by == SEARCH_BY_TIME || !core_search_chain_has_times(search, cursor->end)))
+        (search->query.by == SEARCH_BY_TIME || !search->core->state.runs.is_on))
         *cursor = (struct search_cursor){ 0 };
     if (before->end == 0 || cursor->end < before->end)
         return;

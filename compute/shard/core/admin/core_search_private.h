@@ -108,9 +108,6 @@ void core_search_newest_settle(struct search *search);
 void core_search_chain_begin(struct search *search);
 /* Moves the cursor to an older run. Precondition: the cursor's run is done, and is not the last. */
 MUST_USE enum status core_search_chain_step(struct search *search);
-/* Returns true if the run before `position` was written with a time range. An old message is then
- * no reason to end the search, because the log's time may have been set back. */
-bool core_search_chain_has_times(const struct search *search, uint64_t position);
 /* Returns the highest known store time of the runs that are left, or 0. */
 uint64_t core_search_chain_left_ms(const struct search *search);
 

@@ -67,8 +67,7 @@ void core_run_restate(struct shard_core *core)
 
     if (directory->is_on ? !is_checkpoint : shard_core_format(core) < FORMAT_READS)
         return;
-    struct writer content = run_directory_encode(
-        directory, core->mem, directory->is_on ? directory->since : core->state.index.last - 1);
+    struct writer content = run_directory_encode(directory, core->mem);
 
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_RUNS, .pages = writer_slice(&content) });

@@ -141,12 +141,10 @@ enum status run_decode(struct reader *in, uint64_t previous_end, struct run *out
     return STATUS_OK;
 }
 
-struct writer run_directory_encode(
-    const struct run_directory *directory, struct mem *mem, uint64_t since)
+struct writer run_directory_encode(const struct run_directory *directory, struct mem *mem)
 {
     struct writer out = hint_begin(mem, HEAD_BYTES_MAX + (size_t)directory->count * RUN_BYTES_MAX);
 
-    writer_varint(&out, since);
     writer_varint(&out, directory->count);
     for (uint32_t i = 0; i < directory->count; i++)
         run_encode(&out, &directory->runs[i], i == 0 ? 0 : directory->runs[i - 1].end);
@@ -161,7 +159,6 @@ static enum status directory_decode(
     uint64_t count;
 
     TRY(hint_open(content, &in));
-    TRY(reader_varint(&in, &out->since));
     TRY(reader_varint(&in, &count));
     if (count > RUN_DIRECTORY_MAX)
         return STATUS_INVALID;
@@ -189,8 +186,8 @@ uint64_t run_directory_hash(const struct run_directory *directory, uint64_t seed
 {
     for (uint32_t i = 0; i < directory->count; i++) {
         const struct run *run = &directory->runs[i];
-        const uint64_t words[] = { directory->since, run->first, run->end, run->from_ms, run->to_ms,
-            run->summary, run->has_tags };
+        const uint64_t words[] = { run->first, run->end, run->from_ms, run->to_ms, run->summary,
+            run->has_tags };
 
         seed = checksum_xxh3_seeded(bytes_make(words, sizeof(words)), seed);
     }

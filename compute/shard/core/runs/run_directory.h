@@ -7,7 +7,7 @@
  * The directory begins with the log's first RUNS record. Each RUNS record replaces the directory,
  * and one follows the BEGIN of each checkpoint. The content (hint.h) is in varints:
  *
- *   RUNS   since count entry...
+ *   RUNS   count entry...
  *   entry  step length from_ms duration_ms has_tags:u8 summary
  *
  * `step` is the distance from the end of the previous entry, or from position 0. */
@@ -28,8 +28,7 @@ struct run {
 };
 
 struct run_directory {
-    bool is_on;     /* a RUNS record was folded */
-    uint64_t since; /* where the first listed run began; older runs have no time range */
+    bool is_on; /* a RUNS record was folded */
     struct run *runs;
     uint32_t count;
     uint64_t tags_end; /* 1 + position of the last TAGS record */
@@ -51,8 +50,7 @@ void run_directory_trim(struct run_directory *directory, uint64_t position);
 /* Folds the content of a RUNS record. Damaged content leaves the entries as they are. */
 void run_directory_fold(struct run_directory *directory, struct mem *mem, struct bytes content);
 /* Returns the content of a RUNS record. The caller frees its `base`. */
-struct writer run_directory_encode(
-    const struct run_directory *directory, struct mem *mem, uint64_t since);
+struct writer run_directory_encode(const struct run_directory *directory, struct mem *mem);
 uint64_t run_directory_hash(const struct run_directory *directory, uint64_t seed);
 
 /* Returns the index of the first of `count` ordered runs that ends after `position`, or `count`. */

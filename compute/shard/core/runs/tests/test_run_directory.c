@@ -122,7 +122,7 @@ Test(run_directory, is_bounded_and_ignores_damaged_content)
     for (uint64_t i = 0; i < RUN_DIRECTORY_MAX + 5; i++)
         run_directory_put(&full, &h.mem, &(struct run){ .first = 2 * i, .end = 2 * i + 2 });
     cr_expect(full.count == RUN_DIRECTORY_MAX && full.runs[0].first == 10);
-    struct writer content = run_directory_encode(&full, &h.mem, 0);
+    struct writer content = run_directory_encode(&full, &h.mem);
     run_directory_fold(&copy, &h.mem, bytes_make(content.base, content.used_bytes - 1));
     content.base[100] ^= 1;
     run_directory_fold(&copy, &h.mem, writer_slice(&content));

@@ -249,6 +249,24 @@ Test(summary_search, a_time_range_skips_runs_also_after_the_time_was_set_back)
     cr_expect_eq(expect_as_scan(query), 5);
 }
 
+Test(summary_search, runs_from_before_the_format_are_found_after_the_time_was_set_back)
+{
+    begin(FORMAT_READS - 1, 40, SUMMARY_RUNS_MAX);
+    uint64_t wrong_ms = h.now_ms += 10 * SHARD_AHEAD_MS;
+    send_blocks(100, 5);
+    h.now_ms = HARNESS_START_MS;
+    shard_core_time(&h.core, h.now_ms);
+    cr_assert(shard_core_set_back(&h.core));
+    send_blocks(20, 5);
+    format = FORMAT_READS;
+    send_blocks(10, 5);
+    struct search_query query = { .by = SEARCH_BY_KEY,
+        .text = BYTES_LITERAL("tenth-3"),
+        .from_ms = wrong_ms + 10,
+        .to_ms = wrong_ms + 19 };
+    cr_expect_eq(expect_as_scan(query), 5);
+}
+
 Test(summary_search, a_story_keeps_its_deliveries_and_owners)
 {
     const struct search_query query = {
