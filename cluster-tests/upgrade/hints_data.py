@@ -71,7 +71,8 @@ def compare_with_scan(checks: Any, difference: Any, instance: str, client: str, 
     wanted = {tag: places([message for message in scan if message["tag"] == tag]) for tag in pulled}
     checks.report(f"pulls of {topic} by tag equal a scan", difference(wanted, pulled) if any(wanted.values()) else "no tag matches")
     keys = sorted({key for message in scan for key in message["keys"]})
-    wanted = {key: places([message for message in scan if key in message["keys"]]) for key in [*keys[::-(len(keys) // KEYS_SEARCHED)], "absent"]}
+    searched = [*keys[::-(len(keys) // KEYS_SEARCHED)], "absent"]
+    wanted = {key: places([message for message in scan if key in message["keys"]]) for key in searched}
     found = {key: places(search_key(opened, instance, topic, key)) for key in wanted}
     checks.report(f"searches of {topic} by key equal a scan", difference(wanted, found))
 
