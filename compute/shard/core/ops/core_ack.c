@@ -157,7 +157,7 @@ enum status core_dead(struct shard_core *core, struct shard_dead *op)
     enum status status = delivery_check(core, &delivery, STATUS_EXPIRED);
     if (status != STATUS_OK && (status != STATUS_EXPIRED || !is_still_its(core, &delivery)))
         return status;
-    if (!has_space_for_letters(core) && is_still_its(core, &delivery))
+    if (!has_space_for_letters(core))
         return STATUS_FULL; /* it asks again, and the delivery stays as it is meanwhile */
     const struct consumption *group =
         shard_state_consumption(&core->state, op->group, op->topic, op->queue);

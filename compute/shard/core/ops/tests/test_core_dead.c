@@ -170,6 +170,31 @@ Test(core_dead, waits_while_storage_is_full)
     harness_deinit(&harness);
 }
 
+Test(core_dead, a_refused_request_does_not_shorten_the_invisible_time)
+{
+    struct shard_limits limits = { 0 };
+    struct harness harness;
+    struct receive_work work;
+    uint32_t attempt;
+    struct shard_receive receive_op = ask(TOPIC, GROUP);
+    struct shard_dead op = {
+        .group = { GROUP }, .topic = { TOPIC }, .attempt = 1, .retry = receive_op.retry
+    };
+
+    harness_init(&harness, &limits);
+    (void)harness_send(&harness, TOPIC, 0, "body", NULL);
+    receive_op.invisible_ms = 3 * CORE_DEAD_LATER_MS;
+    cr_assert_eq(receive(&harness, receive_op, &attempt, &work), STATUS_OK);
+    core_receive_deinit(&work);
+    harness.core.is_full = true;
+    cr_expect_eq(core_dead(&harness.core, &op), STATUS_FULL);
+    harness.core.is_full = false;
+    harness.now_ms += 2 * CORE_DEAD_LATER_MS;
+    cr_expect_eq(receive(&harness, receive_op, &attempt, &work), STATUS_NOT_FOUND);
+    core_receive_deinit(&work);
+    harness_deinit(&harness);
+}
+
 Test(core_dead, a_dead_letter_that_dies_keeps_its_first_origin)
 {
     struct shard_limits limits = { 0 };
