@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/perf/instructions_cluster.h"
 #include "cluster-tests/sim/harness/sim_client.h"
 #include "compute/compute_node.h"
 #include "net/conn.h"
@@ -20,7 +21,9 @@
 #define INPUT_BYTES   (128u << 10)
 #define CODE_SEND     310
 #define CODE_PULL     11
-#define MS            UINT64_C(1000000)
+#define SHARD_COUNT   1u
+#define QUEUE_COUNT   1u
+#define GROUP_COUNT   1u
 #define SETTLE_MS     2000u
 
 struct bench {
@@ -165,56 +168,28 @@ static void on_connected(struct env_req *req)
         send_next(bench);
 }
 
-static void settle(struct bench *bench)
-{
-    sim_world_run_until(&bench->world, env_sim_now_ns(bench->world.sim) + SETTLE_MS * MS);
-}
-
 int main(void)
 {
     static struct bench bench;
     static const struct env_address address = { .host = "c1", .port = 8081 };
-    const struct sim_options options = { .seed = 1,
-        .meta = 1,
-        .storage = 1,
-        .compute = 1,
-        .replicas = 1,
-        .quorum = 1,
-        .shards = 1,
-        .topics = 1,
-        .queues = 1,
-        .groups = 1,
-        .attempts = 16,
-        .segment_kib = 256 * 1024,
-        .checkpoint_kib = 8 * 1024,
-        .cache_kib = 32 * 1024,
-        .volume_kib = 4096,
-        .snapshot = 512,
-        .disk_us = 100,
-        .net_us = 100,
-        .trouble_ms = 30000 };
     struct prng prng;
 
     prng_init(&prng, 1);
     prng_fill(&prng, bench.body, BODY_BYTES);
-    sim_world_create(&bench.world, &options, false);
-    sim_operator_open(&bench.admin, &bench.world);
-    if (!sim_operator_setup(&bench.admin)) {
-        (void)fprintf(stderr, "%s\n", bench.admin.text);
+    if (!instructions_start(&bench.world, &bench.admin, SHARD_COUNT, QUEUE_COUNT, GROUP_COUNT))
         return 1;
-    }
-    settle(&bench);
+    instructions_run_ms(&bench.world, SETTLE_MS);
     (void)sim_operator_topic(0, bench.topic);
     bench.env = bench.world.machine_env[0];
     bench.key = hmac_key_create(bench.env->mem, HMAC_SHA1, BYTES_LITERAL(SIM_SECRET_KEY));
     env_connect(bench.env, &bench.connect, &address, &bench.stream, on_connected);
-    settle(&bench);
+    instructions_run_ms(&bench.world, SETTLE_MS);
     bool is_whole = bench.pulled_count == MESSAGE_COUNT && env_sim_log_errors(bench.world.sim) == 0;
 
     (void)printf("%u messages sent, %u pulled\n", bench.sent_count, bench.pulled_count);
     hmac_key_destroy(bench.key);
     conn_close(bench.conn, 0);
-    settle(&bench);
+    instructions_run_ms(&bench.world, SETTLE_MS);
     sim_operator_close(&bench.admin);
     sim_world_destroy(&bench.world);
     return is_whole ? 0 : 1;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "cluster-tests/perf/instructions_cluster.h"
 #include "cluster-tests/sim/harness/sim_operator.h"
 #include "compute/broker/consume/consume.h"
 #include "compute/broker/produce/produce.h"
@@ -144,11 +145,6 @@ static void consumer_poll(struct consumer *consumer)
 
 /* ---- the cluster ----------------------------------------------------------------------------- */
 
-static void run_ms(struct bench *bench, uint64_t ms)
-{
-    sim_world_run_until(&bench->world, env_sim_now_ns(bench->world.sim) + ms * MS);
-}
-
 static void create(struct bench *bench, const struct meta_row *row, enum meta_command_type type)
 {
     enum status status = sim_operator_command(&bench->admin, row, type);
@@ -191,7 +187,7 @@ static void create_topic_and_group(struct bench *bench)
 
     create(bench, &topic, META_TOPIC_CREATE);
     create(bench, &group, META_GROUP_CREATE);
-    run_ms(bench, SETTLE_MS);
+    instructions_run_ms(&bench->world, SETTLE_MS);
     bench->topic.value = bench->admin.topics[0].id;
     bench->group.value = bench->admin.groups[0].id;
 }
@@ -199,24 +195,11 @@ static void create_topic_and_group(struct bench *bench)
 /* Ends with all shards served and all consumers parked. */
 static void bench_open(struct bench *bench)
 {
-    const struct sim_options options = { .seed = 1,
-        .meta = 1,
-        .storage = 1,
-        .compute = 1,
-        .replicas = 1,
-        .quorum = 1,
-        .segment_kib = 256 * 1024,
-        .checkpoint_kib = 8 * 1024,
-        .cache_kib = 32 * 1024,
-        .volume_kib = 4096,
-        .snapshot = 512,
-        .disk_us = 100,
-        .net_us = 100,
-        .trouble_ms = 30000 };
+    const struct sim_options options = instructions_options();
 
     sim_world_create(&bench->world, &options, false);
     sim_operator_open(&bench->admin, &bench->world);
-    run_ms(bench, SETTLE_MS);
+    instructions_run_ms(&bench->world, SETTLE_MS);
     bench->compute = sim_world_node(&bench->world, SIM_COMPUTE, 1);
     bench->node = bench->compute->compute;
     create_instance(bench);
@@ -236,7 +219,7 @@ static void bench_open(struct bench *bench)
         bench->consumers[i].bench = bench;
         consumer_poll(&bench->consumers[i]);
     }
-    run_ms(bench, SETTLE_MS);
+    instructions_run_ms(&bench->world, SETTLE_MS);
     ASSERT(bench->node->metrics.poll_parked == CONSUMER_COUNT);
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/perf/instructions_cluster.h"
 #include "cluster-tests/sim/harness/sim_client.h"
 #include "compute/compute_node.h"
 #include "net/hmac.h"
@@ -17,7 +18,9 @@
 #define OPEN_COUNT     32u /* requests on their way */
 #define PROPERTY_COUNT 3u
 #define DATE           "20260101T000000Z"
-#define MS             UINT64_C(1000000)
+#define SHARD_COUNT    4u
+#define QUEUE_COUNT    8u
+#define GROUP_COUNT    0u
 #define SETTLE_MS      3000u
 #define TEXT(literal)  ((char *)(uintptr_t)(literal))
 
@@ -142,52 +145,25 @@ static void client_open(struct bench *bench)
         .context = bench });
 }
 
-static void settle(struct bench *bench)
-{
-    sim_world_run_until(&bench->world, env_sim_now_ns(bench->world.sim) + SETTLE_MS * MS);
-}
-
 int main(void)
 {
     static struct bench bench;
-    const struct sim_options options = { .seed = 1,
-        .meta = 1,
-        .storage = 1,
-        .compute = 1,
-        .replicas = 1,
-        .quorum = 1,
-        .shards = 4,
-        .topics = 1,
-        .queues = 8,
-        .attempts = 16,
-        .segment_kib = 256 * 1024,
-        .checkpoint_kib = 8 * 1024,
-        .cache_kib = 32 * 1024,
-        .volume_kib = 4096,
-        .snapshot = 512,
-        .disk_us = 100,
-        .net_us = 100,
-        .trouble_ms = 30000 };
     struct prng prng;
 
     prng_init(&prng, 1);
     prng_fill(&prng, bench.body, BODY_BYTES);
-    sim_world_create(&bench.world, &options, false);
-    sim_operator_open(&bench.admin, &bench.world);
-    if (!sim_operator_setup(&bench.admin)) {
-        (void)fprintf(stderr, "%s\n", bench.admin.text);
+    if (!instructions_start(&bench.world, &bench.admin, SHARD_COUNT, QUEUE_COUNT, GROUP_COUNT))
         return 1;
-    }
-    settle(&bench);
+    instructions_run_ms(&bench.world, SETTLE_MS);
     client_open(&bench);
-    settle(&bench);
+    instructions_run_ms(&bench.world, SETTLE_MS);
     uint64_t sent_count =
         sim_world_node(&bench.world, SIM_COMPUTE, 1)->compute->metrics.send_message_count;
     bool is_whole = sent_count == MESSAGE_COUNT && env_sim_log_errors(bench.world.sim) == 0;
 
     (void)printf("%llu messages sent\n", (unsigned long long)sent_count);
     grpc_client_close(bench.client);
-    settle(&bench);
+    instructions_run_ms(&bench.world, SETTLE_MS);
     sim_operator_close(&bench.admin);
     sim_world_destroy(&bench.world);
     return is_whole ? 0 : 1;
