@@ -1,6 +1,7 @@
 /* See core_tags.h. */
 #include "compute/shard/core/runs/core_tags.h"
 
+#include "base/assert.h"
 #include "compute/shard/core/admin/core_find.h"
 #include "compute/shard/core/runs/core_run.h"
 #include "compute/shard/core/runs/hint.h"
@@ -21,6 +22,7 @@ void core_tags_end_run(struct shard_core *core)
 
     if (state->tags.queue_count == 0 || core->is_owner_due || core->is_full)
         return;
+    ASSERT(state->tags.is_on);
     uint64_t size_bytes = (state->raw_bytes - state->index.last_raw_bytes) / LIST_SHARE +
                           (core->next_position - state->tags.first_position) * LIST_BLOCK_BYTES;
     struct writer out =
@@ -46,6 +48,7 @@ void core_tags_begin_run(struct shard_core *core)
 /* Returns false if the filter takes any tag, or if there are too many. */
 static bool want_filter(struct tag_wanted *wanted, const struct filter *filter)
 {
+    ASSERT(wanted->count <= TAG_LIST_WANTED_MAX);
     if (filter->tag_count == 0 || filter->tag_count > TAG_LIST_WANTED_MAX - wanted->count)
         return false;
     for (uint32_t i = 0; i < filter->tag_count; i++)
@@ -143,6 +146,7 @@ bool core_tags_skip(struct shard_core *core, struct shard_op *op, const struct s
     core->wanted_page.page = 0;
     if (lookup.at.position == cursor->position)
         return false;
+    ASSERT(lookup.at.offset >= *offset);
     if (lookup.at.offset > *offset)
         op->wait.page_load_count = 0; /* its hints have paid off, so it may load more of them */
     core->tag_skip_count += lookup.at.offset - *offset;
@@ -166,6 +170,8 @@ static void add_hints(struct shard_core *core, struct load_plan *plan, struct lo
 {
     struct run *run = &lookup->run;
 
+    ASSERT(plan->may_hint);
+    ASSERT(count > 0);
     load_plan_add_hint(core, plan, lookup->hint);
     while (--count > 0 && run->has_tags && run->end <= queue->last_position &&
            core_run_find(core, run->end, run) == STATUS_OK && run->has_tags)

@@ -1,6 +1,7 @@
 /* See tag_list.h. A send only appends to an array. All other work is done once for each run. */
 #include "compute/shard/core/runs/tag_list.h"
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "compute/shard/core/runs/hint.h"
 #include "compute/shard/core/state/shard_state.h"
@@ -46,6 +47,7 @@ void tag_list_add(struct shard_state *state, struct shard_queue *queue,
     struct tag_queue *tags = queue->tags;
 
     if (tags == NULL) {
+        ASSERT(state->tags.is_on);
         if (queue->queue >= LITE_QUEUE_FIRST || topic_is_half(queue->topic))
             return;
         tags = queue->tags = (struct tag_queue *)mem_alloc(state->mem, sizeof(*tags));
@@ -59,6 +61,7 @@ void tag_list_add(struct shard_state *state, struct shard_queue *queue,
         return;
     }
     if (tags->count == tags->capacity) {
+        ASSERT(tags->capacity < ENTRIES_MAX);
         tags->capacity = u32_max(2 * tags->capacity, CAPACITY_FIRST);
         tags->entries = (struct tag_entry *)mem_realloc(
             state->mem, tags->entries, tags->capacity * sizeof(*tags->entries));
@@ -71,6 +74,7 @@ void tag_list_drop(struct shard_state *state, struct shard_queue *queue)
 {
     if (queue->tags == NULL)
         return;
+    ASSERT(state->tags.queue_count > 0);
     mem_free(state->mem, queue->tags->entries);
     mem_free(state->mem, queue->tags);
     queue->tags = NULL;
@@ -145,6 +149,7 @@ static void block_encode(struct writer *out, const struct tally *tally, uint64_t
 {
     uint32_t first = 0, listed_count = 0;
 
+    ASSERT(count > 0);
     while (first < count && is_common(tally, entries[first].hash))
         first++;
     if (first == count)
@@ -171,6 +176,8 @@ static void section_encode(struct writer *out, const struct shard_queue *queue)
     struct tag_block last = { 0 };
     struct tally tally;
 
+    ASSERT(!tags->is_incomplete);
+    ASSERT(tags->count <= tags->capacity);
     tally_count(&tally, tags, queue->next_offset - tags->first_offset);
     writer_varint(out, queue->topic.value);
     writer_varint(out, queue->queue);
@@ -287,6 +294,7 @@ enum status tag_list_find(struct reader payload, const struct shard_queue *queue
     struct tag_section section = { 0 };
     struct bytes hashes;
 
+    ASSERT(wanted->count <= TAG_LIST_WANTED_MAX);
     TRY(reader_varint(&payload, &section.block.position));
     if (from.position < section.block.position)
         return STATUS_NOT_FOUND;
