@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "base/env_uv/env_uv.h"
 #include "net/hmac.h"
 #include "tools/tidebench/workload/workload_private.h"
@@ -74,6 +75,7 @@ static uint64_t scheduled_ns(const struct workload *workload, uint64_t number)
 {
     uint64_t rate = workload->config->rate;
 
+    ASSERT(rate > 0);
     return workload->started_ns + number / rate * NS_PER_S + number % rate * NS_PER_S / rate;
 }
 
@@ -84,6 +86,8 @@ static void send_next(struct workload *workload)
     const struct workload_message *message = &send.message;
     struct workload_client *producer = &workload->clients[message->number % config->connections];
 
+    ASSERT(workload->phase < WORKLOAD_DRAINING);
+    ASSERT(message->body_bytes <= WORKLOAD_BODY_BYTES_MAX);
     workload_ledger_body(&workload->ledger, message, workload->body);
     send.body = bytes_make(workload->body, message->body_bytes);
     (void)text_format(send.id, sizeof(send.id), "7F000001%08llX%016llX",
@@ -216,6 +220,7 @@ void workload_on_ready(struct workload_client *client)
 {
     struct workload *workload = client->workload;
 
+    ASSERT(!client->is_ready);
     client->is_ready = true;
     workload->progress_ns = env_now_ns(workload->env);
     if (++workload->ready_count < workload->client_count || workload->phase != WORKLOAD_CONNECTING)
@@ -241,6 +246,7 @@ void workload_on_closed(struct workload_client *client, enum status reason)
 {
     struct workload *workload = client->workload;
 
+    ASSERT(workload->closed_count < workload->client_count);
     client->link = NULL;
     if (workload->phase != WORKLOAD_CLOSING)
         workload_fail(workload, "connection", -1, bytes_from_text(status_text(reason)));

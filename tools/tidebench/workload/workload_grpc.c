@@ -5,6 +5,7 @@
  * consumer acknowledges each message separately, or changes its invisible time to get a retry. */
 #include <apache/rocketmq/v2/service.pb-c.h>
 
+#include "base/assert.h"
 #include "base/list.h"
 #include "net/grpc/grpc.h"
 #include "net/grpc/grpc_client.h"
@@ -93,6 +94,7 @@ static void on_end(UNUSED struct grpc_client_call *grpc, int code, struct bytes 
         call->is_good = false;
         fail(call, code, text);
     }
+    ASSERT(call->method->is_lasting || link->unfinished_count > 0);
     bool was_full = link->unfinished_count == UNFINISHED_MAX;
     link->unfinished_count -= !call->method->is_lasting;
     if (call->method->on_end != NULL)
@@ -157,6 +159,7 @@ static PB(Resource) resource_of(const char *name)
 
 static const struct workload_subscription *subscription_of(const struct link *link, uint64_t index)
 {
+    ASSERT(index < link->client->group->subscription_count);
     return &link->client->group->subscriptions[index];
 }
 
@@ -310,6 +313,7 @@ static void receive(struct link *link, uint64_t index);
 
 static void on_receive_end(struct call *call)
 {
+    ASSERT(call->link->is_polling[call->item]);
     call->link->is_polling[call->item] = false;
     call->link->client->workload->poll_count += !call->link->is_closing;
     if (call->is_good) /* The next tick repeats a poll that has failed. */
@@ -406,6 +410,7 @@ static void send_settings(struct link *link)
     PB(SubscriptionEntry) entries[WORKLOAD_SUBSCRIPTIONS_MAX], *list[WORKLOAD_SUBSCRIPTIONS_MAX];
     Google__Protobuf__Duration timeout = duration_of(CALL_MS - POLL_SECONDS * 1000);
 
+    ASSERT(link->client->group->subscription_count <= WORKLOAD_SUBSCRIPTIONS_MAX);
     for (uint32_t i = 0; i < link->client->group->subscription_count; i++) {
         topics[i] = topic_of(link, i);
         filters[i] = filter_of(link, i);
@@ -488,6 +493,7 @@ static void link_close(struct workload_client *client)
 {
     struct link *link = (struct link *)client->link;
 
+    ASSERT(!link->is_closing);
     link->is_closing = true;
     if (link->unfinished_count == 0)
         grpc_client_close(link->grpc);
