@@ -5,11 +5,11 @@
 #include "compute/shard/shard_pace.h"
 #include "compute/shard/shard_private.h"
 
-#define NODE_SUMMARIES_MAX 2u         /* at once, because each holds its filters in memory */
-#define PENDING_BYTES_MAX  (8u << 20) /* no page is written while so much is not durable */
-#define TURN_BLOCKS_MAX    4u         /* that are taken from the cache */
-#define CROWDED_MS         1000u      /* until a shard tries again to be one of them */
-#define RETRY_MS           5000u      /* after a read has failed */
+#define NODE_SUMMARIES_MAX 2u         /* summaries in progress; each keeps filters in memory */
+#define PENDING_BYTES_MAX  (8u << 20) /* pages wait while more log bytes are not yet durable */
+#define TURN_BLOCKS_MAX    4u         /* cached blocks that one turn processes */
+#define CROWDED_MS         1000u      /* retry delay when the node is at NODE_SUMMARIES_MAX */
+#define RETRY_MS           5000u      /* retry delay after a failed read */
 
 static void on_rested(struct env_timer *timer)
 {
@@ -63,13 +63,14 @@ static void on_read(struct log_reader *reader)
 
     shard_turn_later(shard);
     if (work == NULL || core_summary_wanted(work, &shard->core) != reader->position)
-        return; /* the shard closes, or a trim has taken the block */
+        return; /* the shard is closing, or a trim has removed the block */
     if (reader->status == STATUS_OK || reader->status == STATUS_CORRUPT) {
         core_summary_take(
             work, &shard->core, reader->status == STATUS_OK ? reader->blocks[0].block : NULL);
         return;
     }
-    /* The block may come back, and a summary without its filter would stay slow for ever. */
+    /* The failure may be temporary, so retry later. A summary without this block's filter would
+     * slow down every search that uses the summary. */
     work_end(shard);
     rest(shard, RETRY_MS);
 }
@@ -101,7 +102,7 @@ static bool is_reading(const struct shard_summary *summary)
     return summary->has_reader && !log_reader_is_idle(&summary->reader);
 }
 
-/* Returns true if the work has all its filters. */
+/* Collects the next filters. Returns true if the summary needs no further filter. */
 static bool read_step(struct shard *shard)
 {
     struct shard_core *core = &shard->core;

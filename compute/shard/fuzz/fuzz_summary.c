@@ -1,5 +1,6 @@
-/* The content of a RUNS record, a SUMMARY record or a page. The input gets a valid checksum, so
- * that the parsers behind it are reached. What they accept must encode to the same again. */
+/* Fuzzes the parsers of RUNS records, SUMMARY records and summary pages. The input gets a valid
+ * checksum, so that the parsers run. The resulting run directory must be unchanged after a round
+ * trip through its encoding. */
 #include "base/assert.h"
 #include "compute/shard/core/runs/hint.h"
 #include "compute/shard/core/runs/summary.h"

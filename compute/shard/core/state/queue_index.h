@@ -8,9 +8,10 @@
  * the entry that it cuts up to its position. All of it is a function of the records and their
  * positions: replay gives the same index.
  *
- * A fine index also gives a message an entry if there are at least two blocks for each offset since
- * the last entry. Therefore nearly every message of a quiet queue has its own. Index pages keep an
- * index far below QUEUE_INDEX_ENTRIES_MAX, and queue_index_refine() resets the shift.
+ * A fine index has one more rule: a message gets an entry if the log has grown by at least two
+ * blocks per message of this queue since the last entry. So nearly every message of a quiet queue
+ * has an entry. Index pages keep the number of entries far below QUEUE_INDEX_ENTRIES_MAX, so the
+ * shift can stay at 0, where queue_index_refine() sets it.
  *
  * An entry may link to an index page, which has the entries that once followed it (index_page.h).
  *
@@ -57,8 +58,8 @@ struct queue_index {
     bool is_fine;
     uint64_t last_raw_bytes; /* of the log when the last entry was made */
 
-    /* What recent loads have shown (load_plan.h). It is not part of the log. */
-    uint16_t extra_reach; /* blocks that are guessed for each offset, beyond a fine index's */
+    /* Estimates from recent loads (load_plan.h). These two fields are not stored in the log. */
+    uint16_t extra_reach; /* estimated blocks per message, minus QUEUE_INDEX_FINE_BLOCKS */
     bool is_read_sparsely;
 
     /* private */
@@ -84,7 +85,7 @@ static inline bool queue_index_wants(
            (index->is_fine &&
                (entry->position - index->last_position) / QUEUE_INDEX_FINE_BLOCKS >= offset_count);
 }
-/* Makes the index fine from now on. Entries that were left out or dropped do not come back. */
+/* Makes the index fine from now on. Earlier messages get no additional entries. */
 static inline void queue_index_refine(struct queue_index *index)
 {
     index->shift = 0;
@@ -127,8 +128,8 @@ void queue_index_entries_encode(
     struct writer *out, const struct queue_index_entry *entries, uint32_t count, bool has_links);
 MUST_USE enum status queue_index_entries_decode(
     struct reader *in, struct queue_index_entry *out, uint32_t count, bool has_links);
-/* shift:u8 last_raw_bytes count entries...; 128 is added to shift if they have links, and 64 if
- * the index is fine. */
+/* shift:u8 last_raw_bytes count entries...; 128 is added to shift if the entries have links, and
+ * 64 if the index is fine. */
 void queue_index_encode(struct writer *out, const struct queue_index *index);
 MUST_USE enum status queue_index_decode(
     struct reader *in, struct mem *mem, struct queue_index *out);
