@@ -51,11 +51,18 @@ struct admin_command;
 struct admin_meta;
 struct json_value;
 
+/* Tells a front end without --time how to continue a search. At most one of the times is set. */
+struct admin_search_rest {
+    bool is_late;            /* the search ran out of time */
+    uint64_t from_ms, to_ms; /* the new start or the new end of its time range; 0: unchanged */
+};
+
 /* The texts may quote users, so a front end escapes them (admin_text.h). */
 struct admin_error {
     enum admin_code code;        /* ADMIN_DONE: there is no error */
     char text[ADMIN_LINE_BYTES]; /* "topic orders: there is no topic orders" */
     char hint[ADMIN_HINT_BYTES]; /* what the user can do next; may be empty */
+    struct admin_search_rest rest;
 };
 
 /* What the program around the library provides. All but the first two may be NULL. */

@@ -229,6 +229,7 @@ static int named_find(struct dead_letters *dead, const char *const *ids, unsigne
     char none[192];
 
     dead->search.query.by = SEARCH_BY_ID;
+    dead->search.needs_whole_range = id_count > 1;
     for (unsigned i = 0; i < id_count; i++) {
         uint32_t count = dead->found.count;
         bool is_repeated = false;
@@ -564,6 +565,7 @@ static int dlq(struct admin *admin, const struct admin_args *args, struct json_v
             .topic = topic_dead(dead.group),
             .hit_max = SEARCH_HITS_MAX,
             .body_bytes_max = MESSAGE_LISTED_BYTES },
+        .needs_whole_range = true,
         .on_hit = on_letter,
         .context = &dead };
     ADMIN_TRY(admin_search_time(admin, args, &dead.search.query));

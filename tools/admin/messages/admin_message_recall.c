@@ -98,6 +98,7 @@ static int recall(struct admin *admin, const struct admin_args *args, struct jso
     (void)text_format(what, sizeof(what), "message %.100s", args->words[1]);
     ADMIN_TRY(admin_message_check_format(admin->service, what));
     ADMIN_TRY(admin_search_topic(admin->service, args->words[0], &search.query.topic));
+    ADMIN_TRY(admin_search_time(admin, args, &search.query));
     ADMIN_TRY(admin_search_run(&search));
     if (timers.has_more)
         return admin_fail(admin, ADMIN_REFUSED, what, "recall each by its handle",
@@ -116,6 +117,8 @@ static int recall(struct admin *admin, const struct admin_args *args, struct jso
 
 static const struct admin_flag recall_flags[] = {
     ADMIN_FLAG(TEXT, "instance", "NAME", "recall by message id, as an operator in this instance"),
+    ADMIN_FLAG(TEXT, "time", "FROM[..TO]", "search for the id only in this time range, such as -2h",
+        .needs = "instance"),
     ADMIN_FLAG_CLIENT(.not_with = "instance"),
     { 0 },
 };

@@ -22,6 +22,8 @@ struct telling {
         to_ms; /* the end of --time; 0: none. It picks the message, and does not cut its life */
     struct topic_id topic; /* of --topic, which does the same; 0: any */
     bool is_in_time;       /* a record with the message is, in that topic */
+    uint64_t sent_ms;      /* the store time of the newest send among these records; 0: none */
+    bool is_late;          /* the time ran out, so events and standings may be missing */
 };
 
 /* An import keeps ids, so two topics can have messages with one id. Retries and dead letters lie in
@@ -50,6 +52,8 @@ static bool on_hit(struct admin_search *search, uint32_t shard, const struct sea
             search_topic_of(record->message.topic).value == telling->topic.value) &&
         (telling->to_ms == 0 || record->message.store_time_ms <= telling->to_ms)) {
         telling->is_in_time = true;
+        if (record->type == RECORD_MESSAGE || record->type == RECORD_TIMER)
+            telling->sent_ms = u64_max(telling->sent_ms, record->message.store_time_ms);
         admin_message_narrow(search, record);
     }
     story_add(&telling->story, shard, hit, record);
@@ -213,10 +217,10 @@ static struct json_value *event_json(const struct telling *telling, const struct
 
 /* Returns the state's word. */
 static const char *standing_text(
-    const struct story *story, const struct shard_standing *at, char *detail)
+    const struct telling *telling, const struct shard_standing *at, char *detail)
 {
     const struct search_standing *standing = &at->standing;
-    const struct story_event *end = story_end_of(story, at->shard, standing);
+    const struct story_event *end = story_end_of(&telling->story, at->shard, standing);
     char time[TEXT_TIME_BYTES];
 
     text_time(standing->visible_at_ms, time);
@@ -241,8 +245,9 @@ static const char *standing_text(
     }
     if (end != NULL)
         return story_word(end->kind);
-    (void)text_format(detail, DETAIL_BYTES,
-        "the group's offset is past it: a classic or pull consumer has read it, or it was skipped");
+    (void)text_format(detail, DETAIL_BYTES, "the group's offset is past it: %s",
+        telling->is_late ? "the search ran out of time before it found the reason"
+                         : "a classic or pull consumer has read it, or it was skipped");
     return "passed";
 }
 
@@ -256,7 +261,7 @@ static struct json_value *standing_json(
 
     admin_search_put_group(telling->admin->service, object, at->standing.group);
     place_put(telling, object, at->shard, at->standing.place);
-    json_put_text(object, "state", standing_text(&telling->story, at, detail));
+    json_put_text(object, "state", standing_text(telling, at, detail));
     if (at->standing.state != SEARCH_DONE && group != NULL && group->group.is_paused)
         (void)text_format(
             detail + strlen(detail), sizeof(detail) - strlen(detail), "; the group is paused");
@@ -282,6 +287,8 @@ static const char *no_standing_text(const struct telling *telling)
     const struct story *story = &telling->story;
     bool was_delivered = false;
 
+    if (telling->is_late)
+        return "The search ran out of time, so the state in each group is not known.";
     for (uint32_t i = 0; i < story->event_count; i++) {
         if (admin_search_is_deleted(telling->admin->service, story->events[i].place.topic))
             return "The message's topic was deleted, so no group can receive the message any more.";
@@ -318,17 +325,41 @@ static struct json_value *story_json(const struct telling *telling)
     return object;
 }
 
+/* Finds the events at each place that no search has covered yet. */
+static int places_follow(struct telling *telling, struct admin_search *search)
+{
+    while (!search->is_late && story_next(&telling->story, &search->shard, &search->query))
+        ADMIN_TRY(admin_search_run(search));
+    return ADMIN_DONE;
+}
+
+/* Searches within --time first, so that a shorter range continues a search that ran out of time.
+ * The copies after that range, such as dead letters, come last. */
 static int story_find(struct telling *telling, struct admin_search *search)
 {
-    search->query.to_ms = 0;
     search->query.topic = (struct topic_id){ 0 };
     ADMIN_TRY(admin_search_run(search));
-    search->query.to_ms = telling->to_ms;
-    search->reach_ms = 0; /* a story ignores the end of --time, so that cannot continue it */
     if (!telling->is_in_time)
         return admin_message_no_id(search);
-    while (story_next(&telling->story, &search->shard, &search->query))
+    if (search->reach_ms != 0) /* the continued search must find the send again */
+        search->reach_ms = u64_max(search->reach_ms, telling->sent_ms);
+    struct search_query later = search->query;
+
+    search->needs_whole_range = true;
+    ADMIN_TRY(places_follow(telling, search));
+    if (telling->to_ms != 0 && !search->is_late) {
+        uint32_t silent_count = search->silent_count;
+
+        later.from_ms = telling->to_ms + 1;
+        later.to_ms = 0;
+        search->query = later;
+        search->shard = ASK_EVERY_SHARD;
+        search->silent_count = 0; /* so that no shard counts twice */
         ADMIN_TRY(admin_search_run(search));
+        search->silent_count = u32_max(search->silent_count, silent_count);
+        ADMIN_TRY(places_follow(telling, search));
+    }
+    telling->is_late = search->is_late;
     story_finish(&telling->story);
     return ADMIN_DONE;
 }

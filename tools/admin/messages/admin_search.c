@@ -62,6 +62,7 @@ static enum status page_take(
         TRY(search_hit_record(&page.hits[i], arena, &record));
         if (search->query.by != SEARCH_BY_PLACE && !record_has_message(record.type))
             return STATUS_INVALID;
+        search->needs_whole_range |= search->query.by == SEARCH_BY_ID && !search->may_lack_shards;
         goes_on = search->on_hit(search, answer->shard, &page.hits[i], &record);
     }
     struct kept_cursor *kept = &run->cursors[answer->shard];
@@ -136,7 +137,7 @@ bool admin_search_is_out_of_time(const struct admin_search *search)
 static int run_give_up(struct admin_search *search, const struct run *run)
 {
     bool is_rising = search->query.by == SEARCH_BY_TIME;
-    bool is_known = search->query.by != SEARCH_BY_PLACE;
+    bool is_known = search->query.by != SEARCH_BY_PLACE && !search->needs_whole_range;
     uint64_t reach_ms = is_rising ? UINT64_MAX : 0;
 
     for (uint32_t i = 0; i < SHARDS_PER_INSTANCE_MAX; i++) {
@@ -153,6 +154,27 @@ static int run_give_up(struct admin_search *search, const struct run *run)
     return search->may_lack_shards ? ADMIN_DONE : admin_search_check(search, ADMIN_DONE);
 }
 
+/* Takes a shard's next step. A step that the time limit interrupts counts as not begun. */
+static int run_step(struct admin_search *search, struct run *run, uint32_t shard)
+{
+    struct kept_cursor *kept = &run->cursors[shard];
+    struct bytes cursor = bytes_make(kept->bytes, kept->size_bytes);
+    uint32_t silent_count = search->silent_count, silent_shard = search->silent_shard;
+
+    if (admin_search_is_out_of_time(search))
+        return run_give_up(search, run);
+    kept->size_bytes = 0; /* a shard that does not answer is not asked again */
+    int code = admin_search_step(search, shard, cursor, page_take, run);
+    bool is_silent = code == ADMIN_UNREACHABLE || search->silent_count > silent_count;
+    if (!is_silent || !admin_search_is_out_of_time(search))
+        return code;
+    admin_warn(search->meta->admin);
+    kept->size_bytes = cursor.size_bytes;
+    search->silent_count = silent_count;
+    search->silent_shard = silent_shard;
+    return run_give_up(search, run);
+}
+
 int admin_search_run(struct admin_search *search)
 {
     if (search->is_late)
@@ -165,16 +187,11 @@ int admin_search_run(struct admin_search *search)
     int code = admin_search_step(search, search->shard, BYTES_NONE, page_take, run);
     for (uint32_t k = 0, done_count = 0; code == ADMIN_DONE && done_count < SHARDS_PER_INSTANCE_MAX;
         k = (k + 1) % SHARDS_PER_INSTANCE_MAX) {
-        struct bytes cursor = bytes_make(run->cursors[k].bytes, run->cursors[k].size_bytes);
-
-        if (cursor.size_bytes > 0 && admin_search_is_out_of_time(search)) {
-            code = run_give_up(search, run);
-            break;
-        }
-        run->cursors[k].size_bytes = 0; /* a shard that does not answer is not asked again */
-        done_count = cursor.size_bytes == 0 ? done_count + 1 : 0;
+        done_count = run->cursors[k].size_bytes == 0 ? done_count + 1 : 0;
         if (done_count == 0)
-            code = admin_search_step(search, k, cursor, page_take, run);
+            code = run_step(search, run, k);
+        if (search->is_late)
+            break;
         if (search->is_quiet || env_now_ns(admin->env) - told_ns < PROGRESS_MS * UINT64_C(1000000))
             continue;
         told_ns = env_now_ns(admin->env);
@@ -187,26 +204,38 @@ int admin_search_run(struct admin_search *search)
     return code;
 }
 
-static int fail_late(const struct admin_search *search)
+/* Names a time only if that shortens the range, so that a caller who continues makes progress. */
+static struct admin_search_rest rest_of(const struct admin_search *search)
 {
     const struct search_query *query = &search->query;
-    bool is_rising = query->by == SEARCH_BY_TIME;
-    uint64_t from_ms = is_rising ? u64_max(query->from_ms, search->reach_ms) : query->from_ms;
-    uint64_t to_ms = query->to_ms;
+    struct admin_search_rest rest = { .is_late = true };
+
+    if (query->by == SEARCH_BY_TIME)
+        rest.from_ms = search->reach_ms > query->from_ms ? search->reach_ms : 0;
+    else if (search->reach_ms != 0 && (query->to_ms == 0 || search->reach_ms < query->to_ms))
+        rest.to_ms = u64_max(search->reach_ms, query->from_ms);
+    return rest;
+}
+
+static int fail_late(const struct admin_search *search)
+{
+    struct admin *admin = search->meta->admin;
+    const struct admin_search_rest rest = rest_of(search);
+    uint64_t from_ms = rest.from_ms != 0 ? rest.from_ms : search->query.from_ms;
+    uint64_t to_ms = rest.to_ms != 0 ? rest.to_ms : search->query.to_ms;
     char from[TEXT_TIME_BYTES] = "earliest", to[TEXT_TIME_BYTES] = "";
     char hint[128] = "raise --timeout, or use a shorter --time range";
 
-    if (!is_rising && (to_ms == 0 || search->reach_ms < to_ms))
-        to_ms = u64_max(search->reach_ms, from_ms);
     if (from_ms != 0)
         text_time(from_ms, from);
     if (to_ms != 0)
         text_time(to_ms, to);
-    if (search->reach_ms != 0)
+    if (rest.from_ms != 0 || rest.to_ms != 0)
         (void)text_format(hint, sizeof(hint), "to continue, use --time %s%s%s; or raise --timeout",
             from, to_ms != 0 ? ".." : "", to);
-    return admin_fail(search->meta->admin, ADMIN_UNREACHABLE, search->what, hint,
-        "the search ran out of time, so something may be missing");
+    int code = admin_fail(admin, ADMIN_UNREACHABLE, search->what, hint, ADMIN_SEARCH_LATE);
+    admin->error.rest = rest;
+    return code;
 }
 
 int admin_search_check(const struct admin_search *search, int code)

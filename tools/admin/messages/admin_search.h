@@ -7,6 +7,7 @@
 #include "tools/admin/admin_kind.h"
 
 #define ADMIN_SEARCH_NAME_BYTES (NAME_BYTES_MAX + 32)
+#define ADMIN_SEARCH_LATE       "the search ran out of time, so something may be missing"
 
 extern const struct admin_kind admin_search_kind; /* for a command's line in its table */
 
@@ -25,6 +26,9 @@ struct admin_search {
     /* in: a shard that does not answer, or the command's time limit, is no failure of the run;
      * admin_search_check() tells of both */
     bool may_lack_shards;
+    /* in: a timeout names no range to continue with, because the command would then miss messages.
+     * A hit by id sets this too, unless the command returns partial results (may_lack_shards). */
+    bool needs_whole_range;
     bool is_quiet;       /* in: the caller shows the progress */
     bool has_body_limit; /* in: see admin_search_limit_bodies() */
     uint64_t body_limit_bytes;
