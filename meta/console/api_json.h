@@ -10,6 +10,9 @@
 
 #define API_JSON_FORWARDING "relaying" /* the state keeps its former word, for scripts */
 
+/* A metadata node ends the tidectl that serves a request of the API after this time. */
+#define API_REQUEST_TIMEOUT_MS 30000u
+
 void api_json_put_time(struct json_value *object, const char *key, uint64_t time_ms);
 /* As a text: a script's numbers may not hold 64 bits. */
 void api_json_put_id(struct json_value *object, const char *key, uint64_t id);

@@ -11,14 +11,14 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/text.h"
+#include "meta/console/api_json.h"
 #include "meta/console/console_private.h"
 #include "meta/console/console_reply.h"
 #include "net/rpc/meta_client.h"
 
 #define OUTPUT_BYTES_MAX (32u << 20)
 #define QUEUED_MAX       64u /* one login may have a quarter of them */
-#define TIMEOUT_MS       30000u
-#define CORE_PARTS       2u /* one address may use this part of a core, in the long run */
+#define CORE_PARTS       2u  /* one address may use this part of a core, in the long run */
 #define ADDRESSES_BYTES  (META_CLIENT_ADDRESSES_MAX * (NAME_BYTES_MAX + 1))
 #define WHY_BYTES        256
 
@@ -160,7 +160,8 @@ static void job_answer(const struct console_job *job)
         return;
     }
     if (child->status == STATUS_TIMEOUT) {
-        (void)text_format(why, sizeof(why), "tidectl did not answer in %u s", TIMEOUT_MS / 1000);
+        (void)text_format(
+            why, sizeof(why), "tidectl did not answer in %u s", API_REQUEST_TIMEOUT_MS / 1000);
         hint = "run `tidectl cluster health` to find the cause";
     } else if (child->status == STATUS_TOO_LARGE) {
         (void)text_format(
@@ -246,7 +247,7 @@ static void job_start(struct console_job *job)
     job->child = (struct child){ .argv = argv,
         .input = { bytes_from_text(job->head), job->request->body },
         .output_bytes_max = OUTPUT_BYTES_MAX,
-        .timeout_ms = TIMEOUT_MS,
+        .timeout_ms = API_REQUEST_TIMEOUT_MS,
         .done = job_on_done };
     enum status status = console->runner.start(console->env, &job->child);
     job->child.argv = NULL;

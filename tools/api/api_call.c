@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "net/rpc/meta_client_scope.h"
 #include "tools/admin/admin_text.h"
+#include "tools/admin/messages/admin_search.h"
 
 #define SENTENCE_BYTES 2048
 
@@ -30,7 +31,33 @@ int api_call_fail(struct api_call *call, enum admin_code code, const char *forma
     json_release(api_call_take(call));
     call->error = api_request_format(&call->request, "%s", sentence);
     call->hint = NULL;
+    call->rest = (struct admin_search_rest){ 0 };
     return (int)code;
+}
+
+/* The command's own hint names flags, and its range may begin at the time of a hidden message. */
+void api_call_put_rest(const struct api_call *call, struct json_value *error)
+{
+    const struct admin_search_rest *rest = &call->rest;
+
+    if (!rest->is_late)
+        return;
+    if (!call->caller.is_operator)
+        json_put_text(error, "error", ADMIN_SEARCH_LATE);
+    if (rest->from_ms == 0 && rest->to_ms == 0) {
+        json_put_text(
+            error, "hint", "use a shorter time range, or tidectl, which has no time limit");
+        return;
+    }
+    struct json_value *parameters = json_make_object();
+    const char *name = rest->to_ms != 0 ? "until" : "since";
+    char time[TEXT_TIME_BYTES], hint[64 + TEXT_TIME_BYTES];
+
+    text_time(rest->to_ms != 0 ? rest->to_ms : rest->from_ms, time);
+    (void)text_format(hint, sizeof(hint), "to continue, repeat the request with %s=%s", name, time);
+    json_put_text(error, "hint", hint);
+    json_put_text(parameters, name, time);
+    json_put(error, "continue", parameters);
 }
 
 int api_call_confirm(struct api_call *call)
@@ -109,6 +136,7 @@ static int outcome_take(struct api_call *call, int code)
     if (code != ADMIN_DONE) {
         call->error = error->text[0] != 0 ? escaped(call, error->text) : "the command failed";
         call->hint = error->hint[0] != 0 ? escaped(call, error->hint) : NULL;
+        call->rest = error->rest;
     }
     *error = (struct admin_error){ .code = ADMIN_DONE };
     return code;

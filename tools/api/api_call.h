@@ -27,11 +27,13 @@ struct api_call {
     const struct api_route *route;
     const char *instance, *subject; /* see api_route.h */
     struct api_caller caller;
+    uint64_t search_end_ns; /* the time limit that its searches share; 0: none has begun */
 
     struct json_value *answer;   /* of the last operation, or NULL */
     const char *type, *filename; /* if set, `download` is the answer */
     struct bytes download;
     const char *error, *hint;
+    struct admin_search_rest rest; /* belongs to the error */
 };
 
 /* Makes the input that the request gives to an operation: its instance, its subject and
@@ -54,5 +56,8 @@ struct json_value *api_call_take(struct api_call *call);
 /* Drops the answer, keeps the sentence, and returns `code`. */
 int api_call_fail(struct api_call *call, enum admin_code code, const char *format, ...)
     PRINTF_LIKE(3, 4);
+/* If a search ran out of time, rewrites the error object to say so and how to continue. Any caller
+ * may see these texts. */
+void api_call_put_rest(const struct api_call *call, struct json_value *error);
 /* Checks that `confirm` repeats the subject, except in a dry run. */
 int api_call_confirm(struct api_call *call);

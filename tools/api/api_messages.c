@@ -1,6 +1,7 @@
 /* The routes for messages and transactions. An id does not name its topic, so the right on the
  * topic is checked on what a search finds. A hidden message looks like one that does not exist. */
 #include "base/text.h"
+#include "meta/console/api_json.h"
 #include "net/proto/transaction.h"
 #include "tools/admin/messages/admin_message.h"
 #include "tools/api/api_handlers.h"
@@ -9,7 +10,7 @@
 #define LISTED_BODY "1KiB"
 #define SHOWN_BODY  "64KiB"
 #define TAIL_WAIT   "10s"
-#define SEARCH_MS   50000u /* less than the console and most proxies wait for an answer */
+#define SEARCH_MS   (API_REQUEST_TIMEOUT_MS - 5000u) /* leaves time to start and to answer */
 
 static uint64_t number_of(const struct api_call *call, const char *name, uint64_t fallback)
 {
@@ -58,8 +59,10 @@ static int search_run(struct api_call *call, const struct api_input *input)
     struct admin *admin = call->admin;
     uint64_t end_ns = admin->end_ns;
 
+    if (call->search_end_ns == 0)
+        call->search_end_ns = env_now_ns(admin->env) + SEARCH_MS * UINT64_C(1000000);
     if (end_ns == 0)
-        admin->end_ns = env_now_ns(admin->env) + SEARCH_MS * UINT64_C(1000000);
+        admin->end_ns = call->search_end_ns;
     int code = api_call_run(call, input);
     admin->end_ns = end_ns;
     return code;
@@ -127,10 +130,10 @@ int api_messages_recall(struct api_call *call)
     struct api_input input;
 
     ADMIN_TRY(api_access_require(call, ACCESS_TOPIC, topic, ACCESS_PUB));
-    api_call_input(call, call->route->command, &input);
+    timed_input(call, NULL, &input);
     input.args.words[0] = topic;
     input.args.words[input.args.word_count++] = call->subject;
-    return api_call_run(call, &input);
+    return search_run(call, &input);
 }
 
 /* ---- lists ----------------------------------------------------------------------------------- */
@@ -216,7 +219,7 @@ int api_messages_dead(struct api_call *call)
 
     timed_input(call, NULL, &input);
     api_call_set(&input, "body-limit", LISTED_BODY);
-    return api_call_run(call, &input);
+    return search_run(call, &input);
 }
 
 int api_messages_resend(struct api_call *call)
@@ -226,7 +229,7 @@ int api_messages_resend(struct api_call *call)
 
     timed_input(call, NULL, &input);
     if (code == ADMIN_DONE)
-        code = api_call_run(call, &input);
+        code = search_run(call, &input);
     /* The command takes a hidden topic for a deleted one, and does not resend its messages. */
     if (code == ADMIN_NOT_FOUND && !call->caller.sees_all &&
         api_request_text(&call->request, "id", NULL) != NULL)
@@ -244,7 +247,7 @@ int api_messages_handle(struct api_call *call)
     if (!call->caller.sees_all) /* the command takes a hidden topic for a deleted one */
         api_call_set(&input, "skip-deleted", "true");
     if (code == ADMIN_DONE)
-        code = api_call_run(call, &input);
+        code = search_run(call, &input);
     if (code == ADMIN_NOT_FOUND && !call->caller.sees_all &&
         api_request_text(&call->request, "id", NULL) != NULL)
         return api_call_fail(call, ADMIN_NOT_FOUND, "no dead letter that you may mark has this id");
@@ -287,8 +290,12 @@ int api_messages_story(struct api_call *call)
     /* The story of a dead letter does not name the topic that its body came from. */
     int code = call->caller.sees_all ? ADMIN_DONE : api_messages_show(call);
 
-    api_call_input(call, call->route->command, &input);
-    return code != ADMIN_DONE ? code : find(call, &input, "Story", "events");
+    if (code != ADMIN_DONE && call->answer != NULL)
+        call->rest.to_ms = 0; /* the range that is left may lack the message that was found */
+    if (code != ADMIN_DONE)
+        return code;
+    timed_input(call, NULL, &input);
+    return find(call, &input, "Story", "events");
 }
 
 /* Several messages may have the id, so the download names the record that was checked and shown. */
@@ -300,7 +307,7 @@ int api_messages_body(struct api_call *call)
 
     if (first == NULL)
         return code;
-    api_call_input(call, call->route->command, &input);
+    timed_input(call, NULL, &input);
     api_call_set(&input, "place",
         api_request_format(&call->request, "%s", json_get_text(first, "place", "")));
     call->type = "application/octet-stream";

@@ -115,6 +115,7 @@ static struct json_value *error_json(struct api_call *call)
     put_sentence(call, object, "error", call->error);
     if (call->hint != NULL)
         put_sentence(call, object, "hint", call->hint);
+    api_call_put_rest(call, object);
     if (call->answer != NULL)
         json_put(object, "partial", api_call_take(call));
     return object;

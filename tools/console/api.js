@@ -31,10 +31,10 @@ addEventListener('storage', ({ key, newValue }) => {
 });
 
 export class ApiError extends Error {
-  // The status 0 means that no answer came.
-  constructor(status, message, hint) {
+  // The status 0 means that no answer came. `rest` has the parameter that continues a search that ran out of time.
+  constructor(status, message, hint, { partial, continue: rest } = {}) {
     super(message);
-    Object.assign(this, { status, hint });
+    Object.assign(this, { status, hint, partial, rest });
   }
 }
 
@@ -75,7 +75,7 @@ async function request(method, where, { query = {}, body, signal, timeoutMs = RE
     }
     throw new ApiError(401, t('The login had ended, so nothing was done. Try again.'));
   }
-  if (!response.ok) throw new ApiError(response.status, String(content.error), content.hint);
+  if (!response.ok) throw new ApiError(response.status, String(content.error), content.hint, content);
   return { content, response };
 }
 

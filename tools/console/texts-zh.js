@@ -37,6 +37,7 @@ export default {
   'No message matches so far': '目前还没有匹配的消息',
   'No older message matches': '没有更早的匹配消息',
   'Runner': '镜像进程',
+  'The search ran out of time.': '搜索超时。',
   'Search further.': '继续搜索。',
   'Select {id}': '选择 {id}',
   'Selected dead letters: {n}. They stay stored, and you can still resend them. You cannot remove the mark.': '已选择 {n} 条死信。它们仍会保留，也仍可重发。标记无法撤销。',

@@ -5,7 +5,7 @@ import { ask } from '../dialog.js';
 import { h } from '../dom.js';
 import { exactTime, size, time } from '../format.js';
 import { badge, button, card, facts, failure, heading, link, note, refusalOf, topicLink } from '../parts.js';
-import { inInstance, view } from '../router.js';
+import { address, inInstance, view } from '../router.js';
 import { t, wordOf } from '../texts.js';
 
 const EVENTS_SHOWN = 300;
@@ -20,17 +20,21 @@ const words = () => ({
 });
 
 export const title = () => t('Message');
-export const inputs = ['topic'];
+export const inputs = ['topic', 'until'];
 export const waitMs = () => Infinity; // finding a message reads the log, so only the visitor repeats it
 
 // The address may name the topic. The story is not narrowed to it, because it goes on in the dead-letter topics.
 export async function load(get) {
-  const [{ messages }, story] = await Promise.all([get(inInstance`messages/${view.name}`, { topic: view.params.topic }), settled(get(inInstance`messages/${view.name}/story`))]);
+  const { topic, until } = view.params;
+  const [{ data, error }, story] = await Promise.all([get(inInstance`messages/${view.name}`, { topic, until }), get(inInstance`messages/${view.name}/story`, { until })].map(settled));
+  const messages = (data ?? error.partial)?.messages;
+  if (!messages && !error.rest) throw error;
+  if (!messages) return { error };
   const message = messages.find(({ originTopic }) => !originTopic) ?? messages[0];
   const isOpen = message.type === 'transaction' && message.offset === null && !message.state;
   const canChange = (isOpen || message.state === 'waiting') && !view.session.isOperator;
   const rights = canChange ? (await settled(get(inInstance`topics/${message.topic}`, { settings: true }))).data : undefined;
-  return { message, story, isOpen, rights };
+  return { message, error, story, isOpen, rights };
 }
 
 // Changes are confirmed with the end of the id, because nobody types 34 digits. The API gets all of it.
@@ -84,19 +88,28 @@ const details = (message) => facts([t('Topic'), topicLink(message.originTopic ??
   message.deliveryTime && [t('Due'), time(message.deliveryTime)], [t('Stored'), exactTime(message.stored)], [t('Producer'), message.bornHost],
   [t('Queue'), message.queue], [t('Offset'), message.offset], [t('Encoding'), message.bodyEncoding]);
 
-export function render({ message, story, isOpen, rights }) {
+// Says why a search is incomplete, and offers to continue one that ran out of time.
+const unfinished = (error) => (!error.rest ? failure(error)
+  : h('p.notice', { role: 'alert' }, t('The search ran out of time.'), ' ',
+    t('The search has looked back to {time}. Older messages were not searched yet.', { time: exactTime(error.rest.until) }), ' ',
+    h('a', { href: address(view.page, view.name, { ...view.params, ...error.rest }) }, t('Search further.'))));
+
+export function render({ message, error, story, isOpen, rights }) {
+  if (!message) return [heading(view.name, { parent: ['messages', t('Messages')] }), unfinished(error)];
+  const told = story.data ?? story.error.partial;
   const [forms, body] = bodyParts(message), state = isOpen ? 'half' : message.state, refusal = refusalOf('pub', rights);
   const properties = Object.entries(message.properties ?? {});
   return [
     heading(message.messageId, { parent: ['messages', t('Messages')], badges: state && badge(wordOf(words(), state), COLOURS[state]), actions: [
       state === 'waiting' && button(t('Recall'), () => recall(message), { kind: 'bad', refusal }),
       isOpen && [button(t('Commit'), () => resolve(message, 'commit'), { refusal }), button(t('Roll back'), () => resolve(message, 'rollback'), { kind: 'bad', refusal })]] }),
+    error && (error.rest && !message.originTopic ? failure({ message: error.message }) : unfinished(error)), // only a copy has an older original
     h('div.halves.even', null,
-      h('div.stack', null, card('story', t('Timeline'), null, story.error ? failure(story.error) : timeline(story.data)),
-        story.data && card('standings', t('State in each group'), null, standings(story.data))),
+      h('div.stack', null, card('story', t('Timeline'), null, [story.error && unfinished(story.error), told?.events && timeline(told)]),
+        (story.data || told?.groups?.length > 0) && card('standings', t('State in each group'), null, standings(told))),
       h('div.stack', null,
         card('content', t('Body'), { remark: size(sizeOf(message)), actions: [forms,
-          button(t('Download'), () => download(inInstance`messages/${message.messageId}/body`, { topic: message.topic }), { kind: 'small' })] }, body),
+          button(t('Download'), () => download(inInstance`messages/${message.messageId}/body`, { topic: message.topic, until: view.params.until }), { kind: 'small' })] }, body),
         card('details', t('Details'), null, details(message)),
         properties.length > 0 && card('properties', t('Properties'), null, facts(...properties.map(([name, value]) => [name, value || '""']))))),
   ];

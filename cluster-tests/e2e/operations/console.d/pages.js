@@ -242,6 +242,18 @@ async function checkTail() {
   assert.doesNotMatch(await browser.text('#messages'), /binary/);
 }
 
+// No search of this small log takes 25 s, so the page gets a made-up timeout until it sends `until`.
+async function checkSearchFurther() {
+  const id = send('files', 'far back'), until = new Date(Date.now() + 60000).toISOString();
+  await browser.value(`window.realFetch = fetch, window.fetch = async (url, options) => (url.includes('${id}') && !url.includes('until=')
+    ? Response.json({ error: 'late', continue: { until: '${until}' } }, { status: 503 }) : realFetch(url, options)), true`);
+  await visit(`#/default/messages/${id}`, '#main', /The search ran out of time/);
+  await click('#main a', 'Search further.');
+  await shows('#timeline', /Sent/);
+  await shows('#content', /far back/);
+  await browser.value('window.fetch = realFetch, true');
+}
+
 async function checkRecallAndResolve() {
   const lastEvent = (id) => told('message', 'story', id).events.at(-1).event;
   const delayed = send('reminders', 'later', '--delay', '1h');
@@ -465,6 +477,7 @@ run(async (opened) => {
   await fullStep('Messages: a binary body of 4 MiB is found by time and id, shown and downloaded', checkMessages);
   await step('Messages: the newest come first, and older ones are found by page, tag and offset', checkNewest);
   await fullStep('Messages: the live tail loses nothing in a pause', checkTail);
+  await step('A message: a search that ran out of time is continued', checkSearchFurther);
   await fullStep('A message: a delayed one is recalled, and transactions are resolved', checkRecallAndResolve);
   await step('hostile bodies, keys, tags and client names stay text', checkHostileText);
   await step('Users: a secret is shown once, rules are granted and revoked, and the audit has it', async () => { secret = await checkUsers(); });

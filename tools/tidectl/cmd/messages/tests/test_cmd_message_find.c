@@ -11,6 +11,7 @@
 #include "tools/admin/messages/admin_message.h"
 #include "tools/admin/messages/admin_search.h"
 #include "tools/admin/tests/args_fixture.h"
+#include "tools/api/api_call.h"
 #include "tools/tidectl/tool_commands.h"
 
 #define SHARDS     2u
@@ -31,6 +32,7 @@ static struct stored {
 static uint32_t stored_count;
 static enum status statuses[SHARDS];
 static uint64_t endless_ms; /* shard 0 has a further step, and has come to this time; 0: it ends */
+static bool is_step_cut;    /* the time ends during that further step, and not before it */
 
 /* A search finds them in the order of these calls. */
 static void store(uint32_t shard, uint64_t hour, enum record_type type, const char *id)
@@ -58,6 +60,8 @@ static void page_write(struct writer *page, uint32_t shard, const struct search_
 
         if (record_has_message(stored[i].record.type) == (query->by == SEARCH_BY_PLACE))
             continue;
+        if (shard == 0 && time_ms < endless_ms && query->to_ms == 0)
+            continue; /* the search has not come so far */
         if (stored[i].shard != shard || time_ms < query->from_ms ||
             (query->to_ms != 0 && time_ms > query->to_ms))
             continue;
@@ -66,11 +70,12 @@ static void page_write(struct writer *page, uint32_t shard, const struct search_
             &(struct search_hit){
                 .position = stored[i].position, .body_bytes = 1, .record = writer_slice(&record) });
     }
-    if (shard != 0 || endless_ms == 0) {
+    if (shard != 0 || endless_ms == 0 || (query->to_ms != 0 && query->to_ms <= endless_ms)) {
         search_end_encode(page, &(struct search_effort){ 0 }, NULL);
         return;
     }
-    admin.end_ns = env_now_ns(admin.env); /* the step has used up the command's time */
+    if (!is_step_cut)
+        admin.end_ns = env_now_ns(admin.env); /* the step has used up the command's time */
     search_reach_encode(page, &(struct search_reach){ 9, { 5, 0 }, endless_ms });
     search_end_encode(page, &(struct search_effort){ 0 }, &(struct search_cursor){ .end = 5 });
 }
@@ -84,14 +89,19 @@ static void on_ask(struct rpc_request *request, UNUSED void *context)
 
     cr_assert_eq(ask_request_decode(request->payload, &asked), STATUS_OK);
     cr_assert_eq(search_query_decode(asked.bytes, &query), STATUS_OK);
+    if (is_step_cut && query.cursor.size_bytes > 0) {
+        admin.end_ns = env_now_ns(admin.env);
+        statuses[0] = STATUS_TIMEOUT;
+    }
     for (uint32_t shard = 0; shard < SHARDS; shard++) {
         struct writer page = writer_make(one, sizeof(one));
 
+        if (asked.shard != shard && asked.shard != ASK_EVERY_SHARD)
+            continue;
         if (statuses[shard] == STATUS_OK)
             page_write(&page, shard, &query);
-        if (asked.shard == shard || asked.shard == ASK_EVERY_SHARD)
-            ask_answer_encode(
-                &out, &(struct ask_answer){ shard, statuses[shard], writer_slice(&page) });
+        ask_answer_encode(
+            &out, &(struct ask_answer){ shard, statuses[shard], writer_slice(&page) });
     }
     rpc_request_answer(request, STATUS_OK, writer_slice(&out));
 }
@@ -209,9 +219,6 @@ Test(message_find, a_search_that_runs_out_of_time_says_how_to_continue)
     SAYS("the search ran out of time");
     SAYS("--time earliest..1970-01-01T03:00:00.000Z");
     LACKS("no message");
-    cr_expect_eq(run_out_of_time("story", "ID1"), ADMIN_UNREACHABLE);
-    SAYS("raise --timeout");
-    LACKS("no message");
     cr_expect_eq(run_out_of_time("query", "orders --time earliest"), ADMIN_UNREACHABLE);
     SAYS("--time 1970-01-01T03:00:00.000Z;");
 
@@ -224,6 +231,105 @@ Test(message_find, a_search_that_runs_out_of_time_says_how_to_continue)
     cr_expect_eq(run_out_of_time("query", "--key k --newest"), ADMIN_DONE);
     SAYS("ID1");
     SAYS("has looked back to 1970-01-01T03:00:00.000Z; to continue, add --before");
+}
+
+#define REST "--time earliest..1970-01-01T03:00:00.000Z"
+
+Test(message_find, a_story_continues_in_the_range_that_its_timeout_names)
+{
+    store(0, 1, RECORD_MESSAGE, "ID1");
+    cr_expect_eq(run_out_of_time("story", "ID1"), ADMIN_UNREACHABLE);
+    SAYS(REST);
+    LACKS("no message");
+    /* The send is found, and then the time ends in the search for its events. */
+    cr_expect_eq(run_out_of_time("story", "ID1 " REST), ADMIN_UNREACHABLE);
+    SAYS("to orders, queue 0, offset 1");
+    SAYS("the state in each group is not known");
+    LACKS("to continue");
+}
+
+Test(message_find, the_range_that_continues_a_story_includes_the_send)
+{
+    store(1, 9, RECORD_MESSAGE, "ID1");
+    cr_expect_eq(run_out_of_time("story", "ID1"), ADMIN_UNREACHABLE);
+    SAYS("--time 1970-01-01T08:00:00.000Z..1970-01-01T09:00:00.000Z");
+}
+
+Test(message_find, a_step_that_the_limit_interrupts_can_be_continued)
+{
+    is_step_cut = true;
+    cr_expect_eq(run_out_of_time("show", "ID1"), ADMIN_UNREACHABLE);
+    SAYS(REST);
+    LACKS("did not answer");
+}
+
+Test(message_find, a_change_names_no_range_that_would_hide_its_messages)
+{
+    rows[0].cluster.format = FORMAT_READS;
+    cr_expect_eq(run_out_of_time("dlq", "resend billing ID1"), ADMIN_UNREACHABLE);
+    SAYS(REST);
+    cr_expect_eq(run_out_of_time("dlq", "resend billing ID1 ID2"), ADMIN_UNREACHABLE);
+    LACKS("to continue");
+
+    admin.is_dry_run = true;
+    store(0, 1, RECORD_TIMER, "ID1");
+    stored[0].record.message.delivery_time_ms = env_wall_ms(admin.env) + HOUR_MS;
+    cr_expect_eq(run_out_of_time("recall", "orders ID1 --instance default"), ADMIN_UNREACHABLE);
+    SAYS(REST);
+    cr_expect_eq(run_out_of_time("recall", "orders ID1 --instance default " REST), ADMIN_DONE);
+    store(1, 9, RECORD_TIMER, "ID1");
+    cr_expect_eq(run_out_of_time("recall", "orders ID1 --instance default"), ADMIN_UNREACHABLE);
+    LACKS("to continue");
+}
+
+/* Serves a route below the message ID1 for a user. Returns the members that its error gets. */
+static struct json_value *request_out_of_time(const char *below, const char *query, bool *is_found)
+{
+    struct api_call call = {
+        .admin = &admin, .instance = "default", .subject = "ID1", .caller.sees_all = true
+    };
+    struct json_value *error = json_make_object();
+    char head[256], why[API_REQUEST_WHY_BYTES];
+    struct arena arena;
+    bool has_path;
+
+    admin.end_ns = 0;
+    endless_ms = 3 * HOUR_MS;
+    arena_init(&arena, admin.mem, API_REQUEST_ARENA_BYTES);
+    cr_assert(text_format(head, sizeof(head),
+        "{\"method\":\"GET\",\"path\":\"/api/v1/instances/default/messages/ID1%s\","
+        "\"query\":%s,\"user\":\"u\",\"actor\":\"u\",\"peer\":\"::1\"}\n",
+        below, query));
+    cr_assert_eq(api_request_parse(&arena, bytes_from_text(head), &call.request, why), STATUS_OK);
+    call.route = api_route_find(&call.request, &has_path);
+    cr_assert_eq(api_route_check(call.route, &call.request, why), STATUS_OK, "%s", why);
+    cr_expect_neq(call.route->handle(&call), ADMIN_NOT_FOUND);
+    api_call_put_rest(&call, error);
+    *is_found = call.answer != NULL || call.download.base != NULL;
+    json_release(call.answer);
+    mem_free(admin.mem, (void *)(uintptr_t)call.download.base);
+    arena_deinit(&arena);
+    return error;
+}
+
+Test(message_find, the_api_gives_a_user_the_parameter_that_continues_a_search_by_id)
+{
+    static const char *const routes[] = { "", "/story", "/body" };
+
+    store(0, 1, RECORD_MESSAGE, "ID1");
+    for (size_t i = 0; i < ARRAY_COUNT(routes); i++) {
+        bool is_found;
+        struct json_value *error = request_out_of_time(routes[i], "{}", &is_found);
+        char *query = json_print(admin.mem, json_get(error, "continue"), JSON_STYLE_WIRE);
+
+        cr_expect_not(is_found);
+        cr_expect_str_eq(json_get_text(error, "error", ""), ADMIN_SEARCH_LATE);
+        cr_expect_str_eq(query, "{\"until\":\"1970-01-01T03:00:00.000Z\"}");
+        json_release(request_out_of_time(routes[i], query, &is_found));
+        cr_expect(is_found, "%s", routes[i]);
+        mem_free(admin.mem, query);
+        json_release(error);
+    }
 }
 
 /* A resend that did not know what was resent before would do it twice. */
