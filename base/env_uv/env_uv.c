@@ -531,6 +531,7 @@ void env_uv_destroy(struct env *env)
     ASSERT(code == 0);
     ASSERT(uv->stream_count == 0);
     env_uv_work_deinit(uv);
+    env_uv_aio_deinit(uv);
 
     timers_deinit(&uv->timers);
     mem_free(&uv->mem, uv->read_buffer);

@@ -351,6 +351,10 @@ static int read_ranges_run(struct file_op *op)
 {
     uint64_t done_bytes = 0;
 
+    op->result =
+        env_uv_aio_read(op->uv, op->file->descriptor, op->buffer, op->ranges, op->range_count);
+    if (op->result > 0)
+        return 0;
     for (uint32_t i = 0; i < op->range_count; i++) {
         op->position = op->ranges[i].position;
         op->size_bytes = op->ranges[i].size_bytes;

@@ -31,8 +31,15 @@
 #define ENV_UV_ACCEPT_PAUSE_MS    100 /* after an accept that no reserve descriptor could cure */
 #define ENV_UV_SIGNAL_COUNT       3
 #define ENV_UV_HUGE_PAGE_BYTES    (2u << 20)
+#define ENV_UV_AIO_COUNT          8
 
 struct env_uv_poll;
+
+/* A context of Linux's asynchronous I/O. It belongs to the thread that has set `is_taken`. */
+struct env_uv_aio {
+    unsigned long context; /* 0: not created yet */
+    bool is_taken, is_refused;
+};
 
 struct env_uv {
     struct env env; /* first */
@@ -54,6 +61,7 @@ struct env_uv {
     struct env_req *reads;  /* file reads that wait for their share of the thread pool */
     uint32_t reading_count; /* file reads in the thread pool */
     uint32_t reading_max;
+    struct env_uv_aio aio[ENV_UV_AIO_COUNT];
     uint64_t inflight_count;
 
     struct env_file *files;
@@ -116,6 +124,11 @@ void env_uv_timer_stop(struct env *env, struct env_timer *timer);
 void env_uv_file_ops(struct env_ops *ops);
 void env_uv_file_prompt(struct env_uv *uv); /* does the writes of uv->prompt */
 void env_uv_file_close_left(struct env_uv *uv);
+
+/* Reads all ranges, on any thread. Returns their size, or 0 if the caller has to read them. */
+uint64_t env_uv_aio_read(struct env_uv *uv, int descriptor, void *buffer,
+    const struct env_range *ranges, uint32_t range_count);
+void env_uv_aio_deinit(struct env_uv *uv);
 
 void env_uv_tcp_ops(struct env_ops *ops);
 void env_uv_tcp_close_left(struct env_uv *uv);

@@ -226,6 +226,14 @@ static void transfer_directly(struct fixture *fixture, unsigned flags)
     cr_assert_arr_eq(in, out, 4 * unit);
     cr_assert_eq(fixture_read(fixture, file, in, 2 * unit, 3 * unit, &got_bytes), STATUS_OK);
     cr_assert_eq(got_bytes, unit);
+    const struct env_range ranges[] = { { 2 * unit, (uint32_t)(2 * unit) }, { 0, (uint32_t)unit } };
+    struct op *read = fixture_op(fixture);
+    SUBMIT(
+        read, env_file_read_ranges(fixture->env, &read->req, file, in, ranges, 2, fixture_on_op));
+    cr_assert_eq(fixture_wait(read), STATUS_OK);
+    cr_assert_eq(read->req.result, 3 * unit);
+    cr_assert_arr_eq(in, out + 2 * unit, 2 * unit);
+    cr_assert_arr_eq(in + 2 * unit, out, unit);
     struct op *cut = fixture_op(fixture); /* an end off the grid */
     SUBMIT(cut, env_file_truncate(fixture->env, &cut->req, file, unit + 100, fixture_on_op));
     cr_assert_eq(fixture_wait(cut), STATUS_OK);
