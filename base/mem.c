@@ -12,6 +12,7 @@
  * home thread next holds it. */
 #include "base/mem.h"
 
+#include <sched.h>
 #include <stdlib.h>
 #include <stdio.h>
 #include <string.h>
@@ -41,6 +42,7 @@
 #define FINE_CLASSES         16u
 #define COARSE_BYTES         64u
 #define SPARE_SLABS_MAX      64u
+#define SPINS_MAX            256u
 
 struct mem_cell {
     _Alignas(max_align_t) uint32_t size_bytes;
@@ -83,10 +85,19 @@ static bool is_home(const struct mem *mem)
     return mem->home == __builtin_thread_pointer();
 }
 
+/* The waiting thread may have preempted the lock's holder, which then needs this core. */
+static __attribute__((noinline)) void lock_wait(struct mem *mem)
+{
+    for (uint32_t count = 1; __atomic_test_and_set(&mem->lock, __ATOMIC_ACQUIRE); count++) {
+        if (count % SPINS_MAX == 0)
+            (void)sched_yield();
+    }
+}
+
 static void mem_lock(struct mem *mem)
 {
-    while (__atomic_test_and_set(&mem->lock, __ATOMIC_ACQUIRE)) {
-    }
+    if (__atomic_test_and_set(&mem->lock, __ATOMIC_ACQUIRE))
+        lock_wait(mem);
     if (is_home(mem))
         away_collect(mem);
 }
