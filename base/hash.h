@@ -32,3 +32,8 @@ static inline unsigned hash_of(const void *key, size_t size_bytes)
 #pragma GCC diagnostic ignored "-Wsign-conversion"
 #include <uthash.h>
 #pragma GCC diagnostic pop
+
+/* A table grows when a chain reaches this length. Each step along a chain is a cache miss, and
+ * uthash's own limit of 10 allows about three entries in an average chain. */
+#undef HASH_BKT_CAPACITY_THRESH
+#define HASH_BKT_CAPACITY_THRESH 6u
