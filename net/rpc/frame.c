@@ -10,6 +10,7 @@
 #define FRAME_VERSION        1
 #define FRAME_CRC_POSITION   52
 #define FRAME_KEEP_BYTES_MIN 4096
+#define FRAME_GROWTH_FACTOR  8
 
 _Static_assert(FRAME_CRC_POSITION + 4 == FRAME_HEADER_BYTES, "the crc ends the header");
 _Static_assert(FRAME_WRITE_LIMIT_BYTES >= FRAME_PAYLOAD_BYTES_MAX / 2, "conn cuts off at 4 x");
@@ -114,7 +115,8 @@ static struct bytes frame_take(struct bytes *in, size_t size_bytes)
     return taken;
 }
 
-/* A buffer for `used` and `more` bytes of the payload: what came, doubled, at most what is due. */
+/* A buffer for `used` and `more` bytes of the payload: at most what is due, and in proportion to
+ * what came, so that a header alone reserves little. Each growth copies the payload. */
 static enum status frame_reader_grow(struct frame_reader *reader, size_t more)
 {
     uint64_t needed = reader->payload_used + more;
@@ -122,8 +124,7 @@ static enum status frame_reader_grow(struct frame_reader *reader, size_t more)
     ASSERT(needed <= reader->header.payload_bytes);
     if (needed <= reader->payload_capacity)
         return STATUS_OK;
-    uint64_t capacity =
-        u64_max(u64_max(needed, 2 * (uint64_t)reader->payload_capacity), FRAME_KEEP_BYTES_MIN);
+    uint64_t capacity = u64_max(FRAME_GROWTH_FACTOR * needed, FRAME_KEEP_BYTES_MIN);
     capacity = u64_min(capacity, reader->header.payload_bytes);
     uint8_t *grown = (uint8_t *)mem_try_alloc(reader->mem, (size_t)capacity);
     if (grown == NULL)
