@@ -14,10 +14,12 @@
 
 static void pump(struct shard_log *log);
 static void on_rests_idle(struct log_rests *rests);
+static void on_link_flush(struct storage_link_follower *follower);
 
 void shard_log_init(struct shard_log *log, const struct shard_log_options *options)
 {
     *log = (struct shard_log){ .options = *options, .is_held = true };
+    log->follower.on_flush = on_link_flush;
     log->rests = (struct log_rests){ .env = options->env,
         .link = options->link,
         .owner = options->owner,
@@ -40,6 +42,7 @@ static void block_drop(struct shard_log *log, struct log_block *block)
 void shard_log_deinit(struct shard_log *log)
 {
     ASSERT(log->inflight_count == 0);
+    storage_link_unfollow(log->options.link, &log->follower);
     env_timer_stop(log->options.env, &log->timer);
     while (log->blocks != NULL)
         block_drop(log, log->blocks);
@@ -72,10 +75,26 @@ static void arm(struct shard_log *log, uint64_t at_ns)
     env_timer_start(log->options.env, &log->timer, at_ns, on_timer);
 }
 
+/* Follows a change of announce_at_ns. A timer that fires too early would wake an idle node for
+ * nothing, so it is kept only if a replica may wait for its retry. */
+static void timer_restart(struct shard_log *log)
+{
+    bool has_retry = false;
+
+    for (uint8_t i = 0; i < log->tail.replica_count; i++)
+        has_retry |= log->replicas[i].is_broken;
+    if (!has_retry) {
+        env_timer_stop(log->options.env, &log->timer);
+        log->timer_at_ns = 0;
+    }
+    if (log->announce_at_ns != 0)
+        arm(log, log->announce_at_ns);
+}
+
 static void announce_later(struct shard_log *log, uint32_t wait_ms)
 {
     log->announce_at_ns = env_now_ns(log->options.env) + wait_ms * 1000000u;
-    arm(log, log->announce_at_ns);
+    timer_restart(log);
 }
 
 /* ---- the end ------------------------------------------------------------------------- */
@@ -211,6 +230,7 @@ static void advance(struct shard_log *log, uint64_t lac_before)
     log_rest_shrink(&log->rests, log->options.ring_bytes_max, log->ring_bytes);
     log->durable = log->segment.base + log->tail.lac_count;
     announce_later(log, ANNOUNCE_MS);
+    storage_link_follow(log->options.link, &log->follower);
     log->options.on_durable(log, log->durable, raw_bytes);
 }
 
@@ -451,6 +471,18 @@ static void announce(struct shard_log *log)
         else if (is_news && !replica->is_broken) /* else is_usable() does it, or an answer */
             announce_later(log, ANNOUNCE_MS);
     }
+}
+
+/* The questions of a full log keep their own, slower pace. */
+static void on_link_flush(struct storage_link_follower *follower)
+{
+    struct shard_log *log = CONTAINER_OF(follower, struct shard_log, follower);
+
+    if (log->announce_at_ns == 0 || log->is_full)
+        return;
+    log->announce_at_ns = 0;
+    announce(log);
+    timer_restart(log);
 }
 
 /* ---- in ------------------------------------------------------------------------------ */

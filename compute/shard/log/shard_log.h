@@ -4,7 +4,8 @@
  * from where the replica says it is. What a replica acknowledges goes through log_tail.
  *
  * Idle: 10 ms after the durable position moved, an empty APPEND tells the replicas that nothing
- * else has told. They journal it, which proves the tail to a later owner.
+ * else has told. They journal it, which proves the tail to a later owner. If other shards append in
+ * the second half of that time, the empty APPEND goes with theirs, and needs no commit of its own.
  *
  * Full: a replica that is nearly full says so with its answers, and takes what comes all the same.
  * The owner accepts no more messages then, and what is left is for blocks on their way, deliveries
@@ -87,6 +88,7 @@ struct shard_log {
     struct env_timer timer;
     uint64_t timer_at_ns;    /* 0: off */
     uint64_t announce_at_ns; /* 0: not */
+    struct storage_link_follower follower;
 };
 
 void shard_log_init(struct shard_log *log, const struct shard_log_options *options);

@@ -45,6 +45,7 @@ void storage_link_destroy(struct storage_link *link)
 
     ASSERT(!link->is_flushing);
     ASSERT(link->rounds.waiting == NULL);
+    ASSERT(link->followers == NULL);
     DL_FOREACH_SAFE(link->nodes, node, next)
     {
         ASSERT(node->waiting == NULL);
@@ -203,11 +204,37 @@ static bool is_held_long(struct storage_link *link)
     return now_ns - link->held_ns >= APPEND_ROUND_NS_MAX;
 }
 
+void storage_link_unfollow(struct storage_link *link, struct storage_link_follower *follower)
+{
+    if (follower->from_ns != 0)
+        DL_DELETE(link->followers, follower);
+    follower->from_ns = 0;
+}
+
+void storage_link_follow(struct storage_link *link, struct storage_link_follower *follower)
+{
+    storage_link_unfollow(link, follower);
+    follower->from_ns = env_turn_ns(link->env) + STORAGE_LINK_FOLLOW_MS * UINT64_C(1000000);
+    DL_APPEND(link->followers, follower);
+}
+
+static void call_followers(struct storage_link *link)
+{
+    struct storage_link_follower *follower;
+    uint64_t now_ns = env_turn_ns(link->env);
+
+    while ((follower = link->followers) != NULL && follower->from_ns <= now_ns) {
+        storage_link_unfollow(link, follower);
+        follower->on_flush(follower);
+    }
+}
+
 static void on_flush(struct env_req *req)
 {
     struct storage_link *link = CONTAINER_OF(req, struct storage_link, flush);
     struct link_node *node;
 
+    call_followers(link);
     link->is_flushing = false;
     if (link->packing_count > 0 && !is_held_long(link))
         return;

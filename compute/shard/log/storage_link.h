@@ -10,6 +10,8 @@
 #include "net/proto/storage_rpc.h"
 #include "net/rpc/rpc_peers.h"
 
+#define STORAGE_LINK_FOLLOW_MS 5u
+
 struct log_sets;
 
 struct storage_link_part {
@@ -23,6 +25,15 @@ struct storage_link_part {
     struct storage_link_part *prev, *next;
 };
 
+/* Asks for a call just before other parts leave, so that its own parts can share their commit. */
+struct storage_link_follower {
+    void (*on_flush)(struct storage_link_follower *follower); /* in: it may append parts */
+
+    /* private */
+    uint64_t from_ns;
+    struct storage_link_follower *prev, *next;
+};
+
 struct storage_link {
     struct env *env;         /* borrowed */
     struct rpc_peers *peers; /* the storage nodes; borrowed */
@@ -32,6 +43,7 @@ struct storage_link {
 
     /* private */
     struct link_node *nodes;
+    struct storage_link_follower *followers; /* by from_ns */
     struct env_req flush;
     bool is_flushing;
     uint8_t *buffer; /* a request is encoded here */
@@ -50,6 +62,10 @@ struct storage_link *storage_link_create(struct env *env, struct rpc_peers *peer
 void storage_link_destroy(struct storage_link *link);
 
 void storage_link_append(struct storage_link *link, struct storage_link_part *part);
+/* Calls the follower once, at the first flush that is at least STORAGE_LINK_FOLLOW_MS from now. A
+ * second request replaces the first. */
+void storage_link_follow(struct storage_link *link, struct storage_link_follower *follower);
+void storage_link_unfollow(struct storage_link *link, struct storage_link_follower *follower);
 /* A block is with a worker; it is back. What is ready meanwhile waits, so that all of a turn's
  * blocks leave together, until one is back after APPEND_ROUND_NS_MAX. */
 void storage_link_packs(struct storage_link *link);

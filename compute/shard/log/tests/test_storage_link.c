@@ -288,3 +288,43 @@ Test(storage_link, every_silent_node_is_remembered)
     cr_expect_eq(storage_link_first_replica(fixture.link, &segment, 0), 1, "the oldest note");
     log_fixture_close(&fixture);
 }
+
+static struct {
+    struct storage_link_follower follower;
+    struct storage_link *link;
+    struct storage_link_part part;
+    unsigned call_count;
+} rider;
+
+static void on_flush(UNUSED struct storage_link_follower *follower)
+{
+    rider.call_count++;
+    storage_link_append(rider.link, &rider.part);
+}
+
+Test(storage_link, a_follower_shares_the_rpc_of_one_later_flush)
+{
+    struct fixture fixture;
+
+    log_fixture_open(&fixture, 2);
+    log_fixture_fill(&fixture);
+    rider.link = fixture.link;
+    rider.follower.on_flush = on_flush;
+    rider.part = (struct storage_link_part){ .node = fake_node(0),
+        .append = { .segment = fixture.fake->segments[0].row.id,
+            .owner = fixture.owner,
+            .epoch = fixture.fake->segments[0].row.id.epoch },
+        .done = on_announced };
+    rider.part.append.segment.seq++;
+    storage_link_follow(fixture.link, &rider.follower);
+    flush_turn(&fixture);
+    run_us(&fixture, 2000 * STORAGE_LINK_FOLLOW_MS);
+    cr_assert_eq(rider.call_count, 0, "that flush was too early, and no other one came");
+    fixture.fake->append_rpc_count = fixture.done_count = 0;
+    flush_turn(&fixture);
+    cr_expect_eq(fixture.fake->append_rpc_count, 1);
+    cr_expect_eq(fixture.done_count, 2);
+    flush_turn(&fixture);
+    cr_expect_eq(rider.call_count, 1);
+    log_fixture_close(&fixture);
+}
