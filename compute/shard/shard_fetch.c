@@ -13,6 +13,8 @@
 #define SERIAL_BLOCKS    4u
 #define LOAD_CACHE_SHARE 2u /* one load fills at most this part of the cache for loaded blocks */
 
+#define QUIET_INLINE_FACTOR 4u
+
 static_assert(LOAD_PLAN_BLOCKS_MAX <= LOG_READER_LIST_MAX, "a plan is one read");
 
 static void on_loaded(struct log_reader *reader);
@@ -156,6 +158,9 @@ static void load_begin(struct shard *shard, struct shard_fetch_load *load)
     reader->bytes_max = reader->is_hint ? shard->load_bytes_max : shard_pace_load_bytes(shard);
     /* Blocks that compress well would otherwise evict each other before they are read. */
     reader->raw_bytes_max = raw_cache_cold_bytes_max(&shard->core.cache) / LOAD_CACHE_SHARE;
+    /* A worker costs more CPU than a small load does. Its only gain is the latency of sends. */
+    reader->inline_bytes = shard->core.limits.compress_inline_bytes *
+                           (shard_pace_is_sending(shard) ? 1 : QUIET_INLINE_FACTOR);
     reader->position = plan->first;
     if (reader->is_hint)
         log_reader_read_list(reader, plan->hints.positions, plan->hints.count);

@@ -6,7 +6,7 @@
 #include "compute/shard/core/ops/core_plan.h"
 #include "compute/shard/core/runs/core_tags.h"
 
-#define BATCH_MESSAGES   32u /* a stream gets so many, even if it asks for fewer at a time */
+#define BATCH_MESSAGES   64u /* a stream gets so many, even if it asks for fewer at a time */
 #define RETRIES_MAX      64u /* of one queue in a plan */
 #define FILL_LOADS_MAX   4u  /* for one operation */
 #define FILL_CACHE_SHARE 4u  /* a batch is not filled beyond this part of the loaded blocks */

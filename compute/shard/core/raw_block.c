@@ -8,6 +8,7 @@
 
 #define CAPACITY_FIRST         (8u << 10)
 #define MESSAGE_CAPACITY_FIRST 16
+#define EXPECTED_MAX           64 /* messages in a loaded block; its records may be others */
 #define SLOTS_FIRST            64
 #define MESSAGE_HEAD_BYTES     160 /* about what stands before a body */
 
@@ -40,11 +41,11 @@ void raw_block_unref(struct raw_block *block)
     mem_free(block->mem, block);
 }
 
-static void note_message(struct raw_block *block, const struct record_message *message, uint32_t at)
+static void note_message(struct raw_block *block, const struct record_message *message, uint32_t at,
+    uint32_t expected_count)
 {
     if (block->message_count == block->message_capacity) {
-        block->message_capacity =
-            block->message_capacity == 0 ? MESSAGE_CAPACITY_FIRST : 2 * block->message_capacity;
+        block->message_capacity = u32_max(expected_count, 2 * block->message_capacity);
         block->messages = (struct raw_message *)mem_realloc(
             block->mem, block->messages, block->message_capacity * sizeof(block->messages[0]));
     }
@@ -57,6 +58,7 @@ static enum status index_records(struct raw_block *block)
     struct reader in = { bytes_make(block->raw, block->raw_bytes) };
     struct record_frame frame;
     uint32_t at = 0, count = 0;
+    uint32_t expected_count = u32_max(1, (uint32_t)u64_min(block->record_count, EXPECTED_MAX));
     enum status status;
 
     while ((status = record_next(&in, &frame)) == STATUS_OK) {
@@ -64,7 +66,7 @@ static enum status index_records(struct raw_block *block)
             struct record record;
 
             TRY(record_decode(&frame, &record));
-            note_message(block, &record.message, at);
+            note_message(block, &record.message, at, expected_count);
         }
         at += (uint32_t)frame.size_bytes;
         count++;
@@ -113,7 +115,7 @@ struct bytes raw_block_add(struct raw_block *block, const struct record *record,
     record_encode(&out, record);
     ASSERT(!out.failed);
     if (record_has_message(record->type))
-        note_message(block, &record->message, block->raw_bytes);
+        note_message(block, &record->message, block->raw_bytes, MESSAGE_CAPACITY_FIRST);
     block->raw_bytes += (uint32_t)out.used_bytes;
     block->record_count++;
     if (block->first_time_ms == 0 || record->time_ms < block->first_time_ms)
