@@ -121,8 +121,10 @@ void shard_op_wait(struct shard_op *op, enum shard_waiter_state state, enum stat
     op->wait.state = (uint8_t)state;
     op->wait.status = status;
     DL_APPEND(op->shard->waiters[state], &op->wait);
-    if (state == WAITER_APPENDED)
+    if (state == WAITER_APPENDED) {
+        op->shard->awaited_end = u64_max(op->shard->awaited_end, op->wait.position + 1);
         shard_pace_appended(op);
+    }
     if (state == WAITER_PARKED) {
         op->shard->pull_count++;
         core_park_add(&op->shard->core, ((struct shard_pull *)op)->work);
@@ -277,6 +279,8 @@ void shard_op_step(struct shard_op *op)
     if ((op->wait.kind == SHARD_OP_OFFSET_SET || op->wait.kind == SHARD_OP_ASK) &&
         op->wait.position == SHARD_NO_POSITION)
         is_early = true; /* a commit or an order that changes nothing */
+    if (op->wait.kind == SHARD_OP_OFFSET_SET && op->wait.position < shard->log.durable)
+        is_early = true; /* a commit that repeats a durable one */
     if (status == STATUS_OK) {
         shard_op_wait(op, is_early ? WAITER_FINISHED : WAITER_APPENDED, status);
     } else if (status == STATUS_AGAIN) {
@@ -661,7 +665,7 @@ static void flush(struct shard *shard)
     const struct raw_block *open = shard->core.open;
 
     shard->log.member.is_patient = shard_pace_is_patient(shard);
-    if (append_rounds_has_place(&shard->log.member) &&
+    if (append_rounds_has_place(&shard->log.member) && !shard_linger(shard) &&
         (open == NULL || storage_link_may_close(shard->options.link, &shard->log.member,
                              core_cut_record_count(&shard->core)))) {
         if (shard_is_serving(shard)) {

@@ -36,6 +36,8 @@ enum shard_state_name {
 
 #define RETENTION_PARTS 8u /* of a retention: so often it looks, and so long a segment is open */
 
+#define SHARD_LINGER_MS 50u /* see shard_linger.c */
+
 /* What an operation waits for: see shard.c. */
 enum shard_waiter_state {
     WAITER_APPENDED,
@@ -130,6 +132,12 @@ struct shard {
     uint32_t vain_count;                /* rolls in a row that could only give the same set */
     uint32_t refused_count;             /* rolls in a row that meta refused */
 
+    /* shard_linger.c */
+    uint64_t awaited_end; /* 1 + the position of the last block that an operation has waited for */
+    uint64_t linger_end;  /* 1 + the position of the last block that has lingered */
+    uint64_t linger_until_ns;
+    struct env_timer linger;
+
     /* shard_pace.c */
     uint64_t paced_bytes; /* of the loaded blocks that answers hold while they wait */
     bool is_hurried;      /* the open block has more than records of groups that catch up */
@@ -203,6 +211,10 @@ void shard_life_over(struct shard *shard, enum status reason);
 bool shard_life_close_step(struct shard *shard);
 /* Rows of a ROLL's answer: the segments as meta stored them. */
 MUST_USE enum status shard_life_rows(struct shard *shard, const struct meta_answer *answer);
+
+/* shard_linger.c */
+/* Returns true if the open block should stay open for now. A turn follows when that time ends. */
+bool shard_linger(struct shard *shard);
 
 /* shard_loss.c */
 /* It ends because nobody can prove that the open segment is whole. */

@@ -8,7 +8,7 @@
 #define ROUND_PAUSE_MS 500u
 #define PARKED_MS      150u /* without faults, a pull has reached its shard after this time */
 
-enum action { COMMIT, QUERY, RESET, PULL, PARK };
+enum action { COMMIT, QUERY, RESET, PULL, POLL, PARK };
 
 static const struct step {
     enum action action;
@@ -25,6 +25,10 @@ static const struct step {
     { PULL, false, 0, "a pull at the offset of a reset is served" },
     { COMMIT, true, 0, "a commit" },
     { QUERY, true, 0, "commits count again after the consumer has moved" },
+    { COMMIT, false, 0, "a commit" },
+    { POLL, true, 0, "a pull at the end that commits" },
+    { COMMIT, true, 0, "a commit" },
+    { QUERY, true, 0, "a confirmed commit lasts, also if a pull has made it first" },
     /* Only a run without faults goes on: a pull that the gateway repeats commits again. */
     { PARK, false, 0, "a pull that waits" },
     { COMMIT, true, 0, "a commit" },
@@ -52,7 +56,7 @@ static void on_answer(struct sim_classic_link *link, const struct sim_classic_ca
         reset->has_failed = true;
         return;
     }
-    if (step->action == PARK)
+    if (step->action == PARK || step->action == POLL)
         return;
     if (code != step->code) {
         sim_classic_ledger_fail(link->ledger, "%s: the code is %d, not %d (group replay%u)",
@@ -88,11 +92,11 @@ static void take_step(struct sim_classic_reset *reset)
         request = (struct classic_request){ .code = 222,
             .fields = { "group", group, "isForce", "true", "offset", offset.text, "queueId",
                 queue.text, "timestamp", "0", "topic", ledger->topic } };
-    else if (step->action == PULL || step->action == PARK)
+    else if (step->action == PULL || step->action == POLL || step->action == PARK)
         request = (struct classic_request){ .code = 11,
             .fields = { "commitOffset", offset.text, "consumerGroup", group, "maxMsgNums", "1",
                 "queueId", queue.text, "queueOffset",
-                step->action == PARK ? last.text : offset.text, "suspendTimeoutMillis", "1000",
+                step->action == PULL ? offset.text : last.text, "suspendTimeoutMillis", "1000",
                 "sysFlag", step->action == PARK ? "3" : "1", "topic", ledger->topic } };
     reset->call_count++;
     sim_classic_link_call(&reset->link, request,
@@ -131,7 +135,9 @@ static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
     }
     if (reset->step == 0 && !begin_round(reset))
         return;
-    if (steps[reset->step].action == PARK)
+    /* After a poll's commit is confirmed, the pause lets a fault come before the query. */
+    if (steps[reset->step].action == PARK ||
+        (reset->step > 0 && steps[reset->step - 1].action == POLL))
         reset->step_ms = now_ms + PARKED_MS;
     take_step(reset);
 }

@@ -221,19 +221,20 @@ void core_use_set_back(struct shard_core *core, uint64_t back_ms)
 
 /* ---- commits and pulls ----------------------------------------------------------------------- */
 
-/* Sets the position of a queue that is in use. *is_written is false if that changes nothing, or if
+/* Sets the position of a queue that is in use. It writes no record if that changes nothing, or if
  * a reset is pending. */
 static enum status commit(
-    struct shard_core *core, const struct core_use *use, uint64_t offset, bool *is_written)
+    struct shard_core *core, struct core_use *use, uint64_t offset, bool is_in_pull)
 {
     const struct topic_id topic = { use->key.topic };
     const struct shard_queue *queue = shard_state_queue(&core->state, topic, use->key.queue);
     const struct consumption *group = position_of(core, use->key);
 
-    *is_written = false;
     offset = queue == NULL ? 0 : u64_min(u64_max(offset, queue->min_offset), queue->next_offset);
     if (group == NULL && core->restriction == SHARD_NO_GROWTH)
         return STATUS_OVERLOAD;
+    /* Losing a first position, or a step back, could make another member skip messages. */
+    bool may_linger = is_in_pull && group != NULL && offset > consumption_committed(group);
     if (group != NULL) {
         uint64_t before = consumption_committed(group);
 
@@ -246,8 +247,9 @@ static enum status commit(
     (void)shard_core_write(
         core, &(struct record){ .type = RECORD_OFFSET,
                   .offset = { { use->key.group }, topic, use->key.queue, offset, true } });
+    core->pull_commit_count += may_linger;
     marks_change(core, position_of(core, use->key), RECORD_MARK_USED, 0);
-    *is_written = true;
+    use->commit_end = shard_core_position(core) + 1;
     return STATUS_OK;
 }
 
@@ -265,25 +267,27 @@ static void turn_back_if_ahead(struct shard_core *core, const struct core_use *u
 
 enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op)
 {
-    const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
-    bool is_written = false;
+    struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
 
     if (use == NULL)
         return STATUS_OVERLOAD;
     turn_back_if_ahead(core, use, op->offset);
     if (position_of(core, use->key) != NULL || !(op->needs_position || topic_is_retry(op->topic)))
-        TRY(commit(core, use, op->offset, &is_written));
-    op->head.wait.position = is_written ? shard_core_position(core) : SHARD_NO_POSITION;
+        TRY(commit(core, use, op->offset, false));
+    /* An earlier request may have committed the same offset, in a block that is not durable yet. */
+    op->head.wait.position = use->commit_end > 0 ? use->commit_end - 1 : SHARD_NO_POSITION;
+    if (BUG(core, lingering_commit_confirmed) && core->open != NULL &&
+        core->open->record_count == core->pull_commit_count)
+        op->head.wait.position = SHARD_NO_POSITION;
     return STATUS_OK;
 }
 
 enum status core_use_begin_group(
     struct shard_core *core, const struct shard_pull *op, uint64_t offset)
 {
-    const struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
-    bool is_written;
+    struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
 
-    return use == NULL ? STATUS_OVERLOAD : commit(core, use, offset, &is_written);
+    return use == NULL ? STATUS_OVERLOAD : commit(core, use, offset, false);
 }
 
 /* A push consumer reads ahead, so it may pull at the new position while it still works on older
@@ -302,13 +306,11 @@ static bool has_followed(const struct core_use *use, const struct shard_pull *op
 static enum status turn_back_if_stale(
     struct shard_core *core, struct core_use *use, const struct shard_pull *op)
 {
-    bool is_written;
-
     if (op->offset == 0 || position_of(core, use->key) != NULL ||
         !(op->reads_young_whole || topic_is_retry(op->topic)) ||
         !core_read_is_young(core, shard_state_queue(&core->state, op->topic, op->queue)))
         return STATUS_OK;
-    TRY(commit(core, use, 0, &is_written));
+    TRY(commit(core, use, 0, false));
     marks_change(core, position_of(core, use->key), RECORD_MARK_RESET, 0);
     return STATUS_OK;
 }
@@ -317,7 +319,6 @@ enum status core_use_pull(
     struct shard_core *core, const struct shard_pull *op, bool is_first, uint64_t *position)
 {
     struct core_use *use = use_touch(core, op->group, op->topic, op->queue);
-    bool is_written;
 
     if (use == NULL)
         return STATUS_OVERLOAD;
@@ -328,9 +329,9 @@ enum status core_use_pull(
     use->is_inherited = false;
     /* A later step must not commit again: a newer commit may have come while the pull waited. */
     if (op->has_commit && (is_first || BUG(core, pull_commits_again)))
-        TRY(commit(core, use, op->commit_offset, &is_written));
+        TRY(commit(core, use, op->commit_offset, true));
     if (op->begins_group && position_of(core, use->key) == NULL)
-        TRY(commit(core, use, op->offset, &is_written));
+        TRY(commit(core, use, op->offset, false));
     const struct consumption *group = position_of(core, use->key);
     if (group == NULL || (group->marks & RECORD_MARK_RESET) == 0)
         return STATUS_OK;

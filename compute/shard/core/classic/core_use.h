@@ -31,6 +31,7 @@ struct core_use {
     /* Where the last reset has moved the group; 0 after a pull below that. A lite pull consumer
      * repeats its old commit until it gets a new message, so lower commits are dropped. */
     uint64_t floor_offset;
+    uint64_t commit_end; /* 1 + the position of the block with the last commit; 0: none */
 
     /* private */
     struct core_use *prev, *next; /* by until_ms */
@@ -60,8 +61,8 @@ void core_use_on_time(struct shard_core *core);
 uint64_t core_use_wake_at_ms(const struct shard_core *core);
 void core_use_set_back(struct shard_core *core, uint64_t back_ms);
 
-/* Decides a shard_offset_set with `is_commit`. OK: wait.position is set, or it is
- * SHARD_NO_POSITION if the answer need not wait. OVERLOAD. */
+/* Decides a shard_offset_set with `is_commit`. OK: wait.position is the block with the queue's last
+ * commit, which may be durable already, or SHARD_NO_POSITION if there is none. OVERLOAD. */
 MUST_USE enum status core_use_commit(struct shard_core *core, struct shard_offset_set *op);
 /* Gives the group of a SHARED pull its first position in the queue. OVERLOAD. */
 MUST_USE enum status core_use_begin_group(

@@ -154,6 +154,7 @@ struct shard_core {
     uint64_t open_bytes_max; /* where the open block ends, if it is above the target */
     uint64_t pending_bytes;  /* raw, not durable yet */
     struct core_cut cut;
+    uint32_t pull_commit_count; /* records of the open block that are the commits of pulls */
 
     struct record_owner owner; /* this one; epoch 0: not told */
     bool is_owner_due;         /* no record has named it yet */

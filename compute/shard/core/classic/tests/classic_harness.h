@@ -131,15 +131,18 @@ static inline const char *classic_pull(struct classic *test, struct topic_id top
     return test->bodies;
 }
 
-/* Returns whether the answer has to wait for a record. */
+/* Returns whether the answer has to wait for a new record. */
 static inline bool classic_commit(struct classic *test, struct topic_id topic, uint64_t offset)
 {
     struct shard_offset_set op = {
         .group = GROUP, .topic = topic, .offset = offset, .is_commit = true
     };
+    struct shard_core *core = &test->harness.core;
 
-    cr_assert_eq(core_read_set(&test->harness.core, &op), STATUS_OK);
-    return op.head.wait.position != SHARD_NO_POSITION;
+    shard_core_close(core);
+    uint64_t next_position = core->next_position;
+    cr_assert_eq(core_read_set(core, &op), STATUS_OK);
+    return op.head.wait.position == next_position;
 }
 
 /* UINT64_MAX: the group has none in queue 0 of that topic. */
