@@ -23,6 +23,9 @@
 
 #define LITE_PULL 361
 
+#define WAIT_LONG_MS 15000u /* push consumers ask for 15 or 20 s */
+#define WAIT_STEP_MS 4000u
+
 /* Versions of the Java client, as in its requests. */
 static uint32_t flags_of(const struct remoting_op *op)
 {
@@ -317,6 +320,21 @@ static void set_size(struct remoting_op *op, struct queue_op *queue)
         bounded(op, "maxMsgBytes", (uint32_t)u64_min(usual_bytes, BODY_BYTES_MAX), BODY_BYTES_MAX);
 }
 
+/* Returns when a pull stops waiting. A push consumer has a pull on each idle queue, and repeats it
+ * as soon as it ends. So the long pulls of a connection end together, which takes one write and one
+ * read for all of them. Clients allow for the delay, because Apache also answers up to 5 s late. */
+static uint64_t wait_end_ns(const struct remoting_op *op)
+{
+    const uint64_t step_ns = WAIT_STEP_MS * NS_PER_MS;
+    uint32_t wait_ms = bounded(op, "suspendTimeoutMillis", 0, WAIT_MS_MAX);
+    uint64_t end_ns = op->base.begun_ns + wait_ms * NS_PER_MS;
+
+    if (wait_ms < WAIT_LONG_MS || wait_ms > WAIT_MS_MAX - WAIT_STEP_MS || op->peer == NULL ||
+        puller_of(op) != REMOTING_PULLER_PUSH)
+        return end_ns;
+    return end_ns + step_ns - (end_ns + op->peer->id % step_ns) % step_ns;
+}
+
 void remoting_pull(struct remoting_op *op)
 {
     struct queue_name name = { .topic = remoting_op_field(op, "topic"), .is_classic = true };
@@ -337,9 +355,8 @@ void remoting_pull(struct remoting_op *op)
         return;
     queue->offset = offset;
     set_size(op, queue);
-    queue->poll_until_ns = op->base.begun_ns;
-    if ((flags_of(op) & PULL_MAY_WAIT) != 0)
-        queue->poll_until_ns += bounded(op, "suspendTimeoutMillis", 0, WAIT_MS_MAX) * NS_PER_MS;
+    queue->poll_until_ns =
+        (flags_of(op) & PULL_MAY_WAIT) != 0 ? wait_end_ns(op) : op->base.begun_ns;
     op->hurry = on_hurry;
     if (is_tool(op))
         choose_filter(op, (struct group_id){ 0 });

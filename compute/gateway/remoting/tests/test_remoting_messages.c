@@ -136,6 +136,27 @@ Test(remoting_messages, a_pull_waits_and_blocks_nothing)
     CLASSIC_EXPECT_FIELD("nextBeginOffset", "1");
 }
 
+Test(remoting_messages, the_idle_pulls_of_a_push_consumer_end_together)
+{
+    uint64_t began_ms = compute_fixture_now_ms(&classic.r), last_ms = 0;
+    unsigned batch_count = 0;
+
+    for (unsigned i = 0; i < 8; i++) {
+        classic_write(&classic.first, pull_at("0", "2"));
+        compute_fixture_run_ms(&classic.r, 500);
+    }
+    for (unsigned i = 0; i < 8; i++) {
+        cr_assert_eq(classic_hear(&classic.first), 19);
+        uint64_t now_ms = compute_fixture_now_ms(&classic.r);
+
+        cr_expect_geq(now_ms - began_ms, 500 * i + 15000);
+        cr_expect_lt(now_ms - began_ms, 500 * i + 19200);
+        batch_count += now_ms > last_ms + 200;
+        last_ms = now_ms;
+    }
+    cr_expect_leq(batch_count, 2);
+}
+
 Test(remoting_messages, a_pull_commits_once)
 {
     fake_reads.unwanted_below = 3;
