@@ -240,6 +240,10 @@ static enum status run_give_up(struct message_search_run *run)
     for (uint32_t i = run->head; i < run->shard_count; i++) {
         struct shard_search *shard = &run->shards[i];
 
+        if (shard->hit_count > run->count_max - run->count) {
+            shard->hit_count = run->count_max - run->count;
+            is_known = false;
+        }
         TRY(run_adopt(run, shard));
         is_known &= shard->is_done || shard->reach_ms != 0;
         op->reach_ms = u64_max(op->reach_ms, shard->is_done ? 0 : shard->reach_ms);
@@ -290,19 +294,25 @@ static enum status head_take(struct shard_search *shard, const struct search_pag
     return cursor_keep(page->cursor, &shard->resume);
 }
 
+/* A search with one answer may end before a shard becomes the head, so it needs whole messages. */
+static uint32_t body_bytes_max(const struct shard_search *shard)
+{
+    return shard->is_ahead && !shard->run->op->is_one_answer ? AHEAD_BODY_BYTES : UINT32_MAX;
+}
+
 /* Keeps all hits of the step, or none. */
 static enum status ahead_take(struct shard_search *shard, const struct search_page *page)
 {
     struct message_search_run *run = shard->run;
 
-    if (page->hit_count > AHEAD_HITS_MAX - shard->hit_count)
+    if (page->hit_count > AHEAD_HITS_MAX - shard->hit_count ||
+        (page->hit_count > 0 && run->ahead_bytes >= PAGE_BYTES))
         return STATUS_OVERLOAD;
     for (uint32_t i = 0; i < page->hit_count; i++) {
         const struct search_hit *hit = &page->hits[i];
         struct bytes *kept = &shard->hits[shard->hit_count + i];
 
-        if (hit->body_bytes > AHEAD_BODY_BYTES ||
-            run->ahead_bytes + hit->record.size_bytes > PAGE_BYTES)
+        if (hit->body_bytes > body_bytes_max(shard))
             return STATUS_OVERLOAD;
         run->ahead_bytes += hit->record.size_bytes;
         *kept = arena_copy(&run->arena, hit->record);
@@ -378,7 +388,7 @@ static void shard_ask(struct shard_search *shard)
         .to_ms = op->to_ms,
         .hit_max =
             shard->is_ahead ? AHEAD_HITS_MAX - shard->hit_count : run->count_max - run->count,
-        .body_bytes_max = shard->is_ahead ? AHEAD_BODY_BYTES : UINT32_MAX,
+        .body_bytes_max = body_bytes_max(shard),
         .cursor = bytes_make(shard->next.bytes, shard->next.size_bytes),
         .only_waiting = run->only_waiting };
     size_t size_bytes = search_query_bytes(&query);

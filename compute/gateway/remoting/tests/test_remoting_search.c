@@ -8,12 +8,14 @@
 #define REACH_MS 1234000u
 
 static bool has_message;
+static uint8_t body[KIB(20)] = "the body";
+static uint32_t body_bytes = 8;
 
 /* The first shard moves away in the middle of a search, unless the search ends at REACH_MS. */
 static enum status on_ask(UNUSED struct shard_id shard, struct shard_ask *ask)
 {
-    static uint8_t answers[CR_SHARDS][512];
-    uint8_t bytes[256];
+    static uint8_t answers[CR_SHARDS][sizeof(body) + 512];
+    uint8_t bytes[sizeof(body) + 256];
     struct writer record = writer_make(bytes, sizeof(bytes));
     struct writer out = writer_make(answers[ask->shard_number], sizeof(answers[0]));
     struct search_query query;
@@ -22,10 +24,12 @@ static enum status on_ask(UNUSED struct shard_id shard, struct shard_ask *ask)
     bool goes_on = ask->shard_number == 0 && query.to_ms != REACH_MS;
     if (goes_on && query.cursor.size_bytes > 0)
         return STATUS_NOT_OWNER;
-    record_message_encode(&record,
-        &(struct record_message){ .topic = query.topic, .body = BYTES_LITERAL("the body") });
+    record_message_encode(
+        &record, &(struct record_message){ .topic = query.topic,
+                     .body = bytes_make(body, u64_min(body_bytes, query.body_bytes_max)) });
     if (has_message && ask->shard_number == CR_SHARDS - 1)
-        search_hit_encode(&out, &(struct search_hit){ .record = writer_slice(&record) });
+        search_hit_encode(&out,
+            &(struct search_hit){ .record = writer_slice(&record), .body_bytes = body_bytes });
     if (goes_on)
         search_reach_encode(&out, &(struct search_reach){ .time_ms = REACH_MS });
     search_end_encode(
@@ -63,4 +67,8 @@ Test(remoting_search, a_search_that_runs_out_of_time_says_how_to_continue, .init
     cr_expect_not_null(strstr(classic.heard.remark, "ran out of time"));
     cr_expect_eq(search_until("1234000"), REMOTING_SUCCESS);
     cr_expect_str_empty(classic.heard.remark);
+
+    body_bytes = sizeof(body);
+    cr_expect_eq(search_until("9223372036854775807"), REMOTING_SUCCESS, "a large hit is kept too");
+    cr_expect_gt(classic.heard.body.size_bytes, sizeof(body));
 }
