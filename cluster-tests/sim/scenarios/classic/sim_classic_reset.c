@@ -7,6 +7,8 @@
 
 #define ROUND_PAUSE_MS 500u
 #define PARKED_MS      150u /* without faults, a pull has reached its shard after this time */
+#define AIM_MS_MIN     50u
+#define AIM_MS_MAX     1000u
 
 enum action { COMMIT, QUERY, RESET, PULL, POLL, PARK };
 
@@ -117,6 +119,20 @@ static bool begin_round(struct sim_classic_reset *reset)
     return true;
 }
 
+/* Returns true while a poll should wait, so that its commit still lingers when a fault begins. */
+static bool waits_for_fault(const struct sim_classic_ledger *ledger, uint64_t now_ms)
+{
+    uint64_t next_ms = UINT64_MAX;
+
+    for (uint32_t i = 0; i < ledger->nemesis->count; i++) {
+        uint64_t at_ms = ledger->begun_ms + ledger->nemesis->ops[i].at_us / 1000;
+
+        if (at_ms > now_ms)
+            next_ms = u64_min(next_ms, at_ms);
+    }
+    return next_ms > now_ms + AIM_MS_MIN && next_ms < now_ms + AIM_MS_MAX;
+}
+
 static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
 {
     struct sim_classic_reset *reset = reset_of(link);
@@ -134,6 +150,8 @@ static void on_tick(struct sim_classic_link *link, uint64_t now_ms)
         return;
     }
     if (reset->step == 0 && !begin_round(reset))
+        return;
+    if (steps[reset->step].action == POLL && waits_for_fault(link->ledger, now_ms))
         return;
     /* After a poll's commit is confirmed, the pause lets a fault come before the query. */
     if (steps[reset->step].action == PARK ||
