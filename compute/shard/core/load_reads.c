@@ -1,6 +1,7 @@
 /* See load_reads.h. */
 #include "compute/shard/core/load_reads.h"
 
+#include "base/assert.h"
 #include "compute/shard/core/admin/core_find.h"
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_plan.h"
@@ -191,6 +192,7 @@ void load_reads_plan(struct shard_core *core, struct shard_waiter *waiter, struc
     uint8_t hint_load_count = waiter->page_load_count;
     uint64_t page = core_find_next_load(core, waiter);
 
+    ASSERT(waiter->load_position != SHARD_NO_POSITION);
     load_plan_begin(out, waiter->load_position);
     if (page != waiter->load_position) { /* the walk itself may leap with this one */
         load_plan_add_hint(core, out, page);
@@ -222,6 +224,7 @@ static bool wait_to_fill(struct shard_core *core, const struct load_plan *plan,
         plan->blocks.count == 0 || plan->blocks.positions[0] < fill->end ||
         plan->ready_bytes > raw_cache_cold_bytes_max(&core->cache) / FILL_CACHE_SHARE)
         return false;
+    ASSERT(fill->load_count < FILL_LOADS_MAX);
     fill->load_count++;
     fill->end = plan->blocks.positions[0] + 1;
     core_find_wait(core, waiter, plan->blocks.positions[0]);
