@@ -66,6 +66,7 @@ int main(int argc, char **argv)
         program_die(program, PROGRAM_NO_TLS);
     program_open(
         program, program_log_level(program, config->log_level), config->tls, config->core_dumps);
+    env_uv_heap_keep_small(program->env);
     program_identify(program, "storage");
     env_uv_process_own(program->env, config->data);
     program_watch_files(program);

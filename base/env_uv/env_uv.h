@@ -12,6 +12,9 @@ struct env_uv_options {
 
 /* One loop. Also raises RLIMIT_NOFILE to its hard limit and ignores SIGPIPE. */
 MUST_USE enum status env_uv_create(const struct env_uv_options *options, struct env **out);
+/* Gives the heap's free pages back to Linux regularly, instead of asking for huge pages. This suits
+ * a process whose large buffers come in bursts. Call it before the first turn. */
+void env_uv_heap_keep_small(struct env *env);
 /* Runs until env_uv_stop(). */
 void env_uv_run(struct env *env);
 /* From the loop: env_uv_run() returns after this turn. */

@@ -8,7 +8,9 @@
  *
  * It asks only when the heap is larger than ever. A heap that shrinks into what was named and grows
  * again is one mapping more, and a process may have only so many. So what grows back after a burst
- * lies on small pages. */
+ * lies on small pages.
+ *
+ * A heap that is kept small gets no huge pages, because the kernel would fill its holes again. */
 #include <malloc.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -16,6 +18,7 @@
 #include "base/env_uv/env_uv_private.h"
 
 #define GROWTH_SHARE 32 /* it asks again when the heap has grown by such a part */
+#define TRIM_NS      UINT64_C(5000000000)
 
 static uintptr_t heap_end(void)
 {
@@ -31,8 +34,29 @@ void env_uv_heap_init(struct env_uv *uv)
     uv->heap_mark = uv->heap_begin;
 }
 
+void env_uv_heap_keep_small(struct env *env)
+{
+    env_uv_of(env)->heap_trim_ns = env_turn_ns(env) + TRIM_NS;
+}
+
+/* By itself, libc gives back only the heap's end. One lasting allocation behind a burst keeps the
+ * whole burst resident, so the process would grow with age. */
+static void heap_trim(struct env_uv *uv)
+{
+    uint64_t now_ns = env_turn_ns(&uv->env);
+
+    if (now_ns < uv->heap_trim_ns)
+        return;
+    uv->heap_trim_ns = now_ns + TRIM_NS;
+    (void)malloc_trim(0);
+}
+
 void env_uv_heap_advise(struct env_uv *uv)
 {
+    if (uv->heap_trim_ns != 0) {
+        heap_trim(uv);
+        return;
+    }
     uintptr_t end = heap_end() & ~(uintptr_t)(ENV_UV_HUGE_PAGE_BYTES - 1);
 
     if (end <= uv->heap_mark)

@@ -46,6 +46,7 @@ struct env_uv {
     struct env_ops ops;
     struct mem mem;
     uintptr_t heap_begin, heap_mark; /* libc's heap: beyond the mark it is advised again */
+    uint64_t heap_trim_ns;           /* when its free pages are given back next; 0: never */
     struct prng prng;
     uv_loop_t loop;
     int log_descriptor;

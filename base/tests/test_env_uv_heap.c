@@ -1,6 +1,8 @@
 /* Which part of libc's heap the production backend wants on huge pages, as the kernel tells it. */
 #include <criterion/criterion.h>
 #include <stdio.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "base/env_uv/env_uv_private.h"
@@ -84,3 +86,32 @@ Test(env_uv_heap, a_heap_that_grows_and_shrinks_does_not_use_up_the_mappings)
     }
     cr_assert_lt(heap_mappings().count, 16);
 }
+
+#ifndef TIDE_SLOW_CHECKS /* AddressSanitizer replaces libc's allocator. */
+static bool is_resident(uintptr_t address)
+{
+    unsigned char state = 0;
+
+    cr_assert_eq(mincore((void *)(address - address % (uintptr_t)getpagesize()), 1, &state), 0);
+    return (state & 1) != 0;
+}
+
+Test(env_uv_heap, a_small_heap_gives_back_a_burst_that_lies_below_a_lasting_allocation)
+{
+    void *buffers[256];
+
+    cr_assert_eq(prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0), 0);
+    env_uv_heap_keep_small(fixture.env);
+    for (size_t i = 0; i < ARRAY_COUNT(buffers); i++)
+        buffers[i] = memset(mem_alloc_aligned(fixture.env->mem, KIB(64), PAGE_BYTES), 1, KIB(64));
+    uintptr_t middle = (uintptr_t)buffers[ARRAY_COUNT(buffers) / 2] + KIB(32);
+    for (size_t i = 0; i + 1 < ARRAY_COUNT(buffers); i++)
+        mem_free(fixture.env->mem, buffers[i]);
+    cr_assert(is_resident(middle));
+    env_uv_of(fixture.env)->heap_trim_ns = 1;
+    fixture_pause(&fixture);
+    cr_assert_not(is_resident(middle));
+    cr_assert_eq(heap_mappings().advised_bytes, 0);
+    mem_free(fixture.env->mem, buffers[ARRAY_COUNT(buffers) - 1]);
+}
+#endif
