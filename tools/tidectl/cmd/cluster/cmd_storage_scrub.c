@@ -221,7 +221,8 @@ static struct json_value *result_json(const struct run *run)
         json_put_text(node, "node", target->name);
         json_put_text(node, "state", state_of(run, target));
         json_put_u64(node, "checkedBytes", pass->checked_bytes);
-        json_put_u64(node, "totalBytes", pass->total_bytes);
+        /* The total is an estimate from the start of the pass. */
+        json_put_u64(node, "totalBytes", u64_max(pass->total_bytes, pass->checked_bytes));
         json_put_u64(node, "badBlocks", pass->bad_blocks);
         json_put_u64(node, "mendedBlocks", pass->mended_blocks);
         json_put_u64(node, "lostBlocks", pass->lost_blocks);
