@@ -33,6 +33,7 @@ struct merge {
     struct arena arena; /* of one record */
     uint64_t until_ns;
     uint32_t long_step_count, taken_count;
+    bool is_interrupted;
 };
 
 /* ---- one shard ------------------------------------------------------------------------------- */
@@ -99,7 +100,15 @@ static int stream_ask(struct merge *merge, uint32_t shard)
     query->hit_max = stream->hit_max;
     query->before =
         (struct search_bound){ merge->start.positions[shard], merge->start.numbers[shard] };
-    return admin_search_step(merge->search, shard, stream->page.cursor, on_page, merge);
+    int code = admin_search_step(merge->search, shard, stream->page.cursor, on_page, merge);
+    if (code != ADMIN_UNREACHABLE || !stream->has_page ||
+        !admin_search_is_out_of_time(merge->search))
+        return code;
+    /* The time limit has interrupted the step, so the list ends with the cursor before it. */
+    admin_warn(merge->search->meta->admin);
+    stream->is_silent = false;
+    merge->is_interrupted = true;
+    return ADMIN_DONE;
 }
 
 static int stream_take(struct merge *merge, uint32_t shard)
@@ -163,7 +172,7 @@ static int merge_fill(struct merge *merge)
            (shard = newest_shard(merge)) != ASK_EVERY_SHARD) {
         const struct stream *stream = &merge->streams[shard];
 
-        if (is_spent(merge, stream))
+        if (merge->is_interrupted || is_spent(merge, stream))
             break;
         if (has_hit(stream)) {
             ADMIN_TRY(stream_take(merge, shard));

@@ -97,6 +97,19 @@ static int answer_take(struct admin_search *search, const struct ask_request *re
     return ADMIN_DONE;
 }
 
+/* A long step and a silent node look the same from here, so the error names both causes. */
+static int fail_unanswered(const struct admin_search *search)
+{
+    struct admin *admin = search->meta->admin;
+
+    admin->error.code = ADMIN_DONE; /* this error replaces that of the request */
+    int code = admin_fail(admin, ADMIN_UNREACHABLE, search->what,
+        "raise --timeout; if that does not help, run `tidectl cluster health`",
+        "the search ran out of time: the compute nodes did not answer in time");
+    admin->error.rest.is_late = true;
+    return code;
+}
+
 int admin_search_step(struct admin_search *search, uint32_t shard, struct bytes cursor,
     admin_search_take take, void *context)
 {
@@ -118,6 +131,8 @@ int admin_search_step(struct admin_search *search, uint32_t shard, struct bytes 
         .verb = ASK_SEARCH,
         .bytes = writer_slice(&out) };
     int code = admin_ask(search->meta, &request, search->what, &asked);
+    if (code == ADMIN_UNREACHABLE && admin_search_is_out_of_time(search))
+        code = fail_unanswered(search);
     search->shard_count = u32_max(search->shard_count, asked.count);
     for (uint32_t i = 0; code == ADMIN_DONE && i < asked.count; i++)
         code = answer_take(search, &request, &asked.answers[i], take, context);

@@ -33,6 +33,7 @@ static uint32_t stored_count;
 static enum status statuses[SHARDS];
 static uint64_t endless_ms; /* shard 0 has a further step, and has come to this time; 0: it ends */
 static bool is_step_cut;    /* the time ends during that further step, and not before it */
+static unsigned unanswered_step; /* counted from 1; the node gives no answer in time; 0: none */
 
 /* A search finds them in the order of these calls. */
 static void store(uint32_t shard, uint64_t hour, enum record_type type, const char *id)
@@ -89,6 +90,11 @@ static void on_ask(struct rpc_request *request, UNUSED void *context)
 
     cr_assert_eq(ask_request_decode(request->payload, &asked), STATUS_OK);
     cr_assert_eq(search_query_decode(asked.bytes, &query), STATUS_OK);
+    if (unanswered_step == 1 || (unanswered_step == 2 && query.cursor.size_bytes > 0)) {
+        admin.end_ns = env_now_ns(admin.env);
+        rpc_request_answer(request, STATUS_TIMEOUT, BYTES_NONE);
+        return;
+    }
     if (is_step_cut && query.cursor.size_bytes > 0) {
         admin.end_ns = env_now_ns(admin.env);
         statuses[0] = STATUS_TIMEOUT;
@@ -261,6 +267,19 @@ Test(message_find, a_step_that_the_limit_interrupts_can_be_continued)
     cr_expect_eq(run_out_of_time("show", "ID1"), ADMIN_UNREACHABLE);
     SAYS(REST);
     LACKS("did not answer");
+}
+
+Test(message_find, a_step_without_any_answer_also_says_that_the_time_ran_out)
+{
+    rows[0].cluster.format = FORMAT_READS;
+    is_step_cut = true;
+    unanswered_step = 1;
+    cr_expect_eq(run_out_of_time("query", "--key k"), ADMIN_UNREACHABLE);
+    SAYS("the search ran out of time");
+    SAYS("raise --timeout");
+    unanswered_step = 2;
+    cr_expect_eq(run_out_of_time("query", "--key k --newest"), ADMIN_DONE);
+    SAYS("to continue, add --before");
 }
 
 Test(message_find, a_change_names_no_range_that_would_hide_its_messages)
