@@ -343,6 +343,7 @@ int main(int argc, char **argv)
     if (config->tls[0] == 0)
         program_die(program, PROGRAM_NO_TLS);
     program_open(program, level, config->tls, config->core_dumps);
+    env_uv_heap_keep_small(program->env);
     program_identify(program, "metadata");
     cluster_check(program, config->cluster);
     env_uv_process_own(program->env, config->data);
