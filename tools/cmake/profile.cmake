@@ -18,7 +18,8 @@ if(TIDE_PROFILE STREQUAL "generate")
 elseif(TIDE_PROFILE STREQUAL "use")
     # Without partial training, gcc would optimize for size all code that the training did not run, such as repair.
     # A file has no profile if no server links it.
-    set(profile_flags -flto -fprofile-use -fprofile-partial-training -fprofile-correction -Wno-missing-profile)
+    # All symbols are bound at the start, so a call of a library needs no jump through the PLT.
+    set(profile_flags -flto -fno-plt -fprofile-use -fprofile-partial-training -fprofile-correction -Wno-missing-profile)
     target_link_options(tide_flags INTERFACE -flto=auto)
 else()
     message(FATAL_ERROR "TIDE_PROFILE is \"${TIDE_PROFILE}\", but must be generate, use or empty")
