@@ -75,8 +75,8 @@ static void arm(struct shard_log *log, uint64_t at_ns)
     env_timer_start(log->options.env, &log->timer, at_ns, on_timer);
 }
 
-/* Follows a change of announce_at_ns. A timer that fires too early would wake an idle node for
- * nothing, so it is kept only if a replica may wait for its retry. */
+/* Restarts the timer after announce_at_ns has changed. The earlier deadline would wake an idle node
+ * needlessly, so this cancels it, unless it may be the retry of a broken replica. */
 static void timer_restart(struct shard_log *log)
 {
     bool has_retry = false;

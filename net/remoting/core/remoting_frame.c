@@ -1,6 +1,6 @@
-/* Decodes frames (remoting_frame.h). A JSON header is on the path of every send, and is flat. So
- * this file reads it in place, without a JSON library and without allocations. Both forms of the
- * header share this file, so that the compiler can inline their decoders. */
+/* Decodes frames (remoting_frame.h). Every send has a header, so this file parses JSON headers in
+ * place, without a JSON library and without allocations. The decoders of JSON and binary headers
+ * are both in this file, so that the compiler can inline them. */
 #include "net/remoting/core/remoting_frame.h"
 
 #include "base/reader.h"

@@ -1,4 +1,4 @@
-/* What the decoder and the encoder of frames share. */
+/* The decoder and the encoder of frames share these definitions. */
 #pragma once
 
 #include "net/remoting/core/remoting_frame.h"
