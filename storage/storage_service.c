@@ -241,20 +241,16 @@ static void service_parts(struct rpc_request *request, void *context)
 static void service_answer_read(
     struct service_request *own, enum status status, const struct storage_read_result *result)
 {
-    struct mem *mem = own->service->env->mem;
-    struct bytes answer = BYTES_NONE;
-    uint8_t *buffer = NULL;
+    uint8_t head[STORAGE_RESULT_BYTES];
+    struct writer out = writer_make(head, sizeof(head));
 
     if (status == STATUS_OK) {
-        size_t size_bytes = result->blocks.size_bytes + STORAGE_RESULT_BYTES;
-        buffer = (uint8_t *)mem_realloc(mem, NULL, size_bytes);
-        struct writer out = writer_make(buffer, size_bytes);
-        storage_read_result_encode(&out, result);
+        storage_read_head_encode(&out, result);
         ASSERT(!out.failed);
-        answer = writer_slice(&out);
+        rpc_request_answer_parts(own->request, status, writer_slice(&out), result->blocks);
+    } else {
+        rpc_request_answer(own->request, status, BYTES_NONE);
     }
-    rpc_request_answer(own->request, status, answer);
-    mem_free(mem, buffer);
     service_free(own);
 }
 

@@ -235,11 +235,16 @@ enum status storage_read_many_decode(struct reader *in, struct storage_read_many
     return STATUS_OK;
 }
 
-void storage_read_result_encode(struct writer *out, const struct storage_read_result *result)
+void storage_read_head_encode(struct writer *out, const struct storage_read_result *result)
 {
     writer_u32_le(out, result->count);
     writer_u64_le(out, result->durable_length);
     writer_u32_le(out, (uint32_t)result->blocks.size_bytes);
+}
+
+void storage_read_result_encode(struct writer *out, const struct storage_read_result *result)
+{
+    storage_read_head_encode(out, result);
     writer_bytes(out, result->blocks);
 }
 

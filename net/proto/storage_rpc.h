@@ -125,6 +125,8 @@ MUST_USE enum status storage_fence_result_decode(
     struct reader *in, struct storage_fence_result *out);
 void storage_read_encode(struct writer *out, const struct storage_read_request *request);
 MUST_USE enum status storage_read_decode(struct reader *in, struct storage_read_request *out);
+/* Encodes the part of the result that comes before its blocks. */
+void storage_read_head_encode(struct writer *out, const struct storage_read_result *result);
 void storage_read_result_encode(struct writer *out, const struct storage_read_result *result);
 MUST_USE enum status storage_read_result_decode(struct reader *in, struct storage_read_result *out);
 /* Upper bound of the encoded size of one append part without its blocks. */

@@ -38,15 +38,24 @@ void frame_header_encode(const struct frame_header *header, uint8_t out[FRAME_HE
 void frame_write(struct conn *conn, const uint8_t cluster_uuid[16], struct frame_header header,
     struct bytes payload)
 {
+    frame_write_parts(conn, cluster_uuid, header, payload, BYTES_NONE);
+}
+
+void frame_write_parts(struct conn *conn, const uint8_t cluster_uuid[16],
+    struct frame_header header, struct bytes first, struct bytes second)
+{
     uint8_t head[FRAME_HEADER_BYTES];
 
-    ASSERT(payload.size_bytes <= FRAME_PAYLOAD_BYTES_MAX);
+    ASSERT(first.size_bytes + second.size_bytes <= FRAME_PAYLOAD_BYTES_MAX);
     memcpy(header.cluster_uuid, cluster_uuid, sizeof(header.cluster_uuid));
-    header.payload_bytes = (uint32_t)payload.size_bytes;
-    header.payload_crc = crc32c(0, payload.base, payload.size_bytes);
+    header.payload_bytes = (uint32_t)(first.size_bytes + second.size_bytes);
+    header.payload_crc =
+        crc32c(crc32c(0, first.base, first.size_bytes), second.base, second.size_bytes);
     frame_header_encode(&header, head);
     conn_write(conn, bytes_make(head, sizeof(head)));
-    conn_write(conn, payload);
+    conn_write(conn, first);
+    if (second.size_bytes > 0)
+        conn_write(conn, second);
 }
 
 static enum status frame_header_check(const struct frame_header *header, uint32_t reserved)

@@ -47,6 +47,9 @@ void frame_header_encode(const struct frame_header *header, uint8_t out[FRAME_HE
 /* One frame to the peer; the header's cluster, length and crc are filled in. */
 void frame_write(struct conn *conn, const uint8_t cluster_uuid[16], struct frame_header header,
     struct bytes payload);
+/* The same for a payload in two parts, which the caller then need not join. */
+void frame_write_parts(struct conn *conn, const uint8_t cluster_uuid[16],
+    struct frame_header header, struct bytes first, struct bytes second);
 /* INVALID, VERSION, TOO_LARGE. `in` has FRAME_HEADER_BYTES. */
 MUST_USE enum status frame_header_decode(struct bytes in, struct frame_header *out);
 

@@ -291,15 +291,25 @@ static void session_refuse_call(
 
 void rpc_request_answer(struct rpc_request *request, enum status status, struct bytes payload)
 {
+    rpc_request_answer_parts(request, status, payload, BYTES_NONE);
+}
+
+void rpc_request_answer_parts(
+    struct rpc_request *request, enum status status, struct bytes first, struct bytes second)
+{
+    const struct frame_header header = { .kind = FRAME_ANSWER,
+        .method = request->method,
+        .call_id = request->call_id,
+        .status = (uint32_t)status };
     struct rpc_session *session = request->session;
     struct rpc_server *server = session->server;
     struct rpc_request_box *box = CONTAINER_OF(request, struct rpc_request_box, request);
 
     ASSERT(!request->is_answered);
-    ASSERT(payload.size_bytes <= FRAME_PAYLOAD_BYTES_MAX);
+    ASSERT(first.size_bytes + second.size_bytes <= FRAME_PAYLOAD_BYTES_MAX);
     request->is_answered = true;
     if (!request->is_cancelled && !request->is_one_way)
-        session_write(session, FRAME_ANSWER, request->method, request->call_id, status, payload);
+        frame_write_parts(session->conn, server->options.cluster_uuid, header, first, second);
     if (request->is_cancelled)
         DL_DELETE(session->cancelled, request);
     else

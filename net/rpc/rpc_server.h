@@ -71,6 +71,9 @@ void rpc_server_screen(
     struct rpc_server *server, rpc_server_judge judge, const void *context, struct bytes answer);
 /* Ends the request: it is gone after this. `payload` is copied. */
 void rpc_request_answer(struct rpc_request *request, enum status status, struct bytes payload);
+/* The same for a payload in two parts, such as a small header and many blocks. */
+void rpc_request_answer_parts(
+    struct rpc_request *request, enum status status, struct bytes first, struct bytes second);
 /* One item of a streamed answer; false: the connection is congested, wait and try the same later.
  * Dropped when the caller has gone. */
 bool rpc_request_item(struct rpc_request *request, struct bytes payload);

@@ -175,7 +175,7 @@ struct segment_store_read {
     uint64_t position, span_bytes;
     uint32_t count;
     bool is_repeated;
-    uint8_t *buffer, *answer;
+    uint8_t *buffer;
     struct segment_store_rows rows;
     struct volume_open open;
     struct env_req req;

@@ -9,17 +9,16 @@
 static void read_finish(struct segment_store_read *op, enum status status)
 {
     struct segment_store *store = op->store;
-    uint8_t *answer = op->answer;
+    uint8_t *buffer = op->buffer;
 
     ASSERT(store->reading_count > 0);
     store->reading_count--;
     store->reading_bytes -= op->span_bytes;
-    mem_free(store->env->mem, op->buffer);
     op->status = status;
     if (status == STATUS_OK)
         store->stats.read_bytes += op->result.blocks.size_bytes;
     op->done(op); /* may free op */
-    mem_free(store->env->mem, answer);
+    mem_free(store->env->mem, buffer);
 }
 
 static void read_on_refused(struct env_req *req)
@@ -70,7 +69,6 @@ static void read_plan(struct segment_store_read *op, const struct segment *segme
     }
     op->span_bytes =
         u64_align_up(end, JOURNAL_PAGE_BYTES) - (op->position - op->position % JOURNAL_PAGE_BYTES);
-    op->answer = (uint8_t *)mem_realloc(op->store->env->mem, NULL, bytes);
 }
 
 static void read_on_opened(struct volume_open *open)
@@ -94,8 +92,6 @@ static void read_blocks(
     if (store->reading_count > 1 &&
         store->reading_bytes + op->span_bytes > store->options.read_bytes_limit) {
         op->span_bytes = 0;
-        mem_free(store->env->mem, op->answer);
-        op->answer = NULL;
         read_refuse(op, STATUS_OVERLOAD);
         return;
     }
@@ -193,7 +189,7 @@ void segment_store_read(struct segment_store *store, struct segment_store_read *
 {
     op->store = store;
     op->result = (struct storage_read_result){ .count = 0 };
-    op->buffer = op->answer = NULL;
+    op->buffer = NULL;
     op->count = 0;
     op->span_bytes = 0;
     op->is_repeated = false;
@@ -213,7 +209,7 @@ bool segment_store_read_is_block(const struct segment *segment, uint64_t index,
            segment_equal(header.segment, segment->id) && header.chain == row->chain;
 }
 
-/* The blocks that are what the index says, copied one behind the other. */
+/* Moves the blocks that match the index to the beginning of the buffer, without gaps. */
 static void read_take(struct segment_store_read *op, const struct segment *segment)
 {
     uint64_t from = op->position - op->position % JOURNAL_PAGE_BYTES;
@@ -225,17 +221,17 @@ static void read_take(struct segment_store_read *op, const struct segment *segme
         struct segment_place place;
 
         if (segment_find(segment, index, &place) != STATUS_OK || place.volume != op->volume ||
-            place.row.position < from ||
+            place.row.position < from + used ||
             place.row.position - from + place.row.bytes > op->span_bytes)
             break;
         const uint8_t *block = op->buffer + (place.row.position - from);
         if (!segment_store_read_is_block(segment, index, &place.row, block))
             break;
-        memcpy(op->answer + used, block, place.row.bytes);
+        memmove(op->buffer + used, block, place.row.bytes);
         used += place.row.bytes;
         op->result.count++;
     }
-    op->result.blocks = bytes_make(op->answer, used);
+    op->result.blocks = bytes_make(op->buffer, used);
 }
 
 /* It was moved, or written again, while it was read. */
@@ -246,8 +242,7 @@ static void read_restart(struct segment_store_read *op)
     op->store->reading_bytes -= op->span_bytes;
     op->span_bytes = op->count = 0;
     mem_free(mem, op->buffer);
-    mem_free(mem, op->answer);
-    op->buffer = op->answer = NULL;
+    op->buffer = NULL;
     op->is_repeated = false;
     read_begin(op);
 }
