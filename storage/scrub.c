@@ -11,6 +11,7 @@
 #include "storage/scrub.h"
 
 #include "base/assert.h"
+#include "storage/core/disk_sizing.h"
 #include "storage/scrub_file.h"
 #include "storage/segments/segment_store_check.h"
 
@@ -147,11 +148,22 @@ static bool pass_is_due(struct scrub *scrub)
     return now_ms >= *due_ms;
 }
 
+static uint64_t pass_rate(const struct scrub *scrub)
+{
+    const struct scrub_options *options = &scrub->options;
+    uint64_t rate = options->rate;
+
+    if (rate == 0)
+        rate = disk_sizing_scrub_rate(
+            options->store->volumes.set.bytes, options->period_ms, options->asked_rate);
+    return scrub->progress.running.is_asked ? u64_max(rate, options->asked_rate) : rate;
+}
+
 static void on_checked(struct segment_store_check *check)
 {
     struct scrub *scrub = CONTAINER_OF(check, struct scrub, check);
     struct disk_pass *pass = &scrub->progress.running;
-    uint64_t rate = pass->is_asked ? scrub->options.asked_rate : scrub->options.rate;
+    uint64_t rate = pass_rate(scrub);
     uint64_t now_ns = env_now_ns(scrub->env);
 
     if (!goes_on(scrub))
@@ -432,7 +444,6 @@ struct scrub *scrub_create(const struct scrub_options *options)
 {
     struct scrub *scrub = (struct scrub *)mem_alloc(options->env->mem, sizeof(*scrub));
 
-    ASSERT(options->rate > 0);
     ASSERT(options->asked_rate > 0);
     scrub->options = *options;
     scrub->env = options->env;

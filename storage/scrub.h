@@ -15,7 +15,8 @@ struct scrub_options {
     struct segment_store *store; /* borrowed: it serves */
     struct repair *repair;       /* borrowed: closed together with this */
     uint64_t period_ms;          /* from one start to the next; 0: only when a person asks */
-    uint64_t rate, asked_rate;   /* bytes read in a second; when a person has asked */
+    uint64_t rate;               /* bytes read in a second; 0: as the journal's size requires */
+    uint64_t asked_rate;         /* the least rate when a person has asked */
 };
 
 struct scrub *scrub_create(const struct scrub_options *options);

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "storage/core/disk_sizing.h"
 #include "storage/pull_service.h"
 #include "storage/scrub.h"
 #include "net/rpc/probe_service.h"
@@ -32,6 +33,7 @@ struct storage_node {
     struct storage_service service;
     struct pull_service pulls;
     struct scrub *scrub;
+    struct env_space disk; /* at the start */
     struct revoked revoked;
     struct epochs epochs;
     struct storage_metrics metrics;
@@ -177,6 +179,13 @@ static void on_gauges(struct rpc_request *request, void *context)
     probe_service_answer(node->env, request, put_cuts, node);
 }
 
+static uint64_t node_repair_rate(const struct storage_node *node)
+{
+    uint64_t rate = node->config->repair_rate;
+
+    return rate != CONFIG_AUTO ? rate : disk_sizing_repair_rate(node->disk.total_bytes);
+}
+
 static void node_attach_upkeep(struct storage_node *node)
 {
     const struct storage_config *config = node->config;
@@ -186,10 +195,10 @@ static void node_attach_upkeep(struct storage_node *node)
         .repair = storage_meta_client_repair(node->meta),
         .period_ms = config->scrub_period_ms,
         .rate = config->scrub_rate,
-        .asked_rate = u64_max(config->scrub_rate, config->repair_rate) };
+        .asked_rate = node_repair_rate(node) };
 
     node->pulls = (struct pull_service){
-        .env = node->env, .store = node->store, .rate = config->repair_rate
+        .env = node->env, .store = node->store, .rate = node_repair_rate(node)
     };
     pull_service_attach(&node->pulls, node->server);
     node->scrub = scrub_create(&scrub);
@@ -373,7 +382,7 @@ static void node_connect(struct storage_node *node)
         .zone = node->config->zone,
         .store = node->store,
         .renew_ms = node->config->renew_ms,
-        .repair_rate = node->config->repair_rate,
+        .repair_rate = node_repair_rate(node),
         .on_snapshot = node_on_snapshot,
         .on_begin = node_on_begin,
         .on_row = node_on_row,
@@ -427,19 +436,28 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
         node_connect(node);
 }
 
-static void node_recover(struct storage_node *node)
+/* A disk of unknown size counts as a small one. */
+static void node_on_disk_measured(struct env_req *req)
 {
+    struct storage_node *node = node_of(req);
+    uint64_t volume_bytes = node->config->volume_bytes;
+
+    if (!node_goes_on(node))
+        return;
+    if (volume_bytes == CONFIG_AUTO)
+        volume_bytes = disk_sizing_volume_bytes(node->disk.total_bytes, node->config->index_bytes);
     struct segment_store_options options = {
         .env = node->env,
         .cluster = node->options.cluster,
         .node = node->options.node,
         .disk = node->identity.identity.disk,
         .incarnation = u64_max(node->identity.identity.incarnation, 1),
-        .volume_bytes = u64_align_up(node->config->volume_bytes, JOURNAL_PAGE_BYTES),
+        .volume_bytes = u64_align_up(volume_bytes, JOURNAL_PAGE_BYTES),
         .first_volume_bytes = u64_align_up(node->config->first_volume_bytes, JOURNAL_PAGE_BYTES),
         .queue_bytes_limit = node->config->queue_bytes,
         .read_bytes_limit = node->config->read_bytes,
         .index_bytes_limit = node->config->index_bytes,
+        .catalog_span = (uint32_t)node->config->catalog_volumes,
         .reserve_bytes = node->config->reserve_bytes,
         .space_interval_ms = node->config->space_interval_ms,
         .volume_idle_ms = node->config->volume_idle_ms,
@@ -452,6 +470,12 @@ static void node_recover(struct storage_node *node)
     node->store = segment_store_create(&options);
     node->is_busy = true;
     segment_store_recover(node->store, node_on_recovered, node);
+}
+
+static void node_recover(struct storage_node *node)
+{
+    node->is_busy = true;
+    env_path_space(node->env, &node->req, node->config->data, &node->disk, node_on_disk_measured);
 }
 
 static void node_on_flag_closed_at_boot(struct env_req *req)

@@ -108,6 +108,11 @@ void config_format_size(uint64_t size_bytes, char *out)
     ASSERT(fits);
 }
 
+static bool has_auto(const struct config_entry *entry)
+{
+    return entry->default_number == CONFIG_AUTO && entry->minimum > 0;
+}
+
 static void format_number(const struct config_entry *entry, uint64_t number, char *out)
 {
     if (entry->type == CONFIG_TYPE_DURATION)
@@ -201,6 +206,10 @@ static enum status set_number(
     char high[CONFIG_NUMBER_BYTES];
     uint64_t number;
 
+    if (has_auto(entry) && bytes_equal_text(value, "auto")) {
+        *out = CONFIG_AUTO;
+        return STATUS_OK;
+    }
     show(value, shown);
     format_number(entry, entry->minimum, low);
     format_number(entry, entry->maximum, high);
@@ -315,7 +324,7 @@ void config_defaults(const struct config_table *table, void *target)
         switch (entry->type) {
         case CONFIG_TYPE_U64:
         case CONFIG_TYPE_DURATION:
-            ASSERT(entry->minimum <= entry->default_number);
+            ASSERT(entry->minimum <= entry->default_number || has_auto(entry));
             ASSERT(entry->default_number <= entry->maximum);
             *(uint64_t *)field = entry->default_number;
             break;
@@ -518,7 +527,8 @@ static void help_line(const struct config_entry *entry, char *out)
     format_number(entry, entry->default_number, value);
     format_number(entry, entry->minimum, low);
     format_number(entry, entry->maximum, high);
-    (void)text_format(range, sizeof(range), "%s; %s to %s", value, low, high);
+    (void)text_format(
+        range, sizeof(range), "%s; %s to %s", has_auto(entry) ? "auto" : value, low, high);
     if (entry->type == CONFIG_TYPE_BOOL)
         said = entry->default_number != 0 ? "true" : "false";
     if (entry->type == CONFIG_TYPE_TEXT)

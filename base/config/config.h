@@ -17,6 +17,9 @@
 #include "base/status.h"
 
 #define CONFIG_TEXT_BYTES_MAX 1024
+/* As the default of a number whose minimum is above 0, this lets the module choose the value. Users
+ * see it and write it as "auto". */
+#define CONFIG_AUTO 0
 
 enum config_type { CONFIG_TYPE_U64, CONFIG_TYPE_DURATION, CONFIG_TYPE_BOOL, CONFIG_TYPE_TEXT };
 

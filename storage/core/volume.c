@@ -6,6 +6,25 @@
 
 #define ROWS_CAPACITY_MIN 4096u
 
+bool volume_has_footer(const struct volume *volume)
+{
+    return volume->footer_position != 0 && volume->footer_bytes != 0 &&
+           volume->footer_position <= volume->bytes &&
+           volume->footer_bytes <= volume->bytes - volume->footer_position &&
+           volume->footer_bytes % JOURNAL_PAGE_BYTES == 0 &&
+           volume->footer_position % JOURNAL_PAGE_BYTES == 0;
+}
+
+struct journal_volume_row volume_table_row(const struct volume *volume)
+{
+    return (struct journal_volume_row){ .number = volume->number,
+        .generation = volume->generation,
+        .volume = volume->uuid,
+        .bytes = volume->bytes,
+        .footer_position = volume->footer_position,
+        .footer_bytes = volume->footer_bytes };
+}
+
 void volume_set_bytes(struct volume *volume, uint64_t bytes)
 {
     ASSERT(volume->group == NULL);

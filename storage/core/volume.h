@@ -52,6 +52,8 @@ struct volume {
     bool is_dirty;      /* pieces of a torn commit may lie where the next one goes */
     bool is_kept_back;  /* FREE, and for a full disk */
     bool is_for_control; /* it was: it is again when it is empty */
+    bool is_cataloged;   /* the catalog's file for its generation is up to date */
+    struct catalog_entry *entry; /* recovery: this replaces its head; NULL: the head is read */
     struct env_file *file;
     struct volume *prev, *next;
 
@@ -92,6 +94,9 @@ struct volume_set {
     uint64_t rows_kept_bytes; /* of the others */
 };
 
+/* Returns true if the place of its footer is known, and is possible. */
+bool volume_has_footer(const struct volume *volume);
+struct journal_volume_row volume_table_row(const struct volume *volume);
 void volume_set_bytes(struct volume *volume, uint64_t bytes);
 void volume_set_state(struct volume *volume, enum volume_state state);
 /* `count` blocks of a segment's index lie in it, or no longer. */

@@ -3,6 +3,7 @@
  * is read as an older one. Whatever comes, the table stays true to its invariants. */
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "storage/core/catalog_format.h"
 #include "storage/journal/journal_scan.h"
 
 #define VOLUME_BYTES JOURNAL_VOLUME_BYTES_MIN
@@ -54,6 +55,16 @@ static void seal_commits(uint8_t *base, const struct volume *volume)
     }
 }
 
+static void fill_from_catalog(struct journal_scan *scan, struct volume *volume, struct bytes runs)
+{
+    struct catalog_entry entry = { .runs = runs };
+
+    volume->entry = &entry;
+    volume->footer_bytes = VOLUME_BYTES - JOURNAL_PAGE_BYTES;
+    (void)journal_fill_entry(scan, volume);
+    volume->entry = NULL;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
 {
     static uint8_t bytes[VOLUME_BYTES];
@@ -89,6 +100,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes)
         volume->footer_position = JOURNAL_PAGE_BYTES;
         (void)journal_fill_footer(&scan, volume,
             bytes_make(bytes + JOURNAL_PAGE_BYTES, VOLUME_BYTES - JOURNAL_PAGE_BYTES));
+        fill_from_catalog(&scan, volume, bytes_make(data + 1, size_bytes - 1));
         volume_rows_drop(volume);
         journal_fill_blocks(&scan, volume, all);
     }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "storage/core/catalog_format.h"
 #include "storage/journal/journal_salvage.h"
 
 /* What a footer says of one segment, as far as the table knows these blocks. `rows` are its rows,
@@ -60,6 +61,35 @@ bool journal_fill_footer(struct journal_scan *scan, struct volume *volume, struc
             reader_bytes(&in, (size_t)run.count * VOLUME_ROW_BYTES, &rows) != STATUS_OK)
             return false;
         fill_run(scan, volume, &run, (struct reader){ rows }, (uint32_t)(rows.base - bytes.base));
+    }
+    return true;
+}
+
+bool journal_fill_entry(struct journal_scan *scan, struct volume *volume)
+{
+    struct reader in = { volume->entry->runs };
+
+    while (reader_left(&in) > 0) {
+        struct catalog_run row;
+
+        if (catalog_format_run_decode(&in, volume->footer_bytes, &row) != STATUS_OK)
+            return false;
+        struct segment *segment = segment_table_find(scan->table, row.segment);
+        uint64_t end = row.first + row.count;
+        if (segment == NULL || row.count == 0 || row.first >= segment->tail_first ||
+            end <= segment->first)
+            continue;
+        /* The segment was cut within this run, and only the footer knows the single blocks. */
+        if (end > segment->tail_first || (end == segment->tail_first && segment->tail_chain != 0 &&
+                                             segment->tail_chain != row.chain))
+            return false;
+        segment_table_put(scan->table, segment,
+            &(struct segment_run){ .first = row.first,
+                .volume = volume,
+                .count = row.count,
+                .rows_at = row.rows_at,
+                .chain = row.chain,
+                .bytes = row.bytes });
     }
     return true;
 }

@@ -119,6 +119,57 @@ static void recover_refuse_io(struct journal_recover *op)
         recover_refuse_volume(op, op->req.status, what);
 }
 
+/* ---- the catalog ----------------------------------------------------------------------------- */
+
+static void recover_take_entries(struct journal_recover *op)
+{
+    for (uint32_t i = 0; i < op->entry_count; i++) {
+        struct catalog_entry *entry = &op->entries[i];
+        struct volume *volume = volumes_by_number(op->volumes, entry->row.number);
+
+        if (volume == NULL || !entry->is_trusted)
+            continue;
+        volume->entry = entry;
+        volume->has_head = volume->is_head_read = true;
+        volume_set_bytes(volume, entry->row.bytes);
+        volume_set_state(volume, VOLUME_FREE);
+        volumes_identify(volume, entry->row.volume, entry->row.generation);
+    }
+}
+
+/* Only a volume without blocks can have been reused, and a footer names the next one. */
+static bool may_be_reused(const struct journal_recover *op, const struct volume *volume)
+{
+    return volume->live_count == 0 ||
+           (op->scan.has_footer && op->scan.footer.next_number == volume->number);
+}
+
+/* Distrusts all entries, or only those that may be stale. Returns true if that affects a volume,
+ * in which case recovery has ended. */
+static bool recover_distrust(struct journal_recover *op, bool is_all)
+{
+    struct volume *volume;
+    bool has_any = false;
+
+    DL_FOREACH(op->volumes->set.list, volume)
+    {
+        if (volume->entry != NULL && (is_all || may_be_reused(op, volume))) {
+            volume->entry->is_trusted = false;
+            has_any = true;
+        }
+    }
+    if (has_any)
+        recover_finish(op, STATUS_AGAIN);
+    return has_any;
+}
+
+/* After a footer or after damage, the log may continue in any volume. */
+static bool is_end_certain(const struct journal_recover *op)
+{
+    return !op->tail.is_full && !op->tail.must_switch && !op->is_tail_lost &&
+           op->scan.gap_count == 0;
+}
+
 /* ---- names ----------------------------------------------------------------------------------- */
 
 /* "0000002a.vol" */
@@ -168,10 +219,12 @@ static void recover_next_name(struct journal_recover *op)
     while (op->name_index < op->names.count) {
         const char *name = op->names.names[op->name_index++];
         uint32_t number;
+        uint64_t generation;
         bool is_new;
 
         if (!parse_name(name, &number, &is_new)) {
-            LOG_EVENT(op->env, LOG_WARN, "file.unknown", "name=%s", name);
+            if (!catalog_format_parse_name(name, &generation))
+                LOG_EVENT(op->env, LOG_WARN, "file.unknown", "name=%s", name);
             continue;
         }
         volumes_path(op->volumes, number, is_new ? "new" : "vol", path);
@@ -182,6 +235,7 @@ static void recover_next_name(struct journal_recover *op)
         }
         (void)volumes_add(op->volumes, number);
     }
+    recover_take_entries(op);
     recover_heads_from(op, op->volumes->set.list);
 }
 
@@ -243,6 +297,13 @@ static void recover_ask_size(struct journal_recover *op)
     env_file_size(op->env, &op->req, op->volume->file, recover_on_io);
 }
 
+static struct volume *next_unread(struct volume *from)
+{
+    while (from != NULL && from->state == VOLUME_FREE) /* its head or its entry was taken */
+        from = from->next;
+    return from;
+}
+
 /* All that have come at once: then their files can be spared for those that have not. */
 static void recover_on_heads(struct journal_ahead *ahead)
 {
@@ -250,7 +311,8 @@ static void recover_on_heads(struct journal_ahead *ahead)
     struct volume *first = op->volume;
     const struct journal_ahead_slot *slot;
 
-    for (; (slot = journal_ahead_find(ahead, op->volume)) != NULL; op->volume = op->volume->next) {
+    for (; (slot = journal_ahead_find(ahead, op->volume)) != NULL;
+        op->volume = next_unread(op->volume->next)) {
         if (slot->bytes != NULL &&
             (!recover_take_size(op, slot->file_bytes) ||
                 !recover_take_head(op, bytes_make(slot->bytes, slot->size_bytes))))
@@ -261,9 +323,7 @@ static void recover_on_heads(struct journal_ahead *ahead)
 
 static void recover_heads_from(struct journal_recover *op, struct volume *from)
 {
-    while (from != NULL && from->state == VOLUME_FREE) /* its head was taken */
-        from = from->next;
-    op->volume = from;
+    op->volume = from = next_unread(from);
     if (from != NULL && journal_ahead_find(&op->ahead, from) != NULL) {
         op->step = RECOVER_OPEN;
         if (from->file == NULL)
@@ -279,7 +339,7 @@ static void recover_heads_from(struct journal_recover *op, struct volume *from)
         return;
     }
     while (from != NULL && journal_ahead_add(&op->ahead, from, 0, JOURNAL_PAGE_BYTES))
-        from = from->next;
+        from = next_unread(from->next);
     op->ahead.done = recover_on_heads;
     journal_ahead_read(&op->ahead);
 }
@@ -318,6 +378,8 @@ static void recover_use_file(struct journal_recover *op)
 static void recover_load(
     struct journal_recover *op, struct volume *volume, enum journal_recover_step step)
 {
+    if (volume->entry != NULL && recover_distrust(op, true))
+        return; /* The catalog is useless without the end of the log, or the volume is damaged. */
     op->step = step;
     op->volume = volume;
     op->read_bytes = 0;
@@ -661,12 +723,7 @@ static struct volume *next_to_fill(struct volume *from)
 
 static bool has_footer(const struct journal_recover *op, const struct volume *volume)
 {
-    return volume->footer_position != 0 && volume->footer_bytes != 0 &&
-           volume->footer_position <= volume->bytes &&
-           volume->footer_bytes <= volume->bytes - volume->footer_position &&
-           volume->footer_bytes % JOURNAL_PAGE_BYTES == 0 &&
-           volume->footer_position % JOURNAL_PAGE_BYTES == 0 &&
-           volume->footer_bytes <= op->buffer_bytes;
+    return volume_has_footer(volume) && volume->footer_bytes <= op->buffer_bytes;
 }
 
 static void recover_on_footers(struct journal_ahead *ahead)
@@ -680,6 +737,8 @@ static void recover_read_footers(struct journal_recover *op)
 {
     journal_ahead_clear(&op->ahead);
     for (struct volume *volume = op->volume; volume != NULL; volume = next_to_fill(volume->next)) {
+        if (volume->entry != NULL && volume != op->volume)
+            continue;
         if (!has_footer(op, volume) ||
             !journal_ahead_add(&op->ahead, volume, volume->footer_position, volume->footer_bytes))
             break;
@@ -708,6 +767,8 @@ static void recover_fill_from(struct journal_recover *op, struct volume *from)
         const struct journal_ahead_slot *slot = journal_ahead_find(&op->ahead, op->volume);
 
         op->step = RECOVER_FOOTER;
+        if (op->volume->entry != NULL && slot == NULL && journal_fill_entry(&op->scan, op->volume))
+            continue;
         if (!has_footer(op, op->volume))
             recover_load(op, op->volume, RECOVER_FILL);
         else if (slot == NULL)
@@ -718,9 +779,14 @@ static void recover_fill_from(struct journal_recover *op, struct volume *from)
             continue;
         return;
     }
+    bool is_verified = !BUG(op->env, stale_catalog_trusted);
+    if (is_verified && recover_distrust(op, false))
+        return;
     recover_judge_suspects(op);
     if (journal_scan_finish(&op->scan) || op->scan.is_end_lost)
         op->tail.must_switch = true; /* what lies behind the tail is evidence */
+    if (is_verified && !is_end_certain(op) && recover_distrust(op, true))
+        return;
     op->step = RECOVER_REWRITE;
     op->volume = op->last_commit_volume;
     recover_use_file(op);

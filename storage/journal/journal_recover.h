@@ -3,9 +3,13 @@
  * durable (also a commit that a kill or a failed write left in a cache), volumes are open
  * and have their states, and `tail` says where the journal goes on.
  *
- * If the disk id in the options of `volumes` is zero, it is taken from this node's first volume. */
+ * If the disk id in the options of `volumes` is zero, it is taken from this node's first volume.
+ *
+ * A volume with a trusted entry of the catalog is not read. If the result does not confirm all such
+ * entries, recovery withdraws its trust from some, and ends with AGAIN (journal_restart.h). */
 #pragma once
 
+#include "storage/core/catalog_format.h"
 #include "storage/journal/journal_ahead.h"
 #include "storage/journal/journal_scan.h"
 
@@ -34,6 +38,9 @@ struct journal_recover {
     struct volumes *volumes;                  /* in: empty */
     struct segment_table *table;              /* in: empty */
     void (*done)(struct journal_recover *op); /* in: last touch */
+    void *context;                            /* in */
+    struct catalog_entry *entries;            /* in: borrowed; at most one for each volume */
+    uint32_t entry_count;                     /* in */
     enum status status; /* out: OK, CORRUPT, DENIED (another disk's), VERSION, IO ... */
     char error[JOURNAL_ERROR_BYTES]; /* out: for a person, beside a status != OK */
     struct journal_tail tail;        /* out */

@@ -80,6 +80,9 @@ static void apply_volume_row(struct journal_scan *scan, const struct journal_vol
     }
     if (volume->has_head && volume->generation != row->generation)
         return; /* used again since: all in it had been trimmed */
+    if (volume->entry != NULL &&
+        (!uuid_equal(volume->uuid, row->volume) || volume->bytes != row->bytes))
+        return; /* The entry is from another journal, or from before a restore of this one. */
     if (!volume->has_head) {
         LOG_EVENT(scan->volumes->env, LOG_WARN, "volume.head_lost", "volume=%u", row->number);
         volumes_identify(volume, row->volume, row->generation);

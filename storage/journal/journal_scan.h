@@ -58,6 +58,8 @@ bool journal_fill_is_footer(const struct volume *volume, struct bytes bytes, str
     struct journal_footer *footer);
 /* At a boot, the footer's commit alone; false: not to be trusted, read the whole volume. */
 bool journal_fill_footer(struct journal_scan *scan, struct volume *volume, struct bytes bytes);
+/* At a boot, uses the volume's entry in the catalog. Returns false if the footer has to be read. */
+bool journal_fill_entry(struct journal_scan *scan, struct volume *volume);
 /* At a boot, a whole volume without a footer: its rows are made again, and kept. */
 void journal_fill_blocks(struct journal_scan *scan, struct volume *volume, struct bytes bytes);
 /* The footer of a volume in use turned out to be rotten: the rows of its runs are made again. */

@@ -54,14 +54,7 @@ static void encode_volume_rows(const struct journal *journal, struct writer *out
 
     DL_FOREACH(journal->volumes->set.list, volume)
     {
-        struct journal_volume_row row = {
-            .number = volume->number,
-            .generation = volume->generation,
-            .volume = volume->uuid,
-            .bytes = volume->bytes,
-            .footer_position = volume->footer_position,
-            .footer_bytes = volume->footer_bytes,
-        };
+        const struct journal_volume_row row = volume_table_row(volume);
 
         if (volume->state == VOLUME_FULL)
             journal_rows_volume_encode(out, &row);

@@ -56,6 +56,16 @@ void volumes_deinit(struct volumes *volumes)
     mem_free(volumes->env->mem, volumes->buffer);
 }
 
+void volumes_reset(struct volumes *volumes)
+{
+    while (volumes->set.list != NULL)
+        volumes_remove(volumes, volumes->set.list);
+    volumes->set = (struct volume_set){ .mem = volumes->set.mem,
+        .rows_bytes_limit = volumes->set.rows_bytes_limit };
+    volumes->next_generation = 1;
+    volumes->next_number = 1;
+}
+
 void volumes_path(const struct volumes *volumes, uint32_t number, const char *suffix, char *out)
 {
     bool fits = text_format(out, ENV_PATH_BYTES_MAX, "%s/%08x.%s", volumes->dir, number, suffix);
@@ -250,7 +260,7 @@ void volumes_identify(struct volume *volume, struct uuid uuid, uint64_t generati
     volume->seed = journal_format_seed(uuid, generation);
     volume->footer_position = 0;
     volume->footer_bytes = 0;
-    volume->is_dirty = false;
+    volume->is_dirty = volume->is_cataloged = false;
     volume->stuck_at = 0;
 }
 
@@ -291,6 +301,12 @@ struct env_file *volumes_file_take(struct volume *volume)
     volumes->opened_count--;
     volume->file = NULL;
     return file;
+}
+
+void volumes_close_files(struct volumes *volumes)
+{
+    while (volumes->opened != NULL)
+        file_close(volumes, volumes_file_take(volumes->opened));
 }
 
 /* Those that were used last stay, and those in use. */

@@ -103,6 +103,8 @@ struct volumes {
 void volumes_init(struct volumes *volumes, const struct volume_options *options);
 /* Its files are closed. */
 void volumes_deinit(struct volumes *volumes);
+/* Forgets all volumes, and keeps the options. Precondition: their files are closed. */
+void volumes_reset(struct volumes *volumes);
 /* "<dir>/0000002a.vol"; `out` has ENV_PATH_BYTES_MAX. */
 void volumes_path(const struct volumes *volumes, uint32_t number, const char *suffix, char *out);
 struct volume *volumes_add(struct volumes *volumes, uint32_t number);
@@ -217,6 +219,8 @@ void volumes_file_adopt(struct volume *volume);
 /* The process may open no more files: fewer of these stay open from now on. False: none can be
  * spared. */
 bool volumes_file_spare(struct volumes *volumes);
+/* Starts to close all files. They are closed when `closing_count` is 0. */
+void volumes_close_files(struct volumes *volumes);
 /* The file is the caller's, to be closed. */
 struct env_file *volumes_file_take(struct volume *volume);
 

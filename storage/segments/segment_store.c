@@ -21,7 +21,8 @@ struct segment_store *segment_store_create(const struct segment_store_options *o
         .volume_bytes = options->volume_bytes,
         .first_volume_bytes = options->first_volume_bytes,
         .files_limit = options->files_limit,
-        .rows_bytes_limit = u64_min(options->index_bytes_limit / 4, VOLUME_ROWS_BYTES_MAX),
+        .rows_bytes_limit = u64_min(options->index_bytes_limit / 4,
+            u64_max(VOLUME_ROWS_BYTES_MAX, options->volume_bytes / 4)),
     };
 
     store->env = options->env;
@@ -37,6 +38,8 @@ struct segment_store *segment_store_create(const struct segment_store_options *o
         .on_failed = options->on_failed,
         .context = options->context,
     };
+    store->catalog =
+        (struct journal_catalog){ .journal = &store->journal, .span = options->catalog_span };
     return store;
 }
 
@@ -45,6 +48,7 @@ void segment_store_destroy(struct segment_store *store)
     ASSERT(store->state == SEGMENT_STORE_NEW || store->state == SEGMENT_STORE_CLOSED);
     segment_store_shards_clear(store);
     segment_store_copy_forget_all(store);
+    journal_catalog_deinit(&store->catalog);
     journal_deinit(&store->journal);
     segment_table_deinit(&store->table);
     volumes_deinit(&store->volumes);
@@ -151,9 +155,10 @@ static void segment_store_on_first_space(struct env_req *req)
     segment_store_report(store, STATUS_FULL);
 }
 
-static void segment_store_on_recovered(struct journal_recover *op)
+static void segment_store_on_recovered(struct journal_restart *restart)
 {
-    struct segment_store *store = CONTAINER_OF(op, struct segment_store, recover);
+    struct segment_store *store = CONTAINER_OF(restart, struct segment_store, restart);
+    const struct journal_recover *op = &store->recover;
 
     store->state = SEGMENT_STORE_RECOVERED;
     store->tail = op->tail;
@@ -182,11 +187,10 @@ static void segment_store_on_dir_synced(struct env_req *req)
         segment_store_report(store, req->status);
         return;
     }
-    store->recover.env = store->env;
-    store->recover.volumes = &store->volumes;
-    store->recover.table = &store->table;
-    store->recover.done = segment_store_on_recovered;
-    journal_recover_start(&store->recover);
+    store->restart = (struct journal_restart){
+        .catalog = &store->catalog, .recover = &store->recover, .done = segment_store_on_recovered
+    };
+    journal_restart_start(&store->restart);
 }
 
 static void segment_store_on_dir_made(struct env_req *req)
@@ -243,6 +247,7 @@ static void segment_store_on_space(struct env_req *req)
         journal_renew_suspect(&store->journal);
         journal_keep_back(&store->journal, free_bytes);
         volumes_return_idle(&store->volumes, store->options.volume_idle_ms * 1000000u);
+        journal_catalog_update(&store->catalog);
     }
     bool is_crowded = !segment_store_has_segment_space(store);
     if (is_crowded != store->is_crowded)
@@ -389,7 +394,7 @@ static void segment_store_close_next(struct segment_store *store)
     struct volume *volume = store->volumes.opened;
 
     if (store->reading_count > 0 || store->is_space_asked || store->volumes.closing_count > 0 ||
-        store->volumes.returning != NULL) {
+        store->volumes.returning != NULL || store->catalog.is_busy) {
         env_timer_after_ms(store->env, &store->space_timer, 1, segment_store_on_idle);
         return;
     }

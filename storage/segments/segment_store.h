@@ -9,7 +9,7 @@
 
 #include "net/proto/meta_rpc.h"
 #include "storage/core/segment_rules.h"
-#include "storage/journal/journal_recover.h"
+#include "storage/journal/journal_restart.h"
 #include "storage/storage_metrics.h"
 
 struct segment_store_options {
@@ -23,6 +23,7 @@ struct segment_store_options {
     uint64_t read_bytes_limit;        /* of reads in flight together */
     uint64_t index_bytes_limit;       /* of memory for the places of blocks; 0: none */
     uint32_t files_limit;             /* of open volumes; 0: VOLUME_FILES_MAX */
+    uint32_t catalog_span;            /* see journal_catalog.h */
     uint64_t reserve_bytes;           /* of the file system, kept free */
     uint64_t space_interval_ms;       /* how often space is looked at; 0: never */
     uint64_t volume_idle_ms;          /* a free volume goes back after it; 0: never */
@@ -274,6 +275,8 @@ struct segment_store {
     struct segment_table table;
     struct journal journal;
     struct journal_recover recover;
+    struct journal_restart restart;
+    struct journal_catalog catalog;
     char error[JOURNAL_ERROR_BYTES];       /* why recover or start failed, for a person */
     bool is_nearly_crowded;                /* it holds nearly as many segments as it may */
     struct storage_metrics stats;          /* its own counters; all: segment_store_metrics() */

@@ -1,6 +1,6 @@
 /* storage_cuts: single seeds of the power-cut campaign, to repeat one or to hunt a planted bug.
  *
- *   storage_cuts --seeds FIRST COUNT [--rot IN_THOUSAND] [--bug NAME] [--verbose]
+ *   storage_cuts --seeds FIRST COUNT [--rot IN_THOUSAND] [--catalog SPAN] [--bug NAME] [--verbose]
  *
  * Stops at the first failure. Exit status: 0 passed, 1 usage, 4 a wrong answer, 134 an assertion.
  */
@@ -13,8 +13,9 @@
 
 NO_RETURN static void usage(void)
 {
-    (void)fprintf(stderr, "usage: storage_cuts --seeds FIRST COUNT [--rot IN_THOUSAND] "
-                          "[--bug NAME (a build with TIDE_BUGS)] [--verbose]\n");
+    (void)fprintf(stderr,
+        "usage: storage_cuts --seeds FIRST COUNT [--rot IN_THOUSAND] [--catalog SPAN] "
+        "[--bug NAME (a build with TIDE_BUGS)] [--verbose]\n");
     exit(1);
 }
 
@@ -30,6 +31,8 @@ int main(int argc, char **argv)
             count = strtoull(argv[++i], NULL, 10);
         } else if (strcmp(argv[i], "--rot") == 0 && i + 1 < argc) {
             options.rot_in_thousand = (uint32_t)strtoul(argv[++i], NULL, 10);
+        } else if (strcmp(argv[i], "--catalog") == 0 && i + 1 < argc) {
+            options.catalog_span = (uint32_t)strtoul(argv[++i], NULL, 10);
         } else if (strcmp(argv[i], "--verbose") == 0) {
             options.is_verbose = true;
         } else if (BUG_COMPILED && strcmp(argv[i], "--bug") == 0 && i + 1 < argc) {

@@ -107,6 +107,7 @@ static bool boot(struct cut_run *run)
         .reserve_bytes = MIB(1),
         .space_interval_ms = 20,
         .volume_idle_ms = 20,
+        .catalog_span = run->options->catalog_span,
     };
 
     bool was_closed = run->was_closed;
@@ -130,6 +131,8 @@ static bool boot(struct cut_run *run)
     if (run->store->recover.is_torn && was_closed && !run->has_rot)
         cut_fail(run, "a torn tail after an orderly stop");
     run->result->gaps += run->store->recover.scan.gap_count;
+    run->result->volumes_unread += run->store->restart.unread_count;
+    run->result->recoveries_repeated += run->store->restart.attempt_count - 1;
     tell_meta(run);
     cut_copy_tell(run);
     run->is_done = false;

@@ -10,6 +10,7 @@ struct cut_options {
     uint64_t seed;
     uint32_t cuts;
     uint32_t rot_in_thousand; /* chance that a cut comes with rot; the disk is new after it */
+    uint32_t catalog_span;    /* 0: there is no catalog */
     bool is_verbose;
     const char *bug; /* planted: base/bug.h */
 };
@@ -22,6 +23,7 @@ struct cut_result {
     uint64_t appends, acks, resends, fences, fences_refused, seals, trims, deletes, reads,
         blocks_read;
     uint64_t switched, recycled, returned, gaps, closes, refused_full, moved_bytes, copies;
+    uint64_t volumes_unread, recoveries_repeated; /* with a catalog */
     uint64_t trace;    /* of the last run: equal for equal options */
     char failure[512]; /* "": all as it must be */
 };

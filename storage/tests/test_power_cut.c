@@ -28,6 +28,7 @@ static void campaign(const char *title, uint64_t seed, uint64_t cuts, uint32_t r
         };
         struct cut_result one;
 
+        options.catalog_span = (uint32_t)(options.seed % 3);
         cut_run(&options, &one);
         cut_result_add(sum, &one);
     }
@@ -48,6 +49,8 @@ Test(power_cut, nothing_acknowledged_is_lost)
     cr_assert_gt(sum.recycled, 0, "no volume was used again");
     cr_assert_gt(sum.returned, 0, "no volume went back to the file system");
     cr_assert_gt(sum.moved_bytes, 0, "nothing was moved out of an old volume");
+    cr_assert_gt(sum.volumes_unread, 0, "no restart used the catalog");
+    cr_assert_gt(sum.recoveries_repeated, 0, "the catalog was never stale");
     cr_assert_gt(sum.deletes, 0);
     cr_assert_gt(sum.copies, 0, "no copy took the place of another");
     cr_assert_gt(sum.closes, 0);

@@ -22,3 +22,32 @@ Test(storage_settings, reach_the_store)
     cr_expect_eq(store->options.space_interval_ms, 290);
     node_fixture_free(&fixture);
 }
+
+Test(storage_settings, volumes_suit_the_disk_unless_their_size_is_set)
+{
+    static const char *const lines[] = { "volume-bytes = auto", "volume-bytes = 64MiB" };
+    static struct node_fixture fixture;
+    struct config_error error;
+
+    for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
+        node_fixture_open(&fixture, 1);
+        env_sim_disk_limit(fixture.storage_machine, UINT64_C(8) << 40);
+        cr_assert_eq(
+            config_parse_text(&storage_config_table, &fixture.config, lines[i], &error), STATUS_OK);
+        cr_assert(node_fixture_start(&fixture));
+        cr_expect_eq(
+            storage_node_store(fixture.node)->options.volume_bytes, MIB(i == 0 ? 256 : 64));
+        node_fixture_free(&fixture);
+    }
+}
+
+Test(storage_settings, only_some_take_auto)
+{
+    static const char *const lines[] = { "volume-bytes = 0", "reserve-bytes = auto" };
+    static struct storage_config config;
+    struct config_error error;
+
+    for (size_t i = 0; i < ARRAY_COUNT(lines); i++)
+        cr_expect_eq(
+            config_parse_text(&storage_config_table, &config, lines[i], &error), STATUS_INVALID);
+}

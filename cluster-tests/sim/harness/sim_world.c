@@ -133,6 +133,7 @@ static void configure_storage(struct sim_node *node)
         node->world->options.volume_kib / 4 * 4 * 1024;
     config->reserve_bytes = 0;
     config->volume_idle_ms = 5000;
+    config->catalog_volumes = 2;
 }
 
 static void configure_compute(struct sim_node *node)
