@@ -30,9 +30,6 @@
 #define HELD_TOLD_MS   300000u
 #define SEGMENT_PARTS  4u /* of a retention is the longest that a segment is open, and more */
 #define CUT_PARTS      8u /* see deleted_end() */
-/* Sends are refused and segments grow above this many, so that there is always space for changes of
- * the owner until retention has trimmed some. */
-#define SEGMENTS_WANTED_MAX (META_ANSWER_ROWS_MAX - 513u)
 
 /* ---- checkpoints --------------------------------------------------------------------- */
 
@@ -494,7 +491,7 @@ bool shard_retention_is_done(struct shard *shard, uint64_t *oldest_ms)
 
 void shard_retention_count(struct shard *shard)
 {
-    bool is_crowded = shard->segments.count >= SEGMENTS_WANTED_MAX;
+    bool is_crowded = shard->segments.count >= META_SHARD_SEGMENTS_MAX;
 
     if (is_crowded != shard->is_crowded)
         LOG_EVENT(shard->env, is_crowded ? LOG_ERROR : LOG_WARN,

@@ -6,7 +6,7 @@
 #define PROBE_LONG_MS       2000u /* when the segment is much too large */
 #define PROBE_AGAIN_MS      1000u
 #define REFUSED_AGAIN_MS    10000u /* at the latest */
-#define SEGMENT_FACTOR_MAX  16u /* much too large: 4 GiB with the default */
+#define SEGMENT_FACTOR_MAX  16u    /* of its limit: much too large */
 #define DAY_MS              86400000u
 #define LEFT_MS             3600000u /* a replica that did not follow stays out for so long */
 #define VAIN_DOUBLINGS      7u       /* 64 minutes with the default */
@@ -14,6 +14,10 @@
 #define RENEW_MS            1000u /* between two rolls that let a replica count again; it doubles */
 #define RENEW_DOUBLINGS     12u   /* 68 minutes */
 #define SETTLE_MS           1000u /* such a roll waits so long for the blocks that were sent */
+
+#define GROWTH_SEGMENTS  64u /* The size of new segments doubles with every so many in the log. */
+#define GROWTH_DOUBLINGS 4u
+#define BLOCKS_MAX       (1u << 22) /* a quarter of what a storage node accepts in one segment */
 
 static uint64_t trouble_ns(const struct shard *shard)
 {
@@ -416,10 +420,16 @@ static bool wants_more_zones(struct shard *shard)
     return shard->is_spreading;
 }
 
+/* The number of segments is limited, in a shard and on a storage node, so they grow with their
+ * shard. One segment stays a small part of it, because retention and repair take whole segments. */
+static uint64_t segment_bytes_max(const struct shard *shard)
+{
+    return shard->core.limits.segment_bytes_max
+           << u64_min(shard->segments.count / GROWTH_SEGMENTS, GROWTH_DOUBLINGS);
+}
+
 void shard_roll_turn(struct shard *shard)
 {
-    uint64_t limit = shard->core.limits.segment_bytes_max;
-
     if (shard->sm.now == SHARD_ROLLING)
         roll_step(shard);
     if (shard->sm.now == SHARD_SERVING && shard->core.checkpoint.is_open &&
@@ -430,11 +440,14 @@ void shard_roll_turn(struct shard *shard)
     if (shard->sm.now != SHARD_SERVING || shard->is_closing)
         return;
     bool is_away = wants_another_set(shard) || shard->is_evicted || wants_more_zones(shard);
-    if ((shard->log.segment_bytes < limit && !is_away && !shard->is_aged) || shard->is_crowded ||
-        env_now_ns(shard->env) < shard->probe_at_ns)
+    uint64_t limit = segment_bytes_max(shard), block_count = shard->log.tail.sent_count;
+    if ((shard->log.segment_bytes < limit && block_count < BLOCKS_MAX && !is_away &&
+            !shard->is_aged) ||
+        shard->is_crowded || env_now_ns(shard->env) < shard->probe_at_ns)
         return;
-    roll_probe(
-        shard, shard->log.segment_bytes >= SEGMENT_FACTOR_MAX * limit ? PROBE_LONG_MS : PROBE_MS);
+    bool is_oversized =
+        shard->log.segment_bytes >= SEGMENT_FACTOR_MAX * limit || block_count >= 2 * BLOCKS_MAX;
+    roll_probe(shard, is_oversized ? PROBE_LONG_MS : PROBE_MS);
 }
 
 /* ---- time ---------------------------------------------------------------------------- */

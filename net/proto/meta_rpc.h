@@ -462,6 +462,8 @@ const char *meta_command_name(enum meta_command_type type); /* "topic_create"; "
 
 #define META_TEXT_BYTES_MAX  512  /* a sentence for a person */
 #define META_ANSWER_ROWS_MAX 4097 /* a shard and 4,096 segments: an ACQUIRE names all live ones */
+/* A shard with this many segments refuses sends. The rest is kept for changes of its owner. */
+#define META_SHARD_SEGMENTS_MAX (META_ANSWER_ROWS_MAX - 513u)
 
 /* The rpc status is the outcome; NOT_LEADER's payload is the leader's "host:port" or empty. FINAL
  * failures carry one sentence for a person. Rows follow in encoded form. */

@@ -74,7 +74,8 @@ static void pause_client(struct client *client, uint64_t us)
 
 static void client_done(struct client *client)
 {
-    pause_client(client, prng_between(&client->clients->prng, 1, PAUSE_US_MAX));
+    pause_client(client,
+        client->clients->extra_pause_us + prng_between(&client->clients->prng, 1, PAUSE_US_MAX));
 }
 
 /* ---- send ---------------------------------------------------------------------------- */

@@ -63,6 +63,7 @@ struct clients {
     struct shard *shard; /* NULL: none */
     bool only_drain;     /* no new sends */
     uint32_t body_bytes_max;
+    uint32_t extra_pause_us; /* after each operation, for long stories */
     uint32_t value_count;
     struct client_value values[CLIENT_VALUES];
     uint64_t named_by_offset[CLIENT_QUEUES][CLIENT_VALUES]; /* value + 1 */
