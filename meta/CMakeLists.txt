@@ -2,7 +2,8 @@
 tide_library(tide_elastic SOURCES elastic/core/elastic.c USES tide_proto)
 
 # The health rules: the console and tidectl run them.
-tide_library(tide_health SOURCES health/core/*.c USES tide_proto)
+tide_library(tide_forecast SOURCES capacity/core/*.c USES tide_proto)
+tide_library(tide_health SOURCES health/core/*.c USES tide_forecast tide_proto)
 
 # The rules of the bill: tidectl runs them, too.
 tide_library(tide_billing
@@ -24,7 +25,7 @@ tide_library(tide_row_rules SOURCES state/rules/*.c USES tide_proto)
 tide_library(tide_meta
     SOURCES *.c node/*.c security/*.c voters/*.c replicas/*.c replicas/core/*.c raft/*.c state/*.c state/mirror/*.c state/store/*.c elastic/*.c elastic/core/*.c billing/biller*.c
     EXCEPT main.c security/seal.c security/seal_row.c elastic/core/elastic.c
-    USES tide_row_rules tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
+    USES tide_forecast tide_row_rules tide_seal tide_billing tide_elastic tide_clients tide_net tide_proto tide_base -l:libraft.a)
 
 # The console. Its page and the chart library become part of the program.
 find_file(TIDE_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
@@ -46,7 +47,7 @@ tide_library(tide_console
     EXCEPT console/api_json.c
     USES tide_meta tide_health tide_http_admin tide_api_json)
 tide_test(console_tests
-    SOURCES console/tests/*.c health/core/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
+    SOURCES console/tests/*.c health/core/tests/*.c capacity/core/tests/*.c tests/meta_fixture.c USES tide_console tide_env_sim)
 tide_fuzz(fuzz_console SOURCES fuzz/fuzz_console.c CORPUS fuzz/corpus_console USES tide_console)
 
 tide_program(tidemq-meta SOURCES main.c USES tide_console tide_meta tide_program)

@@ -39,7 +39,8 @@ struct space {
     struct tallies stored, deleted; /* by instance */
     uint64_t interval_ms;           /* between two looks, and two reports of a node at most */
     uint64_t stored_bytes; /* of all of them */
-    uint64_t fits_bytes[REPLICAS_MAX + 1];
+    struct forecast_disks disks;
+    struct forecast forecast;
 };
 
 /* ---- how much an instance may store ---------------------------------------------------------- */
@@ -161,6 +162,7 @@ static void term_end(struct space *space)
     tallies_clear(&space->segments);
     tallies_clear(&space->stored);
     tallies_clear(&space->deleted);
+    forecast_clear(&space->forecast);
     space->look_ms = 0;
 }
 
@@ -215,6 +217,7 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
     struct space_node *node, *next;
     struct bill_tally tally;
 
+    space->disks = (struct forecast_disks){ 0 };
     DL_FOREACH_SAFE(space->nodes, node, next)
     {
         struct reader in = { bytes_make(node->segments, node->segments_bytes) };
@@ -231,10 +234,13 @@ static uint64_t sum_nodes(struct space *space, struct tallies *segments)
                 tallies_add(segments, tally);
         }
         node->used_bytes = sizes[count++] - node->free_bytes;
+        space->disks.block_bytes = rate_add(space->disks.block_bytes, node->used_bytes);
+        space->disks.free_bytes = rate_add(space->disks.free_bytes, node->free_bytes);
     }
+    space->disks.node_count = count;
     qsort(sizes, count, sizeof(sizes[0]), larger_first);
     for (uint32_t replicas = 1; replicas <= REPLICAS_MAX; replicas++)
-        space->fits_bytes[replicas] = space_rule_fits(sizes, count, replicas);
+        space->disks.fits_bytes[replicas] = space_rule_fits(sizes, count, replicas);
     return segment_count;
 }
 
@@ -254,7 +260,7 @@ static bool shard_visit(void *context, const struct meta_row *row)
 
 static uint64_t limit_of(struct space *space, const struct meta_instance *instance)
 {
-    return space_rule_limit(instance, space->fits_bytes[instance->replicas],
+    return space_rule_limit(instance, space->disks.fits_bytes[instance->replicas],
         space->stored_bytes - tallies_sum(&space->stored, instance->id.value));
 }
 
@@ -265,6 +271,45 @@ static uint64_t counted_bytes(struct space *space, const struct meta_instance *i
     return space_counted(tallies_sum(&space->stored, instance->id.value),
         tallies_sum(&space->deleted, instance->id.value),
         BUG(space->env, deleted_all_forgiven) ? 0 : forgiven_bytes_max);
+}
+
+/* ---- the forecast ---------------------------------------------------------------------------- */
+
+static bool sample_instance(void *context, const struct meta_row *row)
+{
+    struct space *space = (struct space *)context;
+
+    forecast_add_instance(&space->forecast, &row->instance, counted_bytes(space, &row->instance),
+        limit_of(space, &row->instance));
+    return true;
+}
+
+static bool sample_shard(void *context, const struct meta_row *row)
+{
+    struct space *space = (struct space *)context;
+    uint32_t count;
+    const struct bill_tally *segments =
+        tallies_parts(&space->segments, row->shard.id.value, &count);
+
+    forecast_add_shard(&space->forecast, &row->shard, segments, count);
+    return true;
+}
+
+static MUST_USE enum status sample(struct space *space)
+{
+    if (!forecast_begin(&space->forecast, env_now_ms(space->env)))
+        return STATUS_OK;
+    TRY(store_all(space->propose->store, META_TABLE_INSTANCE, sample_instance, space));
+    TRY(store_all(space->propose->store, META_TABLE_SHARD, sample_shard, space));
+    forecast_end(&space->forecast, &space->disks);
+    return STATUS_OK;
+}
+
+const struct forecast *space_forecast(struct space *space)
+{
+    static const struct forecast none = { 0 };
+
+    return reconcile_term(space->reconcile) == space->term ? &space->forecast : &none;
 }
 
 /* ---- decisions ------------------------------------------------------------------------------- */
@@ -319,6 +364,7 @@ static MUST_USE enum status look(struct space *space)
     space->interval_ms = space_interval_ms(count);
     space->look_ms = env_now_ms(space->env) + space->interval_ms - EARLY_MS;
     TRY(store_all(space->propose->store, META_TABLE_SHARD, shard_visit, space));
+    TRY(sample(space));
     return store_all(space->propose->store, META_TABLE_INSTANCE, instance_visit, space);
 }
 
@@ -455,6 +501,7 @@ struct space *space_create(struct env *env, struct propose *propose, struct reco
     space->env = env;
     space->propose = propose;
     space->reconcile = reconcile;
+    space->forecast.mem = env->mem;
     space->segments = (struct tallies){ .mem = env->mem };
     space->stored = space->deleted = (struct tallies){ .mem = env->mem, .is_sum = true };
     return space;

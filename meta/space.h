@@ -5,6 +5,7 @@
 #pragma once
 
 #include "meta/billing/core/tallies.h"
+#include "meta/capacity/core/forecast.h"
 #include "meta/reconcile.h"
 #include "net/proto/space.h"
 #include "net/rpc/rpc_server.h"
@@ -21,6 +22,9 @@ MUST_USE enum status space_on_call(struct space *space, struct rpc_request *requ
 void space_on_deleted(struct space *space, struct uuid node, const struct space_deleted *told);
 /* The instance's limit at the last look; 0: none. */
 uint64_t space_limit(struct space *space, struct instance_id instance);
+
+/* It has no alarms on a follower. */
+const struct forecast *space_forecast(struct space *space);
 
 /* Have the storage nodes told this leader what they hold? */
 bool space_is_known(struct space *space);

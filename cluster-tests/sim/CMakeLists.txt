@@ -1,6 +1,6 @@
 # The real metadata node, storage node and shard, each on a machine of its own, under power cuts.
 tide_test(cluster_sim_tests
-    SOURCES harness/sim_cluster.c test_cluster.c ../../compute/shard/tests/sim_clients.c
+    SOURCES harness/sim_cluster.c test_cluster.c test_large_shard.c ../../compute/shard/tests/sim_clients.c
     USES tide_meta tide_storage tide_shard tide_clients tide_env_sim LABEL sim TIMEOUT 600)
 
 # Whole clusters: all roles, the gateway too, clients that speak protocol bytes, a nemesis, the judge.

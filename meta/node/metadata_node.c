@@ -716,4 +716,6 @@ void metadata_node_on_scrape(struct metadata_node *node)
     if (status != STATUS_OK)
         LOG_EVENT(node->env, LOG_WARN, "metrics.incomplete", "status=%s", status_name(status));
     node->summary.compute_late = scaler_is_late(node->scaler);
+    const struct forecast *forecast = space_forecast(node->space);
+    node->summary.full_in_seconds = forecast->alarm_count > 0 ? forecast->alarms[0].seconds : 0;
 }

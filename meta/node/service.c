@@ -149,6 +149,8 @@ static void put_nodes(struct writer *out, void *context)
 
     witnesses_put_cuts(&node->witnesses, out);
     survivor_put_returns(&node->survivor, out);
+    if (node->sm.now == NODE_SERVING)
+        forecast_put_alarms(space_forecast(node->space), out);
     for (uint32_t i = 0; node->reconcile.is_leading && i < lease->count; i++) {
         const struct lease_node *other = &lease->nodes[i];
 

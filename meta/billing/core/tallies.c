@@ -92,10 +92,8 @@ uint64_t tallies_sum(struct tallies *tallies, uint64_t id)
     return tallies_sum_to(tallies, id, UINT64_MAX);
 }
 
-uint64_t tallies_sum_to(struct tallies *tallies, uint64_t id, uint64_t part_max)
+const struct bill_tally *tallies_parts(struct tallies *tallies, uint64_t id, uint32_t *count)
 {
-    uint64_t sum = 0;
-
     merge(tallies);
     uint32_t low = 0, high = tallies->count;
     while (low < high) {
@@ -106,10 +104,20 @@ uint64_t tallies_sum_to(struct tallies *tallies, uint64_t id, uint64_t part_max)
         else
             high = middle;
     }
-    for (; low < tallies->count && tallies->items[low].id == id &&
-           tallies->items[low].part <= part_max;
-         low++)
-        sum = rate_add(sum, tallies->items[low].value);
+    while (high < tallies->count && tallies->items[high].id == id)
+        high++;
+    *count = high - low;
+    return *count == 0 ? NULL : &tallies->items[low];
+}
+
+uint64_t tallies_sum_to(struct tallies *tallies, uint64_t id, uint64_t part_max)
+{
+    uint32_t count;
+    const struct bill_tally *parts = tallies_parts(tallies, id, &count);
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < count && parts[i].part <= part_max; i++)
+        sum = rate_add(sum, parts[i].value);
     return sum;
 }
 

@@ -20,6 +20,8 @@ MUST_USE enum status tallies_take(struct tallies *tallies, struct reader *in, en
 void tallies_add(struct tallies *tallies, struct bill_tally tally);
 void tallies_zero(struct tallies *tallies, uint64_t id);
 uint64_t tallies_get(struct tallies *tallies, uint64_t id, uint64_t part); /* 0: there is none */
+/* Returns the parts of an id, in order. They are borrowed until the next change. */
+const struct bill_tally *tallies_parts(struct tallies *tallies, uint64_t id, uint32_t *count);
 /* Over all parts of an id. */
 uint64_t tallies_sum(struct tallies *tallies, uint64_t id);
 /* Over its parts up to this one. */

@@ -382,6 +382,8 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
         if (!facts->shards[i].row.is_asleep)
             judge_shard(&judge, &facts->shards[i]);
     }
+    for (uint32_t i = 0; i < facts->alarm_count; i++)
+        health_judge_forecast(&judge, &facts->alarms[i]);
     judge_restore(&judge);
     judge_versions(&judge);
     health_judge_zones(&judge);

@@ -5,6 +5,7 @@
  * that mends it. The console has fewer facts and its own texts, and calls the shared rules. */
 #pragma once
 
+#include "meta/capacity/core/forecast.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/mirror_state.h"
 #include "net/proto/probe.h"
@@ -142,6 +143,8 @@ struct health_facts {
     uint32_t segment_count;
     const struct health_mirror *mirrors;
     uint32_t mirror_count;
+    struct forecast_alarm alarms[FORECAST_ALARMS_MAX];
+    uint32_t alarm_count;
     int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
     bool is_provisioner_late;
     bool is_restoring;

@@ -210,6 +210,8 @@ static bool ask_node(struct admin_meta *meta, struct health_node *node, struct h
     health_node_read(&probe, node);
     read_peers(&probe, node, nodes, facts->node_count);
     read_old_voters(meta, &probe, facts);
+    if (node->row.role == META_ROLE_META && facts->alarm_count == 0)
+        facts->alarm_count = forecast_read_alarms(&probe, facts->alarms);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
     facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
     return !node->detects[HEALTH_SHARD_CLOSED] && !node->detects[HEALTH_SHARD_STALLED];

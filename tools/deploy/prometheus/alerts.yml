@@ -104,6 +104,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no space for new blocks."
           runbook: docs/operating/runbooks/storage.md#a-disk-is-full
+      - alert: TideMQStorageWillFill
+        expr: max by (cluster) (tidemq_meta_full_in_seconds) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "At the current rate, sends will be refused for lack of space in {{ $value | humanizeDuration }}. Run `tidectl cluster health`."
+          runbook: docs/operating/runbooks/storage.md#storage-will-be-full-soon
       - alert: TideMQDiskFillsUp
         expr: predict_linear(tidemq_storage_free_bytes[1h], 6 * 3600) < 0
         for: 30m

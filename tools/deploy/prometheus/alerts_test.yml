@@ -127,6 +127,13 @@ tests:
     promql_expr_test:
       - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQDiskFull"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQDiskFull",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
+  - name: StorageWillFill
+    interval: 1m
+    input_series:
+      - {series: 'tidemq_meta_full_in_seconds{cluster="c",instance="a"}', values: 0x30 90000-60x30}
+    promql_expr_test:
+      - {eval_time: 30m, expr: 'count(ALERTS{alertname="TideMQStorageWillFill"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="TideMQStorageWillFill",alertstate="firing",cluster="c"})', exp_samples: [{value: 1}]}
   - name: DiskFillsUp
     interval: 1m
     input_series:

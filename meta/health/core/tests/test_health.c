@@ -25,6 +25,19 @@ static const struct health_mirror lacking = { .instance = &shop,
 static struct health_facts facts;
 static struct health_report report;
 
+/* The alarm takes the way from the leader to the tool. */
+static void foresee(enum forecast_kind kind, uint64_t id)
+{
+    const struct forecast forecast = { .alarms = { { kind, id, 20000 } }, .alarm_count = 1 };
+    uint8_t bytes[256];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    forecast_put_alarms(&forecast, &out);
+    facts.alarm_count =
+        forecast_read_alarms(&(struct probe){ .gauges = writer_slice(&out) }, facts.alarms);
+    cr_assert_eq(facts.alarms[0].seconds, 20000);
+}
+
 static void make_well(void)
 {
     static const char *const names[] = { "m1", "m2", "m3", "s1", "s2", "s3", "c1", "c2", "s4" };
@@ -192,6 +205,13 @@ static struct meta_group paused;
         "a$ journalctl -u tidemq-compute -n 100")                                                  \
     X(one_way_late, nodes[C1].one_way.late_count = 1, "one_way.late:c1",                           \
         "$ tidectl instance list")                                                                 \
+    X(disks_filling, foresee(FORECAST_DISKS, 0), "storage.filling",                                \
+        "$ tidectl token create --role storage")                                                   \
+    X(instance_filling, foresee(FORECAST_INSTANCE, 0), "instance.filling:shop",                    \
+        "$ tidectl instance show shop")                                                            \
+    X(shard_filling, foresee(FORECAST_SHARD, 1), "shard.filling:shop-s0",                          \
+        "$ tidectl shard show shop-s0")                                                            \
+    X(deleted_shard_filling, foresee(FORECAST_SHARD, 2), "", "")                                   \
     X(scrub_late, nodes[S2].scrub_overdue_seconds = 86399, "", "")                                 \
     X(scrub_overdue, nodes[S2].scrub_overdue_seconds = 86400, "storage.scrub_overdue:s2",          \
         "$ tidectl storage scrub s2")                                                              \
