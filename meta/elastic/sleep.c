@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "meta/billing/core/ledger.h"
 #include "meta/state/store/store.h"
+#include "meta/state/store/store_instance.h"
 
 #define SEAL_MS         5000u /* for owners to give their shards back: above what a release takes */
 #define HEARD_MS        5000u /* without a compute node for longer, the cluster is not up */
@@ -135,39 +136,36 @@ static void submit(struct sleep *sleep, enum meta_command_type type, const struc
 
 /* ---- looks ----------------------------------------------------------------------------------- */
 
-/* The shards of an instance stand together. */
 struct look {
     struct sleep *sleep;
     uint64_t retention_ms_min; /* of those that sleep; UINT64_MAX: none does */
+    enum status status;
 
-    struct meta_instance instance; /* without its slices; id 0: nothing is to be done for it */
+    struct meta_instance instance; /* the one that is visited */
     bool is_hour_over;             /* and not closed: sleep->account is its */
     enum reason wake;              /* REASON_IDLE: no reason */
     uint32_t idle_count;
 };
 
-static void look_at_instance(struct look *look, const struct meta_shard *first)
+/* Returns false if the first shard shows that the instance can neither sleep nor wake. */
+static bool look_at_instance(struct look *look, const struct meta_shard *first)
 {
     struct sleep *sleep = look->sleep;
     struct store *store = sleep->propose->store;
     struct idle_shard *idle;
-    struct meta_row row;
     struct bytes account;
 
-    *look = (struct look){ .sleep = sleep, .retention_ms_min = look->retention_ms_min };
     HASH_FIND(hh, sleep->idles, &first->id, sizeof(first->id), idle);
-    if ((idle == NULL && !first->is_asleep) ||
-        store_get(store, store_scratch(store), META_TABLE_INSTANCE, first->instance.value, 0,
-            &row) != STATUS_OK)
-        return;
-    look->instance = row.instance;
+    if (idle == NULL && !first->is_asleep)
+        return false;
     look->is_hour_over = store_item_get(store, store_scratch(store), LEDGER_ACCOUNT,
                              first->instance.value, &account) == STATUS_OK &&
                          ledger_account_decode(account, &sleep->account) == STATUS_OK &&
                          (sleep->account.head.unsettled_seq < sleep->account.head.open_seq ||
                              biller_deletions_have(sleep->biller, first->instance.value));
-    if (row.instance.is_asleep)
-        look->retention_ms_min = u64_min(look->retention_ms_min, row.instance.retention_ms);
+    if (look->instance.is_asleep)
+        look->retention_ms_min = u64_min(look->retention_ms_min, look->instance.retention_ms);
+    return true;
 }
 
 /* An hour waits for this shard's owner to say what was used in it. */
@@ -233,10 +231,8 @@ static bool shard_visit(void *context, const struct meta_row *row)
     const struct meta_shard *shard = &row->shard;
     struct sleep *sleep = look->sleep;
 
-    if (shard->number == 0)
-        look_at_instance(look, shard);
-    if (look->instance.id.value != shard->instance.value)
-        return true;
+    if (shard->number == 0 && !look_at_instance(look, shard))
+        return false;
     if (!shard->is_asleep)
         look->idle_count += is_idle(look, shard);
     else if (look->wake == REASON_IDLE)
@@ -253,11 +249,24 @@ static bool shard_visit(void *context, const struct meta_row *row)
     return true;
 }
 
+static bool instance_visit(void *context, const struct meta_row *row)
+{
+    struct look *look = (struct look *)context;
+
+    *look = (struct look){
+        .sleep = look->sleep, .retention_ms_min = look->retention_ms_min, .instance = row->instance
+    };
+    look->status = store_instance_all(
+        look->sleep->propose->store, META_TABLE_SHARD, row->instance.id, shard_visit, look);
+    return look->status == STATUS_OK;
+}
+
 static MUST_USE enum status look_at_all(struct sleep *sleep)
 {
     struct look look = { .sleep = sleep, .retention_ms_min = UINT64_MAX };
 
-    TRY(store_all(sleep->propose->store, META_TABLE_SHARD, shard_visit, &look));
+    TRY(store_all(sleep->propose->store, META_TABLE_INSTANCE, instance_visit, &look));
+    TRY(look.status);
     sleep->has_sleepers = look.retention_ms_min != UINT64_MAX;
     if (sleep->has_sleepers &&
         sleep->uptime_ms - sleep->stored_ms >= u64_min(UPTIME_MS_MAX, look.retention_ms_min / 16)) {

@@ -1,5 +1,6 @@
 /* Deleted topics and groups whose messages are still in the logs (net/proto/space.h). */
 #include "meta/state/fsm_call.h"
+#include "meta/state/store/store_instance.h"
 #include "net/proto/space.h"
 
 enum status fsm_deleted_observe(struct fsm_call *call)
@@ -24,7 +25,7 @@ enum status fsm_deleted_observe(struct fsm_call *call)
     return store_put(call->store, &row);
 }
 
-/* How much of `stored_bytes` still counts. An instance's shards have consecutive ids. */
+/* How much of `stored_bytes` still counts. */
 static MUST_USE enum status counted_bytes(
     struct fsm_call *call, const struct meta_shard *shard, uint64_t stored_bytes, uint64_t *out)
 {
@@ -34,8 +35,7 @@ static MUST_USE enum status counted_bytes(
     TRY(store_get(
         call->store, call->arena, META_TABLE_INSTANCE, shard->instance.value, 0, &instance));
     for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
-        TRY(store_get(call->store, call->arena, META_TABLE_SHARD,
-            shard->id.value - shard->number + i, 0, &row));
+        TRY(store_instance_shard(call->store, call->arena, shard->instance, i, &row));
         deleted_bytes += row.shard.deleted.stored_bytes;
     }
     *out = space_counted(stored_bytes, deleted_bytes, instance.instance.max_storage_bytes);

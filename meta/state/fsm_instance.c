@@ -3,6 +3,7 @@
 #include "meta/state/fsm_call.h"
 #include "meta/state/rules/name_rule.h"
 #include "meta/state/placement.h"
+#include "meta/state/store/store_instance.h"
 #include "net/proto/space.h"
 #include "net/proto/sleep.h"
 #include "net/proto/delay_levels.h"
@@ -402,9 +403,8 @@ enum status fsm_instance_inherit_spares(struct fsm_call *call)
 
 /* ---- scale to zero (net/proto/sleep.h): it touches no epoch, so no safety hangs on it -------- */
 
-/* The instance of the command's shard, whose shards have the ids from *first on. */
-static MUST_USE enum status instance_of(
-    struct fsm_call *call, struct meta_row *instance, uint64_t *first)
+/* The instance of the command's shard. */
+static MUST_USE enum status instance_of(struct fsm_call *call, struct meta_row *instance)
 {
     struct meta_row row;
     enum status status =
@@ -413,7 +413,6 @@ static MUST_USE enum status instance_of(
     if (status == STATUS_NOT_FOUND)
         return fsm_call_refuse(call, STATUS_NOT_FOUND, "the instance was deleted");
     TRY(status);
-    *first = row.shard.id.value - row.shard.number;
     return store_get(
         call->store, call->arena, META_TABLE_INSTANCE, row.shard.instance.value, 0, instance);
 }
@@ -421,13 +420,12 @@ static MUST_USE enum status instance_of(
 enum status fsm_instance_sleep(struct fsm_call *call)
 {
     struct meta_row instance = { .table = META_TABLE_INSTANCE }, row;
-    uint64_t first = 0;
 
-    TRY(instance_of(call, &instance, &first));
+    TRY(instance_of(call, &instance));
     if (instance.instance.is_asleep)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is asleep already");
     for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
-        TRY(store_get(call->store, call->arena, META_TABLE_SHARD, first + i, 0, &row));
+        TRY(store_instance_shard(call->store, call->arena, instance.instance.id, i, &row));
         row.shard.is_asleep = true;
         row.shard.desired = row.shard.standby = (struct uuid){ { 0 } };
         TRY(store_put(call->store, &row));
@@ -443,15 +441,14 @@ enum status fsm_instance_wake(struct fsm_call *call)
 {
     const struct meta_command *command = call->command;
     struct meta_row instance = { .table = META_TABLE_INSTANCE }, row;
-    uint64_t first = 0;
 
-    TRY(instance_of(call, &instance, &first));
+    TRY(instance_of(call, &instance));
     if (!instance.instance.is_asleep)
         return fsm_call_refuse(call, STATUS_CONFLICT, "the instance is awake already");
     uint64_t slept_ms =
         command->position - u64_min(command->position, instance.instance.asleep_at_ms);
     for (uint32_t i = 0; i < instance.instance.shard_count; i++) {
-        TRY(store_get(call->store, call->arena, META_TABLE_SHARD, first + i, 0, &row));
+        TRY(store_instance_shard(call->store, call->arena, instance.instance.id, i, &row));
         struct meta_shard_sleep sleep = { .kept_ms = row.shard.sleep.kept_ms };
 
         if (row.shard.sleep.is_sealed && !BUG(call, sleep_is_pause))

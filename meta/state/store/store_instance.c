@@ -224,3 +224,14 @@ enum status store_instance_all(struct store *store, enum meta_table table,
 
     return store_instance_each(store, table, instance, &a, &b, whole_visit, &whole, &is_done);
 }
+
+enum status store_instance_shard(struct store *store, struct arena *arena,
+    struct instance_id instance, uint32_t number, struct meta_row *out)
+{
+    TRY(ids_load(store, META_TABLE_SHARD));
+    const struct store_ids *list =
+        ids_find(store, (struct ids_key){ META_TABLE_SHARD, instance.value });
+    if (list == NULL || number >= list->count)
+        return STATUS_NOT_FOUND;
+    return store_get(store, arena, META_TABLE_SHARD, list->ids[number], 0, out);
+}

@@ -11,3 +11,7 @@ MUST_USE enum status store_instance_each(struct store *store, enum meta_table ta
 /* The same from the beginning of the table. */
 MUST_USE enum status store_instance_all(struct store *store, enum meta_table table,
     struct instance_id instance, store_row_visit visit, void *context);
+/* Reads a shard by its number, or fails with NOT_FOUND. The ids of an instance's shards rise with
+ * their numbers, but need not be consecutive. A visitor of the shard table may not call this. */
+MUST_USE enum status store_instance_shard(struct store *store, struct arena *arena,
+    struct instance_id instance, uint32_t number, struct meta_row *out);

@@ -117,3 +117,25 @@ Test(fsm_sleep, a_wake_overtakes_the_owner)
     cr_assert(uuid_is_zero(shard(SHARD).owner.node));
     cr_assert(!shard(SHARD).is_asleep && !shard(SHARD).sleep.is_sealed);
 }
+
+Test(fsm_sleep, the_ids_of_an_instances_shards_need_not_be_consecutive)
+{
+    const struct meta_row added = { .table = META_TABLE_SHARD,
+        .shard = { .id = { 5 }, .instance = { 1 }, .number = 2, .next_seq = 1 } };
+    struct store *store = fixture.store;
+    struct meta_row row;
+
+    cr_assert_eq(
+        store_get(store, store_scratch(store), META_TABLE_INSTANCE, 1, 0, &row), STATUS_OK);
+    row.instance.shard_count++;
+    cr_assert(store_begin(store) == STATUS_OK && store_put(store, &row) == STATUS_OK &&
+              store_put(store, &added) == STATUS_OK &&
+              store_commit(store, ++fixture.index, 1) == STATUS_OK);
+    cr_assert_eq(
+        apply((struct meta_command){ .type = META_INSTANCE_SLEEP, .shard = { 5 } }), STATUS_OK);
+    cr_expect(shard(1).is_asleep && shard(2).is_asleep && shard(5).is_asleep);
+    cr_expect(!shard(3).is_asleep && !shard(4).is_asleep);
+    cr_assert_eq(
+        apply((struct meta_command){ .type = META_INSTANCE_WAKE, .shard = { 1 } }), STATUS_OK);
+    cr_expect_not(shard(5).is_asleep);
+}
