@@ -16,8 +16,7 @@ static bool is_in_shard(const struct view_topic *topic, const struct view_instan
     uint32_t queue, uint32_t shard)
 {
     return mirror_queue_is_holding(topic->id, queue) ||
-           (queue < topic->queue_count &&
-               shard == cluster_view_shard_number(topic, instance->shard_count, queue));
+           (queue < topic->queue_count && shard == view_topic_shard(topic, instance, queue));
 }
 
 static enum status check_append(struct cluster_view *view, const struct view_instance *instance,

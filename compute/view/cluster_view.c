@@ -750,10 +750,3 @@ const struct view_node *cluster_view_node(struct cluster_view *view, struct uuid
 
     return row == NULL ? NULL : &row->node;
 }
-
-uint32_t cluster_view_shard_number(
-    const struct view_topic *topic, uint32_t shard_count, uint32_t queue)
-{
-    ASSERT(shard_count > 0);
-    return (topic->shard_base + queue) % shard_count;
-}

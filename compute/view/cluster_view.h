@@ -6,6 +6,7 @@
 
 #include "base/env.h"
 #include "net/proto/delay_levels.h"
+#include "net/proto/layout.h"
 #include "net/proto/meta_rpc.h"
 
 #define DEAD_TOPIC_PREFIX  "%DLQ%"
@@ -211,9 +212,18 @@ const struct view_node *cluster_view_live_compute(struct cluster_view *view, str
 void cluster_view_each_compute(struct cluster_view *view,
     void (*visit)(const struct view_node *node, void *context), void *context);
 
-/* Shard number and id in which queue `queue` of the topic lives. */
-uint32_t cluster_view_shard_number(
-    const struct view_topic *topic, uint32_t shard_count, uint32_t queue);
+static inline struct layout view_topic_layout(
+    const struct view_topic *topic, const struct view_instance *instance)
+{
+    return layout_make(instance->shard_count, topic->shard_base, topic->queue_count);
+}
+
+/* Returns the number of the shard that has the queue. */
+static inline uint32_t view_topic_shard(
+    const struct view_topic *topic, const struct view_instance *instance, uint32_t queue)
+{
+    return layout_shard(view_topic_layout(topic, instance), queue);
+}
 
 /* After a negative look-up: done fires when this view is at least as new as the leader was at the
  * call (cached 100 ms, coalesced): look again then. status UNAVAILABLE/TIMEOUT: the leader is

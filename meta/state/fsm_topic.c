@@ -1,9 +1,10 @@
-/* Topics. Queue i of a topic lives in shard (shard_base + i) % shard_count; the base goes on where
+/* Topics. A topic's queues go round the shards (net/proto/layout.h). Its base goes on where
  * the last topic of the instance ended, so that queues spread evenly. Queues may be added, never
  * taken away: they hold messages. The message groups of an ordered topic stay in the queues that it
  * had before it first grew: in another queue a later message could overtake an earlier one. */
 #include "meta/state/fsm_call.h"
 #include "meta/state/rules/name_rule.h"
+#include "net/proto/layout.h"
 
 /* A topic that offers all its queues stores 0, so that it also offers the queues that it gets. */
 static void settle_write_queues(struct meta_topic *topic)
@@ -65,7 +66,7 @@ enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
     TRY(store_count(call->store, BYTES_LITERAL("topic"), 1, &row.topic.id.value));
     TRY(fsm_call_count(call, "queues", row.topic.instance.value, row.topic.queue_count, &queues));
     row.topic.shard_base =
-        (uint32_t)((queues - row.topic.queue_count) % instance.instance.shard_count);
+        layout_spread(queues - row.topic.queue_count, instance.instance.shard_count);
     row.topic.created_ms = call->command->time_ms;
     TRY(fsm_reuse_detect(call, &instance.instance, &row));
     TRY(fsm_number_give(call, &row));

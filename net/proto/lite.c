@@ -1,8 +1,6 @@
 /* See lite.h. */
 #include "net/proto/lite.h"
 
-#include "base/checksum.h"
-
 bool lite_is_name(struct bytes name)
 {
     for (size_t i = 0; i < name.size_bytes; i++) {
@@ -13,11 +11,6 @@ bool lite_is_name(struct bytes name)
             return false;
     }
     return name.size_bytes >= 1 && name.size_bytes <= LITE_NAME_BYTES_MAX;
-}
-
-uint32_t lite_queue_of(struct bytes name, uint32_t shard_count)
-{
-    return (uint32_t)(checksum_xxh3(name) % shard_count);
 }
 
 void lite_sync_encode(struct writer *out, const struct lite_sync *sync)

@@ -42,7 +42,7 @@ struct lite_sync {
     struct topic_id topic;
     struct group_id group;
     uint64_t client;
-    uint8_t home;   /* lite_queue_of() of its names */
+    uint8_t home;   /* layout_lite_home() of its names */
     uint8_t action; /* enum lite_action */
     bool is_exclusive;
     uint8_t start; /* enum lite_start */
@@ -52,9 +52,6 @@ struct lite_sync {
 
 /* 1 to 64 letters, digits, _ and -. */
 bool lite_is_name(struct bytes name);
-/* Its home: the topic's queue in whose shard it lives. The topic need not have so many, and it
- * never moves. The home is the lowest byte of its own number, so no two shards give the same. */
-uint32_t lite_queue_of(struct bytes name, uint32_t shard_count);
 
 void lite_sync_encode(struct writer *out, const struct lite_sync *sync);
 /* Checks the names too. */

@@ -46,11 +46,6 @@
 #define MEMBER_DESCRIPTION_BYTES_MAX (96u << 10)
 #define MEMBER_LOCK_QUEUES_MAX       16384u /* in one request */
 
-static inline uint32_t member_home_shard(struct group_id group, uint32_t shard_count)
-{
-    return (uint32_t)(group.value % shard_count);
-}
-
 /* ---- descriptions ---------------------------------------------------------------------------- */
 
 /* Both have the ordinals of the classic protocol. */

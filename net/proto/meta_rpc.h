@@ -304,7 +304,7 @@ struct meta_topic {
     uint8_t type; /* enum meta_topic_type */
     uint8_t permission;
     uint32_t queue_count;
-    uint32_t shard_base; /* queue i lives in shard (shard_base + i) % shard_count */
+    uint32_t shard_base; /* the shard of queue 0; see layout.h */
     uint64_t created_ms;
     uint32_t max_send_tps; /* 0: no cap */
     /* Of a FIFO or LITE topic that has grown: its message groups stay in the first so many queues.

@@ -24,8 +24,8 @@ struct cut_result {
         blocks_read;
     uint64_t switched, recycled, returned, gaps, closes, refused_full, moved_bytes, copies;
     uint64_t volumes_unread, recoveries_repeated; /* with a catalog */
-    uint64_t trace;    /* of the last run: equal for equal options */
-    char failure[512]; /* "": all as it must be */
+    uint64_t trace;                               /* of the last run: equal for equal options */
+    char failure[512];                            /* "": all as it must be */
 };
 
 void cut_run(const struct cut_options *options, struct cut_result *result);

@@ -1,5 +1,6 @@
 /* Gives each look at the source to the flows, and decides when and where a lane begins. See
  * mirror_run_private.h. */
+#include "net/proto/layout.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_private.h"
 
@@ -32,7 +33,8 @@ static void lane_move_to_consumers(const struct mirror_run *run,
         if (row == NULL || row->queue_count == 0 || row->queue_count >= narrowest_count)
             continue;
         narrowest_count = row->queue_count;
-        lane->queue = lane->shard = (row->shard_base + index % row->queue_count) % shard_count;
+        lane->queue = lane->shard =
+            layout_shard(layout_of_topic(row, shard_count), index % row->queue_count);
     }
 }
 

@@ -2,6 +2,7 @@
  * resent and handled dead letters, says what an earlier format cannot copy, and begins a group
  * anew. See mirror_run_private.h and net/proto/mirror_retries.h. */
 #include "base/assert.h"
+#include "net/proto/layout.h"
 #include "net/proto/mirror_retries.h"
 #include "tools/mirror/mirror_run_private.h"
 #include "tools/mirror/mirror_snapshot.h"
@@ -58,7 +59,7 @@ void mirror_run_copies_place(struct mirror_run *run)
         uint64_t number = queue->key + (topic == NULL ? 0 : topic->id.value);
         queue->lane = (struct mirror_lane){ topic_retry(row->id), queue->key,
             MIRROR_COPIES_FIRST + (uint32_t)(number % (QUEUES_MAX - MIRROR_COPIES_FIRST)),
-            queue->shard % run->target->shard_count };
+            layout_spread(queue->shard, run->target->shard_count) };
     }
 }
 

@@ -86,7 +86,7 @@ static void pick_first_shard(struct consume_op *poll)
     uint32_t local_count = 0;
 
     poll->is_roaming = turn % ROAM_PERIOD == ROAM_PERIOD - 1;
-    poll->first = poll->shard_count == 0 ? 0 : turn / ROAM_PERIOD % poll->shard_count;
+    poll->first = poll->shard_count == 0 ? 0 : layout_spread(turn / ROAM_PERIOD, poll->shard_count);
     if (poll->is_roaming)
         return;
     for (uint32_t number = 0; number < poll->shard_count; number++)
@@ -175,7 +175,7 @@ static void begin(struct consume_op *poll)
 static const struct view_shard *shard_at(
     const struct consume_op *poll, uint32_t k, uint32_t *number)
 {
-    *number = (poll->first + k) % poll->shard_count;
+    *number = layout_spread(poll->first + k, poll->shard_count);
     return cluster_view_shard_by_number(poll->broker->view, poll->instance, *number);
 }
 
@@ -186,12 +186,12 @@ static bool is_in_every_shard(const struct view_topic *topic)
     return topic->type == META_TOPIC_LITE || topic->mirror != META_MIRROR_NONE;
 }
 
-/* Shard `number` has the queues first, first + shard_count, and so on. Returns false if it cannot
- * have a message of the topic. */
+/* Finds the first queue of shard `number`. Returns false if it cannot have a message of the topic. */
 static bool find_queues(
     const struct view_topic *topic, uint32_t shard_count, uint32_t number, uint32_t *first)
 {
-    *first = (number + shard_count - topic->shard_base % shard_count) % shard_count;
+    *first =
+        layout_queue(layout_make(shard_count, topic->shard_base, topic->queue_count), number, 0);
     return *first < topic->queue_count || is_in_every_shard(topic);
 }
 

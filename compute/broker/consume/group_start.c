@@ -154,12 +154,12 @@ static void run_on_answer(struct shard_op *head)
     run_step(entry_of(run->starts, query->group, query->topic));
 }
 
-static void run_ask(struct start_entry *entry, const struct view_topic *topic, uint32_t shard_count)
+static void run_ask(struct start_entry *entry, const struct view_topic *topic, struct layout layout)
 {
     struct start_run *run = entry->run;
     const struct group_start_options *options = &run->starts->options;
     const struct view_shard *row = cluster_view_shard_by_number(
-        options->view, topic->instance, cluster_view_shard_number(topic, shard_count, run->queue));
+        options->view, topic->instance, layout_shard(layout, run->queue));
     struct router_target target = { .place = ROUTER_NOWHERE };
     uint32_t i = 0;
 
@@ -251,7 +251,7 @@ static void run_step(struct start_entry *entry)
         run->has_failed = true;
     for (;;) {
         while (!run->has_failed && run->queue < topic->queue_count && run->open_count < START_CALLS)
-            run_ask(entry, topic, instance->shard_count);
+            run_ask(entry, topic, view_topic_layout(topic, instance));
         if (run->open_count > 0)
             return;
         if (run->has_failed || !run_goes_on(entry, group)) {

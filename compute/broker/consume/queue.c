@@ -44,8 +44,8 @@ static bool locate_classic(struct queue_op *op, const struct view_topic *topic)
     op->topic = topic->id;
     op->queue = (uint32_t)op->name.id;
     if (instance != NULL && op->queue < topic->queue_count)
-        row = cluster_view_shard_by_number(request->broker->view, instance->id,
-            cluster_view_shard_number(topic, instance->shard_count, op->queue));
+        row = cluster_view_shard_by_number(
+            request->broker->view, instance->id, view_topic_shard(topic, instance, op->queue));
     if (row == NULL)
         return request_refuse_with(request, CODE_BAD_REQUEST,
             "topic \"%s\" has %u queues, so it has no queue %d", topic->name, topic->queue_count,
@@ -58,22 +58,22 @@ static bool locate(struct queue_op *op, const struct view_topic *topic)
 {
     struct request *request = op->request;
     const struct view_instance *instance = request_instance(request);
-    uint32_t number = op->name.shard, count = instance == NULL ? 0 : instance->shard_count;
+    uint32_t number = op->name.shard;
     const struct view_shard *row =
         cluster_view_shard_by_number(request->broker->view, request->grant.instance, number);
 
-    if (row == NULL || number >= count)
+    if (row == NULL || instance == NULL || number >= instance->shard_count)
         return request_refuse_with(request, CODE_BAD_REQUEST,
             "the queue's broker does not belong to this instance: take it from QueryRoute");
-    uint64_t first = (number + count - topic->shard_base % count) % count;
-    uint64_t queue = op->name.id < 0 ? UINT64_MAX : first + (uint64_t)op->name.id * count;
+    uint32_t queue =
+        layout_queue(view_topic_layout(topic, instance), number, (uint32_t)op->name.id);
     if (queue >= topic->queue_count)
         return request_refuse_with(request, CODE_BAD_REQUEST,
             "topic \"%s\" has no queue %d at broker %s", topic->name, (int)op->name.id,
             op->name.broker);
     op->route.shard = row->row.id;
     op->topic = topic->id;
-    op->queue = (uint32_t)queue;
+    op->queue = queue;
     return true;
 }
 

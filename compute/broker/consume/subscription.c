@@ -122,7 +122,7 @@ static bool split_by_shard(struct request *request, struct subscription_op *op)
     if (op->parts == NULL)
         return false;
     for (uint32_t i = 0; i < op->name_count; i++)
-        sizes[lite_queue_of(op->names[i], op->part_count)] += 1 + op->names[i].size_bytes;
+        sizes[layout_lite_home(op->names[i], op->part_count)] += 1 + op->names[i].size_bytes;
     for (uint32_t k = 0; k < op->part_count; k++) {
         void *space = request_alloc(request, LITE_SYNC_HEAD_BYTES + sizes[k]);
 
@@ -133,7 +133,7 @@ static bool split_by_shard(struct request *request, struct subscription_op *op)
         lite_sync_encode(&op->parts[k].bytes, &op->sync);
     }
     for (uint32_t i = 0; i < op->name_count; i++)
-        writer_blob(&op->parts[lite_queue_of(op->names[i], op->part_count)].bytes, op->names[i]);
+        writer_blob(&op->parts[layout_lite_home(op->names[i], op->part_count)].bytes, op->names[i]);
     return true;
 }
 
@@ -160,7 +160,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         return;
     }
     op->sync.topic = topic->id;
-    op->part_count = instance->shard_count;
+    op->part_count = view_topic_layout(topic, instance).span;
     if (!split_by_shard(request, op))
         return;
     for (uint32_t k = 0; k < op->part_count; k++) {
@@ -169,7 +169,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
         if (op->sync.action < LITE_COMPLETE_ADD && part->bytes.used_bytes == LITE_SYNC_HEAD_BYTES)
             continue;
         part->ask.request = (struct ask_request){ .instance = instance->id,
-            .shard = cluster_view_shard_number(topic, instance->shard_count, k),
+            .shard = view_topic_shard(topic, instance, k),
             .verb = ASK_LITE_SYNC,
             .bytes = writer_slice(&part->bytes) };
         part->ask.until_ns = request->until_ns;

@@ -23,7 +23,7 @@ struct subscription_op {
     enum lite_verdict verdict;
     uint32_t open_count; /* parts in flight; the request is held once for all of them */
     uint32_t part_count;
-    struct subscription_part *parts; /* indexed by lite_queue_of() */
+    struct subscription_part *parts; /* indexed by layout_lite_home() */
 };
 
 /* Makes `op` the request's state. Precondition: `name_count` is at most LITE_CLIENT_MAX. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "net/proto/layout.h"
 #include "net/proto/limits.h"
 
 static_assert(QUEUES_MAX <= UINT16_MAX, "a level fits 16 bits");
@@ -31,13 +32,13 @@ void levels_destroy(struct mem *mem, struct levels *levels)
 void levels_begin(struct levels *levels, uint32_t level_count, uint32_t shard_base)
 {
     uint32_t count = levels->shard_count;
+    const struct layout layout = layout_make(count, shard_base, level_count);
 
     ASSERT(level_count <= QUEUES_MAX);
     levels->ask_count = 0;
     memset(levels->ends, 0, count * sizeof(levels->ends[0]));
-    for (uint32_t level = level_count - (uint32_t)u64_min(count, level_count); level < level_count;
-        level++)
-        levels->ends[(shard_base % count + level) % count] = (uint16_t)(level + 1);
+    for (uint32_t level = level_count - layout_used_count(layout); level < level_count; level++)
+        levels->ends[layout_shard(layout, level)] = (uint16_t)(level + 1);
 }
 
 bool levels_next(struct levels *levels, uint32_t *shard_number, uint16_t *level_min)

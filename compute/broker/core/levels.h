@@ -28,7 +28,7 @@ struct levels_absent {
 
 struct levels *levels_create(struct mem *mem, uint32_t shard_count);
 void levels_destroy(struct mem *mem, struct levels *levels);
-/* Begins a round. Level i lives in shard (shard_base + i) mod shard_count. */
+/* Begins a round. Level i is queue i of the topic (net/proto/layout.h). */
 void levels_begin(struct levels *levels, uint32_t level_count, uint32_t shard_base);
 /* The next shard to ask, and the lowest level to ask it for. False: the round is over. That shard
  * is not named again in this round unless levels_missed() follows. */

@@ -94,7 +94,7 @@ static bool should_forward(const struct produce_op *send, const struct view_shar
  * client's retry reaches the shard that has the original. A message with a fixed queue waits for
  * that queue, because its order matters more than its latency. */
 static struct router_target choose_queue(
-    struct produce_op *send, const struct view_topic *topic, uint32_t shard_count)
+    struct produce_op *send, const struct view_topic *topic, struct layout layout)
 {
     struct broker *broker = send->broker;
     const struct record_message *first = &send->messages[0];
@@ -109,9 +109,9 @@ static struct router_target choose_queue(
 
     for (uint32_t i = 0; i < count; i++) {
         uint32_t queue =
-            is_fixed ? produce_fixed_queue(broker, first, topic, shard_count) : (start + i) % count;
-        const struct view_shard *row = cluster_view_shard_by_number(
-            broker->view, send->instance, cluster_view_shard_number(topic, shard_count, queue));
+            is_fixed ? produce_fixed_queue(broker, first, topic, layout.span) : (start + i) % count;
+        const struct view_shard *row =
+            cluster_view_shard_by_number(broker->view, send->instance, layout_shard(layout, queue));
         struct router_target target = { .place = ROUTER_NOWHERE };
 
         if (row != NULL)
@@ -130,11 +130,10 @@ static struct router_target choose_queue(
     return best;
 }
 
-static struct router_target find_queue(
-    const struct produce_op *send, const struct view_topic *topic, uint32_t shard_count)
+static struct router_target find_queue(const struct produce_op *send, struct layout layout)
 {
-    const struct view_shard *row = cluster_view_shard_by_number(send->broker->view, send->instance,
-        cluster_view_shard_number(topic, shard_count, send->queue));
+    const struct view_shard *row = cluster_view_shard_by_number(
+        send->broker->view, send->instance, layout_shard(layout, send->queue));
 
     return row == NULL ? (struct router_target){ .place = ROUTER_NOWHERE }
                        : router_find(send->broker->router, row->row.id);
@@ -166,9 +165,9 @@ static enum status find_shard(struct router_request *route, struct router_target
     if (is_uncertain && !BUG(broker->env, uncertain_sent_again))
         *out = router_find(broker->router, route->target.id);
     else if (send->is_classic || send->has_queue)
-        *out = find_queue(send, topic, instance->shard_count);
+        *out = find_queue(send, view_topic_layout(topic, instance));
     else
-        *out = choose_queue(send, topic, instance->shard_count);
+        *out = choose_queue(send, topic, view_topic_layout(topic, instance));
     /* After the deadline, only a rejection by a local shard is worth one more attempt. */
     if ((is_uncertain || route->target.place == ROUTER_THERE) && !router_request_has_time(route))
         return STATUS_UNAVAILABLE;

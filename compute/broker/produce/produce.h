@@ -84,4 +84,4 @@ MUST_USE bool produce_check_type(
 /* Returns the only queue that the message may go to.
  * Precondition: the message's type is FIFO, LITE or PRIORITY. */
 uint32_t produce_fixed_queue(const struct broker *broker, const struct record_message *message,
-    const struct view_topic *topic, uint32_t shard_count);
+    const struct view_topic *topic, uint32_t span);

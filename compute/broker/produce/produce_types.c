@@ -14,10 +14,10 @@ static uint32_t priority_queue(const struct view_topic *topic, const struct reco
 }
 
 uint32_t produce_fixed_queue(UNUSED const struct broker *broker,
-    const struct record_message *message, const struct view_topic *topic, uint32_t shard_count)
+    const struct record_message *message, const struct view_topic *topic, uint32_t span)
 {
     if (message->message_type == META_TOPIC_LITE)
-        return lite_queue_of(message->lite_topic, shard_count);
+        return layout_lite_home(message->lite_topic, span);
     if (message->message_type == META_TOPIC_PRIORITY)
         return priority_queue(topic, message);
     ASSERT(message->message_type == META_TOPIC_FIFO);

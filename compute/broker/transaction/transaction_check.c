@@ -75,7 +75,7 @@ struct watch {
     bool is_wanted; /* in this round */
     UT_hash_handle hh;
     uint32_t shard_count;
-    struct watched_shard shards[];
+    struct watched_shard *shards; /* by number */
 };
 
 struct transaction_checks {
@@ -486,28 +486,33 @@ static void errand_begin(struct transaction_producer *producer, struct watch *wa
 
 /* ---- a round --------------------------------------------------------------------------------- */
 
-static struct watch *watch_of(
-    struct transaction_checks *checks, const struct view_topic *topic, uint32_t shard_count)
+/* Finds or adds the topic's watch, and extends it to the instance's current shards. */
+static struct watch *watch_of(struct transaction_checks *checks, const struct view_topic *topic,
+    const struct view_instance *instance)
 {
+    struct mem *mem = checks->broker->env->mem;
     struct watch *watch;
 
     HASH_FIND(hh, checks->watches, &topic->id, sizeof(topic->id), watch);
-    if (watch != NULL)
-        return watch;
-    watch = (struct watch *)mem_alloc(
-        checks->broker->env->mem, sizeof(*watch) + shard_count * sizeof(watch->shards[0]));
-    watch->topic = topic->id;
-    watch->shard_count = shard_count;
-    HASH_ADD(hh, checks->watches, topic, sizeof(watch->topic), watch);
+    if (watch == NULL) {
+        watch = (struct watch *)mem_alloc(mem, sizeof(*watch));
+        watch->topic = topic->id;
+        HASH_ADD(hh, checks->watches, topic, sizeof(watch->topic), watch);
+    }
+    if (watch->shard_count < instance->shard_count)
+        watch->shards = (struct watched_shard *)mem_realloc(
+            mem, watch->shards, instance->shard_count * sizeof(*watch->shards));
+    while (watch->shard_count < instance->shard_count)
+        watch->shards[watch->shard_count++] = (struct watched_shard){ 0 };
     return watch;
 }
 
 /* Each of a topic's producers that are ready is as likely to be chosen. */
 static void round_offer(struct transaction_checks *checks, struct transaction_producer *producer,
-    const struct view_topic *topic, uint32_t shard_count)
+    const struct view_topic *topic, const struct view_instance *instance)
 {
     struct env *env = checks->broker->env;
-    struct watch *watch = watch_of(checks, topic, shard_count);
+    struct watch *watch = watch_of(checks, topic, instance);
 
     watch->is_wanted = true;
     if (producer_is_silent(producer) && env_random(env) % SILENT_ROUNDS != 0)
@@ -520,10 +525,12 @@ static void round_offer(struct transaction_checks *checks, struct transaction_pr
 static void round_fetch(struct broker *broker, struct watch *watch)
 {
     const struct view_topic *topic = cluster_view_topic_by_id(broker->view, watch->topic);
+    const struct layout layout =
+        view_topic_layout(topic, cluster_view_instance(broker->view, topic->instance));
     uint64_t now_ns = env_now_ns(broker->env);
 
-    for (uint32_t queue = 0; queue < u64_min(topic->queue_count, watch->shard_count); queue++) {
-        uint32_t number = cluster_view_shard_number(topic, watch->shard_count, queue);
+    for (uint32_t i = 0; i < layout_used_count(layout); i++) {
+        uint32_t number = layout_used_shard(layout, i);
         const struct view_shard *row =
             cluster_view_shard_by_number(broker->view, topic->instance, number);
         struct watched_shard *shard = &watch->shards[number];
@@ -542,6 +549,7 @@ static void watch_drop(struct transaction_checks *checks, struct watch *watch)
 {
     ASSERT(watch->errand_count == 0);
     HASH_DELETE(hh, checks->watches, watch);
+    mem_free(checks->broker->env->mem, watch->shards);
     mem_free(checks->broker->env->mem, watch);
 }
 
@@ -566,7 +574,7 @@ static void checks_on_round(struct env_timer *timer)
                 cluster_view_topic(broker->view, instance->id, producer->names[i]);
 
             if (topic != NULL && transaction_is_offered(topic) && producer_may(producer, topic))
-                round_offer(checks, producer, topic, instance->shard_count);
+                round_offer(checks, producer, topic, instance);
         }
     }
     HASH_ITER(hh, checks->watches, watch, next)
@@ -634,8 +642,7 @@ void transaction_checks_fetch(struct broker *broker, struct instance_id id, uint
 
             dues[i].topic.value = 0; /* the client's older streams need not fetch it again */
             if (topic != NULL && topic->instance.value == id.value && producer_may(producer, topic))
-                errand_begin(
-                    producer, watch_of(broker->checks, topic, instance->shard_count), shard);
+                errand_begin(producer, watch_of(broker->checks, topic, instance), shard);
         }
     }
 }

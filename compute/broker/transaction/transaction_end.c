@@ -79,7 +79,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     ASSERT(!out.failed);
     broker_mark_used(request->broker);
     op->ask.request = (struct ask_request){ .instance = instance->id,
-        .shard = cluster_view_shard_number(topic, instance->shard_count, id->queue),
+        .shard = view_topic_shard(topic, instance, id->queue),
         .verb = ASK_TRANSACTION_END,
         .bytes = writer_slice(&out) };
     op->ask.until_ns = request->until_ns;

@@ -38,7 +38,7 @@ struct transaction_audience {
     bool is_wanted; /* in this round */
     UT_hash_handle hh;
     uint32_t shard_count;
-    struct audience_shard shards[];
+    struct audience_shard shards[SHARDS_PER_INSTANCE_MAX];
 };
 
 struct report {
@@ -125,16 +125,15 @@ static void add_topic(const struct view_topic *topic, void *context)
     if (instance == NULL || session_count_of(broker->sessions, instance->id) == 0)
         return;
     if (audience == NULL) {
-        audience = (struct transaction_audience *)mem_alloc(broker->env->mem,
-            sizeof(*audience) + instance->shard_count * sizeof(audience->shards[0]));
+        audience = (struct transaction_audience *)mem_alloc(broker->env->mem, sizeof(*audience));
         audience->instance = instance->id;
-        audience->shard_count = instance->shard_count;
         HASH_ADD(hh, broker->audiences, instance, sizeof(audience->instance), audience);
     }
     audience->is_wanted = true;
-    for (uint32_t queue = 0; queue < u64_min(topic->queue_count, audience->shard_count); queue++)
-        audience->shards[cluster_view_shard_number(topic, audience->shard_count, queue)].is_wanted =
-            true;
+    audience->shard_count = (uint32_t)u64_min(instance->shard_count, SHARDS_PER_INSTANCE_MAX);
+    const struct layout layout = view_topic_layout(topic, instance);
+    for (uint32_t number = 0; number < audience->shard_count; number++)
+        audience->shards[number].is_wanted |= layout_queue(layout, number, 0) < layout.queue_count;
 }
 
 static void add_session(struct session *session, void *context)

@@ -62,6 +62,7 @@ struct route_queue {
 
 /* The topic as a client sees it. */
 struct route {
+    struct layout layout;
     uint32_t shard_count, endpoint_count;
     struct route_broker *brokers;     /* by shard number; name "" where the topic has no queue */
     struct route_endpoint *endpoints; /* distinct, sorted by text */
@@ -175,20 +176,18 @@ static int route_compare_text(const void *a, const void *b)
 }
 
 /* The distinct addresses of the topic's shards, sorted, so that equal views give equal answers. */
-static bool route_find_endpoints(
-    struct grpc_op *op, const struct view_topic *topic, struct route *route)
+static bool route_find_endpoints(struct grpc_op *op, struct route *route)
 {
-    uint32_t used_shards =
-        topic->queue_count < route->shard_count ? topic->queue_count : route->shard_count;
+    uint32_t used_shards = layout_used_count(route->layout);
 
     route->endpoints =
         (struct route_endpoint *)request_alloc(&op->base, used_shards * sizeof(*route->endpoints));
     if (route->endpoints == NULL)
         return false;
     for (uint32_t i = 0; i < used_shards; i++) {
-        const char *address = route_address(
-            op, cluster_view_shard_by_number(op->base.broker->view, op->base.grant.instance,
-                    cluster_view_shard_number(topic, route->shard_count, i)));
+        const char *address =
+            route_address(op, cluster_view_shard_by_number(op->base.broker->view,
+                                  op->base.grant.instance, layout_used_shard(route->layout, i)));
         uint32_t k = 0;
 
         while (k < route->endpoint_count && strcmp(route->endpoints[k].text, address) != 0)
@@ -327,6 +326,7 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         return false;
     }
     route->shard_count = instance->shard_count;
+    route->layout = view_topic_layout(topic, instance);
     if (is_echo) {
         route->common = asked;
     } else if (sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) && has_asked &&
@@ -338,7 +338,7 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
     }
     route->brokers = (struct route_broker *)request_alloc(
         &op->base, route->shard_count * sizeof(*route->brokers));
-    if (route->brokers == NULL || !route_find_endpoints(op, topic, route))
+    if (route->brokers == NULL || !route_find_endpoints(op, route))
         return false;
     for (uint32_t k = 0;
          k < route->endpoint_count && !is_echo && grpc_route_go_wants_lists(op, asked); k++) {
@@ -352,8 +352,8 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
     if (!is_received && !is_echo && route->common != NULL && route->common->n_addresses == 1 &&
         route->endpoint_count > 1)
         route->common = NULL; /* the others have names: none stands beside an address */
-    for (uint32_t i = 0; i < topic->queue_count && i < route->shard_count; i++) {
-        uint32_t number = cluster_view_shard_number(topic, route->shard_count, i);
+    for (uint32_t i = 0; i < layout_used_count(route->layout); i++) {
+        uint32_t number = layout_used_shard(route->layout, i);
         struct route_broker *to = &route->brokers[number];
 
         to->endpoint = route_endpoint_of(
@@ -419,15 +419,14 @@ static void route_on_topic(struct grpc_op *op, const struct view_topic *topic)
     if (queues == NULL || list == NULL)
         return;
     for (uint32_t i = 0; i < topic->queue_count; i++) {
-        struct route_broker *broker =
-            &route.brokers[cluster_view_shard_number(topic, route.shard_count, i)];
+        struct route_broker *broker = &route.brokers[layout_shard(route.layout, i)];
         PB(MessageQueue) *queue = &queues[i].queue;
 
         queues[i].endpoint = broker->endpoint;
         queues[i].rank = broker->endpoint->rank++;
         *queue = (PB(MessageQueue))PB_INIT(MESSAGE_QUEUE);
         queue->topic = request->topic;
-        queue->id = (int32_t)(i / route.shard_count);
+        queue->id = (int32_t)layout_rank(route.layout, i);
         queue->permission = route_permission(i < view_topic_write_queues(topic)
                                                  ? topic->permission
                                                  : topic->permission & META_PERM_READ);
@@ -479,7 +478,7 @@ static void assignment_broker(const struct grpc_op *op, const struct route *rout
         (void)text_format(to->name, sizeof(to->name), "%s-all", instance->name);
     else
         (void)text_format(to->name, sizeof(to->name), "%s-%016llx-s%u", instance->name,
-            (unsigned long long)hash, (unsigned)(hash % route->shard_count));
+            (unsigned long long)hash, layout_spread(hash, route->layout.span));
 }
 
 /* A push consumer has one receive on its way for each entry, and an answer to an ordered one holds

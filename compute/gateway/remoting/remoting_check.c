@@ -70,7 +70,7 @@ struct audience {
     uint32_t call_count;        /* reports and errands */
     UT_hash_handle hh;
     uint32_t shard_count;
-    struct audience_shard shards[];
+    struct audience_shard shards[SHARDS_PER_INSTANCE_MAX];
 };
 
 struct remoting_checks {
@@ -511,12 +511,11 @@ static void audience_add(
         return;
     HASH_FIND(hh, checks->audiences, &id, sizeof(id), audience);
     if (audience == NULL) {
-        audience = (struct audience *)mem_alloc(
-            mem, sizeof(*audience) + instance->shard_count * sizeof(audience->shards[0]));
+        audience = (struct audience *)mem_alloc(mem, sizeof(*audience));
         audience->instance = id;
-        audience->shard_count = instance->shard_count;
         HASH_ADD(hh, checks->audiences, instance, sizeof(audience->instance), audience);
     }
+    audience->shard_count = (uint32_t)u64_min(instance->shard_count, SHARDS_PER_INSTANCE_MAX);
     struct members *members = &audience->now;
     if (members->count == members->capacity) {
         members->capacity = 2 * members->capacity + 4;

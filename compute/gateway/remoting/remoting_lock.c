@@ -164,9 +164,7 @@ static bool resolve_queues(struct locking *locking, const struct view_instance *
 
         has_all &= exists;
         queue->topic = exists ? topic->id : (struct topic_id){ 0 };
-        queue->shard = exists ? cluster_view_shard_number(
-                                    topic, instance->shard_count, (uint32_t)queue->number)
-                              : 0;
+        queue->shard = exists ? view_topic_shard(topic, instance, (uint32_t)queue->number) : 0;
     }
     return has_all;
 }

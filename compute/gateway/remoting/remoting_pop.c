@@ -298,7 +298,7 @@ static bool read_receipt(struct remoting_op *op, const struct view_instance *ins
         return false;
     const struct view_shard *shard = cluster_view_shard_by_number(view, instance->id,
         is_resent ? (uint32_t)queue - QUEUES_MAX
-                  : cluster_view_shard_number(topic, instance->shard_count, (uint32_t)queue));
+                  : view_topic_shard(topic, instance, (uint32_t)queue));
     if (shard == NULL)
         return false;
     *out = (struct receipt){ .instance = instance->id,

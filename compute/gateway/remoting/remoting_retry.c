@@ -78,8 +78,7 @@ static void store(struct remoting_send *send, struct topic_id target_id,
         remoting_op_refuse(op, REMOTING_GROUP_NOT_EXIST, "the group was deleted");
         return;
     }
-    uint32_t count = instance->shard_count;
-    uint32_t shard = cluster_view_shard_number(topic != NULL ? topic : target, count, queue);
+    uint32_t shard = view_topic_shard(topic != NULL ? topic : target, instance, queue);
     if (topic_is_dead(target_id))
         copy->delivery_time_ms = 0;
     copy->message_type = copy->has_message_group ? META_TOPIC_FIFO : META_TOPIC_NORMAL;
@@ -93,7 +92,7 @@ static void store(struct remoting_send *send, struct topic_id target_id,
     send->produce.is_classic = true;
     send->produce.instance = instance->id;
     send->produce.topic = target_id;
-    send->produce.queue = (shard + count - target->shard_base % count) % count;
+    send->produce.queue = layout_queue(view_topic_layout(target, instance), shard, 0);
     if (copy->delivery_time_ms != 0)
         remoting_message_mark_delayed(
             copy, &op->base.arena, bytes_from_text(target->name), send->produce.queue);

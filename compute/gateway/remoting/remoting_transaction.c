@@ -101,14 +101,15 @@ static void on_ended(struct ask_all *ask)
         finish(ending);
 }
 
-static void submit(struct ending *ending, const struct view_topic *topic, uint32_t shard_count)
+static void submit(
+    struct ending *ending, const struct view_topic *topic, const struct view_instance *instance)
 {
     struct request *request = &ending->op->base;
     struct writer out = writer_make(ending->bytes, sizeof(ending->bytes));
 
     ending->end.id.topic = topic->id;
     ending->ask.request = (struct ask_request){ .instance = topic->instance,
-        .shard = cluster_view_shard_number(topic, shard_count, ending->place.queue) };
+        .shard = view_topic_shard(topic, instance, ending->place.queue) };
     ending->ask.until_ns = broker_mark_used(request->broker) + END_MS * MS;
     request_hold(request);
     if (!ending->is_decided) {
@@ -151,7 +152,7 @@ static void on_view(struct remoting_op *op)
     if (!request_may(&op->base, ACCESS_PUB, ACCESS_TOPIC, name))
         return;
     if (ending->is_decided || ending->attempt != 0)
-        submit(ending, topic, instance->shard_count);
+        submit(ending, topic, instance);
     else
         remoting_op_answer_body(op, BYTES_NONE);
 }

@@ -2,6 +2,7 @@
  * members and their queue locks, whichever nodes the clients are connected to. */
 #include <stdlib.h>
 
+#include "net/proto/layout.h"
 #include "net/proto/member.h"
 #include "tools/admin/cluster/cluster_json.h"
 #include "tools/admin/tenants/admin_group_query.h"
@@ -135,7 +136,7 @@ int admin_group_members_classic(struct admin_group_query *query, struct json_val
         return ADMIN_DONE;
     member_query_encode(
         &out, &(struct member_query){ .group = query->group, .detail = MEMBER_DETAIL_ALL });
-    request.shard = member_home_shard(query->group, meta->instance.shard_count);
+    request.shard = layout_member_shard(query->group, meta->instance.shard_count);
     request.bytes = writer_slice(&out);
     ADMIN_TRY(admin_ask(meta, &request, query->what, &asked));
     int code = admin_ask_report(meta->admin, &request, &asked, STATUS_OK, query->what);

@@ -1,6 +1,7 @@
 /* `group show` adds a group's lag, members, filters and assignments to its settings. The part of a
  * node that does not answer is left out, and then "complete" is false. */
 #include "net/proto/filter_live.h"
+#include "net/proto/layout.h"
 #include "tools/admin/messages/handled_letters.h"
 #include "tools/admin/tenants/admin_group_query.h"
 
@@ -44,7 +45,9 @@ static struct json_value *topic_json(const struct admin_meta *meta,
     for (uint32_t i = 0; i < rows->count; i++)
         group_queue_add(&sum, &rows->queues[i]);
     for (uint32_t number = 0, i = 0; number < topic->topic.queue_count; number++) {
-        uint32_t shard = (topic->topic.shard_base + number) % meta->instance.shard_count;
+        uint32_t shard = layout_shard(layout_make(meta->instance.shard_count,
+                                          topic->topic.shard_base, topic->topic.queue_count),
+            number);
         struct group_queue queue = { .queue = number };
 
         if (i < rows->count && rows->queues[i].queue == number)

@@ -2,6 +2,7 @@
 #include "tools/admin/tenants/admin_topic.h"
 
 #include "base/text.h"
+#include "net/proto/layout.h"
 #include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_usable.h"
 #include "tools/admin/tenants/client_survey.h"
@@ -156,7 +157,8 @@ static struct json_value *queue_json(const struct admin_meta *meta, const struct
     uint32_t queue, const struct list_figures *figures)
 {
     const struct meta_instance *instance = &meta->instance;
-    uint32_t number = (topic->shard_base + queue) % instance->shard_count;
+    const struct layout layout = layout_of_topic(topic, instance->shard_count);
+    uint32_t number = layout_shard(layout, queue);
     struct json_value *object = json_make_object();
     const struct meta_row *row = NULL;
     char broker[NAME_BYTES_MAX + 24];
@@ -167,7 +169,7 @@ static struct json_value *queue_json(const struct admin_meta *meta, const struct
     (void)text_format(broker, sizeof(broker), "%.*s-s%u", ADMIN_TEXT(instance->name), number);
     json_put_u64(object, "queue", queue);
     json_put_text(object, "broker", broker);
-    json_put_u64(object, "brokerQueue", queue / instance->shard_count);
+    json_put_u64(object, "brokerQueue", layout_rank(layout, queue));
     json_put_bytes(object, "owner",
         row == NULL ? BYTES_LITERAL("-")
                     : admin_view_node_name(&meta->view, row->shard.owner.node));

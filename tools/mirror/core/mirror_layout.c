@@ -2,6 +2,7 @@
 #include "tools/mirror/core/mirror_layout.h"
 
 #include "base/text.h"
+#include "net/proto/layout.h"
 
 /* One entry of a queue map. */
 struct stretch {
@@ -145,15 +146,18 @@ enum mirror_verdict mirror_layout_verdict(const struct mirror_facts *facts)
 struct mirror_lane mirror_layout_topic_lane(
     const struct meta_topic *row, uint32_t shard_count, uint32_t place, uint64_t key)
 {
-    return (struct mirror_lane){ row->id, key, place, (row->shard_base + place) % shard_count };
+    return (struct mirror_lane){ row->id, key, place,
+        layout_shard(layout_of_topic(row, shard_count), place) };
 }
 
 struct mirror_lane mirror_layout_group_lane(
     const struct mirror_topic *topic, struct group_id group, uint32_t shard_count, uint32_t index)
 {
+    uint32_t shard = layout_spread(index, shard_count);
+
     return (
         struct mirror_lane){ topic->kind == MIRROR_DEAD ? topic_dead(group) : topic_retry(group),
-        topic->queues[index].key, index % shard_count, index % shard_count };
+        topic->queues[index].key, shard, shard };
 }
 
 bool mirror_layout_is_deferred(

@@ -14,6 +14,7 @@
  * In a catalog, the `settings` of every topic and group have its id at the source. */
 #pragma once
 
+#include "net/proto/layout.h"
 #include "tools/mirror/mirror_ask.h"
 #include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/tidemq/tidemq_answer.h"
@@ -48,7 +49,7 @@ static inline struct tidemq *tidemq_of(struct mirror_source *source)
 static inline uint32_t tidemq_shard_of(
     const struct tidemq *source, const struct mirror_topic *topic, uint32_t queue)
 {
-    return (topic->settings.shard_base + queue) % source->shard_count;
+    return layout_shard(layout_of_topic(&topic->settings, source->shard_count), queue);
 }
 
 /* Brings the source's view up to date, and checks that it has the instance. */

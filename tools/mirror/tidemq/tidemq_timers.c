@@ -288,7 +288,8 @@ static enum status events_add(struct copying *copying, struct arena *arena)
 
         if (track == NULL || !place_of(copying->source, track, copying->span.shard)->has_events)
             continue;
-        uint32_t shard = (track->shard_base + event.queue) % shard_count;
+        uint32_t shard = layout_shard(
+            layout_make(shard_count, track->shard_base, track->queue_count), event.queue);
         event.topic = track->target;
         for (uint32_t i = 0; event.kind == MIRROR_TIMER_RECALLED && i < shard_count; i++)
             event_add(copying, i, &event, BYTES_NONE);
@@ -299,7 +300,8 @@ static enum status events_add(struct copying *copying, struct arena *arena)
             continue;
         }
         event.queue = mirror_retries_queue(copying->span.shard, shard_count);
-        TRY(retry_add(copying, copying->span.shard % shard_count, &event, body, arena));
+        TRY(retry_add(
+            copying, layout_spread(copying->span.shard, shard_count), &event, body, arena));
     }
     return STATUS_OK;
 }

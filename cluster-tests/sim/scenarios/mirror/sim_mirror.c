@@ -177,7 +177,9 @@ static void make_queues(struct sim_mirror *mirror)
         queue->committed = queue->lost_first = queue->lost_end = queue->first;
         queue->copied_end = queue->uncertain_min = MIRROR_NO_OFFSET;
         queue->lane = (struct mirror_lane){ topic->id, prng_next(&mirror->prng), i,
-            cluster_view_shard_number(topic, (uint32_t)mirror->world->options.shards, i) };
+            view_topic_shard(topic,
+                &(struct view_instance){ .shard_count = (uint32_t)mirror->world->options.shards },
+                i) };
     }
     if (prng_chance(&mirror->prng, 500)) {
         struct sim_mirror_queue *queue = &mirror->queues[0];

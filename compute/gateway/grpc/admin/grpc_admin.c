@@ -333,7 +333,7 @@ const struct grpc_op_rpc grpc_admin_send_rpc = {
 struct query {
     struct message_search search;
     struct view_topic topic;
-    uint32_t shard_count;
+    struct layout layout;
 };
 
 /* With a broker the queue is one of that broker's, as in routes; else as messages name it. */
@@ -346,11 +346,12 @@ static bool query_wants(const PB(ListMessageRequest) * request, const struct que
 
     broker.name = request->broker_name;
     queue.broker = &broker;
-    if (has_broker && grpc_check_shard_number(&queue) != cluster_view_shard_number(&query->topic,
-                                                             query->shard_count, message->queue))
+    if (has_broker &&
+        grpc_check_shard_number(&queue) != layout_shard(query->layout, message->queue))
         return false;
     return request->has_queue_id_case == 0 ||
-           (uint32_t)request->queue_id == message->queue / (has_broker ? query->shard_count : 1);
+           (uint32_t)request->queue_id ==
+               (has_broker ? layout_rank(query->layout, message->queue) : message->queue);
 }
 
 static void query_answer(struct grpc_op *op, struct query *query)
@@ -426,7 +427,7 @@ static void query_on_topic(struct grpc_op *op, const struct view_topic *topic)
     if (!request_may_read(&op->base, topic))
         return;
     query->topic = *topic;
-    query->shard_count = instance == NULL ? 1 : instance->shard_count;
+    query->layout = instance == NULL ? layout_make(1, 0, 0) : view_topic_layout(topic, instance);
     query->search.topic = topic->id;
     request_hold(&op->base);
     message_search_submit(op->gateway->options.searcher, &query->search);

@@ -392,12 +392,12 @@ static void span_add(struct state *state, const struct view_instance *instance,
     if (to == NULL)
         return;
     (void)text_format(to->name, sizeof(to->name), "%.64s-s%u", instance->name,
-        cluster_view_shard_number(topic, instance->shard_count, (uint32_t)queue->queue));
+        view_topic_shard(topic, instance, (uint32_t)queue->queue));
     to->broker = (PB(Broker))PB_INIT(BROKER);
     to->broker.name = to->name;
     to->queue = (PB(MessageQueue))PB_INIT(MESSAGE_QUEUE);
     to->queue.topic = resource_of(state->op, bytes_from_text(topic->name));
-    to->queue.id = (int32_t)(queue->queue / instance->shard_count);
+    to->queue.id = (int32_t)layout_rank(view_topic_layout(topic, instance), (uint32_t)queue->queue);
     to->queue.broker = &to->broker;
     to->span = (PB(QueryTimeSpanResponse__QueueTimeSpan))PB_INIT(
         QUERY_TIME_SPAN_RESPONSE__QUEUE_TIME_SPAN);

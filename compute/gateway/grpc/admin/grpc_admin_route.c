@@ -49,16 +49,16 @@ char *grpc_admin_route(
     struct json_value *route = json_make_object();
     struct json_value *brokers = json_make_array(), *queues = json_make_array();
     const char *address = route_address(broker);
-    uint32_t shard_count = instance->shard_count;
+    const struct layout layout = view_topic_layout(topic, instance);
     char name[BROKER_NAME_BYTES];
 
-    for (uint32_t i = 0; i < topic->queue_count && i < shard_count; i++) {
-        uint32_t count = (topic->queue_count - i + shard_count - 1) / shard_count;
-        uint32_t write_count = (view_topic_write_queues(topic) + shard_count - 1 - i) / shard_count;
+    for (uint32_t i = 0; i < layout_used_count(layout); i++) {
+        uint32_t shard = layout_used_shard(layout, i);
+        uint32_t count = layout_count_queues(layout, shard, topic->queue_count);
+        uint32_t write_count = layout_count_queues(layout, shard, view_topic_write_queues(topic));
         struct json_value *of_broker = queues_json(topic->permission, count, write_count);
 
-        (void)text_format(name, sizeof(name), "%s-s%u", instance->name,
-            cluster_view_shard_number(topic, shard_count, i));
+        (void)text_format(name, sizeof(name), "%s-s%u", instance->name, shard);
         json_append(brokers, broker_json(name, address));
         json_put_text(of_broker, "brokerName", name);
         json_append(queues, of_broker);

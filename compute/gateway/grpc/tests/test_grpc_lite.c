@@ -18,7 +18,7 @@ static enum status on_ask(UNUSED struct shard_id shard, struct shard_ask *op)
 
     cr_assert_eq(lite_sync_decode(op->request, &last_sync), STATUS_OK);
     for (struct reader in = { last_sync.names }; lite_name_next(&in, &name); name_count++)
-        cr_assert_eq(lite_queue_of(name, CR_SHARDS), last_sync.home);
+        cr_assert_eq(layout_lite_home(name, CR_SHARDS), last_sync.home);
     op->answer = sync_answer;
     return STATUS_OK;
 }

@@ -16,7 +16,7 @@ struct resetting {
     struct view_group group; /* the one that moves */
     char user[NAME_BYTES_MAX + 1];
     char broker_name[NAME_BYTES_MAX + 1];
-    uint32_t shard_count;
+    struct layout layout;
     int64_t queue;      /* -1: all */
     int64_t offset;     /* -1: by time */
     uint64_t *offsets;  /* of each queue afterwards, for the answer; NULL: it has no body */
@@ -46,7 +46,7 @@ static struct resetting *resetting_create(
     resetting->group = *group;
     memcpy(resetting->user, user->access_key, sizeof(resetting->user));
     memcpy(resetting->broker_name, instance->broker_name, sizeof(resetting->broker_name));
-    resetting->shard_count = instance->shard_count;
+    resetting->layout = view_topic_layout(topic, instance);
     resetting->seeks = writer_make(resetting + 1, seeks_bytes);
     writer_u64_le(&resetting->seeks, group->id.value);
     writer_u64_le(&resetting->seeks, topic->id.value);
@@ -102,9 +102,7 @@ static bool check_order(struct remoting_op *op, enum status status)
 
 static void seek_add(struct resetting *resetting, uint32_t queue, uint64_t offset)
 {
-    const struct inspect_seek seek = {
-        cluster_view_shard_number(&resetting->topic, resetting->shard_count, queue), queue, offset
-    };
+    const struct inspect_seek seek = { layout_shard(resetting->layout, queue), queue, offset };
 
     writer_copy(&resetting->seeks, &seek, sizeof(seek));
     ASSERT(!resetting->seeks.failed);

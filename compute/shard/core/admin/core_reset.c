@@ -17,6 +17,7 @@
 #include "compute/shard/core/state/order.h"
 #include "compute/shard/core/state/resent_queue.h"
 #include "compute/shard/core/admin/resent_reset.h"
+#include "net/proto/layout.h"
 
 #define MOVES_FIRST 64u
 /* See core_ask_spend(). */
@@ -85,6 +86,12 @@ static enum status move_add(
     return STATUS_OK;
 }
 
+static struct layout layout_of(const struct resetting *resetting)
+{
+    return layout_make(
+        resetting->reset.shard_count, resetting->topic.shard_base, resetting->topic.queue_count);
+}
+
 /* First come the queues that routes name, whether or not they have had a message. */
 static enum status list_next(
     const struct shard_state *state, struct ask_work *work, struct resetting *resetting)
@@ -95,7 +102,7 @@ static enum status list_next(
     if (number < topic->queue_count) {
         if (++resetting->routed_count > GROUP_RESET_QUEUES_MAX)
             return STATUS_TOO_LARGE;
-        resetting->next_queue = number + resetting->reset.shard_count;
+        resetting->next_queue = layout_next_queue(layout_of(resetting), number);
         if (resetting->next_queue >= topic->queue_count)
             resetting->next_queue = QUEUES_MAX;
         return move_add(work, resetting, number, false);
@@ -116,17 +123,13 @@ static enum status list_next(
 
 static enum status list(struct shard_core *core, struct ask_work *work, struct resetting *resetting)
 {
-    uint32_t shard_count = resetting->reset.shard_count;
-
     while (resetting->has_topic || reader_left(&resetting->topics) > 0) {
         if (!core_ask_spend(work, 1))
             return STATUS_AGAIN;
         if (!resetting->has_topic) {
             TRY(reader_copy(&resetting->topics, &resetting->topic, sizeof(resetting->topic)));
             resetting->has_topic = true;
-            resetting->next_queue =
-                (work->shard_number + shard_count - resetting->topic.shard_base % shard_count) %
-                shard_count;
+            resetting->next_queue = layout_queue(layout_of(resetting), work->shard_number, 0);
         }
         TRY(list_next(&core->state, work, resetting));
     }

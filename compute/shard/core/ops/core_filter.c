@@ -5,6 +5,7 @@
 #include "compute/shard/core/admin/core_ask.h"
 #include "compute/shard/core/ops/core_interest.h"
 #include "compute/shard/core/ops/core_waiting.h"
+#include "net/proto/layout.h"
 
 /* A poll is known late by up to a sweep, or by the interval at which gateways tell of it. */
 #define LIVE_MS_MAX (FILTER_LIVE_MS + FILTER_LIVE_TELL_MS)
@@ -231,10 +232,8 @@ enum status core_ask_group_polled(struct shard_core *core, struct ask_work *work
     if (shard_core_format(core) < FORMAT_MESSAGING)
         return STATUS_VERSION;
     TRY(filter_live_poll_decode(work->request, &work->arena, &poll));
-    uint32_t first_queue =
-        (work->shard_number + poll.shard_count - poll.shard_base % poll.shard_count) %
-        poll.shard_count;
-    if (first_queue < poll.queue_count)
+    const struct layout layout = layout_make(poll.shard_count, poll.shard_base, poll.queue_count);
+    if (layout_queue(layout, work->shard_number, 0) < poll.queue_count)
         (void)polled(
             core, poll.topic, poll.group, &poll.filter, filter_id(&poll.filter), LIVE_MS_MAX);
     return core->state.raw_bytes == before_bytes ? STATUS_NOT_FOUND : STATUS_OK;
