@@ -8,10 +8,11 @@
 #define DAY_SECONDS     86400
 #define RECENT_SAMPLES  60u
 #define RETENTION_PARTS 3u
-#define PADDING_MAX     4 /* A storage node reclaims a volume that is three quarters empty. */
-/* From this count on, the newer half of a shard's segments has the largest size. */
-#define GROWN_SEGMENTS 512u
-#define FIGURE_MAX     (INT64_C(1) << 60) /* Sizes come from peers, so all results are clamped. */
+#define PADDING_MAX     4    /* A storage node reclaims a volume that is three quarters empty. */
+#define SEGMENT_PARTS   8u   /* A segment is open for at most this part of the retention. */
+#define GROWN_SEGMENTS  512u /* From this count on, a shard's new segments have the largest size. */
+#define RECENT_SEGMENTS 64u
+#define FIGURE_MAX      (INT64_C(1) << 60) /* Sizes come from peers, so all results are clamped. */
 
 #undef uthash_malloc
 #undef uthash_free
@@ -24,6 +25,8 @@ struct forecast_shard {
     uint64_t last_seq;
     int64_t last_bytes; /* of the segment `last_seq` */
     int64_t stored_bytes;
+    int64_t pending_trim_bytes; /* see spread_trims() */
+    uint64_t trim_sample, trim_end_sample;
     int64_t write_rate;  /* the long average */
     int64_t growth_rate; /* the recent average of writes minus trims */
     UT_hash_handle hh;
@@ -202,6 +205,23 @@ static int64_t bytes_from_seq(const struct bill_tally *segments, uint32_t count,
     return sum;
 }
 
+/* A trim removes hours of writes at once, which would hide the growth for a while. So this spreads
+ * it over as long as the previous trim is ago. Returns the part of the current sample. */
+static int64_t spread_trims(struct forecast_shard *shard, int64_t trimmed_bytes, uint64_t count_max)
+{
+    const uint64_t now = shard->sample_count;
+
+    if (trimmed_bytes > 0) {
+        shard->trim_end_sample = now + u64_min(now - shard->trim_sample, count_max);
+        shard->trim_sample = now;
+    }
+    shard->pending_trim_bytes = figure(shard->pending_trim_bytes + trimmed_bytes);
+    int64_t part_bytes =
+        scale(shard->pending_trim_bytes, 1, u64_max(shard->trim_end_sample, now) - now);
+    shard->pending_trim_bytes -= part_bytes;
+    return part_bytes;
+}
+
 static void sample_shard(const struct forecast *forecast, struct forecast_shard *shard,
     const struct bill_tally *segments, uint32_t count, uint64_t retention_ms)
 {
@@ -211,9 +231,13 @@ static void sample_shard(const struct forecast *forecast, struct forecast_shard 
     uint64_t long_count = u64_max(retention_ms / RETENTION_PARTS / forecast->elapsed_ms, 1);
 
     if (shard->sample_count > 0) {
+        int64_t trimmed_bytes =
+            spread_trims(shard, shard->stored_bytes + written_bytes - stored_bytes,
+                retention_ms / SEGMENT_PARTS / forecast->elapsed_ms);
+
         average(
             forecast, &shard->write_rate, written_bytes, u64_min(shard->sample_count, long_count));
-        average(forecast, &shard->growth_rate, stored_bytes - shard->stored_bytes,
+        average(forecast, &shard->growth_rate, written_bytes - trimmed_bytes,
             u64_min(shard->sample_count, u64_min(long_count, RECENT_SAMPLES)));
     }
     shard->sample_count++;
@@ -245,15 +269,16 @@ void forecast_add_shard(struct forecast *forecast, const struct meta_shard *shar
     struct outlook outlook = { known->stored_bytes, known->stored_bytes, 0 };
     if (known->sample_count > FORECAST_SAMPLES_MIN) {
         outlook.final_bytes = scale(known->write_rate, instance->retention_ms, DAY_MS);
+        outlook.final_bytes += figure(segments[segment_count / 2].value); /* waits for its trim */
         outlook.growth_rate = known->growth_rate;
     }
     outlook_add(&instance->sum, outlook, 1, 1);
     if (segment_count < GROWN_SEGMENTS || segment_count >= META_SHARD_SEGMENTS_MAX)
         return;
-    uint32_t newer_count = segment_count / 2;
-    int64_t newer_bytes = bytes_from_seq(segments + segment_count - newer_count, newer_count, 0);
+    int64_t recent_bytes =
+        bytes_from_seq(segments + segment_count - RECENT_SEGMENTS, RECENT_SEGMENTS, 0);
     judge(forecast, (struct forecast_alarm){ .kind = FORECAST_SHARD, .id = known->id }, outlook,
-        scale(newer_bytes, META_SHARD_SEGMENTS_MAX - segment_count, newer_count),
+        scale(recent_bytes, META_SHARD_SEGMENTS_MAX - segment_count, RECENT_SEGMENTS),
         instance->retention_ms);
 }
 
@@ -287,6 +312,8 @@ void forecast_end(struct forecast *forecast, const struct forecast_disks *disks)
 
         if (instance->limit_bytes != 0)
             sum.final_bytes = clamp(sum.final_bytes, 0, instance->limit_bytes);
+        /* Space that an idle instance frees in weeks does not help another one today. */
+        sum.final_bytes = clamp(sum.final_bytes, sum.stored_bytes, FIGURE_MAX);
         outlook_add(&all, sum, disks->fits_bytes[1], disks->fits_bytes[instance->replicas]);
         retention_ms = u64_max(retention_ms, instance->retention_ms);
         instance->sum.stored_bytes = instance->counted_bytes;

@@ -15,6 +15,7 @@ static struct {
     uint32_t written_at[SEGMENTS_MAX];
     uint32_t first, last, minute;
     uint64_t stored_bytes, segment_bytes, disk_bytes, limit_bytes, padding;
+    uint64_t idle_bytes; /* of a second instance, on top of `disk_bytes` */
     uint32_t alarmed_minutes;
 } model;
 
@@ -41,11 +42,18 @@ static void sample(void)
     const struct meta_instance instance = {
         .id = { 7 }, .replicas = 3, .retention_ms = RETENTION * UINT64_C(60000)
     };
+    const struct bill_tally idle[] = { { 1, 1, model.idle_bytes }, { 1, 2, 0 } };
     uint64_t free_bytes = model.disk_bytes - model.padding * model.stored_bytes;
-    uint64_t fits_bytes = free_bytes + model.stored_bytes;
+    uint64_t fits_bytes = free_bytes + model.stored_bytes + model.idle_bytes;
 
     cr_assert(forecast_begin(&model.forecast, model.minute * UINT64_C(60000)));
     forecast_add_instance(&model.forecast, &instance, model.stored_bytes, model.limit_bytes);
+    forecast_add_instance(&model.forecast,
+        &(struct meta_instance){
+            .id = { 1 }, .replicas = 3, .retention_ms = instance.retention_ms },
+        model.idle_bytes, 0);
+    forecast_add_shard(&model.forecast, &(struct meta_shard){ .id = { 1 }, .instance = { 1 } },
+        idle, ARRAY_COUNT(idle));
     forecast_add_shard(&model.forecast, &(struct meta_shard){ .id = { 9 }, .instance = { 7 } },
         &model.segments[model.first], model.last + 1 - model.first);
     forecast_end(&model.forecast,
@@ -142,4 +150,22 @@ Test(forecast, names_a_shard_that_runs_out_of_segments)
 {
     run(1000, MIB(100));
     expect_alarm(FORECAST_SHARD, 9, META_SHARD_SEGMENTS_MAX - 1000);
+}
+
+Test(forecast, an_idle_instance_hides_no_alarm)
+{
+    model.disk_bytes = model.idle_bytes = MIB(10) * 48 * HOUR;
+    run(HOUR, MIB(10));
+    expect_alarm(FORECAST_DISKS, 0, 47 * HOUR);
+}
+
+Test(forecast, an_alarm_lasts_through_large_trims)
+{
+    model.segment_bytes = MIB(10) * 9 * HOUR;
+    model.limit_bytes = MIB(10) * 2 * RETENTION;
+    run(2 * RETENTION, MIB(10));
+    run(16 * HOUR, MIB(30));
+    model.alarmed_minutes = 0;
+    run(12 * HOUR, MIB(30));
+    cr_expect_eq(model.alarmed_minutes, 12 * HOUR);
 }
