@@ -440,12 +440,11 @@ static void node_on_recovered(struct segment_store *store, enum status status, v
 static void node_on_disk_measured(struct env_req *req)
 {
     struct storage_node *node = node_of(req);
-    uint64_t volume_bytes = node->config->volume_bytes;
+    bool is_auto = node->config->volume_bytes == CONFIG_AUTO;
+    uint64_t volume_bytes = is_auto ? DISK_SIZING_VOLUME_BYTES : node->config->volume_bytes;
 
     if (!node_goes_on(node))
         return;
-    if (volume_bytes == CONFIG_AUTO)
-        volume_bytes = disk_sizing_volume_bytes(node->disk.total_bytes, node->config->index_bytes);
     struct segment_store_options options = {
         .env = node->env,
         .cluster = node->options.cluster,
@@ -453,6 +452,8 @@ static void node_on_disk_measured(struct env_req *req)
         .disk = node->identity.identity.disk,
         .incarnation = u64_max(node->identity.identity.incarnation, 1),
         .volume_bytes = u64_align_up(volume_bytes, JOURNAL_PAGE_BYTES),
+        /* A restart holds a whole volume in memory. */
+        .grown_bytes_max = is_auto ? node->config->index_bytes / 2 : 0,
         .first_volume_bytes = u64_align_up(node->config->first_volume_bytes, JOURNAL_PAGE_BYTES),
         .queue_bytes_limit = node->config->queue_bytes,
         .read_bytes_limit = node->config->read_bytes,

@@ -3,21 +3,20 @@
 
 #include "storage/core/journal_format.h"
 
-#define VOLUME_BYTES_MIN MIB(64)
-#define VOLUMES_WANTED   32768u
-#define REPAIR_SECONDS   (12u * 3600u)
-#define REPAIR_RATE_MIN  MIB(64)
-#define REPAIR_RATE_MAX  MIB(512)
-#define SCRUB_RATE_MIN   MIB(8)
+#define GROWTH_VOLUMES  1024u
+#define REPAIR_SECONDS  (12u * 3600u)
+#define REPAIR_RATE_MIN MIB(64)
+#define REPAIR_RATE_MAX MIB(512)
+#define SCRUB_RATE_MIN  MIB(8)
 
-uint64_t disk_sizing_volume_bytes(uint64_t disk_bytes, uint64_t memory_bytes)
+uint64_t disk_sizing_volume_bytes(uint64_t usual_bytes, uint32_t volume_count, uint64_t limit_bytes)
 {
-    uint64_t volume_bytes = VOLUME_BYTES_MIN;
+    uint64_t size_bytes = usual_bytes;
 
-    while (2 * volume_bytes <= u64_min(memory_bytes, JOURNAL_VOLUME_BYTES_MAX) &&
-           disk_bytes / volume_bytes > VOLUMES_WANTED)
-        volume_bytes *= 2;
-    return volume_bytes;
+    limit_bytes = u64_min(limit_bytes, JOURNAL_VOLUME_BYTES_MAX);
+    for (uint32_t i = volume_count / GROWTH_VOLUMES; i > 0 && 2 * size_bytes <= limit_bytes; i--)
+        size_bytes *= 2;
+    return size_bytes;
 }
 
 uint64_t disk_sizing_repair_rate(uint64_t disk_bytes)

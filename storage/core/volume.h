@@ -52,6 +52,7 @@ struct volume {
     bool is_dirty;      /* pieces of a torn commit may lie where the next one goes */
     bool is_kept_back;  /* FREE, and for a full disk */
     bool is_for_control;         /* it was: it is again when it is empty */
+    bool is_unmeasured;          /* `bytes` comes from the catalog, and the file may differ */
     bool is_cataloged;           /* the catalog's file for its generation is up to date */
     struct catalog_entry *entry; /* recovery: this replaces its head; NULL: the head is read */
     struct env_file *file;

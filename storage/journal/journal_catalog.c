@@ -1,5 +1,5 @@
-/* See journal_catalog.h. An entry is made from the footer on the disk, so the same steps also catalog the
- * volumes of an earlier version, and replace a damaged file. */
+/* See journal_catalog.h. An entry is made from the footer on the disk, so the same steps also
+ * catalog the volumes of an earlier version, and replace a damaged file. */
 #include "storage/journal/journal_catalog.h"
 
 #include "base/assert.h"

@@ -2,7 +2,7 @@
  * only a cache: no write of the journal waits for it, and journal_restart.h verifies it.
  *
  * A file is written when the journal has passed all of its generations, and deleted when none of
- * its volumes holds a block. A journal with fewer volumes than one file describes has no catalog. */
+ * its volumes holds a block. A journal with fewer than `span` volumes gets no files. */
 #pragma once
 
 #include "storage/core/catalog_format.h"

@@ -130,7 +130,7 @@ static void recover_take_entries(struct journal_recover *op)
         if (volume == NULL || !entry->is_trusted)
             continue;
         volume->entry = entry;
-        volume->has_head = volume->is_head_read = true;
+        volume->has_head = volume->is_head_read = volume->is_unmeasured = true;
         volume_set_bytes(volume, entry->row.bytes);
         volume_set_state(volume, VOLUME_FREE);
         volumes_identify(volume, entry->row.volume, entry->row.generation);

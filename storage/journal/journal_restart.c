@@ -28,7 +28,7 @@ static void finish(struct journal_restart *op)
     mem_free(op->env->mem, op->files);
     mem_free(op->env->mem, op->entries);
     if (op->entry_count > 0 && op->recover->status == STATUS_OK)
-        LOG_EVENT(op->env, LOG_INFO, "catalog.used", "volumes=%u read=%u attempts=%u",
+        LOG_EVENT(op->env, LOG_INFO, "journal.read", "volumes=%u read=%u attempts=%u",
             volumes->count, volumes->count - op->unread_count, op->attempt_count);
     op->done(op);
 }
@@ -159,10 +159,14 @@ static void on_size(struct env_req *req)
     struct journal_restart *op = CONTAINER_OF(req, struct journal_restart, req);
     uint64_t size_bytes = u64_min(req->result, CATALOG_FILE_BYTES_MAX);
 
-    if (req->status != STATUS_OK || size_bytes == 0) {
+    /* Beyond the memory limit, the restart reads the volumes themselves. newest.cat is tiny. */
+    bool fits = op->bytes_limit == 0 || op->loaded_bytes + size_bytes <= op->bytes_limit ||
+                size_bytes < CATALOG_ENTRY_BYTES;
+    if (req->status != STATUS_OK || size_bytes == 0 || !fits) {
         env_file_close(op->env, req, op->file, on_file_done);
         return;
     }
+    op->loaded_bytes += size_bytes;
     op->files[op->file_index] = (uint8_t *)mem_realloc(op->env->mem, NULL, size_bytes);
     env_file_read(op->env, req, op->file, op->files[op->file_index], size_bytes, 0, on_read);
 }

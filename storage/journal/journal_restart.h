@@ -12,6 +12,7 @@ struct journal_restart {
     struct journal_catalog *catalog;          /* in: borrowed; the rest is zero at first */
     struct journal_recover *recover;          /* in: borrowed, and receives the result */
     void (*done)(struct journal_restart *op); /* in: last touch */
+    uint64_t bytes_limit;                     /* in: of the files in memory; 0: none */
     uint32_t attempt_count;                   /* out */
     uint32_t unread_count;                    /* out: volumes that were not read */
 
@@ -20,6 +21,7 @@ struct journal_restart {
     struct env_dir_list names;
     uint8_t **files; /* the entries point into them */
     uint32_t file_index;
+    uint64_t loaded_bytes;
     struct catalog_entry *entries;
     uint32_t entry_count, entry_capacity;
     struct env_file *file;

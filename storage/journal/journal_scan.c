@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "storage/journal/journal_salvage.h"
 
-#define HOLE_BLOCKS_MAX (1u << 20)
+#define HOLE_BLOCKS_MAX (SEGMENT_BLOCKS_MAX / 2)
 
 /* A valid commit at or behind `position` with a seq above `seq`, of a later version, too: its
  * position, or 0. */

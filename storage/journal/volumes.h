@@ -18,6 +18,8 @@
 enum volume_step {
     VOLUME_IDLE,
     VOLUME_OPENING,
+    VOLUME_MEASURING, /* a reused one whose size the restart took from the catalog */
+    VOLUME_RESIZING,
     VOLUME_FILLING,
     VOLUME_FLUSHING, /* the zeroes so far */
     VOLUME_PAUSING,
@@ -43,6 +45,7 @@ struct volume_options {
     const char *dir; /* copied */
     struct uuid cluster, node, disk;
     uint64_t volume_bytes;
+    uint64_t grown_bytes_max; /* of the volumes of a large journal; 0: they do not grow */
     uint64_t first_volume_bytes;
     uint32_t files_limit;      /* open at once, those that are written apart; 0: VOLUME_FILES_MAX */
     uint64_t rows_bytes_limit; /* of rows that can be loaded again; 0: VOLUME_ROWS_BYTES_MAX */

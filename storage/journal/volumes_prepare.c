@@ -5,6 +5,7 @@
  * paced: a step begins when a commit has just ended and has made it due, or after VOLUME_QUIET_NS.
  * The latter sets the pace below some 6 MB/s of commits. */
 #include "base/assert.h"
+#include "storage/core/disk_sizing.h"
 #include "storage/journal/volumes.h"
 
 #define VOLUME_FILL_STEP_BYTES KIB(256)
@@ -13,6 +14,7 @@
 #define VOLUME_QUIET_NS 20000000u
 /* So much may pile up where the file system knows no direct writes. */
 #define VOLUME_FILL_SYNC_BYTES MIB(8)
+#define VOLUME_SPACE_PARTS     16u
 
 /* Not every step is synced: a growing file would write its inode each time. */
 #define VOLUME_FILL_FLAGS (ENV_FILE_WRITE | ENV_FILE_DIRECT | ENV_FILE_CREATE | ENV_FILE_EXCLUSIVE)
@@ -45,6 +47,18 @@ static void volumes_on_timer(struct env_timer *timer)
     volumes_step(volumes);
 }
 
+/* Commits must not wait for the zeroes of a large volume. So it has at most twice the size of the
+ * last one, and is not made in a hurry. The last free space goes to volumes of the usual size. */
+static uint64_t new_volume_bytes(const struct volumes *volumes, bool is_urgent)
+{
+    const struct volume *last = volumes->set.newest_full;
+    uint64_t limit_bytes = is_urgent || last == NULL ? 0 : 2 * last->bytes;
+
+    limit_bytes = u64_min(limit_bytes, volumes->options.grown_bytes_max);
+    limit_bytes = u64_min(limit_bytes, volumes->space_bytes / VOLUME_SPACE_PARTS);
+    return disk_sizing_volume_bytes(volumes->options.volume_bytes, volumes->count, limit_bytes);
+}
+
 /* `volume` NULL: a new one. */
 static void prepare(struct volumes *volumes, struct volume *volume, bool is_small, bool is_urgent,
     volumes_cb done, void *context)
@@ -64,7 +78,7 @@ static void prepare(struct volumes *volumes, struct volume *volume, bool is_smal
             is_first ? volumes->options.first_volume_bytes : volumes_smallest_bytes(volumes);
 
         volume = volumes_add(volumes, volumes->next_number);
-        volume_set_bytes(volume, is_small ? small_bytes : volumes->options.volume_bytes);
+        volume_set_bytes(volume, is_small ? small_bytes : new_volume_bytes(volumes, is_urgent));
     }
     volume_set_state(volume, VOLUME_PREPARING);
     volume_rows_drop(volume);
@@ -210,10 +224,33 @@ static void volumes_write_head(struct volumes *volumes)
 {
     struct volume *volume = volumes->preparing;
 
+    if (volume->is_unmeasured) {
+        volumes->step = VOLUME_MEASURING;
+        env_file_size(volumes->env, &volumes->req, volume->file, volumes_on_io);
+        return;
+    }
     volumes->step = VOLUME_HEAD;
     volumes_encode_head(volume, volumes->buffer);
     env_file_write(volumes->env, &volumes->req, volume->file, volumes->buffer,
         2 * JOURNAL_PAGE_BYTES, 0, volumes_on_io);
+}
+
+/* A restart refuses a head that does not match its file's size. */
+static void volumes_measured(struct volumes *volumes)
+{
+    struct volume *volume = volumes->preparing;
+    uint64_t file_bytes = volumes->req.result;
+
+    if (file_bytes == volume->bytes) {
+        volume->is_unmeasured = false;
+        volumes_write_head(volumes);
+        return;
+    }
+    LOG_EVENT(volumes->env, LOG_WARN, "volume.resized", "volume=%u found_bytes=%llu",
+        volume->number, (unsigned long long)file_bytes);
+    volumes->position = 0;
+    volumes->step = VOLUME_RESIZING;
+    env_file_truncate(volumes->env, &volumes->req, volume->file, volume->bytes, volumes_on_io);
 }
 
 static void volumes_settle(struct volumes *volumes)
@@ -359,6 +396,10 @@ static void volumes_step(struct volumes *volumes)
     case VOLUME_OPENING:
         volumes_opened(volumes);
         return;
+    case VOLUME_MEASURING:
+        volumes_measured(volumes);
+        return;
+    case VOLUME_RESIZING:
     case VOLUME_PAUSING:
         volumes_fill(volumes);
         return;

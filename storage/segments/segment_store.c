@@ -19,10 +19,11 @@ struct segment_store *segment_store_create(const struct segment_store_options *o
         .node = options->node,
         .disk = options->disk,
         .volume_bytes = options->volume_bytes,
+        .grown_bytes_max = options->grown_bytes_max,
         .first_volume_bytes = options->first_volume_bytes,
         .files_limit = options->files_limit,
         .rows_bytes_limit = u64_min(options->index_bytes_limit / 4,
-            u64_max(VOLUME_ROWS_BYTES_MAX, options->volume_bytes / 4)),
+            u64_max(VOLUME_ROWS_BYTES_MAX, options->grown_bytes_max / 4)),
     };
 
     store->env = options->env;
@@ -187,9 +188,10 @@ static void segment_store_on_dir_synced(struct env_req *req)
         segment_store_report(store, req->status);
         return;
     }
-    store->restart = (struct journal_restart){
-        .catalog = &store->catalog, .recover = &store->recover, .done = segment_store_on_recovered
-    };
+    store->restart = (struct journal_restart){ .catalog = &store->catalog,
+        .recover = &store->recover,
+        .bytes_limit = store->options.index_bytes_limit / 2,
+        .done = segment_store_on_recovered };
     journal_restart_start(&store->restart);
 }
 

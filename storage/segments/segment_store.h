@@ -18,6 +18,7 @@ struct segment_store_options {
     struct uuid cluster, node, disk;
     uint64_t incarnation;
     uint64_t volume_bytes;
+    uint64_t grown_bytes_max; /* see struct volume_options */
     uint64_t first_volume_bytes;
     uint64_t queue_bytes_limit;
     uint64_t read_bytes_limit;        /* of reads in flight together */

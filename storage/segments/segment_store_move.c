@@ -290,7 +290,7 @@ void segment_store_move_begin(struct segment_store *store)
     uint64_t switched = store->journal.stats.volumes_switched;
 
     if (switched != move->seen_switched) {
-        uint64_t volume_bytes = store->options.volume_bytes;
+        uint64_t volume_bytes = u64_max(store->options.volume_bytes, store->journal.current->bytes);
 
         move->budget_bytes = u64_min(volume_bytes,
             move->budget_bytes + (switched - move->seen_switched) * volume_bytes / MOVE_SHARE);

@@ -23,7 +23,7 @@ Test(storage_settings, reach_the_store)
     node_fixture_free(&fixture);
 }
 
-Test(storage_settings, volumes_suit_the_disk_unless_their_size_is_set)
+Test(storage_settings, volumes_grow_unless_their_size_is_set)
 {
     static const char *const lines[] = { "volume-bytes = auto", "volume-bytes = 64MiB" };
     static struct node_fixture fixture;
@@ -31,12 +31,12 @@ Test(storage_settings, volumes_suit_the_disk_unless_their_size_is_set)
 
     for (size_t i = 0; i < ARRAY_COUNT(lines); i++) {
         node_fixture_open(&fixture, 1);
-        env_sim_disk_limit(fixture.storage_machine, UINT64_C(8) << 40);
         cr_assert_eq(
             config_parse_text(&storage_config_table, &fixture.config, lines[i], &error), STATUS_OK);
         cr_assert(node_fixture_start(&fixture));
-        cr_expect_eq(
-            storage_node_store(fixture.node)->options.volume_bytes, MIB(i == 0 ? 256 : 64));
+        const struct volume_options *options = &storage_node_store(fixture.node)->volumes.options;
+        cr_expect_eq(options->volume_bytes, MIB(64));
+        cr_expect_eq(options->grown_bytes_max, MIB(i == 0 ? 256 : 0));
         node_fixture_free(&fixture);
     }
 }

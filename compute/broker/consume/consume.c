@@ -186,7 +186,7 @@ static bool is_in_every_shard(const struct view_topic *topic)
     return topic->type == META_TOPIC_LITE || topic->mirror != META_MIRROR_NONE;
 }
 
-/* Finds the first queue of shard `number`. Returns false if it cannot have a message of the topic. */
+/* Finds a shard's first queue. Returns false if the shard cannot have a message of the topic. */
 static bool find_queues(
     const struct view_topic *topic, uint32_t shard_count, uint32_t number, uint32_t *first)
 {

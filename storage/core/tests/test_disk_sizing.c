@@ -7,14 +7,13 @@
 #define TIB(count) ((uint64_t)(count) << 40)
 #define WEEK_MS    UINT64_C(604800000)
 
-Test(disk_sizing, volumes_double_with_the_disk)
+Test(disk_sizing, volumes_double_with_their_number)
 {
-    cr_expect_eq(disk_sizing_volume_bytes(0, TIB(1)), MIB(64));
-    cr_expect_eq(disk_sizing_volume_bytes(TIB(2), TIB(1)), MIB(64));
-    cr_expect_eq(disk_sizing_volume_bytes(TIB(3), TIB(1)), MIB(128));
-    cr_expect_eq(disk_sizing_volume_bytes(TIB(8), TIB(1)), MIB(256));
-    cr_expect_eq(disk_sizing_volume_bytes(UINT64_MAX, TIB(1)), MIB(1024));
-    cr_expect_eq(disk_sizing_volume_bytes(UINT64_MAX, MIB(200)), MIB(128));
+    cr_expect_eq(disk_sizing_volume_bytes(MIB(64), 1023, TIB(1)), MIB(64));
+    cr_expect_eq(disk_sizing_volume_bytes(MIB(64), 2048, TIB(1)), MIB(256));
+    cr_expect_eq(disk_sizing_volume_bytes(MIB(64), UINT32_MAX, TIB(1)), MIB(1024));
+    cr_expect_eq(disk_sizing_volume_bytes(MIB(64), 9000, MIB(200)), MIB(128));
+    cr_expect_eq(disk_sizing_volume_bytes(MIB(64), 9000, 0), MIB(64));
 }
 
 Test(disk_sizing, repair_fills_a_disk_in_half_a_day)

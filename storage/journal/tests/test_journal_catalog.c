@@ -135,3 +135,56 @@ Test(journal_catalog, a_footer_that_rots_later_loses_no_block)
     cr_expect_leq(restart(SPAN, 0), READ_MAX);
     segment_store_fixture_free(&fixture);
 }
+
+static void on_io(struct env_req *req)
+{
+    cr_assert_eq(req->status, STATUS_OK);
+    fixture.is_done = true;
+}
+
+static void wait_for_io(void)
+{
+    fixture.is_done = false;
+    cr_assert(segment_store_fixture_wait(&fixture, &fixture.is_done));
+}
+
+Test(journal_catalog, a_truncated_volume_gets_its_size_back_before_it_is_reused)
+{
+    static struct env_req req;
+    struct env_file *file;
+
+    begin(SPAN, 400);
+    (void)restart(SPAN, 0);
+    const struct volume *volume = volumes_by_number(&fixture.store->volumes, 20);
+    uint64_t generation = volume->generation;
+    env_file_open(fixture.env, &req, "journal/00000014.vol", ENV_FILE_WRITE, &file, on_io);
+    wait_for_io();
+    env_file_truncate(fixture.env, &req, file, 0, on_io);
+    wait_for_io();
+    env_file_close(fixture.env, &req, file, on_io);
+    wait_for_io();
+    trim(300);
+    while (volume->generation == generation)
+        append(1);
+    (void)restart(SPAN, 300);
+    cr_expect_eq(volumes_by_number(&fixture.store->volumes, 20)->bytes, KIB(256));
+    segment_store_fixture_free(&fixture);
+}
+
+Test(journal_catalog, restarts_a_journal_whose_volumes_have_grown)
+{
+    begin(64, 1);
+    fixture.options.volume_bytes = fixture.options.first_volume_bytes = KIB(192);
+    fixture.options.grown_bytes_max = KIB(384);
+    (void)restart(64, 0);
+    what.block_bytes = 50000;
+    while (fixture.store->volumes.count < 1040) {
+        what.segment.seq++;
+        what.base += what.first;
+        what.first = what.lac = 0;
+        segment_store_fixture_append_some(&fixture, &what, 30);
+    }
+    cr_expect_eq(fixture.store->journal.current->bytes, KIB(384));
+    cr_expect_lt(restart(64, 0), 80);
+    segment_store_fixture_free(&fixture);
+}
