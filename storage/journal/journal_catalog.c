@@ -93,7 +93,7 @@ static void finish(struct journal_catalog *catalog, enum status status)
         memset(catalog->newest, 0, sizeof(catalog->newest));
         catalog->retry_ns = env_now_ns(env) + RETRY_NS;
     } else if (catalog->generation != CATALOG_NEWEST) {
-        /* This includes a volume with an unreadable footer, which would be tried for ever. */
+        /* A volume with an unreadable footer is marked too, to avoid endless retries. */
         DL_FOREACH(catalog->journal->volumes->set.list, volume)
         {
             volume->is_cataloged |= file_of(catalog, volume) == catalog->generation;

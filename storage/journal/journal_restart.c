@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "base/assert.h"
+
 #define ATTEMPTS_MAX  6u
 #define ENTRIES_FIRST 256u
 
@@ -64,6 +66,8 @@ static void on_recovered(struct journal_recover *recover)
 
 static void attempt(struct journal_restart *op)
 {
+    ASSERT(op->attempt_count < ATTEMPTS_MAX);
+    ASSERT(op->catalog->journal->volumes->count == 0);
     op->attempt_count++;
     *op->recover = (struct journal_recover){ .env = op->env,
         .volumes = op->catalog->journal->volumes,

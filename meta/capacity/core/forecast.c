@@ -1,6 +1,7 @@
 /* See forecast.h. Rates are in bytes a day, so that averages of whole numbers stay precise. */
 #include "meta/capacity/core/forecast.h"
 
+#include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
 
@@ -187,6 +188,7 @@ void forecast_add_instance(struct forecast *forecast, const struct meta_instance
     struct forecast_instance *added =
         (struct forecast_instance *)mem_alloc(forecast->mem, sizeof(*added));
 
+    ASSERT(forecast->elapsed_ms >= FORECAST_SAMPLE_MS); /* A sample has begun. */
     *added = (struct forecast_instance){ .id = instance->id.value,
         .retention_ms = instance->retention_ms,
         .replicas = instance->replicas,
