@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/text.h"
+#include "net/proto/space.h"
 
 #define DAY_MS          INT64_C(86400000)
 #define DAY_SECONDS     86400
@@ -62,10 +63,14 @@ static int64_t figure(__int128 value)
     return clamp(value, -FIGURE_MAX, FIGURE_MAX);
 }
 
-/* Returns value * part / whole. */
+/* Returns about value * part / whole. */
 static int64_t scale(int64_t value, uint64_t part, uint64_t whole)
 {
-    return figure((__int128)value * part / u64_max(whole, 1));
+    uint64_t size = (uint64_t)(value < 0 ? -value : value), divisor = u64_max(whole, 1);
+    int64_t result =
+        figure((__int128)size * (part / divisor) + space_part(size, part % divisor, divisor));
+
+    return value < 0 ? -result : result;
 }
 
 /* Adds the bytes of the current sample to a moving average over `count` samples. */
