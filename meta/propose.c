@@ -29,7 +29,10 @@
 #include "meta/propose.h"
 
 #include "base/assert.h"
+#include "meta/state/store/store_instance.h"
 #include "net/proto/events.h"
+
+#define LOAD_STEPS 10u /* of node-tps; smaller differences in load are noise */
 
 /* ---- 2. who may, 3. prepare ------------------------------------------------------------------ */
 
@@ -48,6 +51,31 @@ static void name_caller(
         command->caller = (struct uuid){ 0 };
 }
 
+/* Puts the loads of its instance's shards into a command that may add queues. */
+static void add_loads(const struct propose *propose, struct propose_command *op)
+{
+    const struct meta_topic *topic = &op->command.row.topic;
+    struct store *store = propose->store;
+    struct meta_row row;
+
+    op->command.shards = BYTES_NONE;
+    if (propose->loads == NULL || topic->queue_count == 0 || store_format(store) < FORMAT_GROWTH ||
+        store_get(store, store_scratch(store), META_TABLE_INSTANCE, topic->instance.value, 0,
+            &row) != STATUS_OK)
+        return;
+    memset(op->scratch.loads, 0, sizeof(op->scratch.loads));
+    for (uint32_t i = 0, count = row.instance.shard_count; i < count; i++) {
+        if (store_instance_shard(store, store_scratch(store), topic->instance, i, &row) !=
+            STATUS_OK)
+            return;
+        uint64_t load = (uint64_t)loads_of(propose->loads, row.shard.id) * LOAD_STEPS /
+                        u32_max(propose->defaults.node_tps, 1);
+        op->scratch.loads[i] = (uint8_t)u64_min(load, UINT8_MAX);
+        if (load > 0)
+            op->command.shards = bytes_make(op->scratch.loads, (i / 8 + 1) * 8);
+    }
+}
+
 /* Makes the log entry of a command. Not OK: it is refused, with op->why. */
 static MUST_USE enum status prepare(struct propose *propose, const struct tls_peer *peer,
     struct propose_command *op, struct writer *entry)
@@ -61,6 +89,8 @@ static MUST_USE enum status prepare(struct propose *propose, const struct tls_pe
     if (peer != NULL && peer->role != TLS_ROLE_META && peer->role != TLS_ROLE_NONE)
         command->actor = BYTES_NONE;
     TRY(status);
+    if (peer != NULL && command->row.table == META_TABLE_TOPIC)
+        add_loads(propose, op);
     if (propose->seal != NULL)
         TRY(propose->seal(propose->seal_context, command, &op->sealed, &op->why));
     status = command_fit(store_format(propose->store), command, &op->scratch, &op->why);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "meta/cluster_time.h"
+#include "meta/elastic/core/loads.h"
 #include "meta/security/seal_row.h"
 #include "meta/state/command.h"
 #include "meta/state/fsm.h"
@@ -18,6 +19,7 @@ struct propose {
         struct seal_row_scratch *scratch, const char **why);
     void *seal_context;
     struct command_defaults defaults;
+    const struct loads *loads; /* borrowed; may be NULL in tests */
     struct cluster_clock clock;
     struct upgrade upgrade;
     uint64_t count; /* a metric: commands proposed */

@@ -47,13 +47,14 @@ static void reset_on_done(struct ask_all *ask)
 void group_admin_reset_submit(struct group_admin *admin, struct group_admin_reset *op)
 {
     const struct view_instance *instance = cluster_view_instance(admin->view, op->group->instance);
-    const struct group_topic topic = { op->topic->id, op->topic->queue_count,
-        op->topic->shard_base };
     const struct group_reset reset = { op->group->id, (uint8_t)op->to, op->time_ms,
-        instance == NULL ? 0 : instance->shard_count, bytes_make(&topic, sizeof(topic)) };
+        instance == NULL ? 0 : instance->shard_count, BYTES_NONE };
     struct writer out = writer_make(op->request, sizeof(op->request));
 
     group_reset_encode(&out, &reset);
+    if (instance != NULL)
+        group_topic_encode(
+            &out, reset.shard_count, op->topic->id, view_topic_layout(op->topic, instance));
     group_reset_text(&reset, op->topic->name, op->detail, sizeof(op->detail));
     (void)text_format(op->access_key, sizeof(op->access_key), "%s", op->user);
     (void)text_format(op->subject, sizeof(op->subject), "%s", op->group->name);

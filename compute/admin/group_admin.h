@@ -46,7 +46,7 @@ struct group_admin_reset {
     enum status status; /* out: as ask_all_status(); unless OK, some shards may have done it */
 
     struct ask_all ask; /* for ask_all_cancel() and group_moves_collect() */
-    uint8_t request[GROUP_RESET_HEAD_BYTES + sizeof(struct group_topic)];
+    uint8_t request[GROUP_RESET_HEAD_BYTES + GROUP_TOPIC_BYTES_MAX];
     char access_key[NAME_BYTES_MAX + 1], subject[NAME_BYTES_MAX + 1], detail[ASK_DETAIL_BYTES_MAX];
 };
 void group_admin_reset_submit(struct group_admin *admin, struct group_admin_reset *op);

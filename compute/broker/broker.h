@@ -73,6 +73,9 @@ struct broker {
     struct levels_absent absent;
     struct consume_op *parked;
 
+    struct topic_uses *uses;     /* private to consume/topic_uses.c; NULL until it is needed */
+    struct narrowing *narrowing; /* the same for produce/narrowing.c */
+
     /* private to transaction/ */
     struct transaction_checks *checks;
     struct transaction_audience *audiences;

@@ -159,6 +159,27 @@ void request_find_optional_topic(
     request_find_topic(request, name, next);
 }
 
+bool request_confirm_queues(struct request *request)
+{
+    if (request->is_layout_confirmed)
+        return false;
+    request->is_layout_confirmed = true;
+    request_confirm(request, look_up_topic);
+    return true;
+}
+
+bool request_keep_layout(struct request *request, struct layout *layout)
+{
+    if (layout->placed.size_bytes == 0)
+        return true;
+    void *copy = request_alloc(request, layout->placed.size_bytes);
+    if (copy == NULL)
+        return false;
+    layout->placed.base =
+        (const uint8_t *)memcpy(copy, layout->placed.base, layout->placed.size_bytes);
+    return true;
+}
+
 bool request_may_read(struct request *request, const struct view_topic *topic)
 {
     return access_authorize(&request->grant, ACCESS_SUBSCRIBE, topic, NULL) == STATUS_OK ||

@@ -128,7 +128,8 @@ static void asked(struct bytes in, struct arena *arena)
     if (ask_request_decode(in, &request) == STATUS_OK)
         ASSERT(ask_request_bytes(&request) >= in.size_bytes);
     if (group_reset_decode(in, &reset) == STATUS_OK)
-        ASSERT(reset.topics.size_bytes % sizeof(struct group_topic) == 0);
+        ASSERT(
+            reset.topics.size_bytes == 0 || reset.topics.size_bytes >= sizeof(struct group_topic));
     if (group_lag_collect((struct group_id){ 1 }, &answer, 1, arena, &lag) == STATUS_OK)
         ASSERT(lag.count * sizeof(*lag.queues) <= in.size_bytes);
     if (group_moves_collect(&answer, 1, arena, &moves, &count) == STATUS_OK)

@@ -32,7 +32,8 @@ Test(dead_topic, by_name_and_by_id, .init = open_fixture)
     cr_assert_str_eq(topic->name, "%DLQ%gfixed");
     for (uint32_t i = 0; i < CR_SHARDS; i++)
         cr_assert_eq(
-            view_topic_shard(topic, &(struct view_instance){ .shard_count = CR_SHARDS }, i), i);
+            view_topic_shard(topic, &(struct view_instance){ .initial_shard_count = CR_SHARDS }, i),
+            i);
     cr_assert_eq(cluster_view_topic_by_id(r.node->view, topic->id), topic);
     cr_assert_eq(find("orders")->id.value, 101);
     cr_assert_eq(cluster_view_topic_by_id(r.node->view, (struct topic_id){ 101 })->id.value, 101);

@@ -118,6 +118,11 @@ static void name_list(
     HASH_ADD_KEYPTR(hh_name, view->by_name, row->name_key, size_bytes, row);
 }
 
+static void free_placed(struct mem *mem, const struct view_topic *topic)
+{
+    mem_free(mem, (void *)(uintptr_t)topic->placed_shards.base);
+}
+
 static void row_drop(struct cluster_view *view, struct view_row *row)
 {
     if (row->table == META_TABLE_SHARD && view->handlers.on_shard_gone != NULL)
@@ -136,6 +141,8 @@ static void row_drop(struct cluster_view *view, struct view_row *row)
     }
     if (row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP)
         number_unlist(view, row);
+    if (row->table == META_TABLE_TOPIC)
+        free_placed(view->env->mem, &row->topic);
     if (row->table == META_TABLE_GROUP)
         mem_free(view->env->mem, row->group.own_topics);
     if (row->table == META_TABLE_USER && view->handlers.on_user != NULL)
@@ -181,45 +188,57 @@ static bool row_keys(const struct meta_row *row, struct view_id_key *id, struct 
     }
 }
 
-static void fill_named(struct view_row *to, const struct meta_row *row)
+static void fill_topic(struct mem *mem, struct view_topic *to, const struct meta_topic *row)
 {
-    if (row->table == META_TABLE_TOPIC) {
-        to->topic = (struct view_topic){ .id = row->topic.id,
-            .instance = row->topic.instance,
-            .type = row->topic.type,
-            .permission = row->topic.permission,
-            .mirror = row->topic.mirror,
-            .queue_count = row->topic.queue_count,
-            .shard_base = row->topic.shard_base,
-            .lite_ttl_ms = row->topic.lite_ttl_ms,
-            .created_ms = row->topic.created_ms,
-            .reused_ms = row->topic.reused_ms,
-            .max_send_tps = row->topic.max_send_tps,
-            .number = row->topic.number,
-            .write_queue_count =
-                (uint32_t)u64_min(row->topic.write_queue_count, row->topic.queue_count),
-            .ordered_queue_count =
-                (uint32_t)u64_min(row->topic.ordered_queue_count, row->topic.queue_count) };
-        (void)text_copy(to->topic.name, sizeof(to->topic.name), row->topic.name);
-        return;
-    }
-    if (row->table == META_TABLE_GROUP) {
-        to->group = (struct view_group){ .id = row->group.id,
-            .own_topics = to->group.own_topics,
-            .instance = row->group.instance,
-            .fifo = row->group.fifo,
-            .is_paused = row->group.is_paused,
-            .is_lite_exclusive = row->group.is_lite_exclusive,
-            .max_attempts = row->group.max_attempts,
-            .retry = group_retry(&row->group),
-            .retry_fixed_ms = group_retry_fixed_ms(&row->group),
-            .max_renew_ms = row->group.max_renew_ms,
-            .created_ms = row->group.created_ms,
-            .reused_ms = row->group.reused_ms,
-            .number = row->group.number,
-            .max_receive_tps = row->group.max_receive_tps };
-        (void)text_copy(to->group.name, sizeof(to->group.name), row->group.name);
-    }
+    size_t placed_bytes = row->placed_shards.size_bytes;
+
+    free_placed(mem, to);
+    *to = (struct view_topic){ .id = row->id,
+        .instance = row->instance,
+        .type = row->type,
+        .permission = row->permission,
+        .mirror = row->mirror,
+        .queue_count = row->queue_count,
+        .shard_base = row->shard_base,
+        .shard_span = (uint32_t)u64_min(row->shard_span, SHARDS_PER_INSTANCE_MAX),
+        .placed_first = row->placed_first,
+        .lite_ttl_ms = row->lite_ttl_ms,
+        .created_ms = row->created_ms,
+        .reused_ms = row->reused_ms,
+        .grown_ms = row->grown_ms,
+        .retention_ms = row->retention_ms,
+        .max_send_tps = row->max_send_tps,
+        .number = row->number,
+        .uses = row->uses,
+        .initial_queue_count = row->initial_queue_count,
+        .asked_queue_count = row->asked_queue_count,
+        .write_queue_count = (uint32_t)u64_min(meta_topic_open_queues(row), row->queue_count),
+        .classic_queue_count = (uint32_t)u64_min(meta_topic_classic_queues(row), row->queue_count),
+        .ordered_queue_count = (uint32_t)u64_min(row->ordered_queue_count, row->queue_count) };
+    (void)text_copy(to->name, sizeof(to->name), row->name);
+    if (placed_bytes > 0)
+        to->placed_shards =
+            bytes_make(memcpy(mem_alloc(mem, placed_bytes), row->placed_shards.base, placed_bytes),
+                placed_bytes);
+}
+
+static void fill_group(struct view_group *to, const struct meta_group *row)
+{
+    *to = (struct view_group){ .id = row->id,
+        .own_topics = to->own_topics,
+        .instance = row->instance,
+        .fifo = row->fifo,
+        .is_paused = row->is_paused,
+        .is_lite_exclusive = row->is_lite_exclusive,
+        .max_attempts = row->max_attempts,
+        .retry = group_retry(row),
+        .retry_fixed_ms = group_retry_fixed_ms(row),
+        .max_renew_ms = row->max_renew_ms,
+        .created_ms = row->created_ms,
+        .reused_ms = row->reused_ms,
+        .number = row->number,
+        .max_receive_tps = row->max_receive_tps };
+    (void)text_copy(to->name, sizeof(to->name), row->name);
 }
 
 static void fill_user(struct mem *mem, struct view_user *to, const struct meta_user *row)
@@ -262,6 +281,8 @@ static void fill_instance(struct view_instance *to, const struct meta_instance *
 
     *to = (struct view_instance){ .id = row->id,
         .shard_count = row->shard_count,
+        .initial_shard_count = meta_instance_initial_shards(row),
+        .grown_ms = row->grown_ms,
         .replicas = row->replicas,
         .ack_quorum = row->ack_quorum,
         .route = row->route,
@@ -310,8 +331,10 @@ static void fill_row(struct mem *mem, struct view_row *to, const struct meta_row
         fill_shard(mem, &to->shard, &row->shard);
         return;
     case META_TABLE_TOPIC:
+        fill_topic(mem, &to->topic, &row->topic);
+        return;
     case META_TABLE_GROUP:
-        fill_named(to, row);
+        fill_group(&to->group, &row->group);
         return;
     case META_TABLE_USER:
         fill_user(mem, &to->user, &row->user);
@@ -396,12 +419,16 @@ static void view_on_row(const struct meta_row *from, void *context)
     name_list(view, row, &name);
     bool was_storage = is_storage(row);
     uint32_t queue_count = row->table == META_TABLE_TOPIC ? row->topic.queue_count : 0;
+    uint32_t shard_count = row->table == META_TABLE_INSTANCE ? row->instance.shard_count : 0;
     if (row->table == META_TABLE_SHARD && row->shard.row.id.value != 0 &&
         !uuid_equal(row->shard.row.desired, from->shard.desired))
         row->shard.moved_ns = env_now_ns(view->env);
     if (row->table == META_TABLE_SHARD && row->shard.row.is_asleep && !from->shard.is_asleep)
         row->shard.woken_ns = env_now_ns(view->env);
     fill_row(view->env->mem, row, from);
+    if (row->table == META_TABLE_INSTANCE && BUG(view->env, mapped_by_current_count))
+        row->instance.initial_shard_count = row->instance.shard_count;
+    view->has_grown |= shard_count != 0 && row->instance.shard_count > shard_count;
     view_lists_join(view, row);
     view->has_seen_pause |= row->table == META_TABLE_GROUP && row->group.is_paused;
     if (row->table == META_TABLE_TOPIC || row->table == META_TABLE_GROUP)
@@ -428,6 +455,10 @@ static void view_on_index(uint64_t index, uint64_t time_ms, bool is_snapshot, vo
         if (view->handlers.on_snapshot != NULL)
             view->handlers.on_snapshot(true, view->handlers.context);
     }
+    /* Only now are the rows of the new shards certain to be here. */
+    if (view->has_grown && view->handlers.on_queues != NULL)
+        view->handlers.on_queues((struct topic_id){ 0 }, view->handlers.context);
+    view->has_grown = false;
     view->index = index;
     if (view->handlers.segments != NULL)
         view->handlers.segments->on_index(
@@ -570,6 +601,9 @@ static const struct view_topic *topic_of_group(
         .permission = META_PERM_READ,
         .created_ms = group->created_ms,
         .reused_ms = group->reused_ms,
+        .grown_ms = instance->grown_ms,
+        .initial_queue_count = instance->grown_ms != 0 ? instance->initial_shard_count : 0,
+        .shard_span = instance->shard_count,
         .queue_count = instance->shard_count };
     (void)text_format(topic->name, sizeof(topic->name), "%s%.*s",
         is_dead ? DEAD_TOPIC_PREFIX : RETRY_TOPIC_PREFIX, GROUP_NAME_BYTES_MAX, group->name);

@@ -31,7 +31,8 @@ struct view_node {
 struct view_instance {
     struct instance_id id;
     char name[NAME_BYTES_MAX + 1];
-    uint32_t shard_count;
+    uint32_t shard_count, initial_shard_count; /* neither is 0 */
+    uint64_t grown_ms;
     uint8_t replicas, ack_quorum, route;
     bool is_full;         /* it stores more than it may */
     bool is_reserve_used; /* it may not even store retries and dead letters */
@@ -65,7 +66,14 @@ struct view_topic {
     uint64_t reused_ms;           /* as of meta_topic */
     uint32_t ordered_queue_count; /* as of meta_topic */
     uint32_t number;              /* 0: none yet. Dead letters and retries have their group's */
-    uint32_t write_queue_count;   /* as of meta_topic: read it with view_topic_write_queues() */
+    uint32_t write_queue_count;   /* open for sends: read it with view_topic_write_queues() */
+    uint32_t classic_queue_count; /* read it with view_topic_classic_queues() */
+    /* The rest is as in meta_topic. A copy of this struct must not use the table after the turn. */
+    uint32_t shard_span, placed_first;
+    struct bytes placed_shards;
+    uint32_t initial_queue_count, asked_queue_count;
+    uint64_t grown_ms, retention_ms;
+    uint8_t uses;
 };
 struct view_group {
     struct group_id id;
@@ -95,13 +103,21 @@ static inline uint32_t view_topic_write_queues(const struct view_topic *topic)
     return topic->write_queue_count != 0 ? topic->write_queue_count : topic->queue_count;
 }
 
+/* Returns the same for classic producers, which get more queues only with the user's consent. */
+static inline uint32_t view_topic_classic_queues(const struct view_topic *topic)
+{
+    return topic->classic_queue_count != 0 ? topic->classic_queue_count
+                                           : view_topic_write_queues(topic);
+}
+
 struct cluster_view_handlers {
     void (*on_ready)(void *context); /* first snapshot is complete */
     void (*on_shard)(const struct view_shard *shard, void *context);          /* new or changed */
     void (*on_node)(const struct view_node *node, void *context);             /* new or changed */
     void (*on_instance)(const struct view_instance *instance, void *context); /* new or changed */
     void (*on_user)(struct user_id user, void *context);                      /* changed or gone */
-    void (*on_queues)(struct topic_id topic, void *context);                  /* it got more */
+    /* It got more. Topic 0: an instance got more shards, so its dead letters have more queues. */
+    void (*on_queues)(struct topic_id topic, void *context);
     /* Its row is still there, and goes after the call. */
     void (*on_shard_gone)(const struct view_shard *shard, void *context);
     void (*on_instance_gone)(const struct view_instance *instance, void *context);
@@ -212,10 +228,23 @@ const struct view_node *cluster_view_live_compute(struct cluster_view *view, str
 void cluster_view_each_compute(struct cluster_view *view,
     void (*visit)(const struct view_node *node, void *context), void *context);
 
+/* The results of these two borrow from the view. */
+static inline struct layout view_topic_layout_from(
+    const struct view_topic *topic, uint32_t initial_shard_count)
+{
+    struct layout layout =
+        layout_make(topic->shard_span != 0 ? topic->shard_span : initial_shard_count,
+            topic->shard_base, topic->queue_count);
+
+    layout.placed_first = topic->placed_first;
+    layout.placed = topic->placed_shards;
+    return layout;
+}
+
 static inline struct layout view_topic_layout(
     const struct view_topic *topic, const struct view_instance *instance)
 {
-    return layout_make(instance->shard_count, topic->shard_base, topic->queue_count);
+    return view_topic_layout_from(topic, instance->initial_shard_count);
 }
 
 /* Returns the number of the shard that has the queue. */

@@ -69,6 +69,7 @@ struct cluster_view {
     uint32_t format;
     bool is_elastic;
     bool has_seen_pause; /* of any group */
+    bool has_grown;      /* an instance got more shards in the current change */
     uint32_t instance_count;
 
     struct cluster_view_confirm *waiting;  /* for the barrier's answer */

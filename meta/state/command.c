@@ -154,9 +154,12 @@ static void fill_user(const struct fill *fill)
 static void fill_rules(const struct fill *fill)
 {
     fill->command->rules = fill->defaults->rules;
+    if (fill->command->type == META_INSTANCE_UPDATE &&
+        (fill->command->position & META_SETS_SHARDS) != 0)
+        fill->command->epoch = fill->defaults->shard_count_max;
 }
 
-/* An instance with a quota gets the shards that its maximum needs: they cannot be added later. */
+/* An instance with a quota gets the shards that its maximum needs, because growth takes time. */
 static uint32_t shard_count_for(
     const struct command_defaults *defaults, const struct capacity *wanted)
 {
@@ -200,6 +203,8 @@ static void fill_topic(const struct fill *fill)
         topic->type = META_TOPIC_NORMAL;
     if (topic->permission == 0)
         topic->permission = META_PERM_READ_WRITE;
+    if (topic->queue_count == 0 && topic->growth == META_GROWTH_UNSET)
+        topic->growth = META_GROWTH_DEFAULT;
     if (topic->queue_count == 0)
         topic->queue_count = fill->defaults->queue_count;
 }
@@ -289,6 +294,10 @@ enum status command_fit(uint32_t cluster_format, struct meta_command *command,
         meta_row_limit(&command->row, cluster_format);
     if (cluster_format < 7) /* what asks for no capacity needs none */
         command->rules = (struct capacity_rules){ 0 };
+    /* Before FORMAT_GROWTH all topics are fixed, and a plain creation has to work. */
+    if (cluster_format < FORMAT_GROWTH && command->type == META_TOPIC_CREATE &&
+        command->row.topic.growth <= META_GROWTH_DEFAULT)
+        command->row.topic.growth = META_GROWTH_UNSET;
     uint32_t format = meta_command_format(command);
     if (creates_classic_name(command))
         format = u32_max(format, FORMAT_CLASSIC);

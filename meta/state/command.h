@@ -16,6 +16,7 @@ struct command_defaults {
     uint64_t retention_ms;
     uint32_t queue_count;
     uint32_t node_tps;
+    uint32_t shard_count_max; /* that an instance may grow to */
     struct capacity_rules rules;
     const char *regions; /* borrowed: names with commas between; NULL: none */
 };
@@ -25,6 +26,7 @@ struct command_scratch {
     char access_key[COMMAND_KEY_BYTES_MAX];
     char secret_key[COMMAND_KEY_BYTES_MAX];
     char why[COMMAND_WHY_BYTES_MAX];
+    uint8_t loads[SHARDS_PER_INSTANCE_MAX];
 };
 
 /* `is_leader_own`: the leader's own commands (assign, lose, init). OK; DENIED, INVALID with *why, a

@@ -53,6 +53,17 @@ static MUST_USE enum status run_with(
     return status;
 }
 
+/* Admin tools repeat the counts of the creation, or write back those that they have read. Neither
+ * is a wish to drain the queues that a growth has added. */
+static bool keeps_write_queues(const struct meta_topic *asked, const struct meta_topic *found)
+{
+    if (found->write_queue_count != 0 || asked->queue_count > found->queue_count)
+        return false;
+    return asked->write_queue_count == meta_topic_classic_queues(found) ||
+           (asked->write_queue_count == asked->queue_count &&
+               asked->queue_count >= meta_topic_asked_queues(found));
+}
+
 /* Type 0: as it is, or NORMAL. TTL 0: as it is. Queues that it has beyond the wish stay: they hold
  * messages. */
 enum status fsm_topic_ensure(struct fsm_call *call)
@@ -60,6 +71,7 @@ enum status fsm_topic_ensure(struct fsm_call *call)
     const struct meta_topic *asked = &call->command->row.topic;
     struct meta_row wanted = { .table = META_TABLE_TOPIC }, before;
     uint64_t ttl_ms = asked->lite_ttl_ms == META_LITE_TTL_NONE ? 0 : asked->lite_ttl_ms;
+    uint64_t retention_ms = asked->retention_ms == META_RETENTION_NONE ? 0 : asked->retention_ms;
 
     TRY(check_user(call, META_TABLE_TOPIC));
     wanted.topic = (struct meta_topic){ .instance = asked->instance,
@@ -68,20 +80,25 @@ enum status fsm_topic_ensure(struct fsm_call *call)
         .permission = asked->permission,
         .queue_count = asked->queue_count,
         .write_queue_count = asked->write_queue_count,
+        .retention_ms = asked->retention_ms,
         .lite_ttl_ms = asked->lite_ttl_ms };
     enum status status = store_find(
         call->store, call->arena, META_TABLE_TOPIC, asked->instance.value, asked->name, &before);
     if (status == STATUS_NOT_FOUND) {
         wanted.topic.type = asked->type == 0 ? META_TOPIC_NORMAL : asked->type;
         wanted.topic.lite_ttl_ms = ttl_ms;
+        wanted.topic.retention_ms = retention_ms;
         return run_with(call, fsm_topic_create, &wanted);
     }
     TRY(status);
     wanted.topic.queue_count = u32_max(asked->queue_count, before.topic.queue_count);
+    if (keeps_write_queues(asked, &before.topic))
+        wanted.topic.write_queue_count = 0;
     if ((asked->type == 0 || asked->type == before.topic.type) &&
+        (asked->retention_ms == 0 || retention_ms == before.topic.retention_ms) &&
         (asked->lite_ttl_ms == 0 || ttl_ms == before.topic.lite_ttl_ms) &&
         asked->permission == before.topic.permission &&
-        (asked->write_queue_count == 0 ||
+        (wanted.topic.write_queue_count == 0 ||
             asked->write_queue_count == meta_topic_write_queues(&before.topic)) &&
         wanted.topic.queue_count == before.topic.queue_count)
         return fsm_call_unchanged(call, &before);
@@ -161,6 +178,7 @@ enum status fsm_topic_auto_create(struct fsm_call *call)
         .name = asked->name,
         .type = META_TOPIC_MIXED,
         .permission = META_PERM_READ_WRITE,
+        .growth = call->format >= FORMAT_GROWTH ? META_GROWTH_DEFAULT : META_GROWTH_UNSET,
         .queue_count = asked->queue_count };
     return run_with(call, fsm_topic_create, &wanted);
 }

@@ -242,8 +242,38 @@ static MUST_USE enum status on_instance(
 {
     TRY(add_if_changed(call, now->is_full ? EVENTS_INSTANCE_FULL : EVENTS_INSTANCE_NOT_FULL,
         now->name, before->is_full, now->is_full));
+    TRY(add_if_changed(
+        call, EVENTS_INSTANCE_GROWN, now->name, before->shard_count, now->shard_count));
     return add_if_changed(call, EVENTS_INSTANCE_SCALED, now->name, before->capacity.threshold,
         now->capacity.threshold);
+}
+
+static MUST_USE enum status on_topic(
+    struct fsm_call *call, const struct meta_topic *before, const struct meta_row *row)
+{
+    struct events_record record = {
+        .type = EVENTS_TOPIC_GROWN, .from = before->queue_count, .to = row->topic.queue_count
+    };
+
+    if (call->command->type == META_TOPIC_OPEN) {
+        record.type = EVENTS_TOPIC_OPENED;
+        record.from =
+            before->open_queue_count != 0 ? before->open_queue_count : before->classic_queue_count;
+    }
+    if (record.from == record.to)
+        return STATUS_OK;
+    TRY(audit_name(call->store, call->arena, row, &record));
+    return add(call, record);
+}
+
+/* Other commands write many topics at once, and the call's arena could not hold them all. */
+static bool can_add_queues(const struct fsm_call *call)
+{
+    enum meta_command_type type = call->command->type;
+
+    return call->format >= FORMAT_GROWTH &&
+           (type == META_TOPIC_UPDATE || type == META_TOPIC_ENSURE || type == META_TOPIC_MIRROR ||
+               type == META_TOPIC_GROW || type == META_TOPIC_OPEN);
 }
 
 static enum status on_row(void *context, const struct meta_row *row)
@@ -256,6 +286,8 @@ static enum status on_row(void *context, const struct meta_row *row)
         id = row->node.id;
     else if (row->table == META_TABLE_INSTANCE)
         id = row->instance.id.value;
+    else if (row->table == META_TABLE_TOPIC && can_add_queues(call))
+        id = row->topic.id.value;
     else if (row->table != META_TABLE_CLUSTER)
         return STATUS_OK;
     if (row->deleted)
@@ -269,6 +301,8 @@ static enum status on_row(void *context, const struct meta_row *row)
         return on_node(call, &before.node, &row->node);
     if (row->table == META_TABLE_INSTANCE)
         return on_instance(call, &before.instance, &row->instance);
+    if (row->table == META_TABLE_TOPIC)
+        return on_topic(call, &before.topic, row);
     return on_cluster(call, &before.cluster, &row->cluster);
 }
 

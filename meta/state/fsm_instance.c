@@ -2,42 +2,24 @@
 #include "meta/elastic/core/elastic.h"
 #include "meta/state/fsm_call.h"
 #include "meta/state/rules/name_rule.h"
-#include "meta/state/placement.h"
+#include "meta/state/growth/fsm_growth.h"
 #include "meta/state/store/store_instance.h"
 #include "net/proto/space.h"
 #include "net/proto/sleep.h"
 #include "net/proto/delay_levels.h"
 #include "net/proto/spare_broker.h"
 
-#define INSTANCE_RETENTION_MS_MIN 60000u
-
-struct owners {
-    struct placement_node *nodes;
-    uint32_t count;
-};
-
-static bool node_visit(void *context, const struct meta_row *row)
-{
-    struct owners *owners = (struct owners *)context;
-
-    if (row->node.role != META_ROLE_COMPUTE || row->node.state == META_NODE_REMOVED)
-        return true;
-    owners->nodes[owners->count++] = (struct placement_node){ .uuid = row->node.uuid,
-        .id = row->node.id,
-        .is_live = row->node.state == META_NODE_ACTIVE && row->node.mark == META_MARK_NONE };
-    return owners->count < PLACEMENT_NODES_MAX;
-}
-
 static bool has_same_tuning(const struct meta_instance *a, const struct meta_instance *b)
 {
     return bytes_equal(a->delay_levels, b->delay_levels) &&
-           a->max_pull_messages == b->max_pull_messages && a->open_routes == b->open_routes;
+           a->max_pull_messages == b->max_pull_messages && a->open_routes == b->open_routes &&
+           a->auto_queues == b->auto_queues;
 }
 
 static bool has_same_settings(const struct meta_instance *a, const struct meta_instance *b)
 {
-    return a->shard_count == b->shard_count && a->replicas == b->replicas &&
-           a->ack_quorum == b->ack_quorum && a->route == b->route &&
+    return (a->shard_count == b->shard_count || a->initial_shard_count == b->shard_count) &&
+           a->replicas == b->replicas && a->ack_quorum == b->ack_quorum && a->route == b->route &&
            a->retention_ms == b->retention_ms && a->max_storage_bytes == b->max_storage_bytes &&
            bytes_equal(a->broker_name, b->broker_name) &&
            a->auto_create_topics == b->auto_create_topics && a->max_delay_ms == b->max_delay_ms &&
@@ -49,30 +31,6 @@ static void add_without_secrets(struct fsm_call *call, struct meta_row row)
 {
     meta_row_hide_secrets(&row);
     fsm_call_add(call, &row);
-}
-
-static MUST_USE enum status make_shards(struct fsm_call *call, const struct meta_instance *instance)
-{
-    struct owners owners = { .nodes = (struct placement_node *)arena_alloc(call->arena,
-                                 PLACEMENT_NODES_MAX * sizeof(struct placement_node)) };
-
-    ASSERT(owners.nodes != NULL);
-    TRY(store_all(call->store, META_TABLE_NODE, node_visit, &owners));
-    for (uint32_t i = 0; i < owners.count; i++)
-        TRY(store_desired_count(call->store, owners.nodes[i].uuid, &owners.nodes[i].load));
-    for (uint32_t i = 0; i < instance->shard_count; i++) {
-        struct meta_row row = { .table = META_TABLE_SHARD };
-        int owner = placement_owner(owners.nodes, owners.count);
-
-        TRY(store_count(call->store, BYTES_LITERAL("shard"), 1, &row.shard.id.value));
-        row.shard.instance = instance->id;
-        row.shard.number = i;
-        row.shard.next_seq = 1;
-        if (owner >= 0)
-            row.shard.desired = owners.nodes[owner].uuid;
-        TRY(store_put(call->store, &row));
-    }
-    return STATUS_OK;
 }
 
 /* What is asked for goes into `instance`, and into its history, which is in `buffer` then. */
@@ -188,12 +146,16 @@ enum status fsm_instance_set_classic(struct fsm_call *call, struct meta_instance
     return check_levels(call, instance);
 }
 
-static void set_open_routes(const struct fsm_call *call, struct meta_instance *instance)
+static void set_switch(uint8_t *stored, uint8_t wanted)
 {
-    uint8_t wanted = call->command->row.instance.open_routes;
-
     if (wanted != META_SWITCH_UNSET)
-        instance->open_routes = wanted == META_SWITCH_ON ? META_SWITCH_ON : META_SWITCH_UNSET;
+        *stored = wanted == META_SWITCH_ON ? META_SWITCH_ON : META_SWITCH_UNSET;
+}
+
+static void set_switches(const struct fsm_call *call, struct meta_instance *instance)
+{
+    set_switch(&instance->open_routes, call->command->row.instance.open_routes);
+    set_switch(&instance->auto_queues, call->command->row.instance.auto_queues);
 }
 
 enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_t *history)
@@ -223,7 +185,7 @@ enum status fsm_instance_new(struct fsm_call *call, struct meta_row *row, uint8_
     TRY(limit_delay(call, &row->instance));
     TRY(name_broker(call, &row->instance));
     TRY(fsm_instance_set_classic(call, &row->instance));
-    set_open_routes(call, &row->instance);
+    set_switches(call, &row->instance);
     return limit_storage(call, &row->instance);
 }
 
@@ -250,10 +212,33 @@ enum status fsm_instance_create(struct fsm_call *call)
     TRY(fsm_restore_check_none(call));
     TRY(store_count(call->store, BYTES_LITERAL("instance"), 1, &row.instance.id.value));
     row.instance.created_ms = call->command->time_ms;
+    row.instance.grown_ms = row.instance.initial_shard_count = 0;
     if (row.instance.spare_broker == META_SPARE_UNSET && call->format >= FORMAT_CLIENTS)
         row.instance.spare_broker = META_SPARE_ON;
     TRY(fsm_call_put(call, &row));
-    return make_shards(call, &row.instance);
+    return fsm_growth_make_shards(call, &row.instance, 0);
+}
+
+static bool sets(const struct fsm_call *call, uint64_t bit)
+{
+    return call->format >= FORMAT_GROWTH && (call->command->position & bit) != 0;
+}
+
+static MUST_USE enum status set_shards(struct fsm_call *call, struct meta_instance *instance)
+{
+    uint32_t wanted = call->command->row.instance.shard_count;
+
+    if (wanted < instance->shard_count)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "the instance has %u shards, and shards cannot be removed, because they hold messages. "
+            "Quiet shards share one compute node; to have fewer, mirror into a new instance",
+            instance->shard_count);
+    if (wanted > u64_max(instance->shard_count, call->command->epoch))
+        return fsm_call_refuse(call, STATUS_INVALID,
+            "an instance may grow to %llu shards, so nothing was changed: raise the setting "
+            "max-shards of the metadata nodes, up to %d",
+            (unsigned long long)call->command->epoch, SHARDS_PER_INSTANCE_MAX);
+    return fsm_growth_add_shards(call, instance, wanted);
 }
 
 /* Only what may change later is looked at, and what is 0 stays. */
@@ -269,7 +254,7 @@ enum status fsm_instance_update(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_NOT_FOUND,
             "there is no instance %.*s; `tidectl instance list` shows all", FSM_NAME(wanted->name));
     TRY(status);
-    if (wanted->retention_ms != 0 && wanted->retention_ms < INSTANCE_RETENTION_MS_MIN)
+    if (wanted->retention_ms != 0 && wanted->retention_ms < META_RETENTION_MS_MIN)
         return fsm_call_refuse(call, STATUS_INVALID, "a retention is one minute or more");
     const struct meta_instance before = row.instance;
     if (wanted->retention_ms != 0)
@@ -279,14 +264,19 @@ enum status fsm_instance_update(struct fsm_call *call)
     TRY(limit_delay(call, &row.instance));
     TRY(name_broker(call, &row.instance));
     TRY(fsm_instance_set_classic(call, &row.instance));
-    set_open_routes(call, &row.instance);
+    set_switches(call, &row.instance);
     if ((call->command->position & META_SETS_AUTO_CREATE) != 0)
         row.instance.auto_create_topics = wanted->auto_create_topics;
     if ((call->command->position & META_SETS_MIRRORED) != 0 && call->format >= FORMAT_SETTINGS)
         row.instance.mirrored_settings = wanted->mirrored_settings;
     if (wanted->spare_broker != META_SPARE_UNSET)
         row.instance.spare_broker = wanted->spare_broker;
-    if (row.instance.retention_ms == before.retention_ms &&
+    if (sets(call, META_SETS_ROUTE))
+        row.instance.route = wanted->route;
+    if (sets(call, META_SETS_SHARDS))
+        TRY(set_shards(call, &row.instance));
+    if (row.instance.retention_ms == before.retention_ms && row.instance.route == before.route &&
+        row.instance.shard_count == before.shard_count &&
         row.instance.spare_broker == before.spare_broker &&
         row.instance.mirrored_settings == before.mirrored_settings &&
         has_same_tuning(&row.instance, &before) &&

@@ -1,8 +1,7 @@
-/* Topics. A topic's queues go round the shards (net/proto/layout.h). Its base goes on where
- * the last topic of the instance ended, so that queues spread evenly. Queues may be added, never
- * taken away: they hold messages. The message groups of an ordered topic stay in the queues that it
- * had before it first grew: in another queue a later message could overtake an earlier one. */
-#include "meta/state/fsm_call.h"
+/* Creates, changes and deletes topics. A new topic's queues go on where the last topic of the
+ * instance ended, unless other shards are less loaded. Queues are never removed, because they hold
+ * messages. */
+#include "meta/state/growth/fsm_growth.h"
 #include "meta/state/rules/name_rule.h"
 #include "net/proto/layout.h"
 
@@ -21,7 +20,61 @@ enum status fsm_topic_create(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "a topic's settings are missing");
     row.topic.mirror = META_MIRROR_NONE; /* only TOPIC_MIRROR sets these */
     row.topic.mirror_source = row.topic.mirror_queues = BYTES_NONE;
+    row.topic.initial_queue_count = row.topic.asked_queue_count = 0;
+    row.topic.open_queue_count = row.topic.classic_queue_count = 0;
+    row.topic.grown_ms = row.topic.uses = 0;
+    if (row.topic.growth == META_GROWTH_UNSET && call->format >= FORMAT_GROWTH)
+        row.topic.growth = META_GROWTH_FIXED;
     return fsm_topic_new(call, &row);
+}
+
+/* A script that repeats its create must not fail because the topic has grown by itself, or because
+ * an operator has changed a setting that the script does not name. */
+static enum status repeat(struct fsm_call *call, const struct meta_topic *wanted,
+    bool names_write_queues, const struct meta_row *row)
+{
+    const struct meta_topic *found = &row->topic;
+
+    fsm_call_add(call, row);
+    if (found->type != wanted->type || found->permission != wanted->permission ||
+        (found->queue_count != wanted->queue_count &&
+            found->asked_queue_count != wanted->queue_count) ||
+        found->max_send_tps != wanted->max_send_tps)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "topic %.*s is there with other settings (type %u, permission %u, %u queues%s)",
+            FSM_NAME(wanted->name), found->type, found->permission, found->queue_count,
+            found->max_send_tps != wanted->max_send_tps ? ", another cap" : "");
+    if (found->lite_ttl_ms != wanted->lite_ttl_ms)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "topic %.*s is there with another TTL for lite topics", FSM_NAME(wanted->name));
+    if (names_write_queues && found->write_queue_count != wanted->write_queue_count)
+        return fsm_call_refuse(call, STATUS_CONFLICT, "topic %.*s exists with %u write queues",
+            FSM_NAME(wanted->name), meta_topic_write_queues(found));
+    if (wanted->growth >= META_GROWTH_AUTO && found->growth != wanted->growth)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "topic %.*s exists with another kind of growth: use `tidectl topic update`",
+            FSM_NAME(wanted->name));
+    if (wanted->retention_ms != 0 && found->retention_ms != wanted->retention_ms)
+        return fsm_call_refuse(call, STATUS_CONFLICT,
+            "topic %.*s exists with another retention: use `tidectl topic update`",
+            FSM_NAME(wanted->name));
+    return fsm_call_unchanged(call, NULL);
+}
+
+static MUST_USE enum status check_retention(struct fsm_call *call, const struct meta_topic *topic)
+{
+    struct meta_row row;
+
+    /* A mirror keeps its source's setting, and the shorter of the two retentions applies. */
+    if (topic->retention_ms == 0 || call->command->type == META_TOPIC_MIRROR)
+        return STATUS_OK;
+    TRY(fsm_call_get(call, META_TABLE_INSTANCE, topic->instance.value, &row));
+    if (topic->retention_ms <= row.instance.retention_ms)
+        return STATUS_OK;
+    return fsm_call_refuse(call, STATUS_INVALID,
+        "a topic cannot keep messages longer than its instance, which keeps them for %llu "
+        "minutes: raise that first, with `tidectl instance update %.*s --retention TIME`",
+        (unsigned long long)(row.instance.retention_ms / 60000), FSM_NAME(row.instance.name));
 }
 
 enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
@@ -39,34 +92,17 @@ enum status fsm_topic_new(struct fsm_call *call, const struct meta_row *wanted)
     TRY(fsm_call_get(call, META_TABLE_INSTANCE, row.topic.instance.value, &instance));
     enum status status = store_find(call->store, call->arena, META_TABLE_TOPIC,
         row.topic.instance.value, row.topic.name, &before);
-    if (status == STATUS_OK) {
-        fsm_call_add(call, &before);
-        if (before.topic.type != row.topic.type ||
-            before.topic.permission != row.topic.permission ||
-            before.topic.queue_count != row.topic.queue_count ||
-            before.topic.max_send_tps != row.topic.max_send_tps)
-            return fsm_call_refuse(call, STATUS_CONFLICT,
-                "topic %.*s is there with other settings (type %u, permission %u, %u queues%s)",
-                FSM_NAME(row.topic.name), before.topic.type, before.topic.permission,
-                before.topic.queue_count,
-                before.topic.max_send_tps != row.topic.max_send_tps ? ", another cap" : "");
-        if (before.topic.lite_ttl_ms != row.topic.lite_ttl_ms)
-            return fsm_call_refuse(call, STATUS_CONFLICT,
-                "topic %.*s is there with another TTL for lite topics", FSM_NAME(row.topic.name));
-        /* A script that repeats its create must not fail because an operator drains the topic. */
-        if (wanted->topic.write_queue_count != 0 &&
-            before.topic.write_queue_count != row.topic.write_queue_count)
-            return fsm_call_refuse(call, STATUS_CONFLICT, "topic %.*s exists with %u write queues",
-                FSM_NAME(row.topic.name), meta_topic_write_queues(&before.topic));
-        return fsm_call_unchanged(call, NULL);
-    }
+    if (status == STATUS_OK)
+        return repeat(call, &row.topic, wanted->topic.write_queue_count != 0, &before);
     if (status != STATUS_NOT_FOUND)
         return status;
+    TRY(check_retention(call, &row.topic));
     TRY(fsm_call_one_more(call, "topics", row.topic.instance, FSM_TOPICS_MAX));
     TRY(store_count(call->store, BYTES_LITERAL("topic"), 1, &row.topic.id.value));
     TRY(fsm_call_count(call, "queues", row.topic.instance.value, row.topic.queue_count, &queues));
     row.topic.shard_base =
         layout_spread(queues - row.topic.queue_count, instance.instance.shard_count);
+    fsm_growth_place_topic(call, &instance.instance, &row.topic);
     row.topic.created_ms = call->command->time_ms;
     TRY(fsm_reuse_detect(call, &instance.instance, &row));
     TRY(fsm_number_give(call, &row));
@@ -84,7 +120,7 @@ enum status fsm_topic_update(struct fsm_call *call)
     TRY(fsm_call_find(call, META_TABLE_TOPIC, &row));
     if (asked.type != 0 && asked.type != row.topic.type)
         return fsm_call_refuse(call, STATUS_CONFLICT, "a topic's type cannot be changed");
-    if (asked.queue_count != 0 && asked.queue_count < row.topic.queue_count)
+    if (asked.queue_count != 0 && asked.queue_count < meta_topic_asked_queues(&row.topic))
         return fsm_call_refuse(call, STATUS_CONFLICT,
             "queues can be added, not taken away: the topic has %u", row.topic.queue_count);
     if (asked.queue_count > row.topic.queue_count && row.topic.mirror == META_MIRROR_FOLLOWING)
@@ -104,13 +140,17 @@ enum status fsm_topic_update(struct fsm_call *call)
         return fsm_call_refuse(call, STATUS_INVALID, "%s", row_rule_lite_ttl(&row.topic));
     if (asked.permission != 0)
         row.topic.permission = asked.permission;
-    if (asked.queue_count > row.topic.queue_count && row.topic.ordered_queue_count == 0 &&
-        call->format >= FORMAT_TYPES &&
-        (row.topic.type == META_TOPIC_FIFO || row.topic.type == META_TOPIC_LITE ||
-            row.topic.type == META_TOPIC_MIXED))
-        row.topic.ordered_queue_count = row.topic.queue_count;
-    if (asked.queue_count != 0)
-        row.topic.queue_count = asked.queue_count;
+    if (asked.retention_ms != 0 && asked.retention_ms != row.topic.retention_ms) {
+        row.topic.retention_ms = asked.retention_ms == META_RETENTION_NONE ? 0 : asked.retention_ms;
+        TRY(check_retention(call, &row.topic));
+    }
+    if (asked.growth != META_GROWTH_UNSET)
+        row.topic.growth = asked.growth;
+    else if (asked.queue_count > row.topic.queue_count && row.topic.growth == META_GROWTH_DEFAULT)
+        row.topic.growth = META_GROWTH_FIXED;
+    TRY(fsm_growth_ask_for_queues(call, &row.topic, asked.queue_count));
+    if (row_rule_growth(&row.topic) != NULL)
+        return fsm_call_refuse(call, STATUS_INVALID, "%s", row_rule_growth(&row.topic));
     if (asked.write_queue_count != 0)
         row.topic.write_queue_count = asked.write_queue_count;
     if (row_rule_write_queues(&row.topic) != NULL)

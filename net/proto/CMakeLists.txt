@@ -2,7 +2,7 @@
 tide_library(tide_proto SOURCES block.c storage.c member.c meta.c meta_row.c record.c
         ask.c group.c
         bill.c capacity.c copies.c delay_levels.c disk.c enrol.c events.c fields.c operator_message.c operators.c own_users.c pool.c probe.c quota.c shard_report.c space.c voters.c
-        access_*.c filter*.c layout.c lite.c mirror_state.c networks.c
+        access_*.c filter*.c growth.c layout.c lite.c mirror_state.c networks.c
         topic_clients.c transaction.c witness.c
     USES tide_base)
 

@@ -39,7 +39,9 @@ enum events_ring {
  *   token.created     for one compute node and a minute at most. detail: who made it, 16 bytes
  *   transaction.given_up   of a topic. to: how many; detail: the message id of one
  *   group.filters_differ   of a group. to: how many filters; detail: the topic
- *   cluster.format, compute.scaled, instance.scaled: from, to */
+ *   cluster.format, compute.scaled, instance.scaled: from, to
+ *   instance.grown    from, to: shards
+ *   topic.grown       from, to: queues. topic.opened: the queues that producers are offered */
 #define EVENTS_LIST(X)                                                                             \
     X(1, NODE_JOINED, "node.joined", LASTING)                                                      \
     X(2, NODE_LOST, "node.lost", PASSING)                                                          \
@@ -64,7 +66,10 @@ enum events_ring {
     X(21, OPERATOR_JOINED, "operator.joined", LASTING)                                             \
     X(22, TOKEN_CREATED, "token.created", SCALING)                                                 \
     X(23, TRANSACTION_GIVEN_UP, "transaction.given_up", PASSING)                                   \
-    X(26, GROUP_FILTERS_DIFFER, "group.filters_differ", PASSING)
+    X(26, GROUP_FILTERS_DIFFER, "group.filters_differ", PASSING)                                   \
+    X(27, INSTANCE_GROWN, "instance.grown", LASTING)                                               \
+    X(28, TOPIC_GROWN, "topic.grown", SCALING)                                                     \
+    X(29, TOPIC_OPENED, "topic.opened", SCALING)
 
 enum events_type {
 #define EVENTS_ENUM(number, NAME, name, ring) EVENTS_##NAME = number,

@@ -1,7 +1,7 @@
 /* See filter_live.h. */
 #include "net/proto/filter_live.h"
 
-#define POLL_HEAD_BYTES 28u
+#define POLL_HEAD_BYTES (16u + LAYOUT_BYTES_MAX)
 
 size_t filter_live_poll_bytes(const struct filter_live_poll *poll)
 {
@@ -12,9 +12,7 @@ void filter_live_poll_encode(struct writer *out, const struct filter_live_poll *
 {
     writer_u64_le(out, poll->group.value);
     writer_u64_le(out, poll->topic.value);
-    writer_u32_le(out, poll->shard_count);
-    writer_u32_le(out, poll->shard_base);
-    writer_u32_le(out, poll->queue_count);
+    layout_encode(out, poll->layout);
     filter_encode(out, &poll->filter);
 }
 
@@ -26,12 +24,9 @@ enum status filter_live_poll_decode(
 
     TRY(reader_u64_le(&in, &poll.group.value));
     TRY(reader_u64_le(&in, &poll.topic.value));
-    TRY(reader_u32_le(&in, &poll.shard_count));
-    TRY(reader_u32_le(&in, &poll.shard_base));
-    TRY(reader_u32_le(&in, &poll.queue_count));
+    TRY(layout_decode(&in, &poll.layout));
     TRY(filter_decode(&in, arena, &poll.filter));
-    if (poll.group.value == 0 || poll.shard_count == 0 ||
-        poll.shard_count > SHARDS_PER_INSTANCE_MAX)
+    if (poll.group.value == 0)
         return STATUS_INVALID;
     *out = poll;
     return STATUS_OK;

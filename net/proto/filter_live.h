@@ -1,12 +1,13 @@
 /* The verbs of ask.def that are about a group's live filters. Numbers are little endian.
  *
- *   ASK_GROUP_POLLED   group u64, topic u64, shard_count u32, shard_base u32, queue_count u32, and
- *                      the filter (filter.h). OK: a record was written. NOT_FOUND: none was needed
+ *   ASK_GROUP_POLLED   group u64, topic u64, the topic's layout (layout.h), and the filter
+ *                      (filter.h). OK: a record was written. NOT_FOUND: none was needed
  *   ASK_GROUP_FILTERS  group u64. Answer, for each topic with several live filters and each of
  *                      these: topic u64, id u64, left_ms u64, is_sql u8, text blob */
 #pragma once
 
 #include "net/proto/filter.h"
+#include "net/proto/layout.h"
 
 #define FILTER_LIVE_MS         60000u /* after its last poll */
 #define FILTER_LIVE_TELL_MS    5000u  /* a gateway tells the shards of a filter at most so often */
@@ -15,8 +16,8 @@
 struct filter_live_poll {
     struct group_id group;
     struct topic_id topic;
-    uint32_t shard_count, shard_base, queue_count; /* they say which shards have the topic */
-    struct filter filter;                          /* borrowed */
+    struct layout layout; /* borrowed; it says which shards have the topic */
+    struct filter filter; /* borrowed */
 };
 
 size_t filter_live_poll_bytes(const struct filter_live_poll *poll); /* upper bound */

@@ -124,14 +124,40 @@ void group_reset_encode(struct writer *out, const struct group_reset *reset)
     writer_bytes(out, reset->topics);
 }
 
-/* Their ids rise. */
-static enum status topics_check(struct reader in)
+void group_topic_encode(
+    struct writer *out, uint32_t shard_count, struct topic_id id, struct layout layout)
+{
+    bool is_plain = layout.span == shard_count && layout.placed.size_bytes == 0;
+    const struct group_topic topic = { id, layout.queue_count,
+        is_plain ? layout.base : UINT32_MAX };
+
+    writer_copy(out, &topic, sizeof(topic));
+    if (!is_plain)
+        layout_encode(out, layout);
+}
+
+enum status group_topic_decode(
+    struct reader *in, uint32_t shard_count, struct topic_id *out_id, struct layout *out)
 {
     struct group_topic topic;
 
-    for (uint64_t before = 0; reader_left(&in) > 0; before = topic.id.value) {
-        TRY(reader_copy(&in, &topic, sizeof(topic)));
-        if (topic.id.value <= before || topic.queue_count > QUEUES_MAX)
+    TRY(reader_copy(in, &topic, sizeof(topic)));
+    if (shard_count == 0 || topic.queue_count > QUEUES_MAX)
+        return STATUS_INVALID;
+    *out_id = topic.id;
+    *out = layout_make(shard_count, topic.shard_base, topic.queue_count);
+    return topic.shard_base == UINT32_MAX ? layout_decode(in, out) : STATUS_OK;
+}
+
+/* Their ids rise. */
+static enum status topics_check(struct reader in, uint32_t shard_count)
+{
+    struct topic_id id;
+    struct layout layout;
+
+    for (uint64_t before = 0; reader_left(&in) > 0; before = id.value) {
+        TRY(group_topic_decode(&in, shard_count, &id, &layout));
+        if (id.value <= before)
             return STATUS_INVALID;
     }
     return STATUS_OK;
@@ -146,7 +172,7 @@ enum status group_reset_decode(struct bytes request, struct group_reset *out)
     TRY(reader_u8(&in, &reset.to));
     TRY(reader_u64_le(&in, &reset.time_ms));
     TRY(reader_u32_le(&in, &reset.shard_count));
-    TRY(topics_check(in));
+    TRY(topics_check(in, reset.shard_count));
     if (reset.group.value == 0 || reset.to < GROUP_TO_EARLIEST || reset.to > GROUP_TO_TIME ||
         reset.shard_count == 0 || reset.shard_count > SHARDS_PER_INSTANCE_MAX)
         return STATUS_INVALID;

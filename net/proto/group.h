@@ -4,7 +4,8 @@
  *   ASK_GROUP_LAG    group. Answer: a struct group_queue for each queue of the shard in which the
  *                    group has a position or that has messages, and for its dead letters
  *   ASK_GROUP_RESET  group, to u8, time_ms, shard_count u32, then of each topic its id, queue_count
- *                    u32 and shard_base u32. Answer: a struct group_move for each of their queues
+ *                    u32 and shard_base u32. A base of UINT32_MAX means that a layout follows
+ *                    (layout.h). Answer: a struct group_move for each of their queues
  *                    in the shard. Lite topics and resent copies are one row, GROUP_LITE_QUEUE,
  *                    whose max_offset is their lag afterwards.
  *                    ASK_GROUP_PLAN answers the same, and changes nothing
@@ -16,6 +17,7 @@
 
 #include "base/arena.h"
 #include "net/proto/ask.h"
+#include "net/proto/layout.h"
 
 #define GROUP_MEMBERS 0x032a
 
@@ -79,12 +81,20 @@ struct group_topic {
     uint32_t queue_count, shard_base;
 };
 
+#define GROUP_TOPIC_BYTES_MAX (sizeof(struct group_topic) + LAYOUT_BYTES_MAX)
+
+/* Writes and reads one topic of a reset. `shard_count` is the reset's. */
+void group_topic_encode(
+    struct writer *out, uint32_t shard_count, struct topic_id id, struct layout layout);
+MUST_USE enum status group_topic_decode(
+    struct reader *in, uint32_t shard_count, struct topic_id *out_id, struct layout *out);
+
 struct group_reset {
     struct group_id group;
     uint8_t to; /* enum group_to */
     uint64_t time_ms;
     uint32_t shard_count;
-    struct bytes topics; /* struct group_topic, by id; borrowed */
+    struct bytes topics; /* of group_topic_encode(), by id; borrowed */
 };
 
 #define GROUP_RESET_HEAD_BYTES 21u

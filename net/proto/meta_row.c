@@ -131,6 +131,9 @@ static const struct field instance_fields[] = {
     { "open_routes", FIELD_U8, AT(instance.open_routes), META_SWITCH_OFF, 17 },
     { "mirrored_settings", FIELD_U8, AT(instance.mirrored_settings), UINT8_MAX, 17 },
     { "own_users", FIELD_BLOB, AT(instance.own_users), META_OWN_USERS_BYTES_MAX, 17 },
+    { "initial_shard_count", FIELD_U32, AT(instance.initial_shard_count), 0, 19 },
+    { "grown_ms", FIELD_U64, AT(instance.grown_ms), 0, 19 },
+    { "auto_queues", FIELD_U8, AT(instance.auto_queues), META_SWITCH_OFF, 19 },
 };
 
 static const struct field shard_fields[] = {
@@ -197,6 +200,17 @@ static const struct field topic_fields[] = {
     { "mirror_queues", FIELD_BLOB, AT(topic.mirror_queues), META_MIRROR_QUEUES_BYTES_MAX, 15 },
     { "reused_ms", FIELD_U64, AT(topic.reused_ms), 0, 16 },
     { "write_queue_count", FIELD_U32, AT(topic.write_queue_count), 0, 17 },
+    { "shard_span", FIELD_U32, AT(topic.shard_span), 0, 19 },
+    { "placed_first", FIELD_U32, AT(topic.placed_first), 0, 19 },
+    { "placed_shards", FIELD_BLOB, AT(topic.placed_shards), META_PLACED_QUEUES_MAX, 19 },
+    { "growth", FIELD_U8, AT(topic.growth), META_GROWTH_NEVER, 19 },
+    { "uses", FIELD_U8, AT(topic.uses), UINT8_MAX, 19 },
+    { "grown_ms", FIELD_U64, AT(topic.grown_ms), 0, 19 },
+    { "initial_queue_count", FIELD_U32, AT(topic.initial_queue_count), 0, 19 },
+    { "asked_queue_count", FIELD_U32, AT(topic.asked_queue_count), 0, 19 },
+    { "open_queue_count", FIELD_U32, AT(topic.open_queue_count), 0, 19 },
+    { "classic_queue_count", FIELD_U32, AT(topic.classic_queue_count), 0, 19 },
+    { "retention_ms", FIELD_U64, AT(topic.retention_ms), 0, 19 },
 #ifdef TIDE_NEXT_FORMAT
     { "mark", FIELD_U64, AT(topic.mark), 0, FORMAT_LAST },
 #endif

@@ -81,6 +81,22 @@ enum meta_mirror {
     META_MIRROR_FOLLOWING, /* only the mirror writes to it, and its copied timers are dormant */
     META_MIRROR_SWITCHED,  /* it is open to producers; the mirror may still add late messages */
 };
+/* Whether a topic gets more queues without a command. net/proto/growth.h has the rules. */
+enum meta_growth {
+    META_GROWTH_UNSET,   /* in a stored row: it predates FORMAT_GROWTH, and is treated as FIXED */
+    META_GROWTH_FIXED,   /* only with its instance's consent */
+    META_GROWTH_DEFAULT, /* for gRPC sends, until an application pulls by offset */
+    META_GROWTH_AUTO,    /* the user has declared that nothing depends on the number of queues */
+    META_GROWTH_NEVER,
+};
+/* Kinds of consumers that may depend on a topic's number of queues, as bits. */
+enum meta_use {
+    META_USE_PULLED = 1,
+    META_USE_ORDERED = 2, /* an ordered group's receives */
+    META_USE_ORDERLY = 4, /* a classic consumer that locks queues */
+    META_USE_BROADCAST = 8,
+    META_USE_ASSIGNED = 16, /* a consumer that chooses its own queues */
+};
 enum meta_permission { META_PERM_READ = 1, META_PERM_WRITE = 2, META_PERM_READ_WRITE = 3 };
 enum meta_route { META_ROUTE_DIRECT = 0, META_ROUTE_ACCESS_POINT = 1 };
 /* Whether classic routes name a spare broker. A stored instance is UNSET only before
@@ -200,14 +216,25 @@ struct meta_instance {
     uint8_t open_routes;        /* enum meta_switch: classic route queries need no credentials */
     /* One bit for each setting that a mirror has copied. The mirror defines the bits. */
     uint8_t mirrored_settings;
-    struct bytes own_users; /* what a mirror may not overwrite, see net/proto/own_users.h */
+    struct bytes own_users;       /* what a mirror may not overwrite, see net/proto/own_users.h */
+    uint32_t initial_shard_count; /* 0: it has never grown */
+    uint64_t grown_ms;            /* when it last got shards */
+    uint8_t auto_queues;          /* enum meta_switch: the consent of net/proto/growth.h */
 };
+
+static inline uint32_t meta_instance_initial_shards(const struct meta_instance *instance)
+{
+    return instance->initial_shard_count != 0 ? instance->initial_shard_count
+                                              : instance->shard_count;
+}
 
 #define META_OWN_USERS_BYTES_MAX 2561u
 
 /* In `position` of INSTANCE_UPDATE: the command sets auto_create_topics, also if that is false. */
 #define META_SETS_AUTO_CREATE 1u
 #define META_SETS_MIRRORED    2u /* the same for mirrored_settings */
+#define META_SETS_ROUTE       4u
+#define META_SETS_SHARDS      8u /* the leader puts its setting max-shards into `epoch` */
 
 static inline struct bytes meta_instance_broker_name(const struct meta_instance *instance)
 {
@@ -291,6 +318,10 @@ static inline int meta_segment_place(const struct meta_segment *segment, struct 
 
 #define META_LITE_TTL_NONE UINT64_MAX /* in an update, where 0 leaves it as it is */
 
+#define META_RETENTION_NONE    UINT64_MAX /* the same for a topic's own retention */
+#define META_RETENTION_MS_MIN  60000u
+#define META_PLACED_QUEUES_MAX 512u
+
 #define META_MIRROR_SOURCE_BYTES_MAX 255u
 #define META_MIRROR_QUEUES_BYTES_MAX 4096u
 /* In `position` of TOPIC_MIRROR, from format 17 on. See meta/state/fsm_mirror.c. */
@@ -321,6 +352,18 @@ struct meta_topic {
     /* Producers are offered only the first so many queues, so that the others drain. A stored row
      * has 0 if they get all queues. In an update, 0 keeps the count. */
     uint32_t write_queue_count;
+    uint32_t shard_span; /* 0: the instance's initial shards. See layout.h, also for the next two */
+    uint32_t placed_first;
+    struct bytes placed_shards;
+    uint8_t growth;    /* enum meta_growth */
+    uint8_t uses;      /* bits of enum meta_use */
+    uint64_t grown_ms; /* when it last got queues; 0: not since FORMAT_GROWTH */
+    /* Each of these four is below `queue_count`, or is 0 and means `queue_count`. */
+    uint32_t initial_queue_count; /* before it first got queues */
+    uint32_t asked_queue_count;   /* a user's last wish; the topic has grown by itself since */
+    uint32_t open_queue_count;    /* the others are closed for sends */
+    uint32_t classic_queue_count; /* the others lack the consent for classic producers */
+    uint64_t retention_ms;        /* 0: the instance's, which also applies if it is shorter */
 #ifdef TIDE_NEXT_FORMAT
     uint64_t mark; /* of the made-up next version */
 #endif
@@ -329,6 +372,28 @@ struct meta_topic {
 static inline uint32_t meta_topic_write_queues(const struct meta_topic *topic)
 {
     return topic->write_queue_count != 0 ? topic->write_queue_count : topic->queue_count;
+}
+
+static inline uint32_t meta_topic_asked_queues(const struct meta_topic *topic)
+{
+    return topic->asked_queue_count != 0 ? topic->asked_queue_count : topic->queue_count;
+}
+
+/* Returns the number of queues that are neither closed nor draining. */
+static inline uint32_t meta_topic_open_queues(const struct meta_topic *topic)
+{
+    uint32_t count = meta_topic_write_queues(topic);
+
+    return topic->open_queue_count != 0 ? (uint32_t)u64_min(topic->open_queue_count, count) : count;
+}
+
+/* Returns the number of queues that classic producers are offered. */
+static inline uint32_t meta_topic_classic_queues(const struct meta_topic *topic)
+{
+    uint32_t count = meta_topic_open_queues(topic);
+
+    return topic->classic_queue_count != 0 ? (uint32_t)u64_min(topic->classic_queue_count, count)
+                                           : count;
 }
 
 struct meta_group {
@@ -432,7 +497,9 @@ struct meta_command {
     uint64_t epoch;        /* RELEASE, TRIM: the caller's */
     uint64_t position;     /* TRIM */
     struct uuid desired;   /* ASSIGN, MOVE, STANDBY */
-    struct bytes shards; /* MOVE, STANDBY: ids, u64 each, META_BATCH_SHARDS_MAX at most; borrowed */
+    /* Borrowed. MOVE, STANDBY: ids, u64 each, META_BATCH_SHARDS_MAX at most. With a topic's row:
+     * the loads of struct layout_choice, padded with zeros to a multiple of 8 bytes. */
+    struct bytes shards;
     struct meta_roll roll;       /* ROLL */
     struct capacity_rules rules; /* INSTANCE_CREATE, _UPDATE: the leader's; callers leave 0 */
     struct bytes payload;        /* what a kind carries in a layout of its own, as bill.h */

@@ -9,15 +9,15 @@ x-node: &node
   security_opt: [no-new-privileges]
   stop_grace_period: 60s
 x-tidectl: &tidectl
-  image: ${TIDEMQ_REPOSITORY:-localhost}/tidectl:${TIDEMQ_TAG:-0.18.0}
+  image: ${TIDEMQ_REPOSITORY:-localhost}/tidectl:${TIDEMQ_TAG:-0.19.0}
   volumes: [meta-1:/var/lib/tidemq, tokens:/var/lib/tidemq-tokens]
 x-meta: &meta
   <<: *node
-  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-meta:${TIDEMQ_TAG:-0.18.0}
+  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-meta:${TIDEMQ_TAG:-0.19.0}
   mem_limit: 512m
 x-storage: &storage
   <<: *node
-  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-storage:${TIDEMQ_TAG:-0.18.0}
+  image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-storage:${TIDEMQ_TAG:-0.19.0}
   mem_limit: 1g
 
 services:
@@ -64,7 +64,7 @@ services:
 
   compute-1:
     <<: *node
-    image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-compute:${TIDEMQ_TAG:-0.18.0}
+    image: ${TIDEMQ_REPOSITORY:-localhost}/tidemq-compute:${TIDEMQ_TAG:-0.19.0}
     mem_limit: 2g
     # While another compute node serves, one that leaves forwards for its clients: ten minutes at most.
     stop_grace_period: 11m

@@ -286,7 +286,7 @@ static uint32_t home_shard(const struct classic_groups *groups, const struct cla
 
     return instance == NULL || instance->shard_count == 0
                ? 0
-               : layout_member_shard(seat->group, instance->shard_count);
+               : layout_member_shard(seat->group, instance->initial_shard_count);
 }
 
 static void submit_change(struct classic_groups *groups, const struct classic_seat *seat,

@@ -60,7 +60,7 @@ static struct fetch *start(struct request *request, const struct member_query *q
     member_query_encode(&out, query); /* the shard refuses a query that was cut off */
     fetch->request = request;
     fetch->ask.request = (struct ask_request){ .instance = instance->id,
-        .shard = layout_member_shard(query->group, instance->shard_count),
+        .shard = layout_member_shard(query->group, instance->initial_shard_count),
         .verb = ASK_MEMBER_LIST,
         .bytes = writer_slice(&out) };
     fetch->ask.until_ns = request->until_ns;

@@ -111,6 +111,7 @@ void consume_submit(struct broker *broker, struct consume_op *poll)
     ASSERT(poll->message_max <= RECEIVE_MESSAGES_MAX);
     poll->broker = broker;
     poll->shard_count = instance == NULL ? 0 : instance->shard_count;
+    poll->initial_shard_count = instance == NULL ? 1 : instance->initial_shard_count;
     poll->begun_ns = broker_mark_used(broker);
     pick_first_shard(poll);
     sm_init(&poll->sm, states, ARRAY_COUNT(states), STARTING);
@@ -179,20 +180,16 @@ static const struct view_shard *shard_at(
     return cluster_view_shard_by_number(poll->broker->view, poll->instance, *number);
 }
 
-/* A mirror stores a group's dead letters and retries in any shard, whatever their topic is. So a
- * shard without a queue of a mirrored topic may still have messages for its consumers. */
-static bool is_in_every_shard(const struct view_topic *topic)
-{
-    return topic->type == META_TOPIC_LITE || topic->mirror != META_MIRROR_NONE;
-}
-
-/* Finds a shard's first queue. Returns false if the shard cannot have a message of the topic. */
+/* Finds a shard's first queue. Returns false if the shard cannot have a message of the topic. A
+ * mirror stores a group's dead letters and retries in any shard, whatever their topic is. */
 static bool find_queues(
-    const struct view_topic *topic, uint32_t shard_count, uint32_t number, uint32_t *first)
+    const struct consume_op *poll, const struct view_topic *topic, uint32_t number, uint32_t *first)
 {
-    *first =
-        layout_queue(layout_make(shard_count, topic->shard_base, topic->queue_count), number, 0);
-    return *first < topic->queue_count || is_in_every_shard(topic);
+    const struct layout layout = view_topic_layout_from(topic, poll->initial_shard_count);
+
+    *first = layout_queue(layout, number, 0);
+    return *first < topic->queue_count || topic->mirror != META_MIRROR_NONE ||
+           (topic->type == META_TOPIC_LITE && number < layout.span);
 }
 
 static bool may_have_taken(enum status status)
@@ -332,12 +329,12 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
 static bool next_by_priority(struct consume_op *poll, const struct view_topic *topic, uint32_t *k)
 {
     uint32_t count = poll->shard_count, number;
-    uint32_t level_count = u32_max(topic->queue_count, is_in_every_shard(topic) ? count : 0);
 
     if (poll->levels == NULL)
         poll->levels = levels_create(poll->broker->env->mem, count);
     if (poll->asked_count++ == 0)
-        levels_begin(poll->levels, level_count, topic->shard_base);
+        levels_begin(poll->levels, view_topic_layout_from(topic, poll->initial_shard_count),
+            topic->mirror != META_MIRROR_NONE);
     poll->asks_all = true;
     if (poll->throttled.kind != 0 && !BUG(poll->broker->env, throttled_level_passed))
         return false;
@@ -380,7 +377,7 @@ static bool ask_next(
     while (next_position(poll, topic, &k)) {
         const struct view_shard *row = shard_at(poll, k, &number);
 
-        if (row == NULL || !find_queues(topic, poll->shard_count, number, &first_queue))
+        if (row == NULL || !find_queues(poll, topic, number, &first_queue))
             continue;
         struct router_target target = router_find(poll->broker->router, row->row.id);
         if (target.place == ROUTER_NOWHERE && poll->is_seeking)
@@ -428,6 +425,30 @@ static void await_level(struct consume_op *poll)
             poll, AWAITING_LEVEL, u64_min(poll->poll_until_ns, now_ns + ABSENT_MS * NS_PER_MS));
 }
 
+static void free_tables(struct consume_op *poll)
+{
+    struct mem *mem = poll->broker->env->mem;
+
+    if (poll->interests != NULL)
+        mem_free(mem, poll->interests);
+    poll->interests = NULL;
+    if (poll->levels != NULL)
+        levels_destroy(mem, poll->levels);
+    poll->levels = NULL;
+}
+
+static void include_new_shards(struct consume_op *poll)
+{
+    const struct view_instance *instance =
+        cluster_view_instance(poll->broker->view, poll->instance);
+
+    if (instance == NULL || instance->shard_count <= poll->shard_count)
+        return;
+    free_tables(poll);
+    poll->shard_count = instance->shard_count;
+    restart_round(poll);
+}
+
 static void choose(struct consume_op *poll)
 {
     const struct view_topic *topic = cluster_view_topic_by_id(poll->broker->view, poll->topic);
@@ -439,6 +460,8 @@ static void choose(struct consume_op *poll)
         finish(poll, STATUS_CANCELLED);
         return;
     }
+    if (topic->grown_ms != 0 || topic->mirror != META_MIRROR_NONE)
+        include_new_shards(poll);
     if (ask_next(poll, topic, group))
         return;
     if (poll->lacks_level) {
@@ -549,7 +572,7 @@ static void park(struct consume_op *poll, const struct view_topic *topic)
         struct consume_interest *to = &poll->interests[k];
         const struct view_shard *row = shard_at(poll, k, &number);
 
-        if (row == NULL || !find_queues(topic, poll->shard_count, number, &first_queue))
+        if (row == NULL || !find_queues(poll, topic, number, &first_queue))
             continue;
         to->poll = poll;
         to->number = number;
@@ -634,16 +657,9 @@ static void pass_hint_on(const struct consume_op *poll)
 
 static void finish(struct consume_op *poll, enum status status)
 {
-    struct mem *mem = poll->broker->env->mem;
-
     ASSERT(status != STATUS_OK || poll->message_count >= 1);
     sm_move(&poll->sm, DONE);
-    if (poll->interests != NULL)
-        mem_free(mem, poll->interests);
-    poll->interests = NULL;
-    if (poll->levels != NULL)
-        levels_destroy(mem, poll->levels);
-    poll->levels = NULL;
+    free_tables(poll);
     if (poll->has_hint && !has_used_hint(poll, status))
         pass_hint_on(poll);
     poll->status = status;

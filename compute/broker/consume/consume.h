@@ -50,10 +50,10 @@ struct consume_op {
     struct broker *broker;
     struct sm sm;
     bool is_cancelled;
-    uint32_t shard_count;
-    uint32_t first;                 /* the number of the shard that a round asks first */
-    bool has_hint;                  /* a hint has woken the poll */
-    bool is_roaming;                /* its first shard may be at another node */
+    uint32_t shard_count, initial_shard_count; /* of the instance */
+    uint32_t first;                            /* the number of the shard that a round asks first */
+    bool has_hint;                             /* a hint has woken the poll */
+    bool is_roaming;                           /* its first shard may be at another node */
     bool asks_all;                  /* it also asks remote shards that have sent no hint */
     uint64_t seek_until_ns;         /* 0: it has not waited for an absent shard yet */
     struct levels *levels;          /* chooses the next shard of a poll by priority */

@@ -84,9 +84,9 @@ static void tell(struct group_filters *filters, struct filter_live_poll poll)
 
     if (instance == NULL)
         return;
-    poll.shard_count = instance->shard_count;
-    poll.shard_base = topic->shard_base;
-    poll.queue_count = topic->type == META_TOPIC_LITE ? poll.shard_count : topic->queue_count;
+    poll.layout = view_topic_layout(topic, instance);
+    if (topic->type == META_TOPIC_LITE)
+        poll.layout.queue_count = poll.layout.span;
     size_t size_bytes = filter_live_poll_bytes(&poll);
     struct telling *telling =
         (struct telling *)mem_alloc(options->env->mem, sizeof(*telling) + size_bytes);

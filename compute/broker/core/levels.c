@@ -1,16 +1,13 @@
 /* See levels.h. */
 #include "compute/broker/core/levels.h"
 
-#include <string.h>
-
 #include "base/assert.h"
-#include "net/proto/layout.h"
 #include "net/proto/limits.h"
 
 static_assert(QUEUES_MAX <= UINT16_MAX, "a level fits 16 bits");
 
 struct levels {
-    uint32_t shard_count, ask_count;
+    uint32_t shard_count, span, ask_count;
     uint32_t asked, asked_end, asked_min; /* of the last request: its shard, and the levels */
     uint16_t ends[]; /* of each shard: 1 + the highest level that may wait there; 0: none */
 };
@@ -29,16 +26,19 @@ void levels_destroy(struct mem *mem, struct levels *levels)
     mem_free(mem, levels);
 }
 
-void levels_begin(struct levels *levels, uint32_t level_count, uint32_t shard_base)
+void levels_begin(struct levels *levels, struct layout layout, bool asks_all)
 {
-    uint32_t count = levels->shard_count;
-    const struct layout layout = layout_make(count, shard_base, level_count);
+    uint32_t end = u32_max(layout.queue_count, asks_all ? layout.span : 0);
 
-    ASSERT(level_count <= QUEUES_MAX);
+    ASSERT(end <= QUEUES_MAX);
     levels->ask_count = 0;
-    memset(levels->ends, 0, count * sizeof(levels->ends[0]));
-    for (uint32_t level = level_count - layout_used_count(layout); level < level_count; level++)
-        levels->ends[layout_shard(layout, level)] = (uint16_t)(level + 1);
+    levels->span = layout.span;
+    for (uint32_t number = 0; number < levels->shard_count; number++)
+        levels->ends[number] = asks_all ? 1 : 0;
+    for (uint32_t level = end - (uint32_t)u64_min(end, layout.span); level < end; level++) {
+        if (layout_shard(layout, level) < levels->shard_count)
+            levels->ends[layout_shard(layout, level)] = (uint16_t)(level + 1);
+    }
 }
 
 bool levels_next(struct levels *levels, uint32_t *shard_number, uint16_t *level_min)
@@ -70,7 +70,7 @@ void levels_missed(struct levels *levels, bool is_told, uint32_t level_end)
     uint32_t end = levels->asked_end;
 
     while (end > levels->asked_min) /* down to the shard's next level */
-        end -= (uint32_t)u64_min(levels->shard_count, end);
+        end -= (uint32_t)u64_min(levels->span, end);
     levels->ends[levels->asked] = (uint16_t)(is_told ? u64_min(level_end, end) : end);
 }
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/mem.h"
+#include "net/proto/layout.h"
 
 /* Beyond two requests for each shard. After so many, the remaining shards are asked for any level.
  * Only owners that do not name their level, or messages that nothing can take, need more. */
@@ -28,8 +29,9 @@ struct levels_absent {
 
 struct levels *levels_create(struct mem *mem, uint32_t shard_count);
 void levels_destroy(struct mem *mem, struct levels *levels);
-/* Begins a round. Level i is queue i of the topic (net/proto/layout.h). */
-void levels_begin(struct levels *levels, uint32_t level_count, uint32_t shard_base);
+/* Begins a round. Level i is queue i of the topic. With `asks_all`, the shards without a queue
+ * are asked too. */
+void levels_begin(struct levels *levels, struct layout layout, bool asks_all);
 /* The next shard to ask, and the lowest level to ask it for. False: the round is over. That shard
  * is not named again in this round unless levels_missed() follows. */
 bool levels_next(struct levels *levels, uint32_t *shard_number, uint16_t *level_min);

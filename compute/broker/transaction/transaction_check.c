@@ -528,15 +528,17 @@ static void round_fetch(struct broker *broker, struct watch *watch)
     const struct layout layout =
         view_topic_layout(topic, cluster_view_instance(broker->view, topic->instance));
     uint64_t now_ns = env_now_ns(broker->env);
+    struct layout_shards used;
 
-    for (uint32_t i = 0; i < layout_used_count(layout); i++) {
-        uint32_t number = layout_used_shard(layout, i);
+    layout_used_shards(layout, &used);
+    for (uint32_t i = 0; i < used.count; i++) {
+        uint32_t number = used.numbers[i];
         const struct view_shard *row =
             cluster_view_shard_by_number(broker->view, topic->instance, number);
-        struct watched_shard *shard = &watch->shards[number];
 
-        if (row == NULL || shard->fetching_count > 0)
+        if (row == NULL || number >= watch->shard_count || watch->shards[number].fetching_count > 0)
             continue;
+        struct watched_shard *shard = &watch->shards[number];
         if (row->row.is_asleep && shard->clear_ns != 0 &&
             now_ns - shard->clear_ns < TRANSACTION_AWAKE_MS * MS)
             shard->clear_ns = now_ns;

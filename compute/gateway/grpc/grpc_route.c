@@ -63,6 +63,7 @@ struct route_queue {
 /* The topic as a client sees it. */
 struct route {
     struct layout layout;
+    struct layout_shards used;
     uint32_t shard_count, endpoint_count;
     struct route_broker *brokers;     /* by shard number; name "" where the topic has no queue */
     struct route_endpoint *endpoints; /* distinct, sorted by text */
@@ -178,7 +179,7 @@ static int route_compare_text(const void *a, const void *b)
 /* The distinct addresses of the topic's shards, sorted, so that equal views give equal answers. */
 static bool route_find_endpoints(struct grpc_op *op, struct route *route)
 {
-    uint32_t used_shards = layout_used_count(route->layout);
+    uint32_t used_shards = route->used.count;
 
     route->endpoints =
         (struct route_endpoint *)request_alloc(&op->base, used_shards * sizeof(*route->endpoints));
@@ -187,7 +188,7 @@ static bool route_find_endpoints(struct grpc_op *op, struct route *route)
     for (uint32_t i = 0; i < used_shards; i++) {
         const char *address =
             route_address(op, cluster_view_shard_by_number(op->base.broker->view,
-                                  op->base.grant.instance, layout_used_shard(route->layout, i)));
+                                  op->base.grant.instance, route->used.numbers[i]));
         uint32_t k = 0;
 
         while (k < route->endpoint_count && strcmp(route->endpoints[k].text, address) != 0)
@@ -325,8 +326,9 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
         request_refuse_with(&op->base, CODE_ILLEGAL_ACCESS_POINT, "the request names no endpoints");
         return false;
     }
-    route->shard_count = instance->shard_count;
     route->layout = view_topic_layout(topic, instance);
+    route->shard_count = u32_max(instance->shard_count, layout_shard_end(route->layout));
+    layout_used_shards(route->layout, &route->used);
     if (is_echo) {
         route->common = asked;
     } else if (sdk_has(&op->base.sdk, SDK_HAS_ONE_ADDRESS_LIST) && has_asked &&
@@ -352,8 +354,8 @@ static bool route_make(struct grpc_op *op, const struct view_topic *topic, PB(En
     if (!is_received && !is_echo && route->common != NULL && route->common->n_addresses == 1 &&
         route->endpoint_count > 1)
         route->common = NULL; /* the others have names: none stands beside an address */
-    for (uint32_t i = 0; i < layout_used_count(route->layout); i++) {
-        uint32_t number = layout_used_shard(route->layout, i);
+    for (uint32_t i = 0; i < route->used.count; i++) {
+        uint32_t number = route->used.numbers[i];
         struct route_broker *to = &route->brokers[number];
 
         to->endpoint = route_endpoint_of(
@@ -478,7 +480,7 @@ static void assignment_broker(const struct grpc_op *op, const struct route *rout
         (void)text_format(to->name, sizeof(to->name), "%s-all", instance->name);
     else
         (void)text_format(to->name, sizeof(to->name), "%s-%016llx-s%u", instance->name,
-            (unsigned long long)hash, layout_spread(hash, route->layout.span));
+            (unsigned long long)hash, layout_spread(hash, instance->initial_shard_count));
 }
 
 /* A push consumer has one receive on its way for each entry, and an answer to an ordered one holds

@@ -119,10 +119,12 @@ Test(cluster_view, topics_by_name_and_id, .init = make, .fini = done)
     cr_assert_null(cluster_view_topic_by_id(view, (struct topic_id){ 3 }));
     cr_assert_eq(cluster_view_topic_by_id(view, (struct topic_id){ 1 })->queue_count, 8);
     put_topic(3, 1, "a", true); /* again: nothing happens */
-    cr_assert_eq(
-        view_topic_shard(topic(1, "renamed"), &(struct view_instance){ .shard_count = 4 }, 0), 3);
-    cr_assert_eq(
-        view_topic_shard(topic(1, "renamed"), &(struct view_instance){ .shard_count = 4 }, 1), 0);
+    cr_assert_eq(view_topic_shard(
+                     topic(1, "renamed"), &(struct view_instance){ .initial_shard_count = 4 }, 0),
+        3);
+    cr_assert_eq(view_topic_shard(
+                     topic(1, "renamed"), &(struct view_instance){ .initial_shard_count = 4 }, 1),
+        0);
     cr_assert_eq(ready_calls, 1);
 }
 

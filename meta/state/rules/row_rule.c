@@ -1,6 +1,8 @@
 /* See row_rule.h. */
 #include "meta/state/rules/row_rule.h"
 
+#include "net/proto/growth.h"
+
 #define ATTEMPTS_MAX    1000u
 #define RENEW_MS_MAX    (12ull * 3600 * 1000)
 #define FIXED_RETRY_MAX (24ull * 3600 * 1000)
@@ -37,6 +39,22 @@ const char *row_rule_write_queues(const struct meta_topic *topic)
     return NULL;
 }
 
+const char *row_rule_growth(const struct meta_topic *topic)
+{
+    uint32_t count_max = u32_max(u32_max(topic->initial_queue_count, topic->asked_queue_count),
+        u32_max(topic->open_queue_count, topic->classic_queue_count));
+
+    if (topic->growth == META_GROWTH_AUTO && !growth_type_can_grow(topic->type))
+        return "a FIFO, LITE or PRIORITY topic cannot grow by itself, because its messages are "
+               "tied "
+               "to their queues: give a number of queues";
+    if (count_max != 0 && count_max >= topic->queue_count)
+        return "a topic that has grown has more queues than before";
+    if (topic->retention_ms != 0 && topic->retention_ms < META_RETENTION_MS_MIN)
+        return "a retention is one minute or more";
+    return NULL;
+}
+
 const char *row_rule_topic(const struct meta_topic *topic)
 {
     if (topic->type < META_TOPIC_NORMAL || topic->type > META_TOPIC_MIXED)
@@ -49,6 +67,8 @@ const char *row_rule_topic(const struct meta_topic *topic)
         return "a topic's message groups lie in no more queues than it has";
     if (row_rule_write_queues(topic) != NULL)
         return row_rule_write_queues(topic);
+    if (row_rule_growth(topic) != NULL)
+        return row_rule_growth(topic);
     if ((topic->mirror == META_MIRROR_NONE) != (topic->mirror_source.size_bytes == 0) ||
         (topic->mirror == META_MIRROR_NONE && topic->mirror_queues.size_bytes > 0))
         return "a mirrored topic names its source, and no other topic does";

@@ -10,7 +10,9 @@ static void check(uint32_t span, uint32_t base, uint32_t queue_count)
 {
     const struct layout layout = layout_make(span, base, queue_count);
     uint32_t counts[SPAN_MAX] = { 0 }, used_count = 0, shard = base;
+    struct layout_shards used;
 
+    layout_used_shards(layout, &used);
     for (uint32_t queue = 0; queue < queue_count; queue++, shard = (shard + 1) % span) {
         uint32_t rank = counts[shard]++;
 
@@ -20,9 +22,9 @@ static void check(uint32_t span, uint32_t base, uint32_t queue_count)
                       layout_count_queues(layout, shard, queue) == rank,
             "queue %u from base %u of %u", queue, base, span);
         if (rank == 0)
-            cr_assert_eq(layout_used_shard(layout, used_count++), shard);
+            cr_assert_eq(used.numbers[used_count++], shard);
     }
-    cr_assert_eq(layout_used_count(layout), used_count);
+    cr_assert_eq(used.count, used_count);
     for (shard = 0; shard < span; shard++) {
         cr_assert_eq(layout_count_queues(layout, shard, queue_count), counts[shard]);
         cr_assert_geq(layout_queue(layout, shard, counts[shard]), queue_count);

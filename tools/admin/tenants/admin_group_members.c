@@ -136,7 +136,8 @@ int admin_group_members_classic(struct admin_group_query *query, struct json_val
         return ADMIN_DONE;
     member_query_encode(
         &out, &(struct member_query){ .group = query->group, .detail = MEMBER_DETAIL_ALL });
-    request.shard = layout_member_shard(query->group, meta->instance.shard_count);
+    request.shard =
+        layout_member_shard(query->group, meta_instance_initial_shards(&meta->instance));
     request.bytes = writer_slice(&out);
     ADMIN_TRY(admin_ask(meta, &request, query->what, &asked));
     int code = admin_ask_report(meta->admin, &request, &asked, STATUS_OK, query->what);
@@ -182,7 +183,7 @@ static struct json_value *locks_json(
     }
     qsort(lines, count, sizeof(*lines), compare_locks);
     for (size_t i = 0; i < count; i++) {
-        if (topic.topic.id.value != lines[i].topic.value &&
+        if (topic.id.value != lines[i].topic.value &&
             !admin_group_query_topic(query, lines[i].topic, &topic))
             continue;
         struct json_value *entry = json_make_object();

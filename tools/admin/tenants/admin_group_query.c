@@ -26,13 +26,12 @@ static void topic_of_row(const struct admin_meta *meta, const struct meta_row *r
     const char *prefix = "";
 
     if (row->table == META_TABLE_GROUP) {
-        out->topic =
-            (struct group_topic){ is_retry ? topic_retry(row->group.id) : topic_dead(row->group.id),
-                meta->instance.shard_count, 0 };
+        out->id = is_retry ? topic_retry(row->group.id) : topic_dead(row->group.id);
+        out->layout = layout_make(meta->instance.shard_count, 0, meta->instance.shard_count);
         prefix = is_retry ? RETRY_PREFIX : DEAD_PREFIX;
     } else {
-        out->topic =
-            (struct group_topic){ row->topic.id, row->topic.queue_count, row->topic.shard_base };
+        out->id = row->topic.id;
+        out->layout = layout_of_topic(&row->topic, meta_instance_initial_shards(&meta->instance));
     }
     (void)text_format(out->name, sizeof(out->name), "%s%.*s", prefix, ADMIN_TEXT(name));
 }
@@ -44,7 +43,7 @@ bool admin_group_query_topic(
     struct group_id group = topic_owner_group(id);
     enum meta_table table = group.value != 0 ? META_TABLE_GROUP : META_TABLE_TOPIC;
 
-    if (query->only.topic.id.value != 0 && query->only.topic.id.value != id.value)
+    if (query->only.id.value != 0 && query->only.id.value != id.value)
         return false;
     ADMIN_VIEW_EACH_OF (row, &meta->view, table, meta->instance.id) {
         if (group.value != 0 ? row->group.id.value != group.value : row->topic.id.value != id.value)

@@ -8,7 +8,8 @@
 
 /* A topic of the view, or a group's dead letters or retries, which have no row. */
 struct admin_group_topic {
-    struct group_topic topic;
+    struct topic_id id;
+    struct layout layout; /* borrows from the view */
     char name[NAME_BYTES_MAX + 1];
 };
 

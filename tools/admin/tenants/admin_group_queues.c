@@ -114,7 +114,7 @@ static bool append_consumers(struct assigning *assigning, const struct admin_gro
 
     for (; assigning->next_client < survey->count; assigning->next_client++) {
         const struct topic_client *client = &survey->clients[assigning->next_client];
-        int order = compare_place(client, topic->topic.id, queue);
+        int order = compare_place(client, topic->id, queue);
 
         if (order > 0)
             break;
@@ -135,10 +135,9 @@ static bool append_consumers(struct assigning *assigning, const struct admin_gro
 static void append_topic(struct assigning *assigning, const struct admin_group_topic *topic)
 {
     bool is_shared = json_get(assigning->shared_topics, topic->name) != NULL ||
-                     assigning->shares_all ||
-                     (topic_is_retry(topic->topic.id) && assigning->shares_any);
+                     assigning->shares_all || (topic_is_retry(topic->id) && assigning->shares_any);
 
-    for (uint32_t queue = 0; queue < topic->topic.queue_count; queue++) {
+    for (uint32_t queue = 0; queue < topic->layout.queue_count; queue++) {
         struct json_value *row = json_make_object();
 
         json_put_text(row, "topic", topic->name);
@@ -193,7 +192,7 @@ static void collect_name(const char *name, UNUSED const struct json_value *child
     struct admin_group_topic topic;
 
     if (admin_group_query_named(collecting->query, name, &topic))
-        collect_id(collecting, topic.topic.id);
+        collect_id(collecting, topic.id);
 }
 
 /* The rows cover the topics that the group has read, subscribed to, locked or pulled. */

@@ -47,11 +47,11 @@ static int topics_find(struct admin_group_query *query, struct bytes *topics)
         if ((i == 0 || lag.queues[i].topic.value != lag.queues[i - 1].topic.value) &&
             !topic_is_retry(lag.queues[i].topic) && /* only if --topic names it */
             admin_group_query_topic(query, lag.queues[i].topic, &found))
-            writer_copy(&out, &found.topic, sizeof(found.topic));
+            group_topic_encode(&out, query->meta->instance.shard_count, found.id, found.layout);
     }
     if (out.failed)
         return admin_fail(admin, ADMIN_USAGE, query->what, "reset them one by one, with --topic",
-            "the group has read more than %zu topics, which is too many for one reset", TOPICS_MAX);
+            "the group has read too many topics for one reset");
     if (out.used_bytes == 0)
         return admin_fail(admin, ADMIN_NOT_FOUND, query->what,
             "use --topic to set its start position in a topic",
@@ -131,7 +131,7 @@ static int order(struct admin_group_query *query, const char *name, const struct
 
     group_reset_encode(&out, reset);
     group_reset_text(
-        reset, query->only.topic.id.value == 0 ? NULL : query->only.name, detail, sizeof(detail));
+        reset, query->only.id.value == 0 ? NULL : query->only.name, detail, sizeof(detail));
     request.note.subject = bytes_from_text(name);
     request.note.detail = bytes_from_text(detail);
     request.bytes = writer_slice(&out);
@@ -180,6 +180,8 @@ int admin_group_reset_run(
     struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct group_reset reset = { .shard_count = admin->service->instance.shard_count };
+    uint8_t only_bytes[GROUP_TOPIC_BYTES_MAX];
+    struct writer only = writer_make(only_bytes, sizeof(only_bytes));
     struct admin_group_query query;
     struct meta_row row;
 
@@ -188,8 +190,9 @@ int admin_group_reset_run(
     admin_group_query_init(&query, admin->service, &row.group);
     int code = admin_group_query_narrow(&query, args);
     reset.group = row.group.id;
-    reset.topics = bytes_make(&query.only.topic, sizeof(query.only.topic));
-    if (code == ADMIN_DONE && query.only.topic.id.value == 0)
+    group_topic_encode(&only, reset.shard_count, query.only.id, query.only.layout);
+    reset.topics = writer_slice(&only);
+    if (code == ADMIN_DONE && query.only.id.value == 0)
         code = topics_find(&query, &reset.topics);
     if (code == ADMIN_DONE)
         code = order(&query, args->words[0], &reset, out);

@@ -35,19 +35,16 @@ static struct json_value *queue_json(const struct group_queue *queue, uint32_t s
 
 /* `rows`: those of the topic, by queue. A queue without one never had a message. Lite topics are in
  * the sum alone. */
-static struct json_value *topic_json(const struct admin_meta *meta,
-    const struct admin_group_topic *topic, const struct group_lag *rows, const bool *is_answered,
-    struct group_queue *total)
+static struct json_value *topic_json(const struct admin_group_topic *topic,
+    const struct group_lag *rows, const bool *is_answered, struct group_queue *total)
 {
     struct json_value *object = json_make_object(), *queues = json_make_array();
     struct group_queue sum = { 0 };
 
     for (uint32_t i = 0; i < rows->count; i++)
         group_queue_add(&sum, &rows->queues[i]);
-    for (uint32_t number = 0, i = 0; number < topic->topic.queue_count; number++) {
-        uint32_t shard = layout_shard(layout_make(meta->instance.shard_count,
-                                          topic->topic.shard_base, topic->topic.queue_count),
-            number);
+    for (uint32_t number = 0, i = 0; number < topic->layout.queue_count; number++) {
+        uint32_t shard = layout_shard(topic->layout, number);
         struct group_queue queue = { .queue = number };
 
         if (i < rows->count && rows->queues[i].queue == number)
@@ -95,7 +92,7 @@ static int put_lag(struct admin_group_query *query, struct json_value *object)
         for (; first < lag.count && lag.queues[first].topic.value == id.value; first++)
             rows.count++;
         if (admin_group_query_topic(query, id, &topic))
-            json_append(topics, topic_json(query->meta, &topic, &rows, is_answered, &total));
+            json_append(topics, topic_json(&topic, &rows, is_answered, &total));
     }
     put_counts(object, &total);
     json_put_u64(object, "deadLetters", lag.dead_count);

@@ -157,7 +157,7 @@ static struct json_value *queue_json(const struct admin_meta *meta, const struct
     uint32_t queue, const struct list_figures *figures)
 {
     const struct meta_instance *instance = &meta->instance;
-    const struct layout layout = layout_of_topic(topic, instance->shard_count);
+    const struct layout layout = layout_of_topic(topic, meta_instance_initial_shards(instance));
     uint32_t number = layout_shard(layout, queue);
     struct json_value *object = json_make_object();
     const struct meta_row *row = NULL;

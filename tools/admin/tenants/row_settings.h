@@ -14,7 +14,7 @@
 #include "tools/admin/admin_command.h"
 
 #define ROW_SETTINGS_TEXT_BYTES DELAY_LEVELS_TEXT_BYTES
-#define ROW_SETTINGS_MAX        7 /* of one kind of row */
+#define ROW_SETTINGS_MAX        9 /* of one kind of row */
 
 /* Nodes read a stored 15 minutes as the default of an earlier version, and renew for three hours.
  * So a group that asks for 15 minutes stores one millisecond more. */

@@ -178,7 +178,8 @@ static void make_queues(struct sim_mirror *mirror)
         queue->copied_end = queue->uncertain_min = MIRROR_NO_OFFSET;
         queue->lane = (struct mirror_lane){ topic->id, prng_next(&mirror->prng), i,
             view_topic_shard(topic,
-                &(struct view_instance){ .shard_count = (uint32_t)mirror->world->options.shards },
+                &(struct view_instance){
+                    .initial_shard_count = (uint32_t)mirror->world->options.shards },
                 i) };
     }
     if (prng_chance(&mirror->prng, 500)) {

@@ -40,7 +40,7 @@ static uint32_t round_of(struct topic *topic)
 
     mem_init(&mem, 0);
     struct levels *levels = levels_create(&mem, topic->shard_count);
-    levels_begin(levels, topic->level_count, topic->base);
+    levels_begin(levels, layout_make(topic->shard_count, topic->base, topic->level_count), false);
     for (topic->ask_count = 0; got == 0 && levels_next(levels, &number, &level_min);) {
         topic->ask_count++;
         if (number == topic->silent)

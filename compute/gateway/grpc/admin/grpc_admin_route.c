@@ -51,9 +51,11 @@ char *grpc_admin_route(
     const char *address = route_address(broker);
     const struct layout layout = view_topic_layout(topic, instance);
     char name[BROKER_NAME_BYTES];
+    struct layout_shards used;
 
-    for (uint32_t i = 0; i < layout_used_count(layout); i++) {
-        uint32_t shard = layout_used_shard(layout, i);
+    layout_used_shards(layout, &used);
+    for (uint32_t i = 0; i < used.count; i++) {
+        uint32_t shard = used.numbers[i];
         uint32_t count = layout_count_queues(layout, shard, topic->queue_count);
         uint32_t write_count = layout_count_queues(layout, shard, view_topic_write_queues(topic));
         struct json_value *of_broker = queues_json(topic->permission, count, write_count);

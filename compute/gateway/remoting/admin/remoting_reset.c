@@ -47,6 +47,8 @@ static struct resetting *resetting_create(
     memcpy(resetting->user, user->access_key, sizeof(resetting->user));
     memcpy(resetting->broker_name, instance->broker_name, sizeof(resetting->broker_name));
     resetting->layout = view_topic_layout(topic, instance);
+    if (!request_keep_layout(&op->base, &resetting->layout))
+        return NULL;
     resetting->seeks = writer_make(resetting + 1, seeks_bytes);
     writer_u64_le(&resetting->seeks, group->id.value);
     writer_u64_le(&resetting->seeks, topic->id.value);

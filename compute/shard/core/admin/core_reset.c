@@ -40,7 +40,8 @@ struct resetting {
 
     /* list */
     struct reader topics; /* those behind `topic` */
-    struct group_topic topic;
+    struct topic_id topic;
+    struct layout layout; /* borrows from the request */
     bool has_topic;
     uint32_t next_queue; /* of `topic` */
     uint32_t routed_count;
@@ -82,34 +83,27 @@ static enum status move_add(
         resetting->capacity = capacity;
     }
     resetting->moves[resetting->count++] =
-        (struct move){ .topic = resetting->topic.id, .queue = queue, .holds_copies = holds_copies };
+        (struct move){ .topic = resetting->topic, .queue = queue, .holds_copies = holds_copies };
     return STATUS_OK;
-}
-
-static struct layout layout_of(const struct resetting *resetting)
-{
-    return layout_make(
-        resetting->reset.shard_count, resetting->topic.shard_base, resetting->topic.queue_count);
 }
 
 /* First come the queues that routes name, whether or not they have had a message. */
 static enum status list_next(
     const struct shard_state *state, struct ask_work *work, struct resetting *resetting)
 {
-    const struct group_topic *topic = &resetting->topic;
     uint32_t number = resetting->next_queue;
 
-    if (number < topic->queue_count) {
+    if (number < resetting->layout.queue_count) {
         if (++resetting->routed_count > GROUP_RESET_QUEUES_MAX)
             return STATUS_TOO_LARGE;
-        resetting->next_queue = layout_next_queue(layout_of(resetting), number);
-        if (resetting->next_queue >= topic->queue_count)
+        resetting->next_queue = layout_next_queue(resetting->layout, number);
+        if (resetting->next_queue >= resetting->layout.queue_count)
             resetting->next_queue = QUEUES_MAX;
         return move_add(work, resetting, number, false);
     }
-    uint32_t i = shard_state_queue_index(state, topic->id, u32_max(number, QUEUES_MAX));
+    uint32_t i = shard_state_queue_index(state, resetting->topic, u32_max(number, QUEUES_MAX));
     const struct shard_queue *queue = i < state->queue_count ? state->queues[i] : NULL;
-    if (queue == NULL || queue->topic.value != topic->id.value) {
+    if (queue == NULL || queue->topic.value != resetting->topic.value) {
         resetting->has_topic = false;
         return STATUS_OK;
     }
@@ -127,9 +121,10 @@ static enum status list(struct shard_core *core, struct ask_work *work, struct r
         if (!core_ask_spend(work, 1))
             return STATUS_AGAIN;
         if (!resetting->has_topic) {
-            TRY(reader_copy(&resetting->topics, &resetting->topic, sizeof(resetting->topic)));
+            TRY(group_topic_decode(&resetting->topics, resetting->reset.shard_count,
+                &resetting->topic, &resetting->layout));
             resetting->has_topic = true;
-            resetting->next_queue = layout_queue(layout_of(resetting), work->shard_number, 0);
+            resetting->next_queue = layout_queue(resetting->layout, work->shard_number, 0);
         }
         TRY(list_next(&core->state, work, resetting));
     }
@@ -362,8 +357,6 @@ static enum status reset_step(struct shard_core *core, struct ask_work *work, bo
 
     if (!resetting->is_begun) {
         TRY(group_reset_decode(work->request, &resetting->reset));
-        if (work->shard_number >= resetting->reset.shard_count)
-            return STATUS_INVALID;
         resetting->topics = (struct reader){ resetting->reset.topics };
         resetting->is_order = is_order;
         resetting->is_begun = true;

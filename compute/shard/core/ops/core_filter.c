@@ -232,8 +232,7 @@ enum status core_ask_group_polled(struct shard_core *core, struct ask_work *work
     if (shard_core_format(core) < FORMAT_MESSAGING)
         return STATUS_VERSION;
     TRY(filter_live_poll_decode(work->request, &work->arena, &poll));
-    const struct layout layout = layout_make(poll.shard_count, poll.shard_base, poll.queue_count);
-    if (layout_queue(layout, work->shard_number, 0) < poll.queue_count)
+    if (layout_queue(poll.layout, work->shard_number, 0) < poll.layout.queue_count)
         (void)polled(
             core, poll.topic, poll.group, &poll.filter, filter_id(&poll.filter), LIVE_MS_MAX);
     return core->state.raw_bytes == before_bytes ? STATUS_NOT_FOUND : STATUS_OK;

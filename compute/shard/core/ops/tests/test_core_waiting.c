@@ -359,7 +359,7 @@ Test(core_waiting, the_poll_that_can_take_it_is_woken_and_stays_live)
 Test(core_waiting, a_gateway_tells_of_a_poll_and_an_operator_asks)
 {
     const struct bytes tag = BYTES_LITERAL("b");
-    const struct filter_live_poll poll = { { GROUP }, { TOPIC }, 4, 0, 2,
+    const struct filter_live_poll poll = { { GROUP }, { TOPIC }, layout_make(4, 0, 2),
         { .tags = &tag, .tag_count = 1 } };
     uint8_t request[128];
     struct writer out = writer_make(request, sizeof(request));
