@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "compute/broker/clients/recent_sends.h"
 #include "compute/broker/clients/session.h"
+#include "compute/broker/consume/topic_uses.h"
 #include "compute/broker/transaction/transaction.h"
 #include "compute/ownership.h"
 
@@ -36,6 +37,7 @@ void broker_sweep(struct broker *broker)
         broker->stale_until_ns = now_ns + STALE_NS;
     broker->swept_ns = now_ns;
     session_sweep(broker->sessions);
+    topic_uses_sweep(broker);
     ownership_each_serving(broker->ownership, sweep_shard, NULL);
 }
 
@@ -77,6 +79,8 @@ void broker_deinit(struct broker *broker)
     ASSERT(broker->creators == NULL);
     ASSERT(broker->parked == NULL);
     transaction_checks_destroy(broker);
+    topic_uses_destroy(broker);
+    mem_free(broker->env->mem, broker->narrowing);
     mem_free(broker->env->mem, broker->sends);
     receipt_signer_deinit(&broker->signer);
 }

@@ -14,6 +14,7 @@
 
 #include "base/list.h"
 #include "base/text.h"
+#include "compute/broker/consume/topic_uses.h"
 #include "compute/ownership.h"
 #include "compute/sleeping.h"
 #include "net/proto/group_defaults.h"
@@ -280,6 +281,8 @@ static void ask(struct consume_op *poll, const struct view_topic *topic,
 {
     struct broker *broker = poll->broker;
 
+    if (poll->order != 0)
+        topic_uses_note(broker, topic, META_USE_ORDERED);
     (void)text_copy(poll->topic_name, sizeof(poll->topic_name), bytes_from_text(topic->name));
     poll->attempt = (struct shard_receive){
         .head = { .kind = SHARD_OP_RECEIVE, .done = on_outcome, .context = poll },

@@ -1,6 +1,7 @@
 /* See queue.h. The router's `give_up` step finishes each operation here, also after a success. */
 #include "compute/broker/consume/queue.h"
 
+#include "compute/broker/consume/topic_uses.h"
 #include "compute/broker/validate.h"
 
 #define PULL_MARGIN_NS  UINT64_C(200000000)  /* for the answer of a pull that waited to its end */
@@ -35,6 +36,7 @@ void queue_init(
     request->state = op;
 }
 
+/* These two return false if the request was refused, or if its lookup runs again. */
 static bool locate_classic(struct queue_op *op, const struct view_topic *topic)
 {
     struct request *request = op->request;
@@ -47,9 +49,10 @@ static bool locate_classic(struct queue_op *op, const struct view_topic *topic)
         row = cluster_view_shard_by_number(
             request->broker->view, instance->id, view_topic_shard(topic, instance, op->queue));
     if (row == NULL)
-        return request_refuse_with(request, CODE_BAD_REQUEST,
-            "topic \"%s\" has %u queues, so it has no queue %d", topic->name, topic->queue_count,
-            (int)op->name.id);
+        return !request_confirm_queues(request) &&
+               request_refuse_with(request, CODE_BAD_REQUEST,
+                   "topic \"%s\" has %u queues, so it has no queue %d", topic->name,
+                   topic->queue_count, (int)op->name.id);
     op->route.shard = row->row.id;
     return true;
 }
@@ -63,14 +66,16 @@ static bool locate(struct queue_op *op, const struct view_topic *topic)
         cluster_view_shard_by_number(request->broker->view, request->grant.instance, number);
 
     if (row == NULL || instance == NULL || number >= instance->shard_count)
-        return request_refuse_with(request, CODE_BAD_REQUEST,
-            "the queue's broker does not belong to this instance: take it from QueryRoute");
+        return (number >= SHARDS_PER_INSTANCE_MAX || !request_confirm_queues(request)) &&
+               request_refuse_with(request, CODE_BAD_REQUEST,
+                   "the queue's broker does not belong to this instance: take it from QueryRoute");
     uint32_t queue =
         layout_queue(view_topic_layout(topic, instance), number, (uint32_t)op->name.id);
     if (queue >= topic->queue_count)
-        return request_refuse_with(request, CODE_BAD_REQUEST,
-            "topic \"%s\" has no queue %d at broker %s", topic->name, (int)op->name.id,
-            op->name.broker);
+        return !request_confirm_queues(request) &&
+               request_refuse_with(request, CODE_BAD_REQUEST,
+                   "topic \"%s\" has no queue %d at broker %s", topic->name, (int)op->name.id,
+                   op->name.broker);
     op->route.shard = row->row.id;
     op->topic = topic->id;
     op->queue = queue;
@@ -89,6 +94,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (op->name.is_classic ? !locate_classic(op, topic)
                             : !request_may_read(request, topic) || !locate(op, topic))
         return;
+    topic_uses_note(request->broker, topic, op->uses);
     if (op->prepare != NULL && !op->prepare(request, topic))
         return;
     if (op->is_pull)

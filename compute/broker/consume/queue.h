@@ -22,6 +22,7 @@ struct queue_op {
     uint32_t message_max;               /* of a pull, like the next two */
     struct filter filter;
     uint64_t poll_until_ns;
+    uint8_t uses; /* of an application's pull: bits of enum meta_use */
 
     /* Inputs of classic consumers, as in shard_pull. With `has_commit`, an update is a commit. */
     struct group_id group;

@@ -123,6 +123,9 @@ static void on_topic(struct request *request, const struct view_topic *topic)
 
     if (!request_may(request, ACCESS_PUB, ACCESS_TOPIC, bytes_from_text(topic->name)))
         return;
+    if (shard == NULL && recall->handle.topic.value == topic->id.value &&
+        request_confirm_queues(request))
+        return;
     if (shard == NULL && recall->on_hopeless != NULL)
         recall->on_hopeless(request);
     /* A classic producer can delay a message in a topic of any type, so a valid handle suffices. */

@@ -4,6 +4,7 @@
 #include "base/checksum.h"
 #include "compute/broker/clients/recent_sends.h"
 #include "compute/broker/consume/subscription.h"
+#include "compute/broker/produce/narrowing.h"
 #include "compute/broker/produce/throttled.h"
 #include "compute/broker/consume/renewal.h"
 #include "compute/quota/metering.h"
@@ -107,6 +108,10 @@ static struct router_target choose_queue(
     uint32_t count = BUG(broker->env, drained_queue_written) ? topic->queue_count
                                                              : view_topic_write_queues(topic);
 
+    if (narrowing_applies(topic) && !is_fixed)
+        start = narrowing_choose(broker, topic, &layout, start);
+    if (BUG(broker->env, lite_home_moves) && topic->type == META_TOPIC_LITE)
+        layout.span = cluster_view_instance(broker->view, send->instance)->shard_count;
     for (uint32_t i = 0; i < count; i++) {
         uint32_t queue =
             is_fixed ? produce_fixed_queue(broker, first, topic, layout.span) : (start + i) % count;

@@ -538,6 +538,8 @@ static void round_fetch(struct broker *broker, struct watch *watch)
 
         if (row == NULL || number >= watch->shard_count || watch->shards[number].fetching_count > 0)
             continue;
+        if (BUG(broker->env, new_shards_unchecked) && number >= layout.span)
+            continue;
         struct watched_shard *shard = &watch->shards[number];
         if (row->row.is_asleep && shard->clear_ns != 0 &&
             now_ns - shard->clear_ns < TRANSACTION_AWAKE_MS * MS)
@@ -630,7 +632,8 @@ void transaction_checks_fetch(struct broker *broker, struct instance_id id, uint
     const struct view_instance *instance = cluster_view_instance(broker->view, id);
     struct transaction_producer *producer;
 
-    if (instance == NULL || shard >= instance->shard_count)
+    if (instance == NULL || shard >= instance->shard_count ||
+        (BUG(broker->env, new_shards_unchecked) && shard >= instance->initial_shard_count))
         return;
     qsort(dues, count, sizeof(*dues), due_compare);
     DL_FOREACH(broker->checks->producers, producer)

@@ -228,6 +228,9 @@ static void pull_run(struct grpc_op *op)
                                                        RECEIVE_MESSAGES_MAX);
     queue->poll_until_ns = u64_min(
         base->begun_ns + wanted_ms * NS_PER_MS, base->has_deadline ? base->until_ns : UINT64_MAX);
+    /* An operator's `message tail` must not keep a topic from growing. */
+    if (strncmp(base->client_id, "tidectl@", strlen("tidectl@")) != 0)
+        queue->uses = META_USE_PULLED | META_USE_ASSIGNED;
     queue->prepare = pull_prepare;
     queue_pull(queue);
 }

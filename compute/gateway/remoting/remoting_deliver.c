@@ -77,6 +77,7 @@ struct lookup {
     struct remoting_place place;
     struct bytes topic_name;
     bool is_billed, is_widened;
+    unsigned actions;
     remoting_found next;
     struct queue_op queue;
 };
@@ -168,23 +169,45 @@ static const struct view_topic *topic_at(struct request *request, struct remotin
         view, place.kind == REMOTING_PLACE_RETRY ? topic_retry(group->id) : topic_dead(group->id));
 }
 
-void remoting_deliver_find(
-    struct remoting_op *op, int64_t physical, unsigned actions, bool is_billed, remoting_found next)
-{
-    struct lookup lookup = { .is_billed = is_billed, .next = next };
-    const struct view_topic *topic = NULL;
+static void lookup_begin(struct remoting_op *op, struct lookup *lookup);
 
-    if (remoting_place_decode(physical, &lookup.place))
-        topic = topic_at(&op->base, lookup.place);
-    if (topic == NULL || lookup.place.queue >= topic->queue_count) {
+static void on_confirmed(struct remoting_op *op)
+{
+    lookup_begin(op, (struct lookup *)op->base.state);
+}
+
+static void lookup_begin(struct remoting_op *op, struct lookup *lookup)
+{
+    const struct view_topic *topic = topic_at(&op->base, lookup->place);
+
+    if (topic != NULL && lookup->place.queue >= topic->queue_count && !op->base.is_confirmed) {
+        op->base.state = request_alloc(&op->base, sizeof(*lookup));
+        if (op->base.state == NULL)
+            return;
+        memcpy(op->base.state, lookup, sizeof(*lookup));
+        remoting_op_confirm(op, on_confirmed); /* The topic may just have grown. */
+        return;
+    }
+    if (topic == NULL || lookup->place.queue >= topic->queue_count) {
         refuse_missing(op);
         return;
     }
-    lookup.topic_name = arena_copy(&op->base.arena, bytes_from_text(topic->name));
-    if (lookup.topic_name.base == NULL)
+    lookup->topic_name = arena_copy(&op->base.arena, bytes_from_text(topic->name));
+    if (lookup->topic_name.base == NULL)
         request_fail(&op->base, STATUS_OVERLOAD, ANSWER_RECEIVE);
-    else if (request_may(&op->base, actions, ACCESS_TOPIC, lookup.topic_name))
-        lookup_read(op, &lookup);
+    else if (request_may(&op->base, lookup->actions, ACCESS_TOPIC, lookup->topic_name))
+        lookup_read(op, lookup);
+}
+
+void remoting_deliver_find(
+    struct remoting_op *op, int64_t physical, unsigned actions, bool is_billed, remoting_found next)
+{
+    struct lookup lookup = { .is_billed = is_billed, .actions = actions, .next = next };
+
+    if (remoting_place_decode(physical, &lookup.place))
+        lookup_begin(op, &lookup);
+    else
+        refuse_missing(op);
 }
 
 /* ---- 33 -------------------------------------------------------------------------------------- */

@@ -6,6 +6,7 @@
  * of all of a consumer's topics, so the queues of a denied topic are only left out. */
 #include "base/assert.h"
 #include "compute/broker/clients/classic_groups.h"
+#include "compute/broker/consume/topic_uses.h"
 #include "compute/broker/validate.h"
 #include "compute/gateway/remoting/remoting_heartbeat.h"
 #include "compute/gateway/remoting/remoting_op.h"
@@ -162,6 +163,10 @@ static bool resolve_queues(struct locking *locking, const struct view_instance *
             cluster_view_topic(locking->op->base.broker->view, instance->id, queue->topic_name);
         bool exists = topic != NULL && queue->number >= 0 && queue->number < topic->queue_count;
 
+        exists = exists &&
+                 view_topic_shard(topic, instance, (uint32_t)queue->number) < instance->shard_count;
+        if (exists && locking->verb == ASK_LOCK_TAKE)
+            topic_uses_note(locking->op->base.broker, topic, META_USE_ORDERLY);
         has_all &= exists;
         queue->topic = exists ? topic->id : (struct topic_id){ 0 };
         queue->shard = exists ? view_topic_shard(topic, instance, (uint32_t)queue->number) : 0;

@@ -11,6 +11,8 @@
 #define ANY_USE  (ACCESS_PUB | ACCESS_SUB | ACCESS_GET)
 #define ANY_READ (ACCESS_SUB | ACCESS_GET)
 
+#define EARLIER_QUEUES_MAX 16u
+
 static void on_cancel(struct remoting_op *op)
 {
     queue_cancel(&op->base);
@@ -164,6 +166,79 @@ static void on_start(struct request *request)
         remoting_client_ask_group(op, found->group, topic, answer_by_rule);
 }
 
+/* A group that has read a topic before it grew must not skip the messages of an added queue,
+ * however late it returns. A position in one of the first queues shows that it has read the topic.
+ * Any other group starts by its own rule, and not with days of history. */
+struct start_search {
+    struct queue_op *asked;
+    request_next done;
+    uint32_t next_queue, end_queue;
+};
+
+static void on_earlier_queue(struct request *request);
+
+static void ask_earlier_queue(struct remoting_op *op)
+{
+    struct start_search *search = (struct start_search *)op->context;
+    const struct queue_name name = { .topic = remoting_op_field(op, "topic"),
+        .id = (int32_t)search->next_queue,
+        .is_classic = true };
+
+    if (search->next_queue++ >= search->end_queue) {
+        op->base.state = search->asked;
+        search->done(&op->base);
+        return;
+    }
+    struct queue_op *queue = queue_create(&op->base, &name, on_earlier_queue);
+    if (queue == NULL)
+        return;
+    queue->group = search->asked->group;
+    queue->offset_kind = SHARD_OFFSET_START;
+    queue_query_offset(queue);
+}
+
+static void on_earlier_queue(struct request *request)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    struct start_search *search = (struct start_search *)op->context;
+
+    if (query_of(op)->start == SHARD_START_GROUP) {
+        search->asked->query.start = SHARD_START_GROUP; /* Its offset is the oldest message's. */
+        search->end_queue = 0;
+    }
+    ask_earlier_queue(op);
+}
+
+static void on_asked_queue(struct request *request)
+{
+    struct remoting_op *op = remoting_op_of(request);
+    const struct shard_query *found = query_of(op);
+    const struct view_topic *topic = cluster_view_topic_by_id(request->broker->view, found->topic);
+    const struct view_group *group = cluster_view_group_by_id(request->broker->view, found->group);
+
+    if (found->start != SHARD_START_GROUP && topic != NULL && group != NULL &&
+        !topic_is_retry(topic->id) && group->created_ms <= topic->grown_ms &&
+        found->queue >= topic->initial_queue_count &&
+        !BUG(request->broker->env, added_queue_starts_at_end))
+        ((struct start_search *)op->context)->end_queue =
+            (uint32_t)u64_min(topic->initial_queue_count, EARLIER_QUEUES_MAX);
+    ask_earlier_queue(op);
+}
+
+static bool begin_start(struct remoting_op *op, unsigned actions, request_next done)
+{
+    struct start_search *search = (struct start_search *)request_alloc(&op->base, sizeof(*search));
+
+    if (search == NULL)
+        return false;
+    op->context = search;
+    search->done = done;
+    struct queue_op *queue = begin(op, actions, on_asked_queue);
+    if (queue != NULL)
+        search->asked = queue;
+    return queue != NULL;
+}
+
 /* A query creates no group. But a group that this node does not know yet may have an offset. */
 static void find_start(struct remoting_op *op)
 {
@@ -183,13 +258,13 @@ static void find_start(struct remoting_op *op)
 
 void remoting_offset_find_start(struct remoting_op *op, request_next done)
 {
-    if (check_group(op, ANY_READ) && begin(op, ANY_READ, done) != NULL)
+    if (check_group(op, ANY_READ) && begin_start(op, ANY_READ, done))
         find_start(op);
 }
 
 static void start_if_consumed(struct remoting_op *op, const struct remoting_consumer *consumer)
 {
-    if (begin(op, consumer != NULL ? 0 : ANY_READ, on_start) != NULL)
+    if (begin_start(op, consumer != NULL ? 0 : ANY_READ, on_start))
         find_start(op);
 }
 

@@ -228,7 +228,11 @@ static void set_consumer(struct remoting_op *op, const struct remoting_consumer 
     if (consumer->is_broadcast) {
         queue->mode = SHARD_PULL_BROADCAST;
         queue->has_commit = false;
+        queue->uses |= META_USE_BROADCAST;
     }
+    /* A lite pull consumer subscribes to a topic only if it leaves the queues to a rebalance. */
+    if (!consumer->is_push && !consumer->has_subscription)
+        queue->uses |= META_USE_ASSIGNED;
     /* A push consumer that starts at the end commits nothing for a while. If its queue went to
      * another member meanwhile, that one would start at a later end, and skip messages. */
     queue->begins_group = consumer->is_push && !consumer->is_broadcast;
@@ -290,6 +294,8 @@ static void on_group(struct request *request, const struct view_group *group)
 
     queue->group = group->id;
     queue->mode = SHARD_PULL_SHARED;
+    queue->uses =
+        META_USE_PULLED | (puller_of(op) == REMOTING_PULLER_MANUAL ? META_USE_ASSIGNED : 0);
     queue->has_commit = (flags_of(op) & PULL_COMMITS) != 0 && commit_offset >= 0;
     queue->commit_offset = queue->has_commit ? (uint64_t)commit_offset : 0;
     /* The pull still goes to the shard, which stores its commit or its group's first position. */

@@ -171,7 +171,7 @@ static struct route_queues all_queues(uint32_t permission, uint32_t count)
 static struct route_queues queues_of(const struct view_topic *topic)
 {
     return (struct route_queues){ remoting_route_permission(topic->permission), topic->queue_count,
-        view_topic_write_queues(topic) };
+        view_topic_classic_queues(topic) };
 }
 
 /* The read count is set even for a write-only broker: Java takes the write count of a new topic

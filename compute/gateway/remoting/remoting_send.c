@@ -297,6 +297,8 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     if (!read_queue(send, &queue))
         return;
     if (queue >= topic->queue_count) {
+        if (request_confirm_queues(request))
+            return;
         remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
             "topic \"%s\" has %u queues, so it has no queue %lld; nothing was stored", topic->name,
             topic->queue_count, (long long)queue);
@@ -319,7 +321,7 @@ static void on_topic(struct request *request, const struct view_topic *topic)
     send->number = topic->number;
     send->produce.queue = queue >= 0
                               ? (uint32_t)queue
-                              : send->messages[0].classic.serial % view_topic_write_queues(topic);
+                              : send->messages[0].classic.serial % view_topic_classic_queues(topic);
     if (send->messages[0].message_type == META_TOPIC_DELAY)
         remoting_message_mark_delayed(&send->messages[0], &request->arena,
             send->fields[REMOTING_SEND_TOPIC], send->produce.queue);

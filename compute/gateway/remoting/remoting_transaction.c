@@ -200,7 +200,8 @@ void remoting_transaction_end(struct remoting_op *op)
     if (ending->attempt != 0 && op->peer != NULL)
         remoting_checks_note_answer(op->peer);
     op->context = ending;
-    if (find_topic(ending) == NULL)
+    const struct view_topic *topic = find_topic(ending);
+    if (topic == NULL || ending->place.queue >= topic->queue_count)
         remoting_op_confirm(op, on_view);
     else
         on_view(op);

@@ -428,6 +428,8 @@ static void query_on_topic(struct grpc_op *op, const struct view_topic *topic)
         return;
     query->topic = *topic;
     query->layout = instance == NULL ? layout_make(1, 0, 0) : view_topic_layout(topic, instance);
+    if (!request_keep_layout(&op->base, &query->layout))
+        return;
     query->search.topic = topic->id;
     request_hold(&op->base);
     message_search_submit(op->gateway->options.searcher, &query->search);
