@@ -126,6 +126,7 @@ void api_json_put_classic(struct json_value *object, const struct meta_instance 
                                               : BYTES_LITERAL(DELAY_LEVELS_DEFAULT));
     json_put_u64(object, "maxPullMessages", meta_instance_pull_messages(instance));
     json_put_bool(object, "openRoutes", instance->open_routes == META_SWITCH_ON);
+    json_put_bool(object, "autoQueues", instance->auto_queues == META_SWITCH_ON);
 }
 
 struct json_value *api_json_change(const struct capacity_change *change)

@@ -91,7 +91,9 @@ enum status fsm_topic_ensure(struct fsm_call *call)
         return run_with(call, fsm_topic_create, &wanted);
     }
     TRY(status);
-    wanted.topic.queue_count = u32_max(asked->queue_count, before.topic.queue_count);
+    if (asked->queue_count <= before.topic.queue_count) /* The write count is the user's wish. */
+        wanted.topic.queue_count = (uint32_t)u64_min(before.topic.queue_count,
+            u32_max(asked->write_queue_count, meta_topic_asked_queues(&before.topic)));
     if (keeps_write_queues(asked, &before.topic))
         wanted.topic.write_queue_count = 0;
     if ((asked->type == 0 || asked->type == before.topic.type) &&
@@ -100,7 +102,7 @@ enum status fsm_topic_ensure(struct fsm_call *call)
         asked->permission == before.topic.permission &&
         (wanted.topic.write_queue_count == 0 ||
             asked->write_queue_count == meta_topic_write_queues(&before.topic)) &&
-        wanted.topic.queue_count == before.topic.queue_count)
+        wanted.topic.queue_count == meta_topic_asked_queues(&before.topic))
         return fsm_call_unchanged(call, &before);
     return run_with(call, fsm_topic_update, &wanted);
 }

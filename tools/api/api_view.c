@@ -75,6 +75,7 @@ static const struct view views[] = {
     { "Mirror", .fields = "topic state mirror source queues copied left skipped lagMs lastMessage hasGap " },
 
     { "Topic", .fields = CHANGE "topic id type queues writeQueues permission created maxSendTps number "
+        "growth grown canGrow canGrowForClassic growthStoppedBy openQueues classicQueues retentionMs "
         "liteTtlMs orderedQueues mirror mirrorSource sendRate receiveRate storedBytes messages "
         "groupCount owners:TopicQueue groups:TopicGroup producers:Producer producersComplete may " },
     { "TopicQueue", .fields = "queue broker brokerQueue minOffset maxOffset lastMessage " },

@@ -158,12 +158,16 @@ enum status fsm_growth_ask_for_queues(
     struct meta_row row = { .table = META_TABLE_INSTANCE };
     const struct meta_topic before = *topic;
 
+    if (queue_count <= meta_topic_asked_queues(topic))
+        return STATUS_OK;
+    topic->asked_queue_count = queue_count < topic->queue_count ? queue_count : 0;
+    if (topic->classic_queue_count != 0 && topic->classic_queue_count < queue_count)
+        topic->classic_queue_count = topic->asked_queue_count;
     if (queue_count <= topic->queue_count)
         return STATUS_OK;
     if (call->format >= FORMAT_GROWTH)
         TRY(fsm_call_get(call, META_TABLE_INSTANCE, topic->instance.value, &row));
     fsm_growth_add_queues(call, &row.instance, topic, queue_count);
-    topic->asked_queue_count = topic->classic_queue_count = 0;
     /* In an instance that has never grown, scripts rely on using the new queues at once. */
     if (row.instance.initial_shard_count != 0 && growth_type_can_grow(topic->type) &&
         count_shards(&row.instance, topic) > count_shards(&row.instance, &before) &&

@@ -22,6 +22,7 @@ void fsm_growth_place_topic(
     struct fsm_call *call, const struct meta_instance *instance, struct meta_topic *topic);
 void fsm_growth_add_queues(struct fsm_call *call, const struct meta_instance *instance,
     struct meta_topic *topic, uint32_t queue_count);
-/* Adds queues because a user has asked for `queue_count`. A smaller number changes nothing. */
+/* A user has asked for `queue_count` queues, which is also the consent for classic producers to
+ * use them. The topic may have more already. */
 MUST_USE enum status fsm_growth_ask_for_queues(
     struct fsm_call *call, struct meta_topic *topic, uint32_t queue_count);

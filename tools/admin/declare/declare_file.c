@@ -192,13 +192,13 @@ static const char *lower_case(const char *text, char *out)
 
 /* ---- topics and groups ----------------------------------------------------------------------- */
 
-static const char *row_fault(const struct meta_row *row, bool has_queues)
+static const char *row_fault(const struct meta_row *row)
 {
     if (row->table == META_TABLE_GROUP)
         return row_rule_group(&row->group);
     struct meta_topic topic = row->topic;
     row_settings_count_write_queues(&topic, NULL);
-    if (!has_queues && topic.queue_count == 0)
+    if (topic.queue_count == 0)
         topic.queue_count = u32_max(topic.write_queue_count, 1);
     return row_rule_topic(&topic);
 }
@@ -214,7 +214,7 @@ static void read_setting(struct declare_file *file, const struct row_setting *se
         INVALID(file, line, "%s cannot be \"%.64s\": %s", setting->field, text, setting->hint);
         return;
     }
-    const char *fault = row_fault(&changed, strcmp(setting->field, "queues") == 0);
+    const char *fault = row_fault(&changed);
     if (fault != NULL)
         INVALID(file, line, "%s cannot be %.64s: %s", setting->field, text, fault);
     else

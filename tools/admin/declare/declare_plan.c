@@ -140,6 +140,15 @@ static void settle_write_queues(struct planning *planning, const struct declare_
             row_rule_write_queues(topic));
 }
 
+static void check_retention(struct planning *planning, const struct declare_row *wanted)
+{
+    if (wanted->row.topic.retention_ms > planning->meta->instance.retention_ms)
+        declare_file_refuse(planning->file, ADMIN_CONFLICT, topic_line(wanted, "retention"),
+            "topic %s cannot keep messages longer than its instance; raise that limit with "
+            "`tidectl instance update --retention`",
+            wanted->name);
+}
+
 static void plan_creation(struct planning *planning, const struct declare_row *wanted)
 {
     struct meta_row row = wanted->row, usual = row_settings_defaults(row.table);
@@ -153,8 +162,10 @@ static void plan_creation(struct planning *planning, const struct declare_row *w
         declare_file_refuse(planning->file, ADMIN_USAGE, wanted->line,
             "name cannot be \"%.140s\": %s", wanted->name, fault);
     *(is_topic ? &row.topic.instance : &row.group.instance) = planning->meta->instance.id;
-    if (is_topic)
+    if (is_topic) {
         settle_write_queues(planning, wanted, NULL, &row.topic);
+        check_retention(planning, wanted);
+    }
     check_format(planning, &row, wanted->line);
     (void)add_change(planning->plan, "create", &row, differences(&usual, &row, NULL, true));
     (void)add_step(
@@ -179,12 +190,22 @@ static void add_topic_update(struct planning *planning, const struct declare_row
         topic->max_send_tps = CAPACITY_TPS_NONE;
     if (topic->lite_ttl_ms == 0 && before->lite_ttl_ms != 0)
         topic->lite_ttl_ms = META_LITE_TTL_NONE;
+    if (topic->retention_ms != before->retention_ms)
+        check_retention(planning, wanted);
+    if (topic->retention_ms == 0 && before->retention_ms != 0)
+        topic->retention_ms = META_RETENTION_NONE;
+    /* Queues that the topic got by itself are not the user's wish, and bring no consent. */
+    if (before->asked_queue_count != 0 && topic->queue_count == before->queue_count)
+        topic->queue_count = 0;
     bool is_wider = (topic->permission & ~before->permission) != 0;
     struct declare_step *step =
         add_step(planning->plan, is_wider ? DECLARE_ADD : DECLARE_UPDATE, META_TOPIC_UPDATE, &row);
     if (topic->type == META_TOPIC_PRIORITY && topic->queue_count > before->queue_count)
         step->note = "stored messages keep their level, so new messages of the added levels are "
                      "delivered before them";
+    if (topic->retention_ms != 0 &&
+        topic->retention_ms < (before->retention_ms != 0 ? before->retention_ms : UINT64_MAX))
+        step->note = "its messages that are older than the new retention are removed";
 }
 
 static void plan_update(
@@ -194,8 +215,15 @@ static void plan_update(
     bool is_topic = row.table == META_TABLE_TOPIC;
 
     *(is_topic ? &row.topic.instance : &row.group.instance) = planning->meta->instance.id;
-    if (is_topic && row.topic.queue_count == 0)
-        row.topic.queue_count = before->topic.queue_count;
+    /* A file stays valid when its topic grows by itself. */
+    if (is_topic && (row.topic.queue_count == 0 ||
+                        row.topic.queue_count >= meta_topic_asked_queues(&before->topic)))
+        row.topic.queue_count = u32_max(row.topic.queue_count, before->topic.queue_count);
+    if (is_topic && row.topic.growth == META_GROWTH_UNSET)
+        row.topic.growth = before->topic.growth;
+    if (is_topic && row.topic.write_queue_count != 0 &&
+        row.topic.write_queue_count == wanted->row.topic.queue_count)
+        row.topic.write_queue_count = ROW_SETTINGS_ALL_QUEUES;
     if (is_topic)
         settle_write_queues(planning, wanted, &before->topic, &row.topic);
     else if (!wanted->is_given[index_of(row_settings_group, "paused")])

@@ -2,6 +2,7 @@
 #include "tools/admin/tenants/admin_topic.h"
 
 #include "base/text.h"
+#include "net/proto/growth.h"
 #include "net/proto/layout.h"
 #include "tools/admin/admin_kind.h"
 #include "tools/admin/admin_usable.h"
@@ -25,6 +26,13 @@ static struct json_value *topic_json(const struct admin_view *view, const struct
     api_json_put_time(object, "created", row->topic.created_ms);
     json_put_u64(object, "maxSendTps", row->topic.max_send_tps);
     json_put_u64(object, "number", row->topic.number);
+    json_put_text(object, "growth", row_settings_growth_name(&row->topic));
+    if (row->topic.open_queue_count != 0)
+        json_put_u64(object, "openQueues", meta_topic_open_queues(&row->topic));
+    if (row->topic.classic_queue_count != 0)
+        json_put_u64(object, "classicQueues", meta_topic_classic_queues(&row->topic));
+    if (row->topic.retention_ms != 0)
+        json_put_u64(object, "retentionMs", row->topic.retention_ms);
     if (row->topic.type == META_TOPIC_LITE)
         json_put_u64(object, "liteTtlMs", row->topic.lite_ttl_ms);
     if (row->topic.ordered_queue_count != 0)
@@ -39,8 +47,12 @@ static struct json_value *topic_json(const struct admin_view *view, const struct
 
 static const struct admin_kind topics = { "topic", META_TABLE_TOPIC, true, topic_json };
 
-static void advise_if_draining(struct admin *admin, const struct meta_topic *topic)
+static void advise_on_queues(struct admin *admin, const struct meta_topic *topic)
 {
+    if (topic->open_queue_count != 0 && growth_can_open(topic, &admin->service->instance))
+        admin_advise(admin, "note: producers get the queues in new shards after the setting "
+                            "growth-wait (one minute "
+                            "by default), so that consumers find them first");
     if (topic->write_queue_count == 0)
         return;
     admin_advise(admin,
@@ -73,7 +85,7 @@ static int change(struct admin *admin, const struct admin_args *args, struct met
     /* A count of 0 gets the leader's setting. But tidectl 0.12 ignored that setting, so the command
      * that made a topic with its built-in count has to stay a repeat, not a conflict. */
     if (command->type == META_TOPIC_CREATE && wanted->queue_count == 0 && found != NULL &&
-        found->queue_count == FORMER_QUEUES)
+        meta_topic_asked_queues(found) == FORMER_QUEUES)
         wanted->queue_count = FORMER_QUEUES;
     row_settings_count_write_queues(wanted, found);
     /* A message stays in the queue that it got at its send, also if the topic gets more levels. */
@@ -88,7 +100,7 @@ static int change(struct admin *admin, const struct admin_args *args, struct met
             "of the added levels are delivered before them",
             top_level, top_level);
     if (command->type != META_TOPIC_DELETE && !admin->is_dry_run)
-        advise_if_draining(admin, wanted);
+        advise_on_queues(admin, wanted);
     return ADMIN_DONE;
 }
 
@@ -199,6 +211,20 @@ static void put_readers(
     json_put(object, "groups", readers);
 }
 
+static void put_growth(
+    const struct admin_meta *meta, const struct meta_topic *topic, struct json_value *object)
+{
+    enum growth_bar bar = growth_bar_of(topic, &meta->instance);
+
+    json_put_bool(object, "canGrow", bar == GROWTH_FREE);
+    json_put_bool(object, "canGrowForClassic",
+        bar == GROWTH_FREE && growth_has_consent(topic, &meta->instance));
+    if (topic->grown_ms != 0)
+        api_json_put_time(object, "grown", topic->grown_ms);
+    if (bar != GROWTH_FREE)
+        json_put_text(object, "growthStoppedBy", growth_bar_name(bar));
+}
+
 static int show(struct admin *admin, const struct admin_args *args, struct json_value **out)
 {
     struct admin_meta *meta = admin->service;
@@ -213,6 +239,7 @@ static int show(struct admin *admin, const struct admin_args *args, struct json_
     for (uint32_t i = 0; i < row.topic.queue_count; i++)
         json_append(queues, queue_json(meta, &row.topic, i, has_figures ? &figures : NULL));
     *out = topic_json(&meta->view, &row);
+    put_growth(meta, &row.topic, *out);
     json_put(*out, "owners", queues);
     if (has_figures) {
         list_figures_put_topic(&figures, row.topic.id, *out);
@@ -223,10 +250,9 @@ static int show(struct admin *admin, const struct admin_args *args, struct json_
     return ADMIN_DONE;
 }
 
-const struct admin_command admin_topic_create =
-    ADMIN_COMMAND("topic", "create", "NAME [--type T] [--queues N]",
-        "Create a topic, unless an identical one exists", "tidectl topic create orders --queues 16",
-        row_settings_topic_create_flags, 1, 1, .run = create);
+const struct admin_command admin_topic_create = ADMIN_COMMAND("topic", "create",
+    "NAME [--type T] [--queues N]", "Create a topic, unless an identical one exists",
+    "tidectl topic create orders", row_settings_topic_create_flags, 1, 1, .run = create);
 const struct admin_command admin_topic_list = ADMIN_COMMAND("topic", "list", "[PATTERN]",
     "List the topics of an instance, with their rates and sizes",
     "tidectl topic list 'orders*' -o json", admin_kind_figures_flags, 0, 1, .kind = &topics,

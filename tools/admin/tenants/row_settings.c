@@ -72,6 +72,49 @@ bool row_settings_is_sendable(const char *topic)
            strcmp(topic, "CHECKPOINT_TOPIC") != 0;
 }
 
+static bool read_queues(const char *text, void *member)
+{
+    struct meta_topic *topic = (struct meta_topic *)member;
+
+    if (strcmp(text, "auto") != 0)
+        return read_number(text, &topic->queue_count) && topic->queue_count > 0;
+    topic->growth = META_GROWTH_AUTO;
+    return true;
+}
+
+static void write_queues(const void *member, char *out)
+{
+    write_number(&((const struct meta_topic *)member)->queue_count, out);
+}
+
+static const char *const growth_names[] = { [META_GROWTH_UNSET] = "fixed",
+    [META_GROWTH_FIXED] = "fixed",
+    [META_GROWTH_DEFAULT] = "default",
+    [META_GROWTH_AUTO] = "auto",
+    [META_GROWTH_NEVER] = "never" };
+
+const char *row_settings_growth_name(const struct meta_topic *topic)
+{
+    return api_json_word(growth_names, ARRAY_COUNT(growth_names), topic->growth);
+}
+
+/* The setting `queues` is read first, and may have set the growth. */
+static bool read_growth(const char *text, void *member)
+{
+    struct meta_topic *topic = (struct meta_topic *)member;
+
+    for (unsigned i = META_GROWTH_FIXED; i < ARRAY_COUNT(growth_names); i++) {
+        if (topic->growth == META_GROWTH_UNSET && strcmp(text, growth_names[i]) == 0)
+            topic->growth = (uint8_t)i;
+    }
+    return strcmp(text, row_settings_growth_name(topic)) == 0;
+}
+
+static void write_growth(const void *member, char *out)
+{
+    write_word(row_settings_growth_name((const struct meta_topic *)member), out);
+}
+
 static bool read_write_queues(const char *text, void *member)
 {
     uint32_t *count = &((struct meta_topic *)member)->write_queue_count;
@@ -220,6 +263,8 @@ static void write_pull(const void *member, char *out)
 
 static_assert(CAPACITY_TPS_NONE == UINT32_MAX, "see is_none_sent_as_max");
 static_assert(META_LITE_TTL_NONE == UINT64_MAX, "see is_none_sent_as_max");
+static_assert(META_RETENTION_NONE == UINT64_MAX, "see is_none_sent_as_max");
+static_assert(QUEUES_MAX == 4096, "as in the table");
 static_assert(DELAY_LEVELS_MAX == 64, "as in the table");
 static_assert(PULL_MESSAGES_MAX == 1024, "as in the table");
 static_assert(PULL_MESSAGES_DEFAULT == 32, "as in the table");

@@ -65,6 +65,7 @@ bool row_settings_has_any(const struct admin *admin, const struct admin_args *ar
 void row_settings_count_write_queues(struct meta_topic *topic, const struct meta_topic *before);
 
 const char *row_settings_type_name(const struct meta_topic *topic);
+const char *row_settings_growth_name(const struct meta_topic *topic);
 const char *row_settings_permission_name(const struct meta_topic *topic);
 /* Returns `out`, which has ROW_SETTINGS_TEXT_BYTES. */
 const char *row_settings_retry_text(const struct meta_group *group, char *out);

@@ -15,6 +15,7 @@
 #include "tools/admin/tenants/row_settings.h"
 #include "tools/dev/dev_first.h"
 #include "tools/tidectl/cmd/cmd.h"
+#include "tools/tidectl/cmd/tenants/instance_growth.h"
 #include "tools/tidectl/tool_print.h"
 
 #define STORED_NS           1500000000u /* storage nodes report each second */
@@ -31,6 +32,7 @@ static struct json_value *instance_json(const struct admin_view *view, const str
     json_put_bytes(object, "instance", instance->name);
     api_json_put_id(object, "id", instance->id.value);
     json_put_u64(object, "shards", instance->shard_count);
+    json_put_u64(object, "initialShards", meta_instance_initial_shards(instance));
     json_put_u64(object, "replicas", instance->replicas);
     json_put_u64(object, "ackQuorum", instance->ack_quorum);
     json_put_text(
@@ -94,7 +96,7 @@ static uint64_t max_delay_ms(const struct admin_args *args)
  * command that made an instance with its built-in values has to stay a repeat, not a conflict. */
 static void keep_former_defaults(const struct meta_instance *found, struct meta_instance *wanted)
 {
-    if (wanted->shard_count == 0 && found->shard_count == FORMER_SHARDS &&
+    if (wanted->shard_count == 0 && meta_instance_initial_shards(found) == FORMER_SHARDS &&
         capacity_mode(&wanted->capacity) == CAPACITY_UNLIMITED)
         wanted->shard_count = FORMER_SHARDS;
     if (wanted->replicas == 0 && found->replicas == FORMER_REPLICAS) {
@@ -138,6 +140,8 @@ static void keep_classic(
         wanted->max_pull_messages = found->max_pull_messages;
     if (!admin_args_has(args, "open-routes"))
         wanted->open_routes = found->open_routes;
+    if (!admin_args_has(args, "auto-queues"))
+        wanted->auto_queues = found->auto_queues;
 }
 
 /* This is not an error, because the values are stored for a later change of the mode. */
@@ -157,13 +161,10 @@ static int create(struct admin *admin, const struct admin_args *args)
 {
     struct meta_command command = { .type = META_INSTANCE_CREATE };
     struct meta_instance *instance = &command.row.instance;
-    const char *route = admin_args_text(args, "route", "direct");
     uint64_t replicas = admin_args_number(args, "replicas", 0);
     struct admin_meta meta;
 
-    if (strcmp(route, "direct") != 0 && strcmp(route, "access-point") != 0)
-        return tool_fail(
-            ADMIN_USAGE, "--route", "use direct or access-point", "invalid value \"%s\"", route);
+    ADMIN_TRY(instance_growth_read(args, &command));
     if (admin_args_has(args, "replicas") && (replicas < 1 || replicas > REPLICAS_MAX))
         return tool_fail(
             ADMIN_USAGE, "--replicas", "use 1, 2 or 3", "invalid value %" PRIu64, replicas);
@@ -171,10 +172,8 @@ static int create(struct admin *admin, const struct admin_args *args)
     ADMIN_TRY(wanted_classic(admin, args, &command));
     ADMIN_TRY(admin_meta_begin(admin, &meta));
     instance->name = bytes_from_text(args->words[0]);
-    instance->shard_count = (uint32_t)u64_min(admin_args_number(args, "shards", 0), UINT32_MAX);
     instance->replicas = (uint8_t)replicas;
     instance->ack_quorum = replicas == 0 ? 0 : (uint8_t)(replicas / 2 + 1);
-    instance->route = strcmp(route, "direct") == 0 ? META_ROUTE_DIRECT : META_ROUTE_ACCESS_POINT;
     instance->retention_ms = admin_args_number(args, "retention", 0);
     instance->max_storage_bytes = admin_args_number(args, "max-storage", 0);
     instance->max_delay_ms = max_delay_ms(args);
@@ -268,11 +267,14 @@ static int update(struct admin *admin, const struct admin_args *args)
     command.row.instance.name = bytes_from_text(args->words[0]);
     command.position = admin_args_has(args, "auto-create-topics") ? META_SETS_AUTO_CREATE : 0;
     ADMIN_TRY(wanted_classic(admin, args, &command));
+    ADMIN_TRY(instance_growth_read(args, &command));
     ADMIN_TRY(admin_meta_open(admin, &meta));
+    ADMIN_TRY(instance_growth_prepare(&meta, args, &command));
     ADMIN_TRY(tool_print_change(&meta, &instances, &command, args->words[0], "updated"));
     if (admin->is_dry_run)
         return ADMIN_DONE;
     say_if_unused(args, &command.row.instance);
+    instance_growth_advise(args);
     if (admin_args_number(args, "max-storage", 0) != 0)
         say_if_full(&meta, &command.row.instance);
     return ADMIN_DONE;
@@ -324,6 +326,8 @@ static int show(struct admin *admin, const struct admin_args *args)
     tool_print_table(admin, columns, object);
     printf("classic clients: broker name %s; a send %s\n", json_get_text(object, "brokerName", ""),
         row.instance.auto_create_topics ? "creates a missing topic" : "does not create topics");
+    if (row.instance.auto_queues == META_SWITCH_ON)
+        printf("auto queues: topics get more queues under load, also for classic producers\n");
     printf("spare broker: %s\n", spare_texts[row.instance.spare_broker]);
     printf("delay levels: %s\n", json_get_text(object, "delayLevels", ""));
     printf("a pull returns at most %u messages; route queries %s credentials\n",
@@ -606,12 +610,15 @@ static const struct admin_flag usage_flags[] = {
         "most messages that a classic pull returns, 1 to 1024 (default: 32)"), \
     ADMIN_FLAG(TEXT, "open-routes", "BOOL", "true: classic route queries need no credentials, " \
         "as Go's pull consumer requires (default: false)", .choices = "true|false"), \
+    ADMIN_FLAG(TEXT, "auto-queues", "BOOL", "true: topics get more queues under load, also for " \
+        "classic producers, unless a consumer depends on their number (default: false)", \
+        .choices = "true|false"), \
     CAPACITY_TEXT_FLAGS
 /* clang-format on */
 
 static const struct admin_flag flags[] = {
     ADMIN_FLAG(NUMBER, "shards", "N",
-        "number of shards; cannot be changed later (default: 4, from the setting default-shards; "
+        "initial number of shards (default: 4, from the setting default-shards; "
         "with a quota, 4 to 16)",
         .is_positive = true),
     ADMIN_FLAG(NUMBER, "replicas", "N",
@@ -630,6 +637,13 @@ static const struct admin_flag flags[] = {
 };
 
 static const struct admin_flag update_flags[] = {
+    ADMIN_FLAG(NUMBER, "shards", "N",
+        "new number of shards, which can only grow, up to the setting max-shards",
+        .is_positive = true),
+    ADMIN_FLAG(TEXT, "route", "KIND",
+        "direct: clients connect to each compute node; access-point: only to their "
+        "endpoint, such as a load balancer",
+        .choices = "direct|access-point"),
     ADMIN_FLAG(DURATION, "retention", "TIME", "how long messages are kept"),
     SETTING_FLAGS(
         "true: classic producers can retry at a second broker; false: they have only one; a change "
@@ -642,7 +656,7 @@ const struct tool_command tool_cmd_instance[] = {
         "Create an instance (a tenant)", "tidectl instance create shop --replicas 1", flags, 1, 1),
     TOOL_COMMAND(update, "instance", "update",
         "NAME [--retention TIME] [--mode M] [--reserved TPS]",
-        "Change an instance's quota, retention or limits",
+        "Change an instance's quota, retention, shards or limits",
         "tidectl instance update shop --retention 24h", update_flags, 1, 1),
     TOOL_COMMAND(capacity, "instance", "capacity", "NAME",
         "Show an instance's traffic thresholds and why they changed",

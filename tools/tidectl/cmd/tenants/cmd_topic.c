@@ -2,7 +2,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/config/config.h"
 #include "base/text.h"
+#include "net/proto/growth.h"
 #include "tools/admin/tenants/admin_topic.h"
 #include "tools/tidectl/cmd/cmd.h"
 #include "tools/tidectl/cmd/tenants/cmd_group.h"
@@ -66,11 +68,36 @@ static void print_list(
     tool_print_table(admin, admin_args_has(args, "settings") ? columns : list_columns, topics);
 }
 
+static void print_growth(const struct json_value *topic)
+{
+    const char *stopped_by = json_get_text(topic, "growthStoppedBy", NULL);
+    uint64_t count;
+
+    if (stopped_by == NULL)
+        printf("growth: it gets more queues under load%s",
+            json_get_bool(topic, "canGrowForClassic", false)
+                ? ""
+                : ", for gRPC producers; `--queues auto` includes classic producers");
+    for (unsigned i = GROWTH_FREE + 1; stopped_by != NULL && i <= GROWTH_BAR_FIXED; i++) {
+        const enum growth_bar bar = (enum growth_bar)i;
+
+        if (strcmp(stopped_by, growth_bar_name(bar)) == 0)
+            printf("growth: it cannot grow by itself, because %s%s", growth_bar_text(bar),
+                growth_bar_yields_to_consent(bar) ? "; `--queues auto` allows it" : "");
+    }
+    if ((count = json_get_u64(topic, "openQueues", 0)) != 0)
+        printf("; %" PRIu64 " queues are open for sends", count);
+    if ((count = json_get_u64(topic, "classicQueues", 0)) != 0)
+        printf("; classic producers use %" PRIu64 " queues", count);
+    printf("\n");
+}
+
 static void print_settings(const struct json_value *topic)
 {
     uint64_t queue_count = json_get_u64(topic, "queues", 0);
     const char *mirror = json_get_text(topic, "mirror", NULL);
     const char *source = json_get_text(topic, "mirrorSource", NULL);
+    char retention[CONFIG_NUMBER_BYTES];
     uint64_t number;
 
     printf("topic %s: %s, %" PRIu64 " queues, %s", json_get_text(topic, "topic", ""),
@@ -83,7 +110,12 @@ static void print_settings(const struct json_value *topic)
         printf(", lite topics expire after %" PRIu64 " s", number / 1000);
     if ((number = json_get_u64(topic, "orderedQueues", 0)) != 0)
         printf(", message groups stay in the first %" PRIu64 " queues", number);
+    if ((number = json_get_u64(topic, "retentionMs", 0)) != 0) {
+        config_format_duration_ms(number, retention);
+        printf(", messages are kept for at most %s", retention);
+    }
     printf("\n");
+    print_growth(topic);
     if (mirror == NULL)
         return;
     /* The source has chosen its own name, so it must not be able to control the terminal. */
