@@ -391,6 +391,7 @@ void metadata_node_assemble(struct metadata_node *node)
         .is_trusted = is_trusted,
         .open = row_open,
         .context = node });
+    node->opener = opener_create(&node->reconcile, node->watch, config->growth_wait_ms);
     node->raft = raft_create(node);
     node->propose.raft = node->raft;
     node->events = (struct events_service){ .env = node->env,
@@ -516,6 +517,7 @@ static void close_store(struct metadata_node *node)
         scaler_destroy(node->scaler);
         biller_destroy(node->biller);
         sleep_destroy(node->sleep);
+        opener_destroy(node->opener);
         reconcile_deinit(&node->reconcile);
         fsm_destroy(node->fsm);
     }
@@ -591,6 +593,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
         scaler_stop(node->scaler);
         biller_stop(node->biller);
         sleep_stop(node->sleep);
+        opener_stop(node->opener);
         replicator_stop(node->replicator);
         reconcile_stop(&node->reconcile);
     }

@@ -19,6 +19,7 @@ static MUST_USE enum status publish(struct metadata_node *node, uint64_t index)
         TRY(meta_row_decode(&rows, &row));
         reconcile_on_row(&node->reconcile, &row); /* the leader may have to act on it */
         replicator_on_row(node->replicator, &row);
+        opener_on_row(node->opener, &row);
         service_revoke(node, &row);
     }
     watch_publish(node->watch, index, changes);
