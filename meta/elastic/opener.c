@@ -82,7 +82,8 @@ void opener_on_row(struct opener *opener, const struct meta_row *row)
         (void)note_topic(opener, row);
     if (row->table != META_TABLE_INSTANCE)
         return;
-    for (struct closed_topic *closed = opener->topics; closed != NULL; closed = closed->hh.next)
+    for (struct closed_topic *closed = opener->topics; closed != NULL;
+        closed = (struct closed_topic *)closed->hh.next)
         closed->is_barred &= closed->instance.value != row->instance.id.value;
 }
 

@@ -3,8 +3,8 @@
 #include "net/proto/backup.h"
 #include "meta/tests/meta_fixture.h"
 
-static const struct command_defaults defaults = { 4, 3, 2, 1000, 8, 25000, CAPACITY_RULES_PUBLISHED,
-    NULL };
+static const struct command_defaults defaults = { 4, 3, 2, 1000, 8, 25000, 64,
+    CAPACITY_RULES_PUBLISHED, NULL };
 
 struct fixture {
     struct env_sim_world *world;
