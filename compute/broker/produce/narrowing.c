@@ -41,7 +41,9 @@ static void choose(
         (struct choice){ .topic = topic->id, .until_ns = env_turn_ns(broker->env) + CHOICE_AGE_NS };
     layout.queue_count = view_topic_write_queues(topic);
     layout_used_shards(layout, &used);
-    if (used.count <= NARROWING_SHARDS || !are_local(broker, topic->instance, &used))
+    /* A user who has asked for queues expects them to be used, so a small cost is accepted. */
+    if (used.count <= (topic->asked_queue_count != 0 ? 1 : 2) * NARROWING_SHARDS ||
+        !are_local(broker, topic->instance, &used))
         return;
     for (uint32_t i = 0; i < NARROWING_SHARDS; i++) {
         uint32_t shard = used.numbers[layout_spread(period * NARROWING_SHARDS + i, used.count)];
