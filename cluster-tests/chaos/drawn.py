@@ -31,7 +31,7 @@ NODE_FAULTS: dict[str, Callable[[Node, random.Random], Fault]] = {
 }
 CONTROLLERS = {"cpu": "cpu", "disk slow": "blkio"}
 NETWORK_FAULTS = ("split", "isolate", "one way", "ring", "large packets", "slow", "loss", "resets")
-OPERATIONS = ("storage", "compute", "voter", "upgrade", "")
+OPERATIONS = ("storage", "compute", "voter", "upgrade", "growth", "")
 LIMITS = (Churn.storage_limit, Churn.quota, None, None)
 
 
@@ -57,7 +57,9 @@ def operation(kind: str, t: Trial) -> tuple[str, list[Node], Callable[[], object
         return "a storage node joins", [], lambda: operations.join(cluster, "storage")
     if kind == "compute" and len(cluster.of("compute")) == 2:
         return "a compute node joins", [], lambda: operations.join(cluster, "compute")
-    if kind == "upgrade":
+    if kind == "growth" and cluster.programs == t.options.bin:
+        return "the instance gets shards and queues", [], lambda: operations.grow(cluster)
+    if kind in ("upgrade", "growth"):  # Growth has to wait for the end of the upgrade.
         old = [node for node in cluster.nodes if node.programs != t.options.bin]
         nodes = sorted(old, key=lambda node: ("storage", "compute", "meta").index(node.role))[:4] or [t.draw.choice(cluster.nodes)]
         return (f"{'upgrade' if old else 'restart'} of {faults.names(nodes)}", nodes,

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from cluster import Cluster, Node
+from loads import CLASSIC
 
 PATIENCE = ("--timeout", "30s")
 
@@ -39,6 +40,15 @@ def replace_voter(cluster: Cluster, node: Node) -> None:
     cluster.retire(node)
     cluster.join("meta")
     cluster.await_voters()
+
+
+def grow(cluster: Cluster) -> None:
+    """Grows the topics of the official clients. A classic producer orders by the number of queues, so its FIFO topic keeps them."""
+    cluster.ask("instance", "update", "default", "--shards", cluster.ask("instance", "show", "default")["shards"] + 2)
+    for topic in cluster.ask("topic", "list", "--settings"):
+        client, _, kind = topic["topic"].rpartition("-")
+        if kind in ("normal", "delay", "transaction") or (kind == "fifo" and client not in CLASSIC):
+            cluster.ask("topic", "update", topic["topic"], "--queues", topic["queues"] + 2)
 
 
 def install(node: Node, programs: Path) -> None:

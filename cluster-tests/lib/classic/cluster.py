@@ -14,9 +14,9 @@ class Cluster:
         self.folder, self.port_base, self.keys = folder, port_base, None
 
     def start(self, settings, *flags):
-        """`settings` are those of the compute nodes. `flags` go to `tidectl dev up`."""
+        """`settings` are those of the compute nodes, unless a name begins with its role. `flags` go to `tidectl dev up`."""
         config = self.folder.with_suffix(".conf")
-        config.write_text("".join(f"compute.{name} = {value}\n" for name, value in settings.items()))
+        config.write_text("".join(f"{'' if '.' in name else 'compute.'}{name} = {value}\n" for name, value in settings.items()))
         self.run("dev", "up", "--detach", "--port-base", self.port_base, "--config", config, *flags)
         client = json.loads((self.folder / "client.json").read_text())
         self.keys = client["accessKey"], client["secretKey"]

@@ -55,6 +55,18 @@ class Cluster:
                 self.tidectl("group", "create", play.group(kind, consumer), "--order", "fifo" if is_fifo else "concurrent",
                              "--retry", f"fixed:{RETRY_MS}ms", "--max-attempts", POISON_ATTEMPTS if kind == "poison" else OTHER_ATTEMPTS)
 
+    def add_queues(self, play):
+        """Returns when a new queue of each unordered type has a message."""
+        def unused():
+            shown = [json.loads(self.tidectl("topic", "show", play.topics[kind], "-o", "json")) for kind in TYPES if kind != "fifo"]
+            return [f"a message in a new queue of {topic['topic']}" for topic in shown
+                    if not any(queue["maxOffset"] for queue in topic["owners"][self.QUEUES:])]
+
+        for kind in TYPES:
+            self.tidectl("topic", "update", play.topics[kind], "--queues", 2 * self.QUEUES)
+        time.sleep(3)
+        play.until(unused)
+
     def may_be_repeated(self, answer):
         """Whether a client had a reason to try this send again, at another broker: that is a second message."""
         return not answer.ok or answer.t1 - answer.t0 >= REQUEST_TIMEOUT_US or any(
@@ -96,6 +108,10 @@ class Run:
     def kills(self, victims):
         self.each(lambda play: play.orphans())
         self.each(lambda play: play.flow())
+        self.each(lambda play: play.before_kill())
+        self.cluster.tidectl("instance", "update", "default", "--shards", 2 * self.cluster.QUEUES)
+        self.each(lambda play: play.recall(play.to_recall))
+        self.each(self.cluster.add_queues)
         for nodes in victims:
             self.each(lambda play: play.before_kill())
             self.cluster.kill(nodes)

@@ -332,3 +332,24 @@ Test(remoting_messages, a_mirror_refuses_sends_until_it_is_switched)
     compute_fixture_run_ms(&classic.r, 100);
     cr_expect_eq(classic_call(send_to("copy", "0", "")), 0);
 }
+
+/* The client has its route from a node that knows more queues than this one. */
+Test(remoting_messages, an_unknown_queue_is_confirmed_with_the_leader)
+{
+    struct classic_request requests[] = { send_to("grown", "2", ""), pull_at("0", "0") };
+    static const int codes[] = { 0, 19 };
+
+    requests[1].fields[17] = "grown";
+    compute_fixture_topic("grown", 150, META_TOPIC_NORMAL, META_PERM_READ_WRITE, 2);
+    for (unsigned i = 0; i < ARRAY_COUNT(requests); i++) {
+        compute_fixture_run_ms(&classic.r, 200);
+        fake_meta.is_watch_held = true;
+        compute_fixture_topic("grown", 150, META_TOPIC_NORMAL, META_PERM_READ_WRITE, 4u << i);
+        classic_write(&classic.first, requests[i]);
+        compute_fixture_run_ms(&classic.r, 200);
+        cr_assert_not(classic_has_frame(&classic.first));
+        fake_meta.is_watch_held = false;
+        fake_meta_tell();
+        cr_expect_eq(classic_hear(&classic.first), codes[i], "%s", classic.heard.remark);
+    }
+}
