@@ -513,6 +513,7 @@ void sim_client_destroy(struct sim_clients *clients)
         arena_deinit(&clients->processes[i].arena);
     history_deinit(&clients->history);
     mem_free(mem, clients->values);
+    mem_free(mem, clients->offsets);
     mem_free(mem, clients);
 }
 

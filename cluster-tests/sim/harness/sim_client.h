@@ -30,6 +30,7 @@
 
 struct sim_clients;
 struct sim_mirror;
+struct sim_offsets;
 struct sim_transactions;
 
 /* One machine's connection to one compute node. */
@@ -138,6 +139,7 @@ struct sim_clients {
     struct history history;
     struct sim_transactions *transactions; /* sim_transaction.h; NULL: none now */
     struct sim_mirror *mirror;             /* sim_mirror.h; NULL: none */
+    struct sim_offsets *offsets;           /* sim_offsets.h; NULL: none */
     struct sim_watched watched;
     struct sim_delay_clients delay;
     struct sim_machine machines[SIM_MACHINES];

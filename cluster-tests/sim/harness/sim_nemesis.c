@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/growth/sim_grow.h"
 #include "storage/journal/volumes.h"
 
 #define MS         1000000ull
@@ -419,6 +420,7 @@ uint64_t sim_nemesis_step(struct sim_nemesis *nemesis, uint64_t now_us)
     next_us = u64_min(next_us, sim_scrub_step(nemesis, now_us));
     next_us = u64_min(next_us, sim_grey_step(&nemesis->grey, now_us));
     next_us = u64_min(next_us, sim_stale_step(nemesis, now_us));
+    next_us = u64_min(next_us, sim_grow_step(nemesis->grow, now_us));
     for (uint32_t i = 0; i < nemesis->count; i++) {
         struct sim_op *op = &nemesis->ops[i];
 

@@ -39,6 +39,7 @@ struct sim_nemesis {
     struct sim_grey grey;
     struct sim_stale stale;
     struct sim_survivor *survivor; /* or NULL */
+    struct sim_grow *grow;         /* or NULL */
 };
 
 void sim_nemesis_draw(struct sim_nemesis *nemesis, struct sim_world *world);

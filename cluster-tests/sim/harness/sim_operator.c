@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/growth/sim_grow.h"
 #include "cluster-tests/sim/scenarios/messages/sim_delay.h"
 #include "cluster-tests/sim/scenarios/messages/sim_filter.h"
 
@@ -191,6 +192,8 @@ static void on_row(const struct meta_row *row, void *context)
         drop_segment(op, row->segment.id);
     if (row->deleted)
         return;
+    if (op->growth != NULL)
+        sim_grow_model_on_row(op->growth, row);
     if (op->observer != NULL)
         op->observer(row, op->observer_context);
     if (row->table == META_TABLE_SHARD && row->shard.instance.value == op->judged)
@@ -321,23 +324,32 @@ static bool command(
     return op->status == STATUS_OK || op->status == STATUS_EXISTS;
 }
 
+struct meta_row sim_operator_topic_row(const struct sim_operator *op, uint32_t topic, char name[16])
+{
+    const struct sim_options *options = &op->world->options;
+    struct meta_row row = { .table = META_TABLE_TOPIC,
+        .topic = { .instance = op->instance,
+            .name = bytes_from_text(sim_operator_topic(topic, name)),
+            .type = options->fifo != 0                         ? META_TOPIC_FIFO
+                    : topic == 0 && options->transactions != 0 ? META_TOPIC_TRANSACTION
+                    : sim_delay_is_topic(options, topic)       ? META_TOPIC_DELAY
+                                                               : META_TOPIC_NORMAL,
+            .permission = META_PERM_READ_WRITE,
+            .queue_count = (uint32_t)options->queues } };
+
+    row.topic.type = sim_filter_topic_type(options, row.topic.type);
+    sim_grow_fill(options, topic, &row.topic);
+    return row;
+}
+
 static bool make_topics(struct sim_operator *op)
 {
     const struct sim_options *options = &op->world->options;
     char name[16];
 
-    for (uint32_t i = 0; i < options->topics; i++) {
-        struct meta_row row = { .table = META_TABLE_TOPIC,
-            .topic = { .instance = op->instance,
-                .name = bytes_from_text(sim_operator_topic(i, name)),
-                .type = options->fifo != 0                     ? META_TOPIC_FIFO
-                        : i == 0 && options->transactions != 0 ? META_TOPIC_TRANSACTION
-                        : sim_delay_is_topic(options, i)       ? META_TOPIC_DELAY
-                                                               : META_TOPIC_NORMAL,
-                .permission = META_PERM_READ_WRITE,
-                .queue_count = (uint32_t)options->queues } };
+    for (uint32_t i = 0; i < options->topics && !sim_grow_is_late(options, i); i++) {
+        const struct meta_row row = sim_operator_topic_row(op, i, name);
 
-        row.topic.type = sim_filter_topic_type(options, row.topic.type);
         if (!command(op, &row, META_TOPIC_CREATE))
             return false;
     }

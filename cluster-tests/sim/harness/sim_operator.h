@@ -17,6 +17,7 @@
 #define SIM_SECRET_KEY   "simulated-secret"
 
 struct sim_bill;
+struct sim_grow_model;
 
 struct sim_name {
     uint64_t id;
@@ -57,6 +58,7 @@ struct sim_operator {
     size_t answer_bytes;
     void (*observer)(const struct meta_row *row, void *context); /* or NULL */
     void *observer_context;
+    struct sim_grow_model *growth; /* borrowed; NULL without --grow */
     /* what the replicas hold */
     struct uuid liar;                     /* whose disk lied, or none: it keeps no promise */
     bool wants_all;                       /* of a segment's copies whole, not a quorum */
@@ -83,7 +85,9 @@ enum status sim_operator_submit(struct sim_operator *op, const struct meta_comma
 /* From SIM_TOPICS_MAX on: the dead letters of the groups. */
 const char *sim_operator_topic(uint32_t topic, char out[16]);
 const char *sim_operator_group(uint32_t group, char out[16]); /* SIM_GROUPS_MAX: the auditor */
-/* The row with which a group is made. It points into `name`. */
+/* The rows with which a topic and a group are made. They point into `name`. */
+struct meta_row sim_operator_topic_row(
+    const struct sim_operator *op, uint32_t topic, char name[16]);
 struct meta_row sim_operator_group_row(
     const struct sim_operator *op, uint32_t group, char name[16]);
 /* All messages of all replicas become STORED events; `bill` may be NULL. */

@@ -66,7 +66,7 @@ static void send_on_end(struct grpc_client_call *call, int code, struct bytes te
     }
     process->is_busy = false;
     if (outcome != HISTORY_INFO || ++process->tries == TRIES_MAX ||
-        clients->world->options.shards > 1)
+        clients->world->options.shards > 1 || clients->world->options.grow != 0)
         process->tries = 0;
     if (process->code == SIM_CODE_TOO_MANY &&
         (clients->world->options.quota != 0 || clients->world->options.elastic != 0))

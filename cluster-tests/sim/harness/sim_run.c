@@ -87,6 +87,12 @@ static void fail(struct run *run, int code, const char *format, ...)
     sim_world_say(&run->world, "%s", run->result->why);
 }
 
+static void check_text(struct run *run, const char *wrong)
+{
+    if (wrong != NULL)
+        fail(run, SIM_WRONG, "%s", wrong);
+}
+
 static void wait_ms(struct run *run, uint64_t ms)
 {
     sim_world_run_until(&run->world, env_sim_now_ns(run->world.sim) + ms * MS);
@@ -466,6 +472,7 @@ static void judge(struct run *run)
         fail(run, SIM_WRONG, "C%u: %s", breach->clause, breach->text);
     }
     mem_free(mem, report);
+    check_text(run, sim_grow_model_judge(run->op.growth, &run->clients->history, &result->grow));
     if (run->world.options.retention_s > 0 && run->op.segments_most > SHARD_SEGMENTS_MAX)
         fail(run, SIM_WRONG, "a shard had %u segments", run->op.segments_most);
     if (run->op.rolls_most > SHARD_SEGMENTS_MAX + full_segments(run))
@@ -524,10 +531,14 @@ static void account(struct run *run)
     }
 }
 
-static void check_text(struct run *run, const char *wrong)
+static void finish_growth(struct run *run)
 {
-    if (wrong != NULL)
-        fail(run, SIM_WRONG, "%s", wrong);
+    const char *stuck = sim_grow_end(run->nemesis.grow);
+
+    if (stuck != NULL)
+        fail(run, SIM_NO_LIVENESS, "%s", stuck);
+    if (run->nemesis.grow != NULL) /* shards have come and gone */
+        run->healed_ms = sim_world_now_ms(&run->world);
 }
 
 static void must_outlast_grey(struct run *run)
@@ -605,6 +616,7 @@ static void story(struct run *run)
     must_serve(run);
     must_outlast_grey(run);
     check_text(run, sim_drain_end(&run->nemesis.drain));
+    finish_growth(run);
     check_text(run, sim_elastic_end(&run->elastic, run->clients));
     if (run->world.options.elastic != 0) /* it has started the voters again */
         run->healed_ms = sim_world_now_ms(&run->world);
@@ -681,6 +693,7 @@ static void classic_story(struct run *run)
     sim_nemesis_heal(&run->nemesis);
     sim_operator_replace(&run->op);
     check_text(run, sim_drain_end(&run->nemesis.drain));
+    finish_growth(run);
     const char *undrained = sim_classic_drain(classic);
     power_cut_of_all(run);
     const char *unread = sim_classic_audit(classic);
@@ -749,6 +762,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_elastic_open(&run->elastic, &run->op);
     sim_nemesis_draw(&run->nemesis, &run->world);
     sim_nemesis_begin(&run->nemesis, &run->op);
+    run->nemesis.grow = sim_grow_create(&run->op, &run->nemesis);
     out->op_count = run->nemesis.count;
     for (uint32_t i = 0; i < run->nemesis.count; i++)
         run->nemesis.ops[i].is_omitted = options->is_omitted[i];
@@ -777,6 +791,7 @@ void sim_run(const struct sim_run_options *options, struct sim_result *out)
     sim_survivor_destroy(run->nemesis.survivor);
     run->nemesis.survivor = NULL;
     sim_operator_close(&run->op);
+    sim_grow_destroy(run->nemesis.grow);
     mem_free(run->world.operator_env->mem, run->reorder);
     sim_client_destroy(run->clients);
     sim_world_destroy(&run->world);

@@ -239,8 +239,8 @@ static void look(void *context)
         watch->calm_ns = 0;
     else if (watch->calm_ns == 0)
         watch->calm_ns = now_ns;
-    for (uint32_t i = watch->op->shard_count; i < world->options.shards; i++)
-        watch->served_ns[i] = now_ns; /* it is being restored */
+    for (uint32_t i = watch->op->shard_count; i < SIM_SHARDS_MAX; i++)
+        watch->served_ns[i] = now_ns; /* it is being restored, or may be added */
     for (uint32_t i = 0; i < watch->op->shard_count; i++) {
         const char *state = state_of(world, watch->op->shards[i].id);
 

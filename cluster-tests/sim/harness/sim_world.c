@@ -13,6 +13,7 @@
 #include "cluster-tests/sim/scenarios/cluster/sim_turnover.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_upgrade.h"
 #include "cluster-tests/sim/scenarios/cluster/sim_voters.h"
+#include "cluster-tests/sim/scenarios/growth/sim_grow.h"
 #include "compute/membership.h"
 
 #define SLICE_NS       20000000u /* how soon a supervisor notices */
@@ -117,6 +118,7 @@ static void configure_meta(struct sim_node *node)
     config->trailing_entries = 257;
     config->sleep_after_ms = node->world->options.sleep_ms;
     config->sleep_unlimited = true;
+    sim_grow_configure(&node->world->options, config);
 }
 
 static void configure_storage(struct sim_node *node)
@@ -365,6 +367,8 @@ static uint32_t first_format(const struct sim_options *options)
 {
     if (options->secrets == 2)
         return 8;
+    if (options->grow == SIM_GROW_UPGRADED)
+        return FORMAT_GROWTH - 1;
     return options->sparse != 0 ? FORMAT_READS - 1 : 0;
 }
 

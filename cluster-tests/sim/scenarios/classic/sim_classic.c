@@ -6,21 +6,26 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_consumer.h"
+#include "cluster-tests/sim/scenarios/classic/sim_classic_late.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_limit.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_producer.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_reset.h"
 #include "cluster-tests/sim/scenarios/classic/sim_classic_route.h"
+#include "cluster-tests/sim/scenarios/growth/sim_grow.h"
 #include "cluster-tests/sim/scenarios/tenants/sim_settings.h"
 
 #define NS_PER_MS    UINT64_C(1000000)
 #define PRODUCERS    3u
 #define LIMIT_LINK   255u /* it starts first, but the history numbers the producers from 0 */
+#define LATE_LINK    254u
 #define FILL_MS_MAX  60000u
 #define LOOK_MS      100u
 #define SERVE_MS_MAX 10000u
 #define DRAIN_MS_MAX 180000u /* members that are gone, and their locks, expire within this time */
 #define AUDIT_MS_MAX 60000u  /* for each queue */
 #define QUIET_MS     1000u
+
+static_assert(SIM_GROW_QUEUES_MAX <= SIM_CLASSIC_QUEUES_MAX, "the clients can follow a growth");
 
 /* It reads the queues of the topic, then those of the retries, then those of the dead letters. */
 struct auditor {
@@ -72,11 +77,13 @@ struct sim_classic *sim_classic_start(
     ledger->world = world;
     ledger->op = op;
     ledger->clients = clients;
-    ledger->queue_count = (uint32_t)world->options.queues;
+    ledger->queue_count = ledger->write_count = (uint32_t)world->options.queues;
     ledger->shard_count = (uint32_t)world->options.shards;
     (void)sim_operator_topic(0, ledger->topic);
     if (sim_operator_command(op, &user, META_USER_CREATE) != STATUS_OK)
         sim_classic_ledger_fail(ledger, "the user could not be created: %.200s", op->text);
+    if (op->growth != NULL)
+        sim_classic_late_leave(ledger, LATE_LINK);
     sim_classic_limit_start(&classic->limit, op, ledger, LIMIT_LINK);
     for (uint32_t i = 0; i < PRODUCERS; i++)
         sim_classic_producer_start(&classic->producers[i], ledger, classic->link_count++);
@@ -268,6 +275,10 @@ const char *sim_classic_audit(struct sim_classic *classic)
     struct auditor *auditor = &classic->auditor;
 
     stop_clients(classic);
+    if (classic->op->growth != NULL) {
+        classic->ledger.queue_count = classic->op->growth->topics[0].row.queue_count;
+        classic->ledger.shard_count = classic->op->shard_count;
+    }
     sim_classic_link_start(&auditor->link, &classic->ledger, classic->link_count++, &handlers);
     for (uint64_t ms = 0; ms < AUDIT_MS_MAX && !is_audit_over(auditor);) {
         uint32_t index = auditor->index;
@@ -279,6 +290,8 @@ const char *sim_classic_audit(struct sim_classic *classic)
     if (!is_audit_over(auditor))
         return "the queues could not be read to their ends after a power cut";
     sim_classic_ledger_judge(&classic->ledger);
+    if (classic->op->growth != NULL)
+        sim_classic_late_return(&classic->ledger, LATE_LINK);
     return NULL;
 }
 

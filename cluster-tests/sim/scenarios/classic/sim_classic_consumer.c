@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/classic/sim_classic_route.h"
 #include "net/json.h"
 
 #define HEARTBEAT_MS   1500u
@@ -183,7 +184,7 @@ static void step_locks(struct sim_classic_member *member, uint64_t now_ms)
         return;
     }
     bool wants_all = !member->link.ledger->is_draining && prng_chance(&member->link.prng, 300);
-    for (uint32_t i = 0; i < member->group->queue_count; i++) {
+    for (uint32_t i = 0; i < member->link.ledger->queue_count; i++) {
         const struct sim_classic_queue *queue = &member->queues[i];
 
         wanted |= (uint32_t)((queue->is_assigned || wants_all) && now_ms >= queue->lock_from_ms)
@@ -201,22 +202,17 @@ static void on_route(struct sim_classic_link *link, const struct sim_classic_cal
     const struct classic_answer *answer)
 {
     struct sim_classic_member *member = member_of(link);
-    char count[32];
 
-    if (answer->code != 0)
-        return;
-    (void)text_format(count, sizeof(count), "\"readQueueNums\":%u",
-        call->argument != 0 ? link->ledger->shard_count : link->ledger->queue_count);
-    if (!classic_has(answer, count))
-        sim_classic_ledger_fail(link->ledger, "%s gets a route without %s", member->id, count);
-    member->has_route[call->argument] = true;
+    if (answer->code == 0)
+        member->route_counts[call->argument] =
+            sim_classic_route_learn(link->ledger, answer, call->argument != 0);
 }
 
 static void ask_routes(struct sim_classic_member *member, uint64_t now_ms)
 {
     const char *topics[] = { member->link.ledger->topic, SIM_CLASSIC_RETRY };
 
-    member->route_ms = now_ms + (member->has_route[0] ? ROUTE_MS : REBALANCE_MS);
+    member->route_ms = now_ms + (member->route_counts[0] != 0 ? ROUTE_MS : REBALANCE_MS);
     for (uint32_t i = 0; i < (is_orderly(member) ? 1 : ARRAY_COUNT(topics)); i++)
         sim_classic_link_call(&member->link,
             (struct classic_request){
@@ -310,13 +306,9 @@ static void on_members(struct sim_classic_link *link, const struct sim_classic_c
             other->missed_ms = now_of(member);
     }
     for (uint32_t i = 0; i < member->group->queue_count && !is_leaving(member); i++) {
-        bool is_retry = i >= ledger->queue_count;
-
         assign(member, i,
-            member->has_route[is_retry] &&
-                is_share(find_id(ids, member->id), json_count(ids),
-                    is_retry ? i - ledger->queue_count : i,
-                    is_retry ? ledger->shard_count : ledger->queue_count));
+            is_share(find_id(ids, member->id), json_count(ids), i % SIM_CLASSIC_QUEUES_MAX,
+                member->route_counts[i / SIM_CLASSIC_QUEUES_MAX]));
     }
     member->wants_locks = !is_leaving(member);
     json_release(json);
@@ -361,7 +353,7 @@ static void begin_life(struct sim_classic_member *member)
     member->link.kind = draw_kind(member);
     sim_world_say(member->link.ledger->world, "classic client %u is %s of group %s: %s",
         member->link.number, member->id, member->group->name, member->link.kind->name);
-    memset(member->has_route, 0, sizeof(member->has_route));
+    memset(member->route_counts, 0, sizeof(member->route_counts));
     memset(member->queues, 0, sizeof(member->queues));
     member->is_unregistering = member->wants_locks = false;
     member->joined_ms = member->missed_ms = member->route_ms = 0;
@@ -458,7 +450,7 @@ void sim_classic_consumer_start(struct sim_classic_consumers *group,
     group->member_count = SIM_CLASSIC_MEMBERS - (has_retries && options->twins != 0 ? 0 : 1);
     group->kind = kind;
     group->name = has_retries ? "concurrent" : "orderly";
-    group->queue_count = ledger->queue_count + (has_retries ? ledger->shard_count : 0);
+    group->queue_count = (has_retries ? 2 : 1) * SIM_CLASSIC_QUEUES_MAX;
     for (uint32_t i = 0; i < group->member_count; i++) {
         group->members[i].group = group;
         sim_classic_link_start(&group->members[i].link, ledger, first_number + i, &handlers);

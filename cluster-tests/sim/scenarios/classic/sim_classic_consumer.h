@@ -28,7 +28,7 @@ struct sim_classic_member {
     char id[32];
     uint32_t life_count;
     bool is_joining, is_listing, is_locking, wants_locks, is_unregistering;
-    bool has_route[2]; /* of the topic, and of the retries */
+    uint32_t route_counts[2]; /* queues of the topic, and of the retries; 0: it has no route */
     uint64_t route_ms, heartbeat_ms, rebalance_ms, commit_ms, leave_ms; /* when each is due */
     /* Of this connection, or 0: when its first heartbeat was confirmed, when its last confirmed one
      * was sent, and when a list of members has lacked it. */

@@ -55,8 +55,8 @@ struct sim_classic_ledger {
     uint64_t begun_ms; /* the times of its faults count from here */
     struct sim_clients *clients;
     char topic[16];
-    uint32_t queue_count, shard_count;
-    bool has_own_levels;  /* see sim_settings.h */
+    uint32_t queue_count, write_count, shard_count; /* the most that any route has named */
+    bool has_own_levels;                            /* see sim_settings.h */
     bool is_draining;     /* producers begin no send, and members stay in their groups */
     uint64_t last_epochs; /* the sum of the shards' epochs after the drain; before that 0 */
     uint64_t deeds[SIM_CLASSIC_DEED_COUNT];

@@ -215,7 +215,7 @@ static void on_sent(struct sim_classic_link *link, UNUSED const struct sim_class
     } else if (code != SIM_CLASSIC_NO_ANSWER && code != 1 && code != 14 && code != 17) {
         producer->attempts_left = 0;
     } else if (producer->kind != SIM_CLASSIC_ORDERED) {
-        producer->queue = (producer->queue + 1) % link->ledger->queue_count;
+        producer->queue = (producer->queue + 1) % link->ledger->write_count;
     }
 }
 
@@ -310,7 +310,7 @@ static void draw_send(struct sim_classic_producer *producer, uint64_t now_ms)
     producer->kind = (enum sim_classic_send)prng_below(prng, SIM_CLASSIC_SEND_COUNT);
     producer->message_count =
         producer->kind == SIM_CLASSIC_BATCH ? (uint32_t)prng_between(prng, 2, BATCH_MAX) : 1;
-    producer->queue = (uint32_t)prng_below(prng, ledger->queue_count);
+    producer->queue = (uint32_t)prng_below(prng, ledger->write_count);
     producer->attempts_left = ATTEMPTS;
     producer->send_ms =
         now_ms + prng_below(prng, u64_min(ledger->world->options.think_ms + 1, PAUSE_MS_MAX));

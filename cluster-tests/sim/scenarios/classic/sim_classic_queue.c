@@ -30,19 +30,19 @@ static bool is_orderly(const struct sim_classic_member *member)
     return member->group->kind == SIM_CLASSIC_ORDERLY;
 }
 
-static bool is_retry(const struct sim_classic_member *member, uint32_t index)
+static bool is_retry(uint32_t index)
 {
-    return index >= member->link.ledger->queue_count;
+    return index >= SIM_CLASSIC_QUEUES_MAX;
 }
 
 static const char *topic_of(const struct sim_classic_member *member, uint32_t index)
 {
-    return is_retry(member, index) ? SIM_CLASSIC_RETRY : member->link.ledger->topic;
+    return is_retry(index) ? SIM_CLASSIC_RETRY : member->link.ledger->topic;
 }
 
-static uint32_t queue_id_of(const struct sim_classic_member *member, uint32_t index)
+static uint32_t queue_id_of(uint32_t index)
 {
-    return is_retry(member, index) ? index - member->link.ledger->queue_count : index;
+    return is_retry(index) ? index - SIM_CLASSIC_QUEUES_MAX : index;
 }
 
 static bool may_consume(const struct sim_classic_member *member, uint32_t index)
@@ -111,7 +111,7 @@ static bool aim_at_fault(
 void sim_classic_queue_commit(struct sim_classic_member *member, uint32_t index)
 {
     const struct sim_classic_number offset = sim_classic_link_text(member->queues[index].offset);
-    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(member, index));
+    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(index));
     const struct classic_request request = { .code = 15,
         .is_binary = true,
         .fields = { "commitOffset", offset.text, "consumerGroup", member->group->name, "queueId",
@@ -164,12 +164,12 @@ static void on_searched(struct sim_classic_link *link, const struct sim_classic_
 /* A consumer that starts at a time starts its retries at their end. */
 static void search(struct sim_classic_member *member, uint32_t index)
 {
-    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(member, index));
+    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(index));
     const struct classic_request end = { .code = 30,
         .fields = { "queueId", id.text, "topic", topic_of(member, index) } };
     const struct classic_request time = { .code = 29,
         .fields = { "queueId", id.text, "timestamp", "1", "topic", topic_of(member, index) } };
-    bool is_by_time = member->group->start == SIM_CLASSIC_FROM_TIME && !is_retry(member, index);
+    bool is_by_time = member->group->start == SIM_CLASSIC_FROM_TIME && !is_retry(index);
 
     ask(member, index, is_by_time ? time : end, on_searched, SIM_CLASSIC_CALL_MS);
 }
@@ -189,7 +189,7 @@ static void on_queried(struct sim_classic_link *link, const struct sim_classic_c
              !sim_classic_kind_reacts(link->kind->query, answer->code, SIM_CLASSIC_ASSUMES_NONE))
         fail_start(member, queue, link->kind->ignores_failed_query);
     else if (start == SIM_CLASSIC_FROM_FIRST ||
-             (start == SIM_CLASSIC_FROM_LAST && is_retry(member, call->argument)))
+             (start == SIM_CLASSIC_FROM_LAST && is_retry(call->argument)))
         start_at(member, queue, 0, false);
     else
         queue->step = SIM_CLASSIC_SEARCH;
@@ -197,7 +197,7 @@ static void on_queried(struct sim_classic_link *link, const struct sim_classic_c
 
 static void query(struct sim_classic_member *member, uint32_t index)
 {
-    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(member, index));
+    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(index));
     const struct classic_request request = { .code = 14,
         .fields = { "consumerGroup", member->group->name, "queueId", id.text, "topic",
             topic_of(member, index) } };
@@ -376,16 +376,16 @@ static void consume(struct sim_classic_member *member, uint32_t index, struct by
             sim_classic_ledger_fail(ledger,
                 "%s gets offset %" PRIu64 " of %s/%u out of order: it pulls at %" PRIu64
                 ", and its group has reached %" PRIu64,
-                member->id, message.offset, topic_of(member, index), queue_id_of(member, index),
+                member->id, message.offset, topic_of(member, index), queue_id_of(index),
                 member->queues[index].offset, group->ends[index]);
-        if (is_retry(member, index) != (message.reconsume_count > 0) ||
+        if (is_retry(index) != (message.reconsume_count > 0) ||
             message.reconsume_count > u64_min(message.entry->back_count, SIM_CLASSIC_RETRIES_MAX))
             sim_classic_ledger_fail(ledger, "value %" PRIu64 " comes from %s as retry %u",
                 message.value, topic_of(member, index), message.reconsume_count);
-        if (is_retry(member, index) && now_of(member) < message.entry->retry_floor_ms)
+        if (is_retry(index) && now_of(member) < message.entry->retry_floor_ms)
             sim_classic_ledger_fail(
                 ledger, "value %" PRIu64 " is retried before its delay level", message.value);
-        if (is_retry(member, index))
+        if (is_retry(index))
             ledger->deeds[SIM_CLASSIC_RETRIES]++;
         else
             sim_classic_ledger_see(ledger, &message);
@@ -431,7 +431,7 @@ static void on_pulled(struct sim_classic_link *link, const struct sim_classic_ca
         sim_classic_ledger_fail(link->ledger,
             "code %d moves %s from offset %" PRIu64 " to %" PRIu64 " in %s/%u", answer->code,
             member->id, queue->offset, next, topic_of(member, call->argument),
-            queue_id_of(member, call->argument));
+            queue_id_of(call->argument));
     /* Clients also drop a queue, and take it again, after a long time without a pull. */
     if (answer->code == 21 ||
         (queue->step == SIM_CLASSIC_PULL && aim_at_fault(member, queue, link->kind->query_ms))) {
@@ -443,7 +443,7 @@ static void on_pulled(struct sim_classic_link *link, const struct sim_classic_ca
 static void pull(struct sim_classic_member *member, uint32_t index)
 {
     const struct sim_classic_number offset = sim_classic_link_text(member->queues[index].offset);
-    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(member, index));
+    const struct sim_classic_number id = sim_classic_link_text(queue_id_of(index));
     const struct sim_classic_number park = sim_classic_link_text(member->link.kind->park_ms);
     const struct classic_request request = { .code = 11,
         .fields = { "commitOffset", offset.text, "consumerGroup", member->group->name, "maxMsgNums",

@@ -1,7 +1,7 @@
 /* What a member does with one queue: it finds its start, pulls, calls its listener, sends failed
  * messages back, and commits. After a failed request, the member's kind decides the next step.
  *
- * A queue is named by its index in the member. The queues of the topic come before the retries. */
+ * A queue is named by its index in the member. The retries begin at SIM_CLASSIC_QUEUES_MAX. */
 #pragma once
 
 #include "cluster-tests/sim/scenarios/classic/sim_classic_link.h"

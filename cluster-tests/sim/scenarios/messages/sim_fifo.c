@@ -131,7 +131,7 @@ const char *sim_fifo_grow(struct sim_operator *op)
     const struct sim_options *options = &op->world->options;
     char name[16];
 
-    for (uint32_t i = 0; options->fifo != 0 && i < options->topics; i++) {
+    for (uint32_t i = 0; options->fifo != 0 && options->grow == 0 && i < options->topics; i++) {
         const struct meta_row row = { .table = META_TABLE_TOPIC,
             .topic = { .instance = op->instance,
                 .name = bytes_from_text(sim_operator_topic(i, name)),

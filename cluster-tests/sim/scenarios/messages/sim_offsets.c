@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "cluster-tests/sim/scenarios/growth/sim_grow.h"
 #include "net/grpc/grpc.h"
 #include "net/proto/group.h"
 #include "net/proto/handled.h"
@@ -24,6 +25,13 @@ struct letters_model {
     uint64_t must[MODEL_WORDS], may[MODEL_WORDS]; /* be handled */
 };
 
+/* The longest layout that a compute node has had. */
+struct known_topic {
+    struct topic_id id;
+    struct layout layout;
+    uint8_t table[META_PLACED_QUEUES_MAX];
+};
+
 struct sim_offsets {
     struct sim_operator *op;     /* borrowed */
     struct sim_clients *clients; /* borrowed */
@@ -31,16 +39,17 @@ struct sim_offsets {
     struct prng prng;
     struct env_timer timer;
     uint64_t lag_count, resent_count;
-    struct group_topic topics[SIM_TOPICS_MAX];
+    struct known_topic topics[SIM_TOPICS_MAX];
     struct group_id groups[SIM_GROUPS_MAX];
     uint64_t next_letters[SHARDS_PER_INSTANCE_MAX]; /* the first that was not resent yet */
     struct letters_model letters[SHARDS_PER_INSTANCE_MAX];
     uint64_t mark_count;
-    const char *why; /* the first wrong list of handled letters */
+    const char *why; /* the first wrong answer */
     /* the call */
     struct rpc_call call;
     uint64_t invoked_us;
     struct group_reset reset;
+    uint8_t reset_topics[SIM_TOPICS_MAX * GROUP_TOPIC_BYTES_MAX];
     struct search_resend resend;
     struct handled_word mark; /* in the shard resend.queue */
     uint32_t group;
@@ -52,6 +61,7 @@ struct sim_offsets {
 /* ---- the operator ---------------------------------------------------------------------------- */
 
 static void on_timer(struct env_timer *timer);
+static bool rows_read(struct sim_offsets *offsets);
 
 static struct history_event *event_add(
     struct sim_offsets *offsets, enum history_kind kind, struct topic_id topic, uint64_t queue)
@@ -98,7 +108,8 @@ static void note_reset(
     struct sim_offsets *offsets, const struct ask_answer *answer, struct arena *arena)
 {
     struct reader in = { offsets->reset.topics };
-    struct group_topic topic;
+    struct topic_id topic;
+    struct layout layout;
     struct group_move *moves;
     uint32_t count;
     enum status status = group_moves_collect(answer, 1, arena, &moves, &count);
@@ -109,11 +120,14 @@ static void note_reset(
             event_add(offsets, HISTORY_RESET, moves[i].topic, moves[i].queue)->offset = moves[i].to;
     }
     while (status_class(answer->status) == STATUS_CLASS_UNCERTAIN &&
-           reader_copy(&in, &topic, sizeof(topic)) == STATUS_OK) {
-        for (uint32_t queue = 0; queue < topic.queue_count; queue++) {
-            if ((topic.shard_base + queue) % offsets->reset.shard_count != answer->shard)
+           group_topic_decode(&in, offsets->reset.shard_count, &topic, &layout) == STATUS_OK) {
+        /* A node extends a reset to the queues that were added meanwhile, in any shard. */
+        uint32_t end = offsets->op->growth != NULL ? SIM_GROW_QUEUES_MAX : 0;
+
+        for (uint32_t queue = 0; queue < u32_max(layout.queue_count, end); queue++) {
+            if (queue < layout.queue_count && layout_shard(layout, queue) != answer->shard)
                 continue;
-            struct history_event *event = event_add(offsets, HISTORY_RESET, topic.id, queue);
+            struct history_event *event = event_add(offsets, HISTORY_RESET, topic, queue);
             event->outcome = HISTORY_INFO;
             event->offset = offsets->reset.to == GROUP_TO_EARLIEST ? 0 : HISTORY_NO_OFFSET;
         }
@@ -200,8 +214,14 @@ static void on_answer(struct rpc_call *call)
     arena_init(&arena, world->operator_env->mem, ARENA_BYTES);
     offsets->is_calling = false;
     offsets->is_whole = true;
-    for (uint32_t shard = 0; shard < (is_for_one_shard(verb) ? 1 : world->options.shards);
-        shard++) {
+    uint64_t shard_count = is_for_one_shard(verb) ? 1 : world->options.shards;
+    for (uint32_t shard = 0;
+        shard < shard_count || (call->status == STATUS_OK && reader_left(&in) > 0); shard++) {
+        /* The node did not know of the latest shards when it was asked. */
+        if (call->status == STATUS_OK && reader_left(&in) == 0 && world->options.grow != 0) {
+            offsets->is_whole = false;
+            break;
+        }
         struct ask_answer answer = { shard, call->status, BYTES_NONE };
         enum status status = call->status == STATUS_OK ? ask_answer_next(&in, &answer) : STATUS_OK;
 
@@ -234,7 +254,8 @@ static void call_start(struct sim_offsets *offsets, uint16_t verb)
 {
     struct sim_world *world = offsets->op->world;
     uint32_t compute = 1 + (uint32_t)prng_below(&offsets->prng, world->options.compute);
-    uint8_t inner[GROUP_RESET_HEAD_BYTES + sizeof(offsets->topics) + 10 * RESEND_COUNT], outer[512];
+    uint8_t inner[GROUP_RESET_HEAD_BYTES + sizeof(offsets->reset_topics) + 10 * RESEND_COUNT];
+    uint8_t outer[sizeof(inner) + 512];
     struct writer request = writer_make(inner, sizeof(inner)),
                   out = writer_make(outer, sizeof(outer));
 
@@ -271,12 +292,16 @@ static void reset_start(
     struct sim_offsets *offsets, uint16_t verb, enum group_to to, uint64_t first, uint64_t count)
 {
     struct sim_world *world = offsets->op->world;
+    struct writer topics = writer_make(offsets->reset_topics, sizeof(offsets->reset_topics));
 
+    for (uint64_t i = first; i < first + count; i++)
+        group_topic_encode(&topics, (uint32_t)world->options.shards, offsets->topics[i].id,
+            offsets->topics[i].layout);
+    ASSERT(!topics.failed);
     offsets->group = 0;
     offsets->reset = (struct group_reset){ offsets->groups[0], (uint8_t)to,
         env_wall_ms(world->operator_env) - prng_below(&offsets->prng, BACK_MS_MAX),
-        (uint32_t)world->options.shards,
-        bytes_make(&offsets->topics[first], count * sizeof(offsets->topics[0])) };
+        (uint32_t)world->options.shards, writer_slice(&topics) };
     call_start(offsets, verb);
 }
 
@@ -310,6 +335,7 @@ static void on_timer(struct env_timer *timer)
     uint64_t lot = prng_below(&offsets->prng, 100);
     uint64_t first = prng_below(&offsets->prng, world->options.topics);
 
+    (void)rows_read(offsets);
     if (world->is_pause) {
         env_timer_after_ms(world->operator_env, &offsets->timer, PAUSE_MS_MAX, on_timer);
     } else if (world->options.offsets == 2 && !offsets->is_settled &&
@@ -343,6 +369,17 @@ static void stop(struct sim_offsets *offsets)
         run_ms(offsets->op->world, 1);
 }
 
+static void learn_topic(struct known_topic *known, struct topic_id id, struct layout layout)
+{
+    if (layout.queue_count <= known->layout.queue_count)
+        return;
+    known->id = id;
+    known->layout = layout;
+    known->layout.placed.base = known->table;
+    if (layout.placed.size_bytes > 0)
+        memcpy(known->table, layout.placed.base, layout.placed.size_bytes);
+}
+
 /* The rows as a compute node has them; false: not yet. */
 static bool rows_read(struct sim_offsets *offsets)
 {
@@ -351,16 +388,18 @@ static bool rows_read(struct sim_offsets *offsets)
     const struct instance_id instance = { offsets->op->judged };
     char name[16];
 
-    for (uint32_t i = 0; node->env != NULL && i < world->options.topics; i++) {
+    if (node->env == NULL || !env_sim_node_is_up(node->machine))
+        return false;
+    const struct view_instance *row = cluster_view_instance(node->compute->view, instance);
+    for (uint32_t i = 0; i < world->options.topics; i++) {
         const struct view_topic *topic = cluster_view_topic(
             node->compute->view, instance, bytes_from_text(sim_operator_topic(i, name)));
 
-        if (topic == NULL)
+        if (topic == NULL || row == NULL)
             return false;
-        offsets->topics[i] =
-            (struct group_topic){ topic->id, topic->queue_count, topic->shard_base };
+        learn_topic(&offsets->topics[i], topic->id, view_topic_layout(topic, row));
     }
-    for (uint32_t i = 0; node->env != NULL && i < world->options.groups; i++) {
+    for (uint32_t i = 0; i < world->options.groups; i++) {
         const struct view_group *group = cluster_view_group(
             node->compute->view, instance, bytes_from_text(sim_operator_group(i, name)));
 
@@ -368,7 +407,7 @@ static bool rows_read(struct sim_offsets *offsets)
             return false;
         offsets->groups[i] = group->id;
     }
-    return node->env != NULL;
+    return true;
 }
 
 struct sim_offsets *sim_offsets_start(struct sim_operator *op, struct sim_clients *clients)
@@ -396,10 +435,9 @@ struct sim_offsets *sim_offsets_start(struct sim_operator *op, struct sim_client
         (void)text_format(address.host, sizeof(address.host), "c%u", i);
         rpc_peers_node(offsets->peers, sim_world_node(world, SIM_COMPUTE, i)->uuid, &address);
     }
-    for (uint32_t i = 0; i < SIM_MACHINES; i++) {
+    for (uint32_t i = 0; i < SIM_MACHINES; i++)
         sim_client_add(clients, SIM_COMMITTER, 0, 0);
-        clients->processes[clients->process_count - 1].batch = offsets->topics[0].shard_base;
-    }
+    clients->offsets = offsets;
     env_timer_after_ms(env, &offsets->timer, PAUSE_MS_MAX, on_timer);
     return offsets;
 }
@@ -411,6 +449,7 @@ const char *sim_offsets_settle(struct sim_offsets *offsets)
     struct sim_world *world = offsets->op->world;
     stop(offsets);
     run_ms(world, CALL_MS); /* a reset that a node still holds takes effect, or is given up */
+    (void)rows_read(offsets);
     offsets->is_whole = false;
     for (uint32_t i = 0; i < TRIES_MAX && !offsets->is_whole; i++) {
         reset_start(offsets, ASK_GROUP_RESET, GROUP_TO_EARLIEST, 0, world->options.topics);
@@ -446,12 +485,11 @@ void sim_offsets_end(struct sim_offsets *offsets)
     rpc_peers_close(offsets->peers, on_closed, offsets);
     while (!offsets->is_closed)
         run_ms(offsets->op->world, 1);
-    mem_free(offsets->op->world->operator_env->mem, offsets);
 }
 
 /* ---- clients that commit --------------------------------------------------------------------- */
 
-/* Their `batch` is the shard of the first queue, and `serial` the highest offset that was taken. */
+/* Their `serial` is the highest offset that was taken. */
 
 /* UpdateOffset's answer is that of GetOffset without an offset. */
 static void commit_on_message(
@@ -482,6 +520,8 @@ static void commit_on_end(
     event->code = (uint32_t)process->code;
     if (event->kind == HISTORY_POSITION && process->code == V2_ENUM(CODE__OFFSET_NOT_FOUND))
         event->outcome = HISTORY_OK; /* at 0 */
+    else if (event->kind == HISTORY_POSITION && process->code == V2_ENUM(CODE__BAD_REQUEST))
+        process->clients->offsets->why = "a node has denied that a queue exists";
     if (event->outcome == HISTORY_OK)
         process->serial = u64_max(process->serial, event->offset);
     if (event->outcome == HISTORY_OK || event->kind == HISTORY_COMMIT)
@@ -503,15 +543,18 @@ void sim_offsets_step(struct sim_process *process)
     if (sim_client_link(process) == NULL)
         return;
     uint64_t number = prng_below(&process->prng, u64_min(options->queues, 2));
+    struct layout layout = process->clients->offsets->topics[0].layout;
+    if (options->grow != 0 && prng_chance(&process->prng, 500))
+        number = layout.queue_count - 1;
     bool is_commit = prng_chance(&process->prng, 400);
-    (void)text_format(broker_name, sizeof(broker_name), "default-s%u",
-        (unsigned)((process->batch + number) % options->shards));
+    (void)text_format(
+        broker_name, sizeof(broker_name), "default-s%u", layout_shard(layout, (uint32_t)number));
     topic.name = (char *)(uintptr_t)sim_operator_topic(0, topic_name);
     group.name = group_name;
     broker.name = broker_name;
     queue.topic = &topic;
     queue.broker = &broker;
-    queue.id = (int32_t)(number / options->shards);
+    queue.id = (int32_t)layout_rank(layout, (uint32_t)number);
     update.message_queue = get.message_queue = &queue;
     update.group = get.group = &group;
     update.offset = is_commit ? (int64_t)prng_below(&process->prng, 2 * process->serial + 3) : 0;

@@ -15,6 +15,6 @@
 struct sim_offsets *sim_offsets_start(struct sim_operator *op, struct sim_clients *clients);
 /* With the cluster settled: the last reset. NULL, or what is wrong. */
 const char *sim_offsets_settle(struct sim_offsets *offsets);
-void sim_offsets_end(struct sim_offsets *offsets); /* and frees */
+void sim_offsets_end(struct sim_offsets *offsets); /* its memory goes with the clients */
 
 void sim_offsets_step(struct sim_process *process); /* of a SIM_COMMITTER */

@@ -14,8 +14,9 @@ static bool has_other_trouble(const struct sim_options *options)
                options->secrets | options->grey | options->stale) != 0;
 }
 
-static bool are_all_served(const struct sim_world *world)
+static bool are_all_served(const struct sim_operator *op)
 {
+    const struct sim_world *world = op->world;
     uint64_t count = 0;
 
     for (uint32_t i = 0; i < world->count; i++) {
@@ -23,8 +24,8 @@ static bool are_all_served(const struct sim_world *world)
 
         if (node->env == NULL)
             return false;
-        if (node->role == SIM_COMPUTE)
-            count += ownership_serving_count(node->compute->ownership);
+        for (uint32_t k = 0; node->role == SIM_COMPUTE && k < op->shard_count; k++)
+            count += ownership_serving(node->compute->ownership, op->shards[k].id) != NULL;
     }
     return count == world->options.shards;
 }
@@ -37,8 +38,7 @@ static void on_look(struct env_timer *timer)
     uint64_t now_us = sim_client_now_us(priority->clients);
     uint32_t move_count = op->failovers + op->handovers;
 
-    if (history->calm_from_us == 0 || move_count != priority->move_count ||
-        !are_all_served(op->world))
+    if (history->calm_from_us == 0 || move_count != priority->move_count || !are_all_served(op))
         history->calm_from_us = now_us + TOLD_US;
     /* A move that has just begun may not be visible here yet. */
     history->calm_until_us = now_us - u64_min(now_us, TOLD_US);
