@@ -191,7 +191,8 @@ void sim_consumer_step(struct sim_process *process)
     }
     if (process->clients->world->options.sleep_ms != 0)
         poll_ms %= SIM_SLEEP_POLL_MS;
-    if (sim_sparse_rests(process) || sim_client_link(process) == NULL || sim_filter_sync(process))
+    if (sim_sparse_rests(process) || sim_filter_rests(process) ||
+        sim_client_link(process) == NULL || sim_filter_sync(process))
         return;
     request.filter_expression = sim_filter_expression(process);
     topic.name = (char *)(uintptr_t)sim_operator_topic(process->topic, topic_name);

@@ -31,7 +31,7 @@ static void on_row(const struct meta_row *row, void *context)
 {
     struct sim_classic_limit *limit = (struct sim_classic_limit *)context;
 
-    if (row->table == META_TABLE_INSTANCE)
+    if (row->table == META_TABLE_INSTANCE && row->instance.id.value == limit->op->judged)
         limit->is_full = row->instance.is_full;
 }
 

@@ -96,7 +96,10 @@ static void on_topic(struct sim_grow_model *model, uint32_t number, const struct
             breach(model, "t%u/%u has moved from shard %u to shard %u", number, queue,
                 topic->shards[queue], shard);
         topic->shards[queue] = (uint8_t)shard;
-        if (queue >= meta_topic_open_queues(row))
+        /* A snapshot may skip growths, and its time is only that of the last one. */
+        bool is_doubled =
+            !model->op->is_listing && queue >= u32_max(known_count, meta_topic_asked_queues(row));
+        if (is_doubled || queue >= meta_topic_open_queues(row))
             topic->closed_until_us[queue] =
                 earliest_us(model->op->world, row->grown_ms + model->wait_ms);
     }

@@ -9,7 +9,9 @@
 #define SYNC_AGAIN_US 3000000u /* an unsubscription whose answer was lost may come late */
 #define WARM_UP_MS    3000u
 #define START_MS_MAX  30000u
-#define POLL_NOTE_US  2000000u /* between two polls of a consumer in the history */
+#define REST_MS_MAX   6000u
+#define GROWTH_US     70000000u /* the filters still differ when added queues open */
+#define POLL_NOTE_US  2000000u  /* between two polls of a consumer in the history */
 
 static const struct {
     const char *text;
@@ -117,7 +119,21 @@ void sim_filter_begin(struct sim_clients *clients)
 
         process->rollout_us =
             sim_client_now_us(clients) + faults_us - prng_below(&process->prng, faults_us / 2 + 1);
+        if (options->grow != 0)
+            process->rollout_us += GROWTH_US;
     }
+}
+
+bool sim_filter_rests(struct sim_process *process)
+{
+    const struct sim_clients *clients = process->clients;
+
+    if (clients->world->options.grow == 0 || !is_rolling_out(process) ||
+        process->member != MEMBER_SQL || clients->filtered_from == 0 || clients->only_drain ||
+        process->is_repeating || !prng_chance(&process->prng, 300))
+        return false;
+    sim_client_next(process, prng_between(&process->prng, 1, REST_MS_MAX));
+    return true;
 }
 
 void sim_filter_polled(struct sim_process *process, uint32_t topic, uint32_t group)

@@ -31,6 +31,9 @@ uint32_t sim_filter_skips(const struct sim_options *options, uint32_t group);
 bool sim_filter_may_skip(const struct sim_clients *clients, uint32_t group, uint64_t value);
 /* Before the faults: runs the cluster until every shard has heard of every member's filter. */
 void sim_filter_begin(struct sim_clients *clients);
+/* Returns true if the consumer pauses before its next poll, and goes on by its timer. With --grow,
+ * one member of each group is that slow, so new shards hear of its filter late. */
+bool sim_filter_rests(struct sim_process *process);
 /* A receive was answered. `topic` and `group` are names of the history. */
 void sim_filter_polled(struct sim_process *process, uint32_t topic, uint32_t group);
 /* Returns the value of a new message. */
