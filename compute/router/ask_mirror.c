@@ -11,12 +11,16 @@ static bool is_mirror_verb(uint16_t verb)
            verb == ASK_MIRROR_FORGET || verb == ASK_MIRROR_HANDLED;
 }
 
-/* A holding queue may be in any shard. */
-static bool is_in_shard(const struct view_topic *topic, const struct view_instance *instance,
+/* A holding queue may be in any shard. An unknown queue may be newer than this node's view, and the
+ * mirror retries after NOT_FOUND. */
+static enum status check_queue(const struct view_topic *topic, const struct view_instance *instance,
     uint32_t queue, uint32_t shard)
 {
-    return mirror_queue_is_holding(topic->id, queue) ||
-           (queue < topic->queue_count && shard == view_topic_shard(topic, instance, queue));
+    if (mirror_queue_is_holding(topic->id, queue))
+        return STATUS_OK;
+    if (queue >= topic->queue_count)
+        return queue < QUEUES_MAX ? STATUS_NOT_FOUND : STATUS_INVALID;
+    return shard == view_topic_shard(topic, instance, queue) ? STATUS_OK : STATUS_INVALID;
 }
 
 static enum status check_append(struct cluster_view *view, const struct view_instance *instance,
@@ -31,9 +35,9 @@ static enum status check_append(struct cluster_view *view, const struct view_ins
         return STATUS_NOT_FOUND;
     if (topic->mirror == META_MIRROR_NONE && topic_owner_group(topic->id).value == 0)
         return STATUS_DENIED;
-    if (head.lane.shard != request->shard ||
-        !is_in_shard(topic, instance, head.lane.queue, head.lane.shard))
+    if (head.lane.shard != request->shard)
         return STATUS_INVALID;
+    TRY(check_queue(topic, instance, head.lane.queue, head.lane.shard));
     return instance->is_full && reader_left(&in) > 0 ? STATUS_FULL : STATUS_OK;
 }
 
@@ -61,8 +65,9 @@ static enum status check_timers(struct cluster_view *view, const struct view_ins
 
         if (event.kind != MIRROR_TIMER_WAITS)
             continue;
-        if (topic == NULL || !is_in_shard(topic, instance, event.queue, request->shard))
+        if (topic == NULL)
             return STATUS_INVALID;
+        TRY(check_queue(topic, instance, event.queue, request->shard));
         if (instance->is_full)
             return STATUS_FULL;
     }

@@ -24,7 +24,7 @@
  * consecutive source offsets, and reads only one field of their place: the `topic` of a retry or a
  * dead letter is the id *here* of the topic that the message was first sent to, or 0.
  *
- * Other refusals of an append. NOT_FOUND: the node knows no such topic or group in the instance.
+ * Other refusals of an append. NOT_FOUND: the node knows no such topic, queue or group.
  * DENIED: the topic is no mirror. INVALID: the queue is not in that shard, or the bytes are wrong.
  * TOO_LARGE: a message, or all of them together, do not fit into a block. FULL: there is no space.
  *
@@ -115,3 +115,7 @@ static_assert(sizeof(struct mirror_cursor) == 192, "a part of the format");
 static_assert(sizeof(struct mirror_append) == 120, "a part of the format");
 static_assert(sizeof(struct mirror_report) == 40, "a part of the format");
 static_assert(sizeof(struct mirror_position) == 56, "a part of the format");
+
+/* As `expected`, from format 19 on: the lane is new, and may begin behind other writers' messages.
+ * A queue that the source adds around a switch may be in use here before the mirror finds it. */
+#define MIRROR_JOINS (UINT64_MAX - 1)

@@ -4,8 +4,8 @@
  * A position can be copied exactly only into a queue that has a single lane. So each such queue of
  * the source gets a queue of its own here, in the topic of the group's retries:
  *
- *   at the source, in shard s                here, in shard s % shard_count
- *   the retries, if s < shard_count          queue s, which consumers read
+ *   at the source, in shard s                here, in shard s % the initial shard count
+ *   the retries, if s is below that count    queue s, which consumers read
  *   the retries, otherwise                   the holding queue MIRROR_SURPLUS_FIRST + s
  *   a queue of copies (resent_queue.h)       a holding queue from MIRROR_COPIES_FIRST on
  *
@@ -41,7 +41,7 @@ static inline bool mirror_queue_is_hidden(struct topic_id topic, uint32_t queue)
     return mirror_queue_is_holding(topic, queue) && queue >= MIRROR_COPIES_FIRST;
 }
 
-/* Returns the queue here for the retries of a source shard. */
+/* Returns the queue here for the retries of a source shard. `shard_count` is the initial one. */
 static inline uint32_t mirror_retries_queue(uint32_t source_shard, uint32_t shard_count)
 {
     return source_shard < shard_count ? source_shard : MIRROR_SURPLUS_FIRST + source_shard;

@@ -78,7 +78,9 @@ Test(ask_mirror, only_a_mirror_of_the_instance_takes_appends)
     cr_expect_eq(order(ASK_MIRROR_APPEND, sizeof(head) - 1, true), STATUS_INVALID);
     head.lane.queue = 0; /* of another shard */
     cr_expect_eq(append(), STATUS_INVALID);
-    head.lane.queue = 1 + CR_SHARDS; /* the topic has two */
+    head.lane.queue = 1 + CR_SHARDS; /* the topic has two, but this node may be behind */
+    cr_expect_eq(append(), STATUS_NOT_FOUND);
+    head.lane.queue = QUEUES_MAX;
     cr_expect_eq(append(), STATUS_INVALID);
     head.lane = (struct mirror_lane){ { 152 }, 9, 1, 1 };
     cr_expect_eq(append(), STATUS_NOT_FOUND);
@@ -146,6 +148,7 @@ static enum status copy_timer(uint64_t topic, uint32_t queue)
 Test(ask_mirror, only_a_mirror_of_the_instance_takes_timers)
 {
     cr_expect_eq(copy_timer(151, 0), STATUS_INVALID); /* a queue of another shard */
+    cr_expect_eq(copy_timer(151, 2), STATUS_NOT_FOUND);
     put_topic(2, META_MIRROR_FOLLOWING);
     cr_expect_eq(copy_timer(152, 1), STATUS_NOT_FOUND);
     put_topic(1, META_MIRROR_NONE);

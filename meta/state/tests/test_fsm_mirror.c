@@ -3,6 +3,7 @@
 #include "base/text.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
+#include "net/proto/layout.h"
 
 static struct fsm_fixture fixture; /* tests are processes of their own */
 static struct fsm_heard heard;
@@ -288,4 +289,92 @@ Test(fsm_mirror, a_topic_of_a_deleted_instance_is_not_replaced_but_may_be_delete
     cr_assert_str_eq(heard.text, "no such instance");
     command = (struct meta_command){ .type = META_TOPIC_DELETE, .row = command.row };
     cr_assert_eq(fsm_fixture_apply(&fixture, &command, &heard), STATUS_OK, "%s", heard.text);
+}
+
+/* ---- growth ---------------------------------------------------------------------------------- */
+
+/* Creates the copy of a TideMQ topic with two queues, and then a second shard. */
+static struct meta_topic copy_before_growth(void)
+{
+    const struct meta_command growth = { .type = META_INSTANCE_UPDATE,
+        .position = META_SETS_SHARDS,
+        .epoch = 64,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .name = BYTES_LITERAL("default"), .shard_count = 2 } } };
+    struct meta_topic topic = orders(META_MIRROR_FOLLOWING);
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    topic.queue_count = 2;
+    topic.mirror_queues = BYTES_LITERAL("2");
+    cr_assert_eq(mirror(topic), STATUS_OK, "%s", heard.text);
+    topic.id = heard.rows[0].topic.id;
+    cr_assert_eq(fsm_fixture_apply(&fixture, &growth, &heard), STATUS_OK, "%s", heard.text);
+    topic.queue_count = 4;
+    topic.mirror_queues = BYTES_LITERAL("4");
+    return topic;
+}
+
+Test(fsm_mirror, added_queues_go_to_added_shards_with_the_state_of_the_source)
+{
+    const struct meta_topic *row = &heard.rows[0].topic;
+    struct meta_topic topic = copy_before_growth();
+
+    topic.growth = META_GROWTH_DEFAULT;
+    topic.uses = META_USE_ORDERED;
+    topic.asked_queue_count = topic.open_queue_count = topic.classic_queue_count = 2;
+    topic.retention_ms = META_RETENTION_MS_MIN;
+    topic.shard_span = 9; /* the layout is always the target's own */
+    cr_assert_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_OK, "%s", heard.text);
+    for (uint32_t queue = 0; queue < 4; queue++)
+        cr_expect_eq(layout_shard(layout_of_topic(row, 1), queue), queue / 2);
+    cr_expect(row->initial_queue_count == 2 && row->asked_queue_count == 2);
+    cr_expect(row->open_queue_count == 2 && row->growth == META_GROWTH_DEFAULT);
+    cr_expect_eq(row->retention_ms, META_RETENTION_MS_MIN);
+    topic.open_queue_count = topic.uses = 0;
+    cr_assert_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_OK, "%s", heard.text);
+    cr_expect(meta_topic_open_queues(row) == 4 && meta_topic_classic_queues(row) == 2);
+    cr_expect_eq(row->uses, META_USE_ORDERED);
+    topic.classic_queue_count = 5;
+    cr_expect_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_INVALID);
+    topic.queue_count = QUEUES_MAX + 1;
+    cr_expect_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_INVALID);
+}
+
+Test(fsm_mirror, a_switched_topic_gets_added_queues_but_its_producers_keep_theirs)
+{
+    const struct meta_topic *row = &heard.rows[0].topic;
+    struct meta_topic topic = copy_before_growth();
+
+    topic.mirror = META_MIRROR_SWITCHED;
+    topic.permission = META_PERM_READ;
+    cr_expect_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_CONFLICT);
+    cr_assert_eq(mirror(topic), STATUS_OK);
+    cr_assert_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_OK, "%s", heard.text);
+    cr_expect(row->queue_count == 4 && row->permission == META_PERM_READ_WRITE);
+    cr_expect(row->classic_queue_count == 2 && row->ordered_queue_count == 2);
+    const struct meta_topic update = { .instance = { 1 }, .name = topic.name, .queue_count = 8 };
+    const struct meta_topic delayed = topic;
+
+    cr_assert_eq(apply(META_TOPIC_UPDATE, update), STATUS_OK, "%s", heard.text);
+    topic.queue_count = 6;
+    cr_expect_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_CONFLICT, "the map has four");
+    topic.mirror_queues = BYTES_LITERAL("6");
+    cr_assert_eq(adapt(META_MIRROR_UPDATES, topic), STATUS_OK, "%s", heard.text);
+    cr_expect(row->queue_count == 8 && bytes_equal_text(row->mirror_queues, "6"));
+    cr_expect_eq(adapt(META_MIRROR_UPDATES, delayed), STATUS_CONFLICT);
+}
+
+Test(fsm_mirror, the_use_of_a_topic_from_apache_is_unknown)
+{
+    struct meta_topic topic = orders(META_MIRROR_FOLLOWING);
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    cr_assert_eq(mirror(topic), STATUS_OK);
+    cr_expect_eq(heard.rows[0].topic.growth, META_GROWTH_UNSET);
+    topic.name = BYTES_LITERAL("prepared");
+    topic.growth = META_GROWTH_DEFAULT;
+    cr_assert_eq(apply(META_TOPIC_CREATE, topic), STATUS_OK);
+    topic.growth = META_GROWTH_UNSET;
+    cr_assert_eq(mirror(topic), STATUS_OK);
+    cr_expect_eq(heard.rows[0].topic.growth, META_GROWTH_UNSET);
 }

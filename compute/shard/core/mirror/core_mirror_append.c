@@ -21,6 +21,7 @@
 
 struct appending {
     struct mirror_append head;
+    bool joins; /* the request had MIRROR_JOINS, for which `head` has MIRROR_NO_OFFSET */
     struct bytes records;
     uint32_t count;
     uint64_t size_bytes; /* of all that is written, at most */
@@ -84,6 +85,9 @@ static enum status check_request(const struct ask_work *work, struct appending *
 
     TRY(reader_copy(&in, &appending->head, sizeof(appending->head)));
     appending->records = in.rest;
+    appending->joins = head->expected == MIRROR_JOINS;
+    if (appending->joins)
+        appending->head.expected = MIRROR_NO_OFFSET;
     if (!lane_set_may_end_in(head->lane.topic, head->lane.queue) ||
         head->lane.shard != work->shard_number ||
         (topic_owner_group(head->lane.topic).value != 0 && head->lane.queue != head->lane.shard &&
@@ -100,8 +104,9 @@ static bool is_untouched(const struct shard_queue *queue)
     return queue == NULL || (queue->next_offset == 0 && queue->lanes == NULL);
 }
 
-static enum status check_cursor(const struct shard_core *core, const struct mirror_append *head)
+static enum status check_cursor(const struct shard_core *core, const struct appending *appending)
 {
+    const struct mirror_append *head = &appending->head;
     const struct shard_queue *queue =
         shard_state_queue(&core->state, head->lane.topic, head->lane.queue);
     struct lane *lane = core_mirror_lane(core, &head->lane);
@@ -115,7 +120,7 @@ static enum status check_cursor(const struct shard_core *core, const struct mirr
     if (lane != NULL || is_untouched(queue))
         return STATUS_OK;
     if (topic_owner_group(head->lane.topic).value == 0)
-        return STATUS_CONFLICT;
+        return appending->joins && queue->lanes == NULL ? STATUS_OK : STATUS_CONFLICT;
     return queue->lanes != NULL && queue->lanes->count == LANE_SET_LANES_MAX ? STATUS_TOO_LARGE
                                                                              : STATUS_OK;
 }
@@ -308,7 +313,9 @@ static enum status append(
     if (mirror_queue_is_holding(head->lane.topic, head->lane.queue) &&
         shard_core_format(core) < FORMAT_SETTINGS)
         return STATUS_VERSION;
-    enum status status = check_cursor(core, head);
+    if (appending->joins && shard_core_format(core) < FORMAT_GROWTH)
+        return STATUS_VERSION;
+    enum status status = check_cursor(core, appending);
     if (status != STATUS_OK) {
         core_mirror_answer(core, work, &head->lane);
         return status;

@@ -71,6 +71,23 @@ Test(core_mirror_append, a_topic_with_messages_or_another_lane_takes_no_lane)
     cr_expect_eq(append(NEW, 0, "a"), STATUS_CONFLICT);
 }
 
+Test(core_mirror_append, a_lane_joins_a_used_queue_once_and_its_position_skips_nothing)
+{
+    classic_fill(&test, "x");
+    cr_expect_eq(append(MIRROR_JOINS, 0, "ab"), STATUS_VERSION);
+    test.format = FORMAT_GROWTH;
+    cr_expect_eq(append(NEW, 0, "ab"), STATUS_CONFLICT);
+    cr_assert_eq(append(MIRROR_JOINS, 0, "ab"), STATUS_OK);
+    classic_fail_over(&test);
+    cr_expect_eq(append(MIRROR_JOINS, 0, "ab"), STATUS_CONFLICT);
+    cr_expect_eq(cursor.next, 2);
+    EXPECT_POSITION(2, BEHIND, 0);
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 0), "x"); /* a pull loads one block */
+    cr_expect_str_eq(classic_pull(&test, TOPIC, 1), "ab");
+    head.lane.key++;
+    cr_expect_eq(append(MIRROR_JOINS, 0, "c"), STATUS_CONFLICT);
+}
+
 Test(core_mirror_append, a_loss_begins_a_run_unless_another_writer_has_ended_it)
 {
     cr_assert_eq(append(NEW, 10, "ab"), STATUS_OK);
