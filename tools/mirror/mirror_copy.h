@@ -54,6 +54,7 @@ struct mirror_flow {
     bool is_settled;      /* false: `settled_ms` is only inherited, maybe from a first copy */
     uint64_t settling_ms; /* for the owner: the next `settled_ms`, once the positions are written */
 
+    bool joins; /* set by the owner: the lane begins with MIRROR_JOINS */
     bool has_cursor;
     bool is_synced; /* the shard has confirmed the cursor, and no other mirror has the lease */
     uint64_t next;  /* the cursor; before it exists, where it is to begin */

@@ -273,6 +273,8 @@ void mirror_copy_append_step(struct mirror_flow *flow)
         .runner = copy->runner,
         .expected = flow->has_cursor ? flow->next : MIRROR_NO_OFFSET,
         .first = flow->next };
+    if (!flow->has_cursor && flow->joins)
+        head->expected = MIRROR_JOINS;
     flow->call = (struct mirror_call){ .verb = ASK_MIRROR_APPEND,
         .shard = flow->lane.shard,
         .bytes = bytes_make(head, sizeof(*head)),

@@ -8,6 +8,7 @@
 #include "meta/state/rules/name_rule.h"
 #include "meta/state/rules/row_rule.h"
 #include "net/proto/mirror_retries.h"
+#include "tools/mirror/core/mirror_growth.h"
 #include "tools/mirror/mirror_catalog.h"
 #include "tools/mirror/mirror_problem.h"
 
@@ -53,6 +54,7 @@ static void rows_copy(struct mirror_picture *picture, const struct mirror_target
         topic->name = arena_copy(arena, topic->name);
         topic->mirror_source = arena_copy(arena, topic->mirror_source);
         topic->mirror_queues = arena_copy(arena, topic->mirror_queues);
+        topic->placed_shards = arena_copy(arena, topic->placed_shards);
         picture->has_mirrors |= topic->mirror != META_MIRROR_NONE;
         picture->has_switched |= topic->mirror == META_MIRROR_SWITCHED;
         picture->has_other_source |= topic->mirror == META_MIRROR_FOLLOWING &&
@@ -292,7 +294,7 @@ static void groups_relate(struct mirror_picture *picture)
 static void group_topic_relate(struct mirror_picture *picture, const struct mirror_target *target,
     struct mirror_picture_topic *topic)
 {
-    uint32_t shard_count = target->shard_count;
+    uint32_t shard_count = target->initial_shard_count;
     /* From format 17 on, the retries of each source shard get a queue of their own. */
     uint32_t retry_count =
         mirror_target_has_settings(target) ? SHARDS_PER_INSTANCE_MAX : shard_count;
@@ -354,7 +356,8 @@ static bool topic_relate(struct mirror_picture *picture, struct mirror_target *t
     if (picture->is_standby && !shape_judge(target, topic, problem))
         return false;
     bool is_ours = is_marked && topic->verdict != MIRROR_OTHER_SOURCE;
-    lanes_make(picture, target->shard_count, topic, is_ours ? row->id : (struct topic_id){ 0 });
+    lanes_make(
+        picture, target->initial_shard_count, topic, is_ours ? row->id : (struct topic_id){ 0 });
     return true;
 }
 
@@ -420,8 +423,9 @@ static bool topics_relate(
             return false;
     }
     for (uint32_t i = 0; i < group_count; i++) {
-        group_topic_add(picture, target->shard_count, &picture->group_rows[i], MIRROR_DEAD);
-        group_topic_add(picture, target->shard_count, &picture->group_rows[i], MIRROR_RETRY);
+        group_topic_add(picture, target->initial_shard_count, &picture->group_rows[i], MIRROR_DEAD);
+        group_topic_add(
+            picture, target->initial_shard_count, &picture->group_rows[i], MIRROR_RETRY);
     }
     return true;
 }
@@ -523,6 +527,23 @@ static void absent_brokers_find(struct mirror_picture *picture)
     }
 }
 
+/* Removes from the catalog what needs format 19, so that it is neither sent nor compared. */
+static void growth_remove(struct mirror_catalog *catalog)
+{
+    bool is_noticed = catalog->instance.auto_queues == META_SWITCH_ON;
+
+    catalog->instance.auto_queues = META_SWITCH_UNSET;
+    for (uint32_t i = 0; i < catalog->topic_count; i++)
+        is_noticed |= mirror_growth_remove(&catalog->topics[i].settings);
+    for (uint32_t i = 0; i < catalog->lite_count; i++)
+        is_noticed |= mirror_growth_remove(&catalog->lites[i].settings);
+    if (is_noticed)
+        mirror_catalog_note(catalog, "growth_settings", "growth", BYTES_NONE,
+            "The topics' growth and own retention, and the instance's --auto-queues, are not "
+            "copied until the target has format 19. Upgrade its nodes, and run `tidectl cluster "
+            "upgrade finalize` before the switch.");
+}
+
 bool mirror_picture_retake_target(
     struct mirror_picture *picture, struct mirror_target *target, struct mirror_problem *problem)
 {
@@ -534,6 +555,8 @@ bool mirror_picture_retake_target(
     picture->topic_count = picture->group_count = 0;
     if (!mirror_target_look(target, problem))
         return false;
+    if (!mirror_target_can_grow(target))
+        growth_remove(&picture->catalog);
     rows_copy(picture, target);
     absent_brokers_find(picture);
     /* An instance without mirrors and groups has no cursors, and a question would wake it. */

@@ -74,8 +74,11 @@ static bool added_explain(const struct mirror_picture *picture,
     char map[MIRROR_MAP_BYTES];
 
     if (topic->row->mirror == META_MIRROR_SWITCHED)
-        hint = "consume the added queues at the source, or move their messages with `tidectl "
-               "message import`";
+        hint = picture->source->is_tidemq
+                   ? "a running mirror adds them if the target has format 19; otherwise consume "
+                     "them at the source, or move their messages with `tidectl message import`"
+                   : "consume the added queues at the source, or move their messages with `tidectl "
+                     "message import`";
     (void)mirror_layout_map(topic->source, map);
     return mirror_problem_set(problem, ADMIN_CONFLICT, hint,
         "the added queues are not copied: the source has changed the topic's queues from %.*s to "

@@ -81,6 +81,8 @@ struct mirror_run {
     uint32_t max_pull_messages;
     bool is_resuming; /* an earlier run began the copy, and this one has not followed them yet */
     bool has_told_format, has_told_levels;
+    uint32_t asked_shard_count; /* that the run last asked the target for */
+    uint64_t asked_shards_ms;
     bool has_extras; /* copy_extras() has more to do */
     struct admin_progress progress;
     uint64_t shown_count; /* the messages that were copied by the last round */

@@ -21,21 +21,33 @@ static uint64_t first_offset(const struct mirror_picture *picture,
 }
 
 /* A dead letter is resent straight into its topic only from a shard that has a queue of that topic.
- * So a new lane of dead letters or retries goes to a shard of the group's narrowest topic. */
+ * So a new lane of dead letters or retries goes to a shard of the group's narrowest topic. Two
+ * mirrors may share the group, so the choice must not change when the target grows. */
 static void lane_move_to_consumers(const struct mirror_run *run,
     const struct mirror_picture_group *group, uint32_t index, struct mirror_lane *lane)
 {
-    uint32_t shard_count = run->target->shard_count, narrowest_count = shard_count;
+    uint32_t narrowest_count = UINT32_MAX;
 
     for (uint32_t i = 0; i < group->source->commit_count; i++) {
         const struct meta_topic *row = run->picture->topics[group->source->commits[i].topic].row;
 
-        if (row == NULL || row->queue_count == 0 || row->queue_count >= narrowest_count)
+        if (row == NULL)
             continue;
-        narrowest_count = row->queue_count;
-        lane->queue = lane->shard =
-            layout_shard(layout_of_topic(row, shard_count), index % row->queue_count);
+        const struct layout layout = layout_of_topic(row, run->target->initial_shard_count);
+        uint32_t count =
+            row->initial_queue_count != 0 ? row->initial_queue_count : row->queue_count;
+
+        if (count == 0 || count >= layout.span || count >= narrowest_count)
+            continue;
+        narrowest_count = count;
+        lane->queue = lane->shard = layout_shard(layout, index % count);
     }
+}
+
+/* A switch may come at any moment between the adding of a queue and the beginning of its lane. */
+static bool is_added_queue(const struct meta_topic *row, uint32_t queue)
+{
+    return row != NULL && row->initial_queue_count != 0 && queue >= row->initial_queue_count;
 }
 
 static void silence_note(
@@ -80,6 +92,7 @@ static void topic_feed(
                 lane_move_to_consumers(run, group, i, &lane.lane);
             flow = mirror_copy_flow_add(&run->copy, track, &lane);
             flow->goal = lane.source->max_offset;
+            flow->joins = is_added_queue(topic->row, lane.lane.queue);
         }
         if (flow != NULL)
             mirror_copy_flow_feed(flow, topic->source, i, first, run->looked_ms);

@@ -16,6 +16,9 @@
 #define BIT_BROKER_NAME  4u
 #define BIT_AUTO_CREATE  8u
 #define BIT_OPEN_ROUTES  16u
+#define BIT_AUTO_QUEUES  32u
+
+#define SHARDS_AGAIN_MS 300000u /* after the target has given fewer; each attempt is audited */
 
 struct change {
     const struct meta_instance *own;
@@ -57,6 +60,7 @@ static void change_make(struct change *change, const struct meta_instance *sourc
     bool has_broker = source->broker_name.size_bytes > 0;
     struct bytes broker = has_broker ? source->broker_name : wanted->name;
     bool is_open = source->open_routes == META_SWITCH_ON;
+    bool has_consent = source->auto_queues == META_SWITCH_ON;
 
     if (source->retention_ms > own->retention_ms) {
         wanted->retention_ms = source->retention_ms;
@@ -79,6 +83,9 @@ static void change_make(struct change *change, const struct meta_instance *sourc
     if (takes(change, BIT_OPEN_ROUTES, "--open-routes", !is_open,
             source->open_routes == own->open_routes))
         wanted->open_routes = is_open ? META_SWITCH_ON : META_SWITCH_OFF;
+    if (takes(change, BIT_AUTO_QUEUES, "--auto-queues", !has_consent,
+            source->auto_queues == own->auto_queues))
+        wanted->auto_queues = has_consent ? META_SWITCH_ON : META_SWITCH_OFF;
     wanted->auto_create_topics =
         takes(change, BIT_AUTO_CREATE, "--auto-create-topics", !source->auto_create_topics,
             source->auto_create_topics == own->auto_create_topics)
@@ -113,5 +120,30 @@ bool mirror_run_instance_follow(
     if (change.names[0] != 0)
         admin_note(run->admin, "instance %s: these settings are now as at the source: %s",
             target->name, change.names);
+    return true;
+}
+
+/* Too few shards are no gap, because all is still copied. mirror_run_shards_judge() warns. */
+bool mirror_run_shards_follow(
+    struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem)
+{
+    struct mirror_target *target = run->target;
+    uint32_t count = picture->catalog.shard_count, earlier_count = target->shard_count;
+    uint64_t now_ms = mirror_copy_now_ms(&run->copy);
+
+    ASSERT(picture->is_standby);
+    if (count <= earlier_count || !mirror_target_can_grow(target) ||
+        (count == run->asked_shard_count && now_ms - run->asked_shards_ms < SHARDS_AGAIN_MS))
+        return true;
+    if (!mirror_target_grow(target, count, problem)) {
+        if (problem->code == ADMIN_UNREACHABLE)
+            return false;
+        admin_note(run->admin, "instance %s: no shards were added: %s", target->name, problem->why);
+    } else if (target->shard_count > earlier_count) {
+        admin_note(run->admin, "instance %s: it now has %u shards, and the source has %u",
+            target->name, target->shard_count, count);
+    }
+    run->asked_shard_count = count;
+    run->asked_shards_ms = now_ms;
     return true;
 }

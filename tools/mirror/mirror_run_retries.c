@@ -59,7 +59,7 @@ void mirror_run_copies_place(struct mirror_run *run)
         uint64_t number = queue->key + (topic == NULL ? 0 : topic->id.value);
         queue->lane = (struct mirror_lane){ topic_retry(row->id), queue->key,
             MIRROR_COPIES_FIRST + (uint32_t)(number % (QUEUES_MAX - MIRROR_COPIES_FIRST)),
-            layout_spread(queue->shard, run->target->shard_count) };
+            layout_spread(queue->shard, run->target->initial_shard_count) };
     }
 }
 
@@ -83,8 +83,13 @@ void mirror_run_shards_judge(struct mirror_run *run)
         "the standby has fewer shards than the source (%u of %u), so it may not carry the source's "
         "load after a failover",
         count, source_count);
-    (void)mirror_problem_hint(
-        &problem, "set up the standby again in an instance with %u shards", source_count);
+    if (mirror_target_can_grow(run->target))
+        (void)mirror_problem_hint(&problem,
+            "check the standby's setting max-shards, and run `tidectl instance update %s --shards "
+            "%u` there",
+            run->target->name, source_count);
+    else
+        (void)mirror_problem_hint(&problem, FORMAT_HINT("standby"));
     tell(run, "shards", &problem);
     (void)mirror_problem_set(&problem, ADMIN_CONFLICT, FORMAT_HINT("standby"),
         "a standby with fewer shards than the source needs format %u to copy the retries of "

@@ -83,6 +83,12 @@ static bool rows_follow(
 {
     bool has_new_topics = false, has_new_groups = false;
 
+    /* The instance comes first. Queues never move, so their shards have to exist before them, and
+     * a topic's retention may need the instance's. */
+    if (picture->is_standby &&
+        ((!picture->has_switched && !mirror_run_instance_follow(run, picture, problem)) ||
+            !mirror_run_shards_follow(run, picture, problem)))
+        return false;
     /* Which groups are wanted depends on the verdicts of their topics. */
     if (!mirror_run_topics_follow(run, picture, &has_new_topics, problem) ||
         (has_new_topics && !mirror_picture_retake_target(picture, run->target, problem)))

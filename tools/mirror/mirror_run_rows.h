@@ -31,6 +31,9 @@ void mirror_run_groups_tell(struct mirror_run *run);
 /* mirror_run_instance.c. Precondition: picture->is_standby. */
 bool mirror_run_instance_follow(
     struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem);
+/* Gives the standby as many shards as the source has. The precondition is the same. */
+bool mirror_run_shards_follow(
+    struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem);
 /* Writes the flags of the settings that a run would change now, as "--a, --b". */
 void mirror_run_instance_compare(const struct mirror_target *target,
     const struct mirror_picture *picture, char out[MIRROR_TEXT_BYTES]);

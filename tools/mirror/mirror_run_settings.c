@@ -174,8 +174,6 @@ static bool standby_follow(
 static bool instance_follow(
     struct mirror_run *run, const struct mirror_picture *picture, struct mirror_problem *problem)
 {
-    if (picture->is_standby)
-        return mirror_run_instance_follow(run, picture, problem);
     return levels_follow(run, picture->catalog.delay_levels, problem) &&
            pull_limit_follow(run, picture->catalog.max_pull_messages, problem);
 }
@@ -219,7 +217,7 @@ bool mirror_run_settings_follow(
     /* The values of the other brokers alone would look like a change. */
     if (picture->absent_brokers[0] != 0)
         return true;
-    if (!picture->has_switched && !instance_follow(run, picture, problem))
+    if (!picture->is_standby && !picture->has_switched && !instance_follow(run, picture, problem))
         return false;
     for (uint32_t i = 0; i < catalog->topic_count; i++) {
         if (!write_queues_follow(run, &picture->topics[i], problem))

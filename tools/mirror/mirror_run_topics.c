@@ -5,6 +5,7 @@
  * cannot become the copy is a gap until an operator deletes it. */
 #include "base/assert.h"
 #include "base/bug.h"
+#include "tools/mirror/core/mirror_growth.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/mirror_run_rows.h"
 
@@ -32,7 +33,8 @@ static bool topic_mark(struct mirror_target *target, const struct mirror_picture
 {
     const struct meta_topic *row = topic->row;
     bool is_reshaped = row != NULL && picture->is_standby &&
-                       (row->type != wanted->type || row->queue_count != wanted->queue_count);
+                       (row->type != wanted->type || row->queue_count != wanted->queue_count ||
+                           row->retention_ms != wanted->retention_ms);
     bool has_messages = false;
 
     if (is_reshaped && row->queue_count < wanted->queue_count &&
@@ -97,6 +99,27 @@ static bool topic_follow(struct mirror_run *run, const struct mirror_picture *pi
     return true;
 }
 
+/* Producers stay at the source for a while after a planned switch, so the topic can grow there. */
+static bool switched_extend(struct mirror_run *run, const struct mirror_picture *picture,
+    const struct mirror_picture_topic *topic, bool *is_changed, struct mirror_problem *problem)
+{
+    char map[MIRROR_MAP_BYTES];
+    struct meta_topic wanted;
+
+    if (topic->verdict != MIRROR_QUEUES_ADDED || !mirror_target_can_grow(run->target))
+        return true;
+    if (!mirror_target_topic_row(
+            run->target, topic->source, picture->catalog.identity, map, &wanted, problem))
+        return mirror_run_rows_refusal(run, "topic", topic->name, problem);
+    wanted.mirror = META_MIRROR_SWITCHED;
+    if (!mirror_target_topic_reshape(run->target, topic->row, &wanted, problem))
+        return mirror_run_rows_refusal(run, "topic", topic->name, problem);
+    *is_changed = true;
+    admin_note(run->admin, "topic %.*s: all %u queues of the source are now copied",
+        ADMIN_TEXT(topic->name), wanted.queue_count);
+    return true;
+}
+
 /* Takes over the added queues and the settings of a TideMQ source's topic. Write queues are left to
  * mirror_run_settings.c, unless the topic's shape changes. */
 static bool topic_update(struct mirror_run *run, const struct mirror_picture *picture,
@@ -106,6 +129,8 @@ static bool topic_update(struct mirror_run *run, const struct mirror_picture *pi
     char map[MIRROR_MAP_BYTES];
     struct meta_topic wanted;
 
+    if (mirror_picture_is_switched(topic))
+        return switched_extend(run, picture, topic, is_changed, problem);
     if ((topic->verdict != MIRROR_RESUMABLE && topic->verdict != MIRROR_QUEUES_ADDED) ||
         row->mirror != META_MIRROR_FOLLOWING)
         return true;
@@ -118,6 +143,11 @@ static bool topic_update(struct mirror_run *run, const struct mirror_picture *pi
                        (has_grown || wanted.type != row->type ||
                            wanted.ordered_queue_count != row->ordered_queue_count);
 
+    if (!is_reshaped && topic->verdict == MIRROR_RESUMABLE && mirror_growth_differs(row, &wanted)) {
+        if (!mirror_target_set_growth(run->target, row, &wanted, problem))
+            return mirror_run_rows_refusal(run, "topic", topic->name, problem);
+        *is_changed = true;
+    }
     if (!is_reshaped && wanted.permission == row->permission &&
         wanted.max_send_tps == row->max_send_tps)
         return true;
@@ -145,6 +175,8 @@ static bool lite_follow(struct mirror_run *run, const struct mirror_picture *pic
         .queue_count = lite->settings.queue_count,
         .ordered_queue_count = lite->settings.ordered_queue_count,
         .max_send_tps = lite->settings.max_send_tps,
+        .growth = lite->settings.growth,
+        .retention_ms = lite->settings.retention_ms,
         .lite_ttl_ms = lite->settings.lite_ttl_ms };
     bool is_fine = true, is_made = false;
 
@@ -154,7 +186,9 @@ static bool lite_follow(struct mirror_run *run, const struct mirror_picture *pic
         is_fine = empty_replace(run->target, row, &wanted, &is_made, problem);
     if (is_fine && !is_made && row != NULL && row->type == META_TOPIC_LITE &&
         (row->permission != wanted.permission || row->max_send_tps != wanted.max_send_tps ||
-            row->lite_ttl_ms != wanted.lite_ttl_ms || row->queue_count < wanted.queue_count))
+            (wanted.growth != META_GROWTH_UNSET && row->growth != wanted.growth) ||
+            row->retention_ms != wanted.retention_ms || row->lite_ttl_ms != wanted.lite_ttl_ms ||
+            row->queue_count < wanted.queue_count))
         is_fine = is_made = mirror_target_topic_update(run->target, row, &wanted, problem);
     *is_changed = *is_changed || is_made;
     return is_fine || mirror_run_rows_refusal(run, "topic", lite->name, problem);

@@ -212,6 +212,8 @@ void mirror_snapshots_seal(struct mirror_run *run)
     HASH_ITER(hh, run->snapshots, snapshots, after)
     {
         snapshot = &snapshots->pending;
+        if (catalog->may_lack_shards && !snapshot->is_sealed)
+            snapshot_free(run, snapshot);
         if (snapshot->is_blocked)
             snapshot->ends.used_bytes = 0;
         snapshot->is_sealed = snapshot->taken_ms != 0 && !snapshot->is_blocked;
@@ -288,10 +290,11 @@ void mirror_snapshots_date(struct mirror_run *run)
 {
     const struct mirror_picture *picture = run->picture;
     uint32_t count = picture->catalog.topic_count;
+    bool is_partial = picture->catalog.is_outdated || picture->catalog.may_lack_shards;
     uint64_t *dates_ms = (uint64_t *)mem_alloc(run->admin->mem, (count + 1) * sizeof(*dates_ms));
 
     for (uint32_t i = 0; i < count; i++) {
-        dates_ms[i] = picture->catalog.is_outdated ? 0 : run->looked_ms;
+        dates_ms[i] = is_partial ? 0 : run->looked_ms;
         date_lower(&dates_ms[i], find(run, id_of(run, &picture->topics[i])));
     }
     for (uint32_t i = 0; i < picture->group_count; i++) {

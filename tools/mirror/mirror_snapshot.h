@@ -12,6 +12,9 @@
  *             group's queues were read. A retry that became due in between is before those ends.
  *   complete  The lanes have reached those ends. The positions are written from now on.
  *
+ * A retry may be in a shard that the source has just added. So a snapshot is given up unless the
+ * source confirms, after the positions were read, that the catalog has all its shards.
+ *
  * A snapshot waits for fixed ends, so steady traffic cannot starve it. A restarted mirror needs no
  * earlier snapshot, because the positions at the standby are those of a complete one.
  *

@@ -149,14 +149,16 @@ struct mirror_catalog {
     struct mirror_lite *lites;       /* the selected ones */
     struct meta_group *other_groups; /* those that the selection leaves out */
     uint32_t lite_count, other_group_count;
+    uint32_t shard_count;
 
     /* These are set by look() and look_groups() of a TideMQ source. */
-    uint32_t shard_count;
     bool can_read_copies;         /* its format allows that */
     struct mirror_copies *copies; /* by key */
     uint32_t copies_count, copies_capacity;
-    /* A shard has a topic, a queue or a group that may be newer than the catalog. */
+    /* The source has a shard, a topic, a queue or a group that may be newer than the catalog. */
     bool is_outdated;
+    /* The metadata service has not confirmed that the last look has asked all shards. */
+    bool may_lack_shards;
     uint64_t known_ids[2]; /* 1 + the highest topic id and group id seen before it */
 
     /* These are set by survey(). */

@@ -8,6 +8,7 @@
 #include "net/proto/mirror_read.h"
 #include "net/tls_context.h"
 #include "tools/admin/admin_limit.h"
+#include "tools/mirror/core/mirror_growth.h"
 #include "tools/mirror/core/mirror_layout.h"
 #include "tools/mirror/mirror_ask.h"
 
@@ -29,6 +30,7 @@ bool mirror_target_open(
     *target = (struct mirror_target){ .meta = meta,
         .instance = meta->instance.id,
         .shard_count = meta->instance.shard_count,
+        .initial_shard_count = meta_instance_initial_shards(&meta->instance),
         .patience_ms = meta->admin->timeout_ms };
     (void)text_copy(target->name, sizeof(target->name), meta->instance.name);
     mirror_link_init(&target->link, meta, target->instance);
@@ -60,8 +62,12 @@ bool mirror_target_look(struct mirror_target *target, struct mirror_problem *pro
 
         return meta_explain(status, refusal == NULL ? "" : refusal, problem);
     }
-    if (admin_view_instance(&meta->view, target->instance) != NULL)
+    const struct meta_instance *instance = mirror_target_instance(target);
+
+    if (instance != NULL) {
+        target->shard_count = instance->shard_count;
         return true;
+    }
     return mirror_problem_set(problem, ADMIN_NOT_FOUND,
         "create the instance again, then start the mirror again",
         "the target's instance %s has been deleted", target->name);
@@ -310,6 +316,7 @@ bool mirror_target_topic_row(const struct mirror_target *target, const struct mi
         .mirror = META_MIRROR_FOLLOWING,
         .mirror_source = identity,
         .mirror_queues = bytes_from_text(map) };
+    mirror_growth_take(out, settings);
     return true;
 }
 
@@ -351,6 +358,15 @@ bool mirror_target_topic_replace(struct mirror_target *target, const struct meta
     return topic_adapt(target, META_MIRROR_REPLACES, row, wanted, problem);
 }
 
+bool mirror_target_set_growth(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *source, struct mirror_problem *problem)
+{
+    struct meta_topic wanted = *row;
+
+    mirror_growth_take(&wanted, source);
+    return mirror_target_topic_reshape(target, row, &wanted, problem);
+}
+
 bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
     const struct meta_topic *wanted, struct mirror_problem *problem)
 {
@@ -362,6 +378,10 @@ bool mirror_target_topic_update(struct mirror_target *target, const struct meta_
     if (row->type == META_TOPIC_LITE) {
         update.queue_count = u32_max(wanted->queue_count, row->queue_count);
         update.lite_ttl_ms = wanted->lite_ttl_ms != 0 ? wanted->lite_ttl_ms : META_LITE_TTL_NONE;
+        update.growth = wanted->growth;
+        update.retention_ms = wanted->retention_ms;
+        if (wanted->retention_ms == 0 && row->retention_ms != 0)
+            update.retention_ms = META_RETENTION_NONE;
     }
     return topic_command(target, META_TOPIC_UPDATE, &update, problem);
 }
@@ -466,6 +486,30 @@ bool mirror_target_has_settings(const struct mirror_target *target)
     const struct meta_row *row = admin_view_next(&target->meta->view, META_TABLE_CLUSTER, NULL);
 
     return row != NULL && row->cluster.format >= FORMAT_SETTINGS;
+}
+
+bool mirror_target_can_grow(const struct mirror_target *target)
+{
+    return admin_view_format(&target->meta->view) >= FORMAT_GROWTH;
+}
+
+/* The instance is woken first, because a sleeping one cannot grow. Any question does that. */
+bool mirror_target_grow(
+    struct mirror_target *target, uint32_t count, struct mirror_problem *problem)
+{
+    struct meta_command command = { .type = META_INSTANCE_UPDATE,
+        .position = META_SETS_SHARDS | META_SETS_MIRRORED,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .name = bytes_from_text(target->name), .shard_count = count } } };
+    struct mirror_cursors cursors;
+
+    if (!mirror_target_cursors(target, &cursors, problem))
+        return false;
+    mem_free(target->meta->admin->mem, cursors.all);
+    if (!mirror_target_look(target, problem))
+        return false;
+    command.row.instance.mirrored_settings = mirror_target_instance(target)->mirrored_settings;
+    return command_run(target, &command, problem) && mirror_target_look(target, problem);
 }
 
 const struct meta_instance *mirror_target_instance(const struct mirror_target *target)

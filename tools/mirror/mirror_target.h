@@ -11,7 +11,9 @@ struct mirror_target {
     struct admin_meta *meta; /* borrowed */
     struct instance_id instance;
     char name[NAME_BYTES_MAX + 1]; /* of the instance */
-    uint32_t shard_count;
+    uint32_t shard_count;          /* at the last look */
+    /* The lanes of retries and dead letters are spread over these, so that they never move. */
+    uint32_t initial_shard_count;
     uint64_t patience_ms; /* how long one function retries; --timeout unless it is changed */
     struct mirror_link link;
 };
@@ -61,7 +63,11 @@ bool mirror_target_topic_reshape(struct mirror_target *target, const struct meta
     const struct meta_topic *wanted, struct mirror_problem *problem);
 bool mirror_target_topic_replace(struct mirror_target *target, const struct meta_topic *row,
     const struct meta_topic *wanted, struct mirror_problem *problem);
-/* Takes over the permission and the cap, and also the TTL and the added queues of a LITE topic. */
+/* Gives a following topic what core/mirror_growth.h describes. Precondition: it has as many queues
+ * as `source`. */
+bool mirror_target_set_growth(struct mirror_target *target, const struct meta_topic *row,
+    const struct meta_topic *source, struct mirror_problem *problem);
+/* Takes over the permission and the cap, and all settings and added queues of a LITE topic. */
 bool mirror_target_topic_update(struct mirror_target *target, const struct meta_topic *row,
     const struct meta_topic *wanted, struct mirror_problem *problem);
 bool mirror_target_set_queues(struct mirror_target *target, const struct meta_topic *row,
@@ -84,6 +90,12 @@ bool mirror_target_group_update(struct mirror_target *target, const struct meta_
 /* Returns true if the target can store pauses, write queues, delay levels and pull limits. Until
  * then, topics and groups are created without them. */
 bool mirror_target_has_settings(const struct mirror_target *target);
+/* Returns true if the target has format 19. */
+bool mirror_target_can_grow(const struct mirror_target *target);
+/* Raises the instance's shards to `count`, or as far as the target's max-shards allows. It changes
+ * the view. */
+bool mirror_target_grow(
+    struct mirror_target *target, uint32_t count, struct mirror_problem *problem);
 /* Returns the instance's row in the view. Precondition: the last look has succeeded. */
 const struct meta_instance *mirror_target_instance(const struct mirror_target *target);
 /* Returns true if no level of the table is longer than the instance's longest delay. */

@@ -142,8 +142,8 @@ void health_mirror_states_judge(
     struct health_finding finding = finding_of(instance, HEALTH_MIRROR_SHARDS);
 
     SAY(finding.problem, "The mirror keeps running, but %.*s.", TEXT(shards->why));
-    SAY(finding.advice, "An instance cannot get more shards. Mirror into a new instance that has "
-                        "at least as many as the source.");
+    SAY(finding.advice, "The mirror adds shards if the standby has format 19 and its setting "
+                        "max-shards allows them. Finalize the upgrade, or raise that setting.");
     visit(&finding, context);
 }
 

@@ -91,6 +91,17 @@ bool mirror_layout_next_broker(struct bytes *map, struct bytes *broker)
     return true;
 }
 
+uint32_t mirror_layout_copied_queues(const struct meta_topic *row)
+{
+    struct bytes map = row->mirror_queues;
+    struct stretch stretch;
+    uint32_t count = 0;
+
+    while (stretch_next(&map, &stretch))
+        count += stretch.count;
+    return count != 0 && count < row->queue_count ? count : row->queue_count;
+}
+
 /* A broker that is down disappears from the name server with all its queues. That is an outage,
  * while any other difference from the stored map is a change. */
 static enum mirror_verdict map_compare(const struct mirror_topic *topic, struct bytes map)

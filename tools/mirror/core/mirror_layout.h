@@ -58,7 +58,11 @@ bool mirror_layout_origin(struct bytes map, uint32_t place, struct bytes *broker
 /* Takes the first broker off a map. Returns false at the map's end. */
 bool mirror_layout_next_broker(struct bytes *map, struct bytes *broker);
 
-/* Returns the lane into the queue `place` of a topic. */
+/* Returns the number of a copy's queues that are the source's. A switched topic may have more. */
+uint32_t mirror_layout_copied_queues(const struct meta_topic *row);
+
+/* In the next two, `shard_count` is the target's initial count, so no lane moves when it grows.
+ * Returns the lane into the queue `place` of a topic. */
 struct mirror_lane mirror_layout_topic_lane(
     const struct meta_topic *row, uint32_t shard_count, uint32_t place, uint64_t key);
 /* Returns the lane for queue `index` of a group's dead letters or retries. It applies only to a new

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "net/proto/group_defaults.h"
+#include "tools/mirror/core/mirror_growth.h"
 #include "tools/mirror/mirror_problem.h"
 #include "tools/mirror/tests/fake_world.h"
 
@@ -84,6 +85,8 @@ static void topic_list(struct mirror_catalog *out, uint64_t index)
         .queues = (struct mirror_queue *)arena_alloc(
             &out->arena, from->queue_count * sizeof(*topic->queues)),
         .queue_count = fake.broker_b == FAKE_UNREGISTERED ? half : from->queue_count };
+    topic->settings.queue_count = topic->queue_count;
+    mirror_growth_take(&topic->settings, &from->growth);
     for (uint32_t i = 0; i < topic->queue_count; i++)
         topic->queues[i] =
             (struct mirror_queue){ .broker = bytes_from_text(i < half ? "broker-a" : "broker-b"),
@@ -133,6 +136,7 @@ static bool on_catalog(UNUSED struct mirror_source *source,
         out->group_count = fake.group_id != 0;
         out->groups->settings.id.value = fake.group_id;
         out->instance = fake.instance;
+        out->shard_count = fake.instance.shard_count;
         out->lites = &fake.lite;
         out->lite_count = fake.lite.name.size_bytes > 0;
     }
@@ -144,6 +148,7 @@ static bool on_look(UNUSED struct mirror_source *source, struct mirror_catalog *
 {
     if (!answers(problem))
         return false;
+    catalog->may_lack_shards = fake.may_lack_shards;
     for (uint32_t i = 0; i < catalog->topic_count; i++) {
         for (uint32_t k = 0; k < catalog->topics[i].queue_count; k++) {
             struct mirror_queue *queue = &catalog->topics[i].queues[k];

@@ -92,7 +92,14 @@ static void instance_update(struct meta_instance *row, const struct meta_command
     }
     if (wanted->retention_ms != 0)
         row->retention_ms = wanted->retention_ms;
-    if (command->position != 0) {
+    if (wanted->auto_queues != META_SWITCH_UNSET)
+        row->auto_queues = wanted->auto_queues == META_SWITCH_ON ? META_SWITCH_ON : 0;
+    if ((command->position & META_SETS_SHARDS) != 0) {
+        row->initial_shard_count = FAKE_SHARDS;
+        row->shard_count = (uint32_t)u64_min(wanted->shard_count, FAKE_SHARDS_MAX);
+        fake.meta.instance = *row;
+        fake.growth_count++;
+    } else if (command->position != 0) {
         row->auto_create_topics = wanted->auto_create_topics;
         row->mirrored_settings = wanted->mirrored_settings;
     }
@@ -106,6 +113,7 @@ void fake_tool_meta_command(UNUSED struct admin_meta *meta, const struct meta_co
     char name[NAME_BYTES_MAX + 1];
 
     fake_sleep(CALL_MS);
+    cr_assert_leq(meta_command_format(command), fake.rows[0].cluster.format);
     *out = (struct admin_answer){ .status = STATUS_OK };
     (void)text_copy(name, sizeof(name), meta_row_name(&command->row));
     if (command->type == fake.unanswered_command) {
@@ -230,6 +238,10 @@ static enum status append(struct reader in, struct writer *out)
                                  fake.rows[i].topic.id.value == head.lane.topic.value);
     if (!has_row && topic_owner_group(head.lane.topic).value == 0)
         return STATUS_NOT_FOUND;
+    if (head.expected == MIRROR_JOINS)
+        head.expected = MIRROR_NO_OFFSET;
+    else
+        cr_assert(queue->has_lane || !queue->is_used, "the shard would refuse the lane");
     if (!queue->has_lane) {
         cr_assert_eq(head.expected, MIRROR_NO_OFFSET);
         queue->has_lane = true;

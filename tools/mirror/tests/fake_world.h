@@ -13,6 +13,7 @@
 #define FAKE_QUEUES_MAX  2048u /* of a topic */
 #define FAKE_ROWS_MAX    32
 #define FAKE_SHARDS      2u
+#define FAKE_SHARDS_MAX  6u /* the target's max-shards */
 #define FAKE_GROUP       "billing"
 #define FAKE_SAID_BYTES  (64u << 10)
 #define FAKE_NO_POSITION UINT64_MAX
@@ -25,6 +26,7 @@ struct fake_queue {
     uint32_t history;                        /* another value makes other messages */
 
     bool has_lane, has_moved;
+    bool is_used; /* by a producer of the target */
     struct mirror_cursor cursor;
     uint64_t leased_ms, reported_ms, position, origin;
     uint32_t position_count; /* how often the position was sent */
@@ -39,7 +41,8 @@ struct fake_topic {
     /* These count only with `has_no_brokers`. */
     uint8_t type, permission;
     uint32_t ordered_queue_count;
-    uint32_t incarnation; /* another value makes it a topic that was created again */
+    struct meta_topic growth; /* its fields of core/mirror_growth.h */
+    uint32_t incarnation;     /* another value makes it a topic that was created again */
     struct fake_queue queues[FAKE_QUEUES_MAX];
 };
 
@@ -68,16 +71,18 @@ struct fake_world {
     struct mirror_lite lite; /* without a name, there is none */
     enum fake_broker broker_b;
     bool is_source_down;
+    bool may_lack_shards; /* for each look */
     uint64_t round_trip_ms, look_ms;
     uint64_t read_bytes; /* of all bodies */
 
     struct meta_row rows[FAKE_ROWS_MAX];
     uint64_t next_id;
+    uint32_t growth_count;       /* of commands that ask for shards */
     uint64_t filled_topic;       /* the id of a topic that has messages from a producer */
     uint32_t row_count_max;      /* with so many rows, no further one is created; 0: no limit */
     uint16_t lost_command;       /* the next command of this type is not carried out */
     uint16_t unanswered_command; /* the next of this type is carried out, but times out */
-    bool is_shard_down[FAKE_SHARDS];
+    bool is_shard_down[FAKE_SHARDS_MAX];
     uint32_t fault_in_hundred; /* of appends that are lost, or whose answer is lost */
     bool is_killed;            /* a run ends without giving its leases back */
     uint64_t rival_until_ms;   /* another mirror renews all leases until then */

@@ -237,3 +237,24 @@ Test(mirror_snapshots, a_delayed_message_that_is_overdue_at_the_source_counts_as
     fake.on_tick = tick_stalls_a_timer;
     follow();
 }
+
+static void tick_hides_a_shard(uint64_t age_ms)
+{
+    static uint64_t commit;
+
+    fake.may_lack_shards = age_ms >= 4000 && age_ms < 12000;
+    if (age_ms == 4000)
+        commit = orders->commit;
+    if (fake.may_lack_shards) {
+        cr_assert_leq(orders->position, commit, "a later retry may be in the unknown shard");
+        cr_assert_geq(lag_ms() + 200, age_ms - 4000);
+    }
+    tick(age_ms);
+}
+
+Test(mirror_snapshots, positions_and_the_lag_wait_while_the_source_may_have_another_shard)
+{
+    fake.on_tick = tick_hides_a_shard;
+    follow();
+    cr_assert_eq(orders->position, orders->commit);
+}

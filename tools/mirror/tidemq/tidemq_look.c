@@ -7,6 +7,8 @@
 #include "net/proto/mirror_retries.h"
 #include "tools/mirror/tidemq/tidemq_private.h"
 
+#define CONFIRM_MS 2000u /* a look waits no longer for the metadata service */
+
 /* ---- the index ------------------------------------------------------------------------------- */
 
 struct entry {
@@ -127,7 +129,6 @@ static void catalog_check(struct tidemq *source, struct mirror_catalog *catalog,
         if (catalog->known_ids[i] == 0)
             catalog->known_ids[i] = source->newest_ids[i] + 1;
     }
-    catalog->shard_count = source->shard_count;
     catalog->can_read_copies = admin_view_format(&source->meta->view) >= FORMAT_SETTINGS;
     for (struct reader in = { mirror_buffer_bytes(facts) };
         reader_copy(&in, &fact, sizeof(fact)) == STATUS_OK;) {
@@ -141,6 +142,20 @@ static void catalog_check(struct tidemq *source, struct mirror_catalog *catalog,
                 (fact.kind == MIRROR_FACT_POSITION && is_left_out(catalog, fact.group))))
             catalog->is_outdated = true;
     }
+}
+
+/* No shard tells of an added one, so this asks the metadata service. If that is down, the look goes
+ * on, because the messages of the known shards can still be copied. */
+static void shards_confirm(struct tidemq *source, struct mirror_catalog *catalog)
+{
+    uint64_t deadline_ns = env_now_ns(source->admin->env) + CONFIRM_MS * MIRROR_NS_PER_MS;
+    enum status status =
+        admin_meta_view(source->meta, u64_min(deadline_ns, admin_deadline_ns(source->admin)));
+    const struct meta_instance *instance =
+        status == STATUS_OK ? admin_view_instance(&source->meta->view, source->instance) : NULL;
+
+    catalog->may_lack_shards = instance == NULL || instance->shard_count != catalog->shard_count;
+    catalog->is_outdated |= instance != NULL && catalog->may_lack_shards;
 }
 
 /* ---- queues of copies ------------------------------------------------------------------------ */
@@ -234,6 +249,7 @@ struct probing {
     uint64_t trims[SHARDS_PER_INSTANCE_MAX];
     struct mirror_buffer probes[SHARDS_PER_INSTANCE_MAX]; /* in the order of the wishes */
     struct mirror_ask *asks;
+    uint32_t shard_count; /* of the catalog */
     struct mirror_buffer starts;
 };
 
@@ -286,9 +302,9 @@ static bool starts_take(struct tidemq *source, struct probing *probing, uint32_t
 static bool probes_run(
     struct tidemq *source, struct probing *probing, struct mirror_problem *problem)
 {
-    if (!mirror_asks_run(&source->link, "source", probing->asks, source->shard_count, problem))
+    if (!mirror_asks_run(&source->link, "source", probing->asks, probing->shard_count, problem))
         return false;
-    for (uint32_t i = 0; i < source->shard_count; i++) {
+    for (uint32_t i = 0; i < probing->shard_count; i++) {
         if (!starts_take(source, probing, i))
             return mirror_ask_explain_answer("source", i, problem);
     }
@@ -361,9 +377,13 @@ bool tidemq_look(
     struct mem *mem = source->admin->mem;
     struct probing *probing = (struct probing *)mem_alloc(mem, sizeof(*probing));
     struct mirror_buffer facts = { 0 };
+
+    if (catalog->known_ids[0] != 0) /* otherwise the catalog has just been made */
+        shards_confirm(source, catalog);
     bool is_fine = tidemq_facts(source, false, &facts, problem);
 
-    probing->asks = mirror_asks_create(mem, source->shard_count);
+    probing->shard_count = catalog->shard_count;
+    probing->asks = mirror_asks_create(mem, probing->shard_count);
     if (is_fine) {
         bounds_reset(catalog, true);
         bounds_set(source, catalog, &facts, probing);
@@ -371,9 +391,9 @@ bool tidemq_look(
     }
     if (!is_fine)
         bounds_reset(catalog, false);
-    for (uint32_t i = 0; i < source->shard_count; i++)
+    for (uint32_t i = 0; i < probing->shard_count; i++)
         mirror_buffer_free(&probing->probes[i], mem);
-    mirror_asks_destroy(mem, probing->asks, source->shard_count);
+    mirror_asks_destroy(mem, probing->asks, probing->shard_count);
     mirror_buffer_free(&probing->starts, mem);
     mirror_buffer_free(&facts, mem);
     mem_free(mem, probing);

@@ -28,8 +28,9 @@ struct tidemq {
 
     /* These are set by the first catalog. */
     struct instance_id instance;
-    uint32_t shard_count;
+    uint32_t initial_shard_count;
     struct mirror_link link;
+    uint32_t shard_count; /* of the last catalog */
 
     struct mirror_buffer starts; /* tidemq_look.c's */
     uint64_t newest_ids[2];      /* the highest topic id and group id that a shard has told */
@@ -49,7 +50,7 @@ static inline struct tidemq *tidemq_of(struct mirror_source *source)
 static inline uint32_t tidemq_shard_of(
     const struct tidemq *source, const struct mirror_topic *topic, uint32_t queue)
 {
-    return layout_shard(layout_of_topic(&topic->settings, source->shard_count), queue);
+    return layout_shard(layout_of_topic(&topic->settings, source->initial_shard_count), queue);
 }
 
 /* Brings the source's view up to date, and checks that it has the instance. */

@@ -41,7 +41,7 @@ struct shard_reads {
 
 struct tidemq_reader {
     uint32_t open_count;
-    struct shard_reads shards[];
+    struct shard_reads shards[SHARDS_PER_INSTANCE_MAX]; /* the source may grow */
 };
 
 static struct pending **sent_of(const struct shard_reads *shard, uint32_t *out_count)
@@ -302,8 +302,7 @@ void tidemq_read(struct mirror_source *base, struct mirror_read *read)
 
     ASSERT(read->queue < read->topic->queue_count);
     if (source->reader == NULL)
-        source->reader = (struct tidemq_reader *)mem_alloc(
-            admin->mem, sizeof(*source->reader) + source->shard_count * sizeof(struct shard_reads));
+        source->reader = (struct tidemq_reader *)mem_alloc(admin->mem, sizeof(*source->reader));
     struct shard_reads *shard =
         &source->reader->shards[tidemq_shard_of(source, read->topic, read->queue)];
     shard->source = source;
@@ -337,7 +336,7 @@ void tidemq_read_cancel(UNUSED struct mirror_source *base, struct mirror_read *r
 
 void tidemq_read_close(struct tidemq *source)
 {
-    for (uint32_t i = 0; source->reader != NULL && i < source->shard_count; i++) {
+    for (uint32_t i = 0; source->reader != NULL && i < SHARDS_PER_INSTANCE_MAX; i++) {
         struct shard_reads *shard = &source->reader->shards[i];
 
         if (shard->is_open) {

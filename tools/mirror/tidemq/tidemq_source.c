@@ -1,6 +1,7 @@
 /* Opens the TideMQ source, and makes its catalog from the metadata view. See tidemq_private.h. */
 #include <stdlib.h>
 
+#include "base/bug.h"
 #include "base/text.h"
 #include "net/proto/member.h"
 #include "net/tls_context.h"
@@ -37,6 +38,7 @@ static bool adopt_instance(struct tidemq *source, struct mirror_problem *problem
             "the source has no instance %s", source->name);
     source->instance = row->instance.id;
     source->shard_count = row->instance.shard_count;
+    source->initial_shard_count = meta_instance_initial_shards(&row->instance);
     text_hex(cluster->cluster.uuid.bytes, sizeof(cluster->cluster.uuid.bytes), false, uuid);
     (void)text_format(
         source->identity, sizeof(source->identity), "tidemq %s/%s", uuid, source->name);
@@ -66,6 +68,27 @@ bool tidemq_view(struct tidemq *source, struct mirror_problem *problem)
 
 /* ---- the catalog ----------------------------------------------------------------------------- */
 
+/* Takes a new view and its number of shards. Arrays are indexed by the shards of queues, so it
+ * fails for a view that has a topic's growth, but not yet that of the instance. */
+static bool shards_look(struct tidemq *source, struct mirror_problem *problem)
+{
+    const struct admin_view *view = &source->meta->view;
+
+    if (!tidemq_view(source, problem))
+        return false;
+    uint32_t count = admin_view_instance(view, source->instance)->shard_count;
+    uint32_t needed_count = source->initial_shard_count;
+
+    ADMIN_VIEW_EACH_OF (row, view, META_TABLE_TOPIC, source->instance)
+        needed_count = u32_max(needed_count,
+            layout_shard_end(layout_of_topic(&row->topic, source->initial_shard_count)));
+    if (needed_count > count || count > SHARDS_PER_INSTANCE_MAX)
+        return mirror_problem_set(problem, ADMIN_UNREACHABLE, MIRROR_HEALTH_HINT("source"),
+            "the source lists %u shards, and its topics use %u", count, needed_count);
+    source->shard_count = count;
+    return true;
+}
+
 static struct mirror_topic *topic_add(
     struct mirror_catalog *catalog, struct bytes name, const struct meta_topic *settings)
 {
@@ -76,6 +99,7 @@ static struct mirror_topic *topic_add(
     topic->settings.name = topic->name;
     topic->settings.mirror = META_MIRROR_NONE;
     topic->settings.mirror_source = topic->settings.mirror_queues = BYTES_NONE;
+    topic->settings.placed_shards = arena_copy(&catalog->arena, settings->placed_shards);
     topic->queue_count = settings->queue_count;
     topic->queues = (struct mirror_queue *)mirror_catalog_array(
         &catalog->arena, topic->queue_count, sizeof(*topic->queues));
@@ -137,7 +161,10 @@ static void group_topic_add(const struct tidemq *source, struct mirror_catalog *
     const struct group_id id = group->settings.id;
     const struct meta_topic settings = { .id =
                                              kind == MIRROR_DEAD ? topic_dead(id) : topic_retry(id),
-        .queue_count = source->shard_count };
+        .shard_span = source->shard_count,
+        .queue_count = BUG(source->admin->env, mirror_ignores_new_shards)
+                           ? source->initial_shard_count
+                           : source->shard_count };
     char name[NAME_BYTES_MAX + 16];
 
     (void)text_format(name, sizeof(name), "%s%.*s", kind == MIRROR_DEAD ? "%DLQ%" : "%RETRY%",
@@ -217,6 +244,7 @@ static void settings_take(const struct meta_instance *instance, struct mirror_ca
         .auto_create_topics = instance->auto_create_topics,
         .delay_levels = arena_copy(&catalog->arena, levels),
         .max_pull_messages = instance->max_pull_messages,
+        .auto_queues = instance->auto_queues,
         .open_routes = instance->open_routes };
 }
 
@@ -228,8 +256,10 @@ static bool catalog_make(struct mirror_source *base, const struct mirror_selecti
 
     *out = (struct mirror_catalog){ 0 };
     arena_init(&out->arena, source->admin->mem, SIZE_MAX / 2); /* the view has limits of its own */
-    if (!tidemq_view(source, problem) ||
-        (selection->has != NULL && !tidemq_facts(source, true, &facts, problem))) {
+    /* The view goes on changing while the shards are asked. */
+    if (!shards_look(source, problem) ||
+        (selection->has != NULL &&
+            (!tidemq_facts(source, true, &facts, problem) || !shards_look(source, problem)))) {
         mirror_buffer_free(&facts, source->admin->mem);
         return false;
     }
@@ -238,6 +268,7 @@ static bool catalog_make(struct mirror_source *base, const struct mirror_selecti
     uint32_t group_count =
         mirror_catalog_count(&source->meta->view, META_TABLE_GROUP, source->instance);
     out->identity = arena_copy(&out->arena, bytes_from_text(source->identity));
+    out->shard_count = source->shard_count;
     out->version = version_of(source, out);
     settings_take(admin_view_instance(&source->meta->view, source->instance), out);
     out->topics = (struct mirror_topic *)mirror_catalog_array(

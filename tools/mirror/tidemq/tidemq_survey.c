@@ -192,7 +192,7 @@ static bool classic_clients_add(struct survey *survey, struct mirror_problem *pr
             continue;
         member_query_encode(&out, &query);
         asks[i].verb = ASK_MEMBER_LIST;
-        asks[i].shard = layout_member_shard(query.group, survey->source->shard_count);
+        asks[i].shard = layout_member_shard(query.group, survey->source->initial_shard_count);
         mirror_buffer_add(&asks[i].request, survey->mem, request, out.used_bytes);
     }
     bool is_fine =

@@ -3,7 +3,11 @@
  * and source shard, which it loads from the target after a start or a failure.
  *
  * One question reads a shard's log for all topics. A topic that is far behind, such as a new one,
- * is asked for separately, so that it does not delay the others. */
+ * is asked for separately, so that it does not delay the others.
+ *
+ * A topic has cursors only in the target's shards that its layout needs. If it grows into another
+ * one, that shard has no cursor, so the topic's waiting timers are read again. The other shards
+ * ignore those that they have. Any other growth of either side causes no second read. */
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "net/proto/mirror_retries.h"
@@ -17,15 +21,18 @@
 /* A topic, or the retries of a group. */
 struct track {
     struct topic_id source, target;
-    uint32_t queue_count, shard_base; /* of a topic, at the target */
+    uint32_t queue_count; /* of a topic, at the target */
+    uint32_t shard_end;   /* the target's shards below it have the track's cursors */
     uint64_t is_switched;
+    /* Of a topic, at the target. It is borrowed for one step, and is not part of the hash. */
+    const struct meta_topic *row;
 };
 
 /* How far a track is in the log of one source shard. */
 struct place {
     uint64_t next;    /* the target has the timers of all earlier blocks */
     uint64_t recalls; /* and their recalls up to here; MIRROR_TIMERS_NONE: it has no timers */
-    uint64_t saved;   /* all shards of the target have a cursor here or later */
+    uint64_t saved;   /* all shards of the track have a cursor here or later */
     uint64_t saved_ns;
     uint64_t copied_ms; /* when the last question began whose answer reached the end of the log */
     uint32_t cursor_count;     /* while loading */
@@ -38,9 +45,11 @@ struct place {
 };
 
 struct tidemq_timers {
-    struct mirror_link link;     /* to the target */
-    uint32_t shard_count;        /* of the target */
-    struct mirror_buffer tracks; /* by source id */
+    struct mirror_link link;      /* to the target */
+    uint32_t initial_shard_count; /* of the target */
+    uint32_t shard_end;           /* the highest of the tracks */
+    uint32_t source_shard_count;  /* for which `places` is made */
+    struct mirror_buffer tracks;  /* by source id */
     uint64_t tracks_hash;
     struct place *places; /* for each track and source shard; NULL: they have to be loaded */
     uint32_t turn;        /* the source shard with which the next step begins */
@@ -90,26 +99,32 @@ static void tracks_make(struct tidemq *source, const struct mirror_pair *pairs, 
 {
     struct tidemq_timers *timers = source->timers;
 
-    timers->tracks.used_bytes = 0;
+    timers->tracks.used_bytes = timers->shard_end = 0;
     for (const struct mirror_pair *pair = pairs; pair_count > 0; pair++, pair_count--) {
         const struct meta_topic *from = &pair->source->settings, *to = pair->target;
-        struct track track = { .source = from->id };
+        struct track track = { .source = from->id, .shard_end = timers->initial_shard_count };
 
         ASSERT((to == NULL) != (pair->group == NULL));
         if (to == NULL)
             track.target = topic_retry(pair->group->id);
         else if (from->type == META_TOPIC_DELAY || from->type == META_TOPIC_MIXED)
-            track = (struct track){ from->id, to->id, to->queue_count, to->shard_base,
-                to->mirror == META_MIRROR_SWITCHED };
+            track = (struct track){ from->id, to->id, to->queue_count,
+                layout_shard_end(layout_of_topic(to, timers->initial_shard_count)),
+                to->mirror == META_MIRROR_SWITCHED, to };
         else
             continue;
+        timers->shard_end = u32_max(timers->shard_end, track.shard_end);
         mirror_buffer_add(&timers->tracks, source->admin->mem, &track, sizeof(track));
     }
     mirror_buffer_sort(&timers->tracks, sizeof(struct track));
-    uint64_t hash = checksum_xxh3(mirror_buffer_bytes(&timers->tracks));
+    uint64_t hash = source->shard_count;
+    for (size_t at = 0; at < timers->tracks.used_bytes; at += sizeof(struct track))
+        hash = checksum_xxh3_seeded(
+            bytes_make(timers->tracks.base + at, offsetof(struct track, row)), hash);
     if (hash != timers->tracks_hash)
         places_drop(source);
     timers->tracks_hash = hash;
+    timers->source_shard_count = source->shard_count;
 }
 
 /* ---- loading the places ---------------------------------------------------------------------- */
@@ -120,16 +135,17 @@ struct target_entry {
 };
 
 static void cursors_take(
-    struct tidemq *source, const struct mirror_buffer *by_target, struct bytes answer)
+    struct tidemq *source, const struct mirror_buffer *by_target, const struct mirror_ask *ask)
 {
-    struct reader in = { answer };
+    struct reader in = { mirror_buffer_bytes(&ask->answer) };
     struct mirror_timer_cursor cursor;
 
     while (reader_copy(&in, &cursor, sizeof(cursor)) == STATUS_OK) {
         const struct target_entry *entry = (const struct target_entry *)mirror_buffer_find(
             by_target, sizeof(*entry), cursor.topic.value);
 
-        if (entry == NULL || cursor.shard >= source->shard_count)
+        if (entry == NULL || cursor.shard >= source->shard_count ||
+            ask->shard >= entry->track->shard_end)
             continue;
         struct place *place = place_of(source, entry->track, cursor.shard);
         place->saved =
@@ -143,15 +159,15 @@ static bool places_load(struct tidemq *source, struct mirror_problem *problem)
 {
     struct tidemq_timers *timers = source->timers;
     struct mem *mem = source->admin->mem;
-    struct mirror_ask *asks = mirror_asks_create(mem, timers->shard_count);
+    struct mirror_ask *asks = mirror_asks_create(mem, timers->shard_end);
     struct mirror_buffer by_target = { 0 };
     uint32_t track_count;
     const struct track *tracks = tracks_of(source, &track_count);
     size_t count = (size_t)track_count * source->shard_count;
 
-    for (uint32_t i = 0; i < timers->shard_count; i++)
+    for (uint32_t i = 0; i < timers->shard_end; i++)
         asks[i] = (struct mirror_ask){ .verb = ASK_MIRROR_TIMER_CURSORS, .shard = i };
-    bool is_fine = mirror_asks_run(&timers->link, "target", asks, timers->shard_count, problem);
+    bool is_fine = mirror_asks_run(&timers->link, "target", asks, timers->shard_end, problem);
     timers->places = (struct place *)mem_alloc(mem, (count + 1) * sizeof(*timers->places));
     for (size_t i = 0; i < count; i++)
         timers->places[i].recalls = MIRROR_TIMERS_NONE;
@@ -160,16 +176,18 @@ static bool places_load(struct tidemq *source, struct mirror_problem *problem)
             &(struct target_entry){ tracks[i].target.value, &tracks[i] },
             sizeof(struct target_entry));
     mirror_buffer_sort(&by_target, sizeof(struct target_entry));
-    for (uint32_t i = 0; i < timers->shard_count; i++)
-        cursors_take(source, &by_target, mirror_buffer_bytes(&asks[i].answer));
-    for (struct place *place = timers->places; place < timers->places + count; place++) {
-        if (place->cursor_count < timers->shard_count)
+    for (uint32_t i = 0; i < timers->shard_end; i++)
+        cursors_take(source, &by_target, &asks[i]);
+    for (size_t i = 0; i < count; i++) {
+        struct place *place = &timers->places[i];
+
+        if (place->cursor_count < tracks[i / source->shard_count].shard_end)
             place->saved = 0;
         place->next = place->saved;
         place->is_current = place->saved > 0;
     }
     mirror_buffer_free(&by_target, mem);
-    mirror_asks_destroy(mem, asks, timers->shard_count);
+    mirror_asks_destroy(mem, asks, timers->shard_end);
     return is_fine;
 }
 
@@ -275,10 +293,10 @@ static enum status events_mark(struct copying *copying)
     return status == STATUS_END ? STATUS_OK : status;
 }
 
-/* A recall does not say which queue its timer had, so it goes to all shards. */
+/* A recall does not say which queue its timer had, so it goes to all shards of its track. */
 static enum status events_add(struct copying *copying, struct arena *arena)
 {
-    uint32_t shard_count = copying->source->timers->shard_count;
+    uint32_t shard_count = copying->source->timers->initial_shard_count;
     struct reader in = { copying->events };
     struct mirror_timer event;
     struct bytes body;
@@ -288,15 +306,15 @@ static enum status events_add(struct copying *copying, struct arena *arena)
 
         if (track == NULL || !place_of(copying->source, track, copying->span.shard)->has_events)
             continue;
-        uint32_t shard = layout_shard(
-            layout_make(shard_count, track->shard_base, track->queue_count), event.queue);
         event.topic = track->target;
-        for (uint32_t i = 0; event.kind == MIRROR_TIMER_RECALLED && i < shard_count; i++)
+        for (uint32_t i = 0; event.kind == MIRROR_TIMER_RECALLED && i < track->shard_end; i++)
             event_add(copying, i, &event, BYTES_NONE);
         if (event.kind != MIRROR_TIMER_WAITS)
             continue;
-        if (!topic_is_retry(track->target)) {
-            event_add(copying, shard, &event, body);
+        if (track->row != NULL) {
+            const struct layout layout = layout_of_topic(track->row, shard_count);
+
+            event_add(copying, layout_shard(layout, event.queue), &event, body);
             continue;
         }
         event.queue = mirror_retries_queue(copying->span.shard, shard_count);
@@ -306,34 +324,48 @@ static enum status events_add(struct copying *copying, struct arena *arena)
     return STATUS_OK;
 }
 
-static void heads_add(struct copying *copying, struct mirror_buffer *wishes)
+static void wish_add(struct copying *copying, const struct track *track, uint64_t from)
+{
+    const struct mirror_timer_wish wish = {
+        .topic = track->target, .from = from, .is_switched = track->is_switched
+    };
+
+    for (uint32_t i = 0; i < track->shard_end; i++)
+        mirror_buffer_add(
+            &copying->asks[i].request, copying->source->admin->mem, &wish, sizeof(wish));
+}
+
+/* Sorts the wishes of each request that has any, and puts the span before them. */
+static void heads_add(struct copying *copying)
 {
     struct mem *mem = copying->source->admin->mem;
 
-    mirror_buffer_sort(wishes, sizeof(struct mirror_timer_wish));
-    copying->span.topic_count = (uint16_t)(wishes->used_bytes / sizeof(struct mirror_timer_wish));
-    for (uint32_t i = 0; wishes->used_bytes > 0 && i < copying->source->timers->shard_count; i++) {
+    for (uint32_t i = 0; i < copying->source->timers->shard_end; i++) {
         struct mirror_ask *ask = &copying->asks[i];
+        struct mirror_buffer wishes = ask->request;
 
+        if (wishes.used_bytes == 0)
+            continue;
+        mirror_buffer_sort(&wishes, sizeof(struct mirror_timer_wish));
+        copying->span.topic_count =
+            (uint16_t)(wishes.used_bytes / sizeof(struct mirror_timer_wish));
         *ask = (struct mirror_ask){ .verb = ASK_MIRROR_TIMERS_COPY, .shard = i };
         mirror_buffer_add(&ask->request, mem, &copying->span, sizeof(copying->span));
-        mirror_buffer_add(&ask->request, mem, wishes->base, wishes->used_bytes);
+        mirror_buffer_add(&ask->request, mem, wishes.base, wishes.used_bytes);
+        mirror_buffer_free(&wishes, mem);
     }
 }
 
 /* The target may have timers whose recalls can no longer be read, so it starts that topic anew. */
 static void prepare_clearing(struct copying *copying, const struct track *track)
 {
-    struct mirror_buffer wishes = { 0 };
-    const struct mirror_timer_wish wish = { .topic = track->target };
     const struct mirror_timer event = { .topic = track->target, .kind = MIRROR_TIMER_LOST };
 
     copying->span.begin = copying->span.end = 0;
-    mirror_buffer_add(&wishes, copying->source->admin->mem, &wish, sizeof(wish));
-    heads_add(copying, &wishes);
-    for (uint32_t i = 0; i < copying->source->timers->shard_count; i++)
+    wish_add(copying, track, 0);
+    heads_add(copying);
+    for (uint32_t i = 0; i < track->shard_end; i++)
         event_add(copying, i, &event, BYTES_NONE);
-    mirror_buffer_free(&wishes, copying->source->admin->mem);
 }
 
 /* Moves the places on. If the target then fails, they are loaded again. */
@@ -341,7 +373,6 @@ static enum status prepare_copying(struct copying *copying)
 {
     struct tidemq *source = copying->source;
     uint64_t now_ns = env_now_ns(source->admin->env), end = copying->span.end;
-    struct mirror_buffer wishes = { 0 };
     struct mirror_timer_wish wish;
     struct arena arena;
 
@@ -365,15 +396,11 @@ static enum status prepare_copying(struct copying *copying)
         if (!place->has_events &&
             (!has_timers || end <= place->saved || now_ns - place->saved_ns < SAVE_NS))
             continue;
-        wish = (struct mirror_timer_wish){
-            .topic = track->target, .from = place->saved, .is_switched = track->is_switched
-        };
-        mirror_buffer_add(&wishes, source->admin->mem, &wish, sizeof(wish));
+        wish_add(copying, track, place->saved);
         place->saved = u64_max(place->saved, end);
         place->saved_ns = now_ns;
     }
-    heads_add(copying, &wishes);
-    mirror_buffer_free(&wishes, source->admin->mem);
+    heads_add(copying);
     arena_init(&arena, source->admin->mem, LISTS_BYTES_MAX);
     enum status status = events_add(copying, &arena);
     arena_deinit(&arena);
@@ -397,7 +424,7 @@ static bool answer_copy(struct tidemq *source, struct admin_meta *target,
         copying.span.shard != ask->shard)
         return mirror_ask_explain_answer("source", ask->shard, problem);
     copying.events = in.rest;
-    copying.asks = mirror_asks_create(source->admin->mem, timers->shard_count);
+    copying.asks = mirror_asks_create(source->admin->mem, timers->shard_end);
     enum status status = events_mark(&copying);
     const struct track *lost = track_find(source, copying.lost);
     if (status == STATUS_OK && lost != NULL)
@@ -405,9 +432,9 @@ static bool answer_copy(struct tidemq *source, struct admin_meta *target,
     else if (status == STATUS_OK)
         status = prepare_copying(&copying);
     bool is_fine = status == STATUS_OK ? mirror_asks_run(&timers->link, "target", copying.asks,
-                                             timers->shard_count, problem)
+                                             timers->shard_end, problem)
                                        : mirror_ask_explain_answer("source", ask->shard, problem);
-    mirror_asks_destroy(source->admin->mem, copying.asks, timers->shard_count);
+    mirror_asks_destroy(source->admin->mem, copying.asks, timers->shard_end);
     timers->is_behind = timers->is_behind || copying.span.has_more != 0 || lost != NULL;
     if (is_fine && lost != NULL) {
         admin_note(source->admin,
@@ -476,7 +503,7 @@ bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
     if (source->timers == NULL) {
         source->timers =
             (struct tidemq_timers *)mem_alloc(source->admin->mem, sizeof(*source->timers));
-        source->timers->shard_count = target->instance.shard_count;
+        source->timers->initial_shard_count = meta_instance_initial_shards(&target->instance);
         mirror_link_init(&source->timers->link, target, target->instance.id);
     }
     struct tidemq_timers *timers = source->timers;
@@ -500,7 +527,8 @@ bool tidemq_timers_copy(struct tidemq *source, struct admin_meta *target,
 uint64_t tidemq_timers_copied_ms(struct mirror_source *base, const struct mirror_topic *topic)
 {
     const struct tidemq *source = tidemq_of(base);
-    bool has_places = source->timers != NULL && source->timers->places != NULL;
+    bool has_places = source->timers != NULL && source->timers->places != NULL &&
+                      source->timers->source_shard_count == source->shard_count;
     const struct track *track = has_places ? track_find(source, topic->settings.id) : NULL;
     uint64_t copied_ms = track == NULL ? 0 : UINT64_MAX;
 

@@ -237,7 +237,8 @@ uint64_t mirror_gaps_stored_lag_ms(const struct mirror_gaps *gaps, const struct 
 
 uint64_t mirror_gaps_reported_lag_ms(const struct mirror_picture_topic *topic)
 {
-    uint64_t lag_ms = topic->lane_count >= topic->row->queue_count ? 0 : MIRROR_STATE_UNKNOWN;
+    uint64_t lag_ms =
+        topic->lane_count >= mirror_layout_copied_queues(topic->row) ? 0 : MIRROR_STATE_UNKNOWN;
 
     for (uint32_t i = 0; i < topic->lane_count; i++) {
         const struct mirror_cursor *cursor = topic->lanes[i].cursor;

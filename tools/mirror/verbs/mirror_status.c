@@ -50,7 +50,8 @@ static const char *topic_state(
         return "not-started";
     if (sum->leased_count == 0 || sum->expired_count > 0)
         return "stopped";
-    return is_fine && sum->left_count == 0 && sum->begun_count >= topic->row->queue_count &&
+    return is_fine && sum->left_count == 0 &&
+                   sum->begun_count >= mirror_layout_copied_queues(topic->row) &&
                    sum->lag_ms <= MIRROR_SAFETY_LAG_MS_MAX
                ? "caught-up"
                : "copying";

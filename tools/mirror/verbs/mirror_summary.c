@@ -59,7 +59,8 @@ struct mirror_summary mirror_summary_of_topic(const struct mirror_picture_topic 
         lane_add(&sum, &topic->lanes[i]);
     /* A queue that the source does not list now has no lane if its copy has not begun. */
     if (topic->verdict == MIRROR_BROKER_MISSING ||
-        (topic->source == NULL && topic->row != NULL && sum.lane_count < topic->row->queue_count))
+        (topic->source == NULL && topic->row != NULL &&
+            sum.lane_count < mirror_layout_copied_queues(topic->row)))
         sum.unknown_count = u32_max(sum.unknown_count, 1);
     return sum;
 }

@@ -4,6 +4,7 @@
  * the groups' final positions and marks the topics. Each step can be repeated, so an interrupted
  * command is simply run again. */
 #include "base/text.h"
+#include "tools/mirror/core/mirror_growth.h"
 #include "tools/mirror/mirror_picture_gaps.h"
 #include "tools/mirror/verbs/mirror_verbs_private.h"
 
@@ -287,13 +288,31 @@ static bool positions_copy(struct switching *switching, struct mirror_problem *p
     return is_copied;
 }
 
+/* The source may have opened queues, or noted a use, since a mirror last looked. */
+static bool growth_copy(struct switching *switching, struct mirror_problem *problem)
+{
+    const struct mirror_picture *picture = &switching->picture;
+
+    for (uint32_t i = 0; i < picture->catalog.topic_count && picture->source->is_tidemq; i++) {
+        const struct mirror_picture_topic *topic = &picture->topics[i];
+
+        if (is_following(topic) && topic->verdict == MIRROR_RESUMABLE &&
+            mirror_growth_differs(topic->row, &topic->source->settings) &&
+            !mirror_target_set_growth(
+                &switching->target, topic->row, &topic->source->settings, problem) &&
+            problem->code != ADMIN_CONFLICT) /* a mirror has stored a later growth */
+            return false;
+    }
+    return true;
+}
+
 static int topics_switch(struct switching *switching)
 {
     bool is_dry_run = switching->admin->is_dry_run;
     struct mirror_problem problem;
     char what[WHAT_BYTES];
 
-    if (!is_dry_run && !positions_copy(switching, &problem))
+    if (!is_dry_run && (!growth_copy(switching, &problem) || !positions_copy(switching, &problem)))
         return mirror_problem_fail(switching->admin, &problem, WHAT);
     for (size_t i = 0; i < json_count(switching->topics); i++) {
         struct json_value *object = json_at(switching->topics, i);

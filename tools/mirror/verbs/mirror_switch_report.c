@@ -44,7 +44,7 @@ struct json_value *mirror_switch_queues(const struct mirror_picture_topic *topic
 {
     struct json_value *queues = json_make_array();
 
-    for (uint32_t number = 0; number < topic->row->queue_count; number++) {
+    for (uint32_t number = 0; number < mirror_layout_copied_queues(topic->row); number++) {
         const struct mirror_picture_lane *found = NULL;
 
         for (uint32_t i = 0; i < topic->lane_count && found == NULL; i++) {

@@ -23,7 +23,8 @@ static struct mirror_topic topics[GROUPS];
 static struct meta_group groups[GROUPS];
 static struct mirror_pair pairs[GROUPS];
 static struct mirror_problem problem;
-static uint64_t known_id; /* topics from this id on are awaited */
+static uint64_t known_id;       /* topics from this id on are awaited */
+static uint32_t written_shards; /* of the target, as bits */
 static bool is_woken, is_copy_deleted;
 
 static void loop_run(UNUSED struct env *env)
@@ -55,9 +56,9 @@ static void retry_write(struct writer *out, uint32_t group)
     writer_blob(out, bytes_after(writer_slice(&record), RECORD_HEADER_BYTES));
 }
 
-static void timers_answer(struct bytes request, struct writer *out)
+static void timers_answer(uint32_t shard, struct bytes request, struct writer *out)
 {
-    struct mirror_timer_span span = { .begin = LOG_BLOCKS };
+    struct mirror_timer_span span = { .begin = LOG_BLOCKS, .shard = shard };
     struct mirror_timer_wish wish;
 
     for (struct reader in = { request }; reader_copy(&in, &wish, sizeof(wish)) == STATUS_OK;)
@@ -81,7 +82,9 @@ static void on_call_timer(struct env_timer *timer)
     struct writer out = writer_make(bytes, sizeof(bytes));
 
     if (call->verb == ASK_MIRROR_TIMERS)
-        timers_answer(call->bytes, &out);
+        timers_answer(call->shard, call->bytes, &out);
+    if (call->verb == ASK_MIRROR_TIMERS_COPY)
+        written_shards |= 1u << call->shard;
     call->is_answered = call->verb != ASK_MIRROR_TIMERS_COPY || !is_copy_deleted;
     call->status = call->is_answered ? STATUS_OK : STATUS_NOT_FOUND;
     call->answer = writer_slice(&out);
@@ -182,4 +185,15 @@ Test(mirror_timers, a_deleted_copy_ends_the_step_early_as_an_outage_of_the_targe
     cr_assert_eq(problem.code, ADMIN_UNREACHABLE);
     cr_assert(problem.is_of_target);
     cr_assert_lt(env_now_ns(admin.env) - began_ns, 1000 * MIRROR_NS_PER_MS);
+}
+
+Test(mirror_timers, the_retries_of_added_shards_are_awaited_and_go_to_the_initial_shards)
+{
+    known_id = UINT64_MAX;
+    meta.instance = (struct meta_instance){ .shard_count = 4, .initial_shard_count = 2 };
+    cr_assert(round_copy() && is_copied(0));
+    source.shard_count = 4;
+    cr_assert_not(is_copied(0));
+    cr_assert(round_copy() && is_copied(0));
+    cr_assert_eq(written_shards, 3);
 }

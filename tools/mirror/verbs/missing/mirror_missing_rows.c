@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "tools/admin/tenants/row_settings.h"
+#include "tools/mirror/core/mirror_growth.h"
 #include "tools/mirror/mirror_run_rows.h"
 #include "tools/mirror/verbs/missing/mirror_missing_private.h"
 
@@ -50,6 +51,9 @@ static void settings_compare(
     if (is_topic && here->topic.type != META_TOPIC_LITE &&
         there->topic.ordered_queue_count != here->topic.ordered_queue_count)
         mirror_problem_list(list, BYTES_LITERAL("the queues of its message groups"));
+    if (is_topic && here->topic.type != META_TOPIC_LITE && list[0] == 0 &&
+        mirror_growth_differs(&here->topic, &there->topic))
+        mirror_problem_list(list, BYTES_LITERAL("the state of its growth"));
     differences_tell(missing, is_topic ? "topic" : "group", meta_row_name(here), list);
 }
 
