@@ -4,6 +4,7 @@ import time
 
 from check import check
 from classic.case import run_script, wait_until
+from growth import GrowthStory
 from regions import (
     QUEUES,
     Producer,
@@ -227,7 +228,8 @@ class Story:
 
 
 def main(run):
-    for step in (ReplicatedStory if "replicated" in run.selected else Story)(run).steps():
+    story = ReplicatedStory if "replicated" in run.selected else GrowthStory if "growth" in run.selected else Story
+    for step in story(run).steps():
         began = time.monotonic()
         step()
         check(True, f"{step.__doc__} ({time.monotonic() - began:.1f} s)")

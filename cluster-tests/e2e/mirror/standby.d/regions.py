@@ -31,8 +31,8 @@ def time_text(seconds):
 
 
 class Regions:
-    def __init__(self, run, is_replicated=False):
-        """A replicated source has several nodes of each role, and more shards than its standby."""
+    def __init__(self, run, is_replicated=False, shard_count=4):
+        """A replicated source has several nodes of each role, and more shards than its standby may get."""
         self.run, self.link = run, Link(run.folder)
         self.east, self.west = run.new_cluster(), run.new_cluster()
         self.environment = {name: value for name, value in self.east.environment().items() if name != "TIDEMQ_DIR"}
@@ -40,16 +40,17 @@ class Regions:
         if is_replicated:
             self.east.start({}, "--replicated")
         else:
-            self.start(self.east)
-        self.start(self.west, shard_count=2 if is_replicated else 4)
+            self.start(self.east, shard_count)
+        self.start(self.west, 2 if is_replicated else shard_count, shard_count_max=2 if is_replicated else 64)
         (run.folder / "config.toml").write_text("".join(
             f'[contexts.{name}]\nmeta = "{voters(cluster)}"\ntls = "{cluster.folder}/operator"\n'
             for name, cluster in (("east", self.east), ("west", self.west))))
 
-    def start(self, cluster, shard_count=4):
+    def start(self, cluster, shard_count=4, shard_count_max=64):
         """A new instance has one replica, because the cluster has one storage node."""
         settings = cluster.folder.with_suffix(".conf")
-        settings.write_text(f"meta.default-replicas = 1\nmeta.default-shards = {shard_count}\n")
+        settings.write_text(f"meta.default-replicas = 1\nmeta.default-shards = {shard_count}\nmeta.max-shards = {shard_count_max}\n"
+                            "meta.growth-wait = 200ms\n")
         cluster.run("dev", "up", "--detach", "--port-base", cluster.port_base, "--config", settings)
 
     @staticmethod
@@ -67,10 +68,13 @@ class Regions:
         assert re.search(rf"^ *{re.escape(command)}$", PAGE, re.MULTILINE), f"the manual does not have the command: {command}"
         return [TIDECTL, *command.split()[1:]]
 
+    def tidectl(self, *words):
+        return subprocess.run([TIDECTL, *words], env=self.environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              check=False)
+
     def follow(self, command, *more):
         """Runs a command of the manual."""
-        return subprocess.run([*self.words(command), *more], env=self.environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              check=False)
+        return self.tidectl(*self.words(command)[1:], *more)
 
     def ask(self, command):
         """Runs a command of the manual, which must succeed, and returns its JSON."""

@@ -3,13 +3,11 @@ import json
 import random
 import re
 import shlex
-import subprocess
 import time
 
 from applications import DEAD_LETTER, LATER, SOON, Mailer, Shop
 from classic import wire
 from classic.case import Case, wait_until
-from classic.cluster import TIDECTL
 from classic.mirror import Mirror
 from regions import (
     Regions,
@@ -40,10 +38,6 @@ class ReplicatedStory:
         wait_until(lambda: condition() or not self.mirror.is_running(), lambda: f"{what}; the mirror said: {self.mirror.said()[-1500:]}")
         assert self.mirror.is_running(), f"the mirror has ended: {self.mirror.said()[-1500:]}"
 
-    def tidectl(self, *words):
-        return subprocess.run([TIDECTL, *words], env=self.regions.environment, stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                              check=False)
-
     # ---- what an operator sees ----
 
     def status(self):
@@ -51,7 +45,7 @@ class ReplicatedStory:
         return self.west.query("mirror", "status")
 
     def findings(self):
-        health = json.loads(self.tidectl("cluster", "health", "--context", "west", "-o", "json").stdout)
+        health = json.loads(self.regions.tidectl("cluster", "health", "--context", "west", "-o", "json").stdout)
         return {finding["id"]: finding for finding in health["findings"] if finding["id"].startswith("mirror.")}
 
     def verify(self):
@@ -178,7 +172,7 @@ class ReplicatedStory:
         if self.run.is_full:  # The command waits for a running mirror before it fails.
             self.assert_not_verified("carts")
         assert {message["body"] for message in exported(self.west, "carts")} == set(self.notes), "the old copy has changed"
-        done = self.tidectl(*shlex.split(command)[1:], "--yes")
+        done = self.regions.tidectl(*shlex.split(command)[1:], "--yes")
         assert done.returncode == 0, done
         self.wait_until_same("topic", "carts", "queues")
         self.wait(lambda: {message["body"] for message in exported(self.west, "carts")} == {f"new {note}" for note in self.notes},

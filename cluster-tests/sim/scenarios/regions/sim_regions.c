@@ -393,6 +393,14 @@ void sim_regions_draw(struct sim_options *options)
     }
 }
 
+void sim_regions_configure(const struct sim_options *options, struct meta_config *config)
+{
+    if (options->mirror != 2)
+        return;
+    config->max_shards = sim_regions_max_shards(options);
+    config->growth_wait_ms = options->seed % 3 * 1500; /* with 0, sends overtake the mirror */
+}
+
 static void choices_draw(struct sim_regions *regions, struct sim_options *standby)
 {
     const struct sim_options *source = &regions->worlds[SIM_SOURCE]->options;
@@ -510,7 +518,7 @@ void sim_regions_print(const struct sim_regions_figures *figures, FILE *out)
 {
     static const char *const names[SIM_REGIONS_KIND_COUNT] = { "kills", "cuts", "recalls",
         "failures", "resends", "protocols", "resets", "settings", "permissions", "resizes",
-        "topics", "groups", "users", "fewer-shards" };
+        "topics", "groups", "users", "fewer-shards", "growths", "standby-growths" };
 
     if (figures->owed_count + figures->excused_count + figures->compared_count == 0)
         return;

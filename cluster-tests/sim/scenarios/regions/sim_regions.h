@@ -2,8 +2,8 @@
  *
  * The usual faults hit both clusters. The mirror is killed, paused and cut from either side. At the
  * source, clients send and consume, and an administrator changes topics, groups and users. The
- * standby's operator only runs the command that the mirror names for a topic that was created
- * again. Each run ends with the loss of the source, and with `mirror switch --all --source-gone`.
+ * standby's operator adds shards, and runs the command that the mirror names for a topic that was
+ * created again. Each run ends with the loss of the source, and with a failover.
  *
  * A run fails in these cases:
  *   - After a calm, the standby's rows, messages, positions, dead letters or users differ from the
@@ -36,7 +36,9 @@ enum sim_regions_kind {
     SIM_REGIONS_TOPIC,      /* 1024: topics are deleted and created again */
     SIM_REGIONS_GROUP,      /* 2048: so are groups */
     SIM_REGIONS_USER,       /* 4096: users and their rules change, go and come again */
-    SIM_REGIONS_FEW_SHARDS, /* 8192: the standby may have fewer shards than the source */
+    SIM_REGIONS_FEW_SHARDS, /* 8192: the standby may begin with fewer shards than the source */
+    SIM_REGIONS_GROW,       /* 16384: the source gets shards, and queues in them */
+    SIM_REGIONS_GROW_HERE,  /* 32768: the standby gets shards, and queues after a switch */
     SIM_REGIONS_KIND_COUNT,
 };
 
@@ -53,6 +55,8 @@ struct sim_regions_figures {
 
 /* Sets the options that --mirror=2 implies. */
 void sim_regions_draw(struct sim_options *options);
+/* With --mirror=2, sets the limits of growth for a metadata node of either cluster. */
+void sim_regions_configure(const struct sim_options *options, struct meta_config *config);
 /* Adds the standby's cluster. `op` and `nemesis` are the source's, which is set up. */
 struct sim_regions *sim_regions_create(
     struct sim_operator *op, struct sim_nemesis *nemesis, const struct sim_run_options *run);

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions_model.h"
+#include "meta/node/metadata_node_private.h"
 
 #define PAUSE_MS_MAX 1200u
 #define TIMEOUT_MS   3000u
@@ -74,18 +75,85 @@ static bool topic_come_or_go(struct sim_actor *admin)
     return true;
 }
 
-/* The partial switch is forced, which gives up queues that are not copied yet. */
+/* The mirror follows added queues also during and after the topic's switch. */
 static bool topic_resize(struct sim_actor *admin)
 {
-    uint32_t number = draw_row(admin, SIM_REGIONS_TOPICS);
+    uint32_t number = draw(admin, SIM_REGIONS_TOPICS);
     struct sim_regions_topic *topic = &admin->regions->topics[number];
 
-    if (topic->life.id == 0 || topic->queue_count == SIM_REGIONS_QUEUES_MAX ||
-        (number == 0 && admin->regions->ending == SIM_ENDING_PARTIAL))
+    if (topic->life.id == 0 || topic->queue_count == SIM_REGIONS_QUEUES_MAX)
         return false;
     topic->queue_count =
         (uint32_t)u64_min(topic->queue_count + 1 + draw(admin, 2), SIM_REGIONS_QUEUES_MAX);
     return RUN(admin, "topic update t%u --queues %u", number, topic->queue_count) == ADMIN_DONE;
+}
+
+/* It is in the memory of the leader's process, and ends with it. */
+struct proposal {
+    struct env_timer timer;
+    struct metadata_node *leader;
+    struct propose_command op;
+};
+
+static void on_proposed(struct propose_command *op)
+{
+    struct proposal *proposal = CONTAINER_OF(op, struct proposal, op);
+
+    mem_free(proposal->leader->env->mem, proposal);
+}
+
+static void on_proposal_timer(struct env_timer *timer)
+{
+    struct proposal *proposal = CONTAINER_OF(timer, struct proposal, timer);
+
+    if (metadata_node_not_ready(proposal->leader) == NULL)
+        propose_submit(&proposal->leader->propose, NULL, &proposal->op);
+    else
+        on_proposed(&proposal->op);
+}
+
+/* These runs have too little load for a growth by itself, so the leader is given its command. */
+static bool topic_double(struct sim_actor *admin)
+{
+    struct sim_world *world = admin->regions->worlds[SIM_SOURCE];
+    uint32_t number = draw(admin, SIM_REGIONS_TOPICS);
+    struct sim_regions_topic *topic = &admin->regions->topics[number];
+
+    if (topic->life.id == 0 || 2 * topic->queue_count > SIM_REGIONS_QUEUES_MAX ||
+        RUN(admin, "topic update t%u --growth auto --write-queues all", number) != ADMIN_DONE)
+        return false;
+    const struct meta_command command = { .type = META_TOPIC_GROW,
+        .position = topic->queue_count,
+        .epoch = u64_min(2 * admin->regions->ops[SIM_SOURCE]->shard_count,
+            sim_regions_max_shards(&world->options)),
+        .row = { .table = META_TABLE_TOPIC,
+            .topic = { .id = { topic->life.id }, .queue_count = 2 * topic->queue_count } } };
+
+    topic->queue_count *= 2; /* after a refusal, consumers only visit queues that do not exist */
+    for (struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        if (node->role != SIM_META || node->env == NULL || node->has_stopped ||
+            !env_sim_node_is_up(node->machine) || node->voter->raft == NULL ||
+            !raft_node_status(node->voter->raft).is_leader)
+            continue;
+        struct proposal *proposal = (struct proposal *)mem_alloc(node->env->mem, sizeof(*proposal));
+
+        sim_world_say(world, "%s doubles t%u", node->name, number);
+        proposal->leader = node->voter;
+        proposal->op.command = command;
+        proposal->op.done = on_proposed;
+        env_timer_after_ms(node->env, &proposal->timer, 0, on_proposal_timer);
+    }
+    return true;
+}
+
+/* A growth usually brings queues at once, so the mirror meets both between two of its looks. */
+static bool instance_grow(struct sim_actor *admin)
+{
+    bool has_grown = sim_regions_add_shards(admin, SIM_SOURCE);
+
+    for (uint32_t left = draw(admin, 4); left > 0; left--)
+        (void)topic_resize(admin);
+    return has_grown;
 }
 
 static bool topic_permit(struct sim_actor *admin)
@@ -138,6 +206,7 @@ static bool instance_change(struct sim_actor *admin)
                 .max_pull_messages = PULL_MESSAGES_DEFAULT * (1 + draw(admin, 3)) } } };
     struct admin_meta *meta = sim_regions_look(admin, SIM_SOURCE);
 
+    command.row.instance.auto_queues = draw(admin, 2) == 0 ? META_SWITCH_ON : META_SWITCH_OFF;
     return meta != NULL &&
            admin_meta_submit(meta, &command, admin_deadline_ns(meta->admin), "instance") == 0;
 }
@@ -147,7 +216,7 @@ static bool setting_change(struct sim_actor *admin)
     uint32_t topic = draw_row(admin, SIM_REGIONS_TOPICS);
     uint32_t group = draw_row(admin, SIM_REGIONS_GROUPS), number = draw(admin, 4);
 
-    switch (draw(admin, 9)) {
+    switch (draw(admin, 11)) {
     case 0:
         return RUN(admin, "topic update t%u --max-send-tps %u", topic, 1000 * number) == 0;
     case 1:
@@ -163,6 +232,11 @@ static bool setting_change(struct sim_actor *admin)
         return RUN(admin, "group pause g%u", group) == 0;
     case 6:
         return instance_change(admin);
+    case 7:
+        return RUN(admin, "topic update t%u --growth %s", topic, number < 2 ? "auto" : "never") ==
+               0;
+    case 8:
+        return RUN(admin, "topic update t%u --retention %uh", topic, 1 + number) == 0;
     default:
         return RUN(admin, "group resume g%u", group) == 0;
     }
@@ -322,7 +396,8 @@ void sim_regions_administer(struct sim_program *program)
         { SIM_REGIONS_RESET, 2, group_reset }, { SIM_REGIONS_SETTING, 4, setting_change },
         { SIM_REGIONS_PERMIT, 2, topic_permit }, { SIM_REGIONS_RESIZE, 2, topic_resize },
         { SIM_REGIONS_TOPIC, 2, topic_come_or_go }, { SIM_REGIONS_GROUP, 1, group_come_or_go },
-        { SIM_REGIONS_USER, 6, user_change } };
+        { SIM_REGIONS_USER, 6, user_change }, { SIM_REGIONS_GROW, 2, instance_grow },
+        { SIM_REGIONS_GROW, 2, topic_double } };
     struct sim_actor *admin = sim_regions_actor(program);
     uint32_t weights[ARRAY_COUNT(deeds)], weight_sum = 0;
 

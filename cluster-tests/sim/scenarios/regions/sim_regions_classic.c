@@ -250,7 +250,7 @@ void sim_regions_consume_classic(struct sim_actor *actor)
         struct sim_regions_name name = sim_regions_name('t', topic);
         uint32_t queue_count = topic < SIM_REGIONS_TOPICS
                                    ? regions->topics[topic].queue_count
-                                   : (uint32_t)regions->worlds[regions->side]->options.shards;
+                                   : regions->ops[regions->side]->shard_count;
 
         if (topic == SIM_REGIONS_TOPICS)
             (void)text_format(name.text, sizeof(name.text), "%%RETRY%%g%u", actor->group);

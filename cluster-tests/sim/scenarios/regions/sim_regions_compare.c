@@ -60,6 +60,17 @@ static bool queue_compare(
            differ(actor, "the standby has more messages in queue %u of t%u", queue, number);
 }
 
+static bool has_same_queues(const struct meta_topic *here, const struct meta_topic *there)
+{
+    return here->queue_count == there->queue_count &&
+           here->ordered_queue_count == there->ordered_queue_count &&
+           here->initial_queue_count == there->initial_queue_count &&
+           here->asked_queue_count == there->asked_queue_count &&
+           here->open_queue_count == there->open_queue_count &&
+           here->classic_queue_count == there->classic_queue_count;
+}
+
+/* A switched topic may have got queues of its own. */
 static bool topic_compare(struct sim_actor *actor, uint32_t number)
 {
     struct meta_row rows[SIM_SIDE_COUNT];
@@ -70,11 +81,13 @@ static bool topic_compare(struct sim_actor *actor, uint32_t number)
         return true;
     if (rows[SIM_STANDBY].deleted)
         return differ(actor, "the standby lacks t%u", number);
-    if (here->type != there->type || here->queue_count != there->queue_count ||
-        here->ordered_queue_count != there->ordered_queue_count)
+    if (here->type != there->type || here->queue_count < there->queue_count ||
+        (!sim_regions_is_local(actor->regions, number) && !has_same_queues(here, there)))
         return differ(actor, "t%u has another type or other queues", number);
     if (!sim_regions_is_local(actor->regions, number) &&
         (here->permission != there->permission || here->max_send_tps != there->max_send_tps ||
+            here->growth != there->growth || here->uses != there->uses ||
+            here->retention_ms != there->retention_ms ||
             meta_topic_write_queues(here) != meta_topic_write_queues(there)))
         return differ(actor, "t%u has other settings", number);
     for (uint32_t queue = 0; queue < there->queue_count; queue++) {
@@ -226,6 +239,21 @@ static bool status_agrees(struct sim_actor *actor)
     return agrees;
 }
 
+static bool instance_compare(struct sim_actor *actor)
+{
+    const struct meta_instance *there = &actor->metas[SIM_SOURCE]->instance;
+    const struct meta_instance *here = &actor->metas[SIM_STANDBY]->instance;
+
+    if (here->shard_count < there->shard_count &&
+        here->shard_count < sim_regions_max_shards(&actor->regions->worlds[SIM_STANDBY]->options))
+        return differ(
+            actor, "the standby has %u of %u shards", here->shard_count, there->shard_count);
+    return actor->regions->local.is_switching ||
+           (meta_instance_pull_messages(here) == meta_instance_pull_messages(there) &&
+               here->auto_queues == there->auto_queues) ||
+           differ(actor, "the instance has other settings");
+}
+
 void sim_regions_compare(struct sim_program *program)
 {
     struct sim_actor *actor = sim_regions_actor(program);
@@ -236,10 +264,7 @@ void sim_regions_compare(struct sim_program *program)
 
     if (is_equal && regions->switch_ms != 0 && !regions->local.is_done)
         is_equal = differ(actor, "the partial switch has not succeeded");
-    if (is_equal && !regions->local.is_switching &&
-        meta_instance_pull_messages(&actor->metas[SIM_SOURCE]->instance) !=
-            meta_instance_pull_messages(&actor->metas[SIM_STANDBY]->instance))
-        is_equal = differ(actor, "the instance has another pull limit");
+    is_equal = is_equal && instance_compare(actor);
     for (uint32_t i = 0; is_equal && i < SIM_REGIONS_USERS; i++)
         is_equal = user_compare(actor, i);
     for (uint32_t i = 0; is_equal && i < SIM_REGIONS_TOPICS; i++)

@@ -20,7 +20,7 @@
 #define SIM_REGIONS_TOPICS       3u /* "t0" and so on. t0 is never deleted */
 #define SIM_REGIONS_GROUPS       3u /* "g0" and so on */
 #define SIM_REGIONS_USERS        3u /* "u0" and so on. The clients have another user */
-#define SIM_REGIONS_QUEUES_MAX   6u
+#define SIM_REGIONS_QUEUES_MAX   8u
 #define SIM_REGIONS_VALUES_MAX   4096u
 #define SIM_REGIONS_DELAY_MS_MAX 12000u
 #define SIM_REGIONS_NAME_BYTES   40
@@ -133,6 +133,12 @@ static inline bool sim_regions_is_local(const struct sim_regions *regions, uint3
     return number == 0 && regions->local.is_switching;
 }
 
+/* Each cluster has its own seed, so some standbys cannot get all shards of their source. */
+static inline uint32_t sim_regions_max_shards(const struct sim_options *options)
+{
+    return (uint32_t)(options->shards + 1 + options->seed % 5);
+}
+
 static inline uint64_t sim_regions_now_ms(const struct sim_regions *regions)
 {
     return sim_world_now_ms(regions->worlds[SIM_SOURCE]);
@@ -175,6 +181,8 @@ int sim_regions_tool(
 PRINTF_LIKE(4, 5)
 int sim_regions_insist(
     struct sim_actor *actor, enum sim_side side, struct json_value **out, const char *format, ...);
+/* Adds one or two shards. Returns false if that was refused, or if its outcome is not known. */
+bool sim_regions_add_shards(struct sim_actor *actor, enum sim_side side);
 /* Prints a result with --verbose. */
 void sim_regions_show(const struct sim_actor *actor, const struct json_value *result);
 /* Reads a whole queue into `values` (SIM_REGIONS_VALUES_MAX). Returns false if that has failed.

@@ -208,6 +208,20 @@ void sim_regions_check_local(struct sim_actor *actor)
         sim_regions_fail(regions, "a change of user u0 after the first switch was undone");
 }
 
+/* The switched topic may get the same queues here and at the source, but in other shards. */
+static void standby_grow(struct sim_actor *actor)
+{
+    struct sim_regions *regions = actor->regions;
+
+    if (!sim_regions_has(regions, SIM_REGIONS_GROW_HERE) || regions->is_calm ||
+        !prng_chance(&actor->prng, 400))
+        return;
+    regions->figures.kinds[SIM_REGIONS_GROW_HERE] += sim_regions_add_shards(actor, SIM_STANDBY);
+    if (regions->local.is_done)
+        (void)sim_regions_tool(actor, SIM_STANDBY, NULL, "topic update t0 --queues %u",
+            (uint32_t)prng_between(&actor->prng, 2, SIM_REGIONS_QUEUES_MAX));
+}
+
 void sim_regions_operate(struct sim_program *program)
 {
     struct sim_actor *actor = sim_regions_actor(program);
@@ -216,6 +230,7 @@ void sim_regions_operate(struct sim_program *program)
     program->admin->timeout_ms = TIMEOUT_MS;
     (void)sim_regions_count_copies(actor);
     topics_continue(actor);
+    standby_grow(actor);
     sim_regions_check_local(actor);
     if (regions->switch_ms != 0 && sim_regions_now_ms(regions) >= regions->switch_ms &&
         !regions->local.is_done)

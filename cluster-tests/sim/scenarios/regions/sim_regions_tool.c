@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/text.h"
 #include "cluster-tests/sim/scenarios/regions/sim_regions_model.h"
+#include "net/proto/layout.h"
 #include "net/proto/mirror_read.h"
 #include "tools/admin/admin_ask.h"
 #include "tools/admin/messages/admin_message.h"
@@ -227,6 +228,28 @@ int sim_regions_insist(
     return code;
 }
 
+bool sim_regions_add_shards(struct sim_actor *actor, enum sim_side side)
+{
+    struct admin_meta *meta = sim_regions_look(actor, side);
+    struct meta_command command = { .type = META_INSTANCE_UPDATE,
+        .position = META_SETS_SHARDS,
+        .row = { .table = META_TABLE_INSTANCE, .instance.name = BYTES_LITERAL("default") } };
+    struct admin_answer answer;
+
+    if (meta == NULL)
+        return false;
+    uint64_t count = u64_min(meta->instance.shard_count + prng_between(&actor->prng, 1, 2),
+        sim_regions_max_shards(&actor->regions->worlds[side]->options));
+
+    if (count <= meta->instance.shard_count)
+        return false;
+    command.row.instance.shard_count = (uint32_t)count;
+    sim_world_say(actor->program.world, "the %s grows to %u shards",
+        side == SIM_SOURCE ? "source" : "standby", (uint32_t)count);
+    admin_meta_command(meta, &command, admin_deadline_ns(meta->admin), &answer);
+    return answer.status == STATUS_OK;
+}
+
 /* ---- reading --------------------------------------------------------------------------------- */
 
 /* Returns true if the slice has reached the end of its queue. */
@@ -259,7 +282,8 @@ bool sim_regions_read(struct sim_actor *actor, enum sim_side side, const struct 
         .message_max = SIM_REGIONS_VALUES_MAX,
         .bytes_max = MIRROR_READ_BYTES };
     const struct ask_request request = { .instance = meta->instance.id,
-        .shard = (topic->shard_base + queue) % meta->instance.shard_count,
+        .shard = layout_shard(
+            layout_of_topic(topic, meta_instance_initial_shards(&meta->instance)), queue),
         .verb = ASK_MIRROR_READ,
         .bytes = bytes_make(&wish, sizeof(wish)) };
     bool is_whole = false;
