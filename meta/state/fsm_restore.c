@@ -8,6 +8,7 @@
 #include "meta/state/rules/name_rule.h"
 #include "meta/state/placement.h"
 #include "meta/state/placement_set.h"
+#include "meta/state/store/store_instance.h"
 #include "net/proto/backup.h"
 
 /* Items, as their u64 members. */
@@ -317,6 +318,8 @@ enum status fsm_restore_topic(struct fsm_call *call)
         wrong = row_rule_topic(topic);
     if (wrong == NULL && topic->shard_base >= SHARDS_PER_INSTANCE_MAX)
         wrong = "a topic begins at one of its instance's shards";
+    if (wrong == NULL && call->format >= FORMAT_GROWTH)
+        wrong = row_rule_layout(topic, NULL);
     TRY(check_named(call, topic->id.value, topic->name, wrong, &is_there));
     if (is_there)
         return fsm_call_unchanged(call, NULL);
@@ -494,7 +497,7 @@ enum status fsm_restore_shard(struct fsm_call *call)
         ledger_key(asked->instance.value, asked->number), BACKUP_BYTES(shard));
 }
 
-/* An instance's shards have ids in a row, and none is another instance's. */
+/* A restore gives an instance's shards consecutive ids, and none is another instance's. */
 static MUST_USE enum status check_shards(
     struct fsm_call *call, const struct meta_instance *instance)
 {
@@ -516,6 +519,32 @@ static MUST_USE enum status check_shards(
     return STATUS_OK;
 }
 
+struct layouts {
+    const struct meta_instance *instance;
+    const char *wrong;
+};
+
+static bool layout_visit(void *context, const struct meta_row *row)
+{
+    struct layouts *layouts = (struct layouts *)context;
+
+    layouts->wrong = row_rule_layout(&row->topic, layouts->instance);
+    return layouts->wrong == NULL;
+}
+
+/* The topics came before their instance, so only now can they be compared with it. */
+static MUST_USE enum status check_layouts(
+    struct fsm_call *call, const struct meta_instance *instance)
+{
+    struct layouts layouts = { instance, row_rule_shards(instance) };
+
+    if (layouts.wrong == NULL)
+        TRY(store_instance_all(
+            call->store, META_TABLE_TOPIC, instance->id, layout_visit, &layouts));
+    return layouts.wrong == NULL ? STATUS_OK
+                                 : fsm_call_refuse(call, STATUS_INVALID, "%s", layouts.wrong);
+}
+
 /* The shards get their nodes as all do that have none. */
 enum status fsm_restore_instance(struct fsm_call *call)
 {
@@ -533,6 +562,8 @@ enum status fsm_restore_instance(struct fsm_call *call)
     if (status != STATUS_NOT_FOUND)
         return status == STATUS_OK ? refuse_unfit(call) : status;
     TRY(check_shards(call, &row.instance));
+    if (call->format >= FORMAT_GROWTH)
+        TRY(check_layouts(call, &row.instance));
     if (row.instance.spare_broker == META_SPARE_UNSET && call->format >= FORMAT_CLIENTS)
         TRY(fsm_instance_inherit_spare(call, &row.instance));
     if (call->format >= FORMAT_MESSAGING) /* it must rise, also if a clock was wrong */

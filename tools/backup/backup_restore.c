@@ -297,6 +297,12 @@ struct meta_instance backup_restore_instance(
     return instance;
 }
 
+uint64_t backup_restore_topic_retention_ms(
+    const struct backup_restore *restore, const struct meta_topic *saved)
+{
+    return saved->retention_ms == 0 ? 0 : u64_max(saved->retention_ms, restore->retention_ms);
+}
+
 static int write_shard(struct backup_restore *restore, const struct catalog_part *part,
     const struct meta_instance *instance, uint32_t number)
 {
@@ -368,6 +374,8 @@ static int write_instance(
 
         if (rows[i].table == META_TABLE_TOPIC) {
             command.row.topic.instance = instance.id;
+            command.row.topic.retention_ms =
+                backup_restore_topic_retention_ms(restore, &rows[i].topic);
             ADMIN_TRY(submit(restore, command));
         } else if (rows[i].table == META_TABLE_GROUP) {
             command.type = META_RESTORE_GROUP;

@@ -40,3 +40,6 @@ struct bytes backup_restore_secret(
 /* The instance's row as it is restored, but for its id. With a key, recall handles stay valid. */
 struct meta_instance backup_restore_instance(
     const struct backup_restore *restore, const struct meta_instance *saved);
+/* Returns the topic's own retention after the restore, or 0 if it has none. */
+uint64_t backup_restore_topic_retention_ms(
+    const struct backup_restore *restore, const struct meta_topic *saved);

@@ -268,3 +268,25 @@ Test(fsm_restore, numbers_are_kept_and_missing_or_wrong_ones_are_replaced)
         cr_expect_eq(heard.rows[0].topic.number, expected[id]);
     }
 }
+
+Test(fsm_restore, no_layout_names_a_shard_that_its_instance_lacks)
+{
+    struct meta_command command = meta_fixture_instance("shop", 1);
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    steps();
+    command.type = META_RESTORE_INSTANCE;
+    command.row.instance.id.value = instance;
+    command.row.instance.initial_shard_count = 2;
+    cr_expect_eq(apply(command), STATUS_INVALID);
+    command = meta_fixture_topic(instance, "placed", 2);
+    command.type = META_RESTORE_TOPIC;
+    command.row.topic.id.value = 5;
+    command.row.topic.placed_shards = BYTES_LITERAL("\1");
+    cr_expect_eq(apply(command), STATUS_INVALID, "the table is too short");
+    command.row.topic.placed_first = 1;
+    cr_assert_eq(apply(command), STATUS_OK, "%s", heard.text);
+    cr_expect_eq(publish(), STATUS_INVALID);
+    cr_expect_not(has(META_TABLE_INSTANCE, instance, 0));
+    cr_expect_eq(end(RESTORE_ABORT), STATUS_OK);
+}

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "meta/state/rules/row_rule.h"
 #include "net/proto/ids_codec.h"
 
 #define MAGIC         0x4b514d54u
@@ -96,24 +97,36 @@ static bool instance_fits(const struct meta_instance *instance)
 {
     return instance->shard_count > 0 && instance->shard_count <= SHARDS_PER_INSTANCE_MAX &&
            instance->replicas > 0 && instance->retention_ms <= INT64_MAX &&
-           instance->name.size_bytes > 0 &&
+           row_rule_shards(instance) == NULL && instance->name.size_bytes > 0 &&
            memchr(instance->name.base, 0, instance->name.size_bytes) == NULL;
+}
+
+/* Checks a topic, group or user against the instance before it, which may be NULL. */
+static bool member_fits(const struct meta_row *row, const struct meta_instance *instance)
+{
+    if (row->table < META_TABLE_TOPIC || row->table > META_TABLE_USER || instance == NULL ||
+        meta_row_instance(row).value != instance->id.value)
+        return false;
+    return row->table != META_TABLE_TOPIC ||
+           (row_rule_growth(&row->topic) == NULL && row->topic.retention_ms <= INT64_MAX &&
+               row_rule_layout(&row->topic, instance) == NULL);
 }
 
 static bool rows_fit(const struct catalog *catalog)
 {
-    uint64_t instance = 0, shard_count = 0;
+    const struct meta_instance *instance = NULL;
+    uint64_t shard_count = 0;
 
     for (uint32_t i = 0; i < catalog->row_count; i++) {
         const struct meta_row *row = &catalog->rows[i];
 
         if (row->table == META_TABLE_INSTANCE) {
-            if (row->instance.id.value <= instance || !instance_fits(&row->instance))
+            if (row->instance.id.value <= (instance != NULL ? instance->id.value : 0) ||
+                !instance_fits(&row->instance))
                 return false;
-            instance = row->instance.id.value;
-            shard_count += row->instance.shard_count;
-        } else if (row->table < META_TABLE_TOPIC || row->table > META_TABLE_USER || instance == 0 ||
-                   meta_row_instance(row).value != instance) {
+            instance = &row->instance;
+            shard_count += instance->shard_count;
+        } else if (!member_fits(row, instance)) {
             return false;
         }
     }

@@ -18,6 +18,7 @@ static struct admin admin = { .host = { .run = env_uv_run, .stop = env_uv_stop }
 static struct admin_meta meta;
 static struct backup_cut cut;
 static unsigned look_count, command_count;
+static bool grows; /* OTHER_SHARD joins the instance behind the first marks */
 
 int fake_look(struct admin_meta *, const char *) __asm__("__wrap_admin_meta_look");
 void fake_command(struct admin_meta *, const struct meta_command *, uint64_t,
@@ -30,6 +31,10 @@ int fake_look(UNUSED struct admin_meta *of, UNUSED const char *what)
 {
     if (++look_count == 2)
         rows[SHARD].shard.trim = 2;
+    if (grows) {
+        rows[OTHER_SHARD].table = look_count < 2 ? META_TABLE_NODE : META_TABLE_SHARD;
+        rows[INSTANCE].instance.shard_count = look_count < 2 ? 1 : 2;
+    }
     return ADMIN_DONE;
 }
 
@@ -86,6 +91,17 @@ Test(backup_cut, a_shard_that_is_trimmed_while_another_is_awaited_is_asked_again
     cr_assert_eq(backup_cut_take(&meta, &cut), ADMIN_DONE);
     cr_expect(cut.catalog.shards[0].first == 2 && cut.catalog.shards[0].end == 9);
     cr_expect(!cut.is_trimmed[0]);
+}
+
+Test(backup_cut, a_shard_that_is_added_during_the_cut_is_saved_empty)
+{
+    grows = true;
+    cr_assert_eq(backup_cut_take(&meta, &cut), ADMIN_DONE);
+    cr_assert(cut.catalog.shard_count == 2 && cut.catalog.rows[0].instance.shard_count == 2);
+    cr_expect(cut.catalog.shards[1].end == 0 && cut.catalog.shards[1].is_unconfirmed == 0);
+    backup_cut_deinit(&cut, admin.mem);
+    cr_assert_eq(backup_cut_take(&meta, &cut), ADMIN_DONE);
+    cr_expect_eq(cut.catalog.shards[1].end, 9, "the next backup has its log");
 }
 
 /* The files are there already, and the last block names a checkpoint above the trim. */

@@ -75,3 +75,55 @@ Test(catalog, what_does_not_fit_together_is_refused)
     fixture.catalog.head.format = FORMAT_LAST + 1;
     cr_expect_eq(round_trip(), STATUS_VERSION);
 }
+
+/* The instance has grown from two shards to three, and two of five queues are placed. */
+static void grow(void)
+{
+    static struct catalog_shard shards[3];
+
+    shards[0] = fixture.shard;
+    shards[1].id = 8;
+    shards[2].id = 20;
+    fixture.catalog.shards = shards;
+    fixture.catalog.head.format = FORMAT_GROWTH;
+    fixture.catalog.shard_count = fixture.rows[0].instance.shard_count = 3;
+    fixture.rows[0].instance.initial_shard_count = 2;
+    fixture.rows[1] = (struct meta_row){ .table = META_TABLE_TOPIC,
+        .topic = { .instance = { 2 },
+            .type = META_TOPIC_NORMAL,
+            .queue_count = 5,
+            .placed_first = 3,
+            .placed_shards = BYTES_LITERAL("\2\1") } };
+}
+
+#define EXPECT_REFUSED(edit)                                                                       \
+    do {                                                                                           \
+        grow();                                                                                    \
+        (edit);                                                                                    \
+        cr_expect_eq(round_trip(), STATUS_CORRUPT, #edit);                                         \
+    } while (0)
+
+Test(catalog, a_growth_that_does_not_fit_its_instance_is_refused)
+{
+    struct meta_instance *instance = &fixture.rows[0].instance;
+    struct meta_topic *topic = &fixture.rows[1].topic;
+
+    grow();
+    cr_expect_eq(round_trip(), STATUS_OK);
+    EXPECT_REFUSED(instance->initial_shard_count = 3);
+    EXPECT_REFUSED(instance->grown_ms = UINT64_MAX);
+    EXPECT_REFUSED(topic->shard_span = 4);
+    EXPECT_REFUSED(topic->shard_base = 2);
+    EXPECT_REFUSED(topic->placed_shards = BYTES_LITERAL("\2\3"));
+    EXPECT_REFUSED(topic->placed_shards = BYTES_LITERAL("\2"));
+    EXPECT_REFUSED(topic->placed_first = 4);
+    EXPECT_REFUSED(topic->placed_first = UINT32_MAX);
+    EXPECT_REFUSED(topic->type = META_TOPIC_PRIORITY);
+    EXPECT_REFUSED(topic->initial_queue_count = 5);
+    EXPECT_REFUSED(topic->asked_queue_count = 6);
+    EXPECT_REFUSED(topic->open_queue_count = 6);
+    EXPECT_REFUSED(topic->classic_queue_count = 6);
+    EXPECT_REFUSED(topic->grown_ms = UINT64_MAX);
+    EXPECT_REFUSED(topic->retention_ms = 1);
+    EXPECT_REFUSED(topic->retention_ms = UINT64_MAX);
+}

@@ -17,7 +17,8 @@ const struct admin_flag cmd_cluster_restore_flags[] = {
     ADMIN_FLAG(NUMBER, "replicas", "N",
         "number of replicas for every instance (default: as in the backup)", .not_with = "abort"),
     ADMIN_FLAG(DURATION, "retention", "TIME",
-        "minimum retention for every instance, to keep old messages", .not_with = "abort"),
+        "minimum retention for every instance and topic, to keep old messages",
+        .not_with = "abort"),
     ADMIN_FLAG(BOOL, "accept-loss", "",
         "continue without the blocks that are damaged in the backup", .not_with = "abort"),
     ADMIN_FLAG(
@@ -120,6 +121,26 @@ static bool look_at_age(const struct run *run, const struct catalog_part *part,
     return young_ms > retention_ms;
 }
 
+/* Warns of topics whose own retention is shorter than the age of the backup. */
+static void look_at_topics(const struct run *run, const struct catalog_part *part)
+{
+    const struct catalog *catalog = &run->dir.catalog;
+    uint64_t now_ms = env_wall_ms(run->meta.admin->env);
+    uint64_t age_ms = now_ms - u64_min(now_ms, catalog->head.begun_ms);
+
+    for (uint32_t i = part->first_row; i < part->end_row; i++) {
+        const struct meta_topic *topic = &catalog->rows[i].topic;
+
+        if (catalog->rows[i].table == META_TABLE_TOPIC && topic->retention_ms != 0 &&
+            backup_restore_topic_retention_ms(&run->restore, topic) < age_ms)
+            tool_say("warning: the backup is older than the retention of topic %.*s in instance "
+                     "%.*s, so its messages will be deleted soon. --retention %" PRIu64
+                     "m keeps them",
+                ADMIN_TEXT(topic->name), ADMIN_TEXT(part->instance->name),
+                (age_ms + 2 * topic->retention_ms) / MINUTE_MS + 1);
+    }
+}
+
 static int check_instances(struct run *run, const struct admin_args *args)
 {
     bool is_expired = false;
@@ -133,6 +154,7 @@ static int check_instances(struct run *run, const struct admin_args *args)
         json_put_u64(entry, "replicas", instance.replicas);
         json_put_u64(entry, "retentionMs", instance.retention_ms);
         is_expired |= look_at_age(run, &part, &instance, entry);
+        look_at_topics(run, &part);
     }
     if (!is_expired || run->meta.admin->is_dry_run || admin_args_has(args, "yes"))
         return ADMIN_DONE;
