@@ -8,17 +8,25 @@
 
 #define MAGIC        0x57514D54u /* "TMQW" */
 #define HEADER_BYTES 8u
-#define ROW_BYTES    512u         /* a noted row has one name and a few numbers */
+#define LIST_BYTES   (512u << 10) /* of one list of rows; few rows have long tables */
 #define PEERS_BYTES  (256u << 10) /* enough for thousands of storage nodes */
 #define FILE_BYTES                                                                                 \
-    (HEADER_BYTES + WITNESS_HOLDINGS_BYTES + WITNESS_FILE_ROWS_MAX * ROW_BYTES + PEERS_BYTES)
+    (HEADER_BYTES + WITNESS_HOLDINGS_BYTES + 2 * LIST_BYTES + PEERS_BYTES +                        \
+        WITNESS_FILE_SHARDS_MAX * WITNESS_SHARD_BYTES)
 #define PAUSE_MS 250u /* between two writes: each one costs two syncs */
+
+struct row_list {
+    struct noted_row *rows; /* the first one is dropped first */
+    uint32_t count;
+    size_t size_bytes;
+};
 
 struct noted_row {
     struct noted_row *prev, *next;
+    struct row_list *list;
     enum meta_table table;
     uint64_t id;
-    uint32_t queue_count; /* of a topic */
+    uint64_t rank; /* see rank_of() */
     size_t size_bytes;
     uint8_t bytes[];
 };
@@ -43,10 +51,12 @@ struct witness_file {
     char dir[ENV_PATH_BYTES_MAX], path[ENV_PATH_BYTES_MAX], next_path[ENV_PATH_BYTES_MAX];
     struct witness_mark mark;
     uint64_t highest_ids[WITNESS_NOTED_TABLES];
-    struct noted_row *rows; /* the oldest change comes first */
-    uint32_t row_count;
-    size_t rows_bytes;
-    uint8_t *peers; /* encoded witness_peers */
+    struct row_list latest;       /* in the order of their changes */
+    struct row_list grown;        /* other rows that have a rank, in its order */
+    struct witness_shard *shards; /* in the order of their ids */
+    uint32_t shard_count;
+    uint32_t format; /* the cluster's, as the watch has shown it */
+    uint8_t *peers;  /* encoded witness_peers */
     size_t peers_bytes;
     enum step step;
     bool is_dirty, is_failing;
@@ -63,22 +73,49 @@ struct witness_file {
 
 /* ---- rows ------------------------------------------------------------------------------------ */
 
-static void row_drop(struct witness_file *file, struct noted_row *noted)
+static void row_unlist(struct row_list *list, struct noted_row *noted)
 {
-    DL_DELETE(file->rows, noted);
-    file->row_count--;
-    file->rows_bytes -= noted->size_bytes;
+    ASSERT(list->rows != NULL);
+    DL_DELETE(list->rows, noted);
+    list->count--;
+    list->size_bytes -= noted->size_bytes;
+}
+
+static void row_drop(struct witness_file *file, struct row_list *list, struct noted_row *noted)
+{
+    row_unlist(list, noted);
     mem_free(file->env->mem, noted);
 }
 
-/* Instances and users cannot be restored without their secrets, so their names are enough. */
+/* Inserts the row before `next`, or at the end if that is NULL. */
+static void row_enlist(struct row_list *list, struct noted_row *noted, struct noted_row *next)
+{
+    DL_PREPEND_ELEM(list->rows, next, noted);
+    noted->list = list;
+    list->count++;
+    list->size_bytes += noted->size_bytes;
+}
+
+/* Returns the time of the row's last growth, or 1 for a topic that only has uses, or else 0. */
+static uint64_t rank_of(const struct meta_row *row)
+{
+    if (row->table == META_TABLE_TOPIC)
+        return u64_max(row->topic.grown_ms, row->topic.uses != 0);
+    return row->table == META_TABLE_INSTANCE ? row->instance.grown_ms : 0;
+}
+
+/* Instances and users cannot be restored without their secrets, so their names and an instance's
+ * growth are enough. */
 static struct meta_row row_essence(const struct meta_row *row)
 {
     struct meta_row kept = *row;
 
     if (row->table == META_TABLE_INSTANCE)
-        kept.instance =
-            (struct meta_instance){ .id = row->instance.id, .name = row->instance.name };
+        kept.instance = (struct meta_instance){ .id = row->instance.id,
+            .name = row->instance.name,
+            .shard_count = row->instance.shard_count,
+            .initial_shard_count = row->instance.initial_shard_count,
+            .grown_ms = row->instance.grown_ms };
     else if (row->table == META_TABLE_USER)
         kept.user = (struct meta_user){
             .id = row->user.id, .instance = row->user.instance, .access_key = row->user.access_key
@@ -86,38 +123,147 @@ static struct meta_row row_essence(const struct meta_row *row)
     return kept;
 }
 
-static void row_add(struct witness_file *file, const struct meta_row *row)
+/* Returns NULL if the row is too long. A recovery still counts it, by the highest id. */
+static struct noted_row *row_create(struct witness_file *file, const struct meta_row *row)
 {
     const struct meta_row kept = row_essence(row);
-    uint8_t bytes[ROW_BYTES];
+    uint8_t bytes[META_ROW_BYTES_MAX];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
     meta_row_encode(&out, &kept);
     if (out.failed)
-        return; /* a recovery still counts it, by the highest id */
-    if (file->row_count == WITNESS_FILE_ROWS_MAX)
-        row_drop(file, file->rows);
+        return NULL;
     struct noted_row *noted =
         (struct noted_row *)mem_alloc(file->env->mem, sizeof(*noted) + out.used_bytes);
     noted->table = row->table;
     noted->id = witness_row_id(row);
-    noted->queue_count = row->table == META_TABLE_TOPIC ? row->topic.queue_count : 0;
+    noted->rank = rank_of(row);
     noted->size_bytes = out.used_bytes;
     memcpy(noted->bytes, bytes, out.used_bytes);
-    DL_APPEND(file->rows, noted);
-    file->row_count++;
-    file->rows_bytes += out.used_bytes;
+    return noted;
 }
 
-static struct noted_row *row_find(const struct witness_file *file, const struct meta_row *row)
+/* These two take a row that is in no list, or NULL. */
+static void grown_add(struct witness_file *file, struct noted_row *noted)
+{
+    struct row_list *list = &file->grown;
+    struct noted_row *next = list->rows;
+
+    if (noted == NULL || noted->rank == 0) {
+        mem_free(file->env->mem, noted);
+        return;
+    }
+    while (next != NULL && next->rank <= noted->rank)
+        next = next->next;
+    row_enlist(list, noted, next);
+    while (list->count > WITNESS_FILE_GROWN_MAX || list->size_bytes > LIST_BYTES)
+        row_drop(file, list, list->rows);
+}
+
+static void latest_add(struct witness_file *file, struct noted_row *noted)
+{
+    struct row_list *list = &file->latest;
+
+    if (noted != NULL)
+        row_enlist(list, noted, NULL);
+    while (list->count > WITNESS_FILE_ROWS_MAX || list->size_bytes > LIST_BYTES) {
+        struct noted_row *oldest = list->rows;
+
+        row_unlist(list, oldest);
+        grown_add(file, oldest);
+    }
+}
+
+static struct noted_row *row_find(const struct row_list *list, const struct meta_row *row)
 {
     uint64_t id = witness_row_id(row);
 
-    for (struct noted_row *noted = file->rows; noted != NULL; noted = noted->next) {
+    for (struct noted_row *noted = list->rows; noted != NULL; noted = noted->next) {
         if (noted->table == row->table && noted->id == id)
             return noted;
     }
     return NULL;
+}
+
+/* Returns true if a snapshot's instance or topic shows a growth that `before` lacks. `row` is then
+ * what to note, and may borrow from `before`. */
+static bool row_merge(const struct noted_row *before, struct meta_row *row)
+{
+    struct reader in = { bytes_make(before->bytes, before->size_bytes) };
+    struct meta_row known;
+
+    if (meta_row_decode(&in, &known) != STATUS_OK)
+        return true;
+    if (row->table == META_TABLE_INSTANCE)
+        return row->instance.grown_ms > known.instance.grown_ms;
+    bool is_changed = witness_topic_merge(&known.topic, &row->topic);
+    *row = known;
+    return is_changed;
+}
+
+/* Returns true if the file has changed. A snapshot may be stale, so it takes nothing back. */
+static bool row_note(struct witness_file *file, struct meta_row row, bool may_be_stale)
+{
+    if (may_be_stale && row.table != META_TABLE_TOPIC && rank_of(&row) == 0)
+        return false;
+    struct noted_row *before = row_find(&file->latest, &row);
+    if (before == NULL)
+        before = row_find(&file->grown, &row);
+    if (may_be_stale && before == NULL) { /* this node may have been down during its growth */
+        grown_add(file, row_create(file, &row));
+        return rank_of(&row) != 0;
+    }
+    if (may_be_stale && !row_merge(before, &row))
+        return false;
+    struct noted_row *noted = row.deleted ? NULL : row_create(file, &row);
+    if (before != NULL)
+        row_drop(file, before->list, before);
+    latest_add(file, noted);
+    return true;
+}
+
+/* Returns the index of the first shard whose id is not below `id`, or the count. */
+static uint32_t shard_search(const struct witness_file *file, struct shard_id id)
+{
+    uint32_t low = 0, high = file->shard_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (file->shards[middle].id.value < id.value)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static void shard_drop(struct witness_file *file, uint32_t at)
+{
+    file->shard_count--;
+    memmove(&file->shards[at], &file->shards[at + 1],
+        (file->shard_count - at) * sizeof(file->shards[0]));
+}
+
+/* Returns true if the list has changed. Like a peer, a shard stays if a snapshot lacks it. */
+static bool shard_note(struct witness_file *file, struct witness_shard shard, bool is_deleted)
+{
+    uint32_t at = shard_search(file, shard.id);
+
+    if (at < file->shard_count && file->shards[at].id.value == shard.id.value) {
+        if (is_deleted)
+            shard_drop(file, at);
+        return is_deleted;
+    }
+    if (is_deleted || (at == 0 && file->shard_count == WITNESS_FILE_SHARDS_MAX))
+        return false;
+    file->shards = (struct witness_shard *)mem_realloc(
+        file->env->mem, file->shards, (file->shard_count + 1) * sizeof(shard));
+    memmove(&file->shards[at + 1], &file->shards[at], (file->shard_count - at) * sizeof(shard));
+    file->shards[at] = shard;
+    if (++file->shard_count > WITNESS_FILE_SHARDS_MAX)
+        shard_drop(file, 0);
+    return true;
 }
 
 /* A peer leaves the list only when it is removed from the cluster. It stays if a snapshot lacks it,
@@ -157,36 +303,48 @@ void witness_file_note(struct witness_file *file, const struct meta_row *row, bo
 
     if (row->table == META_TABLE_NODE && row->node.role == META_ROLE_STORAGE)
         peer_note(file, row);
+    if (row->table == META_TABLE_CLUSTER)
+        file->format = row->cluster.format;
+    if (row->table == META_TABLE_SHARD && file->format >= FORMAT_GROWTH) {
+        const struct witness_shard shard = { row->shard.id, row->shard.instance,
+            (uint8_t)row->shard.number };
+
+        if (shard_note(file, shard, row->deleted))
+            witness_file_set_mark(file, file->mark);
+    }
     while (table < WITNESS_NOTED_TABLES && witness_noted_tables[table] != row->table)
         table++;
     if (table == WITNESS_NOTED_TABLES)
         return;
     bool is_new = witness_row_id(row) > file->highest_ids[table];
-    if (is_snapshot && !is_new && !row->deleted && row->table != META_TABLE_TOPIC)
-        return;
-    struct noted_row *before = is_new ? NULL : row_find(file, row);
-    /* Queues are only added, so a topic with more of them is the later version. */
-    if (is_snapshot && !is_new && !row->deleted &&
-        (before == NULL || row->topic.queue_count <= before->queue_count))
-        return;
     file->highest_ids[table] = u64_max(file->highest_ids[table], witness_row_id(row));
-    if (before != NULL)
-        row_drop(file, before);
-    if (!row->deleted)
-        row_add(file, row);
-    witness_file_set_mark(file, file->mark);
+    if (is_new && !row->deleted)
+        latest_add(file, row_create(file, row));
+    if (is_new || row_note(file, *row, is_snapshot && !row->deleted))
+        witness_file_set_mark(file, file->mark);
+}
+
+static void list_encode(const struct row_list *list, struct writer *out)
+{
+    for (const struct noted_row *noted = list->rows; noted != NULL; noted = noted->next)
+        writer_copy(out, noted->bytes, noted->size_bytes);
 }
 
 uint8_t *witness_file_holdings(const struct witness_file *file, struct witness_holdings *out)
 {
-    uint8_t *bytes = (uint8_t *)mem_alloc(file->env->mem, file->rows_bytes + 1);
-    struct writer rows = writer_make(bytes, file->rows_bytes);
+    size_t size_bytes = file->grown.size_bytes + file->latest.size_bytes +
+                        (size_t)file->shard_count * WITNESS_SHARD_BYTES;
+    uint8_t *bytes = (uint8_t *)mem_alloc(file->env->mem, size_bytes + 1);
+    struct writer lists = writer_make(bytes, size_bytes);
 
-    for (const struct noted_row *noted = file->rows; noted != NULL; noted = noted->next)
-        writer_copy(&rows, noted->bytes, noted->size_bytes);
+    list_encode(&file->grown, &lists);
+    list_encode(&file->latest, &lists);
+    out->rows = writer_slice(&lists);
+    for (uint32_t i = 0; i < file->shard_count; i++)
+        witness_shard_encode(&lists, &file->shards[i]);
+    out->shards = bytes_after(writer_slice(&lists), out->rows.size_bytes);
     out->mark = file->mark;
     memcpy(out->highest_ids, file->highest_ids, sizeof(out->highest_ids));
-    out->rows = writer_slice(&rows);
     out->peers = bytes_make(file->peers, file->peers_bytes);
     return bytes;
 }
@@ -198,6 +356,7 @@ static MUST_USE enum status decode(struct witness_file *file, struct bytes bytes
     struct reader in = { bytes };
     struct witness_holdings holdings;
     struct meta_row row;
+    struct witness_shard shard;
     uint32_t magic, crc;
 
     TRY(reader_u32_le(&in, &magic));
@@ -213,7 +372,11 @@ static MUST_USE enum status decode(struct witness_file *file, struct bytes bytes
         memcpy(file->peers, holdings.peers.base, file->peers_bytes);
     for (in.rest = holdings.rows; reader_left(&in) > 0;) {
         TRY(meta_row_decode(&in, &row));
-        row_add(file, &row);
+        latest_add(file, row_create(file, &row));
+    }
+    for (in.rest = holdings.shards; reader_left(&in) > 0;) {
+        TRY(witness_shard_decode(&in, &shard));
+        (void)shard_note(file, shard, false);
     }
     return STATUS_OK;
 }
@@ -222,7 +385,8 @@ static void encode(struct witness_file *file)
 {
     struct witness_holdings holdings = { .has_leader = false };
     uint8_t *rows = witness_file_holdings(file, &holdings);
-    size_t body_bytes = WITNESS_HOLDINGS_BYTES + file->rows_bytes + file->peers_bytes;
+    size_t body_bytes = WITNESS_HOLDINGS_BYTES + holdings.rows.size_bytes +
+                        holdings.peers.size_bytes + holdings.shards.size_bytes;
 
     file->buffer = (uint8_t *)mem_alloc(file->env->mem, HEADER_BYTES + body_bytes);
     struct writer header = writer_make(file->buffer, HEADER_BYTES);
@@ -251,8 +415,11 @@ static void destroy(struct witness_file *file)
     void *context = file->context;
 
     env_timer_stop(file->env, &file->timer);
-    while (file->rows != NULL)
-        row_drop(file, file->rows);
+    while (file->latest.rows != NULL)
+        row_drop(file, &file->latest, file->latest.rows);
+    while (file->grown.rows != NULL)
+        row_drop(file, &file->grown, file->grown.rows);
+    mem_free(file->env->mem, file->shards);
     mem_free(file->env->mem, file->peers);
     mem_free(file->env->mem, file);
     closed(context);

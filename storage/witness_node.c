@@ -246,8 +246,8 @@ static void on_holdings(struct rpc_request *request, void *context)
     uint8_t *rows = witness_file_holdings(witness->file, &holdings);
     size_t lists_bytes = (size_t)table->fence_count * WITNESS_FENCE_BYTES +
                          (size_t)table->segment_count * WITNESS_COPY_BYTES_MAX;
-    size_t answer_bytes =
-        WITNESS_HOLDINGS_BYTES + holdings.rows.size_bytes + holdings.peers.size_bytes + lists_bytes;
+    size_t answer_bytes = WITNESS_HOLDINGS_BYTES + holdings.rows.size_bytes +
+                          holdings.peers.size_bytes + holdings.shards.size_bytes + lists_bytes;
     uint8_t *bytes = (uint8_t *)mem_alloc(mem, lists_bytes + answer_bytes);
     struct writer lists = writer_make(bytes, lists_bytes);
     struct writer out = writer_make(bytes + lists_bytes, answer_bytes);

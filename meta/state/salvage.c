@@ -9,8 +9,7 @@
 #include "base/text.h"
 #include "meta/state/fsm_call.h"
 
-#define SUBJECT_BYTES (NAME_BYTES_MAX + 32)
-#define ITEM_BYTES    (2 * META_TEXT_BYTES_MAX + 16)
+#define ITEM_BYTES (2 * META_TEXT_BYTES_MAX + 16)
 
 struct salvage_row { /* one storage node's version of a row */
     uint64_t id;
@@ -155,7 +154,7 @@ static void note_absent(struct salvage *salvage, const char *name, const char *r
 static bool absent_visit(void *context, const struct meta_row *row)
 {
     struct salvage *salvage = (struct salvage *)context;
-    char name[SUBJECT_BYTES];
+    char name[SALVAGE_SUBJECT_BYTES];
 
     if (row->node.role != META_ROLE_STORAGE || row->node.state == META_NODE_REMOVED ||
         salvage_has_answered(salvage, row->node.uuid))
@@ -168,7 +167,7 @@ static bool absent_visit(void *context, const struct meta_row *row)
 /* `peer` may lack its name and address. */
 static MUST_USE enum status note_stranger(struct salvage *salvage, const struct witness_peer *peer)
 {
-    char id[TEXT_UUID_BYTES], name[SUBJECT_BYTES];
+    char id[TEXT_UUID_BYTES], name[SALVAGE_SUBJECT_BYTES];
     struct meta_row row;
     bool is_known = salvage_has_answered(salvage, peer->node) ||
                     salvage->stranger_count == ARRAY_COUNT(salvage->strangers);
@@ -238,7 +237,7 @@ static MUST_USE enum status shard_recover(struct salvage *salvage, struct meta_r
 {
     struct meta_shard *shard = &row->shard;
     struct meta_row instance;
-    char name[SUBJECT_BYTES];
+    char name[SALVAGE_SUBJECT_BYTES];
     enum status status = store_get(salvage->store, store_scratch(salvage->store),
         META_TABLE_INSTANCE, shard->instance.value, 0, &instance);
 
@@ -261,74 +260,129 @@ static MUST_USE enum status shard_recover(struct salvage *salvage, struct meta_r
     return salvage_put(salvage, row);
 }
 
-static MUST_USE enum status shards_recover(struct salvage *salvage)
+/* How far the sorted copies and fences have been read. */
+struct cursor {
+    size_t copy, fence;
+};
+
+/* Precondition: the cursor has passed only shards with lower ids. */
+static MUST_USE enum status shard_match(
+    struct salvage *salvage, struct meta_row *row, struct cursor *at)
 {
+    struct meta_shard *shard = &row->shard;
+    uint64_t id = shard->id.value;
+
+    while (at->fence < salvage->fence_count && salvage->fences[at->fence].shard.value <= id) {
+        const struct witness_fence *fence = &salvage->fences[at->fence++];
+
+        if (fence->shard.value != id)
+            continue;
+        shard->epoch = u64_max(shard->epoch, fence->epoch);
+        shard->trim = u64_max(shard->trim, fence->trim);
+    }
+    while (at->copy < salvage->copy_count && salvage->copies[at->copy].copy.id.shard.value < id)
+        at->copy++;
+    size_t first = at->copy;
+    while (at->copy < salvage->copy_count && salvage->copies[at->copy].copy.id.shard.value == id)
+        at->copy++;
+    return shard_recover(
+        salvage, row, at->copy > first ? &salvage->copies[first] : NULL, at->copy - first);
+}
+
+static MUST_USE enum status stored_shards_recover(struct salvage *salvage)
+{
+    struct cursor at = { 0, 0 };
     uint64_t a = 0, b = 0;
-    size_t copy = 0, fence = 0;
     bool is_done;
 
     for (;;) {
         struct next_row next = { .is_found = false };
-        struct meta_shard *shard = &next.row.shard;
 
         TRY(store_each(salvage->store, META_TABLE_SHARD, &a, &b, next_visit, &next, &is_done));
         if (!next.is_found)
             return STATUS_OK;
-        for (;
-            fence < salvage->fence_count && salvage->fences[fence].shard.value <= shard->id.value;
-            fence++) {
-            if (salvage->fences[fence].shard.value != shard->id.value)
-                continue;
-            shard->epoch = u64_max(shard->epoch, salvage->fences[fence].epoch);
-            shard->trim = u64_max(shard->trim, salvage->fences[fence].trim);
-        }
-        while (copy < salvage->copy_count &&
-               salvage->copies[copy].copy.id.shard.value < shard->id.value)
-            copy++;
-        size_t first = copy;
-        while (copy < salvage->copy_count &&
-               salvage->copies[copy].copy.id.shard.value == shard->id.value)
-            copy++;
-        TRY(shard_recover(
-            salvage, &next.row, copy > first ? &salvage->copies[first] : NULL, copy - first));
+        next.row.deleted = salvage_shards_have(&salvage->growth.dropped, next.row.shard.id);
+        next.row.shard.gauges = BYTES_NONE;
+        TRY(next.row.deleted ? salvage_put(salvage, &next.row)
+                             : shard_match(salvage, &next.row, &at));
     }
+}
+
+static int by_shard_id(const void *a, const void *b)
+{
+    return compare(
+        ((const struct witness_shard *)a)->id.value, ((const struct witness_shard *)b)->id.value);
+}
+
+static MUST_USE enum status added_shards_recover(struct salvage *salvage)
+{
+    struct salvage_shards *added = &salvage->growth.added;
+    struct cursor at = { 0, 0 };
+
+    if (added->count > 0)
+        qsort(added->shards, added->count, sizeof(added->shards[0]), by_shard_id);
+    for (size_t i = 0; i < added->count; i++) {
+        const struct witness_shard *shard = &added->shards[i];
+        struct meta_row row = { .table = META_TABLE_SHARD,
+            .shard = { .id = shard->id,
+                .instance = shard->instance,
+                .number = shard->number,
+                .next_seq = 1 } };
+
+        TRY(shard_match(salvage, &row, &at));
+    }
+    return STATUS_OK;
 }
 
 /* The shards of a forgotten instance cannot be served: its keys and users are gone. Storage nodes
  * delete a shard that has no row once `deleted_shard_max` has reached it. */
-static MUST_USE enum status orphans_give_up(struct salvage *salvage)
+static MUST_USE enum status orphans_give_up(
+    struct salvage *salvage, uint64_t issued_id, uint64_t held_id)
 {
-    uint64_t known, highest = 0, blocks = 0, last = 0;
+    const struct salvage_growth *growth = &salvage->growth;
     struct meta_row cluster;
-    char name[SUBJECT_BYTES];
+    char name[SALVAGE_SUBJECT_BYTES];
 
-    TRY(store_count_get(salvage->store, BYTES_LITERAL("shard"), &known));
-    for (size_t i = 0; i < salvage->copy_count; i++) {
-        const struct witness_copy *copy = &salvage->copies[i].copy;
-        bool is_last = i + 1 == salvage->copy_count ||
-                       salvage->copies[i + 1].copy.id.shard.value != copy->id.shard.value;
+    for (size_t i = 0; i < salvage->copy_count;) {
+        const struct shard_id id = salvage->copies[i].copy.id.shard;
+        uint64_t blocks = 0;
 
-        if (copy->id.shard.value <= known)
+        for (; i < salvage->copy_count && salvage->copies[i].copy.id.shard.value == id.value; i++)
+            blocks = u64_max(blocks, salvage->copies[i].copy.base + salvage->copies[i].copy.length);
+        if ((id.value <= issued_id && !salvage_shards_have(&growth->dropped, id)) ||
+            salvage_shards_have(&growth->added, id))
             continue;
-        blocks = u64_max(copy->id.shard.value == last ? blocks : 0, copy->base + copy->length);
-        last = highest = copy->id.shard.value;
-        (void)text_format(name, sizeof(name), "shard %llu", (unsigned long long)last);
-        if (is_last)
-            salvage_say(salvage, WITNESS_GONE, name,
-                "Its instance was created in the forgotten commands. Its log of %llu blocks is "
-                "deleted.",
-                (unsigned long long)blocks);
-        salvage->outcome.missing_count += is_last;
+        (void)text_format(name, sizeof(name), "shard %llu", (unsigned long long)id.value);
+        salvage_say(salvage, WITNESS_GONE, name,
+            "Its instance was created in the forgotten commands%s. Its log of %llu blocks is "
+            "deleted.",
+            store_format(salvage->store) >= FORMAT_GROWTH
+                ? ", or no storage node has seen which instance it was added to"
+                : "",
+            (unsigned long long)blocks);
+        salvage->outcome.missing_count++;
     }
-    if (salvage->fence_count > 0)
-        highest = u64_max(highest, salvage->fences[salvage->fence_count - 1].shard.value);
-    TRY(counter_raise(salvage, "shard", highest));
-    if (highest <= known || salvage->index == 0)
+    if ((held_id <= issued_id && growth->dropped.count == 0) || salvage->index == 0)
         return STATUS_OK;
     TRY(store_get(
         salvage->store, store_scratch(salvage->store), META_TABLE_CLUSTER, 1, 0, &cluster));
-    cluster.cluster.deleted_shard_max = highest;
+    cluster.cluster.deleted_shard_max = u64_max(cluster.cluster.deleted_shard_max, held_id);
     return salvage_put(salvage, &cluster);
+}
+
+static MUST_USE enum status shards_recover(struct salvage *salvage)
+{
+    uint64_t issued_id, held_id = 0;
+
+    if (salvage->copy_count > 0)
+        held_id = salvage->copies[salvage->copy_count - 1].copy.id.shard.value;
+    if (salvage->fence_count > 0)
+        held_id = u64_max(held_id, salvage->fences[salvage->fence_count - 1].shard.value);
+    TRY(store_count_get(salvage->store, BYTES_LITERAL("shard"), &issued_id));
+    TRY(salvage_growth_plan(salvage, held_id));
+    TRY(orphans_give_up(salvage, issued_id, held_id));
+    TRY(stored_shards_recover(salvage));
+    return added_shards_recover(salvage);
 }
 
 /* ---- instances, topics, groups and users ----------------------------------------------------- */
@@ -381,7 +435,7 @@ static MUST_USE enum status row_displace(struct salvage *salvage, const struct m
         .store = salvage->store, .arena = arena, .format = store_format(salvage->store)
     };
     const char *table = meta_row_table_name(row->table);
-    char other[SUBJECT_BYTES];
+    char other[SALVAGE_SUBJECT_BYTES];
     struct meta_row instance;
     uint64_t count;
     enum status status = store_get(
@@ -406,7 +460,35 @@ static MUST_USE enum status row_displace(struct salvage *salvage, const struct m
     return row_restore(salvage, row);
 }
 
-/* The state has given out the id of this row already. A topic's new queues may hold messages. */
+/* The storage nodes have seen only committed commands. So if the state has a queue in another
+ * shard, that stems from a deposed leader, and the messages are where `seen` says. */
+static MUST_USE enum status topic_compare(struct salvage *salvage, const struct meta_topic *seen,
+    struct meta_row *row, const char *subject)
+{
+    struct meta_topic *topic = &row->topic;
+    const struct meta_topic before = *topic;
+
+    if (!witness_layouts_agree(topic, seen)) {
+        *topic = *seen;
+        topic->uses |= before.uses;
+        salvage_say(salvage, WITNESS_RECOVERED, subject,
+            "Its %u queues are back in the shards that have their messages.", topic->queue_count);
+    } else if (!witness_topic_merge(topic, seen)) {
+        return STATUS_OK;
+    } else if (topic->queue_count > before.queue_count) {
+        salvage_say(
+            salvage, WITNESS_RECOVERED, subject, "It has %u queues again.", topic->queue_count);
+    } else {
+        salvage_say(salvage, WITNESS_RECOVERED, subject,
+            "The state of its growth is back. Producers can use %u of its %u queues.",
+            meta_topic_open_queues(topic), topic->queue_count);
+    }
+    salvage->outcome.missing_count++;
+    topic->number = before.number; /* the state's pool of numbers knows only that one */
+    return salvage_put(salvage, row);
+}
+
+/* The state has given out the id of this row already. */
 static MUST_USE enum status row_compare(
     struct salvage *salvage, const struct meta_row *row, const char *subject)
 {
@@ -422,20 +504,14 @@ static MUST_USE enum status row_compare(
     if (!bytes_equal(name_of(&before), name_of(row)) ||
         meta_row_instance(&before).value != meta_row_instance(row).value)
         return row_displace(salvage, row, &before, arena, subject);
-    if (row->table != META_TABLE_TOPIC || before.topic.queue_count >= row->topic.queue_count)
-        return STATUS_OK;
-    salvage->outcome.missing_count++;
-    salvage_say(
-        salvage, WITNESS_RECOVERED, subject, "It has %u queues again.", row->topic.queue_count);
-    struct meta_row grown = *row;
-    grown.topic.number = before.topic.number; /* the state's pool of numbers knows only that one */
-    return salvage_put(salvage, &grown);
+    return row->table == META_TABLE_TOPIC ? topic_compare(salvage, &row->topic, &before, subject)
+                                          : STATUS_OK;
 }
 
 static MUST_USE enum status row_recover(
     struct salvage *salvage, const struct meta_row *row, uint64_t known)
 {
-    char subject[SUBJECT_BYTES];
+    char subject[SALVAGE_SUBJECT_BYTES];
     struct meta_row instance;
 
     (void)text_format(subject, sizeof(subject), "%s %.*s", meta_row_table_name(row->table),
@@ -478,6 +554,14 @@ static int by_id_latest_first(const void *a, const void *b)
     return order != 0 ? order : compare(x->node_index, y->node_index);
 }
 
+static bool has_valid_growth(const struct meta_row *row)
+{
+    if (row->table == META_TABLE_INSTANCE)
+        return row_rule_shards(&row->instance) == NULL;
+    return row->table != META_TABLE_TOPIC ||
+           (row_rule_growth(&row->topic) == NULL && row_rule_layout(&row->topic, NULL) == NULL);
+}
+
 /* A node gets its mark and its rows from different voters, and at different times. So the latest
  * mark does not prove the latest rows, and the rows of all nodes count. */
 static MUST_USE enum status rows_collect(struct salvage *salvage, enum meta_table table)
@@ -491,7 +575,7 @@ static MUST_USE enum status rows_collect(struct salvage *salvage, enum meta_tabl
             struct bytes bytes = in.rest;
 
             TRY(meta_row_decode(&in, &row));
-            if (row.table != table)
+            if (row.table != table || !has_valid_growth(&row))
                 continue;
             if (salvage->row_count == capacity) {
                 capacity = 2 * capacity + 64;
@@ -509,6 +593,24 @@ static MUST_USE enum status rows_collect(struct salvage *salvage, enum meta_tabl
     return STATUS_OK;
 }
 
+/* Makes one row of all versions that have the id of the one at `*at`, and moves behind them. */
+static MUST_USE enum status versions_merge(
+    const struct salvage *salvage, size_t *at, struct meta_row *out)
+{
+    const struct salvage_row *first = &salvage->rows[*at];
+    struct meta_row other;
+
+    TRY(meta_row_decode(&(struct reader){ first->bytes }, out));
+    while (++*at < salvage->row_count && salvage->rows[*at].id == first->id) {
+        TRY(meta_row_decode(&(struct reader){ salvage->rows[*at].bytes }, &other));
+        if (out->table == META_TABLE_TOPIC)
+            (void)witness_topic_merge(&out->topic, &other.topic);
+        if (out->table == META_TABLE_INSTANCE && other.instance.grown_ms > out->instance.grown_ms)
+            *out = other;
+    }
+    return STATUS_OK;
+}
+
 static MUST_USE enum status table_recover(struct salvage *salvage, uint32_t table)
 {
     const char *kind = meta_row_table_name(witness_noted_tables[table]);
@@ -517,12 +619,9 @@ static MUST_USE enum status table_recover(struct salvage *salvage, uint32_t tabl
 
     TRY(store_count_get(salvage->store, bytes_from_text(kind), &known));
     TRY(rows_collect(salvage, witness_noted_tables[table]));
-    for (size_t i = 0; i < salvage->row_count; i++) {
-        struct reader in = { salvage->rows[i].bytes };
-
-        if (i > 0 && salvage->rows[i].id == salvage->rows[i - 1].id)
-            continue;
-        TRY(meta_row_decode(&in, &row));
+    for (size_t at = 0; at < salvage->row_count;) {
+        TRY(versions_merge(salvage, &at, &row));
+        salvage_growth_note(salvage, &row);
         named_count += witness_row_id(&row) > known;
         TRY(row_recover(salvage, &row, known));
     }
@@ -594,9 +693,9 @@ enum status salvage_run(struct salvage *salvage, uint64_t index)
     say_commands(salvage);
     TRY(strangers_find(salvage));
     TRY(store_all(salvage->store, META_TABLE_NODE, absent_visit, salvage));
+    TRY(salvage_growth_finalize(salvage));
     for (uint32_t table = 0; table < WITNESS_NOTED_TABLES; table++)
         TRY(table_recover(salvage, table));
-    TRY(orphans_give_up(salvage));
     TRY(shards_recover(salvage));
     TRY(joining_nodes_lose(salvage));
     return counter_raise(salvage, "node", 0);
@@ -609,6 +708,9 @@ void salvage_deinit(struct salvage *salvage)
     mem_free(salvage->mem, salvage->copies);
     mem_free(salvage->mem, salvage->fences);
     mem_free(salvage->mem, salvage->rows);
+    mem_free(salvage->mem, salvage->growth.claims);
+    mem_free(salvage->mem, salvage->growth.added.shards);
+    mem_free(salvage->mem, salvage->growth.dropped.shards);
     *salvage = (struct salvage){ .mem = salvage->mem,
         .bug = salvage->bug,
         .store = salvage->store,

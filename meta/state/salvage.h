@@ -1,6 +1,7 @@
 /* Brings a stale state up to what the storage nodes hold, for `tidectl meta recover`. Segments,
- * topics and groups that the state has forgotten come back. Everything else that was forgotten is
- * reported as gone. salvage_shard.c rebuilds the segments; salvage.c does the rest. */
+ * topics, groups and growth that the state has forgotten come back. Everything else that was
+ * forgotten is reported as gone. salvage_shard.c rebuilds the segments, growth/salvage_growth.c
+ * finds the added shards, and salvage.c does the rest. */
 #pragma once
 
 #include "meta/state/store/store.h"
@@ -10,9 +11,25 @@
  * given out a few that no storage node has seen. */
 #define SALVAGE_MARGIN 1000u
 
+#define SALVAGE_SUBJECT_BYTES (NAME_BYTES_MAX + 32)
+
 struct salvage_copy {
     struct witness_copy copy;
     struct uuid node; /* that holds it */
+};
+
+struct salvage_shards {
+    struct witness_shard *shards;
+    size_t count;
+};
+
+struct salvage_growth {
+    struct salvage_claim *claims;
+    size_t claim_count, claim_capacity;
+    uint64_t group_ms;             /* when the newest restored group was created */
+    uint64_t last_id;              /* of a shard; the next one is unused */
+    struct salvage_shards added;   /* these need a row */
+    struct salvage_shards dropped; /* the state has these under a wrong id */
 };
 
 struct salvage { /* zeroed but for the inputs */
@@ -43,6 +60,7 @@ struct salvage { /* zeroed but for the inputs */
     size_t row_count;
     struct uuid strangers[8]; /* storage nodes that did not answer, and that the state lacks */
     uint32_t stranger_count;
+    struct salvage_growth growth;
 };
 
 /* With an `index`, the changes are written in the caller's transaction. With 0, they are only
@@ -50,7 +68,7 @@ struct salvage { /* zeroed but for the inputs */
 MUST_USE enum status salvage_run(struct salvage *salvage, uint64_t index);
 void salvage_deinit(struct salvage *salvage);
 
-/* ---- between the two files ------------------------------------------------------------------- */
+/* ---- between the files ----------------------------------------------------------------------- */
 
 PRINTF_LIKE(4, 5)
 void salvage_say(struct salvage *salvage, enum witness_item_kind kind, const char *subject,
@@ -61,3 +79,13 @@ MUST_USE enum status salvage_note_replica(struct salvage *salvage, struct uuid n
 /* Rewrites the shard's segments, and its trim, epoch and next number. `copies` are the shard's. */
 MUST_USE enum status salvage_shard(struct salvage *salvage, struct meta_shard *shard,
     const char *name, const struct salvage_copy *copies, size_t copy_count);
+
+/* Repeats a forgotten finalization of FORMAT_GROWTH. Under an earlier format, commands would ignore
+ * the layouts that are restored. */
+MUST_USE enum status salvage_growth_finalize(struct salvage *salvage);
+/* Notes which shards a storage node's row needs. Precondition: the row's growth is valid. */
+void salvage_growth_note(struct salvage *salvage, const struct meta_row *row);
+/* Writes the instances' counts and the counter of shard ids, and lists the shards to add and to
+ * drop. `held_id` is the highest shard id of any copy or fence. */
+MUST_USE enum status salvage_growth_plan(struct salvage *salvage, uint64_t held_id);
+bool salvage_shards_have(const struct salvage_shards *list, struct shard_id id);

@@ -118,6 +118,75 @@ uint64_t witness_row_id(const struct meta_row *row)
     return row->table == META_TABLE_GROUP ? row->group.id.value : row->user.id.value;
 }
 
+bool witness_layouts_agree(const struct meta_topic *a, const struct meta_topic *b)
+{
+    const struct meta_topic *small = a->queue_count <= b->queue_count ? a : b;
+    const struct meta_topic *large = small == a ? b : a;
+    struct bytes table = large->placed_shards;
+
+    if (a->shard_base != b->shard_base || a->shard_span != b->shard_span)
+        return false;
+    if (small->placed_shards.size_bytes == 0)
+        return table.size_bytes == 0 || large->placed_first >= small->queue_count;
+    table.size_bytes = u64_min(table.size_bytes, small->placed_shards.size_bytes);
+    return a->placed_first == b->placed_first && bytes_equal(table, small->placed_shards);
+}
+
+/* Raises a limit in which 0 stands for all queues. */
+static uint32_t limit_raise(uint32_t limit, uint32_t least, uint32_t queue_count)
+{
+    return limit == 0 || least >= queue_count ? 0 : u32_max(limit, least);
+}
+
+bool witness_topic_merge(struct meta_topic *topic, const struct meta_topic *other)
+{
+    const struct meta_topic before = *topic;
+    bool is_same =
+        topic->instance.value == other->instance.value && bytes_equal(topic->name, other->name);
+    bool agrees = is_same && witness_layouts_agree(topic, other);
+    /* Queues are only added. Layouts differ if a recovery has given up the earlier growth, and
+     * instances differ if a backup was restored. */
+    bool is_later = agrees    ? other->queue_count > topic->queue_count
+                    : is_same ? other->grown_ms > topic->grown_ms
+                              : other->instance.value > topic->instance.value;
+    const struct meta_topic *earlier = is_later ? &before : other;
+
+    if (is_later)
+        *topic = *other;
+    if (is_same) {
+        topic->uses |= earlier->uses;
+        topic->grown_ms = u64_max(topic->grown_ms, earlier->grown_ms);
+    }
+    if (agrees) {
+        topic->open_queue_count = limit_raise(
+            topic->open_queue_count, meta_topic_open_queues(earlier), topic->queue_count);
+        topic->classic_queue_count = limit_raise(
+            topic->classic_queue_count, meta_topic_classic_queues(earlier), topic->queue_count);
+    }
+    return is_later || topic->uses != before.uses || topic->grown_ms != before.grown_ms ||
+           topic->open_queue_count != before.open_queue_count ||
+           topic->classic_queue_count != before.classic_queue_count;
+}
+
+static_assert(SHARDS_PER_INSTANCE_MAX == UINT8_MAX + 1, "every byte is a shard's number");
+
+static const struct fields_entry shard_fields[] = {
+    FIXED_FIELD(witness_shard, id, 8),
+    FIXED_FIELD(witness_shard, instance, 8),
+    FIXED_FIELD(witness_shard, number, 1),
+};
+
+void witness_shard_encode(struct writer *out, const struct witness_shard *shard)
+{
+    fields_encode(out, FIELDS(shard_fields), shard);
+}
+
+enum status witness_shard_decode(struct reader *in, struct witness_shard *out)
+{
+    TRY(fields_decode(in, FIELDS(shard_fields), out));
+    return (out->id.value | out->instance.value) < NUMBER_MAX ? STATUS_OK : STATUS_INVALID;
+}
+
 static const struct fields_entry fence_fields[] = {
     FIXED_FIELD(witness_fence, shard, 8),
     FIXED_FIELD(witness_fence, epoch, 8),
@@ -190,6 +259,8 @@ void witness_holdings_encode(struct writer *out, const struct witness_holdings *
 {
     fields_encode(out, FIELDS(holdings_fields), holdings);
     writer_blob(out, holdings->peers);
+    if (holdings->shards.size_bytes > 0)
+        writer_blob(out, holdings->shards);
 }
 
 static MUST_USE enum status check_rows(struct reader rows)
@@ -215,10 +286,13 @@ enum status witness_holdings_decode(struct bytes in, struct witness_holdings *ou
     struct witness_fence fence;
     struct witness_copy copy;
     struct witness_peer peer;
+    struct witness_shard shard;
 
     TRY(fields_decode(&reader, FIELDS(holdings_fields), &holdings));
     if (reader_left(&reader) > 0)
         TRY(reader_blob(&reader, LIST_BYTES_MAX, &holdings.peers));
+    if (reader_left(&reader) > 0)
+        TRY(reader_blob(&reader, LIST_BYTES_MAX, &holdings.shards));
     if (!is_plausible(holdings.mark))
         return STATUS_INVALID;
     for (uint32_t i = 0; i < WITNESS_NOTED_TABLES; i++) {
@@ -232,6 +306,8 @@ enum status witness_holdings_decode(struct bytes in, struct witness_holdings *ou
         TRY(witness_copy_decode(&reader, &copy));
     for (reader.rest = holdings.peers; reader_left(&reader) > 0;)
         TRY(witness_peer_decode(&reader, &peer));
+    for (reader.rest = holdings.shards; reader_left(&reader) > 0;)
+        TRY(witness_shard_decode(&reader, &shard));
     *out = holdings;
     return STATUS_OK;
 }

@@ -99,6 +99,21 @@ MUST_USE enum status witness_standing_decode(struct bytes in, struct witness_sta
 extern const enum meta_table witness_noted_tables[WITNESS_NOTED_TABLES];
 uint64_t witness_row_id(const struct meta_row *row); /* of a row of one of those tables */
 
+/* Returns true if two versions of a topic have their common queues in the same shards. */
+bool witness_layouts_agree(const struct meta_topic *a, const struct meta_topic *b);
+/* Adds to `topic` the growth that `other` shows: its queues, its opened queues and its uses. Both
+ * have the same id, and either may be the later one. Returns true if `topic` has changed; it may
+ * then borrow from `other`. */
+bool witness_topic_merge(struct meta_topic *topic, const struct meta_topic *other);
+
+/* Segments name their shard only by its id. This says which shard of which instance that is. */
+struct witness_shard {
+    struct shard_id id;
+    struct instance_id instance;
+    uint8_t number;
+};
+#define WITNESS_SHARD_BYTES 17u
+
 struct witness_fence {
     struct shard_id shard;
     uint64_t epoch;
@@ -134,9 +149,12 @@ struct witness_holdings {
     struct bytes fences; /* encoded witness_fences */
     struct bytes copies; /* encoded witness_copies */
     struct bytes peers;  /* encoded witness_peers; version 0.12.0 ends before this field */
+    struct bytes shards; /* encoded witness_shards; left out if empty, as before FORMAT_GROWTH */
 };
 #define WITNESS_HOLDINGS_BYTES 128u /* without the lists */
 
+void witness_shard_encode(struct writer *out, const struct witness_shard *shard);
+MUST_USE enum status witness_shard_decode(struct reader *in, struct witness_shard *out);
 void witness_fence_encode(struct writer *out, const struct witness_fence *fence);
 MUST_USE enum status witness_fence_decode(struct reader *in, struct witness_fence *out);
 void witness_copy_encode(struct writer *out, const struct witness_copy *copy);

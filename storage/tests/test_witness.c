@@ -151,6 +151,87 @@ Test(witness_file, it_keeps_the_latest_rows_and_a_stale_snapshot_takes_none_back
     end();
 }
 
+/* Returns the noted version of topic 1, whose slices must not be read. */
+static struct meta_topic first_topic(void)
+{
+    struct witness_holdings holdings;
+    uint8_t *bytes = witness_file_holdings(file, &holdings);
+    struct reader rows = { holdings.rows };
+    struct meta_row row;
+
+    do
+        cr_assert_eq(meta_row_decode(&rows, &row), STATUS_OK);
+    while (row.topic.id.value != 1);
+    mem_free(fixture.env->mem, bytes);
+    return row.topic;
+}
+
+Test(witness_file, the_growth_of_an_old_topic_outlasts_later_changes_and_stale_snapshots)
+{
+    static const uint8_t table[META_PLACED_QUEUES_MAX] = { 0 };
+    const struct meta_row closed = { .table = META_TABLE_TOPIC,
+        .topic = { .id = { 1 },
+            .instance = { 1 },
+            .name = BYTES_LITERAL("orders"),
+            .queue_count = 2 + sizeof(table),
+            .open_queue_count = 2,
+            .grown_ms = 5000,
+            .placed_first = 2,
+            .placed_shards = bytes_make(table, sizeof(table)) } };
+    struct meta_row row = closed;
+    struct witness_holdings holdings;
+
+    begin(1);
+    note_topic(2, 2, true);
+    witness_file_note(file, &closed, true);
+    cr_expect_eq(first_topic().open_queue_count, 2);
+    row.topic.open_queue_count = 0;
+    row.topic.uses = META_USE_ORDERLY;
+    witness_file_note(file, &row, true);
+    row.topic.grown_ms = 4000;
+    row.topic.placed_shards = BYTES_NONE;
+    for (row.topic.id.value = 3; row.topic.id.value < 3000; row.topic.id.value++)
+        witness_file_note(file, &row, false);
+    pass(1000);
+    power_cycle();
+    witness_file_note(file, &closed, true);
+    note_topic(1, 2, true);
+    cr_expect_eq(first_topic().placed_shards.size_bytes, sizeof(table));
+    cr_expect(first_topic().open_queue_count == 0 && first_topic().uses == META_USE_ORDERLY);
+    cr_expect_eq(rows_of(&holdings, &row), WITNESS_FILE_ROWS_MAX + WITNESS_FILE_GROWN_MAX);
+    end();
+}
+
+Test(witness_file, it_lists_the_newest_shards_once_the_format_allows_growth)
+{
+    struct meta_row row = { .table = META_TABLE_SHARD,
+        .shard = { .id = { 1 }, .instance = { 7 }, .number = 255 } },
+                    last;
+    struct witness_holdings holdings;
+    struct witness_shard shard;
+
+    begin(1);
+    witness_file_note(file, &row, true);
+    cr_assert(rows_of(&holdings, &last) == 0 && holdings.shards.size_bytes == 0);
+    witness_file_note(file,
+        &(struct meta_row){ .table = META_TABLE_CLUSTER, .cluster.format = FORMAT_GROWTH }, false);
+    for (uint64_t i = 0; i < 2 * (WITNESS_FILE_SHARDS_MAX + 5); i++) {
+        row.shard.id.value = 1 + i / 2;
+        witness_file_note(file, &row, false);
+    }
+    row.shard.id.value = 6;
+    row.deleted = true;
+    witness_file_note(file, &row, false);
+    pass(1000);
+    power_cycle();
+    uint8_t *bytes = witness_file_holdings(file, &holdings);
+    cr_expect_eq(holdings.shards.size_bytes / WITNESS_SHARD_BYTES, WITNESS_FILE_SHARDS_MAX - 1);
+    cr_assert_eq(witness_shard_decode(&(struct reader){ holdings.shards }, &shard), STATUS_OK);
+    cr_expect(shard.id.value == 7 && shard.instance.value == 7 && shard.number == 255);
+    mem_free(fixture.env->mem, bytes);
+    end();
+}
+
 Test(witness_file, a_corrupt_file_proves_nothing_and_is_written_again)
 {
     begin(1);

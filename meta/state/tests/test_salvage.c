@@ -2,6 +2,7 @@
  * segment 1 of five blocks and an open segment 2, both of epoch 1, on three of four nodes. */
 #include "base/text.h"
 #include "meta/state/salvage.h"
+#include "meta/state/store/store_instance.h"
 #include "meta/state/tests/fsm_fixture.h"
 #include "meta/tests/meta_fixture.h"
 
@@ -334,4 +335,189 @@ Test(salvage, a_node_whose_activation_may_be_forgotten_has_to_register_again)
         store_node(fixture.store, store_scratch(fixture.store), meta_fixture_uuid(0x30), &row),
         STATUS_OK);
     cr_expect_eq(row.node.state, META_NODE_LOST);
+}
+
+/* ---- growth ---------------------------------------------------------------------------------- */
+
+/* The storage nodes list this shard, and hold `length` blocks of it. */
+static void witness(uint64_t id, uint64_t instance, uint8_t number, uint64_t length)
+{
+    static uint8_t bytes[16 * WITNESS_SHARD_BYTES];
+    struct writer out = writer_make(bytes + told.shards.size_bytes, WITNESS_SHARD_BYTES);
+    struct witness_copy copy = COPY(1, 1, 0, length, OPEN, .first = 0);
+
+    witness_shard_encode(&out, &(struct witness_shard){ { id }, { instance }, number });
+    told.shards = bytes_make(bytes, told.shards.size_bytes + out.used_bytes);
+    copy.id.shard.value = id;
+    if (length > 0)
+        hold(7, copy);
+}
+
+/* Returns `orders` with further queues in these shards. */
+static struct meta_row placed(const char *table)
+{
+    struct meta_row row = orders(2 + (uint32_t)strlen(table)).row;
+
+    row.topic.id.value = 1;
+    row.topic.placed_first = row.topic.initial_queue_count = 2;
+    row.topic.placed_shards = bytes_from_text(table);
+    row.topic.grown_ms = 500;
+    return row;
+}
+
+static void add_shards(uint32_t shard_count)
+{
+    apply((struct meta_command){ .type = META_INSTANCE_UPDATE,
+        .position = META_SETS_SHARDS,
+        .epoch = SHARDS_PER_INSTANCE_MAX,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .name = BYTES_LITERAL("shop"), .shard_count = shard_count } } });
+}
+
+static void add_queues(uint32_t queue_count)
+{
+    apply((struct meta_command){ .type = META_TOPIC_UPDATE, .row = orders(queue_count).row });
+}
+
+static bool shard_visit(void *context, const struct meta_row *row)
+{
+    char *text = (char *)context;
+
+    (void)text_format(text + strlen(text), 32, "%u:%llu%s ", row->shard.number,
+        (unsigned long long)row->shard.id.value, row->shard.next_seq > 1 ? "*" : "");
+    return true;
+}
+
+/* Each shard as "number:id", with a star if it has segments. */
+static void expect_shards(uint64_t instance, const char *wanted)
+{
+    char text[512] = "";
+
+    cr_assert_eq(store_instance_all(fixture.store, META_TABLE_SHARD,
+                     (struct instance_id){ instance }, shard_visit, text),
+        STATUS_OK);
+    cr_expect_str_eq(text, wanted, "%s", text);
+}
+
+/* The dry run has to change nothing, and to report the same. */
+static void recover(void)
+{
+    uint64_t hash = store_hash(fixture.store);
+    char planned[sizeof(said)];
+
+    cr_assert_eq(run(0), STATUS_OK);
+    cr_assert_eq(store_hash(fixture.store), hash);
+    memcpy(planned, said, sizeof(said));
+    cr_assert_eq(run(fixture.index + ERA), STATUS_OK);
+    cr_expect_str_eq(said, planned);
+}
+
+Test(salvage, added_shards_come_back_also_if_they_are_empty_or_only_a_layout_names_them)
+{
+    const struct meta_row topic = placed("\1\2\3");
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    meta_row_encode(&rows, &topic);
+    witness(2, 1, 1, 4);
+    witness(3, 2, 0, 9);
+    witness(4, 1, 2, 0);
+    recover();
+    EXPECT_SAID("recovered instance shop: It has 4 shards again.");
+    EXPECT_SAID("recovered shop-s1: Segments that are back: 1.");
+    EXPECT_SAID("gone shard 3:");
+    cr_expect_null(strstr(said, "gone shard 2"));
+    const struct meta_instance shop = get(META_TABLE_INSTANCE, 1, 0).instance;
+    cr_expect(shop.shard_count == 4 && shop.initial_shard_count == 1);
+    cr_expect_gt(shop.grown_ms, shop.created_ms);
+    add_shards(5);
+    add_queues(6);
+    expect_shards(1, "0:1* 1:2* 2:4 3:1005 4:1006 ");
+    cr_expect(bytes_equal_text(get(META_TABLE_TOPIC, 1, 0).topic.placed_shards, "\1\2\3\4"));
+}
+
+Test(salvage, a_forgotten_finalization_comes_back_with_the_growth)
+{
+    const struct meta_row shop = { .table = META_TABLE_INSTANCE,
+        .instance = { .id = { 1 }, .shard_count = 2, .initial_shard_count = 1, .grown_ms = 7000 } };
+
+    meta_row_encode(&rows, &shop);
+    recover();
+    cr_expect_eq(store_format(fixture.store), FORMAT_GROWTH);
+    cr_expect_eq(get(META_TABLE_INSTANCE, 1, 0).instance.grown_ms, 7000);
+    expect_shards(1, "0:1* 1:1002 ");
+}
+
+/* The state gave the ids 3 to 5 to `shop`. The majority gave 3 to `other`, and 4 to `shop`. */
+Test(salvage, a_deposed_leaders_growth_yields_to_the_committed_one)
+{
+    struct meta_command other = meta_fixture_instance("other", 1);
+    const struct meta_row topic = placed("\1\1");
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    other.row.instance.replicas = other.row.instance.ack_quorum = 3;
+    apply(other);
+    add_shards(4);
+    add_queues(8);
+    meta_row_encode(&rows, &topic);
+    witness(2, 2, 0, 0);
+    witness(3, 2, 1, 6);
+    witness(4, 1, 1, 7);
+    witness(5, 3, 0, 8);
+    recover();
+    expect_shards(1, "0:1* 1:4* 2:1006 3:1007 ");
+    expect_shards(2, "0:2 1:3* ");
+    EXPECT_SAID("gone shard 5:");
+    cr_expect_eq(get(META_TABLE_CLUSTER, 1, 0).cluster.deleted_shard_max, 5);
+    const struct meta_topic found = get(META_TABLE_TOPIC, 1, 0).topic;
+    cr_expect(found.queue_count == 4 && bytes_equal_text(found.placed_shards, "\1\1"));
+}
+
+Test(salvage, opened_queues_and_uses_come_back_whichever_node_has_seen_them)
+{
+    struct meta_row topic = placed("\1");
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    add_shards(2);
+    add_queues(3);
+    cr_assert_eq(get(META_TABLE_TOPIC, 1, 0).topic.open_queue_count, 2);
+    meta_row_encode(&rows, &topic);
+    topic.topic.open_queue_count = 2;
+    topic.topic.uses = META_USE_BROADCAST;
+    meta_row_encode(&rows, &topic);
+    recover();
+    const struct meta_topic found = get(META_TABLE_TOPIC, 1, 0).topic;
+    cr_expect(found.open_queue_count == 0 && found.uses == META_USE_BROADCAST);
+    expect_shards(1, "0:1* 1:2 ");
+}
+
+/* A node that was absent from the first recovery still has the shard 2, and queues in it. */
+Test(salvage, a_growth_that_an_earlier_recovery_gave_up_yields_to_its_successor)
+{
+    struct meta_row earlier = placed("\1\1\1"), later = placed("\2");
+
+    fsm_fixture_raise(&fixture, FORMAT_GROWTH);
+    recover();
+    later.topic.grown_ms++;
+    meta_row_encode(&rows, &earlier);
+    meta_row_encode(&rows, &later);
+    witness(2, 1, 1, 0);
+    witness(1002, 1, 1, 3);
+    witness(1003, 1, 2, 3);
+    recover();
+    expect_shards(1, "0:1* 1:1002* 2:1003* ");
+    cr_expect(bytes_equal_text(get(META_TABLE_TOPIC, 1, 0).topic.placed_shards, "\2"));
+}
+
+Test(salvage, an_invalid_layout_or_list_changes_no_shard)
+{
+    struct meta_row topic = placed("\1");
+
+    topic.topic.shard_span = SHARDS_PER_INSTANCE_MAX + 2;
+    meta_row_encode(&rows, &topic);
+    witness(1, 1, 1, 0); /* this shard has served under another number */
+    recover();
+    expect_shards(1, "0:1* ");
+    cr_expect_eq(get(META_TABLE_TOPIC, 1, 0).topic.queue_count, 2);
+    told.shards.size_bytes--;
+    cr_expect_neq(run(0), STATUS_OK);
 }
