@@ -7,24 +7,26 @@
 #include "meta/billing/core/ledger.h"
 #include "net/proto/backup.h"
 
-#define MS          1000000ull
-#define CALL_MS     2000u
-#define AGAIN_MS    50u
-#define END_MS_MAX  90000u
-#define BILLED_MS   12000u
-#define ROWS_MAX    2048u
-#define STEPS_MAX   4096u
-#define SHARDS_MAX  4u
-#define BATCH_BYTES (64u << 10)
-#define KILL_CHANCE 15 /* in 1000, at each step */
-#define KILLS_MAX   3u
-#define RESTORE_ID  7u
+#define MS           1000000ull
+#define CALL_MS      2000u
+#define AGAIN_MS     50u
+#define END_MS_MAX   90000u
+#define BILLED_MS    12000u
+#define ROWS_MAX     2048u
+#define STEPS_MAX    4096u
+#define SHARDS_MAX   6u
+#define ADDED_QUEUES 3u
+#define BATCH_BYTES  (64u << 10)
+#define KILL_CHANCE  15 /* in 1000, at each step */
+#define KILLS_MAX    3u
+#define RESTORE_ID   7u
 
-enum phase { PAUSING, BARRIER, CUTTING, READING, DELETING, BEGINNING, WRITING, DONE };
+enum phase { PAUSING, BARRIER, CUTTING, GROWING, READING, DELETING, BEGINNING, WRITING, DONE };
 
 struct kept_row {
     struct meta_row row;
     char name[16];
+    uint8_t placed[64];
 };
 
 struct log {
@@ -54,6 +56,7 @@ struct sim_restore {
     struct env_timer timer;
     enum phase phase;
     bool is_listing, is_closed, is_billed;
+    bool grows; /* before the backup, and again in the middle of it */
     uint64_t barrier;
     struct kept_row rows[ROWS_MAX], saved[ROWS_MAX];
     uint32_t row_count, saved_count;
@@ -126,6 +129,10 @@ static void on_row(const struct meta_row *row, void *context)
     kept->row = *row;
     if (name_of(&kept->row) != NULL)
         (void)text_copy(kept->name, sizeof(kept->name), *name_of(&kept->row));
+    if (row->table == META_TABLE_TOPIC && row->topic.placed_shards.size_bytes > 0) {
+        ASSERT(row->topic.placed_shards.size_bytes <= sizeof(kept->placed));
+        memcpy(kept->placed, row->topic.placed_shards.base, row->topic.placed_shards.size_bytes);
+    }
     if (row->deleted)
         *kept = restore->rows[--restore->row_count];
 }
@@ -214,7 +221,7 @@ static void on_committed(struct rpc_call *call)
     if (is_told)
         log->end = committed.position;
     if (is_told && ++restore->at == restore->op->world->options.shards)
-        enter(restore, READING);
+        enter(restore, restore->grows ? GROWING : READING);
     later(restore, is_told ? 0 : AGAIN_MS);
 }
 
@@ -226,6 +233,27 @@ static void cut(struct sim_restore *restore)
     if (log->id == 0)
         *log = (struct log){ .id = shard->id.value, .epoch = shard->epoch };
     ask_node(restore, shard->owner.node, BACKUP_COMMITTED, BACKUP_BYTES(log->id), on_committed);
+}
+
+static struct meta_command one_more_shard(const struct sim_world *world)
+{
+    return (struct meta_command){ .type = META_INSTANCE_UPDATE,
+        .position = META_SETS_SHARDS,
+        .row = { .table = META_TABLE_INSTANCE,
+            .instance = { .name = BYTES_LITERAL("default"),
+                .shard_count = (uint32_t)world->options.shards + 1 } } };
+}
+
+/* The new shard came after the cut, so the backup has it with an empty log. */
+static void on_grown(struct meta_client_call *call)
+{
+    struct sim_restore *restore = (struct sim_restore *)call->context;
+
+    if (call->status == STATUS_OK) {
+        restore->size.shard_count = ++restore->op->world->options.shards;
+        enter(restore, READING);
+    }
+    later(restore, AGAIN_MS);
 }
 
 static void on_read(struct rpc_call *call)
@@ -395,6 +423,7 @@ static void plan_rows(
         *name = bytes_from_text(kept->name);
         if (table == META_TABLE_TOPIC) {
             row->topic.instance = restore->instance;
+            row->topic.placed_shards.base = kept->placed;
         } else if (table == META_TABLE_GROUP) {
             row->group.instance = restore->instance;
         } else {
@@ -571,6 +600,9 @@ static void go_on(struct env_timer *timer)
     } else if (restore->phase == CUTTING) {
         restore->barrier = 0;
         cut(restore);
+    } else if (restore->phase == GROWING) {
+        call.command = one_more_shard(restore->op->world);
+        ask_meta(restore, call, on_grown);
     } else if (restore->phase == READING) {
         read_logs(restore);
     } else if (restore->phase == DELETING) {
@@ -590,6 +622,28 @@ static void go_on(struct env_timer *timer)
 
 /* ---- the run --------------------------------------------------------------------------------- */
 
+/* Adds a shard, and queues that are placed in it. Returns false if the format is too old. */
+static bool grow(struct sim_operator *op)
+{
+    struct sim_options *options = &op->world->options;
+    struct meta_command command = one_more_shard(op->world);
+    char name[16];
+
+    if (sim_operator_submit(op, &command) != STATUS_OK)
+        return false;
+    options->shards++;
+    options->queues += ADDED_QUEUES;
+    for (uint32_t i = 0; i < options->topics; i++) {
+        command = (struct meta_command){ .type = META_TOPIC_UPDATE,
+            .row = { .table = META_TABLE_TOPIC,
+                .topic = { .instance = op->instance,
+                    .name = bytes_from_text(sim_operator_topic(i, name)),
+                    .queue_count = (uint32_t)options->queues } } };
+        ASSERT(sim_operator_submit(op, &command) == STATUS_OK);
+    }
+    return true;
+}
+
 struct sim_restore *sim_restore_start(struct sim_operator *op, struct sim_clients *clients)
 {
     struct sim_world *world = op->world;
@@ -606,6 +660,8 @@ struct sim_restore *sim_restore_start(struct sim_operator *op, struct sim_client
     restore->clients = clients;
     restore->env = env;
     restore->is_listing = true;
+    restore->grows = world->options.seed % 2 == 0 && world->options.years == 0 &&
+                     world->options.shards + 2 <= SHARDS_MAX && grow(op);
     restore->size.instance_count = 1;
     restore->size.shard_count = world->options.shards;
     restore->steps = (struct step *)mem_alloc(env->mem, STEPS_MAX * sizeof(restore->steps[0]));

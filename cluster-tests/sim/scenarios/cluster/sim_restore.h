@@ -1,7 +1,10 @@
 /* With --restore=1: amid the faults the clients pause, the instance is backed up, deleted and
  * restored by the calls that tidectl makes (net/proto/backup.h), and they go on. The operator's
  * run is killed now and then, and begins again. The usual checkers judge the one history from
- * before to after: a restore may lose, repeat and reorder nothing. */
+ * before to after: a restore may lose, repeat and reorder nothing.
+ *
+ * With an even seed and without --years, the instance first gets a shard with queues of each topic,
+ * and gets another shard in the middle of the backup. */
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_client.h"

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_nemesis.h"
+#include "cluster-tests/sim/scenarios/cluster/sim_tenant.h"
 #include "compute/ownership.h"
 #include "meta/node/metadata_node_private.h"
 #include "storage/segments/segment_store.h"
@@ -152,6 +153,10 @@ static void go_back(struct sim_nemesis *nemesis)
         is_blackout ? "; all lose power" : "");
     if (!is_topic_witnessed(nemesis) || world->options.stale == 3)
         stale->topic = 0;
+    /* A sole voter creates topics while it waits for the marks, and so issues their ids twice
+     * (docs/internals/guarantees.md, "Known gaps"). */
+    if (stale->tenant != NULL && stale->current == NULL)
+        sim_tenant_pause(stale->tenant, true);
     hold(stale->current, true, is_blackout);
     sim_world_stop(stale->restored, is_blackout);
     env_sim_disk_restore(stale->restored->machine);
@@ -181,6 +186,8 @@ uint64_t sim_stale_step(struct sim_nemesis *nemesis, uint64_t now_us)
     struct sim_world *world = nemesis->world;
     struct sim_node *atlas = &world->nodes[nemesis->atlas];
 
+    if (world->options.stale == 2 && stale->step == SAVE && stale->tenant == NULL)
+        stale->tenant = sim_tenant_start(world);
     if (stale->op == NULL || now_us < stale->next_us)
         return stale->op == NULL ? UINT64_MAX : stale->next_us;
     if (stale->step == SAVE) {
@@ -291,6 +298,8 @@ static void recover(struct sim_stale *stale, struct sim_node *kept)
     struct witness_order order = { .term = kept->voter->witnesses.standing.term };
 
     for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        if (node->role == SIM_STORAGE && stale->tenant != NULL)
+            sim_tenant_note_witness(stale->tenant, node);
         if (node->role == SIM_STORAGE &&
             call_node(op, node, WITNESS_HOLDINGS, BYTES_LITERAL("\1")) == STATUS_OK)
             writer_blob(&holdings, bytes_make(op->answer, op->answer_bytes));
@@ -367,6 +376,23 @@ static const struct metadata_node *attend(struct sim_stale *stale, bool may_reco
     return NULL;
 }
 
+/* Also destroys the tenant. Returns `wrong` if that is not NULL, and else the tenant's verdict. */
+static const char *judge_tenant(struct sim_stale *stale, const char *wrong)
+{
+    struct sim_tenant_figures figures;
+
+    if (stale->tenant == NULL)
+        return wrong;
+    sim_tenant_pause(stale->tenant, false);
+    if (wrong == NULL)
+        wrong = sim_tenant_end(stale->tenant, 0, "", &figures);
+    if (wrong != NULL)
+        (void)text_format(stale->wrong, sizeof(stale->wrong), "%s", wrong);
+    sim_tenant_destroy(stale->tenant);
+    stale->tenant = NULL;
+    return wrong != NULL ? stale->wrong : NULL;
+}
+
 const char *sim_stale_end(struct sim_nemesis *nemesis)
 {
     struct sim_stale *stale = &nemesis->stale;
@@ -386,8 +412,9 @@ const char *sim_stale_end(struct sim_nemesis *nemesis)
     if (leader != NULL && world->options.stale == 3)
         leader = attend(stale, true);
     if (leader == NULL)
-        return "the metadata service has not recovered from its stale state";
-    return has_topic(stale, leader) ? NULL : "a topic that was made is gone after the recovery";
+        return judge_tenant(stale, "the metadata service has not recovered from its stale state");
+    return judge_tenant(stale,
+        has_topic(stale, leader) ? NULL : "a topic that was made is gone after the recovery");
 }
 
 static bool says_any(struct bytes line, const char *const *events, size_t count)

@@ -7,7 +7,9 @@
  *
  *   1  The third voter returns, and the cluster has to recover by itself.
  *   2  The operator runs `meta recover`. The third voter returns only afterwards.
- *   3  As 2, but the storage nodes' marks are corrupt too. Only their segments show what happened.
+ *      Meanwhile a tenant creates and grows instances and topics (sim_tenant.h).
+ *   3  As 2 without the tenant, but the storage nodes' marks are corrupt too. Only their segments
+ *      show what happened.
  *
  * The history is judged as ever, so no acknowledged message may be lost. */
 #pragma once
@@ -15,6 +17,7 @@
 #include "cluster-tests/sim/harness/sim_operator.h"
 
 struct sim_nemesis;
+struct sim_tenant;
 
 struct sim_stale {
     struct sim_operator *op;
@@ -28,6 +31,8 @@ struct sim_stale {
     bool is_calling;
     uint64_t topic; /* the id of the topic that was made; 0: none was acknowledged */
     bool has_gone_back;
+    struct sim_tenant *tenant; /* or NULL */
+    char wrong[200];
 };
 
 /* Turns off the options that do not go with it. */

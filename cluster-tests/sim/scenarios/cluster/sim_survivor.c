@@ -681,6 +681,8 @@ void sim_survivor_add(struct sim_survivor_figures *sum, const struct sim_survivo
     sum->tenant.owed_count += part->tenant.owed_count;
     sum->tenant.without_instance_count += part->tenant.without_instance_count;
     sum->tenant.without_topic_count += part->tenant.without_topic_count;
+    sum->tenant.without_queue_count += part->tenant.without_queue_count;
+    sum->tenant.regrown_count += part->tenant.regrown_count;
 }
 
 void sim_survivor_print(const struct sim_survivor_figures *figures, FILE *out)
@@ -703,9 +705,11 @@ void sim_survivor_print(const struct sim_survivor_figures *figures, FILE *out)
         " with a power cut armed; %" PRIu64 " recoveries were forced\n%" PRIu64 " logs and %" PRIu64
         " topics and groups were restored, and new topics delivered %" PRIu64
         " messages. Excused: %" PRIu64 " of a forgotten instance, %" PRIu64
-        " of a topic that no storage node had seen\n",
+        " of a topic and %" PRIu64 " of queues that no storage node had seen\n%" PRIu64
+        " instances got their added shards back\n",
         figures->command_count, figures->needless_count, figures->killed_count,
         figures->crashed_count, figures->forced_count, figures->shard_count,
         figures->tenant.restored_count, figures->tenant.owed_count,
-        figures->tenant.without_instance_count, figures->tenant.without_topic_count);
+        figures->tenant.without_instance_count, figures->tenant.without_topic_count,
+        figures->tenant.without_queue_count, figures->tenant.regrown_count);
 }

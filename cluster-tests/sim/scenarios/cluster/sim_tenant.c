@@ -8,11 +8,15 @@
 #include "base/text.h"
 #include "cluster-tests/sim/harness/sim_caller.h"
 #include "meta/state/salvage.h"
+#include "net/proto/layout.h"
 
 #define MS             UINT64_C(1000000)
 #define ROWS_MAX       128u
 #define MESSAGES_MAX   2048u
 #define INSTANCES_MAX  4u
+#define FIRST_SHARDS   2u
+#define SHARDS_MAX     7u
+#define PLACES_MAX     32u /* queues of a topic whose shards are compared */
 #define COMMAND_MS     1500u
 #define INSIST_MS      20000u
 #define DELIVER_MS     30000u
@@ -24,6 +28,9 @@ struct tenant_row { /* an instance, topic or group whose creation was acknowledg
     char name[24];
     uint64_t id;
     uint32_t queue_count, witnessed_queue_count;
+    uint8_t witnessed_places[PLACES_MAX];
+    uint32_t asked_shard_count, witnessed_shard_count; /* of an instance; 0: it has not grown */
+    uint32_t held_shard_counts[SIM_NODES_OF_CLUSTER];  /* by the voter's number */
     uint32_t held_by; /* the voters that have it, as bits by their numbers */
     bool is_witnessed;
     bool is_doomed; /* its deletion was tried */
@@ -31,6 +38,7 @@ struct tenant_row { /* an instance, topic or group whose creation was acknowledg
 
 struct tenant_message {
     const struct tenant_row *topic;
+    uint32_t queue_count; /* of its topic then; 0: it was sent after the recovery */
     bool is_acknowledged, is_owed, is_delivered;
 };
 
@@ -42,7 +50,7 @@ struct sim_tenant {
     struct tenant_row rows[ROWS_MAX];
     struct tenant_message messages[MESSAGES_MAX];
     uint32_t row_count, message_count, name_count, instance_count;
-    bool is_ending;
+    bool is_ending, is_paused;
     uint32_t kept;
     const char *report;
     struct sim_tenant_figures figures;
@@ -89,7 +97,7 @@ static struct meta_row row_make(const struct tenant_row *row)
 
     if (row->table == META_TABLE_INSTANCE)
         return (struct meta_row){ .table = row->table,
-            .instance = { .id = instance, .name = name, .shard_count = 2 } };
+            .instance = { .id = instance, .name = name, .shard_count = FIRST_SHARDS } };
     if (row->table == META_TABLE_GROUP)
         return (struct meta_row){ .table = row->table,
             .group = { .instance = instance, .name = name } };
@@ -150,6 +158,23 @@ static bool grow(struct sim_tenant *tenant, struct tenant_row *topic, uint32_t q
     return true;
 }
 
+/* The next topic begins in a new shard, and so do the queues that old topics get. */
+static void add_shards(struct sim_tenant *tenant, struct tenant_row *instance)
+{
+    struct meta_command command = {
+        .type = META_INSTANCE_UPDATE, .position = META_SETS_SHARDS, .row = row_make(instance)
+    };
+    struct admin_answer answer;
+
+    instance->asked_shard_count = u32_max(instance->asked_shard_count, FIRST_SHARDS) +
+                                  (uint32_t)prng_between(&tenant->prng, 1, 2);
+    command.row.instance.shard_count = instance->asked_shard_count;
+    admin_meta_command(tenant->meta, &command,
+        env_now_ns(tenant->meta->admin->env) + draw_limit_ms(tenant) * MS, &answer);
+    sim_world_say(tenant->world, "grow %s to %u shards: %s", instance->name,
+        instance->asked_shard_count, status_name(answer.status));
+}
+
 /* A drain moves sealed segments to the fourth storage node. */
 static void drain(struct sim_tenant *tenant, bool drains)
 {
@@ -185,8 +210,13 @@ static void act(struct sim_tenant *tenant)
     struct tenant_row *topic = draw_row(tenant, META_TABLE_TOPIC);
     struct tenant_row *instance = draw_row(tenant, META_TABLE_INSTANCE);
     uint64_t lot = prng_below(&tenant->prng, 100);
+    bool grows = tenant->world->options.seed % 4 != 0 && prng_chance(&tenant->prng, 350);
 
-    if (topic == NULL || lot < 40) {
+    if (grows && topic != NULL && topic->instance->asked_shard_count != 0 && lot < 50) {
+        (void)grow(tenant, topic, topic->queue_count + 2);
+    } else if (grows && instance->asked_shard_count < SHARDS_MAX) {
+        add_shards(tenant, instance);
+    } else if (topic == NULL || lot < 40) {
         create(tenant, META_TABLE_TOPIC, instance, NULL);
     } else if (lot < 50) {
         create(tenant, META_TABLE_GROUP, instance, NULL);
@@ -223,6 +253,24 @@ static bool is_ambiguous(const struct sim_tenant *tenant, const struct tenant_ro
     return false;
 }
 
+/* Returns the most queues that a compute node sees in metadata that is not recovered yet. */
+static uint32_t unrecovered_queues(const struct sim_tenant *tenant, const struct tenant_row *topic)
+{
+    const struct sim_world *world = tenant->world;
+    uint32_t count = 0;
+
+    for (const struct sim_node *node = world->nodes; node < world->nodes + world->count; node++) {
+        if (node->role != SIM_COMPUTE || node->env == NULL || !env_sim_node_is_up(node->machine) ||
+            witness_era(meta_client_watch_index(node->compute->meta)) > 0)
+            continue;
+        const struct view_topic *seen =
+            cluster_view_topic_by_id(node->compute->view, (struct topic_id){ topic->id });
+
+        count = u32_max(count, seen != NULL ? seen->write_queue_count : 0);
+    }
+    return count;
+}
+
 static struct tenant_message *send(
     struct sim_tenant *tenant, struct sim_caller *caller, struct tenant_row *topic)
 {
@@ -236,7 +284,9 @@ static struct tenant_message *send(
     system.message_type = V2_ENUM(MESSAGE_TYPE__NORMAL);
     message->topic = topic;
     caller->access_key = topic->instance->name;
+    uint32_t queue_count = unrecovered_queues(tenant, topic);
     message->is_acknowledged = sim_caller_send(caller, topic->name, &system);
+    message->queue_count = u32_max(queue_count, unrecovered_queues(tenant, topic));
     sim_world_say(tenant->world, "message %s to %s: %s", id, topic->name,
         message->is_acknowledged ? "stored" : "failed");
     return message;
@@ -281,7 +331,27 @@ void sim_tenant_note_voter(struct sim_tenant *tenant, uint32_t number, struct st
             is_same(row, &found);
 
         row->held_by = (row->held_by & ~(1u << number)) | (uint32_t)has << number;
+        if (has && row->table == META_TABLE_INSTANCE)
+            row->held_shard_counts[number] = found.instance.shard_count;
     }
+}
+
+static uint8_t place_of(const struct meta_topic *topic, uint32_t queue)
+{
+    return (uint8_t)layout_shard(layout_of_topic(topic, FIRST_SHARDS), queue);
+}
+
+static void note_witnessed(struct tenant_row *row, const struct meta_row *found)
+{
+    row->is_witnessed = true;
+    if (row->table == META_TABLE_INSTANCE && found->instance.initial_shard_count != 0)
+        row->witnessed_shard_count =
+            u32_max(row->witnessed_shard_count, found->instance.shard_count);
+    if (row->table != META_TABLE_TOPIC || found->topic.queue_count <= row->witnessed_queue_count)
+        return;
+    row->witnessed_queue_count = found->topic.queue_count;
+    for (uint32_t queue = 0; queue < PLACES_MAX; queue++)
+        row->witnessed_places[queue] = place_of(&found->topic, queue);
 }
 
 void sim_tenant_note_witness(struct sim_tenant *tenant, const struct sim_node *storage)
@@ -299,12 +369,8 @@ void sim_tenant_note_witness(struct sim_tenant *tenant, const struct sim_node *s
     for (struct reader in = { holdings.rows }; reader_left(&in) > 0;) {
         ASSERT(meta_row_decode(&in, &found) == STATUS_OK);
         for (struct tenant_row *row = tenant->rows; row < tenant->rows + tenant->row_count; row++) {
-            if (!is_same(row, &found))
-                continue;
-            row->is_witnessed = true;
-            if (row->table == META_TABLE_TOPIC)
-                row->witnessed_queue_count =
-                    u32_max(row->witnessed_queue_count, found.topic.queue_count);
+            if (is_same(row, &found))
+                note_witnessed(row, &found);
         }
     }
     mem_free(mem, bytes);
@@ -317,6 +383,46 @@ static const struct meta_row *find(const struct sim_tenant *tenant, const struct
     const struct meta_row *found = admin_view_by_id(&tenant->meta->view, row->table, row->id);
 
     return is_same(row, found) ? found : NULL;
+}
+
+static void judge_shards(
+    struct sim_tenant *tenant, const struct tenant_row *row, const struct meta_instance *instance)
+{
+    const struct admin_view *view = &tenant->meta->view;
+    uint64_t ids[SHARDS_PER_INSTANCE_MAX + 1] = { 0 }; /* from index 1 on */
+    uint32_t count = 0;
+
+    for (const struct meta_row *shard = view->rows; shard < view->rows + view->count; shard++) {
+        if (shard->table != META_TABLE_SHARD || shard->shard.instance.value != row->id)
+            continue;
+        ids[shard->shard.number + 1] = shard->shard.id.value;
+        count++;
+    }
+    for (uint32_t i = 0; i < instance->shard_count; i++) {
+        if (count != instance->shard_count || ids[i + 1] <= ids[i])
+            fail(tenant, "the shards of the instance %s are incomplete or out of order", row->name);
+    }
+    if (count < row->witnessed_shard_count ||
+        meta_instance_initial_shards(instance) != FIRST_SHARDS)
+        fail(tenant, "the instance %s has lost its growth", row->name);
+    tenant->figures.regrown_count +=
+        row->witnessed_shard_count > row->held_shard_counts[tenant->kept];
+}
+
+static void judge_layout(
+    struct sim_tenant *tenant, const struct tenant_row *row, const struct meta_topic *topic)
+{
+    const struct meta_row *instance = find(tenant, row->instance);
+
+    if (topic->queue_count < row->witnessed_queue_count)
+        fail(tenant, "the topic %s has lost queues", row->name);
+    if (instance != NULL &&
+        layout_shard_end(layout_of_topic(topic, FIRST_SHARDS)) > instance->instance.shard_count)
+        fail(tenant, "the topic %s names a shard that does not exist", row->name);
+    for (uint32_t queue = 0; queue < u64_min(row->witnessed_queue_count, PLACES_MAX); queue++) {
+        if (place_of(topic, queue) != row->witnessed_places[queue])
+            fail(tenant, "queue %u of the topic %s has moved", queue, row->name);
+    }
 }
 
 static void judge_row(struct sim_tenant *tenant, const struct tenant_row *row)
@@ -336,9 +442,10 @@ static void judge_row(struct sim_tenant *tenant, const struct tenant_row *row)
     if (found == NULL && row->is_witnessed && tenant->report[0] != 0 &&
         strstr(tenant->report, line) == NULL)
         fail(tenant, "the report does not say that the %s %s is gone", table, row->name);
-    if (found != NULL && row->table == META_TABLE_TOPIC &&
-        found->topic.queue_count < row->witnessed_queue_count)
-        fail(tenant, "the topic %s has lost queues", row->name);
+    if (found != NULL && row->table == META_TABLE_INSTANCE)
+        judge_shards(tenant, row, &found->instance);
+    if (found != NULL && row->table == META_TABLE_TOPIC)
+        judge_layout(tenant, row, &found->topic);
     tenant->figures.restored_count += found != NULL && !is_held && row->id < SALVAGE_MARGIN;
 }
 
@@ -350,6 +457,9 @@ static void judge_message(struct sim_tenant *tenant, struct tenant_message *mess
         tenant->figures.without_instance_count++;
     else if (find(tenant, message->topic) == NULL)
         tenant->figures.without_topic_count++;
+    else if (message->topic->instance->asked_shard_count != 0 &&
+             message->queue_count > u32_max(message->topic->witnessed_queue_count, 1))
+        tenant->figures.without_queue_count++;
     else
         message->is_owed = true;
 }
@@ -482,7 +592,7 @@ static void administer(struct sim_program *program)
         return;
     }
     while (!tenant->is_ending || sim_program_runs(&tenant->producer)) {
-        if (!tenant->is_ending && tenant->row_count < ROWS_MAX)
+        if (!tenant->is_ending && !tenant->is_paused && tenant->row_count < ROWS_MAX)
             act(tenant);
         sim_program_sleep(program, prng_between(&tenant->prng, 1, 500));
     }
@@ -515,6 +625,16 @@ void sim_tenant_destroy(struct sim_tenant *tenant)
     sim_program_deinit(&tenant->producer);
     sim_program_deinit(&tenant->administrator);
     mem_free(tenant->world->operator_env->mem, tenant);
+}
+
+void sim_tenant_pause(struct sim_tenant *tenant, bool is_paused)
+{
+    tenant->is_paused = is_paused;
+    for (uint32_t number = 1; number <= tenant->world->options.meta; number++) {
+        struct env_sim_node *voter = sim_world_node(tenant->world, SIM_META, number)->machine;
+
+        env_sim_cut(tenant->administrator.machine, voter, is_paused);
+    }
 }
 
 struct env_sim_node *sim_tenant_machine(const struct sim_tenant *tenant)

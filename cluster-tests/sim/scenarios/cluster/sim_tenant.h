@@ -1,12 +1,16 @@
 /* Administration around a recovery of the metadata, with a ledger of what was acknowledged.
  *
- * One program creates instances, topics and groups, grows, deletes and recreates topics, and drains
- * a storage node. Another one sends messages to the new topics. After the recovery, every
- * acknowledged message must be delivered by its own topic, unless an administrator has tried to
- * delete that topic. Only the two documented limits excuse a loss:
+ * One program creates instances, topics and groups, adds shards, grows, deletes and recreates
+ * topics, and drains a storage node. Another one sends messages to the new topics. After the
+ * recovery, every acknowledged message must be delivered by its own topic, unless an administrator
+ * has tried to delete that topic. Only the documented limits excuse a loss:
  *
  *  - The surviving voter did not have the message's instance.
- *  - No storage node that the recovery asked had seen the message's topic. */
+ *  - No storage node that the recovery asked had seen the message's topic.
+ *  - The instance has grown, and no such node had seen all queues that the topic had at the send.
+ *
+ * Each instance must also have all shards that its topics name, and each queue that a storage node
+ * has seen must be in the same shard as before. */
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_program.h"
@@ -17,12 +21,16 @@ struct store;
 struct sim_tenant_figures {
     uint64_t restored_count; /* topics and groups that only the storage nodes had */
     uint64_t owed_count;     /* messages, all of which were delivered */
-    uint64_t without_instance_count, without_topic_count; /* excused messages */
+    uint64_t without_instance_count, without_topic_count,
+        without_queue_count; /* excused messages */
+    uint64_t regrown_count;  /* instances whose added shards only the storage nodes had */
 };
 
 /* Returns when the first instance exists. */
 struct sim_tenant *sim_tenant_start(struct sim_world *world);
 void sim_tenant_destroy(struct sim_tenant *tenant);
+/* A paused tenant sends no command, and the one in flight reaches no voter. */
+void sim_tenant_pause(struct sim_tenant *tenant, bool is_paused);
 /* Returns the machine of the program that sends commands. */
 struct env_sim_node *sim_tenant_machine(const struct sim_tenant *tenant);
 
