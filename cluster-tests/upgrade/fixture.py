@@ -11,6 +11,7 @@ import tarfile
 import classic_data
 import clients_data
 import cluster
+import growth_data
 import hints_data
 import mirror_data
 import settings_data
@@ -207,6 +208,7 @@ def check_all(checks):
     settings_data.check(checks, difference)
     standby_data.check(checks, difference)
     hints_data.check(checks, difference)
+    growth_data.check(checks, difference)
     checks.sends("new")
 
 

@@ -17,13 +17,14 @@ from typing import Any
 
 import cluster
 import fixture
+import growth_data
 from check import check, summarize
 
 BUILD, WORK = sys.argv[1:3]
 STORED = os.path.join(os.path.dirname(os.path.abspath(cluster.__file__)), "backups")
 BACKUP, PASSPHRASE, WRONG = WORK + "/backup", WORK + "/passphrase", WORK + "/wrong"
 SECRETS = ("--passphrase-file", PASSPHRASE)
-SETTINGS = "compute.segment-bytes = 1MiB\ncompute.checkpoint-bytes = 128KiB\n"
+SETTINGS = "compute.segment-bytes = 1MiB\ncompute.checkpoint-bytes = 128KiB\nmeta.growth-wait = 100ms\n"
 IN_FLIGHT = "10s"
 WAIT_SECONDS = 60
 old, new = cluster.Cluster(BUILD, WORK + "/old"), cluster.Cluster(BUILD, WORK + "/new")
@@ -483,9 +484,9 @@ def backup_asleep():
         comes_back(name, WORK + "/" + name, filled)
 
 
-def paused_backup(folder):
+def paused_backup(folder, rate="1MiB"):
     """It has its metadata and its first blocks."""
-    running = new.run(*patiently("backup", folder, "--rate", "1MiB", "--with-secrets", *SECRETS), background=True)
+    running = new.run(*patiently("backup", folder, "--rate", rate, "--with-secrets", *SECRETS), background=True)
     until("the backup copies", lambda: running.poll() is not None or (os.path.isdir(folder) and sum(sizes(folder).values()) > 0))
     running.send_signal(signal.SIGSTOP)
     atexit.register(running.kill)
@@ -524,6 +525,36 @@ def backup_during_drain():
     resume("a backup from before the drain ends after the node is removed", running)
     for folder in ("before", "during"):
         comes_back(folder + " the drain", WORK + "/" + folder, *filled)
+
+
+def backup_across_growth() -> None:
+    """The instance grows while the first backup copies. The second backup continues in the same directory."""
+    folder, instance = WORK + "/growing", growth_data.INSTANCE
+    empty()
+    keys = growth_data.create(new)
+    client = new.client(instance, *keys)
+    fill("ballast", 12, "--shards", "1")
+    before = growth_data.places(new, instance, "placed"), new.tail(client, "placed", 6)
+    running = paused_backup(folder, "512KiB")
+    wanted = growth_data.grow(new, keys, "1h")
+    resume("a backup ends though an instance has grown meanwhile", running)
+    shutil.copytree(folder, WORK + "/ungrown")
+    made = new.ask(*patiently("backup", folder, "--with-secrets", *SECRETS))
+    expect("the next one copies only what is new",
+           0 < made["copiedBytes"] == sum(sizes(folder).values()) - sum(sizes(WORK + "/ungrown").values()), made)
+    empty()
+    new.do(*patiently("restore", WORK + "/ungrown", *SECRETS))
+    expect("the first restores the state before the growth", new.ask("instance", "show", instance)["shards"] == 2 and
+           before == (growth_data.places(new, instance, "placed"), new.tail(client, "placed", 6)))
+    empty()
+    done = new.ask(*patiently("restore", folder, "--retention", "2h", *SECRETS))
+    expect("the second misses nothing", done["missing"] == [], done)
+    wanted["topics"]["late"]["shown"]["retentionMs"] = 2 * 3600 * 1000  # --retention also raises a topic's own
+    growth_data.compare(new, wanted, report, fixture.difference)
+    new.do("instance", "update", instance, "--shards", "5")
+    growth_data.add_queues(new, instance, "placed", 7)
+    report("a restored instance grows further", fixture.difference(
+        [*wanted["topics"]["placed"]["shown"]["owners"], {"broker": instance + "-s4"}], growth_data.places(new, instance, "placed")))
 
 
 def restore_stored():
@@ -569,6 +600,7 @@ def main():
     recall_after_restore(timers)
     compare(wanted, demo, receipts)
     restore_stored()
+    backup_across_growth()
     if "full" in sys.argv:
         restore_damaged()
         restore_troubled(demo)
