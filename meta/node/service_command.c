@@ -48,7 +48,7 @@ static MUST_USE enum status decode(
     TRY(status);
     if (reader_left(&in) != 0)
         return STATUS_INVALID;
-    *why = witnesses_refusal(&node->witnesses, out->type);
+    *why = witnesses_refusal(&node->witnesses, out);
     if (*why != NULL && leader_lookup_leads(node))
         return STATUS_UNAVAILABLE;
     bool is_full = node->free_bytes < NODE_DISK_STOP_BYTES ||

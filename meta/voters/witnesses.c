@@ -382,14 +382,24 @@ static bool changes_logs(enum meta_command_type type)
     return false;
 }
 
-const char *witnesses_refusal(const struct witnesses *witnesses, enum meta_command_type type)
+/* A forgotten growth may have used the same shard ids, or have put the same queues elsewhere. */
+static bool may_grow(const struct meta_command *command)
+{
+    if (command->type == META_INSTANCE_UPDATE)
+        return (command->position & META_SETS_SHARDS) != 0;
+    return (command->type == META_TOPIC_UPDATE || command->type == META_TOPIC_ENSURE ||
+               command->type == META_TOPIC_MIRROR) &&
+           command->row.topic.queue_count != 0;
+}
+
+const char *witnesses_refusal(const struct witnesses *witnesses, const struct meta_command *command)
 {
     const struct witness_standing *own = &witnesses->standing;
 
     if (is_stale(own) && own->is_leader)
         return "the metadata is stale: other nodes have seen commands that the leader lacks. Run"
                " `tidectl cluster health`";
-    if (own->is_waiting && changes_logs(type))
+    if (own->is_waiting && (changes_logs(command->type) || may_grow(command)))
         return "the metadata node has restarted and waits for the storage nodes, which confirm that"
                " its data is current: start them";
     return NULL;

@@ -71,7 +71,8 @@ void witnesses_on_report(struct rpc_request *request, void *context);
 void witnesses_on_era(struct witnesses *witnesses);
 
 /* NULL if this voter may propose the command; otherwise the sentence of the refusal. */
-const char *witnesses_refusal(const struct witnesses *witnesses, enum meta_command_type type);
+const char *witnesses_refusal(
+    const struct witnesses *witnesses, const struct meta_command *command);
 /* False if a node that watches here could go back in time. `has_state`: it has watched before. */
 bool witnesses_trust_state(const struct witnesses *witnesses, bool has_state);
 /* True if this voter has been stale or waiting for seconds, so that an operator may recover it. */

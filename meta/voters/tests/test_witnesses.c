@@ -33,6 +33,27 @@ Test(witnesses, after_a_start_no_log_changes_until_half_of_the_storage_nodes_hav
     meta_fixture_deinit(&fixture.meta);
 }
 
+Test(witnesses, nothing_grows_before_the_storage_nodes_have_reported)
+{
+    struct meta_command shards = meta_fixture_instance("shop", 1);
+    struct meta_command queues = meta_fixture_topic(1, "orders", 2);
+
+    witness_fixture_begin(&fixture, 2, 1);
+    cr_assert_eq(witness_fixture_command(&fixture, shards), STATUS_OK);
+    cr_assert_eq(witness_fixture_command(&fixture, queues), STATUS_OK);
+    restart();
+    shards.type = META_INSTANCE_UPDATE;
+    shards.position = META_SETS_SHARDS;
+    queues.type = META_TOPIC_UPDATE;
+    shards.row.instance.shard_count = queues.row.topic.queue_count = 4;
+    cr_expect_neq(witness_fixture_command(&fixture, shards), STATUS_OK);
+    cr_expect_neq(witness_fixture_command(&fixture, queues), STATUS_OK);
+    witness_fixture_report(&fixture, 0x20, none);
+    cr_expect_eq(witness_fixture_command(&fixture, shards), STATUS_OK);
+    cr_expect_eq(witness_fixture_command(&fixture, queues), STATUS_OK);
+    meta_fixture_deinit(&fixture.meta);
+}
+
 Test(witnesses, one_storage_node_is_enough_after_half_a_minute)
 {
     witness_fixture_begin(&fixture, 2, 3);
