@@ -1,5 +1,6 @@
 /* tidemq-compute: one compute node. SIGTERM and SIGINT stop it in order and exit 0; a node that was
  * drained, or is one too many, says so with its exit code. */
+#include "base/env_uv/env_uv_cpu.h"
 #include "compute/compute_node.h"
 #include "compute/membership.h"
 #include "net/program/program.h"
@@ -11,6 +12,11 @@ struct compute_main {
     struct compute_config config;
     struct compute_node *node;
 };
+
+static uint64_t loop_cpu_ns(UNUSED void *context)
+{
+    return env_uv_cpu_thread_ns();
+}
 
 static const char *waits_for(struct program *program)
 {
@@ -95,6 +101,7 @@ int main(int argc, char **argv)
         .on_meta = program_on_voters,
         .meta_context = program };
     self.node = compute_node_create(&options);
+    membership_set_cpu_clock(self.node->membership, loop_cpu_ns, NULL);
     program->waits_for = waits_for;
     program_run(program);
 

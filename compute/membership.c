@@ -18,6 +18,8 @@
 #define HANDING_MS_MAX 8000 /* several shards, one release after the other */
 #define LEAVE_TICK_MS  50
 
+#define CPU_PERIOD_NS 1000000000u
+
 enum membership_state { REGISTERING, ACTIVATING, MEMBER, TELLING, HANDING, FORWARDING, GONE };
 
 static const struct sm_state membership_states[] = {
@@ -48,6 +50,12 @@ struct membership {
     uint64_t given_ms;   /* until when simple consumers may acknowledge what they got here */
     uint32_t late_count, eager_count;
     uint32_t refused_count; /* REGISTER in a row that may succeed later */
+    struct {
+        uint64_t (*clock_ns)(void *context); /* NULL: there is none */
+        void *context;
+        uint64_t read_ns, used_ns; /* the last reading */
+        uint32_t in_thousand;
+    } cpu;
 };
 
 static void membership_register(struct membership *membership);
@@ -128,12 +136,35 @@ static void renew_call(struct membership *membership)
             .format = FORMAT_READ(options->env),
             .time_ms = cluster_view_told_ms(options->view),
             .tps = membership->tps,
+            .cpu_in_thousand = membership->cpu.in_thousand,
             .links = *reach_links(options->reach) },
         .deadline_ns = env_now_ns(options->env) + RENEW_LIMIT_MS * 1000000u,
         .done = on_renewed,
         .context = membership,
     };
     meta_client_call(options->meta, &membership->call);
+}
+
+void membership_set_cpu_clock(
+    struct membership *membership, uint64_t (*cpu_ns)(void *context), void *context)
+{
+    membership->cpu.clock_ns = cpu_ns;
+    membership->cpu.context = context;
+    membership->cpu.read_ns = env_now_ns(membership->env);
+    membership->cpu.used_ns = cpu_ns(context);
+}
+
+static void measure_cpu(struct membership *membership)
+{
+    uint64_t passed_ns = env_now_ns(membership->env) - membership->cpu.read_ns;
+
+    if (membership->cpu.clock_ns == NULL || passed_ns < CPU_PERIOD_NS)
+        return;
+    uint64_t used_ns = membership->cpu.clock_ns(membership->cpu.context);
+    membership->cpu.in_thousand =
+        (uint32_t)u64_min((used_ns - membership->cpu.used_ns) / (passed_ns / 1000), 1000);
+    membership->cpu.read_ns += passed_ns;
+    membership->cpu.used_ns = used_ns;
 }
 
 static void renew(struct env_timer *timer)
@@ -146,6 +177,7 @@ static void renew(struct env_timer *timer)
     env_timer_after_ms(options->env, &membership->timer, options->config->renew_ms, renew);
     membership->tps = (operations - membership->operations) * 1000u / options->config->renew_ms;
     membership->operations = operations;
+    measure_cpu(membership);
     look_for_drain(membership);
     renew_call(membership);
 }

@@ -47,6 +47,9 @@ struct membership_options {
 };
 
 struct membership *membership_create(const struct membership_options *options);
+/* Gives the node a clock of its event loop's CPU time, which its renewals then report on. */
+void membership_set_cpu_clock(
+    struct membership *membership, uint64_t (*cpu_ns)(void *context), void *context);
 /* The view is complete: registers. */
 void membership_start(struct membership *membership);
 /* Begins a graceful shutdown, which ends with on_left. A second call ends it at once. */

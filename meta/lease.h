@@ -54,8 +54,9 @@ struct lease_node {
     uint64_t journal_row;  /* and its row */
     uint64_t journal_told; /* what was to be written down last, and when */
     uint64_t journal_ns;
-    uint64_t heard_ns;       /* its last renewal or copy of one, also at a follower; 0: none */
-    struct meta_links links; /* as it told them then */
+    uint64_t heard_ns;        /* its last renewal or copy of one, also at a follower; 0: none */
+    struct meta_links links;  /* as it told them then */
+    uint32_t cpu_in_thousand; /* of a core, used by its event loop */
     enum lease_fitness fitness;
     uint64_t worse_ns;   /* since then its links are worse than another node's; 0: they are not */
     uint64_t cut_ns;     /* since then it is cut from a better node; 0: it is not */

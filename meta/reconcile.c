@@ -90,6 +90,7 @@ void reconcile_stop(struct reconcile *reconcile)
     reconcile->is_leading = reconcile->propose->clock.is_leading = false;
     upgrade_stop(&reconcile->propose->upgrade);
     reconcile->unfit_count = 0;
+    reconcile->saturation = (struct saturation){ 0 };
     env_timer_stop(reconcile->env, &reconcile->timer);
     loads_clear(&reconcile->loads);
 }
@@ -99,15 +100,42 @@ uint64_t reconcile_term(const struct reconcile *reconcile)
     return reconcile->is_leading ? raft_node_status(reconcile->propose->raft).term : 0;
 }
 
+uint32_t reconcile_node_tps(const struct reconcile *reconcile)
+{
+    return saturation_node_tps(&reconcile->saturation, reconcile->propose->defaults.node_tps);
+}
+
+static void sample_cpu(struct reconcile *reconcile)
+{
+    struct saturation_sample sample = { .tps = reconcile->load_tps };
+    uint32_t before_tps = reconcile_node_tps(reconcile);
+
+    for (uint32_t i = 0; i < reconcile->lease.count; i++) {
+        const struct lease_node *node = &reconcile->lease.nodes[i];
+
+        if (node->role != META_ROLE_COMPUTE || node->is_reported ||
+            (node->state != META_NODE_ACTIVE && node->state != META_NODE_DRAINING))
+            continue;
+        sample.cpu_sum += node->cpu_in_thousand;
+        sample.cpu_max = u32_max(sample.cpu_max, node->cpu_in_thousand);
+    }
+    saturation_second(&reconcile->saturation, sample);
+    if (reconcile_node_tps(reconcile) < before_tps)
+        LOG_EVENT(reconcile->env, LOG_INFO, "compute.saturated", "node_tps=%u",
+            reconcile_node_tps(reconcile));
+}
+
 /* Nodes may differ by a quarter of what one carries. */
 static uint64_t slack_tps(const struct reconcile *reconcile)
 {
-    return (reconcile->propose->defaults.node_tps + 3) / 4;
+    return (reconcile_node_tps(reconcile) + 3) / 4;
 }
 
 void reconcile_on_second(struct reconcile *reconcile)
 {
-    if (loads_second(&reconcile->loads) > slack_tps(reconcile) || reconcile->loaded_seconds > 0)
+    reconcile->load_tps = loads_second(&reconcile->loads);
+    sample_cpu(reconcile);
+    if (reconcile->load_tps > slack_tps(reconcile) || reconcile->loaded_seconds > 0)
         reconcile->loaded_seconds += reconcile->packs;
     if (reconcile->loaded_seconds >= PACK_SECONDS)
         look_soon(reconcile);

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "meta/elastic/core/loads.h"
+#include "meta/elastic/core/saturation.h"
 #include "meta/lease.h"
 #include "meta/propose.h"
 
@@ -13,6 +14,7 @@
 struct reconcile {
     struct lease lease; /* out: liveness, for who wants to know */
     struct loads loads; /* in: as owners report them */
+    uint64_t load_tps;  /* out: their sum */
     bool packs; /* in: by them. Only where nodes spread sends: else load stays where clients are */
     /* in: true while silent nodes are not to be called lost, see succession.h */
     bool (*distrusts_silence)(void *context);
@@ -22,6 +24,7 @@ struct reconcile {
     struct env *env;
     struct propose *propose; /* borrowed */
     struct store *store;     /* borrowed */
+    struct saturation saturation;
     uint64_t silence_ns;
     bool is_leading;
     bool is_dirty;     /* shards have to be looked at */
@@ -54,5 +57,7 @@ uint64_t reconcile_term(const struct reconcile *reconcile);
 void reconcile_on_row(struct reconcile *reconcile, const struct meta_row *row);
 /* A second has passed: now and then shards are packed by their loads. */
 void reconcile_on_second(struct reconcile *reconcile);
+/* Returns what one compute node carries: node-tps, or less if nodes saturate earlier. */
+uint32_t reconcile_node_tps(const struct reconcile *reconcile);
 /* A node's sign of life; false: it has to register again. */
 bool reconcile_renew(struct reconcile *reconcile, const struct meta_renew *renew);

@@ -222,6 +222,9 @@ static bool decide_visit(void *context, const struct meta_row *row)
     }
     bool is_changed = elastic_step(&scaler->times, &capacity, need, decision->end * 1000, &change);
     struct pools_demand demand = demand_of(&row->instance, &capacity, traffic);
+    uint32_t node_tps = reconcile_node_tps(scaler->reconcile);
+    if (node_tps < scaler->propose->defaults.node_tps && !BUG(scaler->env, saturation_ignored))
+        demand.scaled_tps = traffic * scaler->propose->defaults.node_tps / node_tps;
     /* No more nodes would come when its traffic does: it has those for its threshold. */
     if (decision->pools != NULL && !decision->pools->rules.is_provisioned &&
         demand.dedicated_to != 0)
@@ -461,6 +464,17 @@ void scaler_destroy(struct scaler *scaler)
     autoscaler_destroy(scaler->autoscaler);
     mem_free(scaler->env->mem, scaler->risers);
     mem_free(scaler->env->mem, scaler);
+}
+
+uint32_t scaler_node_limit(struct scaler *scaler)
+{
+    const struct pools *pools = leads(scaler) ? autoscaler_pools(scaler->autoscaler) : NULL;
+
+    if (pools == NULL)
+        return 0;
+    return pools->rules.is_provisioned && !pools->is_late
+               ? u32_max(pools->rules.max_count, pools->serving)
+               : pools->serving;
 }
 
 bool scaler_is_late(const struct scaler *scaler)

@@ -24,5 +24,7 @@ MUST_USE enum status scaler_on_report(struct scaler *scaler, struct rpc_request 
 MUST_USE enum status scaler_on_usage(struct scaler *scaler, struct rpc_request *request);
 /* NULL: we do not lead. */
 const struct usage *scaler_usage(struct scaler *scaler);
+/* Returns how many compute nodes serve, or can be started. */
+uint32_t scaler_node_limit(struct scaler *scaler);
 /* Compute nodes that a provisioner should have brought have not come. */
 bool scaler_is_late(const struct scaler *scaler);

@@ -78,6 +78,16 @@ uint64_t loads_second(struct loads *loads)
     return sum;
 }
 
+void loads_each_above(const struct loads *loads, uint64_t tps,
+    void (*visit)(struct shard_id shard, void *context), void *context)
+{
+    for (const struct loads_entry *entry = loads->entries; entry != NULL;
+        entry = (const struct loads_entry *)entry->hh.next) {
+        if (entry->sum / SECONDS > tps)
+            visit(entry->load.shard, context);
+    }
+}
+
 uint32_t loads_of(const struct loads *loads, struct shard_id shard)
 {
     const struct loads_entry *entry = find(loads, shard);

@@ -20,3 +20,5 @@ void loads_add(struct loads *loads, const struct quota_load *load);
 /* The reports of a second are here. Returns the sum of all loads. */
 uint64_t loads_second(struct loads *loads);
 uint32_t loads_of(const struct loads *loads, struct shard_id shard);
+void loads_each_above(const struct loads *loads, uint64_t tps,
+    void (*visit)(struct shard_id shard, void *context), void *context);

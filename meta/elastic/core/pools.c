@@ -60,8 +60,11 @@ void pools_init(struct pools *pools, const struct pools_rules *rules, uint32_t w
 
 void pools_second_begin(struct pools *pools)
 {
-    for (uint32_t i = 0; i < pools->count; i++)
-        pools->all[i].held_tps = pools->all[i].wanted_tps = pools->all[i].shard_count = 0;
+    for (uint32_t i = 0; i < pools->count; i++) {
+        struct pool *pool = &pools->all[i];
+
+        pool->held_tps = pool->wanted_tps = pool->extra_tps = pool->shard_count = 0;
+    }
 }
 
 void pools_second_add(struct pools *pools, const struct pools_demand *demand)
@@ -70,9 +73,11 @@ void pools_second_add(struct pools *pools, const struct pools_demand *demand)
         demand->has_slept && demand->held_tps == 0 && find(pools, demand->dedicated_to) == NULL;
     struct pool *pool = find_or_add(pools, waits ? 0 : demand->dedicated_to);
     uint64_t most = (uint64_t)demand->shard_count * pools->rules.node_tps;
+    uint64_t wanted_tps = u64_min(u64_max(demand->wanted_tps, demand->held_tps), most);
 
     pool->held_tps += u64_min(demand->held_tps, most);
-    pool->wanted_tps += u64_min(u64_max(demand->wanted_tps, demand->held_tps), most);
+    pool->wanted_tps += wanted_tps;
+    pool->extra_tps += u64_max(u64_min(demand->scaled_tps, most), wanted_tps) - wanted_tps;
     pool->shard_count += demand->shard_count;
 }
 
@@ -83,8 +88,9 @@ static uint32_t need_of(const struct pools *pools, const struct pool *pool)
     uint32_t least = pool->instance == 0 ? pools->rules.min_count : pool->shard_count > 0;
 
     /* One above the bound says that it bites. */
-    return u32_max(
-        at_most((pool->wanted_tps + node_tps - 1) / node_tps, pools->rules.max_count + 1), least);
+    return u32_max(at_most((pool->wanted_tps + pool->extra_tps + node_tps - 1) / node_tps,
+                       pools->rules.max_count + 1),
+        least);
 }
 
 static void follow(const struct pools *pools, struct pool *pool, uint64_t now_ms)

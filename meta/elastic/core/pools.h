@@ -37,13 +37,16 @@ struct pools_demand {
     uint64_t held_tps;   /* what it has or may use now */
     uint64_t wanted_tps; /* the same after the scale-out that is under way */
     bool has_slept; /* it may be awake for a moment only: its own node comes with its traffic */
+    /* Its traffic, scaled up by as much as nodes saturate below node_tps; 0: they do not. */
+    uint64_t scaled_tps;
 };
 
 struct pool {
     uint64_t instance; /* 0: shared */
     uint64_t held_tps, wanted_tps, shard_count;
-    uint32_t wanted; /* nodes, the most that were needed within the window */
-    uint32_t lower;  /* the most since fewer are needed */
+    uint64_t extra_tps; /* by which scaled_tps exceeds wanted_tps */
+    uint32_t wanted;    /* nodes, the most that were needed within the window */
+    uint32_t lower;     /* the most since fewer are needed */
     uint64_t lower_since_ms;
     uint32_t given;   /* of the nodes that there can be */
     uint32_t serving; /* as last shown */
