@@ -9,6 +9,7 @@
 #include "base/metrics.h"
 #include "base/text.h"
 #include "net/proto/networks.h"
+#include "net/proto/topic_rates.h"
 #include "compute/shard/shard_meter.h"
 #include "net/rpc/bill_link.h"
 #include "net/grpc/grpc_server.h"
@@ -17,6 +18,9 @@
 #define CUTS_BYTES  (1u << 20) /* of a report; the rest is asked for again */
 #define PEERS_KNOWN 256u
 #define DELETED_MAX 1024u /* shards in one report; the others come later */
+
+#define RATES_BYTES_MAX (TOPIC_RATES_HEAD_BYTES + TOPIC_RATES_MAX * TOPIC_RATE_BYTES)
+#define RATES_CALL_NS   UINT64_C(1000000000)
 
 #define GROUP_OF_SENDS UINT64_MAX
 
@@ -29,6 +33,11 @@ struct traffic_key {
 struct traffic_row {
     struct traffic_key key;
     uint64_t message_count, body_bytes;
+    /* For the next report of rates. Deliveries are counted in the first of `recent`. */
+    uint64_t reported_bytes;
+    struct {
+        uint32_t count, advanced_count;
+    } recent[TOPIC_RATE_SEND_KINDS];
     UT_hash_handle hh;
 };
 
@@ -52,6 +61,10 @@ struct metering {
         uint64_t connection; /* 1 + its number */
         bool is_internal;
     } peers[PEERS_KNOWN];
+    struct env_timer rates_timer;
+    struct meta_client_call rates_call;
+    uint8_t *rates_payload; /* NULL: no call is in flight */
+    uint64_t rates_ms;      /* when the current period began */
 };
 
 /* ---- for metrics ----------------------------------------------------------------------------- */
@@ -62,7 +75,7 @@ static unsigned key_hash(struct traffic_key key)
     return (unsigned)((key.topic * 0x9e3779b97f4a7c15u + key.group * 0xc2b2ae3d27d4eb4fu) >> 32);
 }
 
-static void count_at(struct metering *metering, struct traffic_key key,
+static void count_at(struct metering *metering, struct traffic_key key, enum topic_rate_kind kind,
     const struct record_message *messages, uint32_t count)
 {
     struct traffic_row *row = NULL;
@@ -76,6 +89,10 @@ static void count_at(struct metering *metering, struct traffic_key key,
         HASH_ADD_BYHASHVALUE(hh, metering->traffic, key, sizeof(key), key_hash(key), row);
     }
     row->message_count += count;
+    row->recent[kind].count += count;
+    if (count > 0 && messages->message_type >= CAPACITY_ADVANCED_FIRST &&
+        messages->message_type <= CAPACITY_ADVANCED_LAST)
+        row->recent[kind].advanced_count += count;
     for (uint32_t i = 0; i < count; i++)
         row->body_bytes += messages[i].body.size_bytes;
 }
@@ -83,13 +100,26 @@ static void count_at(struct metering *metering, struct traffic_key key,
 void metering_sent(struct metering *metering, struct topic_id topic,
     const struct record_message *messages, uint32_t count)
 {
-    count_at(metering, (struct traffic_key){ topic.value, GROUP_OF_SENDS }, messages, count);
+    bool is_pinned = messages->message_type == META_TOPIC_FIFO ||
+                     messages->message_type == META_TOPIC_LITE ||
+                     messages->message_type == META_TOPIC_PRIORITY;
+
+    count_at(metering, (struct traffic_key){ topic.value, GROUP_OF_SENDS },
+        is_pinned ? TOPIC_RATE_PINNED : TOPIC_RATE_FREE, messages, count);
+}
+
+void metering_sent_classic(struct metering *metering, struct topic_id topic,
+    const struct record_message *messages, uint32_t count)
+{
+    count_at(metering, (struct traffic_key){ topic.value, GROUP_OF_SENDS }, TOPIC_RATE_CLASSIC,
+        messages, count);
 }
 
 void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,
     const struct record_message *messages, uint32_t count)
 {
-    count_at(metering, (struct traffic_key){ topic.value, group.value }, messages, count);
+    count_at(metering, (struct traffic_key){ topic.value, group.value }, TOPIC_RATE_FREE, messages,
+        count);
 }
 
 void metering_each_counter(struct metering *metering,
@@ -156,12 +186,13 @@ static bool labels_of(const struct metering_options *options, struct traffic_key
 
 static void row_drop(struct metering *metering, struct traffic_row *row)
 {
+    if (metering->scraped == row)
+        metering->scraped = (struct traffic_row *)row->hh.next;
     HASH_DEL(metering->traffic, row);
     mem_free(metering->options.env->mem, row);
 }
 
-/* A scrape drops the rows of what was deleted. Nothing else drops a row, so `scraped` stays valid
- * between two steps. */
+/* A scrape drops the rows of what was deleted. */
 static void collect(const struct metrics_family *family, struct metrics_page *page)
 {
     struct metering *metering = (struct metering *)family->context;
@@ -183,6 +214,112 @@ static void collect(const struct metrics_family *family, struct metrics_page *pa
             row_drop(metering, row);
             metrics_spend(page, 1);
         }
+    }
+}
+
+/* ---- for growth ------------------------------------------------------------------------------ */
+
+static uint64_t recent_count(const struct traffic_row *row)
+{
+    uint64_t count = 0;
+
+    for (unsigned kind = 0; kind < TOPIC_RATE_SEND_KINDS; kind++)
+        count += row->recent[kind].count;
+    return count;
+}
+
+/* The units are estimated from the mean size, so that a request need not look up its instance. */
+static void put_rates(
+    const struct metering *metering, const struct traffic_row *row, struct writer *out)
+{
+    struct cluster_view *view = metering->options.view;
+    const struct view_topic *topic =
+        cluster_view_topic_by_id(view, (struct topic_id){ row->key.topic });
+    const struct view_instance *instance =
+        topic == NULL ? NULL : cluster_view_instance(view, topic->instance);
+    uint64_t mean_bytes = (row->body_bytes - row->reported_bytes) / recent_count(row);
+    bool is_sent = row->key.group == GROUP_OF_SENDS;
+
+    for (uint8_t kind = 0; instance != NULL && kind < TOPIC_RATE_SEND_KINDS; kind++) {
+        uint64_t count = row->recent[kind].count;
+        uint64_t extra_weight = capacity_weight(&instance->capacity, META_TOPIC_FIFO) - 1;
+        uint64_t units = (count + extra_weight * row->recent[kind].advanced_count) *
+                         capacity_units(capacity_unit_bytes(&instance->capacity), mean_bytes);
+
+        if (count > 0 && out->used_bytes < RATES_BYTES_MAX)
+            topic_rates_add(out,
+                &(struct topic_rate){ .instance = instance->id,
+                    .topic = topic->id,
+                    .group = { is_sent ? 0 : row->key.group },
+                    .kind = is_sent ? kind : TOPIC_RATE_DELIVERED,
+                    .units = (uint32_t)u64_min(units, UINT32_MAX),
+                    .kibibytes = (uint32_t)u64_min(count * mean_bytes / 1024 + 1, UINT32_MAX) });
+    }
+}
+
+static void on_rates_answer(struct meta_client_call *call)
+{
+    struct metering *metering = (struct metering *)call->context;
+
+    mem_free(metering->options.env->mem, metering->rates_payload);
+    metering->rates_payload = NULL;
+}
+
+static void report_rates(struct metering *metering, uint64_t period_ms)
+{
+    struct env *env = metering->options.env;
+    size_t rate_count = 0;
+
+    for (const struct traffic_row *row = metering->traffic; row != NULL;
+        row = (const struct traffic_row *)row->hh.next)
+        rate_count += u64_min(recent_count(row), TOPIC_RATE_SEND_KINDS);
+    if (rate_count == 0)
+        return;
+    size_t size_bytes = TOPIC_RATES_HEAD_BYTES + rate_count * TOPIC_RATE_BYTES;
+    metering->rates_payload = (uint8_t *)mem_alloc(env->mem, size_bytes);
+    struct writer out = writer_make(metering->rates_payload, size_bytes);
+    topic_rates_begin(&out, metering->options.self->uuid, (uint32_t)u64_min(period_ms, UINT32_MAX));
+    for (const struct traffic_row *row = metering->traffic; row != NULL;
+        row = (const struct traffic_row *)row->hh.next) {
+        if (recent_count(row) > 0)
+            put_rates(metering, row, &out);
+    }
+    ASSERT(!out.failed);
+    metering->rates_call = (struct meta_client_call){ .method = TOPIC_RATES_REPORT,
+        .payload = writer_slice(&out),
+        .deadline_ns = env_now_ns(env) + RATES_CALL_NS,
+        .done = on_rates_answer,
+        .context = metering };
+    meta_client_call(metering->options.meta, &metering->rates_call);
+}
+
+static bool is_deleted(const struct metering *metering, struct traffic_key key)
+{
+    struct cluster_view *view = metering->options.view;
+
+    return cluster_view_topic_by_id(view, (struct topic_id){ key.topic }) == NULL ||
+           (key.group != GROUP_OF_SENDS && key.group != 0 &&
+               cluster_view_group_by_id(view, (struct group_id){ key.group }) == NULL);
+}
+
+/* A full table is also cleaned here, because a node may never be scraped. */
+static void on_rates_timer(struct env_timer *timer)
+{
+    struct metering *metering = CONTAINER_OF(timer, struct metering, rates_timer);
+    uint64_t now_ms = env_now_ms(metering->options.env);
+    bool is_full = HASH_COUNT(metering->traffic) >= TRAFFIC_ROWS_MAX;
+    struct traffic_row *row, *next;
+
+    env_timer_after_ms(metering->options.env, timer, TOPIC_RATES_PERIOD_MS, on_rates_timer);
+    if (metering->rates_payload == NULL && *metering->link.format >= FORMAT_GROWTH)
+        report_rates(metering, u64_max(now_ms - metering->rates_ms, TOPIC_RATES_PERIOD_MS));
+    metering->rates_ms = now_ms;
+    HASH_ITER(hh, metering->traffic, row, next)
+    {
+        memset(row->recent, 0, sizeof(row->recent));
+        row->reported_bytes = row->body_bytes;
+        if (is_full && is_deleted(metering, row->key))
+            row_drop(metering, row);
     }
 }
 
@@ -382,6 +519,7 @@ struct metering *metering_create(const struct metering_options *options)
         .fill = fill,
         .context = metering };
     bill_link_start(&metering->link);
+    on_rates_timer(&metering->rates_timer);
 #define METRIC(type, figure, text, about)                                                          \
     metrics_register_family(options->env->metrics,                                                 \
         &(struct metrics_family){ text, about, METRIC_##type, collect, metering, figure });
@@ -398,6 +536,7 @@ enum status metering_networks_status(const struct metering *metering)
 void metering_stop(struct metering *metering)
 {
     bill_link_stop(&metering->link);
+    env_timer_stop(metering->options.env, &metering->rates_timer);
 }
 
 void metering_destroy(struct metering *metering)

@@ -1,7 +1,8 @@
 /* Counts what clients do at this node. For metrics: messages and bytes by topic and group, under
  * RocketMQ's names; a request costs one look-up, and names are found when somebody scrapes. For the
  * bill: who the clients are, how much went to those outside `internal-networks`, where hours
- * end in the logs of this node's shards, and how much of those logs belongs to deleted topics. */
+ * end in the logs of this node's shards, and how much of those logs belongs to deleted topics.
+ * For growth: the topics' recent rates (net/proto/topic_rates.h). */
 #pragma once
 
 #include "compute/broker/clients/session.h"
@@ -30,6 +31,9 @@ struct metering *metering_create(const struct metering_options *options);
 MUST_USE enum status metering_networks_status(const struct metering *metering);
 void metering_serve(struct metering *metering, struct rpc_server *server);
 void metering_sent(struct metering *metering, struct topic_id topic,
+    const struct record_message *messages, uint32_t count);
+/* The same for a producer that has chosen the queue itself. */
+void metering_sent_classic(struct metering *metering, struct topic_id topic,
     const struct record_message *messages, uint32_t count);
 /* A pull has no group: 0. */
 void metering_received(struct metering *metering, struct topic_id topic, struct group_id group,

@@ -391,6 +391,7 @@ void metadata_node_assemble(struct metadata_node *node)
         .is_trusted = is_trusted,
         .open = row_open,
         .context = node });
+    node->grower = grower_create(&node->reconcile, node->scaler, node->space, config);
     node->opener = opener_create(&node->reconcile, node->watch, config->growth_wait_ms);
     node->raft = raft_create(node);
     node->propose.raft = node->raft;
@@ -517,6 +518,7 @@ static void close_store(struct metadata_node *node)
         scaler_destroy(node->scaler);
         biller_destroy(node->biller);
         sleep_destroy(node->sleep);
+        grower_destroy(node->grower);
         opener_destroy(node->opener);
         reconcile_deinit(&node->reconcile);
         fsm_destroy(node->fsm);
@@ -593,6 +595,7 @@ void metadata_node_close(struct metadata_node *node, void (*closed)(void *contex
         scaler_stop(node->scaler);
         biller_stop(node->biller);
         sleep_stop(node->sleep);
+        grower_stop(node->grower);
         opener_stop(node->opener);
         replicator_stop(node->replicator);
         reconcile_stop(&node->reconcile);

@@ -4,6 +4,7 @@
 #include "base/metrics.h"
 #include "meta/security/authority.h"
 #include "meta/billing/biller.h"
+#include "meta/elastic/grower.h"
 #include "meta/elastic/opener.h"
 #include "meta/elastic/scaler.h"
 #include "meta/elastic/sleep.h"
@@ -102,6 +103,7 @@ struct metadata_node {
     struct scaler *scaler;
     struct biller *biller;
     struct sleep *sleep;
+    struct grower *grower;
     struct opener *opener;
     struct space *space;
     struct seal_keeper *keeper;

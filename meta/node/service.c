@@ -5,6 +5,7 @@
 #include "meta/state/token.h"
 #include "net/rpc/probe_service.h"
 #include "net/proto/backup.h"
+#include "net/proto/topic_rates.h"
 #include "net/proto/mirror_state.h"
 
 #define STORAGE  (1u << TLS_ROLE_STORAGE)
@@ -149,8 +150,10 @@ static void put_nodes(struct writer *out, void *context)
 
     witnesses_put_cuts(&node->witnesses, out);
     survivor_put_returns(&node->survivor, out);
-    if (node->sm.now == NODE_SERVING)
+    if (node->sm.now == NODE_SERVING) {
         forecast_put_alarms(space_forecast(node->space), out);
+        growth_alarms_put(grower_alarms(node->grower), out);
+    }
     for (uint32_t i = 0; node->reconcile.is_leading && i < lease->count; i++) {
         const struct lease_node *other = &lease->nodes[i];
 
@@ -189,6 +192,8 @@ static void on_duty(struct rpc_request *request, void *context)
         status = scaler_on_usage(node->scaler, request);
     else if (request->method == META_IDLE || request->method == META_WAKE)
         status = sleep_on_call(node->sleep, request);
+    else if (request->method == TOPIC_RATES_REPORT)
+        status = grower_on_report(node->grower, request);
     else if (request->method == META_COPIES)
         status = replicator_on_call(node->replicator, request);
     else if (request->method == META_SPACE || request->method == META_STORED)
@@ -270,6 +275,7 @@ void service_register(struct metadata_node *node, struct rpc_server *server)
     rpc_server_handle(server, META_BARRIER, NODES | OPERATOR, service_barrier_on_request, node);
     rpc_server_handle(server, META_STATUS, NODES | OPERATOR, on_status, node);
     rpc_server_handle(server, META_SHARES, COMPUTE, on_duty, node);
+    rpc_server_handle(server, TOPIC_RATES_REPORT, COMPUTE, on_duty, node);
     rpc_server_handle(server, META_USAGE, READERS, on_duty, node);
     rpc_server_handle(server, META_IDLE, COMPUTE, on_duty, node);
     rpc_server_handle(server, META_WAKE, COMPUTE | READERS, on_duty, node);

@@ -29,7 +29,8 @@ struct forecast_shard {
     int64_t stored_bytes;
     int64_t pending_trim_bytes; /* see spread_trims() */
     uint64_t trim_sample, trim_end_sample;
-    int64_t write_rate;  /* the long average */
+    int64_t write_rate; /* the long average */
+    int64_t recent_write_rate;
     int64_t growth_rate; /* the recent average of writes minus trims */
     UT_hash_handle hh;
 };
@@ -212,6 +213,15 @@ static int64_t bytes_from_seq(const struct bill_tally *segments, uint32_t count,
     return sum;
 }
 
+static int64_t largest_bytes(const struct bill_tally *segments, uint32_t count)
+{
+    uint64_t largest = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        largest = u64_max(largest, segments[i].value);
+    return figure(largest);
+}
+
 /* A trim removes hours of writes at once, which would hide the growth for a while. So this spreads
  * it over as long as the previous trim is ago. Returns the part of the current sample. */
 static int64_t spread_trims(struct forecast_shard *shard, int64_t trimmed_bytes, uint64_t count_max)
@@ -244,6 +254,8 @@ static void sample_shard(const struct forecast *forecast, struct forecast_shard 
 
         average(
             forecast, &shard->write_rate, written_bytes, u64_min(shard->sample_count, long_count));
+        average(forecast, &shard->recent_write_rate, written_bytes,
+            u64_min(shard->sample_count, u64_min(long_count, RECENT_SAMPLES)));
         average(forecast, &shard->growth_rate, written_bytes - trimmed_bytes,
             u64_min(shard->sample_count, u64_min(long_count, RECENT_SAMPLES)));
     }
@@ -284,9 +296,15 @@ void forecast_add_shard(struct forecast *forecast, const struct meta_shard *shar
         return;
     int64_t recent_bytes =
         bytes_from_seq(segments + segment_count - RECENT_SEGMENTS, RECENT_SEGMENTS, 0);
-    judge(forecast, (struct forecast_alarm){ .kind = FORECAST_SHARD, .id = known->id }, outlook,
-        scale(recent_bytes, META_SHARD_SEGMENTS_MAX - segment_count, RECENT_SEGMENTS),
-        instance->retention_ms);
+    int64_t free_bytes =
+        scale(recent_bytes, META_SHARD_SEGMENTS_MAX - segment_count, RECENT_SEGMENTS);
+    const struct forecast_alarm alarm = { .kind = FORECAST_SHARD,
+        .id = known->id,
+        .is_outgrown =
+            recent_bytes / RECENT_SEGMENTS > largest_bytes(segments, segment_count) / 2 &&
+            scale(known->recent_write_rate, instance->retention_ms, DAY_MS) >
+                known->stored_bytes + free_bytes };
+    judge(forecast, alarm, outlook, free_bytes, instance->retention_ms);
 }
 
 /* Returns the bytes of blocks that this free space takes. Small commits are mostly padding. */

@@ -21,6 +21,9 @@ struct forecast_alarm {
     enum forecast_kind kind;
     uint64_t id;      /* of the instance or the shard */
     uint64_t seconds; /* until it is full; at least 1 */
+    /* Only at the leader: the shard would also fill at its recent rate, and not because its
+     * segments end early. So it helps to send a part of its messages elsewhere. */
+    bool is_outgrown;
 };
 
 struct forecast_disks {

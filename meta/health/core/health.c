@@ -384,6 +384,8 @@ void health_judge(const struct health_facts *facts, struct health_report *out)
     }
     for (uint32_t i = 0; i < facts->alarm_count; i++)
         health_judge_forecast(&judge, &facts->alarms[i]);
+    for (uint32_t i = 0; i < facts->held_count; i++)
+        health_judge_growth(&judge, &facts->held[i]);
     judge_restore(&judge);
     judge_versions(&judge);
     health_judge_zones(&judge);

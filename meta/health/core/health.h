@@ -6,6 +6,7 @@
 #pragma once
 
 #include "meta/capacity/core/forecast.h"
+#include "meta/capacity/core/growth_alarm.h"
 #include "net/proto/meta_rpc.h"
 #include "net/proto/mirror_state.h"
 #include "net/proto/probe.h"
@@ -120,6 +121,13 @@ struct health_mirror {
     struct mirror_states states;
 };
 
+/* A topic that needs to grow and may not. */
+struct health_held {
+    const struct meta_instance *instance;
+    const struct meta_topic *topic;
+    enum growth_hold hold;
+};
+
 struct health_facts {
     bool has_leader;                     /* that answers the tool. Without one, rows may be stale */
     bool is_dev;                         /* `tidectl dev` starts its nodes */
@@ -145,6 +153,8 @@ struct health_facts {
     uint32_t mirror_count;
     struct forecast_alarm alarms[FORECAST_ALARMS_MAX];
     uint32_t alarm_count;
+    struct health_held held[GROWTH_ALARMS_MAX];
+    uint32_t held_count;
     int64_t time_apart_ms; /* how much later than cluster time it is by the clocks */
     bool is_provisioner_late;
     bool is_restoring;

@@ -12,6 +12,7 @@
 #include "net/proto/own_users.h"
 #include "net/proto/probe.h"
 #include "net/proto/quota.h"
+#include "net/proto/topic_rates.h"
 #include "net/proto/voters.h"
 #include "net/proto/witness.h"
 
@@ -57,6 +58,9 @@ static void check_quota(struct bytes in)
 
     mem_init(&mem, 0);
     arena_init(&arena, &mem, 16u << 20);
+    struct topic_rates rates;
+    if (topic_rates_decode(in, &rates) == STATUS_OK)
+        ASSERT(rates.rates.size_bytes % TOPIC_RATE_BYTES == 0);
     if (quota_report_decode(in, &arena, &report) == STATUS_OK)
         ASSERT(report.claim_count + report.second_count < in.size_bytes);
     if (quota_answer_decode(in, &arena, &answer) == STATUS_OK)

@@ -184,6 +184,24 @@ static void read_old_voters(
         old_voter_add(facts, BYTES_LITERAL("a voter whose name is not known"));
 }
 
+static void read_held_topics(
+    const struct admin_meta *meta, const struct probe *probe, struct health_facts *facts)
+{
+    struct growth_alarms alarms;
+
+    growth_alarms_read(probe, &alarms);
+    for (uint32_t i = 0; i < alarms.count; i++) {
+        const struct meta_row *row =
+            admin_view_by_id(&meta->view, META_TABLE_TOPIC, alarms.all[i].topic.value);
+        const struct meta_instance *instance =
+            row == NULL ? NULL : admin_view_instance(&meta->view, row->topic.instance);
+
+        if (instance != NULL)
+            facts->held[facts->held_count++] =
+                (struct health_held){ instance, &row->topic, alarms.all[i].hold };
+    }
+}
+
 /* False: a compute node may have shards that do not serve. One of an earlier version has no gauges
  * to give, and would log the question as an offence. */
 static bool ask_node(struct admin_meta *meta, struct health_node *node, struct health_node *nodes,
@@ -212,6 +230,8 @@ static bool ask_node(struct admin_meta *meta, struct health_node *node, struct h
     read_old_voters(meta, &probe, facts);
     if (node->row.role == META_ROLE_META && facts->alarm_count == 0)
         facts->alarm_count = forecast_read_alarms(&probe, facts->alarms);
+    if (node->row.role == META_ROLE_META && facts->held_count == 0)
+        read_held_topics(meta, &probe, facts);
     facts->is_provisioner_late |= probe_gauge(&probe, "tidemq_meta_compute_late", "", 0) != 0;
     facts->is_restoring |= probe_gauge(&probe, "tidemq_meta_restoring", "", 0) != 0;
     return !node->detects[HEALTH_SHARD_CLOSED] && !node->detects[HEALTH_SHARD_STALLED];

@@ -150,6 +150,17 @@ Test(forecast, names_a_shard_that_runs_out_of_segments)
 {
     run(1000, MIB(100));
     expect_alarm(FORECAST_SHARD, 9, META_SHARD_SEGMENTS_MAX - 1000);
+    cr_expect(model.forecast.alarms[0].is_outgrown);
+    run(HOUR, MIB(50));
+    cr_expect(model.forecast.alarm_count == 1 && !model.forecast.alarms[0].is_outgrown);
+}
+
+Test(forecast, growth_is_no_remedy_for_segments_that_end_early)
+{
+    run(100, MIB(10));
+    model.segment_bytes = MIB(10);
+    run(1000, MIB(10));
+    cr_expect(model.forecast.alarm_count == 1 && !model.forecast.alarms[0].is_outgrown);
 }
 
 Test(forecast, an_idle_instance_hides_no_alarm)

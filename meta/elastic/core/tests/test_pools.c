@@ -30,10 +30,10 @@ static const char *run(uint64_t tps, unsigned seconds)
     for (unsigned second = 0; second < seconds; second++) {
         now_ms += 1000;
         pools_second_begin(&pools);
-        pools_second_add(&pools, &(struct pools_demand){ 0, shard_count, tps, 0, false });
+        pools_second_add(&pools, &(struct pools_demand){ 0, shard_count, tps, 0, false, 0 });
         if (own_tps >= 0)
             pools_second_add(
-                &pools, &(struct pools_demand){ OWN, 2, (uint64_t)own_tps, 0, has_slept });
+                &pools, &(struct pools_demand){ OWN, 2, (uint64_t)own_tps, 0, has_slept, 0 });
         pools_second_end(&pools, now_ms);
         pools_plan(&pools, nodes, NODES, now_ms);
         for (uint32_t i = 0; i < NODES && provisions; i++) {

@@ -28,7 +28,7 @@ static struct health_report report;
 /* The alarm takes the way from the leader to the tool. */
 static void foresee(enum forecast_kind kind, uint64_t id)
 {
-    const struct forecast forecast = { .alarms = { { kind, id, 20000 } }, .alarm_count = 1 };
+    const struct forecast forecast = { .alarms = { { kind, id, 20000, false } }, .alarm_count = 1 };
     uint8_t bytes[256];
     struct writer out = writer_make(bytes, sizeof(bytes));
 
@@ -36,6 +36,24 @@ static void foresee(enum forecast_kind kind, uint64_t id)
     facts.alarm_count =
         forecast_read_alarms(&(struct probe){ .gauges = writer_slice(&out) }, facts.alarms);
     cr_assert_eq(facts.alarms[0].seconds, 20000);
+}
+
+static void hold(enum growth_hold why, uint8_t type, uint8_t growth)
+{
+    static struct meta_topic topic;
+    struct growth_alarms alarms = { .all = { { { 7 }, why } }, .count = 1 };
+    uint8_t bytes[256];
+    struct writer out = writer_make(bytes, sizeof(bytes));
+
+    growth_alarms_put(&alarms, &out);
+    memset(&alarms, 0, sizeof(alarms));
+    growth_alarms_read(&(struct probe){ .gauges = writer_slice(&out) }, &alarms);
+    cr_assert_eq(alarms.all[0].topic.value, 7);
+    topic = (struct meta_topic){
+        .name = BYTES_LITERAL("t"), .type = type, .queue_count = 8, .growth = growth
+    };
+    facts.held[0] = (struct health_held){ &shop, &topic, alarms.all[0].hold };
+    facts.held_count = alarms.count;
 }
 
 static void make_well(void)
@@ -212,6 +230,15 @@ static struct meta_group paused;
     X(shard_filling, foresee(FORECAST_SHARD, 1), "shard.filling:shop-s0",                          \
         "$ tidectl shard show shop-s0")                                                            \
     X(deleted_shard_filling, foresee(FORECAST_SHARD, 2), "", "")                                   \
+    X(fixed_topic, hold(GROWTH_HOLD_BAR, META_TOPIC_NORMAL, META_GROWTH_FIXED),                    \
+        "topic.cannot_grow:shop", "$ tidectl topic update 't' --instance shop --queues auto")      \
+    X(ordered_topic, hold(GROWTH_HOLD_BAR, META_TOPIC_FIFO, META_GROWTH_FIXED),                    \
+        "topic.cannot_grow:shop", "$ tidectl topic show 't' --instance shop")                      \
+    X(no_consent, hold(GROWTH_HOLD_CONSENT, META_TOPIC_NORMAL, META_GROWTH_DEFAULT),               \
+        "topic.cannot_grow:shop", "$ tidectl topic update 't' --instance shop --queues auto")      \
+    X(late_consent, hold(GROWTH_HOLD_CONSENT, META_TOPIC_NORMAL, META_GROWTH_AUTO), "", "")        \
+    X(at_max_shards, hold(GROWTH_HOLD_MAX_SHARDS, META_TOPIC_NORMAL, META_GROWTH_AUTO),            \
+        "topic.cannot_grow:shop", "$ tidectl topic show 't' --instance shop")                      \
     X(scrub_late, nodes[S2].scrub_overdue_seconds = 86399, "", "")                                 \
     X(scrub_overdue, nodes[S2].scrub_overdue_seconds = 86400, "storage.scrub_overdue:s2",          \
         "$ tidectl storage scrub s2")                                                              \
