@@ -43,10 +43,19 @@ function trafficCard({ data, error }) {
   return card('flow', t('Traffic'), options, h('div.plot.middle', null, h('canvas', { role: 'img', 'aria-label': t('Traffic over time'), draw: drawing })), legend(series));
 }
 
+// Growth is told in the visitor's language. For other events the API's sentence stands.
+function sentenceOf({ event, instance, from, to, message }) {
+  const values = { instance, from, to };
+  if (event === 'instance.grown') return t('the instance grew from {from} to {to} shards', values);
+  if (event === 'topic.grown') return t('the topic of instance {instance} grew from {from} to {to} queues', values);
+  if (event === 'topic.opened') return t('the topic of instance {instance} takes sends in {to} queues instead of {from}', values);
+  return message;
+}
+
 function eventsCard({ data, error }) {
   return card('events', t('Recent events'), { remark: t('newest first') }, error ? failure(error)
-    : h('ol.events', null, [...data].reverse().map(({ id, at, event, subject, message }) => h('li', { key: id },
-      h('time.quiet', null, time(at)), h('b', null, [event, subject].filter(Boolean).join(' · ')), h('span', null, message)))));
+    : h('ol.events', null, [...data].reverse().map((one) => h('li', { key: one.id },
+      h('time.quiet', null, time(one.at)), h('b', null, [one.event, one.subject].filter(Boolean).join(' · ')), h('span', null, sentenceOf(one))))));
 }
 
 const figureTiles = (all) => tiles(
