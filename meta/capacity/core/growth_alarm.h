@@ -1,4 +1,4 @@
-/* Core. The topics that need to grow and may not, on their way from the leader to the health check. */
+/* Core. Tells the health check which topics need to grow and may not. */
 #pragma once
 
 #include "net/proto/probe.h"

@@ -1,5 +1,5 @@
 /* See growth_plan.h. Each of the three causes of growth sets a limit for the expected load of a
- * shard. The topics in shards above it grow, the largest first, until those shards are well below. */
+ * shard. If one is above it, its topics grow, the largest first, until it is well below. */
 #include "meta/capacity/core/growth_plan.h"
 
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "net/proto/layout.h"
 
 #define SHARDS_MAX          SHARDS_PER_INSTANCE_MAX
-#define MARGIN_PARTS        4u /* Growth aims this part below the limit, and ignores smaller loads. */
+#define MARGIN_PARTS        4u /* Growth aims this part below the limit, and moves no less. */
 #define SKEW_MAX            3u /* A shard with so many times its expected load has a hot key. */
 #define INSTANCE_ALARMS_MAX 4u
 
