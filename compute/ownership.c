@@ -327,6 +327,14 @@ static uint64_t owned_lite_ttl_ms(struct topic_id id, void *context)
     return topic == NULL ? 0 : topic->lite_ttl_ms;
 }
 
+static uint64_t owned_topic_retention_ms(struct topic_id id, void *context)
+{
+    const struct owned_shard *owned = (const struct owned_shard *)context;
+    const struct view_topic *topic = cluster_view_topic_by_id(owned->ownership->options.view, id);
+
+    return topic == NULL ? 0 : topic->retention_ms;
+}
+
 static bool owned_is_switched(struct topic_id id, void *context)
 {
     const struct owned_shard *owned = (const struct owned_shard *)context;
@@ -415,6 +423,7 @@ static void ownership_open(struct owned_shard *owned)
         .misplaced = owned_misplaced,
         .lives = owned_lives,
         .lite_ttl_ms = owned_lite_ttl_ms,
+        .topic_retention_ms = owned_topic_retention_ms,
         .is_switched = owned_is_switched,
         .context = owned,
         .alike_count = owned->alike_count,

@@ -53,6 +53,8 @@ struct shard_options {
     uint64_t (*lives)(const struct meta_segment *segment, void *context);
     /* After so long without a message a lite topic of this topic expires; 0, NULL: never. */
     uint64_t (*lite_ttl_ms)(struct topic_id topic, void *context);
+    /* The topic's own retention; 0, NULL: it has none. */
+    uint64_t (*topic_retention_ms)(struct topic_id topic, void *context);
     /* Whether the topic's mirror is switched, which wakes its copied timers. NULL: never. */
     bool (*is_switched)(struct topic_id topic, void *context);
     void *context;

@@ -18,6 +18,7 @@
 #include "compute/shard/log/log_replay.h"
 #include "compute/shard/log/shard_log.h"
 #include "compute/shard/shard.h"
+#include "compute/shard/shard_expiry.h"
 #include "compute/shard/shard_fetch.h"
 #include "compute/shard/shard_summary.h"
 #include "compute/shard/shard_timer.h"
@@ -80,6 +81,7 @@ struct shard {
 
     struct shard_timers timers;
     struct shard_summary summary;
+    struct shard_expiry topic_expiry;
     struct shard_load half_load; /* of half messages that are carried forward */
 
     /* shard_retention.c */

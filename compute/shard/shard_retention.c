@@ -11,8 +11,8 @@
  *
  * Nor does it pass a block whose messages outlive retention: core/state/hold.h.
  *
- * A beginning of the log that holds only deleted topics goes without waiting for its age
- * (net/proto/space.h).
+ * A beginning of the log that holds only deleted topics and removed messages goes without waiting
+ * for its age (net/proto/space.h).
  *
  * When its last message has gone a shard writes nothing more: what else is in its log stays, as
  * long as it is in few segments and blocks. */
@@ -177,6 +177,8 @@ void shard_retention_turn(struct shard *shard)
     if (!shard_is_serving(shard))
         return;
     scan_turn(shard);
+    if (shard->topic_expiry.is_running)
+        shard_expiry_turn(shard);
     if (shard->core.carry_below != 0 &&
         hold_lowest(&shard->core.state) >= shard->core.carry_below) {
         shard->core.carry_below = 0;
@@ -504,7 +506,7 @@ void shard_retention_count(struct shard *shard)
 
 uint64_t shard_retention_period_ms(const struct shard *shard)
 {
-    uint64_t retention_ms = shard->options.retention_ms;
+    uint64_t retention_ms = shard_core_shortest_retention_ms(&shard->core);
 
     return retention_ms == 0
                ? LOOK_MS_MAX
@@ -525,6 +527,7 @@ static void on_look_timer(struct env_timer *timer)
 {
     struct shard *shard = CONTAINER_OF(timer, struct shard, look);
 
+    shard_expiry_look(shard);
     look_later(shard);
     look_at_space(shard);
     name_checkpoint(shard);
@@ -558,6 +561,7 @@ void shard_retention_serve(struct shard *shard)
     /* That storage was full lately is in no log, but what a scan has left is. */
     shard->core.is_tight |= core_timer_has_early_walk(&shard->core);
     shard->full_ns = env_now_ns(shard->env);
+    shard_expiry_look(shard);
     if (shard->meta_trim <= shard->core.state.trim)
         return;
     shard_core_trim(&shard->core, shard->meta_trim); /* meta was told first */

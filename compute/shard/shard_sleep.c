@@ -1,5 +1,6 @@
 /* See shard_sleep.h. Invisible times, retries and dead letters need no owner: each goes by the
- * log's time, when a receive comes. Timers do, and the leader wakes the shard for them. */
+ * log's time, when a receive comes. Timers and a topic's own retention do, and the leader wakes the
+ * shard for them. */
 #include "compute/shard/shard_sleep.h"
 
 #include "compute/shard/core/admin/core_gauges.h"
@@ -94,7 +95,7 @@ bool shard_sleep_is_idle(
         shard_retention_look(shard);
         return false;
     }
-    if (!shard_meter_is_told(shard) || !keep_gauges(shard))
+    if (!shard_expiry_is_done(shard) || !shard_meter_is_told(shard) || !keep_gauges(shard))
         return false;
     *out = (struct sleep_idle){ shard->options.id, shard->epoch, shard->core.state.meter.block };
     return shard->is_idle = true;
@@ -114,7 +115,7 @@ bool shard_sleep_tell(struct shard *shard, struct meta_shard *out)
         return false;
     (void)shard_retention_is_done(shard, &sleep->oldest_ms); /* else it is woken for it */
     sleep->kept_ms = shard->core.kept_ms;
-    uint64_t due_ms = shard_timer_next_ms(shard);
+    uint64_t due_ms = u64_min(shard_timer_next_ms(shard), shard_expiry_wake_ms(shard));
     sleep->due_ms = due_ms == UINT64_MAX ? 0 : u64_max(due_ms, 1);
     sleep->metered = shard->core.state.meter.block;
     out->gauges = bill_buffer_bytes(&shard->gauges);

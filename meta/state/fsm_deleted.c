@@ -3,15 +3,36 @@
 #include "meta/state/store/store_instance.h"
 #include "net/proto/space.h"
 
+/* Sleeping shards have chosen their time to wake without the topic's new retention. */
+static MUST_USE enum status wake_for_retention(
+    struct fsm_call *call, const struct meta_row *changed)
+{
+    const struct meta_row *asked = &call->command->row;
+    struct meta_row row;
+
+    if (changed->table != META_TABLE_TOPIC || changed->topic.retention_ms == 0 ||
+        asked->table != META_TABLE_TOPIC || asked->topic.retention_ms == 0 ||
+        store_changes(call->store)->row_count == 0)
+        return STATUS_OK;
+    TRY(store_get(
+        call->store, call->arena, META_TABLE_INSTANCE, changed->topic.instance.value, 0, &row));
+    if (!row.instance.is_asleep)
+        return STATUS_OK;
+    row.instance.has_deletion = true;
+    return store_put(call->store, &row);
+}
+
 enum status fsm_deleted_observe(struct fsm_call *call)
 {
     struct reader rows = { bytes_make(call->rows, call->rows_bytes) };
     struct meta_row gone, row;
 
     if (call->format < FORMAT_MESSAGING || call->status != STATUS_OK ||
-        meta_row_decode(&rows, &gone) != STATUS_OK || !gone.deleted ||
+        meta_row_decode(&rows, &gone) != STATUS_OK ||
         (gone.table != META_TABLE_TOPIC && gone.table != META_TABLE_GROUP))
         return STATUS_OK;
+    if (!gone.deleted)
+        return wake_for_retention(call, &gone);
     enum status status = store_get(
         call->store, call->arena, META_TABLE_INSTANCE, meta_row_instance(&gone).value, 0, &row);
     if (status != STATUS_OK)

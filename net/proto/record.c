@@ -1089,7 +1089,7 @@ size_t record_bytes(const struct record *record)
     if (record->type == RECORD_MEMBER)
         return RECORD_SMALL_BYTES_MAX + record->claim.description.size_bytes;
     if (record->type == RECORD_PAGES || record->type == RECORD_FOOTPRINT ||
-        (record->type >= RECORD_RUNS && record->type <= RECORD_TAGS))
+        (record->type >= RECORD_RUNS && record->type <= RECORD_REMOVE))
         return RECORD_SMALL_BYTES_MAX + record->pages.size_bytes;
     if (record->type == RECORD_CHECKPOINT)
         return RECORD_SMALL_BYTES_MAX + checkpoint->content.size_bytes +

@@ -170,6 +170,8 @@
  *   SUMMARY_PAGE  time content
  *   TAGS        time content
  *               The tags of the messages of a run. The next block has the INDEX that ends the run.
+ *   REMOVE      time content
+ *               The oldest messages of a topic leave its queues (removal.h).
  *
  * An unknown type or version is STATUS_VERSION: such a log is not folded. */
 #pragma once

@@ -26,6 +26,7 @@ struct scene {
     uint64_t incarnation;
     uint8_t ack_quorum;
     uint64_t retention_ms, lite_ttl_ms;
+    uint64_t topic_retention_ms;   /* of topic 7 */
     uint64_t drift_ms, lost_count; /* see shard_options */
     uint32_t format;               /* the cluster's; 0: the first */
     uint64_t lives;                /* of the storage nodes, together; 0: nobody knows */
@@ -96,6 +97,11 @@ static inline uint64_t lite_ttl_ms(UNUSED struct topic_id topic, void *context)
     return ((struct scene *)context)->lite_ttl_ms;
 }
 
+static inline uint64_t topic_retention_ms(struct topic_id topic, void *context)
+{
+    return topic.value == 7 ? ((struct scene *)context)->topic_retention_ms : 0;
+}
+
 static inline void on_closed(void *context)
 {
     struct scene *scene = (struct scene *)context;
@@ -127,6 +133,7 @@ static inline void start_shard(struct scene *scene)
         .misplaced = misplaced,
         .lives = scene->lives == 0 ? NULL : lives,
         .lite_ttl_ms = lite_ttl_ms,
+        .topic_retention_ms = topic_retention_ms,
         .context = scene,
         .standby = scene->standby,
         .alike_count = scene->alike_count };

@@ -62,7 +62,7 @@ struct group_queue core_group_counts(
         row.committed = u64_max(consumption_committed(group), row.min_offset);
         row.next = u64_max(group->next, row.min_offset);
         row.ready = BUG(core, lag_forgets_visible) ? 0 : visible_count;
-        row.ready += waiting_of(group);
+        row.ready += u64_min(waiting_of(group), row.next - row.committed);
         row.inflight = group->unacked_count - visible_count;
         row.ready_ms = age_ms(core, visible_ms);
         count_pulled(core, group, &row);

@@ -113,6 +113,9 @@ bool core_search_matches(const struct search *search, const struct record *recor
         !search_is_readable(message->topic) &&
         !core_search_is_waiting(&search->core->state, record))
         return false;
+    if (removal_covers(&search->core->state, message) &&
+        !core_search_is_waiting(&search->core->state, record))
+        return false;
     if (query->by == SEARCH_BY_TIME)
         return record->type != RECORD_RESEND;
     return query->by == SEARCH_BY_ID ? bytes_equal(message->message_id, query->text)

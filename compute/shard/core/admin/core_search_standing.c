@@ -41,9 +41,12 @@ void core_search_standings_write(struct search *search)
         const struct shard_queue *queue =
             shard_state_queue(&search->core->state, place.topic, place.queue);
 
-        if (queue == NULL || place.offset >= queue->next_offset || place.offset < queue->min_offset)
+        if (queue == NULL || place.offset >= queue->next_offset)
             continue;
         for (uint32_t k = 0; k < queue->group_count && left > 0; k++, left--) {
+            if (place.offset < queue->min_offset &&
+                consumption_find(queue->groups[k], place.offset) == NULL)
+                continue;
             struct search_standing standing =
                 standing_of(search->core, queue->groups[k], place, search->query.lane);
 

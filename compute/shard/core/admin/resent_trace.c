@@ -80,7 +80,7 @@ enum status resent_trace_check(
     struct record record = { .type = RECORD_BARRIER };
 
     /* The index often proves it without a read: an earlier message is stored and young enough. */
-    if (entry != NULL && entry->time_ms >= expired_ms &&
+    if (entry != NULL && trace->at.offset >= queue->min_offset && entry->time_ms >= expired_ms &&
         (core->state.trim == 0 || entry->position > core->state.trim))
         return STATUS_OK;
     TRY(resent_trace_read(core, work, trace, &cursor, &record));

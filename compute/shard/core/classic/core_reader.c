@@ -107,7 +107,7 @@ static enum status find_start(
     bool is_on_its_own = op->reader.origin == SHARD_ORIGIN_STALE && !op->begins_group;
 
     if (check->group != NULL && !is_on_its_own) {
-        *out = consumption_committed(check->group);
+        *out = u64_max(consumption_committed(check->group), check->group->queue->min_offset);
     } else if (check->queue == NULL || restored_ms <= CLOCK_MARGIN_MS) {
         *out = check->queue == NULL ? 0 : check->queue->min_offset;
     } else {

@@ -335,8 +335,9 @@ enum status core_use_pull(
     const struct consumption *group = position_of(core, use->key);
     if (group == NULL || (group->marks & RECORD_MARK_RESET) == 0)
         return STATUS_OK;
-    if (!has_followed(use, op, consumption_committed(group))) {
-        *position = consumption_committed(group);
+    uint64_t start = u64_max(consumption_committed(group), group->queue->min_offset);
+    if (!has_followed(use, op, start)) {
+        *position = start;
         use->is_turned_back = true;
         return STATUS_INVALID;
     }

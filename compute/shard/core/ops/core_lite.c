@@ -470,7 +470,8 @@ bool core_lite_sweep(struct shard_core *core,
 
         if (queue->topic.value != topic.value && ttl_of != NULL)
             ttl_ms = ttl_of(topic = queue->topic, context);
-        bool is_empty = queue->min_offset == queue->next_offset;
+        /* The index stays while deliveries of removed messages are spared (removal.h). */
+        bool is_empty = queue->min_offset == queue->next_offset && queue->index.count == 0;
         if (!is_empty && !has_expired(&core->state, queue, ttl_ms, now_ms))
             continue;
         bool stays = has_subscriber(queue);

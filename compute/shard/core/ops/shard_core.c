@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/text.h"
+#include "compute/shard/core/admin/core_purge.h"
 #include "compute/shard/core/classic/core_park.h"
 #include "compute/shard/core/classic/core_use.h"
 #include "compute/shard/core/ops/core_filter.h"
@@ -245,10 +246,11 @@ static void write_age(struct shard_core *core)
  * nobody was there for long or time has leaped, an AGE goes before it. */
 static void tell_age(struct shard_core *core)
 {
-    uint64_t little_ms = u64_min(AGE_LITTLE_MS, core->retention_ms / 16);
-    uint64_t fine_ms = core->kept_ms + little_ms;
-
     tell_owner(core);
+    if (core->now_ms <= core->kept_ms)
+        return;
+    uint64_t little_ms = u64_min(AGE_LITTLE_MS, shard_core_shortest_retention_ms(core) / 16);
+    uint64_t fine_ms = core->kept_ms + little_ms;
     if (core->now_ms <= fine_ms || core->retention_ms == 0 || core->kept_ms == 0 ||
         shard_core_format(core) < 5 || told_at(core, core->now_ms) <= fine_ms)
         return;
@@ -277,7 +279,8 @@ bool shard_core_set_back(struct shard_core *core)
 bool shard_core_age(struct shard_core *core, bool is_soon)
 {
     uint64_t told_ms = told_at(core, core->state.time_ms);
-    uint64_t step_ms = core->retention_ms / AGE_PARTS;
+    uint64_t step_ms =
+        (is_soon ? shard_core_shortest_retention_ms(core) : core->retention_ms) / AGE_PARTS;
 
     if (is_soon)
         step_ms = u64_min(step_ms, (uint64_t)AGE_FIRST_MS << core->age_count);
@@ -565,6 +568,7 @@ bool shard_core_checkpoint_step(struct shard_core *core)
     if (is_begin) {
         core->checkpoint_begin = core->open->position;
         core_footprint_write(core);
+        core_purge_restate(core);
     }
     if (is_begin && is_indexing(core))
         write_index(core);

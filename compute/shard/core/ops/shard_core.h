@@ -133,6 +133,8 @@ struct shard_core {
     uint64_t retention_ms;    /* 0: for ever */
     uint64_t kept_ms;         /* the time that retention goes by: shard_core_keep(); 0: now */
     uint64_t kept_at_ns;
+    /* The shortest retention of a topic that has messages here and one of its own; 0: none. */
+    uint64_t topic_retention_ms;
     uint64_t slept_to_ms; /* it came so far while the shard slept, which is no pause */
     uint64_t carry_below; /* a trim waits for what is held below this position: hold.h */
     uint32_t age_count;   /* records that were written to say it */
@@ -229,6 +231,10 @@ void shard_core_skip(struct shard_core *core, uint64_t time_ms);
  * log says; otherwise a quiet shard whose owner changes often would keep its messages for ever.
  * `is_soon`: after some minutes, since this owner may not live for long. */
 bool shard_core_age(struct shard_core *core, bool is_soon);
+static inline uint64_t shard_core_shortest_retention_ms(const struct shard_core *core)
+{
+    return core->topic_retention_ms != 0 ? core->topic_retention_ms : core->retention_ms;
+}
 /* Messages stored before it are not given any more, whether they were trimmed yet or not. */
 uint64_t shard_core_expired_ms(const struct shard_core *core);
 

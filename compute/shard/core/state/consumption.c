@@ -353,10 +353,24 @@ void consumption_trim(struct consumption *consumption, uint64_t offset)
         drop_slot(consumption, slot);
     }
     advance(consumption);
+    consumption_skip(consumption, offset);
+}
+
+void consumption_skip(struct consumption *consumption, uint64_t offset)
+{
     consumption->next = u64_max(consumption->next, offset);
     offset_set_trim(&consumption->waiting, consumption->by_time.mem, offset);
     if (consumption->order != NULL)
         order_trim(consumption->order, offset);
+}
+
+uint32_t consumption_count_below(const struct consumption *consumption, uint64_t offset)
+{
+    uint32_t end = consumption->count == 0 ? 0 : slot_index(consumption, offset), count = 0;
+
+    for (uint32_t i = 0; i < end; i++)
+        count += consumption->slots[consumption->first + i].entry != NULL;
+    return count;
 }
 
 void consumption_set_back(struct consumption *consumption, uint64_t back_ms)

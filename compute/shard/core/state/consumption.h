@@ -125,6 +125,10 @@ void consumption_reset(struct consumption *consumption, uint64_t offset);
 void consumption_remove(struct consumption *consumption, uint64_t offset); /* fine if not there */
 /* Messages below `offset` are gone. */
 void consumption_trim(struct consumption *consumption, uint64_t offset);
+/* The same, but the deliveries below `offset` stay. */
+void consumption_skip(struct consumption *consumption, uint64_t offset);
+/* Returns the number of deliveries below `offset`. */
+uint32_t consumption_count_below(const struct consumption *consumption, uint64_t offset);
 uint64_t consumption_committed(const struct consumption *consumption);
 /* The lowest offset of a delivery that was not announced, or `next`. */
 uint64_t consumption_first_hidden(const struct consumption *consumption);

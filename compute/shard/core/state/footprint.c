@@ -209,6 +209,31 @@ static void runs_trim(struct footprint *footprint, uint64_t position)
     footprint->run_count = kept;
 }
 
+void footprint_free(struct footprints *table, struct mem *mem, struct topic_id topic,
+    uint64_t position, uint64_t share)
+{
+    struct footprint *footprint = find(table, (struct footprint_key){ .topic = topic });
+
+    if (footprint == NULL || share == 0)
+        return;
+    for (uint32_t i = 0; i < footprint->run_count && footprint->runs[i].first < position; i++) {
+        struct footprint_run *run = &footprint->runs[i];
+        struct footprint_run freed = { run->first, u64_min(run->last, position - 1), run->bytes };
+
+        freed.bytes -= space_part(run->bytes, run->last - freed.last, run->last - run->first + 1);
+        freed.bytes = space_part(freed.bytes, share, FOOTPRINT_WHOLE);
+        if (freed.bytes > 0)
+            footprint_add_run(table, mem, (struct footprint_key){ 0 }, freed);
+        if (share < FOOTPRINT_WHOLE)
+            run->bytes -= freed.bytes;
+    }
+    if (share == FOOTPRINT_WHOLE)
+        runs_trim(footprint, position);
+    footprint->until = 0; /* shorter runs make the next removal more exact */
+    if (footprint->run_count == 0)
+        drop(table, mem, footprint);
+}
+
 void footprint_trim(struct footprints *table, struct mem *mem, uint64_t position)
 {
     for (struct footprint *footprint = table->all, *next; footprint != NULL; footprint = next) {
@@ -229,6 +254,13 @@ void footprint_drop_live(struct footprints *table, struct mem *mem)
 }
 
 /* ---- questions ------------------------------------------------------------------------------- */
+
+uint64_t footprint_first(const struct footprints *table, struct topic_id topic)
+{
+    const struct footprint *found = find(table, (struct footprint_key){ .topic = topic });
+
+    return found == NULL ? UINT64_MAX : found->runs[0].first;
+}
 
 bool footprint_has(const struct footprints *table, struct topic_id topic, struct group_id group)
 {

@@ -20,6 +20,7 @@
 #define FOOTPRINT_DELETED_RUNS_MAX 64u
 /* With so many footprints, further dead letters count only for their group. */
 #define FOOTPRINT_COUNT_MAX 32768u
+#define FOOTPRINT_WHOLE     (1u << 30) /* see footprint_free() */
 
 /* Dead letters and resent letters have a group: deleting either the topic or the group frees
  * them. */
@@ -62,11 +63,17 @@ void footprint_add_run(
 /* The bytes of the topic, or of the group if the topic is 0, count as deleted from now on. */
 void footprint_forget(
     struct footprints *table, struct mem *mem, struct topic_id topic, struct group_id group);
+/* Counts `share` parts of FOOTPRINT_WHOLE of the topic's bytes below `position` as deleted. The
+ * bytes of its dead letters and resent letters stay. */
+void footprint_free(struct footprints *table, struct mem *mem, struct topic_id topic,
+    uint64_t position, uint64_t share);
 /* Blocks below `position` are gone. */
 void footprint_trim(struct footprints *table, struct mem *mem, uint64_t position);
 /* Drops all footprints except that of deleted data. */
 void footprint_drop_live(struct footprints *table, struct mem *mem);
 
+/* Returns the position of the first bytes that footprint_free() could free, or UINT64_MAX. */
+uint64_t footprint_first(const struct footprints *table, struct topic_id topic);
 /* Would footprint_forget() find something? */
 bool footprint_has(const struct footprints *table, struct topic_id topic, struct group_id group);
 /* Visits each topic (with group 0) and each group (with topic 0), some of them more than once. */

@@ -381,7 +381,7 @@ static enum status fold_subscribe(
     if (!has_group)
         return STATUS_OK;
     struct consumption *group = shard_state_consumption_make(state, queue, record->group);
-    consumption_trim(group, queue->min_offset); /* a new one begins there */
+    consumption_skip(group, queue->min_offset); /* a new one begins there */
     return subscribe(state, group, record->number);
 }
 

@@ -172,6 +172,14 @@ void queue_index_set_back(struct queue_index *index, uint64_t time_ms)
         live(index)[i - 1].time_ms = time_ms;
 }
 
+void queue_index_begin_at(struct queue_index *index, uint64_t offset)
+{
+    while (index->count > 1 && live(index)[1].offset <= offset) {
+        index->first++;
+        index->count--;
+    }
+}
+
 void queue_index_trim(struct queue_index *index, uint64_t position)
 {
     while (index->count > 1 && live(index)[1].position < position) {

@@ -119,6 +119,8 @@ const struct queue_index_entry *queue_index_first(const struct queue_index *inde
 const struct queue_index_entry *queue_index_last(const struct queue_index *index);
 /* Time was set back: no entry is later than `time_ms`. */
 void queue_index_set_back(struct queue_index *index, uint64_t time_ms);
+/* Drops the entries before the one that leads to `offset`. */
+void queue_index_begin_at(struct queue_index *index, uint64_t offset);
 /* Blocks below `position` are gone. */
 void queue_index_trim(struct queue_index *index, uint64_t position);
 

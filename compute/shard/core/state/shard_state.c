@@ -83,6 +83,7 @@ void shard_state_deinit(struct shard_state *state)
     sent_ids_deinit(&state->ids, state->mem);
     meter_deinit(&state->meter, state->mem);
     footprint_deinit(&state->footprints, state->mem);
+    mem_free(state->mem, state->removals.at);
     log_index_deinit(&state->index, state->mem);
     run_directory_deinit(&state->runs, state->mem);
     heap_deinit(&state->due);

@@ -21,6 +21,7 @@
 #include "compute/shard/core/state/meter.h"
 #include "compute/shard/core/state/queue_index.h"
 #include "compute/shard/core/state/queue_table.h"
+#include "compute/shard/core/state/removal.h"
 #include "compute/shard/core/sent_ids.h"
 #include "net/proto/record.h"
 
@@ -55,6 +56,7 @@ struct shard_queue {
     struct reader_set *readers; /* owned; NULL: none */
     struct offset_set *handled; /* owned: the dead letters that are handled; NULL: none */
     struct tag_queue *tags;     /* owned: see tag_list.h; NULL: none. Not of the log */
+    uint64_t oldest_ms;         /* see core_purge_oldest_ms(). Not of the log */
 
     /* private */
     uint32_t group_capacity;
@@ -109,6 +111,7 @@ struct shard_state {
     struct shard_state_tags tags;
     struct filter_sets filters;
     struct member_set members;
+    struct removal_marks removals;
     struct heap due; /* consumptions by the time at which the next delivery is to be announced */
 
     /* Records were lost, and given up, before what is folded now: the rest need not fit. What it

@@ -726,11 +726,13 @@ static enum status fold_time(
     state->kept_at_ms = u64_min(state->kept_at_ms, record->time_ms);
     sent_ids_set_back(&state->ids, record->back_ms);
     timer_fold_set_back(state);
+    removal_set_back(&state->removals, record->time_ms);
     for (uint32_t i = 0; i < state->queue_count; i++) {
         struct shard_queue *queue = state->queues[i];
 
         queue->created_ms = u64_min(queue->created_ms, record->time_ms);
         queue->last_time_ms = u64_min(queue->last_time_ms, record->time_ms);
+        queue->oldest_ms = 0;
         queue_index_set_back(&queue->index, record->time_ms);
         if (queue->halves != NULL)
             half_set_back(queue->halves, record->back_ms);
@@ -785,6 +787,12 @@ static enum status fold_footprint(
     return footprint_fold(&state->footprints, state->mem, record->pages);
 }
 
+static enum status fold_remove(
+    struct shard_state *state, const struct record *record, UNUSED uint64_t position)
+{
+    return removal_fold(state, record->pages);
+}
+
 /* Other counts than the fold's are told, and stop nothing. They are expected behind a gap, and
  * before the checkpoint that is waited for. */
 static enum status fold_meter(
@@ -816,7 +824,7 @@ static void trim_queue(struct shard_state *state, struct shard_queue *queue, uin
 
         if (!is_loaded(state, shard_state_key(queue->topic, queue->queue, group->group)))
             return;
-        consumption_trim(group, queue->min_offset);
+        consumption_trim(group, min_offset); /* spared deliveries stay while their blocks do */
         shard_state_schedule(state, group);
     }
 }
@@ -830,6 +838,7 @@ static enum status fold_trim(
     for (uint32_t i = 0; i < state->queue_count; i++)
         trim_queue(state, state->queues[i], record->trim_position);
     timer_fold_trim(state);
+    removal_trim(&state->removals, state->trim);
     run_directory_trim(&state->runs, state->trim);
     footprint_trim(&state->footprints, state->mem, record->trim_position);
     return STATUS_OK;

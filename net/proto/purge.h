@@ -1,0 +1,44 @@
+/* The removal of a topic's old messages, from FORMAT_GROWTH on.
+ *
+ *   ASK_PURGE_PLAN   a purge_request; the answer is a purge_counts. Nothing is removed
+ *   ASK_TOPIC_PURGE  the same, and the messages are removed
+ *
+ * A purge names a store time, and a shard refuses it as INVALID until its log has reached that time.
+ * So a repeated request removes no message that was sent after the first one succeeded. */
+#pragma once
+
+#include <assert.h>
+
+#include "net/proto/ids.h"
+
+struct purge_request {
+    struct topic_id topic;
+    uint64_t before_ms; /* messages that were stored earlier are removed */
+};
+
+struct purge_counts {
+    uint64_t now_ms; /* the time of the shard's log */
+    uint64_t removed_count;
+    uint64_t newer_count; /* messages that stay in the queues */
+
+    /* What is spared. */
+    uint64_t delivery_count; /* unacknowledged deliveries of removed messages, in all groups */
+    uint64_t timer_count, transaction_count;
+};
+
+static_assert(sizeof(struct purge_request) == 16, "it travels as it is");
+static_assert(sizeof(struct purge_counts) == 48, "it travels as it is");
+
+/* Returns false for the internal topics: retries, dead letters, timers and half messages. */
+static inline bool purge_applies_to(struct topic_id topic)
+{
+    return topic.value != 0 && topic.value < TOPIC_RETRY_BIT;
+}
+
+/* Returns true if a topic's retention would be shortened, which needs the right `delete`. In
+ * `wanted_ms`, 0 keeps the setting and META_RETENTION_NONE clears it. The instance's retention is
+ * not compared, because it may be raised later. */
+static inline bool purge_is_shorter(uint64_t wanted_ms, uint64_t current_ms)
+{
+    return wanted_ms != 0 && wanted_ms < (current_ms == 0 ? UINT64_MAX : current_ms);
+}
