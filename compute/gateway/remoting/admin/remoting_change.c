@@ -4,6 +4,7 @@
 #include "compute/gateway/remoting/admin/remoting_admin.h"
 #include "compute/gateway/remoting/admin/remoting_wish.h"
 #include "net/proto/group_defaults.h"
+#include "net/proto/purge.h"
 #include "net/rpc/meta_client.h"
 
 struct changing {
@@ -23,12 +24,14 @@ enum effect { EFFECT_NONE, EFFECT_CREATES, EFFECT_UPDATES };
 static enum effect effect_on_topic(const struct view_topic *topic, const struct meta_topic *wish)
 {
     uint64_t ttl_ms = wish->lite_ttl_ms == META_LITE_TTL_NONE ? 0 : wish->lite_ttl_ms;
+    uint64_t retention_ms = wish->retention_ms == META_RETENTION_NONE ? 0 : wish->retention_ms;
 
     if (topic == NULL)
         return EFFECT_CREATES;
     bool is_same =
         (wish->type == 0 || wish->type == topic->type) &&
         (wish->lite_ttl_ms == 0 || ttl_ms == topic->lite_ttl_ms) &&
+        (wish->retention_ms == 0 || retention_ms == topic->retention_ms) &&
         wish->permission == topic->permission && wish->queue_count <= topic->queue_count &&
         (wish->write_queue_count == 0 || wish->write_queue_count == view_topic_write_queues(topic));
     return is_same ? EFFECT_NONE : EFFECT_UPDATES;
@@ -83,6 +86,9 @@ static bool check_wish(const struct changing *changing, const struct remoting_wi
     const struct view_topic *topic =
         is_topic ? cluster_view_topic(op->base.broker->view, op->base.grant.instance, name_of(wish))
                  : NULL;
+    if (topic != NULL && purge_is_shorter(wish->row.topic.retention_ms, topic->retention_ms) &&
+        !request_may(&op->base, ACCESS_DELETE, ACCESS_TOPIC, name_of(wish)))
+        return false;
     return topic == NULL || topic_owner_group(topic->id).value == 0 ||
            remoting_op_refuse(op, REMOTING_INVALID_PARAMETER,
                "topic \"%s\" belongs to its group: it can always be read, has no settings, and is "
@@ -182,7 +188,7 @@ static void on_current(struct remoting_op *op)
     step(changing);
 }
 
-/* Returns true if a stale view could lead to a wrong refusal, or to a wrong skip. */
+/* Returns true if a stale view could lead to a wrong decision on rights, or to a wrong skip. */
 static bool depends_on_view(const struct changing *changing)
 {
     const struct request *request = &changing->op->base;
@@ -191,6 +197,7 @@ static bool depends_on_view(const struct changing *changing)
     struct bytes name = name_of(&changing->wishes[0]);
 
     return changing->count > 1 || is_deletion(changing) ||
+           (resource == ACCESS_TOPIC && changing->wishes[0].row.topic.retention_ms != 0) ||
            !request_is_allowed(request, ACCESS_CREATE, resource, name) ||
            !request_is_allowed(request, ACCESS_UPDATE, resource, name);
 }
@@ -198,6 +205,10 @@ static bool depends_on_view(const struct changing *changing)
 /* Until the upgrade is finalized, a request works as before unless it needs the new format. */
 static bool fit_format(struct remoting_op *op, const struct remoting_wishes *wishes)
 {
+    for (uint32_t i = 0; i < wishes->count; i++) {
+        if (wishes->type == META_TOPIC_ENSURE && wishes->at[i].row.topic.retention_ms != 0)
+            return request_has_format(&op->base, FORMAT_GROWTH, "topics with reserve.time");
+    }
     if (broker_has_format(op->base.broker, FORMAT_SETTINGS))
         return true;
     for (uint32_t i = 0; i < wishes->count; i++) {

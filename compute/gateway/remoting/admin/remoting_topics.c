@@ -75,6 +75,9 @@ static void put_config(struct remoting_text *text, const struct view_topic *topi
     if (topic->lite_ttl_ms != 0)
         remoting_text_put(text, ",\"lite.topic.expiration\":\"%llu\"",
             (unsigned long long)((topic->lite_ttl_ms + 59999) / 60000));
+    if (topic->retention_ms != 0) /* rounded up, so that writing it back removes no message */
+        remoting_text_put(text, ",\"reserve.time\":\"%llu\"",
+            (unsigned long long)((topic->retention_ms + 3599999) / 3600000));
     remoting_text_put(text,
         "},\"order\":false,\"perm\":%u,\"readQueueNums\":%u,\"topicFilterType\":\"SINGLE_TAG\","
         "\"topicName\":\"%s\",\"topicSysFlag\":0,\"writeQueueNums\":%u}",

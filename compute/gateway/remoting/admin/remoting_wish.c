@@ -13,6 +13,7 @@
 #define BODY_BYTES_LIMIT (1u << 20) /* parsed JSON takes many times its size */
 
 #define EXPIRATION "+lite.topic.expiration="
+#define RETENTION  "+reserve.time="
 
 #define SAY(...)    ((void)text_format(why, REMOTING_WHY_BYTES, __VA_ARGS__), false)
 #define TEXT(slice) (int)u64_min((slice).size_bytes, 64), (const char *)(slice).base
@@ -27,6 +28,17 @@ static bool expiration_take(struct bytes value, struct meta_topic *topic, char *
         (text_parse_u64(value, &minutes) != STATUS_OK || minutes > UINT32_MAX))
         return SAY("lite.topic.expiration: give minutes, or -1 for never");
     topic->lite_ttl_ms = minutes == 0 ? META_LITE_TTL_NONE : minutes * 60000;
+    return true;
+}
+
+static bool retention_take(struct bytes value, struct meta_topic *topic, char *why)
+{
+    uint64_t hours = 0;
+
+    if (!bytes_equal_text(value, "-1") &&
+        (text_parse_u64(value, &hours) != STATUS_OK || hours == 0 || hours > UINT32_MAX))
+        return SAY("reserve.time: give 1 or more hours, or -1 for the instance's retention");
+    topic->retention_ms = hours == 0 ? META_RETENTION_NONE : hours * 3600000;
     return true;
 }
 
@@ -49,6 +61,11 @@ static bool attribute_take(struct bytes attribute, struct meta_topic *topic, cha
         { "", 0 },
     };
 
+    if (bytes_equal_text(attribute, "-reserve.time"))
+        return retention_take(BYTES_LITERAL("-1"), topic, why);
+    if (attribute.size_bytes >= strlen(RETENTION) &&
+        memcmp(attribute.base, RETENTION, strlen(RETENTION)) == 0)
+        return retention_take(bytes_after(attribute, strlen(RETENTION)), topic, why);
     if (bytes_equal_text(attribute, "-lite.topic.expiration"))
         return expiration_take(BYTES_LITERAL("-1"), topic, why);
     if (attribute.size_bytes >= strlen(EXPIRATION) &&
@@ -61,7 +78,7 @@ static bool attribute_take(struct bytes attribute, struct meta_topic *topic, cha
         }
     }
     return SAY("the attribute \"%.*s\" is not supported: a topic takes +message.type= with NORMAL, "
-               "FIFO, DELAY, TRANSACTION, LITE, PRIORITY or MIXED, and " EXPIRATION,
+               "FIFO, DELAY, TRANSACTION, LITE, PRIORITY or MIXED, " RETENTION " and " EXPIRATION,
         TEXT(attribute));
 }
 
