@@ -21,6 +21,9 @@ int api_messages_resolve(struct api_call *call);
 /* api_mirror.c */
 int api_mirror_status(struct api_call *call);
 
+/* api_topics.c */
+int api_topics_update(struct api_call *call);
+
 /* api_users.c */
 int api_users_create(struct api_call *call);
 int api_users_change(struct api_call *call);

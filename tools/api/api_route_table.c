@@ -6,6 +6,7 @@
 #include "tools/admin/messages/admin_message.h"
 #include "tools/admin/tenants/admin_acl.h"
 #include "tools/admin/tenants/admin_group.h"
+#include "tools/admin/tenants/admin_purge.h"
 #include "tools/admin/tenants/admin_topic.h"
 #include "tools/admin/tenants/admin_user.h"
 #include "tools/api/api_handlers.h"
@@ -43,10 +44,14 @@ const struct api_route api_route_table[] = {
     { "PATCH", INSTANCE "topics/{topic}", "updateTopic",
         "Change a topic's settings",
         .command = &admin_topic_update, .schema = "Topic",
-        .right = API_RIGHT_TOPIC, .actions = ACCESS_UPDATE },
+        .right = API_RIGHT_TOPIC, .actions = ACCESS_UPDATE, .handle = api_topics_update },
     { "DELETE", INSTANCE "topics/{topic}", "deleteTopic",
         "Delete a topic and its messages",
         .command = &admin_topic_delete, .schema = "Outcome", .view = "Topic",
+        .right = API_RIGHT_TOPIC, .actions = ACCESS_DELETE, .is_destructive = true },
+    { "POST", INSTANCE "topics/{topic}/purge", "purgeTopic",
+        "Remove a topic's stored messages; with the `before` of a dry run, a retry removes no more",
+        .command = &admin_purge_topic, .schema = "Purge",
         .right = API_RIGHT_TOPIC, .actions = ACCESS_DELETE, .is_destructive = true },
     { "POST", INSTANCE "topics/{topic}/messages", "sendMessage",
         "Send one message, whose body is the text `body` or the bytes `bodyBase64`",

@@ -116,6 +116,14 @@ def check_topics_and_groups() -> None:
     for operation, is_paused in ("pauseGroup", True), ("resumeGroup", False):
         do(BOSS, operation, group="fresh")
         check(do(BOSS, "showGroup", group="fresh")["paused"] is is_paused, f"{operation} has its effect")
+    refused(403, "an admin may not shorten a retention", BOSS, "updateTopic", topic=name, retention="1h")
+    do(OPERATOR, "updateTopic", topic=name, retention="1h")
+    for longer in "2h", "0s":
+        do(BOSS, "updateTopic", topic=name, retention=longer)
+    refused(403, "an admin may not purge", BOSS, "purgeTopic", topic=name, confirm=name)
+    refused(400, "a purge needs confirmation", OPERATOR, "purgeTopic", topic=name)
+    before = do(OPERATOR, "purgeTopic", topic=name, dryRun=True)["before"]
+    check(do(OPERATOR, "purgeTopic", topic=name, before=before, confirm=name)["removed"] == 2, "an operator purges the topic")
     refused(403, "an admin may not delete", BOSS, "deleteTopic", topic=name, confirm=name)
     do(OPERATOR, "deleteTopic", topic=name, confirm=name)
     do(OPERATOR, "deleteGroup", group="fresh", confirm="fresh")
