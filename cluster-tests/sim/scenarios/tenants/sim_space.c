@@ -4,6 +4,8 @@
 #include "base/metrics.h"
 #include "base/text.h"
 #include "meta/billing/core/ledger.h"
+#include "net/proto/ask.h"
+#include "net/proto/purge.h"
 #include "storage/core/segment.h"
 
 #define MS           UINT64_C(1000000)
@@ -19,6 +21,7 @@
 #define CALL_MS      2000u
 
 enum plot { JUNK_FIRST, JUNK_BELOW_LIMIT, JUNK_ABOVE_LIMIT, PLOT_COUNT };
+enum removal { BY_DELETION = 1, BY_PURGE, BY_RETENTION }; /* the values of --deletions */
 
 struct story {
     struct sim_operator *op;
@@ -28,7 +31,12 @@ struct story {
     uint64_t kept_bytes, limit_bytes, lag;
     struct env_timer timer;
     struct meta_client_call deletion, question;
-    bool is_deleted, is_answered;
+    bool is_deleted, is_answered, is_closed;
+    struct rpc_peers *computes; /* NULL unless the topic is purged */
+    struct rpc_call purge;
+    struct purge_request request;
+    struct purge_counts purged; /* by the last try */
+    uint32_t try_count;
     struct bill_buffer answer;
     struct ledger_account account;
     struct ledger_hour hour;
@@ -254,10 +262,83 @@ static void deletion_on_done(struct meta_client_call *call)
         env_timer_after_ms(story->world->operator_env, &story->timer, STEP_MS, deletion_begin);
 }
 
+static void purge_on_done(struct rpc_call *call)
+{
+    struct story *story = CONTAINER_OF(call, struct story, purge);
+    struct reader in = { call->status == STATUS_OK ? call->answer : BYTES_NONE };
+    struct ask_answer answer;
+    struct purge_counts counts;
+    uint32_t done_count = 0;
+
+    story->purged = (struct purge_counts){ 0 };
+    while (ask_answer_next(&in, &answer) == STATUS_OK && answer.status == STATUS_OK &&
+           reader_copy(&(struct reader){ answer.bytes }, &counts, sizeof(counts)) == STATUS_OK) {
+        story->purged.removed_count += counts.removed_count;
+        story->purged.newer_count += counts.newer_count;
+        done_count++;
+    }
+    story->is_deleted = done_count == story->world->options.shards;
+    sim_world_say(story->world, "the topic is purged in %u shards", done_count);
+    if (!story->is_deleted)
+        env_timer_after_ms(story->world->operator_env, &story->timer, STEP_MS, deletion_begin);
+}
+
+static void purge_prepare(struct story *story)
+{
+    struct sim_world *world = story->world;
+
+    story->computes = rpc_peers_create(&(struct rpc_peers_options){ .env = world->operator_env,
+        .role = TLS_ROLE_COMPUTE,
+        .tls = world->operator_tls,
+        .cluster = world->cluster });
+    for (uint32_t i = 1; i <= world->options.compute; i++) {
+        struct env_address address = { .port = 9721 };
+
+        (void)text_format(address.host, sizeof(address.host), "c%u", i);
+        rpc_peers_node(story->computes, sim_world_node(world, SIM_COMPUTE, i)->uuid, &address);
+    }
+    for (uint32_t i = 0; i < story->op->topic_count; i++) {
+        if (strcmp(story->op->topics[i].name, "t1") == 0)
+            story->request.topic.value = story->op->topics[i].id;
+    }
+    story->request.before_ms = env_wall_ms(world->operator_env);
+}
+
+static void purge_begin(struct story *story)
+{
+    struct sim_world *world = story->world;
+    uint32_t compute = 1 + story->try_count++ % (uint32_t)world->options.compute;
+    uint8_t payload[128];
+    struct writer out = writer_make(payload, sizeof(payload));
+
+    if (story->computes == NULL)
+        purge_prepare(story);
+    ask_request_encode(&out, &(struct ask_request){ .instance = story->op->instance,
+                                 .shard = ASK_EVERY_SHARD,
+                                 .verb = ASK_TOPIC_PURGE,
+                                 .note.subject = BYTES_LITERAL("t1"),
+                                 .bytes = bytes_make(&story->request, sizeof(story->request)) });
+    story->purge = (struct rpc_call){ .method = ASK_OPERATOR,
+        .payload = writer_slice(&out),
+        .deadline_ns = env_now_ns(world->operator_env) + CALL_MS * MS,
+        .done = purge_on_done };
+    rpc_peers_call(
+        story->computes, sim_world_node(world, SIM_COMPUTE, compute)->uuid, &story->purge);
+}
+
+static void purge_on_closed(void *context)
+{
+    ((struct story *)context)->is_closed = true;
+}
+
 static void deletion_begin(struct env_timer *timer)
 {
     struct story *story = CONTAINER_OF(timer, struct story, timer);
 
+    if (story->world->options.deletions == BY_PURGE) {
+        purge_begin(story);
+        return;
+    }
     story->deletion = (struct meta_client_call){ .method = META_COMMAND,
         .command = { .type = META_TOPIC_DELETE,
             .row = { .table = META_TABLE_TOPIC,
@@ -265,6 +346,10 @@ static void deletion_begin(struct env_timer *timer)
         .deadline_ns = env_now_ns(story->world->operator_env) + CALL_MS * MS,
         .done = deletion_on_done,
         .context = story };
+    if (story->world->options.deletions == BY_RETENTION) {
+        story->deletion.command.type = META_TOPIC_UPDATE;
+        story->deletion.command.row.topic.retention_ms = META_RETENTION_MS_MIN;
+    }
     meta_client_call(story->op->meta, &story->deletion);
 }
 
@@ -353,6 +438,25 @@ static bool must_be_read(struct story *story)
     return count == 0;
 }
 
+static bool must_spare_newer(struct story *story)
+{
+    const struct meta_row row = { .table = META_TABLE_INSTANCE,
+        .instance = { .name = BYTES_LITERAL("default"), .max_storage_bytes = MIB(1024) } };
+
+    story->world->is_pause = false;
+    (void)sim_operator_command(story->op, &row, META_INSTANCE_UPDATE);
+    (void)fill(story, JUNK_TOPIC, KEPT_BYTES / 2);
+    story->is_deleted = false;
+    purge_begin(story);
+    while (!story->is_deleted)
+        wait_ms(story, STEP_MS);
+    (void)text_format(story->why, sizeof(story->why),
+        "a repeated purge removed %llu messages and left %llu",
+        (unsigned long long)story->purged.removed_count,
+        (unsigned long long)story->purged.newer_count);
+    return story->purged.removed_count == 0 && story->purged.newer_count > 0;
+}
+
 static bool tell(struct story *story, struct sim_nemesis *nemesis)
 {
     struct sim_world *world = story->world;
@@ -365,11 +469,14 @@ static bool tell(struct story *story, struct sim_nemesis *nemesis)
     sim_nemesis_heal(nemesis);
     while (!story->is_deleted)
         wait_ms(story, STEP_MS);
+    if (world->options.deletions == BY_RETENTION)
+        wait_ms(story, META_RETENTION_MS_MIN);
     if (!must_be_freed(story))
         return false;
     for (uint32_t i = 0; i < world->count; i++)
         sim_world_stop(&world->nodes[i], true);
-    if (!must_be_freed(story) || !must_be_read(story))
+    if (!must_be_freed(story) || (story->computes != NULL && !must_spare_newer(story)) ||
+        !must_be_read(story))
         return false;
     (void)text_format(story->why, sizeof(story->why), "%llu errors in logs",
         (unsigned long long)env_sim_log_errors(world->sim));
@@ -390,6 +497,10 @@ bool sim_space_run(struct sim_operator *op, struct sim_nemesis *nemesis,
     clients->is_noise = true;
     bool is_right = tell(story, nemesis);
     sim_client_stop(clients);
+    if (story->computes != NULL)
+        rpc_peers_close(story->computes, purge_on_closed, story);
+    while (story->computes != NULL && !story->is_closed)
+        wait_ms(story, 1);
     (void)text_format(why, why_bytes, "%s", story->why);
     bill_buffer_free(&story->answer);
     mem_free(mem, story);

@@ -10,7 +10,11 @@
  * - the disks have let the deleted topic go, if it lay at the beginning;
  * - the metrics show the other topic's lag exactly once, also while the instance sleeps.
  *
- * At the end an auditor reads every acknowledged message of the other topic. */
+ * At the end an auditor reads every acknowledged message of the other topic.
+ *
+ * With --deletions=2 the topic is purged instead. At the end it gets new messages, and the same
+ * request comes once more, which must remove none of them. With --deletions=3 the topic gets a
+ * retention of one minute. */
 #pragma once
 
 #include "cluster-tests/sim/harness/sim_client.h"
