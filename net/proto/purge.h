@@ -3,11 +3,9 @@
  *   ASK_PURGE_PLAN   a purge_request; the answer is a purge_counts. Nothing is removed
  *   ASK_TOPIC_PURGE  the same, and the messages are removed
  *
- * A purge names a store time, and a shard refuses it as INVALID until its log has reached that time.
+ * A purge names a store time, and a shard refuses it as INVALID until its log reaches that time.
  * So a repeated request removes no message that was sent after the first one succeeded. */
 #pragma once
-
-#include <assert.h>
 
 #include "net/proto/ids.h"
 
@@ -25,9 +23,6 @@ struct purge_counts {
     uint64_t delivery_count; /* unacknowledged deliveries of removed messages, in all groups */
     uint64_t timer_count, transaction_count;
 };
-
-static_assert(sizeof(struct purge_request) == 16, "it travels as it is");
-static_assert(sizeof(struct purge_counts) == 48, "it travels as it is");
 
 /* Returns false for the internal topics: retries, dead letters, timers and half messages. */
 static inline bool purge_applies_to(struct topic_id topic)

@@ -15,6 +15,9 @@
 #define HEAD_BYTES_MAX      50u
 #define QUEUES_BYTES_MAX    (STEP_COST * 25u)
 
+static_assert(sizeof(struct purge_request) == 16, "it travels as it is");
+static_assert(sizeof(struct purge_counts) == 48, "it travels as it is");
+
 /* The content of one REMOVE record, and the work that went into it. */
 struct step {
     struct removal_mark mark;

@@ -10,6 +10,7 @@
  * effect. */
 #pragma once
 
+#include "compute/shard/core/admin/removal.h"
 #include "compute/shard/core/runs/run_directory.h"
 #include "compute/shard/core/state/consumption.h"
 #include "compute/shard/core/state/filter_set.h"
@@ -21,7 +22,6 @@
 #include "compute/shard/core/state/meter.h"
 #include "compute/shard/core/state/queue_index.h"
 #include "compute/shard/core/state/queue_table.h"
-#include "compute/shard/core/state/removal.h"
 #include "compute/shard/core/sent_ids.h"
 #include "net/proto/record.h"
 

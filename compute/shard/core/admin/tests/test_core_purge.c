@@ -201,6 +201,21 @@ Test(core_purge, a_spared_delivery_holds_up_its_message_group)
     cr_expect_eq(receive_with(ordered), 8);
 }
 
+Test(core_purge, messages_that_wait_for_a_filter_are_removed)
+{
+    const struct bytes tags[] = { BYTES_LITERAL("a"), BYTES_LITERAL("b") };
+    const struct shard_receive a = { .filter = { .tags = &tags[0], .tag_count = 1 } };
+    const struct shard_receive b = { .filter = { .tags = &tags[1], .tag_count = 1 } };
+
+    cr_assert(receive_with(a) == NOTHING && receive_with(b) == NOTHING);
+    for (uint32_t i = 0; i < 6; i++)
+        send_as((struct record_message){ .has_tag = true, .tag = tags[i == 5] });
+    cr_assert_eq(receive_with(b), 5);
+    (void)ask(ASK_TOPIC_PURGE, HARNESS_START_MS + 3);
+    cr_expect_eq(lag(), 3);
+    cr_expect_eq(receive_with(a), 3);
+}
+
 Test(core_purge, a_pull_is_sent_to_the_first_message_that_stays)
 {
     struct shard_pull op = { .topic = { TOPIC }, .offset = 2, .message_max = 1 };

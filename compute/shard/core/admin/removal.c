@@ -1,5 +1,5 @@
 /* See removal.h. */
-#include "compute/shard/core/state/removal.h"
+#include "compute/shard/core/admin/removal.h"
 
 #include "compute/shard/core/ops/core_footprint.h"
 #include "net/proto/purge.h"
